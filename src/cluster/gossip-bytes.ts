@@ -5,6 +5,7 @@ import { ByteReader, ByteWriter, MalformedBytes } from '../core/bytes.ts'
 import type { Rumour, Standing } from '../core/membership/failure-detector.ts'
 import { isMemberName } from '../core/membership/identity.ts'
 import { MemberTable } from '../core/membership/member-table.ts'
+import { memoByBytes } from '../core/memo.ts'
 
 const STANDINGS: readonly Standing[] = ['alive', 'suspected', 'unreachable']
 const ACCUSERS_MAX = 8
@@ -13,9 +14,12 @@ const INCARNATION_MAX = 2 ** 48
 /** Far more than a table of the most members takes; a few bytes could otherwise become any number. */
 export const NEWS_BYTES_MAX: number = 4 << 20
 
+/** Most news are some hundred bytes: to clear the memory that zlib takes by default costs more than to pack them. */
+const SMALL = { chunkSize: 1024 }
+
 /** The history of members is in the table, in which all agree, and names that repeat. */
 export function packNews(news: MemberTable): Uint8Array {
-  return deflateRawSync(news.encode())
+  return deflateRawSync(news.encode(), { ...SMALL, memLevel: 4 })
 }
 
 /** `news`: packed, or nothing. */
@@ -43,10 +47,10 @@ export function decodeGossip(bytes: Uint8Array): {
   return { rumours, news: reader.raw(reader.remaining) }
 }
 
-/** Throws `MalformedBytes`. */
-export function unpackNews(packed: Uint8Array): MemberTable {
-  return MemberTable.decode(inflated(packed))
-}
+/** Everybody hears the same from several others. Throws `MalformedBytes`. */
+export const unpackNews: (packed: Uint8Array) => MemberTable = memoByBytes(8, (packed) =>
+  MemberTable.decode(inflated(packed)),
+)
 
 function readRumour(reader: ByteReader): Rumour {
   const member = readName(reader)
@@ -66,7 +70,7 @@ function readName(reader: ByteReader): string {
 
 function inflated(bytes: Uint8Array): Buffer {
   try {
-    return inflateRawSync(bytes, { maxOutputLength: NEWS_BYTES_MAX })
+    return inflateRawSync(bytes, { ...SMALL, maxOutputLength: NEWS_BYTES_MAX })
   } catch (error) {
     throw new MalformedBytes(`news that cannot be read: ${error instanceof Error ? error.message : String(error)}`)
   }

@@ -50,9 +50,8 @@ export class Gossip {
   #timer: Timer | null = null
   /** The table that all are taken to have: what came since is news. */
   #old: MemberTable | null = null
-  #news: Uint8Array = NOTHING
-  /** The last that came, and is in the table. */
-  #heard: Uint8Array = NOTHING
+  /** Null: not packed yet. Most are overtaken by the next before anybody is told. */
+  #news: Uint8Array | null = NOTHING
   #changedAt = 0
   /** New ones, which nobody is known to have. */
   #hasRumours = false
@@ -76,8 +75,12 @@ export class Gossip {
     const complaint = detector.complaintOf(member)
     const rumours = [...(complaint === null ? [] : [complaint]), ...this.#mill.next(current.members.length)]
     const isLacking = this.#revisions.get(member) !== current.revision
-    const news = isLacking && (isAnswer || this.#listeners.has(member)) ? this.#news : NOTHING
+    const news = isLacking && (isAnswer || this.#listeners.has(member)) ? this.#newsIn(current) : NOTHING
     return rumours.length + news.length === 0 ? null : encodeGossip(rumours, news)
+  }
+
+  #newsIn(table: MemberTable): Uint8Array {
+    return (this.#news ??= packNews(table.since(this.#old ?? table)))
   }
 
   /** What a heartbeat carried. Throws `protocol`. */
@@ -88,10 +91,7 @@ export class Gossip {
     try {
       const { rumours, news } = decodeGossip(bytes)
       for (const rumour of rumours) detector.hear(rumour, clock.monotonic())
-      // Everybody hears the same from several others.
-      const isKnown = news.length === 0 || [this.#news, this.#heard].some((known) => Buffer.compare(known, news) === 0)
-      if (!isKnown) receive(from, unpackNews(news))
-      if (!isKnown) this.#heard = Buffer.from(news)
+      if (news.length > 0) receive(from, unpackNews(news))
     } catch (error) {
       if (error instanceof MalformedBytes) throw new QuorateError('protocol', error.message, { cause: error })
       throw error
@@ -118,7 +118,7 @@ export class Gossip {
     if (table === null) return
     this.#old ??= table
     if (table === this.#old) return
-    this.#news = packNews(table.since(this.#old))
+    this.#news = null
     this.#changedAt = this.#parts.clock.monotonic()
     this.#tellSoon()
   }
@@ -140,7 +140,7 @@ export class Gossip {
   /** At every heartbeat. Looks after one difference: all would be too many where a change has just come. */
   goOn(): void {
     const { clock, holdMs, table } = this.#parts
-    if (this.#news.length > 0 && clock.monotonic() - this.#changedAt > holdMs) {
+    if (this.#news !== NOTHING && clock.monotonic() - this.#changedAt > holdMs) {
       this.#old = table()
       this.#news = NOTHING
     }

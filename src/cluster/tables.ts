@@ -3,6 +3,7 @@
 import { MalformedBytes } from '../core/bytes.ts'
 import { decodeFoundingView, encodeFoundingView, type FoundingView } from '../core/membership/founding-view.ts'
 import { MemberTable } from '../core/membership/member-table.ts'
+import { memoByBytes } from '../core/memo.ts'
 
 export type Table =
   | { readonly type: 'founding'; readonly view: FoundingView }
@@ -16,16 +17,8 @@ export function encodeTable(table: Table): Buffer {
   return Buffer.concat([Buffer.of(table.type === 'founding' ? FOUNDING : FORMED), body])
 }
 
-/** What was read last: a hundred members that link up say one and the same. */
-let last: { readonly bytes: Buffer; readonly table: Table } | null = null
-
-/** Throws `MalformedBytes`. */
-export function decodeTable(bytes: Uint8Array): Table {
-  if (last?.bytes.equals(bytes)) return last.table
-  const table = decoded(bytes)
-  last = { bytes: Buffer.from(bytes), table }
-  return table
-}
+/** A hundred members that link up say one and the same. Throws `MalformedBytes`. */
+export const decodeTable: (bytes: Uint8Array) => Table = memoByBytes(4, decoded)
 
 function decoded(bytes: Uint8Array): Table {
   const body = bytes.subarray(1)

@@ -53,6 +53,8 @@ export function areAlike(a: Buffer | Split, b: Buffer | Split): boolean {
 const SLAB_BYTES = 16 << 10
 /** Less than this is left over rather than begun in. */
 const SLAB_RESERVE = 128
+/** So many characters are copied sooner than the engine is left for it; their number is one byte. */
+const SHORT_TEXT_MAX = 48
 
 /**
  * Grows as needed; `finish` hands out the bytes written so far, without a copy. With `begin` and `take` one writer serves again and
@@ -200,11 +202,27 @@ export class ByteWriter {
   }
 
   text(text: string): void {
+    if (text.length <= SHORT_TEXT_MAX && this.#ascii(text)) return
     const length = Buffer.byteLength(text)
     this.varint(length)
     this.#room(length)
     this.#buffer.write(text, this.#length, 'utf8')
     this.#length += length
+  }
+
+  /** False where it is not: then nothing was written. */
+  #ascii(text: string): boolean {
+    this.#room(1 + text.length)
+    const buffer = this.#buffer
+    let at = this.#length
+    buffer[at++] = text.length
+    for (let i = 0; i < text.length; i++) {
+      const unit = text.charCodeAt(i)
+      if (unit > 0x7f) return false
+      buffer[at++] = unit
+    }
+    this.#length = at
+    return true
   }
 
   /** Exactly `length` bytes given as lower-case hex. */
@@ -351,6 +369,14 @@ export class ByteReader {
 
   bytes(): Buffer {
     return this.raw(this.varint())
+  }
+
+  /** Goes past these very bytes, if they come next. */
+  skips(bytes: Buffer): boolean {
+    const end = this.#position + bytes.length
+    const isNext = end <= this.#buffer.length && bytes.compare(this.#buffer, this.#position, end) === 0
+    if (isNext) this.#position = end
+    return isNext
   }
 
   /** Refuses what is not UTF-8: a replacement character in a key would silently make it another key. */

@@ -1,7 +1,7 @@
 // The work that goes on without being asked: hints to their homes, rounds of anti-entropy, collection, tables brought together. Decides
 // only when; each piece of work is a room's. Invariant: one of each kind at a time, all end with `stop`, none rejects.
 
-import { type Clock, sleep } from '../ports/clock.ts'
+import type { Clock } from '../ports/clock.ts'
 import type { Random } from '../ports/random.ts'
 import type { Logger } from '../telemetry/log.ts'
 
@@ -59,6 +59,7 @@ export class Background {
 
   async stop(): Promise<void> {
     this.#abort.abort()
+    for (const wake of this.#wakers.values()) wake()
     while (this.#running > 0) {
       await new Promise<void>((resolve) => {
         this.#ended = resolve
@@ -81,12 +82,11 @@ export class Background {
 
   async #pause(name: string, delayMs: number): Promise<void> {
     if (this.#woken.delete(name)) return
-    const woken = new AbortController()
-    const stop = (): void => woken.abort()
-    this.#wakers.set(name, stop)
-    this.signal.addEventListener('abort', stop, { once: true })
-    await sleep(this.#clock, delayMs, woken.signal)
-    this.signal.removeEventListener('abort', stop)
+    const { promise, resolve } = Promise.withResolvers<void>()
+    const timer = this.#clock.after(delayMs, resolve)
+    this.#wakers.set(name, resolve)
+    await promise
+    timer.cancel()
     this.#wakers.delete(name)
   }
 }

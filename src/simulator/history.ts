@@ -43,8 +43,8 @@ export class WriteRecord {
   /** Processes that ended while it was under way, with something of its key that no disk had. */
   copiesLost = 0
   readonly acknowledgedDots: Dot[] = []
-  /** What a set that an attempt had seen says of its key, dot for dot; its key's, once it is noted there. */
-  spellOut: (seen: DotSet) => DotSet = (seen) => seen
+  /** Whether a set that an attempt had seen names this dot; as its key says, once it is noted there. */
+  names: (seen: DotSet, dot: Dot) => boolean = (seen, dot) => seen.has(dot)
   /** Of each attempt that was sent or acknowledged: everything that it supersedes. */
   readonly attempts: Map<string, Attempt> = new Map()
 
@@ -82,7 +82,13 @@ export class WriteRecord {
   /** Whether some attempt of this write was made by somebody who had seen some attempt of the other. */
   covers(other: WriteRecord): boolean {
     if (other === this) return false
-    for (const { seen } of this.attempts.values()) if (other.isIn(this.spellOut(seen))) return true
+    for (const { seen } of this.attempts.values()) if (other.isNamedIn(seen)) return true
+    return false
+  }
+
+  /** As `isIn` of the set spelled out. */
+  isNamedIn(seen: DotSet): boolean {
+    for (const { dot } of this.attempts.values()) if (this.names(seen, dot)) return true
     return false
   }
 }
@@ -133,7 +139,8 @@ export class KeyHistory {
 
   note(write: WriteRecord): void {
     this.writes.push(write)
-    write.spellOut = (seen) => this.spellOut(seen)
+    write.names = (seen, dot) =>
+      dot.life <= seen.closed ? this.#named.has(dot) || this.acknowledged.has(dot) : seen.has(dot)
     this.#byId.set(write.id, write)
   }
 

@@ -48,7 +48,14 @@ export function readersOf(cluster: SimulatedCluster, key: KeyHistory): readonly 
 }
 
 function latestRing(cluster: SimulatedCluster): Ring | undefined {
-  const rings = cluster.hosts.flatMap(({ node }) => node?.rooms?.membership.ring ?? [])
-  const steps = ({ version, ahead }: Ring): number => 3 * version + (ahead === null ? 0 : ahead.isRead ? 2 : 1)
-  return rings.sort((a, b) => steps(b) - steps(a))[0]
+  let latest: Ring | undefined
+  for (const { node } of cluster.hosts) {
+    const ring = node?.rooms?.membership.ring
+    if (ring && (latest === undefined || stepsTo(ring) > stepsTo(latest))) latest = ring
+  }
+  return latest
+}
+
+function stepsTo({ version, ahead }: Ring): number {
+  return 3 * version + (ahead === null ? 0 : ahead.isRead ? 2 : 1)
 }

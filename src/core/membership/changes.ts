@@ -4,6 +4,7 @@
 import type { Roster } from '../ring/placement.ts'
 import type { Holder } from '../ring/shares.ts'
 import { MalformedBytes } from '../bytes.ts'
+import { memoByIdentity, memoByText } from '../memo.ts'
 import { compareText, isMemberName, isWeight, isZone } from './identity.ts'
 
 export type Change =
@@ -29,14 +30,25 @@ export function heirOf(change: Change): string | null {
 const ORDER: readonly Change['type'][] = ['join', 'set', 'remove', 'leave']
 
 /** What a change is, as text: changes with equal texts are one. */
-export function textOf(change: Change): string {
+export const textOf: (change: Change) => string = memoByIdentity((change: Change) => {
   const { type, name, ...traits } = change
   const values: [string, unknown][] = Object.entries(traits)
   return JSON.stringify([type, name, ...values.sort(([a], [b]) => compareText(a, b)).map(([, value]) => value)])
+})
+
+/** The same changes in the same order. */
+export function areSame(these: readonly Change[], those: readonly Change[]): boolean {
+  return (
+    these.length === those.length &&
+    these.every((one, i) => one === those[i] || textOf(one) === textOf(those[i] as Change))
+  )
 }
 
+/** Every table that comes tells all changes that there ever were. */
+const CHANGES_REMEMBERED = 4096
+
 /** Throws `MalformedBytes`. */
-export function changeOf(text: string): Change {
+export const changeOf: (text: string) => Change = memoByText(CHANGES_REMEMBERED, (text) => {
   let fields: unknown
   try {
     fields = JSON.parse(text)
@@ -55,7 +67,7 @@ export function changeOf(text: string): Change {
   if (!isMemberName(name) || !isSound(change as Change) || textOf(change as Change) !== text)
     throw new MalformedBytes('not a change of members')
   return change as Change
-}
+})
 
 /** Whether others can read it: one that they cannot would keep them from reading anything of the member table. */
 export function isChange(change: Change): boolean {
@@ -97,6 +109,7 @@ export function removedBy(changes: readonly Change[], { holders }: Roster): Read
 
 /** Each once, in the order in which they are carried out. */
 export function inOrder(changes: readonly Change[]): readonly Change[] {
+  if (changes.length <= 1) return changes
   const distinct = new Map(changes.map((change) => [textOf(change), change]))
   return [...distinct]
     .sort(([a, one], [b, other]) => ORDER.indexOf(one.type) - ORDER.indexOf(other.type) || compareText(a, b))

@@ -79,12 +79,12 @@ export class Eras {
 
   merge(other: Eras): Eras {
     if (other.current !== this.current) return other.current > this.current ? other : this
-    const words = new Map(this.#words)
+    let words: Map<string, Word> | null = null
     for (const [name, word] of other.#words) {
-      const known = words.get(name)
-      if (known === undefined || compareWords(word, known) > 0) words.set(name, word)
+      const known = this.#words.get(name)
+      if (known === undefined || compareWords(word, known) > 0) (words ??= new Map(this.#words)).set(name, word)
     }
-    return new Eras(this.current, words)
+    return words === null ? this : new Eras(this.current, words)
   }
 
   /** Without the words of those who are no members. */

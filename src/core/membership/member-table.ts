@@ -4,6 +4,7 @@
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import { hashOfFields, hashOfLongBytes, hexOf } from '../hash64.ts'
+import { memoByIdentity } from '../memo.ts'
 import { isPartitionCount } from '../ring/key-hash.ts'
 import {
   MEMBERS_MAX,
@@ -47,11 +48,10 @@ export class MemberTable {
   readonly terms: ClusterTerms
   /** By name, ascending. */
   readonly members: readonly Member[]
-  /** 16 hex digits; equal on two nodes iff they agree on which storage stands behind each name, and on where keys are. */
-  readonly digest: string
   readonly transitions: Transitions
   readonly eras: Eras
   readonly #byName: ReadonlyMap<string, Member>
+  #digest: string | null = null
   #exchangeDigest: string | null = null
   #revision: string | null = null
   #bytes: Buffer | null = null
@@ -69,10 +69,14 @@ export class MemberTable {
     const { names } = transitions
     this.members = members.filter(({ name }) => names.has(name)).sort((a, b) => compareText(a.name, b.name))
     this.transitions = transitions
-    this.digest = hexOf(hashOfFields([hexOf(pairsHash(this.members)), transitions.digest]))
     this.eras = eras.among(names)
     this.#byName = new Map(this.members.map((member) => [member.name, member]))
     if (this.#byName.size !== this.members.length) throw new RangeError('a member name occurs twice')
+  }
+
+  /** 16 hex digits; equal on two nodes iff they agree on which storage stands behind each name, and on where keys are. */
+  get digest(): string {
+    return (this.#digest ??= hexOf(hashOfFields([hexOf(pairsHash(this.members)), this.transitions.digest])))
   }
 
   /** Like `digest`, and equal only within one era: what comparisons of replicas are built on. */
@@ -121,13 +125,14 @@ export class MemberTable {
   merge(other: MemberTable): MemberTable | 'foreign-cluster' {
     if (!this.#sameCluster(other)) return 'foreign-cluster'
     if (this.revision === other.revision) return this
-    const members = new Map(this.members.map((member) => [member.name, member]))
-    for (const theirs of other.members) {
-      const mine = members.get(theirs.name)
-      if (mine === undefined || compareMembers(theirs, mine) > 0) members.set(theirs.name, theirs)
-    }
+    const later = other.members.filter((theirs) => {
+      const mine = this.member(theirs.name)
+      return mine === undefined || compareMembers(theirs, mine) > 0
+    })
     const transitions = this.transitions.merge(other.transitions)
     const eras = this.eras.merge(other.eras)
+    if (later.length === 0 && transitions === this.transitions) return this.#in(eras).#concluded()
+    const members = new Map([...this.members, ...later].map((member) => [member.name, member]))
     const merged = new MemberTable(this.clusterId, this.terms, [...members.values()], transitions, eras).#concluded()
     return merged.revision === this.revision ? this : merged
   }
@@ -150,15 +155,20 @@ export class MemberTable {
   endEra(name: string): MemberTable {
     const eras = this.eras.say(name, this.exchangeDigest)
     if (eras === this.eras) return this
-    return new MemberTable(this.clusterId, this.terms, this.members, this.transitions, eras).#concluded()
+    return this.#in(eras).#concluded()
+  }
+
+  #in(eras: Eras): MemberTable {
+    if (eras === this.eras) return this
+    const table = new MemberTable(this.clusterId, this.terms, this.members, this.transitions, eras)
+    table.#digest = this.#digest
+    return table
   }
 
   /** No era ends while members come or go: who holds what must be clear to all. */
   #concluded(): MemberTable {
     if (!this.eras.isEnding || this.transitions.step !== 'settled') return this
-    const eras = this.eras.concluded(this.names, this.exchangeDigest)
-    if (eras === this.eras) return this
-    return new MemberTable(this.clusterId, this.terms, this.members, this.transitions, eras)
+    return this.#in(this.eras.concluded(this.names, this.exchangeDigest))
   }
 
   /** `by`, who holds data, takes somebody in: from the next transition on he holds some, too. */
@@ -200,19 +210,14 @@ export class MemberTable {
   }
 
   #encode(): Buffer {
-    const writer = new ByteWriter(64 + 96 * this.members.length)
+    const writer = new ByteWriter(512 + 160 * this.members.length)
     writer.u8(FORMAT)
     writeUuid(writer, this.clusterId)
     writer.text(this.terms.clusterName)
     writer.varint(this.terms.partitions)
     writer.text(this.terms.defaults)
     writer.varint(this.members.length)
-    for (const member of this.members) {
-      writeIdentity(writer, member)
-      writer.varint(member.since)
-      writer.varint(member.generation)
-      writer.varint(member.addressVersion)
-    }
+    for (const member of this.members) writer.raw(rowOf(member))
     this.transitions.write(writer)
     this.eras.write(writer)
     return writer.finish()
@@ -250,6 +255,16 @@ export class MemberTable {
     )
   }
 }
+
+/** A member's bytes: the same in table after table. */
+const rowOf = memoByIdentity((member: Member) => {
+  const writer = new ByteWriter(96)
+  writeIdentity(writer, member)
+  writer.varint(member.since)
+  writer.varint(member.generation)
+  writer.varint(member.addressVersion)
+  return writer.finish()
+})
 
 /** No more than that: what comes from elsewhere may have further properties. */
 function identityOf({ name, storage, peerAddress, clientAddress, weight, zone }: Identity): Identity {

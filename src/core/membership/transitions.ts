@@ -13,12 +13,23 @@
 // Knows nothing of keys, links or disks. Invariants: `merge` is commutative, associative and idempotent; what was agreed never changes.
 
 import { invariant } from '../../errors.ts'
-import { type ByteReader, type ByteWriter, MalformedBytes } from '../bytes.ts'
-import { hashOfFields, hexOf } from '../hash64.ts'
+import { type ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
+import { memoByIdentity } from '../memo.ts'
 import type { Roster } from '../ring/placement.ts'
 import type { Holder } from '../ring/shares.ts'
-import { type Change, changeOf, heirOf, inOrder, removedBy, ripeAmong, rosterAfter, textOf } from './changes.ts'
+import {
+  areSame,
+  type Change,
+  changeOf,
+  heirOf,
+  inOrder,
+  removedBy,
+  ripeAmong,
+  rosterAfter,
+  textOf,
+} from './changes.ts'
 import { compareText } from './identity.ts'
+import { Lineage } from './lineage.ts'
 
 export interface Proposal {
   /** Which transition it is part of, from 1. */
@@ -49,8 +60,14 @@ interface Facts {
 
 export type Step = 'settled' | 'gathering' | 'switching'
 
+/** Most news are of addresses and eras, and tell the same transitions as those before. */
+let lastRead: Transitions | null = null
+
 export class Transitions {
   readonly #facts: Facts
+  readonly #lineage: Lineage
+  #names: ReadonlySet<string> | null = null
+  #bytes: Buffer | null = null
   /** With the transition under way. */
   readonly #joining: readonly string[]
   /** After each settled transition; the first are the founders. */
@@ -70,9 +87,11 @@ export class Transitions {
 
   constructor(facts: Facts) {
     const { founders, agreed, settled, proposals } = facts
-    const rosters = [founders]
-    for (const changes of agreed.slice(0, settled)) rosters.push(rosterAfter(rosters.at(-1) as Roster, changes))
-    const now = rosters.at(-1) as Roster
+    let lineage = Lineage.of(founders)
+    const rosters = [lineage.roster]
+    for (const changes of agreed.slice(0, settled)) rosters.push((lineage = lineage.after(changes)).roster)
+    this.#lineage = lineage
+    const now = lineage.roster
     const gathered = proposals.filter(({ transition }) => transition === settled + 1).map(({ change }) => change)
     this.changes = agreed[settled] ?? ripeAmong(inOrder(gathered), now)
     this.step = agreed.length > settled ? 'switching' : this.changes.length > 0 ? 'gathering' : 'settled'
@@ -184,9 +203,7 @@ export class Transitions {
   }
 
   #digestIn(step: Step): string {
-    const { agreed, settled } = this.#facts
-    const history = agreed.slice(0, settled).flatMap((changes) => ['settled', ...changes.map(textOf)])
-    return hexOf(hashOfFields([...history, step, ...this.changes.map(textOf)]))
+    return this.#lineage.digestWith(step, this.changes)
   }
 
   /** It has nothing to hold any more once this transition is settled. Who is to hold something with the next one has nothing yet. */
@@ -221,6 +238,7 @@ export class Transitions {
 
   /** Whether both speak of one history. Two halves that each removed the other by force do not. */
   isOneWith(other: Transitions): boolean {
+    if (this.#hasChangesOf(other)) return true
     const [mine, theirs] = [this.#facts, other.#facts]
     const common = Math.min(mine.agreed.length, theirs.agreed.length)
     // Who has settled a transition went on from it as it was.
@@ -232,14 +250,24 @@ export class Transitions {
     return isCommon && JSON.stringify(mine.founders.holders) === JSON.stringify(theirs.founders.holders)
   }
 
+  /** Whether both differ in their words at most, as nearly all do that meet. */
+  #hasChangesOf(other: Transitions): boolean {
+    const [mine, theirs] = [this.#facts.proposals, other.#facts.proposals]
+    const isTheirs = ({ transition, change }: Proposal, i: number): boolean =>
+      theirs[i]?.transition === transition && textOf(theirs[i].change) === textOf(change)
+    const isAsFar = this.#lineage === other.#lineage && this.digest === other.digest
+    return isAsFar && mine.length === theirs.length && mine.every(isTheirs)
+  }
+
   /** Both must be one. */
   merge(other: Transitions): Transitions {
     const [mine, theirs] = [this.#facts, other.#facts]
-    const words = new Map(mine.words)
-    for (const [name, word] of theirs.words) {
-      const known = words.get(name)
-      if (known === undefined || compareWords(word, known) > 0) words.set(name, word)
-    }
+    const later = [...theirs.words].filter(([name, word]) => {
+      const known = mine.words.get(name)
+      return known === undefined || compareWords(word, known) > 0
+    })
+    if (later.length === 0 && this.#hasChangesOf(other)) return this
+    const words = new Map([...mine.words, ...later])
     const agreed = (theirs.agreed.length > mine.agreed.length ? theirs : mine).agreed.map(
       (changes, i) => withMoreGone(mine.agreed[i] ?? changes, theirs.agreed[i]) ?? changes,
     )
@@ -256,17 +284,23 @@ export class Transitions {
   since(older: Transitions): Transitions {
     const known = older.#facts.words
     const words = new Map([...this.#facts.words].filter(([name, word]) => known.get(name) !== word))
-    return new Transitions({ ...this.#facts, words })
+    return words.size === this.#facts.words.size ? this : new Transitions({ ...this.#facts, words })
   }
 
   /** Everybody who is or will be a member, also by changes that wait for their turn. */
   get names(): ReadonlySet<string> {
+    if (this.#names !== null) return this.#names
     const joining = this.#facts.proposals.flatMap(({ change }) => (change.type === 'join' ? [change.name] : []))
     const known = [this.rosters.at(-1) as Roster, this.next].flatMap(({ holders }) => holders.map(({ name }) => name))
-    return new Set([...known, ...this.#joining, ...joining])
+    return (this.#names = new Set([...known, ...this.#joining, ...joining]))
   }
 
   write(writer: ByteWriter): void {
+    writer.raw((this.#bytes ??= this.#encode()))
+  }
+
+  #encode(): Buffer {
+    const writer = new ByteWriter(1024)
     const { founders, agreed, settled, proposals, words } = this.#facts
     const list = <T>(items: readonly T[], one: (item: T) => void): void => {
       writer.varint(items.length)
@@ -289,10 +323,12 @@ export class Transitions {
         writer.varint(revision)
       },
     )
+    return writer.finish()
   }
 
   /** Throws `MalformedBytes`. */
   static read(reader: ByteReader): Transitions {
+    if (lastRead !== null && reader.skips((lastRead.#bytes ??= lastRead.#encode()))) return lastRead
     const list = <T>(one: () => T): T[] => Array.from({ length: reader.count(1) }, one)
     const holders = list(() => {
       const founder = changeOf(reader.text())
@@ -315,12 +351,16 @@ export class Transitions {
     if (holders.length === 0 || settled > agreed.length || agreed.length > settled + 1)
       throw new MalformedBytes('no history of members')
     const facts = { founders: { holders }, agreed, settled, proposals, words: new Map(words) }
-    return new Transitions(facts).#with({})
+    return (lastRead = Transitions.#following(facts))
   }
 
   /** The same facts and these, and all that follows from them. */
   #with(changed: Partial<Facts>): Transitions {
-    return new Transitions(normal({ ...this.#facts, ...changed })).#withoutVainChanges().#concluded()
+    return Transitions.#following({ ...this.#facts, ...changed })
+  }
+
+  static #following(facts: Facts): Transitions {
+    return new Transitions(normal(facts)).#withoutVainChanges().#concluded()
   }
 
   /** What was to become of who has gone meanwhile: nobody is to wait for it, and it is not meant for who comes back under his name. */
@@ -355,9 +395,9 @@ function isReplacedBy(one: Change, other: Change): boolean {
 /** Without what is over, each proposal once and in one order. What came too late for its transition is for the next. */
 function normal(facts: Facts): Facts {
   const { agreed } = facts
-  const done = agreed.map((changes) => new Set(changes.map(textOf)))
+  const textsOf = memoByIdentity((changes: readonly Change[]) => new Set(changes.map(textOf)))
   const open = facts.proposals.flatMap(({ transition, change }) => {
-    const isDone = done.slice(transition - 1).some((texts) => texts.has(textOf(change)))
+    const isDone = agreed.slice(transition - 1).some((changes) => textsOf(changes).has(textOf(change)))
     return isDone ? [] : [{ transition: Math.max(transition, agreed.length + 1), change }]
   })
   const distinct = new Map(open.map((proposal) => [`${proposal.transition} ${textOf(proposal.change)}`, proposal]))
@@ -371,6 +411,7 @@ function normal(facts: Facts): Facts {
  * data has acted on one of them alone. Null: they are of two histories.
  */
 function withMoreGone(one: readonly Change[], other: readonly Change[] = one): readonly Change[] | null {
+  if (areSame(one, other)) return one
   const onlyIn = (changes: readonly Change[], others: readonly Change[]): readonly Change[] => {
     const texts = new Set(others.map(textOf))
     return changes.filter((change) => !texts.has(textOf(change)))

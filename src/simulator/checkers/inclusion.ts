@@ -134,7 +134,7 @@ function supersedes(
     if (!join.has(attempt.dot)) continue
     if (attempt.seen.has(version.dot)) return true
     // In `siblings` buckets a write dies with all its attempts; in `lww` ones a later attempt counts at its own time.
-    if (key.conflict === 'siblings' && told?.has(attempt.dot) && write.isIn(key.spellOut(attempt.seen))) return true
+    if (key.conflict === 'siblings' && told?.has(attempt.dot) && write.isNamedIn(attempt.seen)) return true
     // A greater stamp counts where the two meet: what is deleted or expired is collected, and then a hint that no home has seen comes
     // too late to meet it. (The deletion had not seen it either.)
     if (key.conflict === 'lww' && attempt.stamp > version.stamp) {
