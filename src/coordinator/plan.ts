@@ -35,6 +35,8 @@ export interface Plan {
   readonly deadlineAt: number
   /** How long a read waits for homes to take what it found at others. Monotonic. */
   readonly writeBackUntil: number
+  /** A client is shown what is read, or a write is judged by it. What is only good to know nobody need find again. */
+  readonly isBinding: boolean
 }
 
 /** The homes of the other placement while members come or go, by the same levels. */
@@ -97,6 +99,7 @@ export function planFor(
     sloppy: options.sloppy ?? settings.sloppy,
     deadlineAt,
     writeBackUntil: deadlineAt,
+    isBinding: true,
   }
 }
 

@@ -141,7 +141,7 @@ interface Asked extends Mark {
 /** What is only good to know must leave the write its time. */
 function inHalfTheTime(plan: Plan, now: number): Plan {
   const { writeBackUntil } = asBase(plan, now)
-  return { ...plan, deadlineAt: writeBackUntil, writeBackUntil }
+  return { ...plan, deadlineAt: writeBackUntil, writeBackUntil, isBinding: false }
 }
 
 /**

@@ -93,7 +93,9 @@ export async function read(
     const isReplaced = digest !== now?.membersDigest || plan.ring !== now?.ring
     const isStrictHere = wanted && !unclear && !isOvertaken && !isReplaced
     const isHeldThere =
-      !isStrictHere || plan.others === null || (await holdThere(parts, plan, plan.others, result, view))
+      !isStrictHere ||
+      plan.others === null ||
+      (plan.isBinding && (await holdThere(parts, plan, plan.others, result, view)))
     const guarantee = readGuarantee({
       n: plan.n,
       requestR: plan.r,

@@ -112,3 +112,30 @@ test('where nothing is found in half of the time the place is told, so that the 
   nowMs = 0
   expect(await listed(10, nothing, { cursor: cursorOf(first) }, clock)).toMatchObject({ keys: [], more: false })
 })
+
+// Found by seed 570601.
+test('a listing that begins anew because members have changed has the time that is left, no more', async () => {
+  const { directory } = (await memoryHomes(['x', 'y', 'z']))[0]!
+  let nowMs = 0
+  const deadlines: number[] = []
+  const parts: Partial<ListingParts> = {
+    directory: () => ({ ...directory, membersDigest: `as of ${nowMs}` }),
+    notServing: () => null,
+    clock: { ...STILL_CLOCK, monotonic: () => nowMs },
+    replicas: { reachable: () => true } as unknown as Replicas,
+    askHome: async (_member, _ask, deadlineAt) => {
+      deadlines.push(deadlineAt)
+      nowMs++
+      return null
+    },
+  }
+  const outcome = await list(parts as ListingParts, {
+    bucket: 'b',
+    prefix: '',
+    limit: 10,
+    cursor: null,
+    timeoutMs: 1000,
+  })
+  expect(outcome.type).toBe('quorum-not-met')
+  expect(Math.max(...deadlines)).toBe(1000)
+})

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
 import { HybridClock } from '../../src/core/causality/hybrid-clock.ts'
-import { planFor } from '../../src/coordinator/plan.ts'
+import { type Plan, planFor } from '../../src/coordinator/plan.ts'
 import { read } from '../../src/coordinator/reading.ts'
 import type { ReadAnswer, WriteAnswer } from '../../src/coordinator/replica-answers.ts'
 import type { Replicas } from '../../src/coordinator/replicas.ts'
@@ -13,47 +13,74 @@ import { SimulatedProcess } from '../../src/simulator/simulated-process.ts'
 import { VirtualTime } from '../../src/simulator/virtual-clock.ts'
 import { A, B, memoryHomes, version, write } from '../replica/memory-home.ts'
 
-// Found by a review: it waited for its own disk, which was full, until its time was over, and then could not ask again.
-test('it asks again as soon as one says so, whoever else has not answered', async () => {
+type Played = Pick<Replicas, 'read' | 'write' | 'reachable' | 'onChange'>
+
+/** A read at R=2 through x, of the homes x, y and z. */
+async function stage() {
   const time = new VirtualTime()
   const { clock } = new SimulatedProcess(time, 'x')
   const { directory } = (await memoryHomes(['x', 'y', 'z']))[0]!
   const plan = planFor(directory, { bucket: 'b', key: 'k', timeoutMs: 4000, r: 2 }, clock.monotonic())
   invariant(!('badQuorum' in plan), 'a plan')
+  const parts = { directory: () => directory, clock, hybrid: new HybridClock(), random: new SeededRandom(1) }
+  const how = { hedgeMs: 100, readAllRate: 0, readRepair: true, onReadRepair: () => {} }
+  const readFrom = (replicas: Played, by: Plan, mustInclude: DotSet | null = null): ReturnType<typeof read> =>
+    time.settle(read({ ...parts, ...how, replicas: replicas as Replicas }, by, mustInclude, null))
+  return { time, plan, readFrom }
+}
+
+// Found by a review: it waited for its own disk, which was full, until its time was over, and then could not ask again.
+test('it asks again as soon as one says so, whoever else has not answered', async () => {
+  const { time, plan, readFrom } = await stage()
   const dots = [A, B].map((life) => ({ life, counter: 1 }))
   const [mine, theirs] = dots.map((dot) => write(version(dot, `by ${dot.life}`)))
   const newer = write(version({ life: B, counter: 2 }, 'newer'), DotSet.of(...dots))
   let hasMovedOn = false
-  const replicas: Pick<Replicas, 'read' | 'write' | 'reachable' | 'onChange'> = {
+  const replicas: Played = {
     reachable: () => true,
     onChange: () => () => {},
     read: (member, _question, deadlineAt, done) => {
       if (time.now >= deadlineAt) return done({ type: 'unreachable' })
-      const view = hasMovedOn ? newer : member === directory.self ? mine! : theirs!
+      const view = hasMovedOn ? newer : member === plan.self ? mine! : theirs!
       const said: ReadAnswer = { type: 'answered', view, same: false, missing: DotSet.empty(), filling: false, time: 1 }
       void Promise.resolve().then(() => done(said))
     },
     write: (member, _write, _hintFor, _deadlineAt, done) => {
-      if (member === directory.self) return
+      if (member === plan.self) return
       hasMovedOn = true
       const facts = { stored: false, durable: true, heldLive: true, siblings: 1, context: null, filling: false }
       const said: WriteAnswer = { type: 'written', refused: dots, ...facts }
       void Promise.resolve().then(() => done(said))
     },
   }
-  const result = await time.settle(
-    read(
-      {
-        ...{ directory: () => directory, replicas: replicas as Replicas, clock, hybrid: new HybridClock() },
-        ...{ random: new SeededRandom(1), hedgeMs: 100, readAllRate: 0, readRepair: true, onReadRepair: () => {} },
-      },
-      plan,
-      null,
-      null,
-    ),
-  )
+  const result = await readFrom(replicas, plan)
   expect(result).toMatchObject({ type: 'read', view: newer })
   expect(time.now).toBeLessThan(1000)
+})
+
+// Found by seed 731938.
+test('where all that a stand-in shows is long gone, the answer counts homes alone', async () => {
+  const { time, plan, readFrom } = await stage()
+  const dot = { life: A, counter: 1 }
+  const wanted = DotSet.of({ life: B, counter: 1 })
+  const replicas: Played = {
+    reachable: (member) => member !== 'z',
+    onChange: () => () => {},
+    read: (member, _question, _deadlineAt, done) => {
+      const view = member === 'stand-in' ? write(version(dot, 'deleted and collected')) : null
+      // The slow home alone has all that the client has seen.
+      const missing = member === 'y' ? DotSet.empty() : wanted
+      time.after(member === 'y' ? 200 : 1, () =>
+        done({ type: 'answered', view, same: false, missing, filling: false, time: 1 }),
+      )
+    },
+    write: (_member, _write, _hintFor, _deadlineAt, done) => {
+      const facts = { stored: false, durable: true, heldLive: false, siblings: 0, context: null, filling: false }
+      time.after(1, () => done({ type: 'written', refused: [dot], ...facts }))
+    },
+  }
+  const result = await readFrom(replicas, { ...plan, fallbacks: ['stand-in'] }, wanted)
+  expect(result).toMatchObject({ view: { versions: [] }, replied: 2, hinted: 0 })
 })
 
 test.each([
@@ -65,16 +92,12 @@ test.each([
 ])(
   'while homes move, no more of $others than needed are told of it',
   async ({ others: next, silent, asked, withinMs }) => {
-    const time = new VirtualTime()
-    const { clock } = new SimulatedProcess(time, 'x')
-    const { directory } = (await memoryHomes(['x', 'y', 'z']))[0]!
-    const settled = planFor(directory, { bucket: 'b', key: 'k', timeoutMs: 4000, r: 2 }, clock.monotonic())
-    invariant(!('badQuorum' in settled), 'a plan')
+    const { time, plan: settled, readFrom } = await stage()
     const others = { homes: next, r: 2, w: 2, bucketR: 2, bucketW: 2 }
     const plan = { ...settled, homes: ['y', 'z', 'q'], others }
     const view = write(version({ life: A, counter: 1 }, 'value'))
     const told: string[] = []
-    const replicas: Pick<Replicas, 'read' | 'write' | 'reachable' | 'onChange'> = {
+    const replicas: Played = {
       reachable: () => true,
       onChange: () => () => {},
       read: (_member, { expect: known }, _deadlineAt, done) =>
@@ -90,9 +113,7 @@ test.each([
         else if (!silent.includes(member)) time.after(1, tell)
       },
     }
-    const parts = { directory: () => directory, replicas: replicas as Replicas, clock, hybrid: new HybridClock() }
-    const how = { random: new SeededRandom(1), hedgeMs: 100, readAllRate: 0, readRepair: true, onReadRepair: () => {} }
-    expect(await time.settle(read({ ...parts, ...how }, plan, null, null))).toMatchObject({ guarantee: 'strict' })
+    expect(await readFrom(replicas, plan)).toMatchObject({ guarantee: 'strict' })
     expect(told).toEqual(asked)
     expect(time.now).toBeLessThan(withinMs)
   },

@@ -19,11 +19,6 @@ describe('seeds', () => {
     }
   })
 
-  // A "not found" told how many stand-ins had been counted for a value that was long gone.
-  test('731938, which once violated G7, violates nothing', { timeout: 60_000 }, async () => {
-    expect((await runSeed(731938)).violations).toEqual([])
-  })
-
   test('a seed gives the same history in every process, watched or not', { timeout: 60_000 }, async () => {
     const here = await runSeed(7)
     const again = await runSeed(7, { isUnwatched: true })

@@ -1,10 +1,10 @@
 // Nodes are started again and again, for years, and what clocks and contexts say does not grow with it (core/membership/eras.ts).
 
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { formatDot } from '../../../src/core/causality/dot.ts'
 import type { GetOutcome } from '../../../src/coordinator/operations.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
-import { Story } from './story.ts'
+import { nodeOf, Story } from './story.ts'
 
 /** 10,000 of them take some ten minutes. */
 const RESTARTS = Number(process.env['RESTARTS'] ?? 60)
@@ -85,4 +85,47 @@ test('who comes, and who comes back with an empty disk, takes over what was clos
   await story.until(() => cluster.hosts.every((host) => eraOn(host) > era + 4))
   for (const host of [r1, fourth])
     for (let i = 0; i < 5; i++) expect(await story.shows(host, {}, `key ${i}`)).toEqual([`value ${i}`])
+})
+
+// Found by seed 1019: stand-ins take nothing of a life that is being closed, and it stays so while homes are away.
+describe('sent again three eras later, with two homes away', () => {
+  async function later(first: (story: Story) => Promise<unknown>): Promise<Story> {
+    const timings = { eraMsMin: 2000, collectionIntervalMs: 600_000 }
+    const story = await Story.begin({ partitions: 1, limits: { endedLivesMax: -1000 }, timings })
+    const era = eraOn(story.r0)
+    await first(story)
+    await story.until(() => story.cluster.hosts.every((host) => eraOn(host) === era + 3))
+    await story.kill(story.r1, story.r2)
+    return story
+  }
+
+  test('a PUT succeeds as the first did, and is one value', async () => {
+    const once = { idempotencyKey: 'once' }
+    const story = await later((first) => first.write(first.r0, 'tea', once))
+    expect(await story.put(story.r0, 'tea', once)).toMatchObject({ type: 'stored', created: true, siblings: 1 })
+    await story.restart(story.r1, story.r2)
+    await story.untilNoHints()
+    expect(await story.shows(story.r1, { r: 'all' })).toEqual(['tea'])
+  })
+
+  test.each(['siblings', 'lww'] as const)('a PUT that was overwritten stays so: %s', async (conflict) => {
+    const once = { idempotencyKey: 'once' }
+    const story = await later(async (first) => {
+      await first.cluster.time.settle(nodeOf(first.r0).putBucket('kitchen', { conflict }))
+      await first.write(first.r0, 'coffee', { context: await first.write(first.r0, 'tea', once) })
+    })
+    await story.write(story.r0, 'tea', once)
+    await story.restart(story.r1, story.r2)
+    await story.untilNoHints()
+    expect(await story.shows(story.r1, { r: 'all' })).toEqual(['coffee'])
+  })
+
+  test('a DELETE succeeds', async () => {
+    const { cluster, r0 } = await later(async (first) => {
+      await first.write(first.r0, 'tea')
+      await first.delete(first.r0)
+    })
+    const again = nodeOf(r0).coordinator.delete({ bucket: 'kitchen', key: 'kettle', r: 1, timeoutMs: 4000 })
+    expect(await cluster.time.settle(again)).toMatchObject({ type: 'deleted', receipt: { superseded: 0 } })
+  })
 })
