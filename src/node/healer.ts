@@ -48,6 +48,12 @@ interface PeerRounds {
 /** A message may hold figures, so that each is another one: so many of one peer are logged. */
 const TOLD_MAX = 8
 
+/**
+ * Newcomers are mostly started together, and come some heartbeats apart. A round ends with the word that closes the set of changes: whoever
+ * came after it would need a transition of his own, and much would move twice.
+ */
+const NEWCOMERS_BEATS = 4
+
 const HEALING_FRAMES = [
   'request.compare',
   'request.exchange',
@@ -81,7 +87,7 @@ export class Healer {
   }
 
   begin(background: Background): void {
-    const { options, links, collection, filling, movingOut, closingLives } = this.#parts
+    const { options, links, collection, filling, movingOut, closingLives, directory } = this.#parts
     const { timings, healing } = options
     this.#begunAt = options.clock.monotonic()
     if (healing.handoff) {
@@ -96,8 +102,11 @@ export class Healer {
     background.every('moving out', timings.heartbeatMs, (signal) => movingOut.pass(signal))
     if (healing.antiEntropy) {
       background.every('anti-entropy', timings.antiEntropyIntervalMs, async () => void (await this.#roundWithAll()))
+      let beatsWithNewcomers = 0
       background.every('filling', timings.heartbeatMs, async () => {
-        if (filling.isActive) await this.#roundWithAll()
+        beatsWithNewcomers = directory().ring.hasNewcomers ? beatsWithNewcomers + 1 : 0
+        const mayMoreCome = beatsWithNewcomers > 0 && beatsWithNewcomers <= NEWCOMERS_BEATS && !filling.isOfStorage
+        if (filling.isActive && !mayMoreCome) await this.#roundWithAll()
       })
       background.every('closing lives', timings.heartbeatMs, async () => {
         // Not for ever while somebody is away: the era cannot end without him.

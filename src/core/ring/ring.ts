@@ -59,6 +59,11 @@ export class Ring {
     return this.#history.length
   }
 
+  /** Somebody is to hold data who holds none yet. */
+  get hasNewcomers(): boolean {
+    return this.members.length > (this.#history.at(-1)?.holders.length ?? 0)
+  }
+
   /** What was computed for the replication factors in use, by these: see `placementBytes`. */
   get placements(): ReadonlyMap<number, Buffer> {
     const inUse = [...this.#homes.keys()].filter((n) => this.#homes[n] !== undefined)

@@ -6,6 +6,7 @@ import { MemberTable } from '../../../src/core/membership/member-table.ts'
 import type { Change } from '../../../src/core/membership/changes.ts'
 import type { Transitions } from '../../../src/core/membership/transitions.ts'
 import type { MembersOutcome } from '../../../src/node/api.ts'
+import { DEFAULT_TIMINGS } from '../../../src/node/options.ts'
 import { type Host, SimulatedCluster } from '../../../src/simulator/simulated-cluster.ts'
 import { nodeOf, Story } from './story.ts'
 
@@ -62,6 +63,35 @@ test.each([1, 2, 3, 4])('while two newcomers join three nodes every write succee
   for (let i = 0; cluster.isChanging || !newcomers.every(({ serving }) => serving); i++)
     outcomes.add((await story.put(r0, `${i}`, {}, `key ${i % 100}`)).type)
   expect([...outcomes]).toEqual(['stored'])
+})
+
+// Found by torture: its look for earlier attempts first brought the old value to the new homes, and waited for their disks.
+test('while homes move, a write under an idempotency key sends nothing but itself', async () => {
+  // Nobody is filled, so the change stays under way.
+  const story = await Story.begin({ nodes: 3, healing: { antiEntropy: false } })
+  const { cluster, r0 } = story
+  const contexts: CausalContext[] = []
+  for (let i = 0; i < 20; i++) contexts.push(await story.write(r0, 'old', { w: 'all' }, `key ${i}`))
+  for (const newcomer of [cluster.add(), cluster.add()]) cluster.start(newcomer)
+  await story.until(() => cluster.hosts.every((host) => host.serving && changeAt(host)?.changes.length === 2))
+  const sent = vi.spyOn(r0.node!.rooms!.replicas, 'write')
+  for (const [i, context] of contexts.entries()) {
+    const outcome = await story.put(r0, 'new', { context, idempotencyKey: 'once' }, `key ${i}`)
+    expect(outcome).toMatchObject({ type: 'stored', receipt: { guarantee: 'strict' } })
+  }
+  expect(new Set(sent.mock.calls.map(([, { intent }]) => intent))).toEqual(new Set(['client']))
+})
+
+// Found by torture: the first came alone, and was given what he had to hand on to the others right afterwards.
+test('newcomers that are started a moment apart come with one transition', async () => {
+  const story = await Story.begin({ nodes: 3, timings: DEFAULT_TIMINGS })
+  const { cluster, r0 } = story
+  for (let i = 0; i < 3; i++) {
+    cluster.start(cluster.add())
+    await cluster.time.runFor(600)
+  }
+  await story.until(() => changeAt(r0)?.rosters.at(-1)?.holders.length === 6)
+  expect(changeAt(r0)?.rosters.map(({ holders }) => holders.length)).toEqual([3, 6])
 })
 
 test('a cluster of one may change its zone, and grow', async () => {
