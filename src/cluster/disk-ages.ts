@@ -35,6 +35,6 @@ export class DiskAges {
   /** By the word of who said this hello, since. */
   note(hello: HelloFrame, synced: number): void {
     const known = this.#known.get(hello.name)
-    if (known?.run === incarnationOf(hello)) known.synced = Math.max(known.synced, synced)
+    if (known && synced > known.synced && known.run === incarnationOf(hello)) known.synced = synced
   }
 }

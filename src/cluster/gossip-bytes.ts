@@ -13,6 +13,8 @@ const ACCUSERS_MAX = 8
 const INCARNATION_MAX = 2 ** 48
 /** Far more than a table of the most members takes; a few bytes could otherwise become any number. */
 export const NEWS_BYTES_MAX: number = 4 << 20
+/** Unpacked. A table takes up to some hundred times its bytes in memory. */
+const REMEMBERED_BYTES_MAX = 8 << 10
 
 /** Most news are some hundred bytes: to clear the memory that zlib takes by default costs more than to pack them. */
 const SMALL = { chunkSize: 1024 }
@@ -47,9 +49,11 @@ export function decodeGossip(bytes: Uint8Array): {
   return { rumours, news: reader.raw(reader.remaining) }
 }
 
-/** Everybody hears the same from several others. Throws `MalformedBytes`. */
-export const unpackNews: (packed: Uint8Array) => MemberTable = memoByBytes(8, (packed) =>
-  MemberTable.decode(inflated(packed)),
+/** While all say their words, the same few come in turns. Throws `MalformedBytes`. */
+export const unpackNews: (packed: Uint8Array) => MemberTable = memoByBytes(
+  8,
+  (packed) => MemberTable.decode(inflated(packed)),
+  (news) => news.encode().length <= REMEMBERED_BYTES_MAX,
 )
 
 function readRumour(reader: ByteReader): Rumour {

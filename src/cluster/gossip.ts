@@ -52,6 +52,8 @@ export class Gossip {
   #old: MemberTable | null = null
   /** Null: not packed yet. Most are overtaken by the next before anybody is told. */
   #news: Uint8Array | null = NOTHING
+  /** The last that came, and is in the table. */
+  #heard: Uint8Array = NOTHING
   #changedAt = 0
   /** New ones, which nobody is known to have. */
   #hasRumours = false
@@ -91,7 +93,10 @@ export class Gossip {
     try {
       const { rumours, news } = decodeGossip(bytes)
       for (const rumour of rumours) detector.hear(rumour, clock.monotonic())
-      if (news.length > 0) receive(from, unpackNews(news))
+      // Everybody hears the same from several others.
+      const isKnown = [NOTHING, this.#news ?? NOTHING, this.#heard].some((known) => Buffer.compare(known, news) === 0)
+      if (!isKnown) receive(from, unpackNews(news))
+      if (!isKnown) this.#heard = Buffer.from(news)
     } catch (error) {
       if (error instanceof MalformedBytes) throw new QuorateError('protocol', error.message, { cause: error })
       throw error

@@ -18,7 +18,7 @@ export function encodeTable(table: Table): Buffer {
 }
 
 /** A hundred members that link up say one and the same. Throws `MalformedBytes`. */
-export const decodeTable: (bytes: Uint8Array) => Table = memoByBytes(4, decoded)
+export const decodeTable: (bytes: Uint8Array) => Table = memoByBytes(1, decoded)
 
 function decoded(bytes: Uint8Array): Table {
   const body = bytes.subarray(1)

@@ -26,15 +26,22 @@ export function memoByText<R extends object | string>(
   }
 }
 
-/** Of the last `countMax` different byte strings, which should be few: all are looked through. The caller may use its bytes again. */
-export function memoByBytes<R>(countMax: number, compute: (bytes: Uint8Array) => R): (bytes: Uint8Array) => R {
+/**
+ * Of the last `countMax` different byte strings, which should be few: all are looked through. The caller may use its bytes again.
+ * Only what `isSmall` is kept.
+ */
+export function memoByBytes<R>(
+  countMax: number,
+  compute: (bytes: Uint8Array) => R,
+  isSmall: (result: R) => boolean = () => true,
+): (bytes: Uint8Array) => R {
   const results: { readonly bytes: Buffer; readonly result: R }[] = []
   return (bytes) => {
     const known = results.findLast((one) => one.bytes.length === bytes.length && one.bytes.equals(bytes))
     if (known) return known.result
     const copy = Buffer.from(bytes)
     const result = compute(copy)
-    if (results.push({ bytes: copy, result }) > countMax) results.shift()
+    if (isSmall(result) && results.push({ bytes: copy, result }) > countMax) results.shift()
     return result
   }
 }

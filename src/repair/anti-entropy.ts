@@ -148,7 +148,7 @@ export class AntiEntropy {
         left.length = 0
       }
     }
-    const ends = await Promise.allSettled(Array.from({ length: EXCHANGES_AT_ONCE }, worker))
+    const ends = await Promise.allSettled(partitions.slice(0, EXCHANGES_AT_ONCE).map(worker))
     const failed = ends.find((end) => end.status === 'rejected')
     if (failed) throw failed.reason
     return merged

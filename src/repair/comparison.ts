@@ -8,6 +8,7 @@ import type { DotSet } from '../core/causality/dot-set.ts'
 import { hash64, hexOf } from '../core/hash64.ts'
 import type { Directory } from '../core/membership/directory.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
+import { WordHash } from '../core/word-hash.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { PartitionIndexes } from '../replica/partition-index.ts'
 import type { Storage } from '../storage/storage.ts'
@@ -40,13 +41,14 @@ export async function entriesFor(
   const entries = new Map<PartitionId, string>()
   for (const partition of shared) {
     if (turns.isOver(WORK.partition)) await turns.next()
-    await treeMade(indexes, partition, turns)
+    if (!indexes.prepare(partition, 0)) await treeMade(indexes, partition, turns)
     const clock = storage.clockOf(partition)
-    const root = indexes.tree(partition).rootHex
+    const { root } = indexes.tree(partition)
     if (clock.isEmpty && storage.memtable.count(partition) === 0) continue
-    const writer = new ByteWriter(64)
-    clock.encode(writer)
-    entries.set(partition, hexOf(hash64(`${root}${writer.finish().toString('latin1')}`)))
+    const hash = new WordHash()
+    hash.add(root.hi, root.lo)
+    clock.hashInto(hash)
+    entries.set(partition, hexOf(hash.finish()))
     onEntry(partition, clock)
   }
   return entries

@@ -1,6 +1,7 @@
 // What a transition asks of one member, step by step; that nothing is lost whatever happens is the model's.
 
 import { expect, test } from 'vitest'
+import { ByteReader, ByteWriter } from '../../../src/core/bytes.ts'
 import type { Change } from '../../../src/core/membership/changes.ts'
 import { Transitions } from '../../../src/core/membership/transitions.ts'
 
@@ -24,6 +25,27 @@ function settled(from: Transitions): Transitions {
   for (let words = 0; now.step !== 'settled' && words < 50; words++) for (const name of now.parties) now = now.say(name)
   return now
 }
+
+// Found by torture: every word worked out all rosters anew, and a change took the longer the more there had been.
+test('what is settled is worked out once, also where it comes in bytes', () => {
+  let before = founded('a', 'b', 'c')
+  for (let weight = 2; weight < 20; weight++) before = settled(before.propose('a', set(weight)))
+  const writer = new ByteWriter()
+  before.propose('a', join).write(writer)
+  const after = before.merge(Transitions.read(new ByteReader(writer.finish())))
+  expect(after.step).toBe('gathering')
+  expect(after.rosters.at(-1)).toBe(before.rosters.at(-1))
+})
+
+test('two histories from the same founders do not mix', () => {
+  const [light, heavy] = [2, 3].map((weight) => settled(founded('a', 'b', 'c').propose('a', set(weight)))) as [
+    Transitions,
+    Transitions,
+  ]
+  const weights = [light, heavy, light].map((one) => one.propose('a', join).next.holders[2]?.weight)
+  expect(weights).toEqual([2, 3, 2])
+  expect(light.isOneWith(heavy)).toBe(false)
+})
 
 // The following were found by a review.
 test('of traits that were asked for one after the other the last ones stay, also where one comes again', () => {
