@@ -17,6 +17,8 @@ export interface CrashPointsOptions {
   readonly jobs: number
   /** Of each workload at most so many. */
   readonly most: number
+  /** Of what a crash may leave, at each point. */
+  readonly variantsMax: number
   /** All when empty. */
   readonly workloads: readonly string[]
   readonly json: boolean
@@ -73,7 +75,7 @@ export async function crashEverywhere(options: CrashPointsOptions): Promise<numb
   const results: WorkloadResult[] = []
   for (const workload of options.workloads.length > 0 ? options.workloads : CRASH_WORKLOADS) {
     const { operations, figures } = await judge.survey(workload)
-    const points = await judge.points(workload, options.most)
+    const points = await judge.points(workload, options.most, options.variantsMax)
     const failures = await judged(workload, points.map(nameOf), options)
     const variants = new Set(points.map(({ variant }) => variant)).size
     const result = { workload, figures, operations: operations.length, variants, points: points.length, failures }

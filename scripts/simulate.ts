@@ -18,7 +18,7 @@ import { drawSeed, isDetail, shrinkSeed } from './shrink.ts'
 const USAGE = `simulate --seeds A..B | --hours H [--from N] | --seed N [--trace | --shrink] [--verify] [--jobs N] [--stop-first] [--json]
 simulate --mutant NAME, with any of these
 simulate --merge FILE [--seeds A..B | --seed N]
-simulate --crash-points [--workload NAME] [--sample N] [--point NAME] [--jobs N] [--json]
+simulate --crash-points [--workload NAME] [--variants N] [--sample N] [--point NAME] [--jobs N] [--json]
 
   --seeds A..B   run these seeds (default 1..300)
   --hours H      run seeds until H hours of clusters' time were simulated
@@ -42,6 +42,7 @@ simulate --crash-points [--workload NAME] [--sample N] [--point NAME] [--jobs N]
 
   --crash-points  fixed workloads (${CRASH_WORKLOADS.join(', ')}), crashed at every operation of a disk
   --workload NAME one of them
+  --variants N    before and after every operation only so many of the states that a crash may leave (default: all, up to 10)
   --sample N      of each at most so many crashes
   --point NAME    one crash again, as a failure prints it
 `
@@ -50,7 +51,7 @@ const MANY = ['verify', 'jobs', 'stop-first', 'stop-at', 'json']
 
 /** The first of these that is asked for is done, and takes these options; others would be passed over in silence. */
 const TAKES: Readonly<Record<string, readonly string[]>> = {
-  'crash-points': ['workload', 'sample', 'point', 'jobs', 'json'],
+  'crash-points': ['workload', 'variants', 'sample', 'point', 'jobs', 'json'],
   merge: ['seed', 'seeds'],
   shrink: ['seed', 'html', 'guarantee', 'tries'],
   html: ['seed'],
@@ -97,6 +98,7 @@ async function main(args: readonly string[]): Promise<number> {
         merge: { type: 'string' },
         'crash-points': { type: 'boolean' },
         workload: { type: 'string' },
+        variants: { type: 'string' },
         sample: { type: 'string' },
         point: { type: 'string' },
       },
@@ -121,6 +123,7 @@ async function main(args: readonly string[]): Promise<number> {
     return crashEverywhere({
       jobs,
       most: values.sample === undefined ? Infinity : wholeNumber('sample', values.sample, 1, USAGE),
+      variantsMax: values.variants === undefined ? Infinity : wholeNumber('variants', values.variants, 1, USAGE),
       workloads: workload === undefined ? [] : [workload],
       json: values.json === true,
     })

@@ -30,13 +30,13 @@ export async function inMutant<T>(
 ): Promise<T> {
   const copy = mkdtempSync(join(tmpdir(), 'quorate-mutant-'))
   const children = new Set<ChildProcess>()
-  // A signal ends a process without its `finally`.
-  const stop = (signal: NodeJS.Signals): void => {
-    for (const child of children) child.kill(signal)
+  // A signal ends a process without its `finally`, and without those of other copies.
+  const clean = (): void => {
+    for (const child of children) child.kill()
     rmSync(copy, { recursive: true, force: true })
-    process.exit(128 + constants.signals[signal])
   }
-  process.on('SIGINT', stop).on('SIGTERM', stop)
+  const stop = (signal: NodeJS.Signals): void => process.exit(128 + constants.signals[signal])
+  process.on('SIGINT', stop).on('SIGTERM', stop).on('exit', clean)
   try {
     for (const part of ['src', 'scripts', 'package.json'])
       cpSync(join(root, part), join(copy, part), { recursive: true })
@@ -64,7 +64,7 @@ export async function inMutant<T>(
       return { child, status }
     })
   } finally {
-    process.off('SIGINT', stop).off('SIGTERM', stop)
-    rmSync(copy, { recursive: true, force: true })
+    process.off('SIGINT', stop).off('SIGTERM', stop).off('exit', clean)
+    clean()
   }
 }

@@ -45,7 +45,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'placement-retired-before-others-know',
-    guarantee: 'G1, G9',
+    guarantee: 'G1, G9, G12',
     edits: [
       edit(
         'core/membership/transitions.ts',
@@ -123,7 +123,7 @@ export const MUTANTS: readonly Mutant[] = [
       edit(
         'coordinator/write-round.ts',
         'if (!sloppy || this.#standIns?.has(home)',
-        'if (sloppy || this.#standIns?.has(home)',
+        'if (true || this.#standIns?.has(home)',
       ),
     ],
   },

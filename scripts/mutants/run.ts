@@ -10,10 +10,11 @@ import { readArguments, refuse, wholeNumber } from '../command-line.ts'
 import { inMutant, NoLongerFits, type RunScript } from './copy.ts'
 import { type Mutant, MUTANTS } from './list.ts'
 
-const USAGE = `npm run mutants [-- [--from SEED] [--seeds COUNT] [--no-clean] NAME…]
+const USAGE = `npm run mutants [-- [--from SEED] [--seeds COUNT] [--jobs N] [--no-clean] NAME…]
 
   --from SEED    the first seed that is run (default 1)
   --seeds COUNT  of each mutant at most so many (default 300)
+  --jobs N       processes side by side (default 2)
   --no-clean     do not run the whole sources on the same seeds
 
 mutants: ${MUTANTS.map(({ name }) => name).join(', ')}`
@@ -33,12 +34,16 @@ interface Verdict {
   readonly problem: string | null
 }
 
+/** What was seen says nothing of the seeds that did not run. */
+class NotAllRan extends Error {}
+
 const { values: flags, positionals: names } = readArguments(
   {
     allowPositionals: true,
     options: {
       from: { type: 'string', default: '1' },
       seeds: { type: 'string', default: '300' },
+      jobs: { type: 'string', default: '2' },
       'no-clean': { type: 'boolean', default: false },
     },
   },
@@ -46,20 +51,16 @@ const { values: flags, positionals: names } = readArguments(
 )
 const from = wholeNumber('from', flags.from, 0, USAGE)
 const last = from + wholeNumber('seeds', flags.seeds, 1, USAGE) - 1
+const jobs = wholeNumber('jobs', flags.jobs, 1, USAGE)
 const unknown = names.filter((name) => !MUTANTS.some((mutant) => mutant.name === name))
 if (unknown.length > 0) refuse(`no such mutant: ${unknown.join(', ')}`, USAGE)
 process.exitCode = await main(MUTANTS.filter(({ name }) => names.length === 0 || names.includes(name)))
 
 async function main(mutants: readonly Mutant[]): Promise<number> {
-  const verdicts: Verdict[] = []
-  for (const mutant of mutants) {
-    const verdict = await judge(mutant)
-    verdicts.push(verdict)
-    process.stderr.write(`${verdicts.length}/${mutants.length} ${mutant.name}: ${outcomeOf(verdict)}\n`)
-  }
+  const verdicts = await judgeAll(mutants)
   const table = new Table({
     head: ['mutant', 'breaks', 'caught by', 'simulated min', 'seed'],
-    style: { head: [], border: [] },
+    style: { head: [], border: [], compact: true },
   })
   for (const { mutant, caught, simulatedMinutes, seed, problem } of verdicts)
     table.push([
@@ -82,6 +83,22 @@ async function main(mutants: readonly Mutant[]): Promise<number> {
   return good.length === verdicts.length && isSoon && isClean ? 0 : 1
 }
 
+/** Side by side, each in one process: most are caught before a second one would have become fast. */
+async function judgeAll(mutants: readonly Mutant[]): Promise<Verdict[]> {
+  const verdicts: Verdict[] = []
+  const waiting = mutants.entries()
+  let judged = 0
+  const work = async (): Promise<void> => {
+    for (const [place, mutant] of waiting) {
+      const verdict = await judge(mutant, Math.ceil(jobs / mutants.length))
+      verdicts[place] = verdict
+      process.stderr.write(`${++judged}/${mutants.length} ${mutant.name}: ${outcomeOf(verdict)}\n`)
+    }
+  }
+  await Promise.all(Array.from({ length: jobs }, work))
+  return verdicts
+}
+
 function guaranteesOf(mutant: Mutant): string[] {
   return mutant.guarantee.split(', ')
 }
@@ -95,11 +112,11 @@ function outcomeOf({ seed, caught, problem }: Verdict): string {
   return problem ?? (seed === null ? 'NOT CAUGHT' : `${caught.join(', ')} in seed ${seed}`)
 }
 
-async function judge(mutant: Mutant): Promise<Verdict> {
+async function judge(mutant: Mutant, workers: number): Promise<Verdict> {
   const none = { mutant, caught: [], seed: null, simulatedMinutes: 0, problem: null }
   try {
     const broken = guaranteesOf(mutant)
-    const results = await inMutant(root, mutant, (run) => resultsOf(run, last, broken))
+    const results = await inMutant(root, mutant, (run) => resultsOf(run, last, broken, workers))
     const first = (result: SeedResult): Violation | undefined =>
       result.violations.find(({ guarantee }) => broken.includes(guarantee))
     const bad = results.find(first)
@@ -113,13 +130,16 @@ async function judge(mutant: Mutant): Promise<Verdict> {
   }
 }
 
-/** What was seen says nothing of the seeds that did not run. */
-class NotAllRan extends Error {}
-
 /** Until one of these guarantees is violated, in the order of seeds. Rejects with `NotAllRan` where one before that is missing. */
-async function resultsOf(run: RunScript, through: number, guarantees: readonly string[]): Promise<SeedResult[]> {
+async function resultsOf(
+  run: RunScript,
+  through: number,
+  guarantees: readonly string[],
+  workers: number,
+): Promise<SeedResult[]> {
   const stop = guarantees.length === 0 ? [] : ['--stop-at', guarantees.join(',')]
-  const { child, status } = run('scripts/simulate.ts', ['--seeds', `${from}..${through}`, ...stop, '--json'], 'pipe')
+  const args = ['--seeds', `${from}..${through}`, '--jobs', String(workers), ...stop, '--json']
+  const { child, status } = run('scripts/simulate.ts', args, 'pipe')
   let output = ''
   child.stdout?.on('data', (bytes: Buffer) => (output += bytes.toString()))
   const ended = await status
@@ -133,7 +153,7 @@ async function resultsOf(run: RunScript, through: number, guarantees: readonly s
 }
 
 async function wholeSourcesPass(through: number): Promise<boolean> {
-  const results = await inMutant(root, null, (run) => resultsOf(run, through, []))
+  const results = await inMutant(root, null, (run) => resultsOf(run, through, [], jobs))
   const bad = results.filter(({ violations }) => violations.length > 0)
   process.stdout.write(
     `the whole sources on seeds ${from}..${through}: ${bad.length === 0 ? 'no violation' : `VIOLATIONS in seed ${bad.map(({ seed }) => seed).join(', ')}`}\n`,

@@ -136,8 +136,12 @@ export class NodeProcess {
       env: { ...serverEnvironment(WITHOUT_SETTINGS), NODE_COMPILE_CACHE: join(dirname(this.plan.logFile), 'compiled') },
     })
     closeSync(log)
+    // One that is paused would not notice that its parent has gone.
+    const wake = (): void => void child.kill('SIGCONT')
+    process.setMaxListeners(0).once('exit', wake)
     const exited = new Promise<Exit>((done) => {
       child.once('exit', (code, signal) => {
+        process.off('exit', wake)
         run.exit = { code, signal }
         done(run.exit)
       })

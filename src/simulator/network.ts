@@ -8,6 +8,7 @@ import type { Connection, Listener, Transport } from '../ports/transport.ts'
 import type { SeededRandom } from './seeded-random.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
 import type { VirtualTime } from './virtual-clock.ts'
+import { type Latency, Way } from './way.ts'
 import { SimulatedConnection } from './wire.ts'
 import type { Delivery } from './wiretap.ts'
 
@@ -35,13 +36,6 @@ export const NO_NETWORK_FAULTS: NetworkFaults = {
   refuse: 0,
   fragment: 0,
   delayMsMax: 0,
-}
-
-export interface Latency {
-  readonly minMs: number
-  /** Mean of the exponential part above the minimum. */
-  readonly meanMs: number
-  readonly bytesPerMs: number
 }
 
 export interface NetworkCounters {
@@ -72,10 +66,7 @@ interface BoundPort {
 export class SimulatedNetwork {
   readonly time: VirtualTime
   readonly #random: SeededRandom
-  /** By direction: what is sent elsewhere changes no chances here. */
-  readonly #randoms = new Map<string, SeededRandom>()
-  /** Delays are a function of direction and moment, so that leaving something out of a history leaves the rest of it in place. */
-  readonly #delays: number
+  readonly #ways = new Map<string, Way>()
   readonly trace: (event: string) => void
   /** Hears what arrives, before whom it is for. */
   onDelivered: ((delivery: Delivery) => void) | null = null
@@ -92,8 +83,6 @@ export class SimulatedNetwork {
   }
   faults: NetworkFaults = NO_NETWORK_FAULTS
   readonly #latency: Latency
-  readonly #extraDelay = new Map<string, number>()
-  readonly #cuts = new Set<string>()
   readonly #bound = new Map<string, BoundPort>()
   readonly #names = new Map<string, readonly string[]>()
   readonly #connections = new Set<SimulatedConnection>()
@@ -103,7 +92,6 @@ export class SimulatedNetwork {
   constructor(options: NetworkOptions) {
     this.time = options.time
     this.#random = options.random
-    this.#delays = options.random.fork('delays').uint32()
     this.trace = options.trace ?? ((): void => {})
     this.#latency = options.latency ?? { minMs: 0.1, meanMs: 0.3, bytesPerMs: 125_000 }
   }
@@ -124,35 +112,32 @@ export class SimulatedNetwork {
 
   /** Nothing passes from one host to the other any more, silently; what is under way is held until `heal`. */
   cut(from: string, to: string): void {
-    const pair = `${from}>${to}`
-    if (this.#cuts.has(pair)) return
-    this.#cuts.add(pair)
+    const way = this.#way(from, to)
+    if (way.isCut) return
+    way.isCut = true
     this.counters.partitions++
-    this.trace(`net cut ${pair}`)
+    this.trace(`net cut ${way.name}`)
   }
 
   heal(from: string, to: string): void {
-    const pair = `${from}>${to}`
-    if (!this.#cuts.delete(pair)) return
-    this.trace(`net heal ${pair}`)
-    for (const connection of this.#connections) if (connection.peer.pair === pair) connection.deliverSoon()
+    const way = this.#way(from, to)
+    if (!way.isCut) return
+    way.isCut = false
+    this.trace(`net heal ${way.name}`)
+    for (const connection of this.#connections) if (connection.peer.way === way) connection.deliverSoon()
   }
 
   healAll(): void {
-    for (const pair of [...this.#cuts]) {
-      const [from = '', to = ''] = pair.split('>')
-      this.heal(from, to)
-    }
+    for (const { from, to } of this.#ways.values()) this.heal(from, to)
   }
 
   isCut(from: string, to: string): boolean {
-    return this.#cuts.has(`${from}>${to}`)
+    return this.#ways.get(`${from}>${to}`)?.isCut === true
   }
 
   /** Slows one direction by that much; 0 ends it. */
   setDelay(from: string, to: string, extraMs: number): void {
-    if (extraMs > 0) this.#extraDelay.set(`${from}>${to}`, extraMs)
-    else this.#extraDelay.delete(`${from}>${to}`)
+    this.#way(from, to).extraDelayMs = extraMs
   }
 
   /**
@@ -164,7 +149,7 @@ export class SimulatedNetwork {
     this.trace(`net crash ${host} ${how}`)
     for (const [address] of [...this.#bound]) if (address.startsWith(`${host}:`)) this.#bound.delete(address)
     for (const connection of [...this.#connections]) {
-      if (connection.host !== host) continue
+      if (connection.way.from !== host) continue
       if (how === 'reset') connection.vanish()
       else connection.fallSilent()
     }
@@ -172,27 +157,14 @@ export class SimulatedNetwork {
 
   /** Breaks all connections between two hosts, in the middle of whatever is under way. */
   resetBetween(a: string, b: string): void {
-    for (const connection of [...this.#connections]) if (connection.pair === `${a}>${b}`) connection.breakNow()
+    for (const connection of [...this.#connections]) if (connection.way === this.#way(a, b)) connection.breakNow()
   }
 
-  /** One way, as it comes: chance and what was set for the pair. */
-  delayMs(from: string, to: string): number {
-    const way = `${from}>${to}`
-    const chance = mixed(this.#delays, way, Math.floor(this.time.now * 1000)) / 2 ** 32
-    const { minMs, meanMs } = this.#latency
-    return minMs - Math.log(1 - chance) * meanMs + (this.#extraDelay.get(way) ?? 0)
-  }
-
-  /** The chances of what happens on the way from one host to another. */
-  randomFor(from: string, to: string): SeededRandom {
-    const way = `${from}>${to}`
-    let random = this.#randoms.get(way)
-    if (!random) this.#randoms.set(way, (random = this.#random.fork(way)))
-    return random
-  }
-
-  transmissionMs(bytes: number): number {
-    return bytes / this.#latency.bytesPerMs
+  #way(from: string, to: string): Way {
+    const name = `${from}>${to}`
+    let way = this.#ways.get(name)
+    if (!way) this.#ways.set(name, (way = new Way(from, to, this.#latency, this.#random)))
+    return way
   }
 
   forget(connection: SimulatedConnection): void {
@@ -223,6 +195,7 @@ export class SimulatedNetwork {
   #connect(host: string, process: SimulatedProcess, address: string, timeoutMs: number): Promise<Connection> {
     return new Promise((resolve, reject) => {
       const remote = address.slice(0, address.lastIndexOf(':'))
+      const [there, back] = [this.#way(host, remote), this.#way(remote, host)]
       let over = false
       const timeout = process.after(timeoutMs, () => {
         over = true
@@ -233,18 +206,18 @@ export class SimulatedNetwork {
         timeout.cancel()
         reject(new QuorateError('unreachable', `ECONNREFUSED ${address}`))
       }
-      if (this.randomFor(host, remote).chance(this.faults.refuse)) {
+      if (there.random.chance(this.faults.refuse)) {
         this.counters.refused++
         this.trace(`net refuse ${host}>${address}`)
-        process.after(this.delayMs(host, remote), refuse)
+        process.after(there.delayMs(this.time.now), refuse)
         return
       }
-      this.time.after(this.delayMs(host, remote), () => {
+      this.time.after(there.delayMs(this.time.now), () => {
         const port = this.#bound.get(address)
         // Like a SYN into a partition: no answer at all.
-        if (!process.alive || this.isCut(host, remote) || this.isCut(remote, host)) return
+        if (!process.alive || there.isCut || back.isCut) return
         if (port === undefined || !port.process.alive) {
-          process.after(this.delayMs(remote, host), refuse)
+          process.after(back.delayMs(this.time.now), refuse)
           return
         }
         // A paused program's kernel completes the handshake; the program sees it when it runs again.
@@ -268,13 +241,13 @@ export class SimulatedNetwork {
     const id = this.#nextConnection++
     this.counters.connections++
     this.trace(`net open #${id} ${host}>${address}`)
-    const near = new SimulatedConnection(this, process, id, host, remote, address)
-    const far = new SimulatedConnection(this, port.process, id, remote, host, `${host}:${50_000 + id}`)
+    const near = new SimulatedConnection(this, process, id, this.#way(host, remote), address)
+    const far = new SimulatedConnection(this, port.process, id, this.#way(remote, host), `${host}:${50_000 + id}`)
     near.peer = far
     far.peer = near
     this.#connections.add(near)
     this.#connections.add(far)
-    const upAt = this.time.now + this.delayMs(remote, host)
+    const upAt = this.time.now + far.way.delayMs(this.time.now)
     near.openedAt = upAt
     port.process.after(0, () => port.accept(far))
     process.at(upAt, () => opened(near))
@@ -289,14 +262,4 @@ export class SimulatedNetwork {
       })
     })
   }
-}
-
-/** A 32-bit word from a key, a text and a number (the finisher of splitmix32). */
-function mixed(key: number, text: string, number: number): number {
-  let word = key
-  for (let i = 0; i < text.length; i++) word = Math.imul(word ^ text.charCodeAt(i), 0x01000193)
-  word = (word + Math.imul(number, 0x9e3779b9)) | 0
-  word = Math.imul(word ^ (word >>> 16), 0x21f0aaad)
-  word = Math.imul(word ^ (word >>> 15), 0x735a2d97)
-  return (word ^ (word >>> 15)) >>> 0
 }

@@ -15,6 +15,7 @@ import { checkExpiry } from './checkers/expiry.ts'
 import { checkFreshness, joinStrictWrite } from './checkers/freshness.ts'
 import { HintsKept } from './checkers/hints.ts'
 import { checkIntact } from './checkers/intact.ts'
+import { checkPlacements } from './checkers/placements.ts'
 import { checkReadReceipt, checkWriteReceipt } from './checkers/receipts.ts'
 import { checkSiblings } from './checkers/siblings.ts'
 import { homesOf } from './holdings.ts'
@@ -68,6 +69,7 @@ export class Observation {
     this.#copies.tick(isWhole)
     this.#hints.tick(isWhole)
     this.#collected.tick(isWhole)
+    checkPlacements(this.#world)
   }
 
   /** What holds for the key now, before an operation on it begins. */

@@ -1,5 +1,6 @@
 // What a run of seeds did, in totals by kind, and what it found, with the command that shows it again. Pure.
 
+import { createHash } from 'node:crypto'
 import type { SeedResult } from './run.ts'
 
 export class Report {
@@ -23,9 +24,17 @@ export class Report {
       ),
       `${results.length} seeds, ${sum((r) => r.operationCount)} operations, ${sum((r) => r.faultCount)} faults, ${Math.round(sum((r) => r.simulatedMs) / 1000)} simulated seconds, ${sum((r) => r.events)} events`,
       `least in one seed: ${least(results.map((r) => r.operationCount))} operations, ${least(results.map((r) => r.faultCount))} faults`,
+      ...(results.length > 1 ? [this.#fingerprint()] : []),
       ...this.#violations(),
     ]
     return `${lines.join('\n')}\n`
+  }
+
+  /** The same for the same sources and seeds: one line by which two days or two machines are compared. */
+  #fingerprint(): string {
+    const results = this.#results
+    const hash = createHash('sha256').update(results.map((result) => result.hash).join())
+    return `hash over the histories of seeds ${results[0]?.seed}..${results.at(-1)?.seed}: ${hash.digest('hex').slice(0, 32)}`
   }
 
   #violations(): string[] {

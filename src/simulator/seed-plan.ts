@@ -4,7 +4,7 @@
 import type { BucketSettings, Level } from '../core/membership/bucket-settings.ts'
 import { DEFAULT_BUCKET } from '../core/membership/bucket-settings.ts'
 import { quorumInForce } from '../core/quorum/level.ts'
-import { DEFAULT_HEALING, type Healing, type NodeLimits, type NodeTimings } from '../node/options.ts'
+import { DEFAULT_HEALING, DEFAULT_TIMINGS, type Healing, type NodeLimits, type NodeTimings } from '../node/options.ts'
 import { SeededRandom } from './seeded-random.ts'
 
 /** How a client uses contexts. `session`: the union of all it got, also on reads, on a key of its own. */
@@ -32,6 +32,7 @@ const FAULT_KINDS = [
   'slow-node',
   'slow-disk',
   'lossy-network',
+  'duplicates',
   'resets',
   'damaged-bytes',
   'refused-connections',
@@ -65,6 +66,9 @@ const MEMBER_KINDS = ['join', 'leave', 'replace', 'reweigh', 'split-minds', 'spl
 
 /** In some seeds, beside the others. */
 const BUCKET_KINDS = ['settings'] as const
+
+/** In more seeds where somebody can stand in for a home: that he does is promised only where ways have long been clear. */
+const LONG_KINDS = ['long-split'] as const
 
 export type FaultKind = (typeof FAULT_KINDS | typeof MEMBER_KINDS | typeof BUCKET_KINDS)[number]
 
@@ -138,9 +142,11 @@ export function planOf(seed: number): SeedPlan {
     Math.min(...buckets.map(({ settings }) => quorumInForce(settings.w, Math.min(settings.n, nodes)))) - 1
   // New homes get what they are to hold by comparing.
   const areSettled = !healing.antiEntropy || !random.fork('members').chance(0.35)
+  const hasStandIns = buckets.some(({ settings }) => settings.sloppy && settings.n < nodes)
   const faults = [
     ...faultsOf(random, { destructive, memory, healing, lossesMax }),
     ...(areSettled ? [] : MEMBER_KINDS),
+    ...(hasStandIns && random.fork('long').chance(0.4) ? LONG_KINDS : []),
     ...(random.fork('buckets').chance(0.3) ? BUCKET_KINDS : []),
   ]
   return {
@@ -178,6 +184,14 @@ export function planOf(seed: number): SeedPlan {
   }
 }
 
+/** Where failures are noticed at once most faults end links; with production's times most are over before, and requests wait them out. */
+const DETECTIONS = [
+  { heartbeatMs: 100, failureTimeoutMs: 500 },
+  { heartbeatMs: 250, failureTimeoutMs: 750 },
+  { heartbeatMs: 400, failureTimeoutMs: 1000 },
+  { heartbeatMs: DEFAULT_TIMINGS.heartbeatMs, failureTimeoutMs: DEFAULT_TIMINGS.failureTimeoutMs },
+] as const
+
 function constantsOf(random: SeededRandom): Pick<SeedPlan, 'timings' | 'files'> {
   const segmentBytesMax = random.pick([16 << 10, 64 << 10, 256 << 10])
   return {
@@ -187,6 +201,7 @@ function constantsOf(random: SeededRandom): Pick<SeedPlan, 'timings' | 'files'> 
       hintIntervalMs: random.pick([100, 200, 500]),
       hedgeMs: random.pick([20, 60, 150]),
       healingBudgetMs: random.pick([500, 1000]),
+      ...random.pick(DETECTIONS),
     },
     files: { segmentBytesMax, checkpointBytesMin: 2 * segmentBytesMax },
   }
@@ -194,14 +209,22 @@ function constantsOf(random: SeededRandom): Pick<SeedPlan, 'timings' | 'files'> 
 
 /** What is off in this seed; only where the others suffice. */
 function healingOf(random: SeededRandom, destructive: boolean): Healing {
-  const perhaps = destructive ? 'nothing' : 'antiEntropy'
-  const off = random.pick(['nothing', 'nothing', 'readRepair', 'handoff', perhaps, perhaps])
+  // What is destroyed only comparing brings back.
+  const unlessDestructive = (...means: (keyof Healing)[]): (keyof Healing)[] => (destructive ? [] : means)
+  const off = random.pick<readonly (keyof Healing)[]>([
+    [],
+    [],
+    ['readRepair'],
+    ['handoff'],
+    unlessDestructive('antiEntropy'),
+    unlessDestructive('antiEntropy', 'handoff'),
+  ])
   return {
     ...DEFAULT_HEALING,
     readAllRate: random.pick([0, 0.1, 1]),
-    readRepair: off !== 'readRepair',
-    handoff: off !== 'handoff',
-    antiEntropy: off !== 'antiEntropy',
+    readRepair: !off.includes('readRepair'),
+    handoff: !off.includes('handoff'),
+    antiEntropy: !off.includes('antiEntropy'),
   }
 }
 

@@ -13,11 +13,12 @@ import {
   type NodeOptions,
 } from '../node/options.ts'
 import { SILENT_LOGGER, type Logger } from '../telemetry/log.ts'
-import { type Latency, SimulatedNetwork } from './network.ts'
+import { SimulatedNetwork } from './network.ts'
 import { SeededRandom } from './seeded-random.ts'
 import { SimulatedDisk } from './simulated-disk.ts'
 import { type ClockSettings, SimulatedProcess } from './simulated-process.ts'
 import { VirtualTime } from './virtual-clock.ts'
+import type { Latency } from './way.ts'
 
 export interface SimulatedClusterOptions {
   readonly seed: number | string

@@ -180,8 +180,8 @@ export class SimulatedDisk {
   }
 
   /** Like `rot`, but never in what the last sync of a file wrote: damage there cannot be told from a torn write. */
-  rotBeforeLastSync(): Damage | null {
-    const files = [...this.#names].filter(([, file]) => file.lastSyncFrom > 0).sort(byName)
+  rotBeforeLastSync(matching: (name: string) => boolean = () => true): Damage | null {
+    const files = [...this.#names].filter(([name, file]) => file.lastSyncFrom > 0 && matching(name)).sort(byName)
     if (files.length === 0) return null
     const [name, file] = this.#random.pick(files)
     const position = this.#random.integer(0, file.lastSyncFrom)
@@ -236,6 +236,7 @@ export class SimulatedDisk {
 
   #handle(process: SimulatedProcess, name: string, file: SimulatedFile, isLog: boolean): DiskFile {
     let open = true
+    process.open.files++
     const guarded = <T>(what: string, cost: number, act: () => T): Promise<T> =>
       this.#operate(process, `${what} ${name}`, cost, () => {
         if (!open) throw systemError('EBADF', name)
@@ -277,6 +278,7 @@ export class SimulatedDisk {
       close: () =>
         guarded('close', 1, () => {
           open = false
+          process.open.files--
           file.close()
         }),
     }

@@ -17,6 +17,8 @@ export interface ClockSettings {
 export class SimulatedProcess {
   readonly name: string
   readonly clock: SimulatedClock
+  /** Its descriptors; disk and network count them. */
+  readonly open: { files: number; connections: number } = { files: 0, connections: 0 }
   readonly #time: VirtualTime
   #alive = true
   #heldUntil = 0

@@ -42,7 +42,7 @@ export class Stability {
 
   #state(name: string): State {
     let state = this.#states.get(name)
-    if (!state) this.#states.set(name, (state = { troubles: 0, clearSince: this.#now() }))
+    if (!state) this.#states.set(name, (state = { troubles: 0, clearSince: 0 }))
     return state
   }
 }

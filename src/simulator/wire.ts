@@ -6,8 +6,8 @@ import { CHECK_BYTES, LENGTH_BYTES, PART } from '../protocol/messages.ts'
 import { frameTypeOf } from '../protocol/codec.ts'
 import type { Connection } from '../ports/transport.ts'
 import type { SimulatedNetwork } from './network.ts'
-import type { SeededRandom } from './seeded-random.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
+import type { Way } from './way.ts'
 
 const HIGH_WATER_BYTES = 1 << 20
 const FRAME_BYTES_MAX = 1 << 28
@@ -21,10 +21,9 @@ interface InFlight {
 }
 
 export class SimulatedConnection implements Connection {
-  readonly host: string
   readonly remote: string
-  /** `sender>receiver` of what this end writes. */
-  readonly pair: string
+  /** Of what this end writes. */
+  readonly way: Way
   peer: SimulatedConnection
   /** Nothing is delivered before the connection is up on this side. */
   openedAt = 0
@@ -45,28 +44,15 @@ export class SimulatedConnection implements Connection {
   #frameLeft = 0
   #prefix = 0
   #prefixBytes = 0
-  #chances: SeededRandom | null = null
 
-  constructor(
-    network: SimulatedNetwork,
-    process: SimulatedProcess,
-    id: number,
-    host: string,
-    remoteHost: string,
-    remote: string,
-  ) {
+  constructor(network: SimulatedNetwork, process: SimulatedProcess, id: number, way: Way, remote: string) {
     this.#network = network
     this.#process = process
-    this.host = host
     this.remote = remote
-    this.pair = `${host}>${remoteHost}`
-    this.label = `#${id} ${this.pair}`
+    this.way = way
+    this.label = `#${id} ${way.name}`
     this.peer = this
-  }
-
-  /** The chances of what goes from here to the other side. */
-  get #random(): SeededRandom {
-    return (this.#chances ??= this.#network.randomFor(this.host, this.peer.host))
+    process.open.connections++
   }
 
   get pendingBytes(): number {
@@ -76,9 +62,9 @@ export class SimulatedConnection implements Connection {
   write(bytes: Uint8Array): boolean {
     if (!this.#open || this.#silent || !this.#process.alive) return false
     if (bytes.length === 0) return !this.#full
-    if (this.#random.chance(this.#network.faults.reset)) {
+    if (this.way.random.chance(this.#network.faults.reset)) {
       this.#network.counters.resets++
-      const kept = this.#random.integer(0, bytes.length)
+      const kept = this.way.random.integer(0, bytes.length)
       this.#network.trace(`net reset ${this.label} after ${kept}`)
       if (kept > 0) this.#send(bytes.slice(0, kept))
       this.breakNow()
@@ -87,7 +73,7 @@ export class SimulatedConnection implements Connection {
     const wholeFrames = this.#advance(bytes)
     const faults = this.#network.faults
     if (wholeFrames && faults.dropFrame + faults.duplicateFrame + faults.reorderFrame > 0) this.#sendFrames(bytes)
-    else if (this.#random.chance(faults.fragment ?? 0)) this.#sendPieces(bytes)
+    else if (this.way.random.chance(faults.fragment ?? 0)) this.#sendPieces(bytes)
     else this.#send(this.#perhapsDamaged(bytes))
     if (this.#pendingBytes > HIGH_WATER_BYTES) this.#full = true
     return !this.#full
@@ -96,19 +82,18 @@ export class SimulatedConnection implements Connection {
   /** A copy, and sometimes a bit of it is another one than was sent. */
   #perhapsDamaged(bytes: Uint8Array): Uint8Array {
     const { damage = 0 } = this.#network.faults
-    if (damage === 0 || !this.#random.chance(damage)) return bytes.slice()
+    if (damage === 0 || !this.way.random.chance(damage)) return bytes.slice()
     // What is sent may be the very bytes that the node stores.
     const sent = new Uint8Array(bytes)
-    const at = this.#random.integer(0, sent.length)
-    sent[at] = (sent[at] as number) ^ (1 << this.#random.integer(0, 8))
+    const at = this.way.random.integer(0, sent.length)
+    sent[at] = (sent[at] as number) ^ (1 << this.way.random.integer(0, 8))
     this.#network.trace(`net damage ${this.label} at ${at}`)
     return sent
   }
 
   close(): void {
     if (!this.#open || !this.#process.alive) return
-    this.#open = false
-    this.#network.forget(this)
+    this.#release()
     this.#network.trace(`net close ${this.label}`)
     if (!this.#silent)
       this.peer.#arrive({ sentAt: this.#network.time.now, dueAt: this.#dueAt(0), bytes: null, error: undefined })
@@ -136,8 +121,7 @@ export class SimulatedConnection implements Connection {
   /** This end's program died; the other end hears of it. */
   vanish(): void {
     if (!this.#open) return
-    this.#open = false
-    this.#network.forget(this)
+    this.#release()
     this.peer.#arrive({
       sentAt: this.#network.time.now,
       dueAt: this.#dueAt(0),
@@ -149,27 +133,26 @@ export class SimulatedConnection implements Connection {
   /** This end's machine died; the other end hears nothing. */
   fallSilent(): void {
     this.#silent = true
-    this.#open = false
-    this.#network.forget(this)
+    this.#release()
   }
 
   deliverSoon(): void {
-    this.#process.after(0, () => this.#deliverDue())
+    this.#process.after(0, this.#deliverDue)
   }
 
   /** Hands over what has arrived, as far as pauses and partitions allow. */
-  #deliverDue(): void {
+  readonly #deliverDue = (): void => {
     while (this.#open && !this.#paused && this.#process.alive) {
       const next = this.#inbox[0]
       if (next === undefined || next.dueAt > this.#network.time.now) return
-      if (this.#network.isCut(this.peer.host, this.host)) return
+      if (this.peer.way.isCut) return
       this.#inbox.shift()
       if (next.bytes === null) return this.#end(next.error)
       this.#network.trace(`net data ${this.peer.label} ${next.bytes.length} ${crc32(next.bytes)}`)
       this.#network.counters.bytes += next.bytes.length
       this.peer.#drained(next.bytes.length)
       this.#network.onDelivered?.({
-        ...{ from: this.peer.host, to: this.host, way: `${this.peer.label}`, bytes: next.bytes },
+        ...{ from: this.way.to, to: this.way.from, way: `${this.peer.label}`, bytes: next.bytes },
         ...{ sentAt: next.sentAt, cameAt: this.#network.time.now },
       })
       this.onData(next.bytes)
@@ -178,10 +161,15 @@ export class SimulatedConnection implements Connection {
 
   #end(error: Error | undefined): void {
     if (!this.#open) return
-    this.#open = false
-    this.#network.forget(this)
+    this.#release()
     this.#network.trace(`net closed ${this.label}`)
     this.#process.after(0, () => this.onClose(error))
+  }
+
+  #release(): void {
+    this.#open = false
+    this.#process.open.connections--
+    this.#network.forget(this)
   }
 
   #send(bytes: Uint8Array): void {
@@ -191,7 +179,7 @@ export class SimulatedConnection implements Connection {
 
   #sendPieces(bytes: Uint8Array): void {
     for (let at = 0; at < bytes.length;) {
-      const to = Math.min(bytes.length, at + this.#random.integer(1, 1 + Math.max(1, bytes.length >> 1)))
+      const to = Math.min(bytes.length, at + this.way.random.integer(1, 1 + Math.max(1, bytes.length >> 1)))
       this.#send(bytes.slice(at, to))
       at = to
     }
@@ -199,13 +187,9 @@ export class SimulatedConnection implements Connection {
 
   /** In order: never before what was sent earlier, nor before the other side is up. */
   #dueAt(bytes: number): number {
-    const network = this.#network
-    const start = Math.max(
-      network.time.now + network.delayMs(this.host, this.peer.host),
-      this.#lastDueAt,
-      this.peer.openedAt,
-    )
-    this.#lastDueAt = start + network.transmissionMs(bytes)
+    const { now } = this.#network.time
+    const start = Math.max(now + this.way.delayMs(now), this.#lastDueAt, this.peer.openedAt)
+    this.#lastDueAt = start + this.way.transmissionMs(bytes)
     return this.#lastDueAt
   }
 
@@ -215,7 +199,7 @@ export class SimulatedConnection implements Connection {
       return
     }
     this.#inbox.push(item)
-    this.#process.at(item.dueAt, () => this.#deliverDue())
+    this.#process.at(item.dueAt, this.#deliverDue)
   }
 
   #drained(bytes: number): void {
@@ -252,7 +236,7 @@ export class SimulatedConnection implements Connection {
 
   #sendFrames(bytes: Uint8Array): void {
     const { faults, counters, trace } = this.#network
-    const random = this.#random
+    const random = this.way.random
     const view = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
     let unsentFrom = 0
     let at = 0

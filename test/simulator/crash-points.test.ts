@@ -51,6 +51,16 @@ describe('crash points', () => {
     },
   )
 
+  test('with one variant at each, every operation is still crashed before and after, and in all manners', async () => {
+    const { operations } = await judge.survey('records')
+    const points = await judge.points('records', Infinity, 1)
+    expect(points.map(({ operation, moment }) => `${moment} ${operation}`)).toEqual(
+      operations.flatMap((_, i) => [`before ${i + 1}`, `after ${i + 1}`]),
+    )
+    const all = await judge.points('records')
+    expect(new Set(points.map(({ variant }) => variant))).toEqual(new Set(all.map(({ variant }) => variant)))
+  })
+
   test.each([
     ['one segment', 64 << 10, 1],
     ['a segment for two changes', 8 << 10, 3],

@@ -6,12 +6,19 @@ import type { World } from '../world.ts'
 const PENDING_BYTES_MAX = 3 << 19
 const IN_FLIGHT_MAX = 150
 const CLOCK_INTERVALS_MAX = 200
+const FILES_MAX = 12
+/** For each other host: the link, its rival, and attempts that wait in vain. Those of a process that stands still pile up unaccepted. */
+const CONNECTIONS_MAX = 24
 
 export function checkBounds(world: World): void {
   const { cluster, plan, violations } = world
-  for (const { name, node, disk } of cluster.hosts) {
+  for (const { name, node, disk, process } of cluster.hosts) {
     const rooms = node?.rooms
     if (!rooms) continue
+    const { files = 0, connections = 0 } = process?.open ?? {}
+    if (files > FILES_MAX) violations.add('G14', `${name} has ${files} files open`)
+    if (connections > CONNECTIONS_MAX * (cluster.hosts.length - 1) && !process?.paused)
+      violations.add('G14', `${name} has ${connections} connections open`)
     const { hints, partitions } = { hints: rooms.storage.hints, partitions: rooms.storage.partitions() }
     // Hints of whose delivery only damaged bytes told are back: no more are taken until they are delivered again.
     if (hints.bytes > plan.hintBytesMax && disk.harms === 0)

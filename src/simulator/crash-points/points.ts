@@ -1,6 +1,8 @@
 // What a crash point is and how it is written: which workload, which operation of its disk, before or after that took effect, and what the
 // crash left. Knows no workload. Invariant: a point's name alone is enough to see it again.
 
+import { SeededRandom } from '../seeded-random.ts'
+
 export type Moment = 'before' | 'after'
 
 export interface CrashPoint {
@@ -28,12 +30,19 @@ export interface Workload {
   survey(): Promise<Survey>
 }
 
-export function pointsOf(workload: string, survey: Survey): CrashPoint[] {
+/** Before and after every operation; of the variants there at most so many, drawn anew for each and always the same. */
+export function pointsOf(workload: string, survey: Survey, variantsMax: number = Infinity): CrashPoint[] {
+  const random = new SeededRandom(`variants of ${workload}`)
+  const some = (all: readonly string[]): readonly string[] =>
+    all.length <= variantsMax ? all : random.shuffle(all).slice(0, variantsMax)
   return survey.operations.flatMap((_, index) =>
     (['before', 'after'] as const).flatMap((moment) =>
-      survey
-        .variantsAt(index + 1, moment)
-        .map((variant): CrashPoint => ({ workload, operation: index + 1, moment, variant })),
+      some(survey.variantsAt(index + 1, moment)).map((variant): CrashPoint => ({
+        workload,
+        operation: index + 1,
+        moment,
+        variant,
+      })),
     ),
   )
 }

@@ -47,8 +47,8 @@ export class Judge {
   }
 
   /** All of a workload, or so many of them, drawn evenly and always the same. */
-  async points(name: string, most: number = Infinity): Promise<readonly CrashPoint[]> {
-    const all = pointsOf(name, await this.survey(name))
+  async points(name: string, most: number = Infinity, variantsMax: number = Infinity): Promise<readonly CrashPoint[]> {
+    const all = pointsOf(name, await this.survey(name), variantsMax)
     return all.length <= most ? all : new SeededRandom(`sample of ${name}`).shuffle(all).slice(0, most)
   }
 

@@ -5,6 +5,7 @@ import { sameDeadTags } from '../../core/causality/attempts.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import type { KeyRecord } from '../../core/causality/record.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
+import { numberOf } from '../../storage/file-header.ts'
 import { PackedMemtable } from '../../storage/packed-memtable.ts'
 import type { Storage } from '../../storage/storage.ts'
 import type { KeyHistory } from '../history.ts'
@@ -47,8 +48,11 @@ export class DestructiveKinds {
     await this.#backWithNewStorage(host, durationMs)
   }
 
-  /** Bits flip in the middle of files. */
+  /** Bits flip in the middle of files. Often one alone, in the log: among several one that is noticed hides one that is not. */
   rot(durationMs: number): Promise<void> {
+    const isLog = (name: string): boolean => numberOf('segment', name) !== null
+    if (this.#means.random.chance(0.5))
+      return this.#damage('bit-rot', durationMs, ({ disk }) => [disk.rotBeforeLastSync(isLog)])
     const flips = this.#means.random.integer(1, 4)
     return this.#damage('bit-rot', durationMs, ({ disk }) =>
       Array.from({ length: flips }, () => disk.rotBeforeLastSync()),

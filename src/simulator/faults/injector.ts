@@ -13,7 +13,7 @@ import type { Losses } from './losses.ts'
 import { Means } from './means.ts'
 import { MemberKinds } from './member-kinds.ts'
 import { NetworkKinds } from './network-kinds.ts'
-import { bridge, isolate, oneWay, ring, split } from './network-shapes.ts'
+import { bridge, halves, isolate, oneWay, ring, split } from './network-shapes.ts'
 import type { Operator } from './operator.ts'
 import { ProcessKinds } from './process-kinds.ts'
 import { TwinKind } from './twin-kind.ts'
@@ -21,8 +21,15 @@ import { TwinKind } from './twin-kind.ts'
 /** From its beginning to its end; one that is impossible now ends at once, without a note. */
 type Fault = (durationMs: number) => Promise<void>
 
-/** Nothing else begins meanwhile: whoever is left alone for so long must serve, whatever else there was before. */
-const LONG_MS = 8000
+/** Whoever is left alone for so long must serve, whatever else there was before. Once in a seed is enough. */
+const LONG_MS = 6000
+
+/**
+ * What these are to show, nearly any other fault excuses or prevents. So the first of each in a seed has the cluster to itself: those before
+ * it get some time to end, and none begins meanwhile.
+ */
+const FIRST_ALONE: ReadonlySet<FaultKind> = new Set(['long-split', 'twin'])
+const CALMING_MS_MAX = 2000
 
 export class FaultInjector {
   readonly #means: Means
@@ -59,6 +66,7 @@ export class FaultInjector {
   async run(until: () => boolean): Promise<void> {
     const { world, time } = this.#means
     const when = world.cluster.random.fork('times of faults')
+    const notYetAlone = new Set(FIRST_ALONE)
     const running = new Set<Promise<void>>()
     for (let number = 0; !until(); number++) {
       await wait(time, when.exponential(world.plan.meanFaultIntervalMs))
@@ -69,10 +77,13 @@ export class FaultInjector {
       // One that is impossible now gives way to another.
       for (let attempt = 0, before = this.count; attempt < 5 && this.count === before; attempt++) {
         const kind = this.#means.random.pick(world.plan.faults)
+        if (kind === 'long-split' && world.faults.has(kind)) continue
+        const isAlone = notYetAlone.delete(kind)
+        if (isAlone) await Promise.race([Promise.all(running), wait(time, CALMING_MS_MAX)])
         const fault = this.#inject(kind)
         running.add(fault)
         void fault.then(() => running.delete(fault))
-        if (kind === 'long-split') await fault
+        if (isAlone) await fault
       }
     }
     await Promise.all(running)
@@ -107,13 +118,14 @@ function faultsWith(means: Means): Readonly<Record<FaultKind, Fault>> {
 
     isolate: (ms) => network.cut('isolate', isolate, ms),
     split: (ms) => network.cut('split', split, ms),
-    'long-split': () => network.cut('long-split', split, LONG_MS),
+    'long-split': () => network.cut('long-split', halves, LONG_MS),
     ring: (ms) => network.cut('ring', ring, ms),
     bridge: (ms) => network.cut('bridge', bridge, ms),
     'one-way': (ms) => network.cut('one-way', oneWay, ms),
     flapping: (ms) => network.flap(ms),
     'slow-link': (ms) => network.slowLink(ms),
     'lossy-network': (ms) => network.lossy('lossy-network', lossy, ms),
+    duplicates: (ms) => network.lossy('duplicates', { duplicateFrame: 0.3, delayMsMax: 2 }, ms),
     resets: (ms) => network.lossy('resets', { reset: 0.01 }, ms),
     'damaged-bytes': (ms) => network.lossy('damaged-bytes', { damage: 0.02 }, ms),
     'refused-connections': (ms) => network.lossy('refused-connections', { refuse: 0.5, reset: 0.003 }, ms),

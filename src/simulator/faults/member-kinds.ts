@@ -127,11 +127,12 @@ export class MemberKinds {
 
   async #cutBetweenStages(wanted: number, durationMs: number): Promise<void> {
     for (let glances = 0; glances < GLANCES_MAX; glances++) {
-      const ahead = [...this.#stages].flatMap(([name, stage]) => (stage >= wanted ? [name] : []))
-      const behind = [...this.#stages.keys()].filter((name) => !ahead.includes(name))
-      if (ahead.length > 0 && behind.length > 0) {
+      const stages = this.#stages
+      const names = [...stages.keys()]
+      const behind = names.filter((name) => (stages.get(name) as number) < wanted)
+      if (behind.length > 0 && behind.length < names.length) {
         const { never, keys } = this.#unknowing(behind)
-        const others = [...this.#stages.keys()].filter((name) => !never.includes(name))
+        const others = names.filter((name) => !never.includes(name))
         return this.#whileUsed(keys, () => this.#network.cut('split-minds', () => between(others, never), durationMs))
       }
       if (behind.length === 0) return
@@ -182,12 +183,12 @@ export class MemberKinds {
 
   /** How far each has come: three steps a transition. */
   get #stages(): ReadonlyMap<string, number> {
-    const stages = this.#means.world.cluster.hosts.flatMap(({ name, node }) => {
+    const stages = new Map<string, number>()
+    for (const { name, node } of this.#means.world.cluster.hosts) {
       const transitions = node?.rooms?.membership.table?.transitions
-      if (!transitions) return []
-      return [[name, 3 * transitions.rosters.length + STEPS.indexOf(transitions.step)] as const]
-    })
-    return new Map(stages)
+      if (transitions) stages.set(name, 3 * transitions.rosters.length + STEPS.indexOf(transitions.step))
+    }
+    return stages
   }
 
   get #leaving(): ReadonlySet<string> {

@@ -26,8 +26,8 @@ async function judged(
   const stability = new Stability(() => now)
   const homes = scene.homes.map(({ name }) => name)
   const others = scene.world.cluster.hosts.map(({ name }) => name).filter((name) => !homes.includes(name))
-  for (const name of [...homes, ...others, 'everything']) stability.disturb(name)
-  for (const a of homes) for (const b of [...homes, ...others]) if (a !== b) stability.disturb(wayOf(a, b))
+  // As in a seed, nothing is said of what was never in trouble.
+  for (const name of [...homes, ...others]) stability.disturb(name)
   now = AT
   trouble({ scene, stability, names: [...homes, ...others] })
   checkAvailability(scene.world, stability, failureOf(scene, { startedAt: AT, host: homes[0] ?? '', ...told }))

@@ -1,9 +1,10 @@
 // Gauges of each node, held against their bounds.
 
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { writeView } from '../../../src/core/causality/view.ts'
 import { checkBounds } from '../../../src/simulator/checkers/bounds.ts'
+import { SimulatedProcess } from '../../../src/simulator/simulated-process.ts'
 import { LIFE, Scene, type Rooms } from './scene.ts'
 
 const MEBIBYTE = 1 << 20
@@ -77,6 +78,29 @@ test('G14: bytes waiting for the disk', async () =>
       })
     }),
   ).toEqual(['G14']))
+
+describe.each([
+  { isClosed: true, found: [] },
+  { isClosed: false, found: ['G14'] },
+])('descriptors, closed again: $isClosed', ({ isClosed, found }) => {
+  test.each(['files', 'connections'])('fifty %s', async (kind) => {
+    const guarantees = await judged(async (_, { world: { cluster } }) => {
+      const { time, network } = cluster
+      const host = cluster.host('node-1')
+      host.process = new SimulatedProcess(time, host.name)
+      const [disk, transport] = [host.disk.attach(host.process), network.transport(host.name, host.process)]
+      await time.settle(network.transport('other', new SimulatedProcess(time, 'other')).listen('other:1', () => {}))
+      for (let i = 0; i < 50; i++) {
+        const opened =
+          kind === 'files'
+            ? await time.settle(disk.open(`file-${i}`, 'create'))
+            : await time.settle(transport.connect('other:1', 1000))
+        if (isClosed) await time.settle(Promise.resolve(opened.close()))
+      }
+    })
+    expect(guarantees).toEqual(found)
+  })
+})
 
 test('a clock of 200 intervals', async () =>
   expect(await judged((rooms, { key }) => void rooms.storage.joinClock(key.partition, gaps(200)))).toEqual([]))

@@ -1,0 +1,22 @@
+// G12, before any client notices: a placement is retired only when all who hold data read from the next. Otherwise one member writes to the
+// new homes alone while another reads from the old ones, and it takes a key that both touch just then to show it. Reads only.
+
+import type { Roster } from '../../core/ring/placement.ts'
+import type { World } from '../world.ts'
+
+export function checkPlacements({ cluster, plan, disksTrusted, violations }: World): void {
+  if (plan.memory || !disksTrusted) return
+  for (const behind of cluster.hosts) {
+    const known = behind.node?.rooms?.membership.table?.transitions
+    // Who has lost his disk has lost what he had heard; he reads nothing by it, since nobody answers who knows better.
+    if (!known || !behind.serving || behind.disk.harms > 0) continue
+    const readFrom = known.rosters.length - (known.step === 'switching' ? 0 : 1)
+    const holdsIn = ({ holders }: Roster): boolean => holders.some(({ name }) => name === behind.name)
+    for (const ahead of cluster.hosts) {
+      const there = ahead.node?.rooms?.membership.table?.transitions
+      if (!there || there.rosters.length - 1 <= readFrom) continue
+      if (there.rosters.slice(readFrom).every(holdsIn) && !there.removed.has(behind.name))
+        violations.add('G12', `${ahead.name} has retired ring ${readFrom + 1}, and ${behind.name} still reads from it`)
+    }
+  }
+}
