@@ -41,7 +41,7 @@ import type {
 import { asBase, byHomes, type Plan, planFor } from './plan.ts'
 import { type Attempt, type Base, readBase, type Started } from './put-base.ts'
 import { Reach } from './reach.ts'
-import { read, readInForce, type ReadingParts, type ReadResult } from './reading.ts'
+import { read, readInForce, type ReadingParts } from './reading.ts'
 import { heard, unknown, write, type WritingParts } from './writing.ts'
 
 export interface KeyCoordinatorParts extends ReadingParts, WritingParts {
@@ -96,28 +96,13 @@ export class KeyCoordinator {
     if ('type' in base) return Promise.resolve(base)
     const { started } = base
     const { plan } = started
-    if (base.attempt) return this.#putAgain(options, base, base.attempt)
+    if (base.attempt) return this.#stored(started, options, base.attempt, base.context)
     const attempt = this.#mint(plan, options.content, base.context, arrivedAt, base.tag, options.ttlMs)
     if (!isSmall(base.context) && !fits(answerContext(base.context, attempt.version, null))) {
       this.#parts.mint.burn(plan.name.partition, attempt.version.dot)
       return Promise.resolve({ type: 'context-too-large', ...nothingDone(plan, plan.w) })
     }
     return this.#stored(started, options, attempt, base.context)
-  }
-
-  /**
-   * Of a write that was made before. What is of a life that is being closed no stand-in takes: then it is one more attempt, as through a node
-   * that has found none, but at the first one's time and with its outcome.
-   */
-  async #putAgain(options: PutOptions, base: Base, made: Attempt): Promise<PutOutcome> {
-    const { started, context } = base
-    const { tag, stamp } = made.version
-    const outcome = await this.#stored(started, options, made, context)
-    // Under a context of later it would be another write.
-    if (!isTooLate(outcome) || tag === null || context.stamp >= stamp) return outcome
-    const anew = { ...base, attempt: null, tag: { ...tag, basis: Math.max(tag.basis, context.stamp) } }
-    const again = await this.#putOver(options, anew, stamp)
-    return again.type === 'stored' ? again : outcome
   }
 
   async delete(options: DeleteOptions): Promise<DeleteOutcome> {
@@ -145,8 +130,25 @@ export class KeyCoordinator {
     const superseded = versions.filter((shown) => gone.some((v) => v === shown || areTwins(v, shown))).length
     // Nothing there to supersede, and nothing in the context that this read does not know: nothing to write.
     if (superseded === 0 && context.seen.isSubsetOf(found.view.seen)) {
-      const outcome = await this.#deletedBefore({ plan, explanation }, found, context)
-      if (!isTooLate(outcome)) return outcome
+      const nowMs = msFromHybrid(this.#parts.hybrid.read(this.#parts.clock.now()))
+      const made = found.view.versions.find((version) => !isLive(version, nowMs))
+      if (made && (found.guarantee !== 'strict' || plan.w > plan.bucketW)) {
+        // Perhaps by an attempt that has not reached W: it is on as many homes as any write before it is told.
+        const again: Attempt = { version: made, view: found.view, intent: 'repair' }
+        const { result, judgedBy } = await write(this.#parts, this.#reach, { plan, explanation }, again)
+        if (result.verdict.state === 'lost') {
+          const told = { receipt: writeReceipt(judgedBy, result), ...(explanation && { explain: explanation.entries }) }
+          return lost(judgedBy, { ...result, verdict: unknown(result.verdict) }, told)
+        }
+      }
+      const receipt = { ...readReceipt(plan, found), superseded: 0 }
+      return {
+        type: 'deleted',
+        version: null,
+        context: context.seen.isEmpty ? null : context,
+        receipt,
+        ...(explanation && { explain: explanation.entries }),
+      }
     }
     const deletion = this.#mint(plan, null, context, arrivedAt)
     const answered = answerContext(context, deletion.version, null)
@@ -164,28 +166,6 @@ export class KeyCoordinator {
       context: firstThatFits(answerContext(context, deletion.version, result), answered),
       receipt: { ...receipt, superseded },
       ...explained,
-    }
-  }
-
-  async #deletedBefore(started: Started, found: ReadResult, context: CausalContext): Promise<DeleteOutcome> {
-    const { plan, explanation } = started
-    const nowMs = msFromHybrid(this.#parts.hybrid.read(this.#parts.clock.now()))
-    const made = found.view.versions.find((version) => !isLive(version, nowMs))
-    if (made && (found.guarantee !== 'strict' || plan.w > plan.bucketW)) {
-      // Perhaps by an attempt that has not reached W: it is on as many homes as any write before it is told.
-      const again: Attempt = { version: made, view: found.view, intent: 'repair' }
-      const { result, judgedBy } = await write(this.#parts, this.#reach, started, again)
-      if (result.verdict.state === 'lost') {
-        const told = { receipt: writeReceipt(judgedBy, result), ...(explanation && { explain: explanation.entries }) }
-        return lost(judgedBy, { ...result, verdict: unknown(result.verdict) }, told)
-      }
-    }
-    return {
-      type: 'deleted',
-      version: null,
-      context: context.seen.isEmpty ? null : context,
-      receipt: { ...readReceipt(plan, found), superseded: 0 },
-      ...(explanation && { explain: explanation.entries }),
     }
   }
 
@@ -298,11 +278,6 @@ export class KeyCoordinator {
       representation: versions,
     }
   }
-}
-
-/** Somebody refused what was found as too old to be passed on; a new version he would take. */
-function isTooLate(outcome: PutOutcome | DeleteOutcome): boolean {
-  return outcome.type === 'quorum-not-met' && outcome.replicas.some(({ answer }) => answer === 'refused:too-late')
 }
 
 function isRefused(written: readonly Written[], { dot }: Version): boolean {

@@ -94,7 +94,9 @@ export class ReplicaService {
     const admitted = this.#admit(name, basis)
     if (admitted.type === 'refused') return admitted
     if (!admitted.directory.ring.isHome(name.partition, target)) return { type: 'refused', reason: 'not-home' }
-    if (this.#isTooLate(name, view, intent, admitted.directory)) return { type: 'refused', reason: 'too-late' }
+    // Whether what heals is news only a home can tell, by its clock; it does when the hint comes.
+    if (intent === 'client' && this.#isTooLate(name, view, intent, admitted.directory))
+      return { type: 'refused', reason: 'too-late' }
     if (this.#storage.isFull && view.versions.some(({ content }) => content !== null))
       return { type: 'refused', reason: 'storage-full' }
     const { hints } = this.#storage

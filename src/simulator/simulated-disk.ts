@@ -193,12 +193,14 @@ export class SimulatedDisk {
 
   /** A write of before the last sync turns out to have gone to a wrong place of its file. */
   misplaceBeforeLastSync(): Damage | null {
-    const [name, file] = this.#random.pick([...this.#names].sort(byName))
-    const position = file.misplace(this.#random)
-    if (position === null) return null
-    this.counters.misdirectedWrites++
-    this.#trace(`disk misplaced ${name} ${position}`)
-    return { name, position }
+    for (const [name, file] of this.#random.shuffle([...this.#names].sort(byName))) {
+      const position = file.misplace(this.#random)
+      if (position === null) continue
+      this.counters.misdirectedWrites++
+      this.#trace(`disk misplaced ${name} ${position}`)
+      return { name, position }
+    }
+    return null
   }
 
   /** How often something that was synced was destroyed. */

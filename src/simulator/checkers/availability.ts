@@ -58,7 +58,6 @@ export function checkAvailability(world: World, stability: Stability, failure: O
     'precondition' in options
   const readable = !readNeeded || complete >= r
   const writable = kind === 'get' || accepting >= w
-  if (!hintsFit && kind !== 'get') return
   if (readable && writable) {
     world.violations.add(
       'G11',

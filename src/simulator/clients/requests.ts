@@ -36,6 +36,8 @@ const ANSWERS: ReadonlySet<string> = new Set<Answer['type']>(['found', 'not-foun
 
 /** How long beyond its time-out a client waits before it gives the connection up. */
 const PATIENCE_MS = 2500
+/** The timers of requests are coarse. */
+const LATE_MS = 100
 const LIST_TIMEOUT_MS = 1500
 const PAGES_MAX = 200
 
@@ -174,6 +176,13 @@ export class Requests {
         })
         .then(resolve, reject)
     })
+    const tookMs = cluster.time.now - startedAt
+    if (
+      outcome !== null &&
+      tookMs > timeoutMs + LATE_MS &&
+      this.#observation.stability.isClearSince(host.name, startedAt - 1000)
+    )
+      violations.add('G11', `${host.name} answered ${what} after ${tookMs.toFixed(0)} ms of ${timeoutMs}`)
     trace(`${this.#client} ← ${host.name} ${what}: ${describeOutcome(outcome)}`)
     return outcome
   }

@@ -67,7 +67,7 @@ export class NetworkKinds {
     stability.begin('everything')
     network.faults = { ...network.faults, ...rates }
     await wait(time, durationMs)
-    if (--this.#lossyFaults === 0) network.faults = NO_NETWORK_FAULTS
+    if (--this.#lossyFaults === 0) network.faults = { ...NO_NETWORK_FAULTS, fragment: network.faults.fragment ?? 0 }
     stability.end('everything')
   }
 

@@ -87,7 +87,7 @@ test('who comes, and who comes back with an empty disk, takes over what was clos
     for (let i = 0; i < 5; i++) expect(await story.shows(host, {}, `key ${i}`)).toEqual([`value ${i}`])
 })
 
-// Found by seed 1019: stand-ins take nothing of a life that is being closed, and it stays so while homes are away.
+// Found by seed 1019: stand-ins took nothing of a life that is being closed, and it stays so while homes are away.
 describe('sent again three eras later, with two homes away', () => {
   async function later(first: (story: Story) => Promise<unknown>): Promise<Story> {
     const timings = { eraMsMin: 2000, collectionIntervalMs: 600_000 }
@@ -102,7 +102,8 @@ describe('sent again three eras later, with two homes away', () => {
   test('a PUT succeeds as the first did, and is one value', async () => {
     const once = { idempotencyKey: 'once' }
     const story = await later((first) => first.write(first.r0, 'tea', once))
-    expect(await story.put(story.r0, 'tea', once)).toMatchObject({ type: 'stored', created: true, siblings: 1 })
+    const version = found(await story.get(story.r0)).versions[0]?.dot
+    expect(await story.put(story.r0, 'tea', once)).toMatchObject({ type: 'stored', created: true, version })
     await story.restart(story.r1, story.r2)
     await story.untilNoHints()
     expect(await story.shows(story.r1, { r: 'all' })).toEqual(['tea'])
@@ -126,6 +127,10 @@ describe('sent again three eras later, with two homes away', () => {
       await first.delete(first.r0)
     })
     const again = nodeOf(r0).coordinator.delete({ bucket: 'kitchen', key: 'kettle', r: 1, timeoutMs: 4000 })
-    expect(await cluster.time.settle(again)).toMatchObject({ type: 'deleted', receipt: { superseded: 0 } })
+    expect(await cluster.time.settle(again)).toMatchObject({
+      type: 'deleted',
+      version: null,
+      receipt: { superseded: 0 },
+    })
   })
 })

@@ -159,9 +159,10 @@ describe('may fail', () => {
     expect(await judged({ outcome: full('node-0', 'node-1'), options: { sloppy: true } })).toEqual(['G11'])
   })
 
-  test('a write, where hints may not fit', async () => {
-    expect(await judged({}, undefined, { plan: { hintBytesMax: 2000 } })).toEqual([])
-    expect(await judged({}, undefined, { plan: { bytesMax: 12_000 } })).toEqual([])
+  test('a write that needs stand-ins, where hints may not fit', async () => {
+    expect(await judged({}, away(1, 2), { plan: { hintBytesMax: 2000 } })).toEqual([])
+    expect(await judged({}, away(1, 2), { plan: { bytesMax: 12_000 } })).toEqual([])
+    expect(await judged({}, away(2), { plan: { hintBytesMax: 2000 } })).toEqual(['G11'])
     expect(await judged({ kind: 'get' }, undefined, { plan: { hintBytesMax: 2000, bytesMax: 12_000 } })).toEqual([
       'G11',
     ])
