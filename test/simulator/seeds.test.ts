@@ -3,6 +3,7 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { describe, expect, test } from 'vitest'
+import { Report } from '../../src/simulator/report.ts'
 import { runSeed } from '../../src/simulator/run.ts'
 
 // `npm run coverage:simulate` takes more, to see what they reach.
@@ -18,6 +19,18 @@ describe('seeds', () => {
       expect(faultCount).toBeGreaterThanOrEqual(10)
     }
   })
+
+  test(
+    'the hash over many histories is the same in any number of processes, and of each history',
+    { timeout: 120_000 },
+    async () => {
+      const [one, other] = [await runSeed(7), await runSeed(8)]
+      const hashIn = (text: string): string | undefined => /histories of seeds 7\.\.8: (\w+)/.exec(text)?.[1]
+      const { stdout } = await promisify(execFile)(process.execPath, ['scripts/simulate.ts', '--seeds', '7..8'])
+      expect(hashIn(new Report([one, other]).text)).toBe(hashIn(stdout))
+      expect(hashIn(new Report([one, { ...other, hash: one.hash }]).text)).not.toBe(hashIn(stdout))
+    },
+  )
 
   test('a seed gives the same history in every process, watched or not', { timeout: 60_000 }, async () => {
     const here = await runSeed(7)
