@@ -25,13 +25,15 @@ export class TwinKind {
     // Where nobody heard the member its copy would be taken for it.
     if (!host || !this.#isHeardSince(host, startedAt)) return
     const { node } = host
+    // A way that was just mended is clear, and has no link yet (seed 2004).
+    const wasLinked = cluster.hosts.some((other) => other.node?.rooms?.links.reachable(host.name))
     const twin = cluster.twinOf(host)
     this.#means.note('twin', `${twin.name} runs as ${host.name}`)
     cluster.start(twin)
     const isHeard = (): boolean => this.#isHeardSince(host, startedAt)
     while (twin.fatal === null && !twin.serving && isHeard() && time.now - startedAt < PATIENCE_MS)
       await wait(time, LOOK_MS)
-    if (isHeard() && twin.fatal === null) violations.add('G3', `${twin.name} runs beside ${host.name}`)
+    if (wasLinked && isHeard() && twin.fatal === null) violations.add('G3', `${twin.name} runs beside ${host.name}`)
     if (host.node !== node && host.fatal?.includes('name-taken'))
       violations.add('G11', `${host.name} ended because of its twin: ${host.fatal}`)
     cluster.crash(twin, 'reset', false)
