@@ -85,6 +85,7 @@ export class NodeLife {
     }
     await storage.synced(storage.lastLsn)
     if (storage.recovery.isNew || storage.recovery.damaged.length > 0) await this.#hearOfBuckets(rooms)
+    if (!storage.recovery.isNew) await this.#beAdmitted(rooms)
     // An earlier life may have told times as far ahead as it took them over; by now this clock has passed them (causality: expiry).
     const settledAt = startedAt + TIME_AHEAD_BOUNDS * timings.clockBoundMs
     if (!storage.recovery.isNew && clock.monotonic() < settledAt) await sleep(clock, settledAt - clock.monotonic())
@@ -101,6 +102,21 @@ export class NodeLife {
     })
     this.background.every('buckets', timings.failureTimeoutMs, () => rooms.buckets.goOn())
     logger.info({ filling: filling.isActive, keys: storage.memtable.totalKeys }, 'serving')
+  }
+
+  /**
+   * That its directory is an older copy, or one of a node that runs, only members can tell it, when it greets them. All who are there answer at
+   * about the same time; where none does it serves alone.
+   */
+  async #beAdmitted({ links, membership }: Rooms): Promise<void> {
+    const { clock, timings, name } = this.#options
+    const isByAll = (): boolean => membership.peers.every((peer) => peer.name === name || links.reachable(peer.name))
+    let until = clock.monotonic() + 2 * timings.failureTimeoutMs
+    while (!isByAll() && clock.monotonic() < until) {
+      if (links.members.length > 0) until = Math.min(until, clock.monotonic() + timings.heartbeatMs)
+      await sleep(clock, timings.heartbeatMs / 20)
+      this.#mustGoOn()
+    }
   }
 
   /** A storage that knows no bucket would serve all by the defaults. Where nobody answers in time, there is nobody to disagree with. */

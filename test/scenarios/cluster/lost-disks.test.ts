@@ -1,6 +1,7 @@
 // Disks that are wiped, damaged or replaced at the worst moment: what was acknowledged survives, and nobody counts who does not know.
 
 import { describe, expect, test } from 'vitest'
+import { DEFAULT_TIMINGS } from '../../../src/node/options.ts'
 import { KEY, nodeOf, Story } from './story.ts'
 
 describe('lost disks', () => {
@@ -167,4 +168,24 @@ test('how many partitions are still to be filled is told, and falls', async () =
   const fromMost = told.slice(told.indexOf(Math.max(...told)))
   expect(fromMost[0]).toBeGreaterThan(1)
   expect(fromMost).toEqual(fromMost.toSorted((a, b) => b - a))
+})
+
+// Found by torture: only a wait for the clock's sake gave the members time to refuse it, and a recovery of a second had used that up.
+test.each(['an older copy', 'a twin'])('%s does not serve, however long its recovery takes', async (what) => {
+  const story = await Story.begin({ nodes: 3, timings: DEFAULT_TIMINGS })
+  const { cluster, r0, r1 } = story
+  await story.write(r0, 'before', { w: 'all' })
+  const backup = r1.disk.syncedImage()
+  await story.write(r0, 'since', { w: 'all' })
+  await cluster.time.runFor(2000)
+  const copy = what === 'a twin' ? cluster.twinOf(r1) : r1
+  if (copy === r1) {
+    await story.kill(r1)
+    r1.disk.restore(backup)
+  }
+  for (const { name } of cluster.hosts) cluster.network.setDelay(copy.name, name, 200)
+  cluster.start(copy)
+  copy.process?.pause(1500)
+  await story.until(() => copy.serving || copy.fatal !== null)
+  expect(copy.fatal ?? 'it serves').toMatch(/older copy|name-taken/)
 })
