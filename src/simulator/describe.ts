@@ -56,7 +56,7 @@ export function describeOutcome(outcome: PutOutcome | GetOutcome | DeleteOutcome
 }
 
 function describeDot({ life, counter }: Dot): string {
-  return `${life.slice(0, LIFE_DIGITS)}:${counter}`
+  return `${life.slice(-LIFE_DIGITS)}:${counter}`
 }
 
 export function describeVersion({ dot, content, deadlineMs }: Version): string {

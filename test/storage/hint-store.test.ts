@@ -60,15 +60,15 @@ describe('hint store', () => {
     hints.add('n2', address('a'), 'siblings', viewOf(3, [1]))
     expect(mergedAway()).toBe('{}')
     hints.add('n2', address('a'), 'siblings', viewOf(5, [1, 2, 3]))
-    expect(mergedAway()).toBe('{a1b2:3}')
+    expect(mergedAway()).toBe('{0718:3}')
     // Late, and replaced by what is held already.
     const late = hints.add('n2', address('a'), 'siblings', viewOf(2))
-    expect(mergedAway()).toBe('{a1b2:2-3}')
+    expect(mergedAway()).toBe('{0718:2-3}')
     expect(hints.add('n2', address('a'), 'siblings', viewOf(2))).toEqual(late)
     // A home's own clock tells the others.
     joinClock(5)
     hints.add('n2', address('a'), 'siblings', viewOf(7, [5]))
-    expect(mergedAway()).toBe('{a1b2:2-3}')
+    expect(mergedAway()).toBe('{0718:2-3}')
   })
 
   it('forgets the oldest of them where homes told the contexts, and none where nobody could', async () => {

@@ -373,7 +373,7 @@ export class DotSet {
     hashLists(hash, this.#closed, this.#lives, this.#ends, this.#bounds)
   }
 
-  /** For traces and messages: `≤00012:all a1b2…:1-7,9`. */
+  /** For traces and messages: `≤00012:all a1b2:1-7,9`. Of a life its end: all of an era begin alike. */
   toString(): string {
     const parts: string[] = this.#closed === NONE_CLOSED ? [] : [`≤${this.#closed.slice(0, 5)}:all`]
     for (const life of this.#lives) {
@@ -381,7 +381,7 @@ export class DotSet {
       const ranges: string[] = []
       for (let i = 0; i < list.length; i += 2)
         ranges.push(list[i] === list[i + 1] ? `${list[i]}` : `${list[i]}-${list[i + 1]}`)
-      parts.push(`${life.slice(0, 4)}:${ranges.join(',')}`)
+      parts.push(`${life.slice(-4)}:${ranges.join(',')}`)
     }
     return `{${parts.join(' ')}}`
   }

@@ -60,11 +60,18 @@ export class HintsKept {
     if (!homesOf(cluster, key).includes(hint.target)) return
     const held = now && decodeView(now.view).seen
     const lost = decodeView(hint.view).versions.filter(({ dot }) => !held?.has(dot) && !homeKnows(home, key, dot))
-    if (lost.length === 0) return
-    violations.add(
-      'G1',
-      `${host.name} no longer holds the hint for ${hint.target} of ${key.name}, which lacks ${lost.map(({ dot }) => formatDot(dot)).join()}`,
-    )
+    if (lost.length > 0)
+      violations.add(
+        'G1',
+        `${host.name} no longer holds the hint for ${hint.target} of ${key.name}, which lacks ${lost.map(({ dot }) => formatDot(dot)).join()}`,
+      )
+    // G5: what was overwritten while it waited may have come to no home, and its key's past would name it for ever.
+    const untold = hint.mergedAway.subtract(home.clockOf(key.partition))
+    if (now === undefined && !untold.isEmpty)
+      violations.add(
+        'G5',
+        `${hint.target} got ${host.name}'s hint of ${key.name}, and does not count ${untold} as received`,
+      )
   }
 }
 

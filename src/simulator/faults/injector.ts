@@ -13,7 +13,7 @@ import type { Losses } from './losses.ts'
 import { Means } from './means.ts'
 import { MemberKinds } from './member-kinds.ts'
 import { NetworkKinds } from './network-kinds.ts'
-import { bridge, halves, isolate, oneWay, ring, split } from './network-shapes.ts'
+import { bridge, isolate, oneWay, ring, split } from './network-shapes.ts'
 import type { Operator } from './operator.ts'
 import { ProcessKinds } from './process-kinds.ts'
 import { TwinKind } from './twin-kind.ts'
@@ -118,7 +118,7 @@ function faultsWith(means: Means): Readonly<Record<FaultKind, Fault>> {
 
     isolate: (ms) => network.cut('isolate', isolate, ms),
     split: (ms) => network.cut('split', split, ms),
-    'long-split': () => network.cut('long-split', halves, LONG_MS),
+    'long-split': () => network.partFromHomes(LONG_MS),
     ring: (ms) => network.cut('ring', ring, ms),
     bridge: (ms) => network.cut('bridge', bridge, ms),
     'one-way': (ms) => network.cut('one-way', oneWay, ms),

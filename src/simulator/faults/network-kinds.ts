@@ -1,6 +1,7 @@
 // What befalls the ways between hosts: cut in some shape, flapping, slow, lossy, reset, in fragments, or with a stranger at the door.
 // Knows nothing of what is sent. Invariant: a way is healed when the last fault that holds it cut lets go, and never before.
 
+import { homesOf } from '../holdings.ts'
 import { type NetworkFaults, NO_NETWORK_FAULTS } from '../network.ts'
 import type { FaultKind } from '../seed-plan.ts'
 import { wayOf } from '../stability.ts'
@@ -8,7 +9,7 @@ import type { SeededRandom } from '../seeded-random.ts'
 import { wait } from '../virtual-clock.ts'
 import { attack } from './hostile-peer.ts'
 import type { Means } from './means.ts'
-import { type Cut, isolate } from './network-shapes.ts'
+import { between, type Cut, isolate } from './network-shapes.ts'
 
 export class NetworkKinds {
   readonly #means: Means
@@ -31,6 +32,16 @@ export class NetworkKinds {
     for (const cut of cuts) this.#hold(cut)
     await wait(this.#means.time, durationMs)
     for (const cut of cuts) this.#release(cut)
+  }
+
+  /** The homes of the key that is written most on one side, and at least two hosts on the other: there stand-ins take all of it. */
+  partFromHomes(durationMs: number): Promise<void> {
+    const { cluster, history } = this.#means.world
+    const keys = [...history.keys.values()].filter(({ conflict }) => conflict === 'siblings')
+    const [key] = keys.sort((a, b) => b.writes.length - a.writes.length)
+    const homes = key ? homesOf(cluster, key).slice(0, this.#names.length - 2) : []
+    const others = this.#names.filter((name) => !homes.includes(name))
+    return this.cut('long-split', () => between(homes, others), durationMs)
   }
 
   async flap(durationMs: number): Promise<void> {

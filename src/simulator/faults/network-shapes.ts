@@ -30,12 +30,6 @@ export function split(random: SeededRandom, hosts: readonly string[]): Cut[] {
   return between(mixed.slice(0, at), mixed.slice(at))
 }
 
-/** Two sides as equal as can be: either lacks some homes, and has others to stand in for them. */
-export function halves(random: SeededRandom, hosts: readonly string[]): Cut[] {
-  const mixed = random.shuffle(hosts)
-  return between(mixed.slice(0, hosts.length >> 1), mixed.slice(hosts.length >> 1))
-}
-
 /** Everybody sees only two neighbours: every majority is another one. */
 export function ring(random: SeededRandom, hosts: readonly string[]): Cut[] {
   const mixed = random.shuffle(hosts)

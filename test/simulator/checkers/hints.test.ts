@@ -58,6 +58,21 @@ test('the home may know it by one that superseded it, and be down by now', async
   expect(scene.guarantees).toEqual([])
 })
 
+test.each([
+  { isTold: true, found: [] },
+  { isTold: false, found: ['G5'] },
+])('overwritten while it waited; its home is told so: $isTold', async ({ isTold, found }) => {
+  const { scene, checker, standIn, home, told } = await held()
+  const later = scene.write('b', { on: [told] })
+  hold(scene, later, standIn, home)
+  checker.tick(true)
+  await scene.store(later, [home])
+  if (isTold) scene.rooms(home.name).storage.joinClock(scene.key.partition, told.seen)
+  letGo(scene, standIn)
+  checker.tick(true)
+  expect(scene.guarantees).toEqual(found)
+})
+
 test('another write joins it, and both are still there', async () => {
   const { scene, checker, standIn, home } = await held()
   hold(scene, scene.write('b'), standIn, home)
