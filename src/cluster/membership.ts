@@ -189,6 +189,7 @@ export class Membership {
   /** `peer`: who says so; null: it has not told its name. */
   onGoodbye(peer: string | null, reason: GoodbyeFrame['reason'], detail: string): void {
     const { monotonic, onFatal } = this.#parts
+    if (reason === 'unknown-member' && peer !== null && this.#hasSaidLastWord) return this.#leaveKnownBy(peer)
     const refused = new QuorateError(
       'cluster',
       this.#table && !this.belongs
@@ -233,13 +234,26 @@ export class Membership {
   noteRevision(member: string, revision: string): void {
     const table = this.#table
     if (!table || this.belongs || revision !== table.revision) return
+    this.#leaveKnownBy(member)
+  }
+
+  /** Others may settle its leaving at any moment, and have no link with it from then on. */
+  get #hasSaidLastWord(): boolean {
+    const { name } = this.#self
+    const transitions = this.#table?.transitions
+    if (!transitions?.isLeaving(name)) return false
+    return transitions.parties.includes(name) && !transitions.waitingFor.includes(name)
+  }
+
+  #leaveKnownBy(member: string): void {
     if (this.#noteKnowing(member))
       this.#parts.onFatal(new QuorateError('left', `${this.#self.name} has left the cluster`))
   }
 
   /** That this node has left. True: enough others know it, too. */
   #noteKnowing(member: string): boolean {
-    const names = this.#table?.names ?? []
+    const goesAlong = (name: string): boolean => this.belongs && this.#table?.transitions.isLeaving(name) === true
+    const names = this.#table?.names.filter((name) => !goesAlong(name)) ?? []
     this.#knowing.add(member)
     const told = names.filter((name) => this.#knowing.has(name)).length
     const isKnown = (name: string): boolean => this.#knowing.has(name) || this.#parts.heard(name) === null

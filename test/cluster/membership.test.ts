@@ -303,3 +303,18 @@ test('who has left stays until a second member knows it, though all others are a
   membership.noteRevision('z', membership.revision)
   expect(fatal).toEqual(['left'])
 })
+
+// Found at the crash point staying:114: a member that was started again had settled the change, and the leaver ended as one who is refused.
+test('who has said his last word, and is a member no more for two others, has left', async () => {
+  const [home] = await memoryHomes(['x', 'y', 'z'])
+  const proposed = TABLE.transitions.propose('y', { type: 'leave', name: 'y' })
+  const said = [...proposed.parties, 'y'].reduce((now, name) => now.say(name), proposed)
+  home!.storage.setCatalog('members', TABLE.moved(said).encode())
+  const fatal: string[] = []
+  const membership = membershipOf(Y, home!.storage, { onFatal: ({ code }) => void fatal.push(code), heard: () => null })
+  membership.load()
+  membership.onGoodbye('x', 'unknown-member', 'y is no member any more')
+  expect(fatal).toEqual([])
+  membership.onGoodbye('z', 'unknown-member', 'y is no member any more')
+  expect(fatal).toEqual(['left'])
+})
