@@ -46,21 +46,17 @@ export async function fuzzInThreads(options: PoolOptions): Promise<WorkDone> {
 
 type Task = Omit<Work, 'shared'>
 
-/** Seeds of one job, so far apart that those of another job are not among them. */
-const SEED_STEP = 1 << 16
+const TRIES_MAX = 3
 
-/** Like what is slow, what hangs is tried again: a machine may keep a thread from running for long. Then another one goes on. */
+/**
+ * Like what is slow, what hangs is tried again: a machine may keep a thread from running for long. What that thread had found is gone with
+ * it, so another one does all of its work anew.
+ */
 async function throughStalls(work: Task, progress: (executions: number) => void): Promise<WorkDone> {
-  const parts: WorkDone[] = []
-  let executions = 0
-  for (;;) {
-    const [seed, left] = [work.seed + parts.length * SEED_STEP, work.executions - executions]
-    const part = await inThread({ ...work, seed, executions: left }, (count) => progress(executions + count))
-    const [failure] = part.tally.failures
-    if (!failure?.signature.includes(HANGS) || (await hangs(work, failure)))
-      return { tally: together([...parts, part].map(({ tally }) => tally)), coverage: part.coverage }
-    parts.push({ tally: { ...part.tally, failures: [] }, coverage: [] })
-    executions += part.tally.executions
+  for (let tries = 1; ; tries++) {
+    const done = await inThread(work, progress)
+    const [failure] = done.tally.failures
+    if (!failure?.signature.includes(HANGS) || tries === TRIES_MAX || (await hangs(work, failure))) return done
   }
 }
 
