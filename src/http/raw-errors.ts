@@ -30,10 +30,13 @@ export function answerParserError(
   receiptOf: (url: string | null) => string | null,
 ): number | null {
   const code: unknown = Reflect.get(error, 'code')
+  const isOfParser = typeof code === 'string' && code.startsWith('HPE_')
+  if (isOfParser && lingering.has(socket)) return null
   if (code === 'ECONNRESET' || code === 'EPIPE' || !socket.writable || socket.destroyed) {
     socket.destroy()
     return null
   }
+  if (isOfParser) lingerAtEnd(socket)
   const current = currentOf(socket)
   if (current !== null && (current.headersSent || isComplete(current.req))) {
     endWith(current, socket)
@@ -69,6 +72,21 @@ export function answerConnect(socket: Socket): boolean {
 }
 
 /** Every further piece of what cannot be parsed is told anew. */
+const lingering = new WeakSet<Socket>()
+const LINGER_MS = 1000
+
+/**
+ * To close with bytes unread resets the connection, and takes along what the client has not read yet (RFC 9112, section 9.6). So whoever ends
+ * this one, Node too, ends its own side, and what comes is dropped for a moment. Only once the parser has given up: it must find no request.
+ */
+function lingerAtEnd(socket: Socket): void {
+  lingering.add(socket)
+  socket.destroySoon = (): void => {
+    socket.end(() => setTimeout(() => socket.destroy(), LINGER_MS).unref())
+    socket.resume()
+  }
+}
+
 const last = new WeakSet<ServerResponse>()
 
 function endWith(current: ServerResponse, socket: Socket): void {

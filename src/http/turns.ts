@@ -20,7 +20,7 @@ export function serveInTurn(request: IncomingMessage, response: ServerResponse, 
     if (response.socket === null) socket.pause()
   })
   const begin = (): void => {
-    if (socket.destroyed) return
+    if (!socket.writable) return
     // Where others wait behind it nothing more is needed from there.
     if (lastOf.get(socket) === response) socket.resume()
     serve()
