@@ -7,6 +7,7 @@ import { type Directory, UNSETTLED } from '../core/membership/directory.ts'
 import { quorumInForce, resolveQuorum } from '../core/quorum/level.ts'
 import { partitionOfHash } from '../core/ring/key-hash.ts'
 import { partitionId } from '../core/ring/partition.ts'
+import { sleep } from '../ports/clock.ts'
 import type { ListReply, ListRequest } from '../protocol/messages.ts'
 import type { KeyCoordinatorParts } from './key-coordinator.ts'
 import { ListingCursors, type Position } from './listing-cursor.ts'
@@ -30,6 +31,8 @@ type PartitionPage =
 
 // Partitions asked ahead of the one that is being taken: most pages of a small bucket cross many empty ones.
 const AHEAD = 16
+/** At R=1 this node's own word may be all that is needed: then nothing is waited for, and others would never get a turn. */
+const TURN_MS = 10
 
 // Each needs members to come or go right during the one before.
 const ATTEMPTS_MAX = 4
@@ -116,8 +119,14 @@ class Listing {
       asked.catch(() => {})
       return asked
     }
+    const { clock } = this.#parts
+    let turnBegan = clock.monotonic()
     let cursor = after
     for (let partition = first; partition < partitions; partition++) {
+      if (this.#required === 1 && clock.monotonic() - turnBegan > TURN_MS) {
+        await sleep(clock, 0)
+        turnBegan = clock.monotonic()
+      }
       const ahead =
         keys.length === 0 || partition === first
           ? AHEAD

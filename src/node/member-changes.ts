@@ -1,19 +1,54 @@
 // Changes of members as operators ask for them: what would come of them, and whether they may be made. Reads only; whoever makes the change
 // is cluster/. Invariant: what `planOf` says is what will happen, if nothing else changes meanwhile: it places data as the ring does.
 
-import type { BucketSettings } from '../core/membership/bucket-settings.ts'
+import type { BucketSettings, Level } from '../core/membership/bucket-settings.ts'
 import { type Change, heirOf, removedBy, rosterAfter } from '../core/membership/changes.ts'
 import type { MemberTable } from '../core/membership/member-table.ts'
 import { quorumInForce } from '../core/quorum/level.ts'
-import { partitionId, replicationOf } from '../core/ring/partition.ts'
+import { partitionId } from '../core/ring/partition.ts'
 import { Ring } from '../core/ring/ring.ts'
+import { type Clock, sleep } from '../ports/clock.ts'
 import type { MemberPlan } from './api.ts'
 
-/** Of all replication factors that are in use together; `buckets`: the N and W of each. */
-export function planOf(
+/** Of all replication factors that are in use together, each in a turn of its own; `buckets`: the N and W of each. */
+export async function planOf(
   table: MemberTable,
   changes: readonly Change[],
   buckets: readonly Pick<BucketSettings, 'n' | 'w'>[],
+  reachable: (member: string) => boolean,
+  clock: Clock,
+): Promise<MemberPlan> {
+  const plans: MemberPlan[] = []
+  for (const [n, alike] of [...Map.groupBy(buckets, (bucket) => bucket.n)].sort(([a], [b]) => a - b)) {
+    if (plans.length > 0) await sleep(clock, 0)
+    plans.push(planOfFactor(table, changes, n, [...new Set(alike.map(({ w }) => w))], reachable))
+  }
+  return plans.reduce(together)
+}
+
+/** Both are of the same members. */
+function together(a: MemberPlan, b: MemberPlan): MemberPlan {
+  return {
+    replicationFactors: [...a.replicationFactors, ...b.replicationFactors],
+    homesMoved: a.homesMoved + b.homesMoved,
+    homes: a.homes + b.homes,
+    quorumsAtRisk: a.quorumsAtRisk + b.quorumsAtRisk,
+    away: [...new Set([...a.away, ...b.away])].sort(),
+    needsForce: a.needsForce || b.needsForce,
+    members: a.members.map(({ name, before, after }, i) => ({
+      name,
+      before: before + (b.members[i]?.before ?? 0),
+      after: after + (b.members[i]?.after ?? 0),
+    })),
+  }
+}
+
+/** `levels`: the W of its buckets. */
+function planOfFactor(
+  table: MemberTable,
+  changes: readonly Change[],
+  n: number,
+  levels: readonly Level[],
   reachable: (member: string) => boolean,
 ): MemberPlan {
   const { transitions, terms } = table
@@ -28,32 +63,27 @@ export function planOf(
   const isNeeded = (home: string): boolean =>
     step !== 'gathering' || transitions.mayPropose(home) || transitions.hasAll(home)
   const isAway = (home: string): boolean => (gone.has(home) ? isNeeded(home) : !reachable(home))
-  const replicationFactors = [...new Set(buckets.map(({ n }) => n))].sort((a, b) => a - b)
-  const partitions = replicationFactors.flatMap((n) =>
-    Array.from({ length: terms.partitions }, (_, partition) => partitionId(partition, n)),
-  )
+  const partitions = Array.from({ length: terms.partitions }, (_, partition) => partitionId(partition, n))
   const moved = partitions.reduce((sum, partition) => {
     const homes = before.homes(partition)
     return sum + after.homes(partition).filter((home) => !homes.includes(home)).length
   }, 0)
   // Until a change is through, the old homes are what counts.
   const inForce = step === 'settled' ? [before] : [before, new Ring(rosters, terms.partitions)]
-  const least = leastThatMatter(buckets)
   const atRisk = partitions.filter((partition) =>
     inForce.some((ring) => {
       const homes = ring.homes(partition)
-      return homes.filter(isAway).length >= least(replicationOf(partition), homes.length)
+      return homes.filter(isAway).length >= leastThatMatter(levels, homes.length)
     }),
   )
   const isRemoval = changes.some(({ type }) => type === 'remove')
   const away = new Set(atRisk.flatMap((partition) => inForce.flatMap((ring) => ring.homes(partition).filter(isAway))))
   const names = [...new Set([...before.members, ...after.members])].sort()
-  const owned = (ring: Ring, name: string): number =>
-    replicationFactors.reduce((sum, n) => sum + ring.ownedPartitions(name, n).length, 0)
+  const owned = (ring: Ring, name: string): number => ring.ownedPartitions(name, n).length
   return {
-    replicationFactors,
+    replicationFactors: [n],
     homesMoved: moved,
-    homes: replicationFactors.reduce((sum, n) => sum + terms.partitions * after.nInForce(n), 0),
+    homes: terms.partitions * after.nInForce(n),
     quorumsAtRisk: atRisk.length,
     away: [...away].sort(),
     needsForce: (isRemoval && atRisk.length > 0) || whoStays(table, changes.map(unforced)) !== null,
@@ -62,13 +92,8 @@ export function planOf(
 }
 
 /** So many homes, of so many that there are by this N, may be all that hold what was acknowledged, or all that a majority needs. */
-function leastThatMatter(buckets: readonly Pick<BucketSettings, 'n' | 'w'>[]): (n: number, homes: number) => number {
-  const levels = new Map(buckets.map(({ n, w }) => [`${n} ${w}`, { n, w }]))
-  return (n, homes) => {
-    let least = Math.floor(homes / 2) + 1
-    for (const level of levels.values()) if (level.n === n) least = Math.min(least, quorumInForce(level.w, homes))
-    return least
-  }
+function leastThatMatter(levels: readonly Level[], homes: number): number {
+  return levels.reduce<number>((least, w) => Math.min(least, quorumInForce(w, homes)), Math.floor(homes / 2) + 1)
 }
 
 /** Heirs who are not here yet will be; what they are is taken from those whose place they take. */

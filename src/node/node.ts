@@ -104,8 +104,10 @@ export class QuorateNode implements NodeApi {
     if (odd) return { type: 'bad-change', name: odd.name }
     const isThere = (member: string): boolean => ['here', 'others'].includes(reachability.from(member))
     const inUse = [...buckets.configured.values()].map(({ settings }) => settings)
-    const plan = planOf(table, changes, [bucketDefaults(membership), ...inUse], isThere)
+    const plan = await planOf(table, changes, [bucketDefaults(membership), ...inUse], isThere, this.#options.clock)
     if (!isMade) return { type: 'ok', plan }
+    // What it risks was judged by members that have changed meanwhile.
+    if (membership.table?.digest !== table.digest) return this.changeMembers(changes, isMade)
     const isForced = changes.every((change) => change.type !== 'remove' || change.isForced)
     const [partitions, stays] = [plan.quorumsAtRisk, whoStays(table, changes)]
     if (stays !== null || (partitions > 0 && !isForced)) return { type: 'quorum-at-risk', partitions, stays }

@@ -8,7 +8,7 @@ import type { ListOptions, ListOutcome } from '../../src/coordinator/operations.
 import type { Replicas } from '../../src/coordinator/replicas.ts'
 import type { Clock } from '../../src/ports/clock.ts'
 import type { ListReply, ListRequest } from '../../src/protocol/messages.ts'
-import { memoryHomes, PARTITIONS, STILL_CLOCK } from '../replica/memory-home.ts'
+import { memoryHomes, PARTITIONS, STILL_CLOCK, TURNING_CLOCK } from '../replica/memory-home.ts'
 
 const KEYS = ['k1', 'k2', 'k3', 'k4', 'k5']
 
@@ -138,4 +138,19 @@ test('a listing that begins anew because members have changed has the time that 
   })
   expect(outcome.type).toBe('quorum-not-met')
   expect(Math.max(...deadlines)).toBe(1000)
+})
+
+// Found by fuzzing: a node that asks nobody else waited for nothing, and went through all of its keys in one go.
+test('a listing of this node alone gives others a turn', async () => {
+  let [nowMs, turns] = [0, 0]
+  const after: Clock['after'] = (delayMs, callback) => {
+    turns++
+    return TURNING_CLOCK.after(delayMs, callback)
+  }
+  const slow = (_: string, ask: Omit<ListRequest, 'type'>): ListReply => {
+    nowMs += 20
+    return honest(ask)
+  }
+  expect(sorted(await listed(10, slow, { r: 1 }, { ...STILL_CLOCK, monotonic: () => nowMs, after }))).toEqual(KEYS)
+  expect(turns).toBeGreaterThan(0)
 })

@@ -156,3 +156,16 @@ test('before it belongs to a cluster a node shows the same reason everywhere', a
   expect(() => node.cluster()).toThrow(reason)
   expect(() => node.ring()).toThrow(reason)
 })
+
+// Found by fuzzing: with many replication factors in use the node stood still for all of them at once.
+test('a plan of several replication factors gives others a turn, and is of all of them', async () => {
+  const { cluster, a } = await formed()
+  for (const n of [1, 2]) await cluster.time.settle(a.node!.putBucket(`of-${n}`, { n }))
+  let hadTurn = false
+  cluster.time.after(0, () => (hadTurn = true))
+  const outcome = await cluster.time.settle(a.node!.changeMembers([{ type: 'leave', name: 'node-2' }], false))
+  expect(hadTurn).toBe(true)
+  invariant(outcome.type === 'ok', 'a plan')
+  expect(outcome.plan).toMatchObject({ replicationFactors: [1, 2, 3], homes: 8 * (1 + 2 + 2) })
+  expect(outcome.plan.members.map(({ after }) => after)).toEqual([20, 20, 0])
+})

@@ -34,14 +34,16 @@ export function placementOf(history: readonly Roster[], partitions: number, n: n
   let homes = remembered.get(names[change] ?? '') ?? Array.from({ length: partitions }, () => [])
   while (++change < history.length) {
     homes = placementAfter(homes, history[change - 1]?.holders ?? [], history[change] as Roster, change * 16 + n, n)
-    remember(names[change] as string, homes)
+    if (history.length - change <= LAST_REMEMBERED) remember(names[change] as string, homes)
   }
   return homes
 }
 
 const remembered = new Map<string, Homes>()
 /** Replication factors in use, times the two or three placements of a transition. */
-const REMEMBERED_MAX = 24
+const REMEMBERED_MAX = 64
+/** Of a long history; the others would only push out what is in use. */
+const LAST_REMEMBERED = 3
 
 function remember(name: string, homes: Homes): void {
   remembered.set(name, homes)

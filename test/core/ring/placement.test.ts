@@ -124,3 +124,11 @@ test('a later process goes on from what an earlier one has computed', async () =
 test('nobody holds data twice', () => {
   expect(() => placementOf([{ holders: [...named(2).holders, ...named(1).holders] }], 16, 1)).toThrow('twice')
 })
+
+// Found by fuzzing: the way through a long history pushed out what was known of other replication factors, each time.
+test('placements of all replication factors are remembered side by side, however long the history', () => {
+  const history = Array.from({ length: 80 }, (_, i) => ({ holders: [{ name: 'alone', weight: 1 + i, zone: '' }] }))
+  const first = placementOf(history, 8, 1)
+  for (let n = 2; n <= 15; n++) placementOf(history, 8, n)
+  expect(placementOf(history, 8, 1)).toBe(first)
+})
