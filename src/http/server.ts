@@ -9,7 +9,7 @@ import { Connections } from './connections.ts'
 import { isKeyTarget, normalTarget } from './key-target.ts'
 import { HTTP_LIMITS, type HttpLimits } from './limits.ts'
 import { refusalOfHead } from './request-head.ts'
-import { serveInTurn } from './turns.ts'
+import { mustWait, serveInTurn } from './turns.ts'
 import { ValueRequest } from './value-request.ts'
 
 export interface HttpServerOptions {
@@ -49,7 +49,7 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
         response.shouldKeepAlive = false
         if (request instanceof ValueRequest) request.isLate = true
       }
-      if (response.socket === null) serveInTurn(request, response, () => serve(request, response))
+      if (mustWait(request, response)) serveInTurn(request, response, () => serve(request, response))
       else serve(request, response)
     }
   const serve = takeRequests(app.server)
@@ -66,10 +66,9 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
     serveFronted(request, response)
   }
   app.server.on('checkContinue', inTurn(serveExpecting))
-  app.server.on('checkExpectation', (request: IncomingMessage, response: ServerResponse) => {
-    if (isEnding) response.shouldKeepAlive = false
+  const refuseExpecting: Serve = (request, response) =>
     refuse(request, response, { code: 'expectation-failed', detail: 'only 100-continue can be expected' })
-  })
+  app.server.on('checkExpectation', inTurn(refuseExpecting))
   const finish = (withinMs: number): Promise<boolean> => {
     isEnding = true
     front.close()

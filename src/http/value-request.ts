@@ -1,5 +1,6 @@
 // A request whose body can be had chunk by chunk as Node's parser finds it, past the stream that it would otherwise go through: for
-// small values the stream costs more than the value. Knows nothing of requests' meaning. Invariant: without a taker it is Node's own.
+// small values the stream costs more than the value. Knows nothing of requests' meaning. Invariant: without a taker its stream
+// has the same bytes as Node's own; however small its chunks are, others get their turn.
 
 import { IncomingMessage } from 'node:http'
 
@@ -8,11 +9,16 @@ interface Endable {
   _dumpAndCloseReadable?(): void
 }
 
+/** Each costs microseconds, be it of one byte, and Node would read 300,000 of those in one turn of the event loop. */
+const CHUNKS_PER_TURN = 1024
+
 export class ValueRequest extends IncomingMessage {
   /** Its head came when the server had been told to end. */
   isLate = false
   #take: ((chunk: Buffer) => void) | null = null
   #held: (Buffer | null)[] | null = null
+  #chunks = 0
+  #isResting = false
 
   /** From now on what comes of its body is kept, until `release`. */
   hold(): void {
@@ -37,12 +43,34 @@ export class ValueRequest extends IncomingMessage {
       this.#held.push(chunk)
       return true
     }
+    if (++this.#chunks % CHUNKS_PER_TURN === 0) this.#rest()
     if (this.#take === null) return super.push(chunk, encoding)
     if (chunk !== null) {
       this.#take(chunk)
       return true
     }
     return endSilently(this) || super.push(null)
+  }
+
+  override _read(bytes: number): void {
+    if (!this.#isResting) super._read(bytes)
+  }
+
+  /** Node's way to be rid of a body that nobody has read. Its own would let the chunks pass uncounted. */
+  _dump(): void {
+    if (!this.readableEnded) this.resume()
+  }
+
+  /** Reads no more in this turn. Behind the end of a request Node reads on by itself. */
+  #rest(): void {
+    if (this.#isResting || this.complete) return
+    const { socket } = this
+    this.#isResting = true
+    socket.pause()
+    setImmediate(() => {
+      this.#isResting = false
+      if (!this.complete && this.readableLength < this.readableHighWaterMark) socket.resume()
+    })
   }
 }
 

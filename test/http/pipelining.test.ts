@@ -1,7 +1,9 @@
 // Requests that come before the answer to the one before: each is carried out after that, and none is lost or waits for ever.
 
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import type { IncomingMessage } from 'node:http'
 import { connect, type Socket } from 'node:net'
-import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
 import type { GetOptions, GetOutcome, PutOptions, PutOutcome } from '../../src/coordinator/operations.ts'
 import { bodyOf, exchange, isWhole, statusOf } from './exchange.ts'
@@ -173,4 +175,71 @@ test('whoever sends and sends while nothing is answered is read no further', asy
   for (let sent = 0; sent < FLOOD_BYTES; sent += flood.length) socket.write(flood)
   for (let i = 0; i < 100; i++) await aTurnLater()
   expect(socket.writableLength).toBeGreaterThan(FLOOD_BYTES / 2)
+})
+
+test('nor is who sends whole requests with bodies, one by one', async () => {
+  let came = 0
+  const onRequest = (message: unknown): void => {
+    if ((message as { request: IncomingMessage }).request.method === 'PUT') came++
+  }
+  subscribe('http.server.request.start', onRequest)
+  onTestFinished(() => void unsubscribe('http.server.request.start', onRequest))
+  const { socket, text } = await client(get('slow'))
+  socket.setNoDelay(true)
+  for (let i = 0; i < 20; i++) {
+    socket.write(put(`k${i}`, 'a'))
+    await aTurnLater()
+  }
+  expect(came).toBeLessThan(5)
+  node.gate.resolve()
+  await expect.poll(() => statuses(text()).length).toBe(21)
+})
+
+describe('one connection has its share of a turn of the event loop', () => {
+  /** Notes the turn in which each answer ends, and the most bytes read in any one. */
+  function watchTurns(): { answered: number[]; bytesMax: number } {
+    const seen = { answered: [] as number[], bytesMax: 0 }
+    let turn = 0
+    let accepted: Socket | undefined
+    let bytesRead = 0
+    const tick = (): void => {
+      turn++
+      seen.bytesMax = Math.max(seen.bytesMax, (accepted?.bytesRead ?? 0) - bytesRead)
+      bytesRead = accepted?.bytesRead ?? 0
+      ticking = setImmediate(tick)
+    }
+    let ticking = setImmediate(tick)
+    const onSocket = (message: unknown): void => void (accepted = (message as { socket: Socket }).socket)
+    const onAnswer = (): void => void seen.answered.push(turn)
+    subscribe('net.server.socket', onSocket)
+    subscribe('http.server.response.finish', onAnswer)
+    onTestFinished(() => {
+      clearImmediate(ticking)
+      unsubscribe('net.server.socket', onSocket)
+      unsubscribe('http.server.response.finish', onAnswer)
+    })
+    return seen
+  }
+
+  // Found by fuzzing: what was answered before the parser had got to the next request never had to wait, 434 times in a row.
+  test.each([
+    ['for their route', 'POST /nowhere HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\na'],
+    ['for what they expect', 'GET /healthz HTTP/1.1\r\nHost: x\r\nExpect: wonders\r\n\r\n'],
+  ])('with requests that are refused at once %s', async (_, request) => {
+    const { answered } = watchTurns()
+    const { text } = await client(request.repeat(50))
+    await expect.poll(() => statuses(text()).length).toBe(50)
+    expect(new Set(answered).size).toBeGreaterThanOrEqual(49)
+  })
+
+  test.each([
+    ['is stored', '/v1/kv/b/k', [201, 200]],
+    ['nobody wants', '/nowhere', [404, 404]],
+  ])('with a body in chunks of one byte that %s', async (_, path, expected) => {
+    const seen = watchTurns()
+    const head = `PUT ${path} HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n`
+    const { text } = await client(`${head}${'1\r\na\r\n'.repeat(100_000)}0\r\n\r\n${get('k')}`)
+    await expect.poll(() => statuses(text()), { timeout: 20_000 }).toEqual(expected)
+    expect(seen.bytesMax).toBeLessThanOrEqual(64 << 10)
+  })
 })
