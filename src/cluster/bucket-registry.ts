@@ -97,6 +97,8 @@ export class BucketRegistry {
     // What this node had told nobody when it ended has come to nothing.
     for (const [bucket, { by, isDecided }] of this.#promises)
       if (by === parts.self && !isDecided) this.#promises.delete(bucket)
+    // Damage may have taken the end of a promise, and left what came of it.
+    for (const bucket of this.#table.keys()) this.#promises.delete(bucket)
   }
 
   get digest(): string {
@@ -105,6 +107,12 @@ export class BucketRegistry {
 
   get configured(): BucketTable {
     return this.#table
+  }
+
+  /** The n of any bucket, each once. */
+  get replicationFactors(): readonly number[] {
+    const configured = [...this.#table.values()].map(({ settings }) => settings.n)
+    return [...new Set([this.#parts.defaults().n, ...configured])]
   }
 
   /** Whether some peer has told its table since the start: what a new storage says of buckets before that are the defaults alone. */

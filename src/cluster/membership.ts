@@ -25,6 +25,8 @@ export interface MembershipParts extends Hearing, EntryParts, Pick<Known, 'isOut
   readonly onChange: (before: MemberTable | null) => void
   /** Nothing of a client's is under way here, and nothing is kept for others: this node may leave. */
   readonly isFree: () => boolean
+  /** Of all buckets. */
+  readonly replicationFactors: () => readonly number[]
 }
 
 const TABLE = 'members'
@@ -372,10 +374,9 @@ export class Membership {
     const ring = this.#ring
     if (!ring || ring.ahead || ring.version - this.#keptVersion < CHANGES_MIN) return
     try {
-      for (const [n, bytes] of ring.placements) {
-        this.#parts.storage.setCatalog(`${PLACEMENT}${n}`, bytes)
-        this.#keptVersion = ring.version
-      }
+      for (const n of this.#parts.replicationFactors())
+        this.#parts.storage.setCatalog(`${PLACEMENT}${n}`, ring.placement(n))
+      this.#keptVersion = ring.version
     } catch (error) {
       this.#failedDisk(error)
     }

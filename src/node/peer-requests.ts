@@ -76,7 +76,10 @@ export class PeerRequests {
       case 'settings':
         return { type: 'settings', settings: await buckets.answer(from, request.settings) }
       case 'placements':
-        return { type: 'placements', placements: [...(membership.ring?.placements.values() ?? [])] }
+        return {
+          type: 'placements',
+          placements: buckets.replicationFactors.flatMap((n) => membership.ring?.placement(n) ?? []),
+        }
       case 'progress':
         return { type: 'progress', ...progress() }
       case 'probe':

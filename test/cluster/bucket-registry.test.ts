@@ -101,6 +101,19 @@ function restart(member: Member, members: readonly Member[]): void {
   member.registry = registryOf(member.home, members)
 }
 
+// Found by seed 175: the bucket was refused for as long as who had settled it was out of reach.
+test('a promise whose end was lost to damage does not outlast the settings that came of it', async () => {
+  const members = await registries()
+  const [settler, damaged, last] = members as [Member, Member, Member]
+  const { storage } = damaged.home
+  let promised: Uint8Array | undefined
+  last.onAsked = () => (promised ??= storage.catalog('bucket-promises') ?? undefined)
+  await settler.registry.change('b', { n: 2 })
+  storage.setCatalog('bucket-promises', promised!)
+  restart(damaged, members)
+  expect(damaged.registry.settingsOf('b')).toEqual(settler.registry.settingsOf('b'))
+})
+
 test('who settles it dies before he tells anybody: the others find out that nothing came of it', async () => {
   const members = await registries()
   const [settler, ...others] = members as [Member, ...Member[]]

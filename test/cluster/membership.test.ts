@@ -33,6 +33,7 @@ function membershipOf(self: Identity, storage: Storage, parts: Partial<Membershi
     heardElsewhere: () => null,
     isOutdated: () => false,
     onChange: () => {},
+    replicationFactors: () => [3],
     isFree: () => true,
     onFatal: (error) => {
       throw error

@@ -51,12 +51,10 @@ function remember(name: string, homes: Homes): void {
   if (remembered.size > REMEMBERED_MAX && oldest !== undefined) remembered.delete(oldest)
 }
 
-/** What was computed of this history, for a later process to go on from: `rememberPlacement`. Null: nothing lately. */
-export function placementBytes(history: readonly Roster[], partitions: number, n: number): Buffer | null {
+/** What comes of this history, for another process to go on from: `rememberPlacement`. */
+export function placementBytes(history: readonly Roster[], partitions: number, n: number): Buffer {
   const name = namesOf(history, partitions, n).at(-1) ?? ''
-  const homes = remembered.get(name)
-  if (homes === undefined) return null
-  const numbers = homes.flat()
+  const numbers = placementOf(history, partitions, n).flat()
   const bytes = Buffer.alloc(NAME_BYTES + 2 * numbers.length)
   bytes.write(name, 'hex')
   for (const [i, number] of numbers.entries()) bytes.writeUInt16LE(number, NAME_BYTES + 2 * i)

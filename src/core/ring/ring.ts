@@ -64,15 +64,9 @@ export class Ring {
     return this.members.length > (this.#history.at(-1)?.holders.length ?? 0)
   }
 
-  /** What was computed for the replication factors in use, by these: see `placementBytes`. */
-  get placements(): ReadonlyMap<number, Buffer> {
-    const inUse = [...this.#homes.keys()].filter((n) => this.#homes[n] !== undefined)
-    return new Map(
-      inUse.flatMap((n) => {
-        const bytes = placementBytes(this.#history, this.partitions, n)
-        return bytes ? [[n, bytes] as const] : []
-      }),
-    )
+  /** Where keys of this replication factor lie by the roster in force: see `placementBytes`. */
+  placement(n: number): Buffer {
+    return placementBytes(this.#history, this.partitions, n)
   }
 
   /** The smaller of n and the number of those who answer reads. */

@@ -109,16 +109,24 @@ test('placement is part of the format: the same on every node and in every versi
 test('a later process goes on from what an earlier one has computed', async () => {
   const history = Array.from({ length: 30 }, (_, i) => named(5 + (i % 3)))
   const before = placementOf(history, Q, 3)
-  const bytes = placementBytes(history, Q, 3) as Buffer
+  const bytes = placementBytes(history, Q, 3)
   vi.resetModules()
   const later = await import('../../../src/core/ring/placement.ts')
-  expect(later.placementBytes(history, Q, 3)).toBeNull()
+  // Nothing is computed again: it takes the word of the bytes, whatever they say.
+  later.rememberPlacement(Buffer.from(bytes).fill(0, bytes.length - 6), Q)
+  expect(later.placementOf(history, Q, 3).at(-1)).toEqual([0, 0, 0])
   later.rememberPlacement(bytes, Q)
-  // The very same: nothing was computed again.
-  expect(later.placementBytes(history, Q, 3)).toEqual(bytes)
   expect(later.placementOf(history, Q, 3)).toEqual(before)
   const next = [...history, named(9)]
   expect(later.placementOf(next, Q, 3)).toEqual(placementOf(next, Q, 3))
+})
+
+// Found by seed 194, which gave two histories: a newcomer was taught only what the member's process happened to have computed lately.
+test('what is handed on does not depend on what was asked before', () => {
+  const history = [named(4), named(7), named(6)]
+  const unasked = placementBytes(history, Q, 2)
+  placementOf(history, Q, 2)
+  expect(placementBytes(history, Q, 2)).toEqual(unasked)
 })
 
 test('nobody holds data twice', () => {
