@@ -189,9 +189,12 @@ export async function buildFrontedApp(options: HttpAppOptions): Promise<HttpApp>
     return answerProblem(request, reply, problem)
   }
   app.setNotFoundHandler(answerUnmatched)
-  app.addHook('preParsing', ({ headers }, _reply, payload, done) => {
-    const isInChunks = headers['transfer-encoding'] !== undefined
-    done(null, isInChunks ? pipeline(payload, new Coalesced(), () => {}) : payload)
+  app.addHook('preParsing', ({ headers }, reply, payload, done) => {
+    if (headers['transfer-encoding'] === undefined) return done(null, payload)
+    const body = pipeline(payload, new Coalesced(), () => {})
+    // What no route has read would stand before the next request for ever.
+    reply.raw.once('finish', () => body.resume())
+    done(null, body)
   })
   app.addHook('onClose', (_app, done) => {
     watch.stop()

@@ -5,10 +5,11 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
+import { holdBack } from './backpressure.ts'
 import { ValueRequest } from './value-request.ts'
 
-/** Those that came last, of the connections on which any wait. */
-const lastOf = new WeakMap<Socket, ServerResponse>()
+/** Of the connections on which any wait: who came last. */
+const waiting = new WeakMap<Socket, { readonly last: ServerResponse; readonly letGo: () => void }>()
 
 /** How much had been read from each connection when its last request came. */
 const readOf = new WeakMap<Socket, number>()
@@ -26,19 +27,16 @@ export function mustWait({ socket }: IncomingMessage, response: ServerResponse):
 
 export function serveInTurn(request: IncomingMessage, response: ServerResponse, serve: () => void): void {
   const { socket } = request
-  if (!lastOf.has(socket)) {
-    // Again and again: at the end of each request Node's parser reads on.
-    socket.on('resume', holdBack)
-    process.nextTick(() => socket.pause())
-  }
-  lastOf.set(socket, response)
+  const letGo = waiting.get(socket)?.letGo ?? holdBack(socket)
+  waiting.set(socket, { last: response, letGo })
   if (request instanceof ValueRequest) request.hold()
   const begin = (): void => {
     if (!socket.writable) return
     // Where others wait behind it nothing more is needed from there.
-    if (lastOf.get(socket) === response) {
-      lastOf.delete(socket)
-      socket.off('resume', holdBack).resume()
+    if (waiting.get(socket)?.last === response) {
+      waiting.delete(socket)
+      letGo()
+      socket.resume()
     }
     serve()
     if (request instanceof ValueRequest) request.release()
@@ -46,9 +44,4 @@ export function serveInTurn(request: IncomingMessage, response: ServerResponse, 
   // Node gives a response its socket when all before it are out.
   if (response.socket === null) response.once('socket', () => setImmediate(begin))
   else setImmediate(begin)
-}
-
-/** Not one that has ended: what still comes there is read to be dropped. */
-function holdBack(this: Socket): void {
-  if (this.writable) this.pause()
 }

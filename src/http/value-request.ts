@@ -3,6 +3,7 @@
 // has the same bytes as Node's own; however small its chunks are, others get their turn.
 
 import { IncomingMessage } from 'node:http'
+import { holdBack } from './backpressure.ts'
 
 /** Ends the stream without its events, as Node does for requests that have no body. It has no public name; without it the stream ends as usual. */
 interface Endable {
@@ -52,24 +53,21 @@ export class ValueRequest extends IncomingMessage {
     return endSilently(this) || super.push(null)
   }
 
-  override _read(bytes: number): void {
-    if (!this.#isResting) super._read(bytes)
-  }
-
   /** Node's way to be rid of a body that nobody has read. Its own would let the chunks pass uncounted. */
   _dump(): void {
     if (!this.readableEnded) this.resume()
   }
 
-  /** Reads no more in this turn. Behind the end of a request Node reads on by itself. */
+  /** Reads no more in this turn. */
   #rest(): void {
     if (this.#isResting || this.complete) return
     const { socket } = this
     this.#isResting = true
-    socket.pause()
+    const letGo = holdBack(socket)
     setImmediate(() => {
       this.#isResting = false
-      if (!this.complete && this.readableLength < this.readableHighWaterMark) socket.resume()
+      letGo()
+      if (this.complete || this.readableLength < this.readableHighWaterMark) socket.resume()
     })
   }
 }

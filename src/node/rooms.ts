@@ -256,7 +256,6 @@ export async function openRooms(options: NodeOptions, life: Lifecycle): Promise<
       }
     },
     isFree: () => life.inFlight() + writes.count + storage.hints.count === 0,
-    replicationFactors: () => buckets.replicationFactors,
     onFatal: (error) => life.fail(error),
     onNewStorage: () => filling.begin(identity.slice(0, 8)),
     becomeAnother: async () => void (await newIdentity(storage, options)),

@@ -33,7 +33,6 @@ function membershipOf(self: Identity, storage: Storage, parts: Partial<Membershi
     heardElsewhere: () => null,
     isOutdated: () => false,
     onChange: () => {},
-    replicationFactors: () => [3],
     isFree: () => true,
     onFatal: (error) => {
       throw error

@@ -177,6 +177,15 @@ test('whoever sends and sends while nothing is answered is read no further', asy
   expect(socket.writableLength).toBeGreaterThan(FLOOD_BYTES / 2)
 })
 
+test('nor is the body of a request that waits, after a long answer', async () => {
+  const head = `PUT /v1/kv/b/k HTTP/1.1\r\nHost: x\r\nContent-Length: ${FLOOD_BYTES}\r\n\r\n`
+  const { socket } = await client(`GET /openapi.json HTTP/1.1\r\nHost: x\r\n\r\n${get('slow')}${head}`)
+  await expect.poll(() => node.begun).toBe(1)
+  socket.write(Buffer.alloc(FLOOD_BYTES))
+  for (let i = 0; i < 100; i++) await aTurnLater()
+  expect(socket.writableLength).toBeGreaterThan(FLOOD_BYTES / 2)
+})
+
 test('nor is who sends whole requests with bodies, one by one', async () => {
   let came = 0
   const onRequest = (message: unknown): void => {
@@ -233,12 +242,14 @@ describe('one connection has its share of a turn of the event loop', () => {
   })
 
   test.each([
-    ['is stored', '/v1/kv/b/k', [201, 200]],
-    ['nobody wants', '/nowhere', [404, 404]],
-  ])('with a body in chunks of one byte that %s', async (_, path, expected) => {
+    ['is stored', 'PUT /v1/kv/b/k', [201, 200]],
+    ['had to wait', `${get('k')}PUT /v1/kv/b/k`, [404, 201, 200]],
+    ['is refused', 'PUT /nowhere', [404, 404]],
+    ['nobody reads', 'GET /v1/kv/b/k', [404, 404]],
+  ])('with a body in chunks of one byte that %s', async (_, start, expected) => {
     const seen = watchTurns()
-    const head = `PUT ${path} HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n`
-    const { text } = await client(`${head}${'1\r\na\r\n'.repeat(100_000)}0\r\n\r\n${get('k')}`)
+    const head = `${start} HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n`
+    const { text } = await client(`${head}${'1\r\na\r\n'.repeat(250_000)}0\r\n\r\n${get('k')}`)
     await expect.poll(() => statuses(text()), { timeout: 20_000 }).toEqual(expected)
     expect(seen.bytesMax).toBeLessThanOrEqual(64 << 10)
   })

@@ -58,7 +58,6 @@ function keep(storage: Storage, self: Identity, table: MemberTable): void {
     heardElsewhere: nobody,
     isOutdated: () => false,
     onChange: () => {},
-    replicationFactors: () => [3],
     isFree: () => true,
     onFatal: (error) => {
       throw error
