@@ -25,8 +25,6 @@ export interface MembershipParts extends Hearing, EntryParts, Pick<Known, 'isOut
   readonly onChange: (before: MemberTable | null) => void
   /** Nothing of a client's is under way here, and nothing is kept for others: this node may leave. */
   readonly isFree: () => boolean
-  /** Of all buckets. */
-  readonly replicationFactors: () => readonly number[]
 }
 
 const TABLE = 'members'
@@ -57,8 +55,8 @@ export class Membership {
   readonly #nameTaken: LastingRefusal
   /** To be proposed as soon as this node holds data. */
   #traits: Change | null = null
-  /** The ring's version of which placements were kept. */
-  #keptVersion = 0
+  /** By replication factor: the ring's version of which the placement was kept. */
+  readonly #keptVersions = new Map<number, number>()
 
   constructor(parts: MembershipParts) {
     // As it is told and written.
@@ -370,13 +368,15 @@ export class Membership {
   }
 
   /** Where keys lie follows from all changes that there ever were: after a hundred of them a start would take a second longer. */
-  #keepPlacements(): void {
+  keepPlacements(replicationFactors: readonly number[]): void {
     const ring = this.#ring
-    if (!ring || ring.ahead || ring.version - this.#keptVersion < CHANGES_MIN) return
+    if (!ring || ring.ahead) return
     try {
-      for (const n of this.#parts.replicationFactors())
+      for (const n of replicationFactors) {
+        if (ring.version - (this.#keptVersions.get(n) ?? 0) < CHANGES_MIN) continue
         this.#parts.storage.setCatalog(`${PLACEMENT}${n}`, ring.placement(n))
-      this.#keptVersion = ring.version
+        this.#keptVersions.set(n, ring.version)
+      }
     } catch (error) {
       this.#failedDisk(error)
     }
@@ -384,7 +384,6 @@ export class Membership {
 
   /** Says that it has heard what all have agreed on; who leaves only once it is free. */
   goOn(): void {
-    this.#keepPlacements()
     const traits = this.#traits
     if (traits && this.#table?.transitions.mayPropose(this.#self.name)) {
       this.#traits = null

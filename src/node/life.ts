@@ -94,6 +94,7 @@ export class NodeLife {
     this.#state = 'serving'
     rooms.healer.begin(this.background)
     this.background.every('members', timings.heartbeatMs, () => {
+      membership.keepPlacements(rooms.buckets.replicationFactors)
       membership.goOn()
       rooms.reachability.goOn()
       rooms.gossip.goOn()

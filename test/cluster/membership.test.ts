@@ -205,7 +205,7 @@ test('after many changes it is written down where keys lie, and a later start go
     const membership = membershipOf(X, storage)
     membership.load()
     const homes = membership.ring!.homes(partitionId(1, 2))
-    membership.goOn()
+    membership.keepPlacements([2])
     return homes
   }
   const homes = homesAfterStart()
