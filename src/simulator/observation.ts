@@ -12,7 +12,7 @@ import { Collected } from './checkers/collected.ts'
 import { Copies } from './checkers/copies.ts'
 import { Durability } from './checkers/durability.ts'
 import { checkExpiry } from './checkers/expiry.ts'
-import { checkFreshness, joinStrictWrite } from './checkers/freshness.ts'
+import { checkFreshness, checkNothingToDelete, joinStrictWrite } from './checkers/freshness.ts'
 import { HintsKept } from './checkers/hints.ts'
 import { checkIntact } from './checkers/intact.ts'
 import { checkPlacements } from './checkers/placements.ts'
@@ -116,7 +116,10 @@ export class Observation {
     const { outcome, key, startedAt, endedAt } = observed
     const label = outcome.type === 'deleted' && !outcome.version ? 'nothing' : outcome.receipt.guarantee
     tally(this.#world.operations, `${outcome.type === 'deleted' ? 'delete' : 'put'} ${label}`)
-    if (!outcome.version) return
+    if (!outcome.version) {
+      if (this.#world.isWatched) checkNothingToDelete(this.#world, observed)
+      return
+    }
     const write = observed.write ?? key.byDot.get(formatDot(outcome.version)) ?? null
     const judged = { ...observed, write }
     if (write) {

@@ -3,7 +3,7 @@
 
 import { formatDot } from '../../core/causality/dot.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
-import type { ObservedRead, ObservedWrite } from '../observed.ts'
+import type { Observed, ObservedRead, ObservedWrite } from '../observed.ts'
 import type { KeyHistory } from '../history.ts'
 import type { World } from '../world.ts'
 import { expirySlackMs } from './expiry.ts'
@@ -13,7 +13,7 @@ export function checkFreshness(world: World, read: ObservedRead): void {
   const { key, outcome } = read
   if (outcome.receipt.guarantee !== 'strict') return
   const seen = outcome.context ? key.seenBy(outcome.context) : null
-  const isTrusted = world.disksTrusted && !key.suspended && key.suspendedAt < read.startedAt
+  const isTrusted = isOwedFreshness(world, read)
   if (isTrusted) {
     const versions = outcome.type === 'found' ? outcome.versions : []
     const answer = { versions, seen, startedAt: read.startedAt, endedAt: read.endedAt }
@@ -40,6 +40,20 @@ export function checkFreshness(world: World, read: ObservedRead): void {
     noteWhatCameLate(key, seen)
     key.joinStrict(seen)
   }
+}
+
+/** A DELETE of whatever is there that writes nothing has said, as a read would, that nothing is there. */
+export function checkNothingToDelete(world: World, deletion: ObservedWrite): void {
+  const { key, outcome, options, host, startedAt, endedAt } = deletion
+  if (typeof options.context === 'object' || outcome.receipt.guarantee !== 'strict') return
+  if (!isOwedFreshness(world, deletion)) return
+  const answer = { versions: [], seen: key.seenBy(outcome.context), startedAt, endedAt }
+  for (const write of judge(key, deletion.strictAtStart, answer, expirySlackMs(world)).missing)
+    world.violations.add('G9', `a strict delete of ${key.name} through ${host} found nothing, not ${describe(write)}`)
+}
+
+function isOwedFreshness(world: World, { key, startedAt }: Observed): boolean {
+  return world.disksTrusted && !key.suspended && key.suspendedAt < startedAt
 }
 
 /** Where the last writer wins, one home may have met what at another came only when the greater one was collected: there it lives. */

@@ -2,7 +2,8 @@
 
 import { describe, expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
-import { begin } from './outcomes.ts'
+import { checkNothingToDelete } from '../../../src/simulator/checkers/freshness.ts'
+import { begin, readOf } from './outcomes.ts'
 import { type Scene, seenOf } from './scene.ts'
 import { Story } from './story-of-a-key.ts'
 
@@ -16,6 +17,20 @@ describe('after a strict write', () => {
     const story = await Story.begin()
     story.write('a')
     expect(story.read([])).toEqual(['G9'])
+  })
+
+  test.for([
+    ['strict', undefined, ['G9']],
+    ['eventual', undefined, []],
+    ['strict', DotSet.empty(), []],
+  ] as const)('a %s DELETE with context %s finds nothing: %j', async ([guarantee, including, expected]) => {
+    const story = await Story.begin()
+    story.write('a')
+    const { scene } = story
+    const read = readOf(scene, { guarantee, ...(including && { including }) })
+    const outcome = { type: 'deleted', version: null, context: null, receipt: read.outcome.receipt } as const
+    checkNothingToDelete(scene.world, { ...read, write: null, outcome })
+    expect(scene.world.violations.found.map((violation) => violation.guarantee)).toEqual(expected)
   })
 
   test('G9: a strict read shows only another one', async () => {
