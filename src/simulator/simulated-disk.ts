@@ -34,6 +34,7 @@ export interface DiskCounters {
   readErrors: number
   full: number
   wipes: number
+  rollbacks: number
 }
 
 export interface DiskOptions {
@@ -62,6 +63,7 @@ export class SimulatedDisk {
     readErrors: 0,
     full: 0,
     wipes: 0,
+    rollbacks: 0,
   }
   faults: DiskFaults = NO_DISK_FAULTS
   /** Called at every operation before it takes effect: the place to pull the plug. */
@@ -153,6 +155,12 @@ export class SimulatedDisk {
     this.#trace('disk restore')
   }
 
+  /** `restore` of a backup that may lack what was synced since: one of the `harms`. */
+  rollBack(image: DiskImage): void {
+    this.counters.rollbacks++
+    this.restore(image)
+  }
+
   /** What a power cut that loses all it may would leave. */
   syncedImage(): DiskImage {
     return new Map([...this.#durableNames].map(([name, file]) => [name, Buffer.from(file.syncedContent())]))
@@ -205,7 +213,8 @@ export class SimulatedDisk {
 
   /** How often something that was synced was destroyed. */
   get harms(): number {
-    return this.counters.wipes + this.counters.bitRot + this.counters.misdirectedWrites
+    const { wipes, rollbacks, bitRot, misdirectedWrites } = this.counters
+    return wipes + rollbacks + bitRot + misdirectedWrites
   }
 
   get usedBytes(): number {

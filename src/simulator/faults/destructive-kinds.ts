@@ -132,7 +132,7 @@ export class DestructiveKinds {
     this.#means.note('old-disk', `${host.name} as ${durationMs.toFixed(0)} ago`)
     losses.note(host.name)
     world.cluster.crash(host, 'reset', true)
-    host.disk.restore(image)
+    host.disk.rollBack(image)
     this.#outdated.add(host.name)
     await operator.backAfter(host, durationMs)
   }

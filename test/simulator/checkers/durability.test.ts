@@ -125,15 +125,20 @@ describe('on disk', () => {
     expect(await judged(written(2, false), { ...disks, plan: { memory: true } })).toEqual([]))
 
   test('a home whose disk was destroyed after it had acknowledged', async () => {
-    const ended = (destroyed: boolean) => async (scene: Scene, told: Told, homes: readonly Host[]) => {
+    const ended = (harm: (host: Host) => void) => async (scene: Scene, told: Told, homes: readonly Host[]) => {
       await written(2, false)(scene, told, homes)
       const [first] = homes as [Host]
       first.departed.push({ storage: scene.rooms(first.name).storage, at: 10, harms: first.disk.harms })
       first.node = null
-      if (destroyed) first.disk.wipe()
+      harm(first)
     }
-    expect(await judged(ended(true), disks)).toEqual([])
-    expect(await judged(ended(false), disks)).toEqual(['G1'])
+    const wiped = ended(({ disk }) => disk.wipe())
+    // Seed 4375.
+    const rolledBack = ended(({ disk }) => disk.rollBack(disk.syncedImage()))
+    const unharmed = ended(() => {})
+    expect(await judged(wiped, disks)).toEqual([])
+    expect(await judged(rolledBack, disks)).toEqual([])
+    expect(await judged(unharmed, disks)).toEqual(['G1'])
   })
 
   test('G1: a hint that was not synced', async () => {
