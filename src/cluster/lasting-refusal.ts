@@ -10,25 +10,32 @@ export class LastingRefusal {
   /** When it was refused first, and last. */
   #since = -Infinity
   #lastAt = -Infinity
+  /** Who has refused lately and not taken it back, and when. */
+  readonly #refusers = new Map<string | null, number>()
 
   /** `silenceMs`: a member that was not heard for so long is gone. */
   constructor(silenceMs: number) {
     this.#silenceMs = silenceMs
   }
 
-  /** Once more. True: it has lasted. */
-  refuse(now: number): boolean {
+  /** Once more; `by`: null where it does not matter who. True: it has lasted. */
+  refuse(now: number, by: string | null = null): boolean {
+    for (const [refuser, at] of this.#refusers) if (now - at > this.#silenceMs) this.#refusers.delete(refuser)
+    this.#refusers.set(by, now)
     if (now - this.#lastAt > FORGOTTEN_AFTER * this.#silenceMs) this.#since = now
     this.#lastAt = now
     return now - this.#since > this.#silenceMs
   }
 
-  /** A member takes this node in: who said otherwise before has learned better, or will say it again. */
-  accept(): void {
+  /** A member takes this node in; null: all do. What others said stands, but has to last anew: they may yet learn better. */
+  accept(by: string | null = null): void {
     this.#lastAt = -Infinity
+    if (by === null) this.#refusers.clear()
+    else this.#refusers.delete(by)
   }
 
   isRefused(now: number): boolean {
-    return now - this.#lastAt <= this.#silenceMs
+    for (const at of this.#refusers.values()) if (now - at <= this.#silenceMs) return true
+    return false
   }
 }

@@ -182,8 +182,8 @@ export class Membership {
   }
 
   /** A member lets this node in. For one that only asks for the name's place that says nothing: others may still hear its predecessor. */
-  onLinked(): void {
-    if (this.belongs) this.#nameTaken.accept()
+  onLinked(member: string): void {
+    if (this.belongs) this.#nameTaken.accept(member)
   }
 
   /** `peer`: who says so; null: it has not told its name. */
@@ -198,7 +198,7 @@ export class Membership {
     )
     if (reason === 'replaced') onFatal(refused)
     if (reason === 'outdated') onFatal(new QuorateError('cluster', outdated(this.#self.name)))
-    if (reason === 'name-taken' && this.#nameTaken.refuse(monotonic())) onFatal(refused)
+    if (reason === 'name-taken' && this.#nameTaken.refuse(monotonic(), peer)) onFatal(refused)
     if (reason === 'unknown-member' && (!this.#table || this.belongs || peer === null || this.#noteKnowing(peer)))
       onFatal(refused)
     // Before this node has found anybody else, the cluster that it was sent to may be the wrong one; later the stranger is.

@@ -290,7 +290,7 @@ export async function openRooms(options: NodeOptions, life: Lifecycle): Promise<
     onNews: () => gossip.spreadRumours(),
   })
   links.onChange((member, reachable) => {
-    if (reachable) membership.onLinked()
+    if (reachable) membership.onLinked(member)
     else reachability.miss(member)
   })
   const buckets: BucketRegistry = new BucketRegistry({

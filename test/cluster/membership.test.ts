@@ -114,12 +114,29 @@ test('one that says that the old storage is alive is not passed over', async () 
   time.ms = 3000
   membership.onGoodbye('y', 'name-taken', 'x is alive')
   // Others who do not hear it let the newcomer in all the same.
-  membership.onLinked()
+  membership.onLinked('z')
   time.ms = 5000
   expect(await takesPlace(membership, true)).toBe(false)
   time.ms = 7500
   membership.onGoodbye('y', 'name-taken', 'x is alive')
   expect(fatal).toHaveLength(1)
+})
+
+// Found by seed 7727: a copy of a running member served, since the last who answered it had let it in; five others had not.
+test('a name is contested until who refused it takes that back, or has long been silent', async () => {
+  const [home] = await memoryHomes(['x'])
+  home!.storage.setCatalog('members', TABLE.encode())
+  let now = 0
+  const copy = membershipOf(X, home!.storage, { monotonic: () => now })
+  copy.load()
+  copy.onGoodbye('y', 'name-taken', 'x is alive')
+  copy.onLinked('z')
+  expect(copy.isContested).toBe(true)
+  copy.onLinked('y')
+  expect(copy.isContested).toBe(false)
+  copy.onGoodbye('y', 'name-taken', 'x is alive')
+  now = 4001
+  expect(copy.isContested).toBe(false)
 })
 
 test('a newcomer is turned away while any member reaches the old storage, though this one does not', async () => {
