@@ -70,7 +70,8 @@ function ofNewStorage(
   if (hello.clusterId !== null && theirs.type === 'formed') {
     const merged = table.merge(theirs.table)
     if (merged === 'foreign-cluster') return refused('wrong-cluster', 'the member tables are of different clusters')
-    if (merged.storageOf(hello.name) !== hello.storage)
+    // Who has left by what it brings has no storage in any table, and all wait for that word.
+    if (merged.member(hello.name) && merged.storageOf(hello.name) !== hello.storage)
       return refused('replaced', `${hello.name} has another storage now`)
   }
   // Not while its predecessor is still heard — or is this very process.

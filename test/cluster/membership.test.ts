@@ -122,6 +122,23 @@ test('one that says that the old storage is alive is not passed over', async () 
   expect(fatal).toHaveLength(1)
 })
 
+// Found by seed 8251: it was turned away as replaced, and ended; the others waited for its word for ever.
+test('a leaver is heard out that brings the last word on its leaving with a storage that damage has made new', async () => {
+  const [home] = await memoryHomes(['y'])
+  let transitions = TABLE.transitions.propose('x', { type: 'leave', name: 'x' })
+  for (const name of [...TABLE.names, 'y', 'z']) transitions = transitions.say(name)
+  const y = membershipOf(Y, home!.storage)
+  y.receive('z', { type: 'formed', table: TABLE.moved(transitions) })
+  expect(y.table?.transitions.waitingFor).toEqual(['x'])
+  const helloWith = (table: MemberTable): HelloFrame =>
+    ({ ...NEW_X, clusterId: TABLE.clusterId, table: encodeTable({ type: 'formed', table }) }) as unknown as HelloFrame
+  expect(y.admit(helloWith(TABLE.moved(transitions)))).toMatchObject({ reason: 'replaced' })
+  const last = helloWith(TABLE.moved(transitions.say('x')))
+  expect(y.admit(last)).toEqual({ accept: true })
+  y.onHello(last)
+  expect(y.table?.names).toEqual(['y', 'z'])
+})
+
 // Found by seed 7727: a copy of a running member served, since the last who answered it had let it in; five others had not.
 test('a name is contested until who refused it takes that back, or has long been silent', async () => {
   const [home] = await memoryHomes(['x'])
