@@ -1,7 +1,8 @@
 // `npm run bench -- placement`: how even placement is, how far it spreads over zones, how much a change moves, and what it takes to
 // compute, beside the best that can be had. For shares and moves flows say what that is.
 
-import { type Homes, placementOf, type Roster } from '../../src/core/ring/placement.ts'
+import { placementOf, type Roster } from '../../src/core/ring/placement.ts'
+import type { Homes } from '../../src/core/ring/rebalance.ts'
 import { fairShares, type Holder } from '../../src/core/ring/shares.ts'
 import { tableOf } from './parts/report.ts'
 import { attainableShare, leastMoves } from './placement/oracles.ts'

@@ -1,7 +1,8 @@
 // Clusters that change: rosters by chance, and what is to be known of a placement.
 
 import fc from 'fast-check'
-import type { Homes, Roster } from '../../../src/core/ring/placement.ts'
+import type { Roster } from '../../../src/core/ring/placement.ts'
+import type { Homes } from '../../../src/core/ring/rebalance.ts'
 import type { Holder } from '../../../src/core/ring/shares.ts'
 
 export const named = (count: number): Roster => ({
