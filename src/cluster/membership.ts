@@ -1,5 +1,5 @@
 // Who belongs to this cluster, as this node knows it: keeps the member table durable, brings it together with every peer's, and says this
-// node's word when members come and go. How a node becomes a member is entry.ts. Knows nothing of keys.
+// node's word when members come and go. How a node becomes a member is entry.ts, when it may end departure.ts. Knows nothing of keys.
 // Invariants: a change of members is frozen on disk before it is published, and so is this node's word in a transition; a table is never given
 // up for another cluster's; a storage that has been replaced never serves again.
 
@@ -8,14 +8,15 @@ import type { FoundingView } from '../core/membership/founding-view.ts'
 import type { Identity } from '../core/membership/identity.ts'
 import { type Change, isChange } from '../core/membership/changes.ts'
 import { type ClusterTerms, MemberTable } from '../core/membership/member-table.ts'
-import { rememberPlacement } from '../core/ring/placement.ts'
 import { Ring } from '../core/ring/ring.ts'
 import { invariant, QuorateError } from '../errors.ts'
 import type { Admission } from '../link/settings.ts'
 import type { GoodbyeFrame, HelloFrame } from '../protocol/messages.ts'
 import type { Logger } from '../telemetry/log.ts'
 import { admission, type Hearing, type Known } from './admission.ts'
+import { Departure } from './departure.ts'
 import { Entry, type EntryParts } from './entry.ts'
+import { KeptPlacements } from './kept-placements.ts'
 import { LastingRefusal } from './lasting-refusal.ts'
 import { decodeTable, encodeTable, type Table } from './tables.ts'
 
@@ -28,14 +29,8 @@ export interface MembershipParts extends Hearing, EntryParts, Pick<Known, 'isOut
 }
 
 const TABLE = 'members'
-/** And a replication factor: where keys lie by the table. */
-const PLACEMENT = 'placement/'
-/** After fewer changes that is soon computed anew. */
-const CHANGES_MIN = 16
 /** Set: what this node was started with is still to be proposed. */
 const TRAITS = 'traits'
-/** Of members who know that this node has left, where there are so many. */
-const TOLD_LEAST = 2
 /** The name under which this storage was first started. */
 const OWNER = 'owner'
 
@@ -45,8 +40,8 @@ export class Membership {
   #entry: Entry | null
   #table: MemberTable | null = null
   #ring: Ring | null = null
-  /** After leaving: who knows of it. */
-  readonly #knowing = new Set<string>()
+  readonly #departure: Departure
+  readonly #placements: KeptPlacements
   /** What this node itself says is written down one after the other. */
   #saying: Promise<void> = Promise.resolve()
   /** With what is being written down and was not told yet: whatever else is written meanwhile must not leave it out. */
@@ -55,14 +50,14 @@ export class Membership {
   readonly #nameTaken: LastingRefusal
   /** To be proposed as soon as this node holds data. */
   #traits: Change | null = null
-  /** By replication factor: the ring's version of which the placement was kept. */
-  readonly #keptVersions = new Map<number, number>()
 
   constructor(parts: MembershipParts) {
     // As it is told and written.
     this.#self = { ...parts.self, weight: Math.round(parts.self.weight * 100) / 100 }
     this.#parts = { ...parts, self: this.#self }
     this.#nameTaken = new LastingRefusal(parts.silenceMs)
+    this.#departure = new Departure(this.#self.name, parts.heard)
+    this.#placements = new KeptPlacements(parts.storage)
     this.#entry = new Entry(this.#parts, {
       nameTaken: this.#nameTaken,
       onView: () => parts.onChange(null),
@@ -77,8 +72,7 @@ export class Membership {
     const table = kept ? readable(kept) : null
     this.#requireOwn(table)
     if (!table) return this.#entry?.load()
-    for (const name of storage.catalogNames(PLACEMENT))
-      rememberPlacement(storage.catalog(name) as Uint8Array, table.terms.partitions)
+    this.#placements.load(table.terms.partitions)
     const announced = table.announce(this.#self)
     this.#noteTraits(table.member(this.#self.name))
     // Who has left is back because it may have died before it said so, and the others wait for its word.
@@ -189,17 +183,22 @@ export class Membership {
   /** `peer`: who says so; null: it has not told its name. */
   onGoodbye(peer: string | null, reason: GoodbyeFrame['reason'], detail: string): void {
     const { monotonic, onFatal } = this.#parts
-    if (reason === 'unknown-member' && peer !== null && this.#hasSaidLastWord) return this.#leaveKnownBy(peer)
+    const table = this.#table
+    if (reason === 'unknown-member' && peer !== null && table && this.#departure.hasSaidLastWord(table))
+      return this.#leaveKnownBy(peer, table)
     const refused = new QuorateError(
       'cluster',
-      this.#table && !this.belongs
+      table && !this.belongs
         ? `${this.#self.name} has left this cluster; with an empty directory it may join again`
         : `this node may not join: ${reason} (${peer === null ? '' : `${peer}: `}${detail})`,
     )
     if (reason === 'replaced') onFatal(refused)
     if (reason === 'outdated') onFatal(new QuorateError('cluster', outdated(this.#self.name)))
     if (reason === 'name-taken' && this.#nameTaken.refuse(monotonic(), peer)) onFatal(refused)
-    if (reason === 'unknown-member' && (!this.#table || this.belongs || peer === null || this.#noteKnowing(peer)))
+    if (
+      reason === 'unknown-member' &&
+      (!table || this.belongs || peer === null || this.#departure.noteKnowing(peer, table))
+    )
       onFatal(refused)
     // Before this node has found anybody else, the cluster that it was sent to may be the wrong one; later the stranger is.
     if (reason === 'wrong-cluster' && this.#entry?.noteStranger()) onFatal(refused)
@@ -227,37 +226,16 @@ export class Membership {
     else if (mayBeTakenIn) this.#takeIn(author)
   }
 
-  /**
-   * A member has this table. Who has left may go when all others know it: his was perhaps the last word that they waited for. From those
-   * who are away they hear of it as well; but not from one alone, who may lose it.
-   */
+  /** A member has this table. Where this node is in it no more, that member knows that it has left. */
   noteRevision(member: string, revision: string): void {
     const table = this.#table
     if (!table || this.belongs || revision !== table.revision) return
-    this.#leaveKnownBy(member)
+    this.#leaveKnownBy(member, table)
   }
 
-  /** Others may settle its leaving at any moment, and have no link with it from then on. */
-  get #hasSaidLastWord(): boolean {
-    const { name } = this.#self
-    const transitions = this.#table?.transitions
-    if (!transitions?.isLeaving(name)) return false
-    return transitions.parties.includes(name) && !transitions.waitingFor.includes(name)
-  }
-
-  #leaveKnownBy(member: string): void {
-    if (this.#noteKnowing(member))
+  #leaveKnownBy(member: string, table: MemberTable): void {
+    if (this.#departure.noteKnowing(member, table))
       this.#parts.onFatal(new QuorateError('left', `${this.#self.name} has left the cluster`))
-  }
-
-  /** That this node has left. True: enough others know it, too. */
-  #noteKnowing(member: string): boolean {
-    const goesAlong = (name: string): boolean => this.belongs && this.#table?.transitions.isLeaving(name) === true
-    const names = this.#table?.names.filter((name) => !goesAlong(name)) ?? []
-    this.#knowing.add(member)
-    const told = names.filter((name) => this.#knowing.has(name)).length
-    const isKnown = (name: string): boolean => this.#knowing.has(name) || this.#parts.heard(name) === null
-    return told >= Math.min(TOLD_LEAST, names.length) && names.every(isKnown)
   }
 
   /** Whoever asks to found a cluster that exists is to be one of it. */
@@ -367,16 +345,10 @@ export class Membership {
     this.goOn()
   }
 
-  /** Where keys lie follows from all changes that there ever were: after a hundred of them a start would take a second longer. */
+  /** To be called now and then: see kept-placements.ts. */
   keepPlacements(replicationFactors: readonly number[]): void {
-    const ring = this.#ring
-    if (!ring || ring.ahead) return
     try {
-      for (const n of replicationFactors) {
-        if (ring.version - (this.#keptVersions.get(n) ?? 0) < CHANGES_MIN) continue
-        this.#parts.storage.setCatalog(`${PLACEMENT}${n}`, ring.placement(n))
-        this.#keptVersions.set(n, ring.version)
-      }
+      if (this.#ring) this.#placements.keep(this.#ring, replicationFactors)
     } catch (error) {
       this.#failedDisk(error)
     }
