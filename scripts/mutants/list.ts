@@ -364,7 +364,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G5',
     edits: [
       edit(
-        'node/rooms.ts',
+        'node/hint-writes.ts',
         "view, intent: 'handoff', durable, mergedAway } as const",
         "view, intent: 'handoff', durable } as const",
       ),

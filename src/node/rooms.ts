@@ -7,7 +7,6 @@ import type { Directory } from '../core/membership/directory.ts'
 import { agesIn } from '../core/membership/eras.ts'
 import { FailureDetector } from '../core/membership/failure-detector.ts'
 import { uuidOf } from '../core/membership/identity.ts'
-import { replicationOf } from '../core/ring/partition.ts'
 import { QuorateError } from '../errors.ts'
 import { BucketRegistry } from '../cluster/bucket-registry.ts'
 import { Corrector } from '../cluster/corrector.ts'
@@ -19,19 +18,20 @@ import { DotMint } from '../coordinator/dot-mint.ts'
 import { WritesUnderWay } from '../coordinator/writes-under-way.ts'
 import { KeyCoordinator, type KeyCoordinatorParts } from '../coordinator/key-coordinator.ts'
 import { list } from '../coordinator/listing.ts'
+import { askHome, type ListingHomes } from '../coordinator/listing-homes.ts'
 import type { Coordinator } from '../coordinator/operations.ts'
 import { Replicas } from '../coordinator/replicas.ts'
 import { onceSettled } from '../coordinator/settling.ts'
 import { PeerLinks } from '../link/links.ts'
 import { Seldom } from '../link/seldom.ts'
 import { frameBounds } from '../link/settings.ts'
-import { type ListReply, type ListRequest, PROTOCOL_VERSION } from '../protocol/messages.ts'
+import { PROTOCOL_VERSION } from '../protocol/messages.ts'
 import { AntiEntropy } from '../repair/anti-entropy.ts'
 import { ClosingLives } from '../repair/closing-lives.ts'
 import { Collection } from '../repair/collection.ts'
 import { ExchangeService } from '../repair/exchange-service.ts'
 import { HintDelivery } from '../repair/hint-delivery.ts'
-import { bringHome, MovingOut } from '../repair/moving-out.ts'
+import { MovingOut } from '../repair/moving-out.ts'
 import { Refill } from '../repair/refill.ts'
 import { ReportedClocks } from '../repair/reported-clocks.ts'
 import { Filling } from '../replica/filling.ts'
@@ -45,6 +45,7 @@ import type { Background } from './background.ts'
 import type { ClockWatch } from './clock-watch.ts'
 import { CoarseClock } from './coarse-clock.ts'
 import { Healer } from './healer.ts'
+import { keepHint, sendHint } from './hint-writes.ts'
 import type { NodeOptions } from './options.ts'
 import { PeerRequests } from './peer-requests.ts'
 
@@ -348,6 +349,7 @@ export async function openRooms(options: NodeOptions, life: Lifecycle): Promise<
     budgetMs: timings.healingBudgetMs,
     pageBytes: limits.exchangeBytesMax,
   })
+  const hintWrites = { directory: known, clock, storage, buckets, replica, replicas }
   const healer: Healer = new Healer({
     options,
     directory: known,
@@ -368,20 +370,7 @@ export async function openRooms(options: NodeOptions, life: Lifecycle): Promise<
         if (seldom.isDue('hint', target))
           logger.warn({ target, bucket, key }, 'a hint was not taken by its home; tried again')
       },
-      send: (hint, budgetMs) => {
-        const { partition, bucket, key, view, mergedAway } = hint
-        const configured = buckets.configured.get(bucket)
-        // Settled while nobody held a key of it: nothing acknowledged is in a hint by another n, and no home will ever take it.
-        if (configured && configured.settings.n !== replicationOf(partition)) return Promise.resolve(true)
-        const durable = known().settingsOf(bucket).settings.durability === 'durable'
-        const write = { name: { partition, bucket, key }, view, intent: 'handoff', durable, mergedAway } as const
-        return bringHome({ storage, directory: known }, hint, (home) => {
-          const { promise, resolve } = Promise.withResolvers<boolean>()
-          const deadlineAt = clock.monotonic() + budgetMs
-          replicas.write(home, write, null, deadlineAt, ({ type }) => resolve(type === 'written'))
-          return promise
-        })
-      },
+      send: (hint, budgetMs) => sendHint(hintWrites, hint, budgetMs),
     }),
     collection: new Collection({
       ...repair,
@@ -415,14 +404,7 @@ export async function openRooms(options: NodeOptions, life: Lifecycle): Promise<
     readRepair: options.healing.readRepair,
     onReadRepair: () => healer.noteReadRepair(),
     keepHint: (write, target) => {
-      if (!options.healing.handoff) return
-      const { conflict } = known().settingsOf(write.name.bucket).settings
-      try {
-        storage.hints.add(target, write.name, conflict, write.view, replica.hintBytesMax)
-      } catch (error) {
-        // A disk that failed stops the node by itself; nobody waits for this.
-        if (!(error instanceof QuorateError)) throw error
-      }
+      if (options.healing.handoff) keepHint(hintWrites, write, target)
     },
     onEverywhere: (elapsedMs) => life.toLastHome.observe(elapsedMs / 1000),
     underWay: (dot) => {
@@ -435,32 +417,12 @@ export async function openRooms(options: NodeOptions, life: Lifecycle): Promise<
     },
   }
   const keys = new KeyCoordinator(parts)
-  const askHome = async (
-    member: string,
-    ask: Omit<ListRequest, 'type'>,
-    deadlineAt: number,
-    isAgain: boolean = false,
-  ): Promise<ListReply | null> => {
-    try {
-      if (member === name) {
-        const isStale = ask.membersDigest !== known().membersDigest
-        if (isStale || ask.settingsVersion !== buckets.settingsOf(ask.bucket).version) return null
-        return await service.synced(listKeys(listing, ask), deadlineAt - clock.monotonic())
-      }
-      const { reply, storage: theirs } = await links.request(
-        member,
-        { type: 'list', ...ask },
-        { budgetMs: deadlineAt - clock.monotonic() },
-      )
-      if (reply.type === 'refused' && reply.reason === 'stale-settings' && !isAgain) {
-        await corrector.exchange(member, 'settings', reply.correction)
-        return await askHome(member, ask, deadlineAt, true)
-      }
-      return reply.type === 'refused' || theirs !== known().storageOf(member) ? null : reply
-    } catch (error) {
-      if (!(error instanceof QuorateError)) throw error
-      return null
-    }
+  const homes: ListingHomes = {
+    directory: known,
+    peers: links,
+    monotonic: () => clock.monotonic(),
+    listHere: (question, budgetMs) => service.synced(listKeys(listing, question), budgetMs),
+    correctSettings: (member, correction) => corrector.exchange(member, 'settings', correction),
   }
   const { counted } = life
   const settling = { clock, isSettled: (bucket: string) => buckets.isSettled(bucket) }
@@ -468,7 +430,7 @@ export async function openRooms(options: NodeOptions, life: Lifecycle): Promise<
     get: (given) => counted(onceSettled(settling, given, (options) => keys.get(options))),
     put: (given) => counted(onceSettled(settling, given, (options) => keys.put(options))),
     delete: (given) => counted(onceSettled(settling, given, (options) => keys.delete(options))),
-    list: (given) => counted(list({ ...parts, askHome }, given)),
+    list: (given) => counted(list({ ...parts, askHome: (...asked) => askHome(homes, ...asked) }, given)),
   }
   return {
     directory: known,
