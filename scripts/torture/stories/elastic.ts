@@ -2,8 +2,7 @@
 // are restarted in turn, three leave. No request fails, no write is lost, no strict read is stale, hardly anybody waits longer, and nobody long.
 //
 // All of them share one machine. So that this shows the cluster and not the machine, whoever starts does it with the time that others leave.
-// Times are compared with those while nothing happens; of six nodes these are taken twice, since the machine is not always the same. For who
-// joins, the slower of before and after counts: that six processes on one machine answer later than three is no one's joining.
+// Times are compared with those while nothing happens; of six nodes these are taken twice, since the machine is not always the same.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { Cluster } from '../cluster.ts'
@@ -83,7 +82,7 @@ export async function elastic(options: StoryOptions): Promise<Verdict> {
     await cluster.settled()
   })
   const calmMs = (withSix.p99Ms + withSixAgain.p99Ms) / 2
-  service.compare('three join', joining, Math.max(withThree.p99Ms, calmMs))
+  service.compare('three join', joining, withThree.p99Ms)
   service.compare('one dies and is replaced', replacing, calmMs)
   service.compare('all restart in turn', restarting, calmMs)
   service.compare('three leave', leaving, calmMs)
