@@ -15,7 +15,11 @@ if (major < MAJOR_MIN) {
 } else {
   const args = process.argv.slice(2)
   const { commandOf } = await import('./cli/catalogue.ts')
-  if (commandOf(args) === 'start') (await import('./cli/runtime.ts')).becomeServer(process.argv[1] ?? '', args)
+  if (commandOf(args) === 'start') {
+    const { becomeServer, keepCompiled } = await import('./cli/runtime.ts')
+    becomeServer(process.argv[1] ?? '', args)
+    keepCompiled()
+  }
   const { run } = await import('./cli/program.ts')
   process.exitCode = await run(args)
 }

@@ -52,7 +52,9 @@ export async function inMutant<T>(
     }
     return await work((script, args, output) => {
       const stderr = output === 'inherit' ? 'inherit' : 'ignore'
-      const child = spawn(process.execPath, [join(copy, script), ...args], { stdio: ['ignore', output, stderr] })
+      // Else what nodes compile of the copy would stay behind among the original's packages.
+      const env = { ...process.env, NODE_COMPILE_CACHE: join(copy, 'compiled') }
+      const child = spawn(process.execPath, [join(copy, script), ...args], { stdio: ['ignore', output, stderr], env })
       children.add(child)
       const status = new Promise<number>((resolve, reject) => {
         child.once('error', reject)

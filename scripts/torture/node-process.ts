@@ -6,7 +6,6 @@ import { once } from 'node:events'
 import { closeSync, openSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { connect } from 'node:net'
 import { constants, setPriority } from 'node:os'
-import { dirname, join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { serverEnvironment, serverFlags } from '../../src/cli/runtime.ts'
@@ -132,8 +131,7 @@ export class NodeProcess {
     ]
     const child = spawn(command, args, {
       stdio: ['ignore', 'pipe', log, 'ipc'],
-      // Half of what a start takes is compiling.
-      env: { ...serverEnvironment(WITHOUT_SETTINGS), NODE_COMPILE_CACHE: join(dirname(this.plan.logFile), 'compiled') },
+      env: serverEnvironment(WITHOUT_SETTINGS),
     })
     closeSync(log)
     // One that is paused would not notice that its parent has gone.

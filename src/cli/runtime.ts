@@ -1,7 +1,9 @@
 // How Node itself is to run under a server: decides flags of the engine and settings of the allocator, which can only be given to a
-// process that begins. Knows nothing of nodes. Invariant: what the user set wins.
+// process that begins, and where what it compiles is kept. Knows nothing of nodes. Invariant: what the user set wins.
 
 import { accessSync, constants } from 'node:fs'
+import { enableCompileCache } from 'node:module'
+import { join } from 'node:path'
 
 /**
  * A server keeps its data outside the JavaScript heap, and what a request leaves on the heap dies young. As it comes, the young generation
@@ -48,4 +50,13 @@ export function becomeServer(script: string, args: readonly string[]): void {
   } catch {
     // Where it is not permitted it runs as it is, only with more memory.
   }
+}
+
+/**
+ * In a clone, where types are stripped first, this saves a third of a start's CPU time. Beside the packages, since whoever may write there can
+ * change what runs anyhow; not so in Node's own choice, the folder for temporary files. `NODE_COMPILE_CACHE` wins. Never throws.
+ */
+export function keepCompiled(): void {
+  if (import.meta.filename.endsWith('.ts'))
+    enableCompileCache(join(import.meta.dirname, '../../node_modules/.cache/quorate'))
 }

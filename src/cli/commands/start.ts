@@ -2,6 +2,7 @@
 // Invariant: says `ready` once, when it serves; a signal ends it with status 0 after what was begun is done, and within the time for it.
 
 import { once } from 'node:events'
+import { flushCompileCache } from 'node:module'
 import type { Command } from 'commander'
 import type { Configuration } from '../../config/resolve.ts'
 import { QuorateError } from '../../errors.ts'
@@ -27,6 +28,8 @@ export function register(command: Command, io: CommandIo): void {
       const configuration = configurationOf(command, io)
       tuneEngine()
       const { composeNode } = await import('../compose-node.ts')
+      // It blocks, so before anything listens. By itself Node does it at the exit: too late for those who join meanwhile.
+      flushCompileCache()
       const node = await explained(composeNode(configuration, packageVersion()))
       const collection = collectWhenQuiet()
       await runNode(node, configuration, io, flags.withParent ?? false).finally(() => collection.stop())

@@ -1,0 +1,50 @@
+// What a node of a clone leaves for the next one that starts.
+
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { expect, it, onTestFinished } from 'vitest'
+
+const PROJECT = resolve(import.meta.dirname, '../..')
+const FOUND = /cache for \S+ \S+compose-node\.ts was accepted/
+
+/** With a `node_modules` of its own, which is empty: packages are found in the folder above. */
+function freshClone(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-compiled-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  symlinkSync(join(PROJECT, 'node_modules'), join(folder, 'node_modules'))
+  const clone = join(folder, 'clone')
+  mkdirSync(join(clone, 'node_modules'), { recursive: true })
+  for (const name of ['src', 'package.json']) cpSync(join(PROJECT, name), join(clone, name), { recursive: true })
+  return clone
+}
+
+/** Starts a node and kills it once it is ready. Resolves with what the runtime said of its cache. */
+async function startedAndKilled(clone: string): Promise<string> {
+  const args = ['src/main.ts', 'start', '--memory', '--name', 'a', '--port', '0', '--peer-port', '0']
+  const child = spawn(process.execPath, args, { cwd: clone, env: { NODE_DEBUG_NATIVE: 'COMPILE_CACHE' } })
+  onTestFinished(() => void child.kill('SIGKILL'))
+  const said = text(child.stderr)
+  expect(String(await Promise.race([once(child.stdout, 'data'), said]))).toMatch(/^ready a /)
+  child.kill('SIGKILL')
+  return said
+}
+
+it(
+  'a node finds compiled what one before it has loaded, which never came to its end',
+  { timeout: 120_000 },
+  async () => {
+    const clone = freshClone()
+    expect(FOUND.test(await startedAndKilled(clone))).toBe(false)
+    expect(FOUND.test(await startedAndKilled(clone))).toBe(true)
+  },
+)
+
+it('it serves all the same where nothing can be kept', { timeout: 120_000 }, async () => {
+  const clone = freshClone()
+  writeFileSync(join(clone, 'node_modules/.cache'), 'no folder')
+  expect(FOUND.test(await startedAndKilled(clone))).toBe(false)
+})
