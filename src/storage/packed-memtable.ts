@@ -4,7 +4,7 @@
 
 import { kept, Split } from '../core/bytes.ts'
 import { type HashRange, type KeyHash, keyHash, keyHashOfBytes } from '../core/ring/key-hash.ts'
-import type { PartitionId } from '../core/ring/partition.ts'
+import { ascending, type PartitionId } from '../core/ring/partition.ts'
 import { Arena, type Ref } from './arena.ts'
 import { BucketTable } from './bucket-table.ts'
 import type { Lsn } from './entries.ts'
@@ -173,7 +173,7 @@ export class PackedMemtable implements Memtable {
   }
 
   partitions(): PartitionId[] {
-    return [...this.#tables.keys()].sort((a, b) => a - b)
+    return ascending([...this.#tables.keys()])
   }
 
   scan(partition: PartitionId, after: ScanPosition | null): IterableIterator<MemtableEntry> {

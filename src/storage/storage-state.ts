@@ -5,7 +5,7 @@ import { kept as keptBytes, MalformedBytes, type Split, TAIL_BYTES_MIN } from '.
 import { type Dot, LIFE_BYTES } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { decodeRecord, splitRecord } from '../core/causality/record.ts'
-import type { PartitionId } from '../core/ring/partition.ts'
+import { ascending, type PartitionId } from '../core/ring/partition.ts'
 import { ClocksAtLoss } from './clocks-at-loss.ts'
 import type { Entry, Lsn } from './entries.ts'
 import type { EntryTarget } from './entry-reader.ts'
@@ -39,11 +39,14 @@ export class StorageState implements EntryTarget {
     return clock
   }
 
-  /** With a clock or records, ascending. */
+  /** With a clock or records, ascending. Asked for several times a second. */
   partitions(): PartitionId[] {
-    const known = new Set(this.memtable.partitions())
-    for (const [partition, clock] of this.#clocks) if (!clock.isEmpty) known.add(partition)
-    return [...known].sort((a, b) => a - b)
+    const known = this.memtable.partitions()
+    const withRecords = known.length
+    this.#clocks.forEach((clock, partition) => {
+      if (this.memtable.count(partition) === 0 && !clock.isEmpty) known.push(partition)
+    })
+    return known.length === withRecords ? known : ascending(known)
   }
 
   /** About what clocks and catalog take in checkpoints. Costs a look at every partition. */
