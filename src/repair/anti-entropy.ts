@@ -28,9 +28,6 @@ export interface AntiEntropyParts extends RepairParts {
   readonly pageBytes: number
 }
 
-/** Of partitions, with one peer. A page of records each is in memory. */
-const EXCHANGES_AT_ONCE = 3
-
 export interface RoundOutcome {
   readonly differing: number
   readonly keysMerged: number
@@ -132,25 +129,33 @@ export class AntiEntropy {
       .sort((a, b) => a - b)
   }
 
-  /** Several at once, since each waits for the network, and for a disk on either side. Rejects when none is under way any more. */
+  /** As many at once as clients leave room for. Rejects when none is under way any more. */
   async #exchangeAll(peer: string, partitions: readonly PartitionId[]): Promise<number> {
     this.#rests.begin()
     let merged = 0
     const left = [...partitions].reverse()
-    const worker = async (): Promise<void> => {
+    let isOutdated = false
+    const worker = async (atOnce: number): Promise<void> => {
       try {
         for (let partition = left.pop(); partition !== undefined; partition = left.pop()) {
           const count = await this.#exchange(peer, partition)
           merged += count
+          isOutdated ||= this.#rests.atOnce !== atOnce
+          if (isOutdated) return
         }
-      } finally {
+      } catch (error) {
         // Where one has failed, the others would: this peer is away, or members have changed.
         left.length = 0
+        throw error
       }
     }
-    const ends = await Promise.allSettled(partitions.slice(0, EXCHANGES_AT_ONCE).map(worker))
-    const failed = ends.find((end) => end.status === 'rejected')
-    if (failed) throw failed.reason
+    do {
+      isOutdated = false
+      const atOnce = this.#rests.grant()
+      const ends = await Promise.allSettled(left.slice(0, atOnce).map(() => worker(atOnce)))
+      const failed = ends.find((end) => end.status === 'rejected')
+      if (failed) throw failed.reason
+    } while (left.length > 0)
     return merged
   }
 
@@ -194,7 +199,9 @@ export class AntiEntropy {
   }
 
   async #merge(partition: PartitionId, stay: string, page: ExchangeReply, theirs: DotSet | undefined): Promise<number> {
-    const turns = new Turns(this.#parts.clock)
+    const { clock } = this.#parts
+    const from = clock.monotonic()
+    const turns = new Turns(clock)
     const isFilling = this.#parts.replica.isFilling(partition)
     let merged = 0
     this.#mustBeHere(partition, stay)
@@ -208,6 +215,7 @@ export class AntiEntropy {
       if (!this.#belongs(name)) continue
       if (this.#parts.replica.mergeExchanged(name, decodeView(view), theirs, this.#conflict(bucket)).changed) merged++
     }
+    this.#rests.noteWork(clock.monotonic() - from)
     return merged
   }
 

@@ -48,7 +48,14 @@ export const REST_SHARE = 3
 const REST_SHARE_MAX = 24
 /** For each millisecond that a rest ended too late, on average. */
 const REST_SHARE_LATE = 6
-const REST_MS_MAX = 300
+/** For each piece that is done at once. */
+const REST_MS_MAX = 100
+/** An exchange waits for the network, and for a disk on either side. A page of records each is in memory. */
+const AT_ONCE_MAX = 3
+/** Where more of healing's time is this node's own work, pieces side by side are one long piece to a client. */
+const OWN_SHARE_MAX = 0.1
+/** Clients are gone when they have not caused a rest for so long. */
+const ALONE_MS = 1000
 /** Timers of an idle machine are late by as much. */
 const TIMER_MS = 1
 
@@ -64,6 +71,11 @@ export class Rests {
   #since = 0
   /** How much longer than wanted rests have taken lately: others had the processor. Milliseconds. */
   #lateMs = 0
+  /** Own work since the last rest, and which part of the time between rests it has been lately. */
+  #ownMs = 0
+  #ownShare = 0
+  #restedAt = -Infinity
+  #granted = AT_ONCE_MAX
   /** One for all that is under way. */
   #rest: Promise<void> | null = null
 
@@ -81,6 +93,23 @@ export class Rests {
   begin(): void {
     this.#served = this.#replica.served
     this.#since = this.#clock.monotonic()
+    this.#ownMs = 0
+  }
+
+  /** So long a piece waited for neither peer nor disk; the turns that others had meanwhile count with it. */
+  noteWork(ms: number): void {
+    this.#ownMs += ms
+  }
+
+  /** How many pieces may be under way: beside clients only one, unless they are nearly all waiting. */
+  get atOnce(): number {
+    const isAlone = this.#replica.served === this.#served && this.#clock.monotonic() - this.#restedAt > ALONE_MS
+    return isAlone || this.#ownShare <= OWN_SHARE_MAX ? AT_ONCE_MAX : 1
+  }
+
+  /** `atOnce`, for whoever begins that many now: they share each rest, so it may be as many times longer. */
+  grant(): number {
+    return (this.#granted = this.atOnce)
   }
 
   /** Between two pieces. State may have changed behind it. */
@@ -94,7 +123,10 @@ export class Rests {
   async #take(signal?: AbortSignal): Promise<void> {
     const from = this.#clock.monotonic()
     const share = Math.min(this.#shareMax, REST_SHARE + REST_SHARE_LATE * this.#lateMs)
-    const wantedMs = Math.min(REST_MS_MAX, share * (from - this.#since))
+    const tookMs = from - this.#since
+    const wantedMs = Math.min(REST_MS_MAX * this.#granted, share * tookMs)
+    if (tookMs > 0) this.#ownShare += (Math.min(1, this.#ownMs / tookMs) - this.#ownShare) / 8
+    this.#restedAt = from
     await sleep(this.#clock, wantedMs, signal)
     this.begin()
     this.#lateMs += (Math.max(0, this.#since - from - wantedMs - TIMER_MS) - this.#lateMs) / 8

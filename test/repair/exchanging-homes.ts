@@ -2,6 +2,7 @@
 
 import type { ReplyOf, Request } from '../../src/protocol/messages.ts'
 import { QuorateError } from '../../src/errors.ts'
+import type { Clock } from '../../src/ports/clock.ts'
 import { AntiEntropy } from '../../src/repair/anti-entropy.ts'
 import { ExchangeService } from '../../src/repair/exchange-service.ts'
 import { Refill } from '../../src/repair/refill.ts'
@@ -17,12 +18,15 @@ export interface ExchangingHome extends MemoryHome {
   onRequest: (request: Request) => Promise<void>
 }
 
-export async function exchangingHomes(names: readonly string[]): Promise<ExchangingHome[]> {
+export async function exchangingHomes(
+  names: readonly string[],
+  { clock = TURNING_CLOCK, partitions }: { clock?: Clock; partitions?: number } = {},
+): Promise<ExchangingHome[]> {
   const homes: ExchangingHome[] = []
-  for (const home of await memoryHomes(names)) {
+  for (const home of await memoryHomes(names, undefined, partitions)) {
     const reported = new ReportedClocks()
     const { directory, storage, replica, indexes, filling } = home
-    const parts = { clock: TURNING_CLOCK, directory: () => directory, storage, replica, indexes, reported }
+    const parts = { clock, directory: () => directory, storage, replica, indexes, reported }
     const refill = new Refill({ ...parts, filling, isClockRight: () => true, onHasAll: () => Promise.resolve() })
     const from = { name: home.name, storage: home.storageId }
     const peers = fakePeers(async (member, request) => {

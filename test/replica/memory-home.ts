@@ -64,8 +64,9 @@ export interface MemoryHome {
 export async function memoryHomes(
   names: readonly string[],
   settings: { bucket: BucketSettings; version: number } = { bucket: DEFAULT_BUCKET, version: 0 },
+  partitions: number = PARTITIONS,
 ): Promise<MemoryHome[]> {
-  const ring = Ring.ofFounders(names, PARTITIONS)
+  const ring = Ring.ofFounders(names, partitions)
   const homes: MemoryHome[] = []
   for (const name of names) {
     const storage = await Storage.open({
@@ -79,7 +80,7 @@ export async function memoryHomes(
       bytesMax: 1 << 30,
     })
     const filling = new Filling(storage)
-    const indexes = new PartitionIndexes(storage.memtable, () => PARTITIONS)
+    const indexes = new PartitionIndexes(storage.memtable, () => partitions)
     const limits = { siblingsMax: 100, siblingBytesMax: 1 << 20, clockBoundMs: 500 }
     const hybrid = new HybridClock()
     const replica = new Replica({ storage, indexes, filling, hybrid, clock: STILL_CLOCK, limits })

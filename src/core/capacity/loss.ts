@@ -33,9 +33,9 @@ export interface Loss {
 /** What `/v1/hints` counts for one beside key and value. */
 const HINT_HEAD_BYTES = 100
 /**
- * How healing gives way while clients ask for anything: behind a few pages of records, asked for at once, it rests three times as long as they
- * took. On a busy machine it rests longer, and only this is a bound: no rest is longer than so many seconds. The figures are those of
- * `repair/turns.ts` and `repair/anti-entropy.ts`, which core may not know; a test compares them.
+ * How healing gives way while clients ask for anything: behind one page of records, or a few at once, it rests three times as long as they
+ * took. On a busy machine it rests longer, and only this is a bound: so many pages cost no more seconds of rest. The figures are those of
+ * `repair/turns.ts`, which core may not know; a test compares them.
  */
 export const HEALING = { pageBytes: 262_144, pagesAtOnce: 3, restShare: 3, restSecondsMax: 0.3 }
 

@@ -26,6 +26,17 @@ it('rests as long as planned, on a calm machine and at most', async () => {
   nowMs = 1e6
   await rests.next()
   expect(nowMs - 1e6).toBe(HEALING.restSecondsMax * 1000)
+  const restAfterOwnWork = async (): Promise<number> => {
+    replica.served++
+    rests.noteWork(1e6)
+    const from = (nowMs += 1e6)
+    await rests.next()
+    return nowMs - from
+  }
+  await restAfterOwnWork()
+  expect(await restAfterOwnWork()).toBe(HEALING.restSecondsMax * 1000)
+  expect(rests.grant()).toBe(1)
+  expect(await restAfterOwnWork()).toBe((HEALING.restSecondsMax * 1000) / HEALING.pagesAtOnce)
 })
 
 it('asks for as many pages at once, and as large ones', async () => {
