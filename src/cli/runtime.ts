@@ -53,7 +53,7 @@ export function becomeServer(script: string, args: readonly string[]): void {
 }
 
 /**
- * In a clone, where types are stripped first, this saves a third of a start's CPU time. Beside the packages, since whoever may write there can
+ * In a clone, where types are stripped first, this saves up to a third of a start's CPU time. Beside the packages, since whoever may write there can
  * change what runs anyhow; not so in Node's own choice, the folder for temporary files. `NODE_COMPILE_CACHE` wins. Never throws.
  */
 export function keepCompiled(): void {
