@@ -1,23 +1,33 @@
 // Whether this node's wall clock can be trusted: compares it with every peer's. Decides readiness only; no clock is ever set.
-// Invariant: a node whose clock is more than the bound away from most of the peers it hears does not serve.
+// Invariant: a node whose clock is more than the bound away from most of the peers it has heard of late does not serve.
+
+import type { Clock } from '../ports/clock.ts'
 
 // A sample's error is half its round trip; slower ones say nothing about clocks.
 const ROUND_TRIP_PART = 0.5
 const SAMPLE_LIFETIME_MS = 30_000
 
+interface Sample {
+  /** How far the peer's wall clock was ahead. */
+  readonly offsetMs: number
+  /** Own monotonic and wall time then. */
+  readonly at: number
+  readonly wallMs: number
+}
+
 export class ClockWatch {
   readonly #boundMs: number
-  readonly #monotonic: () => number
-  readonly #samples = new Map<string, { readonly offsetMs: number; readonly at: number }>()
+  readonly #clock: Pick<Clock, 'now' | 'monotonic'>
+  readonly #samples = new Map<string, Sample>()
 
-  constructor(boundMs: number, monotonic: () => number) {
+  constructor(boundMs: number, clock: Pick<Clock, 'now' | 'monotonic'>) {
     this.#boundMs = boundMs
-    this.#monotonic = monotonic
+    this.#clock = clock
   }
 
   sample(member: string, offsetMs: number, rttMs: number): void {
     if (rttMs > this.#boundMs * ROUND_TRIP_PART) return
-    this.#samples.set(member, { offsetMs, at: this.#monotonic() })
+    this.#samples.set(member, { offsetMs, at: this.#clock.monotonic(), wallMs: this.#clock.now() })
   }
 
   /**
@@ -25,22 +35,33 @@ export class ClockWatch {
    * blame one wrong clock on every node.
    */
   get offsetMs(): number {
-    const since = this.#monotonic() - SAMPLE_LIFETIME_MS
-    const fresh = [...this.#samples.values()].filter(({ at }) => at >= since)
-    const offsets = fresh.map(({ offsetMs }) => Math.abs(offsetMs)).sort((a, b) => a - b)
-    return offsets[(offsets.length - 1) >> 1] ?? 0
+    const now = this.#clock.monotonic()
+    const fresh = [...this.#samples.values()].filter(({ at }) => at >= now - SAMPLE_LIFETIME_MS)
+    const distances = fresh.map((sample) => this.#distanceMs(sample, now)).sort((a, b) => a - b)
+    return distances[(distances.length - 1) >> 1] ?? 0
   }
 
   /** Asked for with every request. */
   get isOff(): boolean {
-    const since = this.#monotonic() - SAMPLE_LIFETIME_MS
+    const now = this.#clock.monotonic()
     let fresh = 0
     let away = 0
-    for (const { at, offsetMs } of this.#samples.values()) {
-      if (at < since) continue
+    for (const sample of this.#samples.values()) {
+      if (sample.at < now - SAMPLE_LIFETIME_MS) continue
       fresh++
-      if (Math.abs(offsetMs) > this.#boundMs) away++
+      if (this.#distanceMs(sample, now) > this.#boundMs) away++
     }
     return away > 0 && away * 2 > fresh
+  }
+
+  /**
+   * A step of the own clock towards the peer's counts at once: that peer may be out of reach by now. One away from it waits for the next
+   * sample, since his clock may have made it too.
+   */
+  #distanceMs({ offsetMs, at, wallMs }: Sample, now: number): number {
+    const measuredMs = Math.abs(offsetMs)
+    if (measuredMs <= this.#boundMs) return measuredMs
+    const stepMs = this.#clock.now() - wallMs - (now - at)
+    return Math.min(measuredMs, Math.abs(offsetMs - stepMs))
   }
 }

@@ -34,7 +34,7 @@ export class NodeLife {
   constructor(options: NodeOptions) {
     this.#options = options
     this.background = new Background(options)
-    this.clockWatch = new ClockWatch(options.timings.clockBoundMs, () => options.clock.monotonic())
+    this.clockWatch = new ClockWatch(options.timings.clockBoundMs, options.clock)
   }
 
   /** Null until the storage is recovered. */

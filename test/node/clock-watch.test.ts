@@ -6,7 +6,7 @@ import { ClockWatch } from '../../src/node/clock-watch.ts'
 const BOUND_MS = 500
 
 function watchWith(...offsets: readonly number[]): ClockWatch {
-  const watch = new ClockWatch(BOUND_MS, () => 0)
+  const watch = new ClockWatch(BOUND_MS, { now: () => 0, monotonic: () => 0 })
   for (const [i, offsetMs] of offsets.entries()) watch.sample(`node-${i}`, offsetMs, 1)
   return watch
 }
@@ -28,9 +28,23 @@ describe('the clock watch', () => {
       }
   })
 
+  it.for([
+    ['towards the peer is believed at once', 2000, 1990, { offsetMs: 10, isOff: false }],
+    ['that is too short leaves it off', 2000, 1000, { offsetMs: 1000, isOff: true }],
+    ['that is too long leaves it off', -2000, -3000, { offsetMs: 1000, isOff: true }],
+    ['away from the peer may be his, too', 5, 60_000, { offsetMs: 5, isOff: false }],
+  ] as const)('a step of the own clock %s', ([, offsetMs, stepMs, expected]) => {
+    let [now, wall] = [0, 1_000_000]
+    const watch = new ClockWatch(BOUND_MS, { now: () => wall, monotonic: () => now })
+    watch.sample('peer', offsetMs, 1)
+    now += 7000
+    wall += 7000 + stepMs
+    expect(figures(watch)).toEqual(expected)
+  })
+
   it('forgets peers that it has not heard of late', () => {
     let now = 0
-    const watch = new ClockWatch(BOUND_MS, () => now)
+    const watch = new ClockWatch(BOUND_MS, { now: () => now, monotonic: () => now })
     watch.sample('gone', 900, 1)
     now = 31_000
     watch.sample('here', 3, 1)

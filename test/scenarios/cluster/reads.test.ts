@@ -202,3 +202,16 @@ test('clocks that were an hour ahead, all of them, and are put right: what is wr
   await cluster.time.runFor(20_000)
   expect([await shown(), await story.shows(r0)]).toEqual([null, ['early']])
 })
+
+// Found by seed 200044, with jumps of clocks added: it was held to what it had measured with its wrong clock, for half a minute.
+test('a node whose clock is put right serves again, though it has lost those who said that it was wrong', async () => {
+  const story = await Story.begin({ nodes: 5 })
+  const { r0, r1, cluster } = story
+  r0.process?.clock.jump(-1500)
+  await cluster.time.runFor(3000)
+  expect((await story.put(r0, 'too early')).type).toBe('not-serving')
+  await story.cutOff(r0, r1)
+  r0.process?.clock.jump(1500)
+  await cluster.time.runFor(1000)
+  expect((await story.put(r0, 'in time')).type).toBe('stored')
+})
