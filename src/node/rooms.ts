@@ -188,8 +188,8 @@ export async function openRooms(options: NodeOptions, life: Lifecycle): Promise<
         membership.onHello(hello)
       },
       onGoodbye: (peer, reason, detail) => {
-        // A copy of this node's directory takes this one for the copy. Members know better whom they hear.
-        if (reason === 'name-taken' && peer === name && links.members.length > 0) return
+        // A copy of this node's directory takes this one for the copy. Members know better whom they hear; but who is only starting gives way.
+        if (reason === 'name-taken' && peer === name && links.members.length > 0 && life.serving()) return
         if ((reason === 'wrong-cluster' || reason === 'bad-secret') && seldom.isDue(peer, reason))
           logger.error({ peer, reason, detail }, 'a peer refuses this node')
         membership.onGoodbye(peer, reason, detail)

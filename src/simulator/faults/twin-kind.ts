@@ -25,8 +25,8 @@ export class TwinKind {
     // Where nobody heard the member its copy would be taken for it.
     if (!host || !this.#isHeardSince(host, startedAt)) return
     const { node } = host
-    // A way that was just mended is clear, and has no link yet (seed 2004).
-    const wasLinked = cluster.hosts.some((other) => other.node?.rooms?.links.reachable(host.name))
+    // A way that was just mended is clear, and has no link yet (seed 2004), or one that the other end has closed (seed 110501).
+    const wasLinked = cluster.hosts.some((other) => hears(other, host) && hears(host, other))
     const twin = cluster.twinOf(host)
     this.#means.note('twin', `${twin.name} runs as ${host.name}`)
     cluster.start(twin)
@@ -44,4 +44,8 @@ export class TwinKind {
     const { world, stability } = this.#means
     return world.cluster.hosts.every(({ name }) => stability.isWayClearSince(host.name, name, since))
   }
+}
+
+function hears({ node }: Host, other: Host): boolean {
+  return node?.rooms?.links.reachable(other.name) === true
 }

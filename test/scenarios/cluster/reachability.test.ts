@@ -115,3 +115,16 @@ test('twelve nodes cost each other no more than five, and miss a silent one as s
   // The failure time-out is 500 ms here.
   expect([few!.missedMs < 700, many!.missedMs < 700]).toEqual([true, true])
 })
+
+// Found by seed 110501, with failed reads added: the members let the copy in, and from then on it did not listen to the node itself.
+test('a copy that is started while the node is cut off ends, if it reaches the node itself', async () => {
+  const story = await Story.begin({ timings: { heartbeatMs: 500, failureTimeoutMs: 2000 } })
+  const { cluster, r1 } = story
+  await story.cutOff(r1)
+  const copy = cluster.twinOf(r1)
+  cluster.start(copy)
+  await story.until(() => copy.serving || copy.fatal !== null)
+  expect(copy.fatal).toContain('name-taken')
+  await story.reunite()
+  await story.write(r1, 'still here', { w: 3 })
+})
