@@ -34,6 +34,10 @@ export class Stability {
     return troubles === 0 && clearSince <= since
   }
 
+  wasEverTroubled(name: string): boolean {
+    return this.#state(name).troubles > 0 || this.#state(name).clearSince > 0
+  }
+
   /** Both ends and the way between them. */
   isWayClearSince(a: string, b: string, since: number): boolean {
     if (!this.isClearSince('everything', since) || !this.isClearSince(a, since)) return false
@@ -45,6 +49,10 @@ export class Stability {
     if (!state) this.#states.set(name, (state = { troubles: 0, clearSince: 0 }))
     return state
   }
+}
+
+export function clockOf(host: string): string {
+  return `clock of ${host}`
 }
 
 export function wayOf(a: string, b: string): string {

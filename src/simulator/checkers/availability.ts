@@ -4,7 +4,8 @@
 import { quorumInForce, resolveQuorum } from '../../core/quorum/level.ts'
 import { homesOf } from '../holdings.ts'
 import type { ObservedFailure } from '../observed.ts'
-import type { Stability } from '../stability.ts'
+import type { Host } from '../simulated-cluster.ts'
+import { clockOf, type Stability } from '../stability.ts'
 import { isMovingSince, type World } from '../world.ts'
 
 /** Detection (500 ms), a dial's back-off, a handshake: what a link needs after a fault is over. */
@@ -20,7 +21,7 @@ const FULL = 'refused:storage-full'
 export function checkAvailability(world: World, stability: Stability, failure: ObservedFailure): void {
   const { key, outcome, options, kind } = failure
   if (outcome.type !== 'quorum-not-met' && outcome.type !== 'not-serving') return
-  if (!world.clocksTrusted || !world.disksTrusted || options.timeoutMs < 1000) return
+  if (!world.disksTrusted || options.timeoutMs < 1000) return
   // A home that is there and says no to this very write has answered.
   if (outcome.type === 'quorum-not-met' && outcome.replicas.some(({ answer }) => SAYS_NO.has(answer))) return
   const since = failure.startedAt - REACTION_MS
@@ -31,6 +32,9 @@ export function checkAvailability(world: World, stability: Stability, failure: O
   // Who leaves answers no clients any more, and stays as long as it has something that full homes do not take.
   const { node } = world.cluster.host(failure.host)
   if (outcome.type === 'not-serving' && node?.rooms?.membership.leaving.includes(failure.host)) return
+  // That another's clock is right again only he can tell.
+  const isAccuser = ({ name }: Host): boolean => !clear.includes(name) && stability.wasEverTroubled(clockOf(name))
+  if (outcome.type === 'not-serving' && [...world.cluster.everyHost].some(isAccuser)) return
   // While homes move enough of the old ones and of the new ones are needed: with all in reach there are.
   if (isMovingSince(world, since) && clear.length < world.cluster.hosts.length) return
   if (outcome.type === 'not-serving') {

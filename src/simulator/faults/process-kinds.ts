@@ -4,6 +4,7 @@
 import { QuorateError } from '../../errors.ts'
 import type { FaultKind } from '../seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
+import { clockOf } from '../stability.ts'
 import { wait } from '../virtual-clock.ts'
 import type { Means } from './means.ts'
 
@@ -76,16 +77,20 @@ export class ProcessKinds {
   }
 
   async jumpClock(durationMs: number): Promise<void> {
-    const { world, time, random } = this.#means
+    const { world, time, random, stability } = this.#means
     const host = this.#means.victim()
     const process = host?.process
     if (!host || !process) return
     const byMs = random.pick([-1, 1]) * random.integer(100, 3000)
     this.#means.note('clock-jump', `${host.name} by ${byMs} for ${durationMs.toFixed(0)}`)
     world.clocksTrusted = false
+    // Who is believed takes the others' hybrid clocks along.
+    stability.begin('everything')
+    stability.disturb(clockOf(host.name))
     process.clock.jump(byMs)
     await wait(time, durationMs)
     process.clock.jump(-byMs)
+    stability.end('everything')
   }
 
   async repairNow(): Promise<void> {

@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest'
 import type { Failure } from '../../../src/coordinator/operations.ts'
 import { checkAvailability } from '../../../src/simulator/checkers/availability.ts'
-import { Stability, wayOf } from '../../../src/simulator/stability.ts'
+import { clockOf, Stability, wayOf } from '../../../src/simulator/stability.ts'
 import { failureOf, type FailureTold, quorumNotMet, receiptOf } from './outcomes.ts'
 import { Scene, type SceneOptions } from './scene.ts'
 
@@ -168,9 +168,24 @@ describe('may fail', () => {
     ])
   })
 
-  test.for(['clocksTrusted', 'disksTrusted'] as const)('without %s', async (trust) =>
-    expect(await judged({}, ({ scene }) => void (scene.world[trust] = false))).toEqual([]),
-  )
+  test('after a disk from the past, but not for ever after a clock has jumped', async () => {
+    expect(await judged({}, ({ scene }) => void (scene.world.disksTrusted = false))).toEqual([])
+    expect(await judged({}, ({ scene }) => void (scene.world.clocksTrusted = false))).toEqual(['G11'])
+  })
+
+  test('where it does not serve, and who had a wrong clock cannot say that it is right again', async () => {
+    const outcome = {
+      type: 'not-serving',
+      detail: 'clock',
+      receipt: receiptOf(await Scene.open(), 'eventual'),
+    } as const
+    const jumped = (index: number) => (stage: Stage) => {
+      stage.stability.disturb(clockOf(stage.names[index] ?? ''))
+      away(1)(stage)
+    }
+    expect(await judged({ outcome }, jumped(1))).toEqual([])
+    expect(await judged({ outcome }, jumped(0))).toEqual(['G11'])
+  })
 
   test('for a reason of its own', async () => {
     const { receipt } = quorumNotMet(await Scene.open(), 'write')
