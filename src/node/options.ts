@@ -6,6 +6,7 @@ import type { Clock } from '../ports/clock.ts'
 import type { Disk } from '../ports/disk.ts'
 import type { Random } from '../ports/random.ts'
 import type { Transport } from '../ports/transport.ts'
+import { OWN_SHARE_MAX } from '../repair/turns.ts'
 import type { Logger } from '../telemetry/log.ts'
 
 export interface NodeOptions {
@@ -92,6 +93,8 @@ export interface Healing {
   readonly antiEntropy: boolean
   /** Part of reads (0..1) that ask all homes. */
   readonly readAllRate: number
+  /** Part of anti-entropy's time (0..1) that may be own work, not waiting, before it exchanges one partition at a time beside clients. */
+  readonly ownShareMax: number
 }
 
 export const DEFAULT_LIMITS: NodeLimits = {
@@ -122,4 +125,10 @@ export const DEFAULT_TIMINGS: NodeTimings = {
   eraMsMin: 60_000,
 }
 
-export const DEFAULT_HEALING: Healing = { readRepair: true, handoff: true, antiEntropy: true, readAllRate: 0.1 }
+export const DEFAULT_HEALING: Healing = {
+  readRepair: true,
+  handoff: true,
+  antiEntropy: true,
+  readAllRate: 0.1,
+  ownShareMax: OWN_SHARE_MAX,
+}

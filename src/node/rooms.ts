@@ -348,6 +348,7 @@ export async function openRooms(options: NodeOptions, life: Lifecycle): Promise<
     refill,
     budgetMs: timings.healingBudgetMs,
     pageBytes: limits.exchangeBytesMax,
+    ownShareMax: options.healing.ownShareMax,
   })
   const hintWrites = { directory: known, clock, storage, buckets, replica, replicas }
   const healer: Healer = new Healer({

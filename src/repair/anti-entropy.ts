@@ -26,6 +26,8 @@ export interface AntiEntropyParts extends RepairParts {
   readonly budgetMs: number
   /** Bytes of records on one page; also what bounds a peer's work for one question. */
   readonly pageBytes: number
+  /** From this part of its time on (0..1) in work of its own, it exchanges one partition at a time beside clients. */
+  readonly ownShareMax: number
 }
 
 export interface RoundOutcome {
@@ -47,7 +49,7 @@ export class AntiEntropy {
   constructor(parts: AntiEntropyParts) {
     this.#parts = parts
     this.#refill = parts.refill
-    this.#rests = new Rests(parts)
+    this.#rests = new Rests(parts, { ownShareMax: parts.ownShareMax })
   }
 
   /** One round with one peer. Rejects with a `QuorateError` when the peer cannot be asked. */

@@ -41,7 +41,7 @@ export class MovingOut {
     const strays = new Set([...filling.leaving, ...storage.partitions().filter(isStray)])
     this.left = strays.size
     // Small pieces, many of them, and memory that others wait for.
-    const rests = new Rests(this.#parts, REST_SHARE)
+    const rests = new Rests(this.#parts, { shareMax: REST_SHARE })
     for (const partition of strays) {
       if (isStray(partition)) await this.#drop(partition, turns, rests, signal)
       if (signal.aborted) return

@@ -53,7 +53,7 @@ const REST_MS_MAX = 100
 /** An exchange waits for the network, and for a disk on either side. A page of records each is in memory. */
 const AT_ONCE_MAX = 3
 /** Where more of healing's time is this node's own work, pieces side by side are one long piece to a client. */
-const OWN_SHARE_MAX = 0.1
+export const OWN_SHARE_MAX = 0.1
 /** Clients are gone when they have not caused a rest for so long. */
 const ALONE_MS = 1000
 /** Timers of an idle machine are late by as much. */
@@ -67,6 +67,7 @@ export class Rests {
   readonly #clock: Clock
   readonly #replica: Pick<Replica, 'served'>
   readonly #shareMax: number
+  readonly #ownShareMax: number
   #served = 0
   #since = 0
   /** How much longer than wanted rests have taken lately: others had the processor. Milliseconds. */
@@ -81,11 +82,12 @@ export class Rests {
 
   constructor(
     { clock, replica }: { readonly clock: Clock; readonly replica: Pick<Replica, 'served'> },
-    shareMax: number = REST_SHARE_MAX,
+    { shareMax = REST_SHARE_MAX, ownShareMax = OWN_SHARE_MAX }: { shareMax?: number; ownShareMax?: number } = {},
   ) {
     this.#clock = clock
     this.#replica = replica
     this.#shareMax = shareMax
+    this.#ownShareMax = ownShareMax
     this.begin()
   }
 
@@ -104,7 +106,7 @@ export class Rests {
   /** How many pieces may be under way: beside clients only one, unless they are nearly all waiting. */
   get atOnce(): number {
     const isAlone = this.#replica.served === this.#served && this.#clock.monotonic() - this.#restedAt > ALONE_MS
-    return isAlone || this.#ownShare <= OWN_SHARE_MAX ? AT_ONCE_MAX : 1
+    return isAlone || this.#ownShare < this.#ownShareMax ? AT_ONCE_MAX : 1
   }
 
   /** `atOnce`, for whoever begins that many now: they share each rest, so it may be as many times longer. */

@@ -160,6 +160,10 @@ export class SimulatedNetwork {
     for (const connection of [...this.#connections]) if (connection.way === this.#way(a, b)) connection.breakNow()
   }
 
+  isConnected(a: string, b: string): boolean {
+    return this.#connections.values().some(({ way }) => way.from === a && way.to === b)
+  }
+
   #way(from: string, to: string): Way {
     const name = `${from}>${to}`
     let way = this.#ways.get(name)

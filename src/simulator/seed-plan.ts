@@ -49,6 +49,7 @@ const FAULT_KINDS = [
   'wipe',
   'bit-rot',
   'misdirected-write',
+  'failed-read',
   'lost-record',
   'old-disk',
   'twin',
@@ -72,8 +73,17 @@ const LONG_KINDS = ['long-split'] as const
 
 export type FaultKind = (typeof FAULT_KINDS | typeof MEMBER_KINDS | typeof BUCKET_KINDS)[number]
 
+export const EVERY_FAULT_KIND: ReadonlySet<FaultKind> = new Set([...FAULT_KINDS, ...MEMBER_KINDS, ...BUCKET_KINDS])
+
 /** Those that destroy copies; at most W − 1 of them between two completed repairs. */
-const DESTRUCTIVE: ReadonlySet<FaultKind> = new Set(['wipe', 'bit-rot', 'misdirected-write', 'lost-record', 'old-disk'])
+const DESTRUCTIVE: ReadonlySet<FaultKind> = new Set([
+  'wipe',
+  'bit-rot',
+  'misdirected-write',
+  'failed-read',
+  'lost-record',
+  'old-disk',
+])
 
 /** Without one there is nothing to be done to it. */
 const OF_DISKS: ReadonlySet<FaultKind> = new Set([
@@ -88,7 +98,7 @@ const OF_DISKS: ReadonlySet<FaultKind> = new Set([
 
 /** Whole disks may be lost: then no client asks for W = 1, which stands on one. */
 export function losesDisks({ faults }: Pick<SeedPlan, 'faults'>): boolean {
-  return (['wipe', 'bit-rot', 'misdirected-write'] as const).some((kind) => faults.includes(kind))
+  return (['wipe', 'bit-rot', 'misdirected-write', 'failed-read'] as const).some((kind) => faults.includes(kind))
 }
 
 export interface SeedPlan {
@@ -222,6 +232,8 @@ function healingOf(random: SeededRandom, destructive: boolean): Healing {
   return {
     ...DEFAULT_HEALING,
     readAllRate: random.pick([0, 0.1, 1]),
+    // Work takes no simulated time: only with none allowed is it ever too much.
+    ownShareMax: random.fork('own share').pick([0, DEFAULT_HEALING.ownShareMax]),
     readRepair: !off.includes('readRepair'),
     handoff: !off.includes('handoff'),
     antiEntropy: !off.includes('antiEntropy'),

@@ -45,7 +45,7 @@ export interface DiskOptions {
 /** A copy of a directory, as a backup tool or a careless operator would make it. */
 export type DiskImage = ReadonlyMap<string, Uint8Array>
 
-interface Damage {
+export interface Damage {
   readonly name: string
   readonly position: number
 }
@@ -211,10 +211,15 @@ export class SimulatedDisk {
     return null
   }
 
-  /** How often something that was synced was destroyed. */
+  /** How often something that was synced was destroyed, or withheld. */
   get harms(): number {
-    const { wipes, rollbacks, bitRot, misdirectedWrites } = this.counters
-    return wipes + rollbacks + bitRot + misdirectedWrites
+    return this.counters.wipes + this.counters.rollbacks + this.damages
+  }
+
+  /** The harms that left a hole in the middle of what it holds. */
+  get damages(): number {
+    const { bitRot, misdirectedWrites, readErrors } = this.counters
+    return bitRot + misdirectedWrites + readErrors
   }
 
   get usedBytes(): number {

@@ -7,6 +7,7 @@ import { AntiEntropy } from '../../src/repair/anti-entropy.ts'
 import { ExchangeService } from '../../src/repair/exchange-service.ts'
 import { Refill } from '../../src/repair/refill.ts'
 import { ReportedClocks } from '../../src/repair/reported-clocks.ts'
+import { OWN_SHARE_MAX } from '../../src/repair/turns.ts'
 import { fakePeers } from '../link/fake-peers.ts'
 import { type MemoryHome, memoryHomes, TURNING_CLOCK } from '../replica/memory-home.ts'
 
@@ -39,7 +40,15 @@ export async function exchangingHomes(
       ...home,
       reported,
       exchange: new ExchangeService(parts),
-      antiEntropy: new AntiEntropy({ ...parts, peers, filling, refill, budgetMs: 1000, pageBytes: 1 << 16 }),
+      antiEntropy: new AntiEntropy({
+        ...parts,
+        peers,
+        filling,
+        refill,
+        budgetMs: 1000,
+        pageBytes: 1 << 16,
+        ownShareMax: OWN_SHARE_MAX,
+      }),
       onRequest: () => Promise.resolve(),
     })
   }

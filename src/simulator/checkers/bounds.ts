@@ -21,7 +21,7 @@ export function checkBounds(world: World): void {
       violations.add('G14', `${name} has ${connections} connections open`)
     const { hints, partitions } = { hints: rooms.storage.hints, partitions: rooms.storage.partitions() }
     // Hints of whose delivery only damaged bytes told are back: no more are taken until they are delivered again.
-    if (hints.bytes > plan.hintBytesMax && disk.harms === 0)
+    if (hints.bytes > plan.hintBytesMax && disk.damages === 0)
       violations.add('G14', `${name} holds ${hints.bytes} bytes of hints, ${plan.hintBytesMax} are allowed`)
     // Checked before a client's write: one value may go beyond it, and repair must find its place.
     if (rooms.storage.stats.pendingBytes > PENDING_BYTES_MAX)

@@ -1,4 +1,4 @@
-// What destroys copies: a wiped disk, damage at rest, a record gone from memory, a disk from the past. How much may be lost at a time is
+// What destroys copies: a wiped disk, damage at rest, reads that fail, a record gone from memory, a disk from the past. How much may be lost at a time is
 // `losses.ts`. Invariant: whatever is destroyed is noted there first, or at once, and damage that a node overlooks is told.
 
 import { sameDeadTags } from '../../core/causality/attempts.ts'
@@ -12,6 +12,7 @@ import type { KeyHistory } from '../history.ts'
 import { homesOf, recordAt } from '../holdings.ts'
 import type { FaultKind } from '../seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
+import type { Damage } from '../simulated-disk.ts'
 import { wait } from '../virtual-clock.ts'
 import type { Means } from './means.ts'
 
@@ -28,6 +29,9 @@ export class DestructiveKinds {
   constructor(means: Means) {
     this.#means = means
     const { cluster } = means.world
+    const readAgain = ({ disk }: Host): void => void (disk.faults = { ...disk.faults, readError: 0 })
+    cluster.onServing.push(readAgain)
+    cluster.onEnd.push(readAgain)
     cluster.onEnd.push(({ name, fatal }) => {
       if (fatal?.includes('older copy') === true) this.#outdated.delete(name)
     })
@@ -52,24 +56,29 @@ export class DestructiveKinds {
   rot(durationMs: number): Promise<void> {
     const isLog = (name: string): boolean => numberOf('segment', name) !== null
     if (this.#means.random.chance(0.5))
-      return this.#damage('bit-rot', durationMs, ({ disk }) => [disk.rotBeforeLastSync(isLog)])
+      return this.#damage('bit-rot', durationMs, ({ disk }) => places(disk.rotBeforeLastSync(isLog)))
     const flips = this.#means.random.integer(1, 4)
     return this.#damage('bit-rot', durationMs, ({ disk }) =>
-      Array.from({ length: flips }, () => disk.rotBeforeLastSync()),
+      places(...Array.from({ length: flips }, () => disk.rotBeforeLastSync())),
     )
   }
 
   /** A sector lies where another one belongs. */
   misdirect(durationMs: number): Promise<void> {
-    return this.#damage('misdirected-write', durationMs, ({ disk }) => [disk.misplaceBeforeLastSync()])
+    return this.#damage('misdirected-write', durationMs, ({ disk }) => places(disk.misplaceBeforeLastSync()))
   }
 
-  /** Damage at rest: it must be noticed, or do no harm. */
-  async #damage(
-    kind: FaultKind,
-    durationMs: number,
-    harm: (host: Host) => readonly ({ readonly name: string; readonly position: number } | null)[],
-  ): Promise<void> {
+  /** EIO from some reads of one start. What was unreadable then can be read at the next one, and is older than all that came since. */
+  failReads(durationMs: number): Promise<void> {
+    const readError = this.#means.random.pick([0.2, 0.5, 0.8])
+    return this.#damage('failed-read', durationMs, ({ disk }) => {
+      disk.faults = { ...disk.faults, readError }
+      return `${100 * readError} %`
+    })
+  }
+
+  /** Damage at rest: it must be noticed, or do no harm. `harm` says what it did; empty: it found nothing, and this was a power cut. */
+  async #damage(kind: FaultKind, durationMs: number, harm: (host: Host) => string): Promise<void> {
     const { time, losses } = this.#means
     const host = this.#expendable()
     const before = host?.node?.rooms?.storage
@@ -78,13 +87,13 @@ export class DestructiveKinds {
     if (host.node?.rooms?.storage !== before || !losses.mayLose(host.name)) return
     losses.note(host.name)
     this.#means.end(host, 'reset', true)
-    const where = harm(host)
-    this.#means.note(kind, `${host.name} ${where.map((at) => (at ? `${at.name}@${at.position}` : '-')).join(' ')}`)
+    const done = harm(host)
+    this.#means.note(done === '' ? 'power-cut' : kind, `${host.name} ${done}`)
     const { starts } = host
     await this.#backWithNewStorage(host, durationMs)
     const { node } = host
     // Another fault may have let it start before: then that start was told.
-    if (!node || host.starts !== starts + 1 || where.every((at) => at === null)) return
+    if (!node || host.starts !== starts + 1 || done === '') return
     while (host.node === node && !host.serving) await wait(time, 50)
     const after = host.node?.rooms?.storage
     if (host.node !== node || !after) return
@@ -191,6 +200,10 @@ export class DestructiveKinds {
       records.length > 1 && !!first && records.every((record) => record && holdsLasting(record) && agree(record, first))
     )
   }
+}
+
+function places(...damages: readonly (Damage | null)[]): string {
+  return damages.flatMap((at) => (at ? `${at.name}@${at.position}` : [])).join(' ')
 }
 
 function holdsLasting({ versions }: KeyRecord): boolean {

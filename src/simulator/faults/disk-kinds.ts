@@ -1,5 +1,5 @@
 // What befalls disks without taking anything that was synced: slow, full, failing to sync, or without power at one chosen operation.
-// Knows nothing of files and formats. Invariant: when a fault ends its disk is sound, and its host is on its way back.
+// Knows nothing of files and formats. Invariant: faults of one disk add up; each takes back only its own, and its host is on its way back then.
 
 import type { FaultKind } from '../seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
@@ -16,23 +16,23 @@ export class DiskKinds {
 
   async slow(durationMs: number): Promise<void> {
     const meanMs = 1 + this.#means.random.exponential(8)
-    await this.#degrade(this.#means.victim(), 'slow-disk', { meanMs }, durationMs)
+    await this.#degrade(this.#soundIn('meanMs'), 'slow-disk', ['meanMs', meanMs], durationMs)
   }
 
   async fill(durationMs: number): Promise<void> {
-    const host = this.#means.victim()
+    const host = this.#soundIn('capacityBytes')
     if (!host) return
     const room = this.#means.random.integer(0, 6000)
-    await this.#degrade(host, 'full-disk', { capacityBytes: host.disk.usedBytes + room }, durationMs)
+    await this.#degrade(host, 'full-disk', ['capacityBytes', host.disk.usedBytes + room], durationMs)
   }
 
   /** Pages that a failed sync has given up are gone with the next power cut, at the latest: often it comes soon. */
   async failSync(durationMs: number): Promise<void> {
-    const host = this.#means.victim()
+    const host = this.#soundIn('syncError')
     if (!host) return
     const { random, operator } = this.#means
     const isPlugPulled = random.chance(0.5)
-    await this.#degrade(host, 'failed-sync', { syncError: 0.3 }, durationMs)
+    await this.#degrade(host, 'failed-sync', ['syncError', 0.3], durationMs)
     if (!isPlugPulled || operator.keepsDown(host)) return
     if (!host.process?.alive) host.disk.powerCut()
     else if (this.#mayLosePower(host)) this.#means.end(host, 'silent', true)
@@ -60,6 +60,7 @@ export class DiskKinds {
     })
     if (!host.process?.alive) await operator.backAfter(host, durationMs)
   }
+
   /** What was only promised to memory is lost with it. */
   #mayLosePower({ name }: Host): boolean {
     const { world, losses } = this.#means
@@ -67,14 +68,23 @@ export class DiskKinds {
     return !hasVolatile || losses.mayLose(name)
   }
 
-  async #degrade(host: Host | null, kind: FaultKind, faults: Partial<DiskFaults>, durationMs: number): Promise<void> {
+  #soundIn(respect: keyof DiskFaults): Host | null {
+    return this.#means.victim(({ serving, disk }) => serving && disk.faults[respect] === NO_DISK_FAULTS[respect])
+  }
+
+  async #degrade(
+    host: Host | null,
+    kind: FaultKind,
+    [respect, value]: readonly [keyof DiskFaults, number],
+    durationMs: number,
+  ): Promise<void> {
     if (!host) return
     const { time, stability, random, operator } = this.#means
     this.#means.note(kind, `${host.name} for ${durationMs.toFixed(0)}`)
     stability.begin(host.name)
-    host.disk.faults = { ...NO_DISK_FAULTS, ...faults }
+    host.disk.faults = { ...host.disk.faults, [respect]: value }
     await wait(time, durationMs)
-    host.disk.faults = NO_DISK_FAULTS
+    host.disk.faults = { ...host.disk.faults, [respect]: NO_DISK_FAULTS[respect] }
     stability.end(host.name)
     await wait(time, random.exponential(300))
     operator.bringBack(host)

@@ -142,6 +142,7 @@ function faultsWith(means: Means): Readonly<Record<FaultKind, Fault>> {
     wipe: (ms) => destructive.wipe(ms),
     'bit-rot': (ms) => destructive.rot(ms),
     'misdirected-write': (ms) => destructive.misdirect(ms),
+    'failed-read': (ms) => destructive.failReads(ms),
     'lost-record': () => destructive.loseRecord(),
     'old-disk': (ms) => destructive.oldDisk(ms),
     twin: () => twins.twin(),

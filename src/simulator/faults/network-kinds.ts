@@ -112,6 +112,7 @@ export class NetworkKinds {
   async breakLink(): Promise<void> {
     const { world, stability, random } = this.#means
     const [a, b] = random.shuffle(this.#names) as [string, string]
+    if (!world.cluster.network.isConnected(a, b)) return
     this.#means.note('broken-link', `${a}-${b}`)
     world.cluster.network.resetBetween(a, b)
     stability.disturb(wayOf(a, b))
