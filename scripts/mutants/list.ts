@@ -343,7 +343,7 @@ export const MUTANTS: readonly Mutant[] = [
       edit(
         'replica/replica.ts',
         '    const merged = mergeIntoRecord(before, clock, this.#withoutOldTags(view), options.conflict)\n',
-        "    if (options.intent === 'client') view = { ...view, versions: view.versions.map((v) => (v.deadlineMs === null ? v : { ...v, deadlineMs: Math.floor(this.#clock.now()) + v.deadlineMs - msFromHybrid(v.stamp) })) }\n    const merged = mergeIntoRecord(before, clock, view, options.conflict)\n",
+        "    if (options.intent === 'client') view = { ...view, versions: view.versions.map((v) => (v.deadlineMs === null ? v : { ...v, deadlineMs: Math.floor(this.#clock.now()) + v.deadlineMs - msFromHybrid(v.stamp) })) }\n    const merged = mergeIntoRecord(before, clock, this.#withoutOldTags(view), options.conflict)\n",
       ),
     ],
   },
@@ -377,7 +377,7 @@ export const MUTANTS: readonly Mutant[] = [
       edit(
         'storage/segments.ts',
         '    return this.#file.append(chunks)\n',
-        '    return this.#file.append(chunks).catch(() => this.#file.sync())\n',
+        '    return this.#file.append(chunks).catch((error) => (error.code === "EIO" ? this.#file.sync() : Promise.reject(error)))\n',
       ),
     ],
   },
