@@ -12,6 +12,7 @@ import {
   WORKLOADS,
   type WorkloadResult,
 } from '../src/simulator/crash-points/sweep.ts'
+import { SIMULATE_THESE } from './mutants/copy.ts'
 
 export interface CrashPointsOptions {
   readonly jobs: number
@@ -66,7 +67,7 @@ export async function crashOnePoint(point: CrashPoint): Promise<number> {
   const failures = failure === null ? [] : [failure]
   process.stdout.write(`${point.moment} operation ${point.operation}: ${operations[point.operation - 1] ?? 'none'}\n`)
   const result = { workload: point.workload, figures, operations: operations.length, variants: 1, points: 1, failures }
-  process.stdout.write(tableOf([result]))
+  process.stdout.write(tableOf([result], SIMULATE_THESE))
   return failures.length > 0 ? 1 : 0
 }
 
@@ -82,7 +83,7 @@ export async function crashEverywhere(options: CrashPointsOptions): Promise<numb
     results.push(result)
     if (options.json) process.stdout.write(`${JSON.stringify(result)}\n`)
   }
-  if (!options.json) process.stdout.write(tableOf(results))
+  if (!options.json) process.stdout.write(tableOf(results, SIMULATE_THESE))
   return results.some(({ failures }) => failures.length > 0) ? 1 : 0
 }
 
@@ -101,7 +102,7 @@ async function judged(
     failures.push(...part.failures)
     if (options.json) return
     // What went wrong is told at the end; who watches may stop earlier.
-    for (const { point } of part.failures) process.stdout.write(`FAILED ${replayOf(point)}\n`)
+    for (const { point } of part.failures) process.stdout.write(`FAILED ${replayOf(point, SIMULATE_THESE)}\n`)
     if (isTTY) process.stderr.write(`\r${workload} ${done}/${names.length} crashes `)
     else if (done - told >= 1000) process.stderr.write(`${workload} ${(told = done)}/${names.length} crashes\n`)
   }

@@ -5,6 +5,7 @@ import { fork } from 'node:child_process'
 import { join } from 'node:path'
 import { Report } from '../src/simulator/report.ts'
 import { runSeed, type SeedResult } from '../src/simulator/run.ts'
+import { SIMULATE_THESE } from './mutants/copy.ts'
 
 export interface ManyOptions {
   readonly jobs: number
@@ -133,13 +134,13 @@ class SeedRuns {
     if (this.#options.json || this.#results.size === 0) return
     if (process.stderr.isTTY) process.stderr.write('\n')
     const results = [...this.#results.values()].sort((a, b) => a.seed - b.seed)
-    process.stdout.write(new Report(results).text)
+    process.stdout.write(new Report(results, SIMULATE_THESE).text)
     const wallMinutes = (performance.now() - this.#begun) / 60_000
     const repeated = this.#options.verify
       ? `; each seed ran twice, the second time without checkers, ${this.#unlike} gave two histories`
       : ''
     process.stdout.write(
-      `${hours(this.#simulatedMs)} in ${wallMinutes.toFixed(1)} minutes, ${whole(this.#events / (this.#cpuMs / 1000))} events in a second of a core${repeated}\n`,
+      `${hours(this.#simulatedMs)} in ${wallMinutes.toFixed(1)} minutes (${hours((20 * this.#simulatedMs) / wallMinutes)} in 20), ${whole(this.#events / (this.#cpuMs / 1000))} events in a second of a core${repeated}\n`,
     )
   }
 }

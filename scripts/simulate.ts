@@ -11,7 +11,7 @@ import { readArguments, refuse, wholeNumber } from './command-line.ts'
 import { CRASH_WORKLOADS, crashEverywhere, crashOnePoint, crashPointNamed } from './crash-points.ts'
 import { runMany, type SeedRange, work } from './many-seeds.ts'
 import { simulateMerge } from './merge.ts'
-import { inMutant } from './mutants/copy.ts'
+import { inMutant, SIMULATE_THESE } from './mutants/copy.ts'
 import { MUTANTS } from './mutants/list.ts'
 import { drawSeed, isDetail, shrinkSeed } from './shrink.ts'
 
@@ -213,7 +213,7 @@ async function one(seed: number, trace: boolean, all: boolean): Promise<number> 
     onWorld: ({ cluster }) => (cluster.network.onDelivered = (delivery) => wiretap.hear(delivery)),
   }
   const result = await runSeed(seed, trace || all ? told : {})
-  process.stdout.write(new Report([result]).text)
+  process.stdout.write(new Report([result], SIMULATE_THESE).text)
   process.stdout.write(`seed ${seed}: ${result.hash}\n`)
   return result.violations.length > 0 ? 1 : 0
 }

@@ -5,7 +5,14 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { constants, tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { SIMULATE } from '../../src/simulator/describe.ts'
 import type { Mutant } from './list.ts'
+
+/** The variable that tells a copy which one it is. */
+const MUTANT = 'SIMULATED_MUTANT'
+
+/** What runs these very sources again: in a copy, that is with its mutant. */
+export const SIMULATE_THESE: string = process.env[MUTANT] ? `${SIMULATE} --mutant ${process.env[MUTANT]}` : SIMULATE
 
 /** What a mutant was written for is no longer in the sources. */
 export class NoLongerFits extends Error {
@@ -53,7 +60,7 @@ export async function inMutant<T>(
     return await work((script, args, output) => {
       const stderr = output === 'inherit' ? 'inherit' : 'ignore'
       // Else what nodes compile of the copy would stay behind among the original's packages.
-      const env = { ...process.env, NODE_COMPILE_CACHE: join(copy, 'compiled') }
+      const env = { ...process.env, NODE_COMPILE_CACHE: join(copy, 'compiled'), [MUTANT]: mutant?.name }
       const child = spawn(process.execPath, [join(copy, script), ...args], { stdio: ['ignore', output, stderr], env })
       children.add(child)
       const status = new Promise<number>((resolve, reject) => {

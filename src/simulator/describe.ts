@@ -14,6 +14,9 @@ import type {
   Receipt,
 } from '../coordinator/operations.ts'
 
+/** How a line begins that shows something again. */
+export const SIMULATE = 'npm run simulate --'
+
 /** Enough to tell lives apart. */
 const LIFE_DIGITS = 4
 

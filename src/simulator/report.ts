@@ -1,13 +1,21 @@
 // What a run of seeds did, in totals by kind, and what it found, with the command that shows it again. Pure.
 
 import { createHash } from 'node:crypto'
+import { SIMULATE } from './describe.ts'
 import type { SeedResult } from './run.ts'
+import { EVERY_FAULT_KIND } from './seed-plan.ts'
+
+/** A kind that never came is what a reader must not miss. */
+const NO_FAULTS = Object.fromEntries([...EVERY_FAULT_KIND].map((kind) => [kind, 0]))
 
 export class Report {
   readonly #results: readonly SeedResult[]
+  readonly #command: string
 
-  constructor(results: readonly SeedResult[]) {
+  /** `command`: what runs these very sources. */
+  constructor(results: readonly SeedResult[], command: string = SIMULATE) {
     this.#results = results
+    this.#command = command
   }
 
   get text(): string {
@@ -18,12 +26,13 @@ export class Report {
         'operations',
         results.map(({ operations }) => operations),
       ),
+      ...table('faults', [...(results.length > 1 ? [NO_FAULTS] : []), ...results.map(({ faults }) => faults)]),
       ...table(
-        'faults',
-        results.map(({ faults }) => faults),
+        'what they came to',
+        results.map(({ effects }) => effects),
       ),
       `${results.length} seeds, ${sum((r) => r.operationCount)} operations, ${sum((r) => r.faultCount)} faults, ${Math.round(sum((r) => r.simulatedMs) / 1000)} simulated seconds, ${sum((r) => r.events)} events`,
-      `least in one seed: ${least(results.map((r) => r.operationCount))} operations, ${least(results.map((r) => r.faultCount))} faults`,
+      `${Math.round(sum((r) => r.operationCount) / (sum((r) => r.simulatedMs) / 1000))} operations a simulated second; least in one seed: ${least(results.map((r) => r.operationCount))} operations, ${least(results.map((r) => r.faultCount))} faults`,
       ...(results.length > 1 ? [this.#fingerprint()] : []),
       ...this.#violations(),
     ]
@@ -43,7 +52,7 @@ export class Report {
     const lines = [`${bad.length} seeds with violations:`]
     for (const { seed, violations } of bad) {
       const names = [...new Set(violations.map(({ guarantee }) => guarantee))].join(', ')
-      lines.push(`  seed ${seed}: ${names}; replay: npm run simulate -- --seed ${seed} --trace`)
+      lines.push(`  seed ${seed}: ${names}; replay: ${this.#command} --seed ${seed} --trace`)
     }
     return lines
   }

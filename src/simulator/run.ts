@@ -9,6 +9,7 @@ import type { Logger } from '../telemetry/log.ts'
 import { checkBounds } from './checkers/bounds.ts'
 import { Client } from './clients/client.ts'
 import { describeError } from './describe.ts'
+import { effectsIn } from './effects.ts'
 import { Ending } from './ending.ts'
 import { FaultInjector } from './faults/injector.ts'
 import { History } from './history.ts'
@@ -29,6 +30,8 @@ export interface SeedResult {
   readonly operationCount: number
   readonly faults: Readonly<Record<string, number>>
   readonly faultCount: number
+  /** What disks and network really did: a fault is a time in which they may. */
+  readonly effects: Readonly<Record<string, number>>
   readonly events: number
   readonly simulatedMs: number
   /** From when on clients and faults began nothing more; simulated milliseconds. */
@@ -194,6 +197,7 @@ class SeedRun {
       operationCount: this.#operationCount,
       faults: Object.fromEntries(faults),
       faultCount: this.#faults.count,
+      effects: effectsIn(this.#world.cluster),
       events: this.#world.cluster.time.events,
       simulatedMs: this.#world.cluster.time.now,
       activeMs: this.#activeMs,

@@ -55,3 +55,11 @@ test.for([
   ['fatal node-3#1 the disk failed; this node stops (EIO: log-00000005)', false],
   ['node-4 warn the storage is full {"why":"the disk has no room for the log"}', false],
 ] as const)('"%s" is left out of a trace: %s', ([event, isLeftOut]) => expect(isDetail(event)).toBe(isLeftOut))
+
+test('what a mutant violates is shown again by the very line that is printed', { timeout: 120_000 }, () => {
+  const found = simulate('--mutant', 'last-write-wins', '--seeds', '1..20', '--stop-first', '--jobs', '1')
+  const [, again = ''] = /replay: npm run simulate -- (.+) --trace$/m.exec(found.stdout) ?? []
+  const { status, stdout } = simulate(...again.split(' '))
+  expect([again, status]).toEqual([expect.stringContaining('--mutant last-write-wins --seed'), 1])
+  expect(stdout).toContain(`${again} --trace`)
+})

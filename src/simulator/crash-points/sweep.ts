@@ -1,6 +1,7 @@
 // All workloads and all their crash points: which there are, a sample of them, and the table of what was found. Knows nothing of processes
 // or terminals. Invariant: a point is judged by its name alone, so whoever judges it, and when, makes no difference.
 
+import { SIMULATE } from '../describe.ts'
 import { SeededRandom } from '../seeded-random.ts'
 import { CLUSTER_STORIES } from './cluster-stories.ts'
 import { ClusterWorkload } from './cluster-workload.ts'
@@ -61,11 +62,11 @@ export class Judge {
   }
 }
 
-export function replayOf(point: CrashPoint): string {
-  return `npm run simulate -- --crash-points --point ${nameOf(point)}`
+export function replayOf(point: CrashPoint, command: string = SIMULATE): string {
+  return `${command} --crash-points --point ${nameOf(point)}`
 }
 
-export function tableOf(results: readonly WorkloadResult[]): string {
+export function tableOf(results: readonly WorkloadResult[], command: string = SIMULATE): string {
   const head = ['workload', 'I/O points', 'variants', 'crashes', 'failures']
   const row = (name: string, of: readonly WorkloadResult[]): string[] => {
     const sum = (figure: (result: WorkloadResult) => number): number => of.reduce((all, one) => all + figure(one), 0)
@@ -87,7 +88,10 @@ export function tableOf(results: readonly WorkloadResult[]): string {
   }
   for (const { failures } of results) {
     for (const { point, operation, what } of failures.slice(0, SHOWN_MAX))
-      lines.push(`FAILED ${point.moment} ${operation}, ${point.variant}: ${what}`, `  replay: ${replayOf(point)}`)
+      lines.push(
+        `FAILED ${point.moment} ${operation}, ${point.variant}: ${what}`,
+        `  replay: ${replayOf(point, command)}`,
+      )
     if (failures.length > SHOWN_MAX)
       lines.push(`  and ${failures.length - SHOWN_MAX} more of ${failures[0]?.point.workload}`)
   }

@@ -1,0 +1,24 @@
+// What faults came to, as disks and network have counted it: a full disk that nobody wrote to has tested nothing. Decides nothing.
+
+import type { SimulatedCluster } from './simulated-cluster.ts'
+import type { DiskCounters } from './simulated-disk.ts'
+
+/** Times that each thing happened in this cluster so far, by the words of the report. */
+export function effectsIn({ everyHost, network }: SimulatedCluster): Record<string, number> {
+  const disks = [...everyHost].map(({ disk }) => disk.counters)
+  const onDisks = (what: keyof DiskCounters): number => disks.reduce((sum, counters) => sum + counters[what], 0)
+  return {
+    'bits flipped on disks': onDisks('bitRot'),
+    'connections refused': network.counters.refused,
+    'connections reset mid-write': network.counters.resets,
+    'directory entries lost': onDisks('lostNames'),
+    'files torn': onDisks('tornFiles'),
+    'frames dropped': network.counters.framesDropped,
+    'frames duplicated': network.counters.framesDuplicated,
+    'frames reordered': network.counters.framesReordered,
+    'reads failed': onDisks('readErrors'),
+    'sectors misplaced': onDisks('misdirectedWrites'),
+    'syncs failed': onDisks('syncErrors'),
+    'writes without room': onDisks('full'),
+  }
+}
