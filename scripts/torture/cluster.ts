@@ -44,7 +44,7 @@ export interface RepairFigures {
   readonly keysRepaired: number
   readonly readRepairs: number
   readonly lastError: string | null
-  readonly peers: readonly { readonly node: string; readonly differing: number }[]
+  readonly peers: readonly { readonly node: string; readonly differing: number; readonly lastRoundMs: number | null }[]
 }
 
 export interface MembersFigures {

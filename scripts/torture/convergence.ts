@@ -1,39 +1,90 @@
 // How fast replicas become equal after faults: counts the keys that differ as healing finds them, waits until nothing is left to heal, and
-// holds the time against the bound. Decides only the bound. Invariant: a key that a hint brings home counts, and one that a comparison
-// or a read finds; a key that differs at two homes counts twice, which only makes the bound wider by what was really done.
+// holds the time against the bound. Decides only the bound. Invariant: in a long run nodes are only looked at until they say themselves that
+// they are one; the repair that is then asked for must find no more.
 
 import type { Cluster } from './cluster.ts'
-import type { NodeProcess } from './node-process.ts'
 import type { Verdict } from './verdict.ts'
+import { until } from './waiting.ts'
 
 const SECONDS_FOR = 30
 const KEYS = 100_000
 /** Waits far beyond the bound, so that a slow healing is told from none. */
 const PATIENCE = 6
+const LOOK_MS = 250
 
-/** From now, the end of the faults, until every node is whole and quiet. All nodes run. */
-export async function converge(cluster: Cluster, verdict: Verdict, keysExpected: number = 0): Promise<void> {
+export interface ConvergenceTerms {
+  /** Repair is asked for: the nodes' own rounds are ten seconds apart. */
+  readonly short: boolean
+  /** At least so many keys were missed, each with one hint. Then only hints count: a comparison may bring the same key first. */
+  readonly hintsMin?: number
+}
+
+/** Of all nodes together. */
+interface Look {
+  readonly hints: number
+  readonly filling: number
+  /** Keys that comparisons and reads have repaired so far. */
+  readonly repaired: number
+  /** Since when each node has compared with each other one and found nothing, by `performance.now()`. */
+  readonly alikeSince: number
+}
+
+/** From now, the end of the faults, until the last thing that was to heal. All nodes run. */
+export async function converge(cluster: Cluster, verdict: Verdict, terms: ConvergenceTerms): Promise<void> {
   const startedAt = performance.now()
-  const hints = await sumOver(cluster, async (node) => (await cluster.json<{ hints: number }>(node, '/v1/hints')).hints)
-  const repaired = await sumOver(cluster, (node) => repairsAt(cluster, node))
-  const boundMs = (keys: number): number => SECONDS_FOR * 1000 * Math.max(1, keys / KEYS)
-  await cluster.quiet(PATIENCE * boundMs(Math.max(hints, keysExpected)))
-  const seconds = (performance.now() - startedAt) / 1000
-  const keys = hints + (await sumOver(cluster, (node) => repairsAt(cluster, node))) - repaired
+  const first = await lookAt(cluster)
+  const patienceMs = PATIENCE * boundMs(first.hints)
+  const unaided = terms.short ? null : await healsByItself(cluster, patienceMs)
+  await cluster.quiet(patienceMs)
+  const { repaired } = await lookAt(cluster)
+  const isDone = unaided?.repaired === repaired
+  const seconds = ((isDone ? unaided.healedAt : performance.now()) - startedAt) / 1000
+  const keys = first.hints + (terms.hintsMin === undefined ? repaired - first.repaired : 0)
   verdict.convergences.push({ keys, seconds })
-  verdict.figures[`keys that differed, and seconds until quiet (${verdict.convergences.length})`] =
+  verdict.figures[`keys that differed, and seconds until healed (${verdict.convergences.length})`] =
     `${keys}, ${seconds.toFixed(1)}`
+  verdict.hold(unaided === null || isDone, `${repaired - (unaided?.repaired ?? 0)} keys were healed only when asked`)
+  verdict.hold(keys >= (terms.hintsMin ?? 0), `${keys} keys differed; it was to be tried with ${terms.hintsMin}`)
   verdict.hold(
     seconds * 1000 <= boundMs(keys),
     `${keys} keys that differed took ${seconds.toFixed(1)} s to heal; ${(boundMs(keys) / 1000).toFixed(0)} are allowed`,
   )
 }
 
-async function repairsAt(cluster: Cluster, node: NodeProcess): Promise<number> {
-  const { keysRepaired, readRepairs } = await cluster.repair(node)
-  return keysRepaired + readRepairs
+function boundMs(keys: number): number {
+  return SECONDS_FOR * 1000 * Math.max(1, keys / KEYS)
 }
 
-async function sumOver(cluster: Cluster, figure: (node: NodeProcess) => Promise<number>): Promise<number> {
-  return (await Promise.all(cluster.nodes.map(figure))).reduce((sum, each) => sum + each, 0)
+/** Until a comparison of every pair has confirmed it. `healedAt`: the first look after which there was no healing any more. */
+async function healsByItself(cluster: Cluster, withinMs: number): Promise<{ healedAt: number; repaired: number }> {
+  let last = await lookAt(cluster)
+  let healedAt = performance.now()
+  await until(
+    () => `healed by itself: ${JSON.stringify(last)}`,
+    async () => {
+      const before = last
+      last = await lookAt(cluster)
+      const isHealing = [before, last].some(({ hints, filling }) => hints + filling > 0)
+      if (isHealing || last.repaired !== before.repaired) healedAt = performance.now()
+      return last.alikeSince > healedAt
+    },
+    withinMs,
+    LOOK_MS,
+  )
+  return { healedAt, repaired: last.repaired }
+}
+
+async function lookAt(cluster: Cluster): Promise<Look> {
+  const { nodes } = cluster
+  const askedAt = performance.now()
+  const hints = await Promise.all(nodes.map((node) => cluster.json<{ readonly hints: number }>(node, '/v1/hints')))
+  const repairs = await Promise.all(nodes.map((node) => cluster.repair(node)))
+  const rounds = repairs.flatMap(({ peers }) => peers)
+  const ages = rounds.map(({ differing, lastRoundMs }) => (differing === 0 ? (lastRoundMs ?? Infinity) : Infinity))
+  return {
+    hints: hints.reduce((sum, each) => sum + each.hints, 0),
+    filling: repairs.reduce((sum, each) => sum + each.filling, 0),
+    repaired: repairs.reduce((sum, each) => sum + each.keysRepaired + each.readRepairs, 0),
+    alikeSince: rounds.length < nodes.length * (nodes.length - 1) ? -Infinity : askedAt - Math.max(...ages),
+  }
 }

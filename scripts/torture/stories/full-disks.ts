@@ -41,7 +41,7 @@ export async function fullDisks(options: StoryOptions, verdict: Verdict, folder:
       await fillUnderLoad(client, full, (node) => disks[cluster.nodes.indexOf(node)] as SmallDisk, count % 3 === 1)
     }
     say('full disks are over; waiting for hints to drain and replicas to agree')
-    await converge(cluster, verdict)
+    await converge(cluster, verdict, options)
     await checkEverything(client)
   } finally {
     for (const disk of disks) disk.remove()

@@ -56,7 +56,7 @@ class Identities {
     await what(this.#random.pick(cluster.nodes))
     await this.#written()
     await workload.end()
-    await converge(cluster, verdict)
+    await converge(cluster, verdict, { short: this.#short })
     this.#client.judgesFreshness = true
     const written = audit.keys.filter((key) => !known.has(key))
     await checkKeys(this.#client, written)

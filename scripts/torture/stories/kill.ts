@@ -43,7 +43,7 @@ export async function kill({ seconds, cycles, short, random, say }: StoryOptions
   await workload.end()
   await Promise.all(revivals)
   say('the faults are over; waiting for hints to drain and replicas to agree')
-  await converge(cluster, verdict)
+  await converge(cluster, verdict, { short })
   await checkEverything(client)
   return verdict
 }

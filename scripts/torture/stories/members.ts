@@ -30,7 +30,7 @@ export async function members({ cycles, short, random, say }: StoryOptions): Pro
     say(`${round + 1} rounds`)
   }
   await workload.end()
-  await converge(cluster, verdict)
+  await converge(cluster, verdict, { short })
   await checkEverything(client)
   return verdict
 }

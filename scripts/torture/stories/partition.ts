@@ -21,6 +21,8 @@ const FLAP_MS = [100, 1500] as const
 const FLAPS = [4, 9] as const
 const BETWEEN_MS = [300, 1500] as const
 const KEYS_MISSED = 100_000
+/** A node is a home of three keys in five, give or take. */
+const KEYS_WRITTEN = 172_000
 
 type Pair = readonly [from: number, to: number]
 
@@ -45,7 +47,7 @@ export async function partition({ seconds, cycles, short, random, say }: StoryOp
     }
     await workload.end()
     say('the partitions are over; waiting for hints to drain and replicas to agree')
-    await converge(cluster, verdict)
+    await converge(cluster, verdict, { short })
     if (!short) await missMany(client, cutter, say)
     await checkEverything(client)
   } finally {
@@ -62,17 +64,17 @@ async function missMany(client: AuditedClient, cutter: Cutter, say: StoryOptions
   const present = cluster.nodes.filter((_, index) => index !== away.node)
   // A cut that lasts is no test of the rate.
   client.reachOf = () => null
-  say(`${KEYS_MISSED} keys are written while node-${away.node} is cut off`)
+  say(`${KEYS_WRITTEN} keys are written while node-${away.node} is cut off`)
   await inParallel(
-    Array.from({ length: KEYS_MISSED }, (_, index) => `missed-${index}`),
+    Array.from({ length: KEYS_WRITTEN }, (_, index) => `missed-${index}`),
     async (key, index) => {
       await client.write(audit.begin(key, 'put', new Set()), {}, present[index % present.length])
     },
   )
   cutter.cut([])
-  verdict.inject(`one node cut off while ${KEYS_MISSED} keys are written`)
+  verdict.inject(`one node cut off while ${KEYS_WRITTEN} keys are written`)
   say('it is back')
-  await converge(cluster, verdict, KEYS_MISSED)
+  await converge(cluster, verdict, { short: false, hintsMin: KEYS_MISSED })
 }
 
 class Cutter {

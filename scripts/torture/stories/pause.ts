@@ -48,7 +48,7 @@ export async function pause({ seconds, cycles, short, random, say }: StoryOption
   await Promise.all(paused)
   await workload.end()
   say('all run again; waiting for hints to drain and replicas to agree')
-  await converge(cluster, verdict)
+  await converge(cluster, verdict, { short })
   await checkEverything(client)
   for (const node of cluster.nodes) verdict.hold(node.running, `${node.name} ended; its log ends:\n${node.logTail()}`)
   return verdict

@@ -48,7 +48,11 @@ export async function powerWithoutFsync({ cycles, random, say }: StoryOptions): 
   return verdict
 }
 
-async function cuts({ seconds, cycles, random, say }: StoryOptions, verdict: Verdict, folder: string): Promise<void> {
+async function cuts(
+  { seconds, cycles, short, random, say }: StoryOptions,
+  verdict: Verdict,
+  folder: string,
+): Promise<void> {
   const disks: PowerCutDisk[] = []
   try {
     for (let i = 0; i < NODES; i++) disks.push(new PowerCutDisk(folder, `node-${i}`))
@@ -62,7 +66,7 @@ async function cuts({ seconds, cycles, random, say }: StoryOptions, verdict: Ver
       await cutUnderLoad(client, disks)
       if (++count % 10 === 0) say(`${count} power cuts`)
     } while (cycles > 0 ? count < cycles : performance.now() < end)
-    await converge(cluster, verdict)
+    await converge(cluster, verdict, { short })
     await checkEverything(client)
   } finally {
     for (const disk of disks) disk.remove()

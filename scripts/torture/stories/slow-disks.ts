@@ -40,6 +40,6 @@ export async function slowDisks(options: StoryOptions, verdict: Verdict, folder:
   }
   await workload.end()
   say('slow disks are over')
-  await converge(cluster, verdict)
+  await converge(cluster, verdict, options)
   await checkEverything(client)
 }

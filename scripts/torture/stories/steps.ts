@@ -67,7 +67,7 @@ export async function steps({ cycles, short, random, say }: StoryOptions): Promi
   const least = short ? 1 : Math.ceil(KILLED_PART_LEAST * chosen.length)
   verdict.hold(kills >= least, `nodes were killed at ${kills} of ${chosen.length} places; at least at ${least}`)
   await workload.end()
-  await converge(cluster, verdict)
+  await converge(cluster, verdict, { short })
   await checkEverything(client)
   return verdict
 }
