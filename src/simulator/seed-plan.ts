@@ -294,8 +294,7 @@ function faultsOf(
   const wanted = Math.min(possible.length, random.integer(5, 12))
   const chosen = random.shuffle(possible).slice(0, wanted)
   for (const kind of possible)
-    if (DESTRUCTIVE.has(kind) && !chosen.includes(kind) && random.chance(kind === 'old-disk' ? 0.25 : 0.5))
-      chosen.push(kind)
+    if (DESTRUCTIVE.has(kind) && !chosen.includes(kind) && random.chance(0.5)) chosen.push(kind)
   // Something must always be possible, whatever state the cluster is in.
   if (!chosen.includes('isolate')) chosen.push('isolate')
   return chosen
