@@ -1,0 +1,49 @@
+// Faults do what they are counted for, and the report does not hide one that never came.
+
+import { expect, test } from 'vitest'
+import { DEFAULT_HEALING } from '../../src/node/options.ts'
+import { DiskKinds } from '../../src/simulator/faults/disk-kinds.ts'
+import { Means } from '../../src/simulator/faults/means.ts'
+import { Report } from '../../src/simulator/report.ts'
+import { runSeed } from '../../src/simulator/run.ts'
+import { planOf } from '../../src/simulator/seed-plan.ts'
+import { NO_DISK_FAULTS } from '../../src/simulator/simulated-disk.ts'
+import { Stability } from '../../src/simulator/stability.ts'
+import { Scene } from './checkers/scene.ts'
+
+test('a disk that is slow for a while stays full for as long as it was to be', async () => {
+  const { world } = await Scene.open({ disks: true })
+  const { cluster } = world
+  const means = new Means(world, new Stability(() => cluster.time.now))
+  for (const host of cluster.hosts) host.serving = host.name === 'node-0'
+  const { disk } = cluster.host('node-0')
+  const kinds = new DiskKinds(means)
+  const faults = Promise.all([kinds.fill(1000), kinds.slow(100), kinds.fill(100)])
+  expect([...world.faults]).toEqual([
+    ['full-disk', 1],
+    ['slow-disk', 1],
+  ])
+  await cluster.time.runFor(500)
+  expect(disk.faults.meanMs).toBe(NO_DISK_FAULTS.meanMs)
+  expect(disk.faults.capacityBytes).toBeLessThan(Infinity)
+  await cluster.time.settle(faults)
+  expect(disk.faults).toEqual(NO_DISK_FAULTS)
+})
+
+test(
+  'reads of a disk fail in a seed that says so; kinds that never came are told as such',
+  { timeout: 60_000 },
+  async () => {
+    const plan = {
+      ...planOf(1),
+      memory: false,
+      lossesMax: 1,
+      ownLevels: false,
+      faults: ['failed-read', 'isolate'],
+    } as const
+    const result = await runSeed(1, { plan: { ...plan, buckets: plan.buckets.slice(0, 2), healing: DEFAULT_HEALING } })
+    expect(result.violations).toEqual([])
+    expect(result.effects['reads failed']).toBeGreaterThan(0)
+    expect(new Report([result, result]).text).toMatch(/^ +wipe +0$/m)
+  },
+)
