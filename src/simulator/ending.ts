@@ -77,6 +77,8 @@ export class Ending {
           20_000,
         )
       } catch (error) {
+        // Who has left lingers for a moment, and owes no answer once it is gone (seed 5425).
+        if (!cluster.hosts.includes(host)) return
         this.#world.violations.add(
           'G11',
           `a read of ${key.name} through ${host.name} has no end: ${describeError(error)}`,

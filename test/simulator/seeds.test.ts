@@ -40,3 +40,11 @@ describe('seeds', () => {
     expect(stdout).toContain(`seed 7: ${here.hash}`)
   })
 })
+
+test(
+  'seed 5425: a node that has left, and ends during the last reads, owes no answer',
+  { timeout: 60_000 },
+  async () => {
+    expect((await runSeed(5425)).violations).toEqual([])
+  },
+)
