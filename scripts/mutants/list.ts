@@ -382,7 +382,15 @@ export const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'directory-not-synced',
+    name: 'directory-not-synced-after-rename',
+    guarantee: 'G1',
+    edits: [
+      edit('storage/checkpoint.ts', '  await work.disk.syncDirectory()\n', ''),
+      edit('storage/manifest.ts', '  await disk.syncDirectory()\n', ''),
+    ],
+  },
+  {
+    name: 'directory-not-synced-for-a-new-segment',
     guarantee: 'G1',
     edits: [
       edit('storage/segments.ts', '    await disk.syncDirectory()\n    await writeManifest', '    await writeManifest'),

@@ -4,7 +4,6 @@
 import { DotSet } from '../core/causality/dot-set.ts'
 import { formatDot } from '../core/causality/dot.ts'
 import type { Failure } from '../coordinator/operations.ts'
-import type { QuorateNode } from '../node/node.ts'
 import { checkAvailability } from './checkers/availability.ts'
 import { checkAnsweredContext, checkContextReached, checkSent, checkShownContext } from './checkers/context.ts'
 import { DotsUnique } from './checkers/dots-unique.ts'
@@ -17,10 +16,12 @@ import { HintsKept } from './checkers/hints.ts'
 import { checkIntact } from './checkers/intact.ts'
 import { checkPlacements } from './checkers/placements.ts'
 import { checkReadReceipt, checkWriteReceipt } from './checkers/receipts.ts'
+import { checkRemoval } from './checkers/removals.ts'
 import { checkSiblings } from './checkers/siblings.ts'
 import { homesOf } from './holdings.ts'
 import type { KeyHistory, WriteRecord } from './history.ts'
 import type { ObservedFailure, ObservedRead, ObservedWrite } from './observed.ts'
+import type { Host } from './simulated-cluster.ts'
 import { Stability } from './stability.ts'
 import { tally, type World } from './world.ts'
 
@@ -43,10 +44,14 @@ export class Observation {
     this.dots = new DotsUnique(world.violations)
   }
 
-  /** Listens to what this node's coordinator sends out: the only way to learn the dot of a write that breaks off. */
-  attach(node: QuorateNode): void {
-    const { history, cluster } = this.#world
-    const replicas = node.rooms?.replicas
+  /**
+   * Listens to which files this host removes, and to what its coordinator sends out: the only way to learn the dot of a write that breaks
+   * off.
+   */
+  attach(host: Host): void {
+    const { history, cluster, isWatched } = this.#world
+    if (isWatched) host.disk.beforeRemoval = (name) => checkRemoval(this.#world, host, name)
+    const replicas = host.node?.rooms?.replicas
     if (!replicas) return
     const write = replicas.write.bind(replicas)
     replicas.write = (member, outgoing, hintFor, deadlineAt, done) => {

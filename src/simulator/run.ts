@@ -170,7 +170,7 @@ class SeedRun {
     }
     onWorld?.(this.#world)
     this.#observation = new Observation(this.#world)
-    cluster.onServing.push((_host, node) => this.#observation.attach(node))
+    cluster.onServing.push((host) => this.#observation.attach(host))
     this.#faults = new FaultInjector(this.#world, this.#observation.stability)
     this.#clients = plan.habits.map((habit, i) => new Client(this.#world, this.#observation, i, habit))
   }

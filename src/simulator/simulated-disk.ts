@@ -70,6 +70,8 @@ export class SimulatedDisk {
   beforeOperation: ((what: string) => void) | null = null
   /** Called when it has taken effect, before whoever waits for it is told. */
   afterOperation: ((what: string) => void) | null = null
+  /** For whoever only watches: the file is still there. */
+  beforeRemoval: ((name: string) => void) | null = null
   readonly #random: SeededRandom
   readonly #trace: (event: string) => void
   #names = new Map<string, SimulatedFile>()
@@ -85,7 +87,7 @@ export class SimulatedDisk {
   attach(process: SimulatedProcess): Disk {
     for (const file of this.#names.values()) file.leave(this.#random)
     return {
-      list: () => this.#operate(process, 'list', 1, () => [...this.#names.keys()].sort()),
+      list: () => this.#operate(process, 'list', 1, () => this.names()),
       open: (name, mode) => this.#operate(process, `open ${name}`, 1, () => this.#open(process, name, mode)),
       rename: (from, to) =>
         this.#operate(process, `rename ${from} ${to}`, 1, () => {
@@ -99,6 +101,7 @@ export class SimulatedDisk {
       remove: (name) =>
         this.#operate(process, `remove ${name}`, 1, () => {
           if (!this.#names.has(name)) throw systemError('ENOENT', name)
+          this.beforeRemoval?.(name)
           this.#change((names) => names.delete(name))
         }),
       syncDirectory: () => {
@@ -231,6 +234,10 @@ export class SimulatedDisk {
   /** What would be there after a power cut that loses all it may: the checkers' view of durability. */
   syncedContent(name: string): Uint8Array | null {
     return this.#durableNames.get(name)?.syncedContent() ?? null
+  }
+
+  names(): string[] {
+    return [...this.#names.keys()].sort()
   }
 
   syncedNames(): readonly string[] {
