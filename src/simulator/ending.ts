@@ -4,6 +4,7 @@
 import type { GetOutcome } from '../coordinator/operations.ts'
 import { checkBounds } from './checkers/bounds.ts'
 import { whatDiffers, whatStays } from './checkers/convergence.ts'
+import { checkDamageTold } from './checkers/damage.ts'
 import { checkFinalRead, checkStored } from './checkers/final-state.ts'
 import { describeError } from './describe.ts'
 import type { FaultInjector } from './faults/injector.ts'
@@ -60,6 +61,7 @@ export class Ending {
         : [0, 1, 2].map((i) => cluster.hosts[(this.#world.plan.seed + i) % cluster.hosts.length])
     for (const host of through) if (host?.serving) await this.#readAll('quorum', host.name)
     await this.#observation.durability.finish()
+    if (this.#world.isWatched) await checkDamageTold(this.#world)
   }
 
   /** Reads every key; through whoever serves when no host is named, and then nothing is judged. */

@@ -236,6 +236,11 @@ export class SimulatedDisk {
     return this.#durableNames.get(name)?.syncedContent() ?? null
   }
 
+  /** Of a file with a synced name: damage in so many of its first bytes can be told from a torn write. */
+  bytesBeforeLastSync(name: string): number {
+    return this.#durableNames.get(name)?.lastSyncFrom ?? 0
+  }
+
   names(): string[] {
     return [...this.#names.keys()].sort()
   }

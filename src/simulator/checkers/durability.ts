@@ -2,17 +2,14 @@
 // nodes' own word (what is synced) is checked for every write; a sample, and every doubt, against the platters.
 
 import { formatDot, type Dot } from '../../core/causality/dot.ts'
+import type { Storage } from '../../storage/storage.ts'
 import { hintHolds, homeKnows, homesOf, storageOf, storagesSince } from '../holdings.ts'
 import type { KeyHistory } from '../history.ts'
 import type { ObservedWrite } from '../observed.ts'
+import { recovered } from '../recovered.ts'
 import { SeededRandom } from '../seeded-random.ts'
+import type { Host } from '../simulated-cluster.ts'
 import type { DiskImage } from '../simulated-disk.ts'
-import { SimulatedDisk } from '../simulated-disk.ts'
-import { type Host, SIMULATED_LIMITS } from '../simulated-cluster.ts'
-import { SimulatedProcess } from '../simulated-process.ts'
-import { Storage } from '../../storage/storage.ts'
-import { SILENT_LOGGER } from '../../telemetry/log.ts'
-import { VirtualTime } from '../virtual-clock.ts'
 import type { World } from '../world.ts'
 
 interface Sample {
@@ -109,21 +106,6 @@ function keptBy({ departed, disk }: Host): readonly Storage[] {
 }
 
 async function holdsOnPlatter(image: DiskImage, key: KeyHistory, dot: Dot): Promise<boolean> {
-  const random = new SeededRandom('platter')
-  const time = new VirtualTime()
-  const disk = new SimulatedDisk({ random })
-  disk.restore(image)
-  const process = new SimulatedProcess(time, 'platter')
-  const storage = await time.settle(
-    Storage.open({
-      disk: disk.attach(process),
-      clock: process.clock,
-      random,
-      logger: SILENT_LOGGER,
-      ...SIMULATED_LIMITS,
-    }),
-  )
-  const held = homeKnows(storage, key, dot) || hintHolds(storage, key, dot)
-  process.kill()
-  return held
+  const storage = await recovered(image)
+  return homeKnows(storage, key, dot) || hintHolds(storage, key, dot)
 }

@@ -1,0 +1,28 @@
+// What a start would find on a copy of a disk: the real recovery, in a time and with chances of its own. Knows nothing of what is looked
+// for. Invariant: no history notices it.
+
+import { Storage } from '../storage/storage.ts'
+import { SILENT_LOGGER } from '../telemetry/log.ts'
+import { SeededRandom } from './seeded-random.ts'
+import { SIMULATED_LIMITS } from './simulated-cluster.ts'
+import { type DiskImage, NO_DISK_FAULTS, SimulatedDisk } from './simulated-disk.ts'
+import { SimulatedProcess } from './simulated-process.ts'
+import { VirtualTime } from './virtual-clock.ts'
+
+/** To be looked into, not written to. `unreadable`: a file of which only the header can be read. Rejects as `Storage.open` does. */
+export async function recovered(image: DiskImage, unreadable: string | null = null): Promise<Storage> {
+  const random = new SeededRandom('platter')
+  const time = new VirtualTime()
+  const disk = new SimulatedDisk({ random })
+  disk.restore(image)
+  disk.beforeOperation = (what) => {
+    const [operation, position, , name] = what.split(' ')
+    const fails = operation === 'read' && name === unreadable && position !== '0'
+    disk.faults = { ...NO_DISK_FAULTS, readError: fails ? 1 : 0 }
+  }
+  const process = new SimulatedProcess(time, 'platter')
+  const options = { disk: disk.attach(process), clock: process.clock, random, logger: SILENT_LOGGER }
+  const storage = await time.settle(Storage.open({ ...options, ...SIMULATED_LIMITS }))
+  process.kill()
+  return storage
+}
