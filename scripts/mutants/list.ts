@@ -28,18 +28,26 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'pending-homes-ignored',
     guarantee: 'G1, G9',
     edits: [
-      edit('coordinator/plan.ts', 'holders: ring.homes(partition),', 'holders: homes,'),
-      edit('coordinator/plan.ts', 'others: others && otherHomes(others, options, settings),', 'others: null,'),
+      edit(
+        'coordinator/plan.ts',
+        'holders: ring.homes(partition),',
+        'holders: ring.hasNewcomers && !ring.ahead?.isRead ? homes : ring.homes(partition),',
+      ),
+      edit(
+        'coordinator/plan.ts',
+        'others: others && otherHomes(others, options, settings),',
+        'others: ring.hasNewcomers && !ring.ahead?.isRead ? null : others && otherHomes(others, options, settings),',
+      ),
     ],
   },
   {
     name: 'dropped-before-handed-over',
-    guarantee: 'G1',
+    guarantee: 'G1, G7, G9',
     edits: [
       edit(
         'repair/moving-out.ts',
         '!ring.isHome(partition, self)',
-        '!(ring.quorumsOf(partition).others ?? ring.homes(partition)).includes(self)',
+        '!ring.isHome(partition, self) || ring.isGoing(self)',
       ),
     ],
   },
@@ -51,12 +59,6 @@ export const MUTANTS: readonly Mutant[] = [
         'core/membership/transitions.ts',
         "this.step === 'switching' && all('has-heard')",
         "this.step === 'switching'",
-      ),
-      // It is the same rule seen from the other side: who does not know yet is told, and not answered.
-      edit(
-        'replica/replica-service.ts',
-        'basis.membersDigest !== directory.membersDigest',
-        "basis.membersDigest === ''",
       ),
     ],
   },
@@ -79,7 +81,7 @@ export const MUTANTS: readonly Mutant[] = [
       edit(
         'coordinator/key-coordinator.ts',
         'writeView(version, context.seen, context.tags)',
-        'writeView(version, DotSet.empty(), [])',
+        'writeView(version, content ? DotSet.empty() : context.seen, content ? [] : context.tags)',
       ),
     ],
   },
@@ -186,15 +188,12 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'deletion-collected-without-proof',
     guarantee: 'G4',
     edits: [
-      edit(
-        'repair/collection.ts',
-        'const stable = reported.stable(partition, directory, own)',
-        'const stable = reported ? own : null',
-      ),
+      edit('core/causality/record.ts', '  if (!contextOf(record, clock).isSubsetOf(stable)) return record\n', ''),
     ],
   },
   {
     name: 'hint-counts-as-strict',
+    // The second edit keeps the receipt from giving itself away.
     guarantee: 'G7, G9',
     edits: [
       edit(
@@ -202,6 +201,7 @@ export const MUTANTS: readonly Mutant[] = [
         "  if (facts.standIns > 0) return 'sloppy'\n  const overlaps = facts.requestW",
         '  facts = { ...facts, homesHolding: facts.homesHolding + facts.standIns }\n  const overlaps = facts.requestW',
       ),
+      edit('coordinator/answers.ts', 'replied: counts.homes, hinted: 0', 'replied: counts.acknowledged, hinted: 0'),
     ],
   },
   {
@@ -214,24 +214,28 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'duplicate-reply-counts-twice',
+    // Either the link or the tally alone would see to it.
     guarantee: 'G1, G7',
     edits: [
-      // Whoever asked is told of the second reply, too; the deadline ends it.
       edit(
         'link/in-flight.ts',
-        '    this.#forget(waiting)\n    waiting.done(\n      fits',
-        '    waiting.done(\n      fits',
+        '    if (waiting === undefined) return true\n',
+        "    if (waiting === undefined) { if (reply.type === 'write') this.old?.get(id)?.done({ reply, storage, time }); return true }\n    if (reply.type === 'write') (this.old ??= new Map()).set(id, waiting)\n",
       ),
-      // And the same home's second word is another home's.
       edit(
         'core/quorum/write-tally.ts',
-        'if (replicas[index]?.replica === name) return index',
-        "if (replicas[index]?.replica === name && replicas[index].state !== 'acknowledged') return index",
+        'const index = indexOf(tally, event.replica)',
+        "const at = indexOf(tally, event.replica)\n  const index = event.type === 'acknowledged' && tally.replicas[at]?.state === 'acknowledged' ? -1 : at",
       ),
     ],
   },
   {
     name: 'read-error-becomes-not-found',
+    guarantee: 'G13, G1',
+    edits: [edit('storage/log-reader.ts', 'of reader.unreadable)', 'of [])')],
+  },
+  {
+    name: 'failed-answer-becomes-not-found',
     guarantee: 'G9, G13',
     edits: [
       edit(
@@ -243,6 +247,18 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'mid-log-damage-taken-for-a-torn-tail',
+    guarantee: 'G13, G1',
+    edits: [
+      edit(
+        'storage/log-reader.ts',
+        '      const first = isFirst\n',
+        '      if (gap >= 0) return\n      const first = isFirst\n',
+      ),
+      edit('storage/log-reader.ts', '      gap = part.offset\n', '      if (gap < 0) gap = part.offset\n'),
+    ],
+  },
+  {
+    name: 'gap-in-the-log-overlooked',
     guarantee: 'G13, G1',
     edits: [
       edit(
@@ -266,19 +282,17 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'put-answers-with-the-replicas-context',
     guarantee: 'G2',
-    edits: [
-      edit(
-        'replica/written.ts',
-        'const tells = tellContext && only && !filling && record && !hasOtherDeadTags(record, view)',
-        'const tells = tellContext && !filling && record',
-      ),
-    ],
+    edits: [edit('replica/written.ts', 'tellContext && only && !filling', 'tellContext && !filling')],
   },
   {
     name: 'time-out-reported-as-not-applied',
     guarantee: 'G10',
     edits: [
-      edit('core/quorum/write-tally.ts', "outcome: applied ? 'unknown' : 'not-applied'", "outcome: 'not-applied'"),
+      edit(
+        'core/quorum/write-tally.ts',
+        "applied ? 'unknown'",
+        "attempted.some(({ state }) => state === 'acknowledged' || state === 'hinted') ? 'unknown'",
+      ),
     ],
   },
   {
@@ -313,7 +327,7 @@ export const MUTANTS: readonly Mutant[] = [
       edit(
         'node/rooms.ts',
         'new DotMint(random,',
-        'new DotMint({ bytes: () => Buffer.from(options.name.padEnd(8).slice(-8)), next: () => 0 },',
+        'new DotMint({ bytes: ((n) => (count) => (n++ ? random.bytes(count) : Buffer.from(options.name.padEnd(8).slice(-8))))(0), next: () => 0 },',
       ),
     ],
   },
@@ -328,7 +342,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'anti-entropy-off',
     guarantee: 'G5',
-    edits: [edit('node/healer.ts', 'if (healing.antiEntropy) {', 'if (false) {')],
+    edits: [
+      edit(
+        'node/healer.ts',
+        "background.every('anti-entropy', timings.antiEntropyIntervalMs, async () => void (await this.#roundWithAll()))",
+        '',
+      ),
+    ],
   },
   {
     // Seen where anti-entropy is off: then reads are all that heals.
