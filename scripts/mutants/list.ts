@@ -42,7 +42,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'dropped-before-handed-over',
-    guarantee: 'G1, G7, G9',
+    guarantee: 'G1, G9, G12',
     edits: [
       edit(
         'repair/moving-out.ts',

@@ -4,6 +4,7 @@
 import { DotSet } from '../core/causality/dot-set.ts'
 import { formatDot } from '../core/causality/dot.ts'
 import type { Failure } from '../coordinator/operations.ts'
+import type { Replicas } from '../coordinator/replicas.ts'
 import { checkAvailability } from './checkers/availability.ts'
 import { checkAnsweredContext, checkContextReached, checkSent, checkShownContext } from './checkers/context.ts'
 import { DotsUnique } from './checkers/dots-unique.ts'
@@ -14,7 +15,7 @@ import { checkExpiry } from './checkers/expiry.ts'
 import { checkFreshness, checkNothingToDelete, joinStrictWrite } from './checkers/freshness.ts'
 import { HintsKept } from './checkers/hints.ts'
 import { checkIntact } from './checkers/intact.ts'
-import { checkPlacements } from './checkers/placements.ts'
+import { checkDrop, checkPlacements } from './checkers/placements.ts'
 import { checkReadReceipt, checkWriteReceipt } from './checkers/receipts.ts'
 import { checkRemoval } from './checkers/removals.ts'
 import { checkSiblings } from './checkers/siblings.ts'
@@ -44,15 +45,23 @@ export class Observation {
     this.dots = new DotsUnique(world.violations)
   }
 
-  /**
-   * Listens to which files this host removes, and to what its coordinator sends out: the only way to learn the dot of a write that breaks
-   * off.
-   */
+  /** To a host that begins to serve. */
   attach(host: Host): void {
-    const { history, cluster, isWatched } = this.#world
-    if (isWatched) host.disk.beforeRemoval = (name) => checkRemoval(this.#world, host, name)
-    const replicas = host.node?.rooms?.replicas
-    if (!replicas) return
+    const rooms = host.node?.rooms
+    if (!rooms) return
+    this.#listenTo(rooms.replicas)
+    if (!this.#world.isWatched) return
+    host.disk.beforeRemoval = (name) => checkRemoval(this.#world, host, name)
+    const leave = rooms.filling.leave.bind(rooms.filling)
+    rooms.filling.leave = (partition) => {
+      checkDrop(this.#world, host, partition)
+      return leave(partition)
+    }
+  }
+
+  /** What a coordinator sends out: the only way to learn the dot of a write that breaks off. */
+  #listenTo(replicas: Replicas): void {
+    const { history, cluster } = this.#world
     const write = replicas.write.bind(replicas)
     replicas.write = (member, outgoing, hintFor, deadlineAt, done) => {
       const { name, view, intent } = outgoing

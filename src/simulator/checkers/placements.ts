@@ -1,7 +1,10 @@
 // G12, before any client notices: a placement is retired only when all who hold data read from the next. Otherwise one member writes to the
-// new homes alone while another reads from the old ones, and it takes a key that both touch just then to show it. Reads only.
+// new homes alone while another reads from the old ones, and it takes a key that both touch just then to show it. And nobody drops a
+// partition while he counts as one of its homes. Reads only.
 
+import type { PartitionId } from '../../core/ring/partition.ts'
 import type { Roster } from '../../core/ring/placement.ts'
+import type { Host } from '../simulated-cluster.ts'
 import type { World } from '../world.ts'
 
 export function checkPlacements({ cluster, plan, disksTrusted, violations }: World): void {
@@ -19,4 +22,10 @@ export function checkPlacements({ cluster, plan, disksTrusted, violations }: Wor
         violations.add('G12', `${ahead.name} has retired ring ${readFrom + 1}, and ${behind.name} still reads from it`)
     }
   }
+}
+
+/** When a host begins to remove a partition. The other homes mostly make up for one that is too early. */
+export function checkDrop({ violations }: World, { name, node }: Host, partition: PartitionId): void {
+  if (node?.rooms?.membership.ring?.isHome(partition, name) === true)
+    violations.add('G12', `${name} drops partition ${partition}, of which it is a home still`)
 }

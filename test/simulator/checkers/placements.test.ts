@@ -1,8 +1,8 @@
-// How far two members may be apart in a transition.
+// How far two members may be apart in a transition, and who may drop a partition.
 
 import { expect, test } from 'vitest'
 import { Transitions } from '../../../src/core/membership/transitions.ts'
-import { checkPlacements } from '../../../src/simulator/checkers/placements.ts'
+import { checkDrop, checkPlacements } from '../../../src/simulator/checkers/placements.ts'
 import { Scene } from './scene.ts'
 
 const byAll = (from: Transitions): Transitions => from.parties.reduce((now, name) => now.say(name), from)
@@ -36,3 +36,12 @@ test('G12: one has settled, and the other has not heard that all agreed', async 
 
 test('nobody waits for who is removed', async () => expect(await judged(withoutIt, founded)).toEqual([]))
 test('who has lost his disk may know less', async () => expect(await judged(settled, gathering, true)).toEqual([]))
+
+test('G12: a home drops a partition; whoever is none may', async () => {
+  const scene = await Scene.open({ nodes: 5 })
+  const { world, homes, key } = scene
+  for (const host of world.cluster.hosts) if (!homes.includes(host)) checkDrop(world, host, key.partition)
+  expect(scene.guarantees).toEqual([])
+  for (const home of homes.slice(0, 1)) checkDrop(world, home, key.partition)
+  expect(scene.guarantees).toEqual(['G12'])
+})
