@@ -1,6 +1,7 @@
 // The simulator's command line refuses what it cannot run, before it runs anything; a trace can be read.
 
 import { spawnSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { isDetail } from '../../scripts/shrink.ts'
 
@@ -62,4 +63,11 @@ test('what a mutant violates is shown again by the very line that is printed', {
   const { status, stdout } = simulate(...again.split(' '))
   expect([again, status]).toEqual([expect.stringContaining('--mutant last-write-wins --seed'), 1])
   expect(stdout).toContain(`${again} --trace`)
+})
+
+test("the seed of the README's story has its violation, whatever has become of histories", { timeout: 120_000 }, () => {
+  const line = /^npm run simulate -- (--mutant .+) --shrink --guarantee (\w+)/m
+  const [, args = '', guarantee = ''] = line.exec(readFileSync('README.md', 'utf8')) ?? []
+  const { status, stdout } = simulate(...args.split(' '))
+  expect([stdout, status]).toEqual([expect.stringContaining(guarantee), 1])
 })
