@@ -14,6 +14,7 @@ import {
   splitRecord,
   isVacant,
   type KeyRecord,
+  leftToClock,
   type Merged,
   mergeIntoRecord,
   unstrip,
@@ -315,11 +316,14 @@ export class Replica {
   ): Lsn {
     const bytes = after && splitRecord(after)
     const dueAtMs = bytes === null ? Infinity : expiryOf(bytes instanceof Split ? bytes.head : bytes, 0)
-    const lsn = this.#storage.putRecord(name.partition, name.bucket, name.key, bytes, received)
+    const { partition, bucket, key } = name
+    // A key's first record has left nothing to the clock.
+    const seen = entry && after && this.#storage.durable ? leftToClock(after, this.#storage.clockOf(partition)) : null
+    const lsn = this.#storage.putRecord(partition, bucket, key, bytes, received, seen)
     const at = entry ?? this.#entry(name)
     invariant(at !== undefined || after === null, 'what was stored is there')
-    if (at) this.#indexes.update(name.partition, at, before, after, dueAtMs)
-    this.#checkHome(name.partition, after)
+    if (at) this.#indexes.update(partition, at, before, after, dueAtMs)
+    this.#checkHome(partition, after)
     return lsn
   }
 

@@ -174,7 +174,7 @@ class UnitFilter implements EntryTarget {
       this.#partition = partition
       this.#isOwn = this.#counts(unitOf(partition))
     }
-    if (this.#isOwn) this.#state.record(partition, bucket, key, record, received, lsn)
+    if (this.#isOwn) this.#state.record(partition, bucket, key, record, received, lsn, null)
   }
 
   entry(entry: Entry): void {
@@ -210,9 +210,10 @@ export class Uncontained implements EntryTarget {
     record: Uint8Array | null,
     received: readonly Dot[],
     lsn: Lsn,
+    seen: Uint8Array | null,
   ): void {
     if (lsn < this.#lsn && lsn < layerAt(this.#layers, unitOf(partition)).by.lsn) return
-    this.#state.record(partition, bucket, key, record, received, lsn)
+    this.#state.record(partition, bucket, key, record, received, lsn, seen)
   }
 
   entry(entry: Entry, lsn: Lsn): void {

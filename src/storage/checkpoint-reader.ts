@@ -106,7 +106,7 @@ class Judge implements EntryTarget {
   ): void {
     this.#within(unitOf(partition))
     this.#counts.records++
-    this.#target.record(partition, bucket, key, record, received, lsn)
+    this.#target.record(partition, bucket, key, record, received, lsn, null)
   }
 
   entry(entry: Entry, lsn: Lsn): void {

@@ -20,6 +20,10 @@ const NOTHING: DotSet = DotSet.empty()
 export class ClocksAtLoss {
   #losses: Loss[] = []
 
+  get isAny(): boolean {
+    return this.#losses.length > 0
+  }
+
   /** The last of the changes that are missing. `clocks`: of all partitions, by then; where it has none, none is believed. */
   note(last: Lsn, clocks: () => ReadonlyMap<PartitionId, DotSet>): void {
     const isOneTooMany = this.#losses.length === LOSSES_MAX

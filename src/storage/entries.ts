@@ -4,6 +4,7 @@
 import { ByteWriter, type Split } from '../core/bytes.ts'
 import { type Dot, sameDot } from '../core/causality/dot.ts'
 import type { DotSet } from '../core/causality/dot-set.ts'
+import { encodeDotSet } from '../core/causality/dot-set-bytes.ts'
 import type { Conflict } from '../core/causality/view.ts'
 import { wordsOfLife } from '../core/hex.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
@@ -83,7 +84,9 @@ export const RECORD = {
   /** Received is the one dot that the record's bytes name. */
   ownDot: 8,
   received: 16,
-  all: 31,
+  /** Not left out but added: what the record leaves to the clock, said again in case the entries that told the clock are lost. */
+  seen: 32,
+  all: 63,
 } as const
 
 export const CONFLICTS: readonly Conflict[] = ['siblings', 'lww']
@@ -113,6 +116,7 @@ export function encodeRecordEntry(
   key: string,
   record: Uint8Array | Split | null,
   received: readonly Dot[],
+  seen: DotSet | null = null,
 ): void {
   const { writer, last } = sink
   const [dot] = received
@@ -123,6 +127,7 @@ export function encodeRecordEntry(
   if (bucket === last.bucket) flags |= RECORD.sameBucket
   if (own) flags |= RECORD.ownDot
   else if (isListed) flags |= RECORD.received
+  if (seen !== null) flags |= RECORD.seen
   writer.u8(CODE.record | flags)
   if (partition !== last.partition) writer.varint(partition)
   if (bucket !== last.bucket) writer.text(bucket)
@@ -137,6 +142,8 @@ export function encodeRecordEntry(
     }
   }
   if (record !== null) sink.blob(record)
+  // With its length, so that a recovery which finds no damage need not read it.
+  if (seen !== null) sink.blob(encodeDotSet(seen))
 }
 
 function isOwn(record: Uint8Array | Split, dot: Dot): boolean {

@@ -12,7 +12,10 @@ import { CODE, CONFLICTS, type Entry, type HintAddress, type Lsn, RECORD, type S
 import { ownDotOf } from '../core/causality/record.ts'
 
 export interface EntryTarget {
-  /** `key` (UTF-8) and `record` (null: removed) are views on the frame, for now only. Equal buckets are the same string. */
+  /**
+   * `key` (UTF-8), `record` (null: removed) and `seen` (a dot set, see `RECORD.seen`) are views on the frame, for now only. Equal buckets are
+   * the same string.
+   */
   record(
     partition: PartitionId,
     bucket: string,
@@ -20,6 +23,7 @@ export interface EntryTarget {
     record: Uint8Array | null,
     received: readonly Dot[],
     lsn: Lsn,
+    seen: Uint8Array | null,
   ): void
   /** Blobs are views on the frame. */
   entry(entry: Entry, lsn: Lsn): void
@@ -59,7 +63,8 @@ export class EntryReader {
       let received = (code & RECORD.received) === 0 ? NO_DOTS : this.#dots()
       const record = (code & RECORD.removed) === 0 ? this.#blob() : null
       if ((code & RECORD.ownDot) !== 0) received = [ownDot(record)]
-      target.record(partition, bucket, key, record, received, lsn)
+      const seen = (code & RECORD.seen) === 0 ? null : this.#blob()
+      target.record(partition, bucket, key, record, received, lsn, seen)
     }
     if (this.#at !== body.length) throw new MalformedBytes('trailing bytes')
   }

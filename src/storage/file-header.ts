@@ -7,7 +7,9 @@ import type { Disk } from '../ports/disk.ts'
 import type { Random } from '../ports/random.ts'
 
 export const HEADER_BYTES = 72
-export const FORMAT_VERSION = 4
+export const FORMAT_VERSION = 5
+/** Its record entries never say what they have seen; in all else it is the same. */
+const OLDEST_READ = 4
 /** Up to format 3. */
 const OLD_HEADER_BYTES = 64
 
@@ -74,10 +76,10 @@ function decodeHeader(kind: FileKind, input: Uint8Array): FileHeader | null {
   const version = bytes.readUInt32LE(8)
   const length = version < 4 ? OLD_HEADER_BYTES : HEADER_BYTES
   if (bytes.length < length || bytes.readUInt32LE(length - 4) !== headerChecksum(bytes, length)) return null
-  if (version !== FORMAT_VERSION) {
+  if (version < OLDEST_READ || version > FORMAT_VERSION) {
     throw new QuorateError(
       'config',
-      `the data directory has format ${version}; this version knows format ${FORMAT_VERSION}`,
+      `the data directory has format ${version}; this version knows formats ${OLDEST_READ} to ${FORMAT_VERSION}`,
     )
   }
   const [number, batch, lsn] = [36, 44, 52].map((at) => Number(bytes.readBigUInt64LE(at))) as [number, number, number]

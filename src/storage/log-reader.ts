@@ -182,9 +182,9 @@ export class LogReader {
     const target = this.#target
     try {
       this.#entries.read(frame.body, frame.count, frame.firstLsn, false, {
-        record: (partition, bucket, key, record, received, lsn) => {
+        record: (partition, bucket, key, record, received, lsn, seen) => {
           isEnd = false
-          target.record(partition, bucket, key, record, received, lsn)
+          target.record(partition, bucket, key, record, received, lsn, seen)
         },
         entry: (entry: Entry, lsn) => {
           isEnd = entry.type === 'clean-shutdown'

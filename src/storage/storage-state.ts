@@ -4,7 +4,8 @@
 import { kept as keptBytes, MalformedBytes, type Split, TAIL_BYTES_MIN } from '../core/bytes.ts'
 import { type Dot, LIFE_BYTES } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
-import { decodeRecord, splitRecord } from '../core/causality/record.ts'
+import { decodeDotSet } from '../core/causality/dot-set-bytes.ts'
+import { decodeRecord, splitRecord, unstrip } from '../core/causality/record.ts'
 import { ascending, type PartitionId } from '../core/ring/partition.ts'
 import { ClocksAtLoss } from './clocks-at-loss.ts'
 import type { Entry, Lsn } from './entries.ts'
@@ -116,13 +117,16 @@ export class StorageState implements EntryTarget {
     record: Uint8Array | null,
     received: readonly Dot[],
     lsn: Lsn,
+    seen: Uint8Array | null,
   ): void {
     if (received.length > 0) {
       const clock = this.clockOf(partition)
       for (const dot of received) clock.add(dot)
     }
-    if (record !== null) this.memtable.put(partition, bucket, key, withTail(record), lsn)
-    else this.memtable.remove(partition, bucket, key)
+    if (record === null) return void this.memtable.remove(partition, bucket, key)
+    // Behind a loss the clock lacks what came in it.
+    const kept = seen !== null && this.#atLoss.isAny ? withPast(record, seen) : withTail(record)
+    this.memtable.put(partition, bucket, key, kept, lsn)
   }
 
   entry(entry: Entry): void {
@@ -143,6 +147,11 @@ export class StorageState implements EntryTarget {
         return
     }
   }
+}
+
+/** Saying by itself what it had left to the clock. Throws `MalformedBytes`. */
+function withPast(record: Uint8Array, seen: Uint8Array): Buffer | Split {
+  return splitRecord(unstrip(decodeRecord(record), decodeDotSet(seen)))
 }
 
 /** As it was when it was written; what is no record stays in one piece. */

@@ -238,6 +238,7 @@ export class Storage {
   /**
    * Stores a record (null: removes it) and adds `received` to the partition's clock, as one change. The record's bytes belong to the
    * storage from now on. Throws `storage-failed`, `closed` or `storage-full` (no more can be addressed), and then nothing has changed.
+   * `seen`: what the record leaves to the clock; it goes to the log alone, and is read only behind damage.
    */
   putRecord(
     partition: PartitionId,
@@ -245,6 +246,7 @@ export class Storage {
     key: string,
     record: Buffer | Split | null,
     received: readonly Dot[],
+    seen: DotSet | null = null,
   ): Lsn {
     if (record !== null && this.#state.memtable.isExhausted)
       throw new QuorateError('storage-full', 'memory has no more addresses')
@@ -253,7 +255,7 @@ export class Storage {
     // Memory first: it may have to be allocated, and what could not be is not in the log either.
     const kept = this.#state.putRecord(partition, bucket, key, record, received, this.lastLsn + 1)
     // The log refers to what is large until it is written, and in memory that alone does not change.
-    if (sink) encodeRecordEntry(sink, partition, bucket, key, kept, received)
+    if (sink) encodeRecordEntry(sink, partition, bucket, key, kept, received, seen)
     return this.#added()
   }
 

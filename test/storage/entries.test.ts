@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { MalformedBytes } from '../../src/core/bytes.ts'
 import type { Dot } from '../../src/core/causality/dot.ts'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
+import { decodeDotSet } from '../../src/core/causality/dot-set-bytes.ts'
 import { encodeRecord } from '../../src/core/causality/record.ts'
 import { encodeRecordEntry, type Entry } from '../../src/storage/entries.ts'
 import { EntryReader } from '../../src/storage/entry-reader.ts'
@@ -21,6 +22,7 @@ interface Put {
   readonly key: string
   readonly record: Buffer | null
   readonly received: readonly Dot[]
+  readonly seen?: readonly Dot[] | null | undefined
 }
 
 const DOT = fc.record({ life: fc.constantFrom(LIFE, OTHER_LIFE), counter: fc.constantFrom(1, 2, 200, 2 ** 40) })
@@ -34,25 +36,27 @@ const PUT: fc.Arbitrary<Put> = fc.record({
       .map((b) => Buffer.from(b)),
   ),
   received: fc.array(DOT, { maxLength: 3 }),
+  seen: fc.option(fc.array(DOT, { maxLength: 3 })),
 })
 
 function encoded(puts: readonly Put[]): Buffer {
   const frame = new FrameBuilder(7)
-  for (const { partition, bucket, key, record, received } of puts) {
-    encodeRecordEntry(frame, partition, bucket, key, record, received)
+  for (const { partition, bucket, key, record, received, seen } of puts) {
+    encodeRecordEntry(frame, partition, bucket, key, record, received, seen && DotSet.of(...seen))
     frame.count++
   }
   return Buffer.concat(frame.seal('batch', 1, 1)).subarray(FRAME_HEADER_BYTES)
 }
 
-function decoded(body: Buffer, count: number): (Put & { readonly lsn: number })[] {
-  const found: (Put & { readonly lsn: number })[] = []
+function decoded(body: Buffer, count: number): object[] {
+  const found: object[] = []
   new EntryReader().read(body, count, 7, false, {
-    record: (partition, bucket, key, record, received, lsn) =>
+    record: (partition, bucket, key, record, received, lsn, seen) =>
       found.push({
         ...{ partition, bucket, received, lsn },
         key: Buffer.from(key).toString(),
         record: record && Buffer.from(record),
+        seen: seen && String(decodeDotSet(seen)),
       }),
     entry: (entry: Entry) => expect.unreachable(entry.type),
   })
@@ -63,7 +67,12 @@ describe('record entries', () => {
   it('come back as they were, whatever stands before them in the frame', () => {
     fc.assert(
       fc.property(fc.array(PUT, { maxLength: 12 }), (puts) => {
-        const wanted = puts.map((put, i) => ({ ...put, key: Buffer.from(put.key).toString(), lsn: 7 + i }))
+        const wanted = puts.map((put, i) => ({
+          ...put,
+          key: Buffer.from(put.key).toString(),
+          seen: put.seen && String(DotSet.of(...put.seen)),
+          lsn: 7 + i,
+        }))
         expect(decoded(encoded(puts), puts.length)).toEqual(wanted)
       }),
     )

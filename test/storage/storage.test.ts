@@ -1,3 +1,4 @@
+import { crc32 } from 'node:zlib'
 import { whole } from '../../src/core/bytes.ts'
 import { describe, expect, it } from 'vitest'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
@@ -259,12 +260,28 @@ describe('storage', () => {
   ])('refuses a directory that %s version wrote', async (_which, version, bytes) => {
     const disk = new CrashDisk()
     await (await openStorage(disk)).close()
-    const { crc32 } = await import('node:zlib')
-    const image = disk.image()
-    const header = Buffer.from(image.get('log-00000001') as Uint8Array)
-    header.writeUInt32LE(version, 8)
-    header.writeUInt32LE(crc32(header.subarray(0, bytes - 4)), bytes - 4)
-    image.set('log-00000001', header)
-    await expect(openStorage(CrashDisk.of(image))).rejects.toMatchObject({ code: 'config' })
+    await expect(openStorage(inFormat(disk, version, bytes))).rejects.toMatchObject({ code: 'config' })
+  })
+
+  it('reads a directory of format 4, so that nodes can be upgraded in turn', async () => {
+    const disk = new CrashDisk()
+    const before = await openStorage(disk)
+    before.putRecord(0, 'b', 'k', Buffer.from('kept'), [])
+    await before.close()
+    const after = await openStorage(inFormat(disk, 4, HEADER_BYTES))
+    expect(after.recovery).toMatchObject({ damaged: [], wasClean: true, keys: 1 })
+    await after.close()
   })
 })
+
+/** A copy whose files all say that they have this format. */
+function inFormat(disk: CrashDisk, version: number, headerBytes: number): CrashDisk {
+  const image = disk.image()
+  for (const [name, content] of image) {
+    const file = Buffer.from(content)
+    file.writeUInt32LE(version, 8)
+    file.writeUInt32LE(crc32(file.subarray(0, headerBytes - 4)), headerBytes - 4)
+    image.set(name, file)
+  }
+  return CrashDisk.of(image)
+}

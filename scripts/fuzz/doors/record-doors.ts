@@ -190,6 +190,7 @@ const recordEntry: fc.Arbitrary<Draft> = fc
       }
     }
     if (!(said & RECORD.removed)) ink.bytes(Ink.render(record, []).bytes)
+    if (said & RECORD.seen) ink.bytes(encodeDotSet(DotSet.of(...lives.map(({ life }) => ({ life, counter: 1 })))))
   })
 
 export const batchGrammar: fc.Arbitrary<Draft> = fc
@@ -223,7 +224,7 @@ const batchDoor: Door = door<Told>({
     // And be taken into a state, whose clocks can be written.
     const state = new StorageState(new HintStore(1 << 20, () => 0))
     for (const one of records)
-      state.record(one.partition, one.bucket, Buffer.from(one.key), one.record, one.received, 7)
+      state.record(one.partition, one.bucket, Buffer.from(one.key), one.record, one.received, 7, null)
     for (const entry of entries) state.entry(entry)
     for (const where of state.partitions()) {
       encodeDotSet(state.clockOf(where))

@@ -55,9 +55,14 @@ function versionSpan(versions: readonly Version[]): Span {
   return new Span([first.dot.life], [first.dot.counter])
 }
 
+/** The part of its context that a record leaves to the clock to say. */
+export function leftToClock(record: KeyRecord, clock: DotSet): DotSet {
+  return clock.clip(spanOf(record))
+}
+
 /** ctx(key) = {(l, c) ∈ K ∪ past : c ≤ span[l]} ∪ past ∪ dots(S). */
 export function contextOf(record: KeyRecord, clock: DotSet): DotSet {
-  const context = clock.clip(spanOf(record))
+  const context = leftToClock(record, clock)
   if (!record.past.isEmpty) context.addAll(record.past)
   for (const { dot } of record.versions) context.add(dot)
   return context
