@@ -125,7 +125,7 @@ export class StorageState implements EntryTarget {
     }
     if (record === null) return void this.memtable.remove(partition, bucket, key)
     // Behind a loss the clock lacks what came in it.
-    const kept = seen !== null && this.#atLoss.isAny ? withPast(record, seen) : withTail(record)
+    const kept = seen !== null && this.#atLoss.isAny ? withPast(record, seen, received) : withTail(record)
     this.memtable.put(partition, bucket, key, kept, lsn)
   }
 
@@ -149,9 +149,11 @@ export class StorageState implements EntryTarget {
   }
 }
 
-/** Saying by itself what it had left to the clock. Throws `MalformedBytes`. */
-function withPast(record: Uint8Array, seen: Uint8Array): Buffer | Split {
-  return splitRecord(unstrip(decodeRecord(record), decodeDotSet(seen)))
+/** Saying by itself what it had left to the clock: `seen` before its entry, `received` with it. Throws `MalformedBytes`. */
+function withPast(record: Uint8Array, seen: Uint8Array, received: readonly Dot[]): Buffer | Split {
+  const clock = decodeDotSet(seen)
+  for (const dot of received) clock.add(dot)
+  return splitRecord(unstrip(decodeRecord(record), clock))
 }
 
 /** As it was when it was written; what is no record stays in one piece. */

@@ -1,0 +1,73 @@
+// The other half of `claims-after-damage`: a record whose own entry in the log is intact has forgotten nothing, whatever else was lost.
+
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import type { Dot } from '../../src/core/causality/dot.ts'
+import { DotSet } from '../../src/core/causality/dot-set.ts'
+import type { View } from '../../src/core/causality/view.ts'
+import type { KeyName } from '../../src/replica/replica.ts'
+import { CrashDisk } from '../storage/crash-disk.ts'
+import { openStorage } from '../storage/fixture.ts'
+import { bring, claims, logEnd, named, REPAIR, replicaOn, rotten } from './home-on-disk.ts'
+import { A, B, version, write } from './memory-home.ts'
+
+interface Write {
+  readonly name: KeyName
+  readonly dot: Dot
+  readonly view: View
+}
+
+/** Of two keys through two lives, each blind or over the one before it; in the order in which they come to this home, if they do. */
+const arrivals: fc.Arbitrary<Write[]> = fc
+  .array(fc.record({ key: fc.constantFrom('k', 'l'), life: fc.constantFrom(A, B), isBlind: fc.boolean() }), {
+    minLength: 2,
+    maxLength: 7,
+  })
+  .chain((puts) => {
+    const contexts = new Map<string, DotSet | undefined>()
+    const writes = puts.map(({ key, life, isBlind }, i) => {
+      const dot = { life, counter: i + 1 }
+      const view = write(version(dot, 'a value'), isBlind ? undefined : contexts.get(key))
+      contexts.set(key, view.seen)
+      return { name: named(key), dot, view }
+    })
+    return fc.shuffledSubarray(writes, { minLength: 2 })
+  })
+
+async function expectNothingForgotten(writes: readonly Write[], lost: number): Promise<void> {
+  const disk = new CrashDisk()
+  const storage = await openStorage(disk)
+  const replica = replicaOn(storage)
+  const batches = []
+  for (const { name, view } of writes) {
+    batches.push(logEnd(disk))
+    await replica.write(name, view, REPAIR)
+  }
+  // Damage in the last batch would be a torn tail.
+  await bring(replica, named('last'), 100)
+  const { name: file, size } = batches[lost] as { name: string; size: number }
+  const again = await openStorage(CrashDisk.of(rotten(disk.image(), file, size)))
+  expect(again.recovery.damaged).toHaveLength(1)
+  await replicaOn(again).rebuildAfterDamage('epoch')
+  for (const { name, dot } of writes) {
+    const isIntact = writes.findLastIndex((other) => other.name.key === name.key) !== lost
+    if (isIntact) expect(claims(again, name, dot), `${name.key}: ${dot.counter}`).toBe(claims(storage, name, dot))
+  }
+}
+
+test('a write that came after the one that superseded it stays superseded', async () => {
+  const [first, second, other] = [A, B, B].map((life, i) => ({ life, counter: i + 1 })) as [Dot, Dot, Dot]
+  const writes = [
+    { name: named('l'), dot: other, view: write(version(other, 'of another key')) },
+    { name: named('k'), dot: second, view: write(version(second, 'second'), DotSet.of(first)) },
+    { name: named('k'), dot: first, view: write(version(first, 'first')) },
+  ]
+  await expectNothingForgotten(writes, 0)
+})
+
+test('in whatever order writes came, and whichever batch is lost', async () => {
+  await fc.assert(
+    fc.asyncProperty(arrivals, fc.nat(), (writes, at) => expectNothingForgotten(writes, at % writes.length)),
+    { numRuns: 300 },
+  )
+})
