@@ -241,7 +241,7 @@ export const MUTANTS: readonly Mutant[] = [
       edit(
         'coordinator/read-round.ts',
         "    if (answer.type !== 'answered') {\n",
-        "    if (answer.type === 'failed') answer = { type: 'answered', view: null, same: false, missing: DotSet.empty(), filling: false, time: 0 }\n    if (answer.type !== 'answered') {\n",
+        "    if (answer.type === 'failed') answer = { type: 'answered', view: null, same: false, missing: DotSet.empty(), filling: false, predatesMove: false, time: 0 }\n    if (answer.type !== 'answered') {\n",
       ),
     ],
   },

@@ -277,7 +277,8 @@ function writeBack(
 
 /**
  * Where homes move, others may read from the other ones already, or still: so many of these must hold what is told as strict, too. No more are
- * asked than are needed, this node first, since that is half of what reads cost meanwhile; the others where one of these fails or is slow.
+ * asked than are needed, this node first; the others where one of these fails or is slow. Most reads ask nobody: what was there before the
+ * move, the move itself brings.
  */
 function holdThere(
   parts: ReadingParts,
@@ -289,6 +290,8 @@ function holdThere(
   const needed = strictHomesNeeded(homes.length, r, bucketW)
   const isTheSame = (seen: View | null): boolean => seen === view || sameVersions(seen ?? EMPTY_VIEW, view)
   const agreeing = new Set(result.homes.filter(({ answer }) => isTheSame(answer.view)).map(({ member }) => member))
+  if (result.homes.every(({ member, answer }) => answer.predatesMove && agreeing.has(member)))
+    for (const home of homes) if (!plan.homes.includes(home)) agreeing.add(home)
   let holding = homes.filter((home) => agreeing.has(home)).length
   if (holding >= needed || view.versions.length === 0) return Promise.resolve(true)
   const { clock, hedgeMs } = parts

@@ -45,6 +45,8 @@ export type ReadAnswer =
       /** The part of the required context that it does not know. */
       readonly missing: DotSet
       readonly filling: boolean
+      /** Homes move, and the new ones get this from the replica before anybody reads there. */
+      readonly predatesMove: boolean
       /** A hybrid time that the replica knows. */
       readonly time: HybridTime
     }
@@ -126,6 +128,7 @@ export function readThere(expect: ReadQuestion['expect'], reply: ReadReply, time
     same,
     missing: reply.missing ? decodeDotSet(reply.missing) : NOTHING_MISSING,
     filling: reply.filling,
+    predatesMove: reply.predatesMove,
     // Its own word: a time that was too far ahead for it was told, but not taken over.
     time,
   }

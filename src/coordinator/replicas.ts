@@ -159,8 +159,8 @@ export class Replicas {
     const time = this.#hybridNow()
     const tell = (look: LookResult): void => {
       if (look.type === 'refused') return take(look)
-      const { view, missing, filling } = look
-      take({ type: 'answered', view, same: false, missing, filling, time })
+      const { view, missing, filling, predatesMove } = look
+      take({ type: 'answered', view, same: false, missing, filling, predatesMove, time })
     }
     const look = fallback
       ? this.#service.lookAtHints(name, basis, mustInclude, budgetMs)

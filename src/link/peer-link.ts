@@ -50,7 +50,7 @@ export class PeerLink {
   openedAt: number = Infinity
   #peer: HelloFrame | null = null
   /** Who asks, for the handler. */
-  #from: Parameters<RequestHandler>[0] = { name: '', storage: '' }
+  #from: Parameters<RequestHandler>[0] = { name: '', storage: '', version: 0 }
   readonly #serving: Serving
   readonly #heartbeats: Heartbeats
   #paused = false
@@ -283,7 +283,7 @@ export class PeerLink {
   #admit(hello: HelloFrame): void {
     const { hooks, settings, impairment } = this.#environment
     this.#peer = hello
-    this.#from = { name: hello.name, storage: hello.storage }
+    this.#from = { name: hello.name, storage: hello.storage, version: hello.version }
     // Cut off for an experiment: say nothing more; the greeting times out, as on a silent network.
     if (impairment.isCut(hello.name)) return
     const verdict = hooks.admit(hello)

@@ -54,7 +54,7 @@ export interface Peers {
  * budget or soon after it, if need be by rejecting with `timeout`: until then it takes one of the link's places.
  */
 export type RequestHandler = (
-  from: { readonly name: string; readonly storage: string },
+  from: { readonly name: string; readonly storage: string; /** Of the protocol. */ readonly version: number },
   request: Request,
   context: { readonly budgetMs: number; readonly time: number; readonly trace: string | null },
 ) => Promise<Reply> | Reply

@@ -12,16 +12,17 @@ import type { Membership } from '../cluster/membership.ts'
 import type { Reachability } from '../cluster/reachability.ts'
 import { decodeTable } from '../cluster/tables.ts'
 import type { RequestHandler } from '../link/peers.ts'
-import type {
-  ReadReply,
-  ReadRequest,
-  Refusal,
-  RefusalReason,
-  Reply,
-  Request,
-  WriteReply,
-  WriteRequest,
-  ListReply,
+import {
+  type ListReply,
+  PREDATES_MOVE_SINCE,
+  type ReadReply,
+  type ReadRequest,
+  type Refusal,
+  type RefusalReason,
+  type Reply,
+  type Request,
+  type WriteReply,
+  type WriteRequest,
 } from '../protocol/messages.ts'
 import type { ExchangeService } from '../repair/exchange-service.ts'
 import type { Filling } from '../replica/filling.ts'
@@ -54,7 +55,7 @@ export class PeerRequests {
   readonly handle: RequestHandler = (from, request, { budgetMs }) => {
     // Most answers need no waiting, and then no promise.
     try {
-      if (request.type === 'read') return this.#read(request, budgetMs)
+      if (request.type === 'read') return this.#read(from.version, request, budgetMs)
       if (request.type === 'write') return this.#write(from.name, request, budgetMs)
     } catch (error) {
       return refusalFor(error)
@@ -153,17 +154,18 @@ export class PeerRequests {
     }
   }
 
-  #read(request: ReadRequest, budgetMs: number): ReadReply | Refusal | Promise<ReadReply | Refusal> {
+  #read(version: number, request: ReadRequest, budgetMs: number): ReadReply | Refusal | Promise<ReadReply | Refusal> {
     const { service } = this.#parts
     const mustInclude = request.mustInclude === null ? null : decodeDotSet(request.mustInclude)
     const look = request.fallback
       ? service.lookAtHints(request, request, mustInclude, budgetMs)
       : service.look(request, request, mustInclude, budgetMs)
-    if (!(look instanceof Promise)) return this.#tell(request, look)
-    return look.then((seen) => this.#tell(request, seen)).catch(refusalFor)
+    if (!(look instanceof Promise)) return this.#tell(version, request, look)
+    return look.then((seen) => this.#tell(version, request, seen)).catch(refusalFor)
   }
 
-  #tell(request: ReadRequest, look: LookResult): ReadReply | Refusal {
+  /** `version`: of the protocol, at whoever asks. */
+  #tell(version: number, request: ReadRequest, look: LookResult): ReadReply | Refusal {
     if (look.type === 'refused') return this.#refuse(look.reason)
     const { view, missing } = look
     const digest = viewDigest(view)
@@ -173,6 +175,7 @@ export class PeerRequests {
       view: view === null || digest === request.expectDigest ? null : splitView(view),
       missing: missing.isEmpty ? null : encodeDotSet(missing),
       filling: look.filling,
+      predatesMove: look.predatesMove && version >= PREDATES_MOVE_SINCE,
     }
   }
 

@@ -94,7 +94,8 @@ function writeReply(to: PackWriter, frame: ReplyFrame, reply: Reply): void {
     to.plain = false
     return
   }
-  to.array(reply.type === 'read' ? READ_REPLY_SLOTS : WRITE_REPLY_SLOTS)
+  const predatesMove = reply.type === 'read' && reply.predatesMove
+  to.array(reply.type === 'read' ? READ_REPLY_SLOTS + Number(predatesMove) : WRITE_REPLY_SLOTS)
   to.integer(REPLY)
   to.integer(frame.id)
   to.amount(frame.time)
@@ -113,6 +114,7 @@ function writeReply(to: PackWriter, frame: ReplyFrame, reply: Reply): void {
     to.binaryOrNull(reply.refusedDots)
   }
   to.boolean(reply.filling)
+  if (predatesMove) to.boolean(true)
 }
 
 const reader = new PackReader()
@@ -177,28 +179,30 @@ function readWrite(): WriteRequest {
 }
 
 function readReply(slots: number): ReplyFrame | null {
-  if (slots !== READ_REPLY_SLOTS && slots !== WRITE_REPLY_SLOTS) return null
+  const predatesMove = slots === READ_REPLY_SLOTS + 1
+  const isRead = predatesMove || slots === READ_REPLY_SLOTS
+  if (!isRead && slots !== WRITE_REPLY_SLOTS) return null
   const id = reader.integer()
   const time = reader.amount()
-  if (reader.integer() !== (slots === READ_REPLY_SLOTS ? READ : WRITE)) return null
-  const reply: Reply =
-    slots === READ_REPLY_SLOTS
-      ? {
-          type: 'read',
-          digest: reader.text(LABEL_BYTES_MAX),
-          view: reader.binaryOrNull(),
-          missing: reader.binaryOrNull(),
-          filling: reader.boolean(),
-        }
-      : {
-          type: 'write',
-          outcome: OUTCOMES[reader.integer(OUTCOMES.length - 1)] ?? 'stored',
-          durable: reader.boolean(),
-          heldLive: reader.boolean(),
-          siblings: reader.integer(),
-          context: reader.binaryOrNull(),
-          refusedDots: reader.binaryOrNull(),
-          filling: reader.boolean(),
-        }
-  return { type: 'reply', id, time, reply }
+  if (reader.integer() !== (isRead ? READ : WRITE)) return null
+  const reply: Reply = isRead
+    ? {
+        type: 'read',
+        digest: reader.text(LABEL_BYTES_MAX),
+        view: reader.binaryOrNull(),
+        missing: reader.binaryOrNull(),
+        filling: reader.boolean(),
+        predatesMove,
+      }
+    : {
+        type: 'write',
+        outcome: OUTCOMES[reader.integer(OUTCOMES.length - 1)] ?? 'stored',
+        durable: reader.boolean(),
+        heldLive: reader.boolean(),
+        siblings: reader.integer(),
+        context: reader.binaryOrNull(),
+        refusedDots: reader.binaryOrNull(),
+        filling: reader.boolean(),
+      }
+  return predatesMove && !reader.boolean() ? null : { type: 'reply', id, time, reply }
 }

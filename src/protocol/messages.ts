@@ -6,7 +6,9 @@ import type { Split } from '../core/bytes.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 
 /** The version of this protocol; both sides of a link speak the lower of their two. */
-export const PROTOCOL_VERSION = 8
+export const PROTOCOL_VERSION = 9
+/** From which on `ReadReply.predatesMove` is understood. */
+export const PREDATES_MOVE_SINCE = 9
 
 /** In the length before a frame: not a whole one, but a part of one that is large. */
 export const PART = 0x8000_0000
@@ -197,6 +199,8 @@ export interface ReadReply {
   readonly missing: Uint8Array | null
   /** Then it counts in no R, and nobody merges from it. */
   readonly filling: boolean
+  /** Homes move, and this was here before: the new ones get it from here before anybody reads there. */
+  readonly predatesMove: boolean
 }
 
 export interface ListReply {

@@ -68,7 +68,15 @@ export function packReply(head: readonly unknown[], reply: Reply): readonly unkn
         reply.filling,
       ]
     case 'read':
-      return [...head, READ, reply.digest, reply.view && whole(reply.view), reply.missing, reply.filling]
+      return [
+        ...head,
+        READ,
+        reply.digest,
+        reply.view && whole(reply.view),
+        reply.missing,
+        reply.filling,
+        ...(reply.predatesMove ? [true] : []),
+      ]
     case 'list':
       return [
         ...head,
@@ -127,13 +135,14 @@ export function parseReply(fields: Fields, at: number): Reply {
         filling: boolean(fields, first + 6),
       }
     case READ:
-      exactly(fields, first + 4)
+      exactly(fields, fields[first + 4] === true ? first + 5 : first + 4)
       return {
         type: 'read',
         digest: text(fields, first, LABEL_BYTES_MAX),
         view: binaryOrNull(fields, first + 1),
         missing: binaryOrNull(fields, first + 2),
         filling: boolean(fields, first + 3),
+        predatesMove: fields.length > first + 4,
       }
     case LIST:
       exactly(fields, first + 3)

@@ -5,7 +5,7 @@
 
 import type { Directory } from '../core/membership/directory.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
-import type { Storage } from '../storage/storage.ts'
+import type { Lsn, Storage } from '../storage/storage.ts'
 
 const ALL = 'filling'
 const DONE = 'filled/'
@@ -23,6 +23,8 @@ export class Filling {
   #arrivedFor = ''
   /** The changes for which everything has come. */
   #hasAllOf = ''
+  /** The last change here before this node heard of the transition as it is now; none where that was before its start. */
+  #lastBeforeMove: Lsn = -1
 
   /** How many partitions were removed from here since the start, and how often each. */
   #drops = 0
@@ -99,6 +101,22 @@ export class Filling {
     const directory = this.#directory()
     if (!directory?.gathering || !directory.ring.isArriving(partition, directory.self)) return false
     return this.#arrivedFor !== directory.membersDigest || !this.#arrived.has(partition)
+  }
+
+  /** A transition has begun, taken in more changes, or made a step; nothing was served under it yet. */
+  noteTransition(): void {
+    // A storage that lost something may have lost that it had heard of it before.
+    this.#lastBeforeMove = this.#all ? -1 : this.#storage.lastLsn
+  }
+
+  /**
+   * Whether what was written here with this change is sure to come to the new homes before anybody reads there: none of them has all before it has
+   * exchanged with this node, and none can have done so before this node heard of the transition.
+   */
+  predatesMove(lsn: Lsn): boolean {
+    const directory = this.#directory()
+    if (directory?.ring.ahead?.isRead !== false) return false
+    return lsn <= this.#lastBeforeMove && directory.parties.includes(directory.self)
   }
 
   /** Durable when the returned promise resolves; counted as complete only then. */

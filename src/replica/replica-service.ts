@@ -138,7 +138,7 @@ export class ReplicaService {
     const hints = this.#storage.hints.get(name)
     if (hints.length === 0) return looked(NO_HINTS, mustInclude ?? NOTHING_MISSING)
     const view = hints.reduce((union, hint) => mergeViews(union, hint.view, hint.conflict), EMPTY_VIEW)
-    const look = looked({ view, filling: false }, mustInclude?.subtract(view.seen) ?? NOTHING_MISSING)
+    const look = looked({ ...NO_HINTS, view }, mustInclude?.subtract(view.seen) ?? NOTHING_MISSING)
     if (admitted.settings.durability !== 'durable') return look
     return this.#replica.waits.synced(this.#storage.lastLsn, look, budgetMs)
   }
@@ -182,8 +182,8 @@ export class ReplicaService {
   }
 }
 
-const NO_HINTS: Look = { view: null, filling: false }
+const NO_HINTS: Look = { view: null, filling: false, predatesMove: false }
 
-function looked({ view, filling }: Look, missing: DotSet): LookResult {
-  return { type: 'look', view, filling, missing }
+function looked({ view, filling, predatesMove }: Look, missing: DotSet): LookResult {
+  return { type: 'look', view, filling, predatesMove, missing }
 }

@@ -65,6 +65,8 @@ export type WriteResult = Written | { readonly type: 'refused'; readonly reason:
 export interface Look {
   readonly view: View | null
   readonly filling: boolean
+  /** See `Filling.predatesMove`. */
+  readonly predatesMove: boolean
 }
 
 export class Replica {
@@ -163,9 +165,10 @@ export class Replica {
     // A copy: values travel on while others are written.
     const entry = this.#storage.memtable.get(name.partition, name.bucket, name.key)
     const filling = this.isFilling(name.partition)
-    if (!entry) return { view: null, filling }
+    if (!entry) return { view: null, filling, predatesMove: false }
     // The view is taken first and told later: it can only have become older.
-    const look = { view: viewOf(decodeRecord(entry.bytes), this.#storage.clockOf(name.partition)), filling }
+    const view = viewOf(decodeRecord(entry.bytes), this.#storage.clockOf(name.partition))
+    const look = { view, filling, predatesMove: this.#filling.predatesMove(entry.lsn) }
     return durable && entry.lsn > this.#storage.syncedLsn ? this.waits.synced(entry.lsn, look, budgetMs) : look
   }
 

@@ -14,6 +14,7 @@ const EMPTY: ReadAnswer = {
   same: false,
   missing: DotSet.empty(),
   filling: false,
+  predatesMove: false,
   time: 1,
 }
 

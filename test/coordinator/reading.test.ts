@@ -42,7 +42,15 @@ test('it asks again as soon as one says so, whoever else has not answered', asyn
     read: (member, _question, deadlineAt, done) => {
       if (time.now >= deadlineAt) return done({ type: 'unreachable' })
       const view = hasMovedOn ? newer : member === plan.self ? mine! : theirs!
-      const said: ReadAnswer = { type: 'answered', view, same: false, missing: DotSet.empty(), filling: false, time: 1 }
+      const said: ReadAnswer = {
+        type: 'answered',
+        view,
+        same: false,
+        missing: DotSet.empty(),
+        filling: false,
+        predatesMove: false,
+        time: 1,
+      }
       void Promise.resolve().then(() => done(said))
     },
     write: (member, _write, _hintFor, _deadlineAt, done) => {
@@ -71,7 +79,7 @@ test('where all that a stand-in shows is long gone, the answer counts homes alon
       // The slow home alone has all that the client has seen.
       const missing = member === 'y' ? DotSet.empty() : wanted
       time.after(member === 'y' ? 200 : 1, () =>
-        done({ type: 'answered', view, same: false, missing, filling: false, time: 1 }),
+        done({ type: 'answered', view, same: false, missing, filling: false, predatesMove: false, time: 1 }),
       )
     },
     write: (_member, _write, _hintFor, _deadlineAt, done) => {
@@ -102,7 +110,7 @@ test.each([
       onChange: () => () => {},
       read: (_member, { expect: known }, _deadlineAt, done) =>
         done({
-          ...{ type: 'answered', missing: DotSet.empty(), filling: false, time: 1 },
+          ...{ type: 'answered', missing: DotSet.empty(), filling: false, predatesMove: false, time: 1 },
           ...(known ? { view: known.view, same: true } : { view, same: false }),
         }),
       write: (member, _write, _hintFor, _deadlineAt, done) => {

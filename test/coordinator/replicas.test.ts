@@ -27,7 +27,14 @@ const WRITTEN: WriteReply = {
   refusedDots: null,
   filling: false,
 }
-const EMPTY: ReadReply = { type: 'read', digest: 'none', view: null, missing: null, filling: false }
+const EMPTY: ReadReply = {
+  type: 'read',
+  digest: 'none',
+  view: null,
+  missing: null,
+  filling: false,
+  predatesMove: false,
+}
 
 async function replicasWith(
   reply: WriteReply | ReadReply | Refusal,

@@ -229,7 +229,7 @@ function readAnswer({ word, holds }: Script): ReadAnswer {
     case 'yes':
     case 'filling': {
       const common = { same: false, missing: DotSet.empty(), time: 1 }
-      return { type: 'answered', view: viewOf(holds), filling: word === 'filling', ...common }
+      return { type: 'answered', view: viewOf(holds), filling: word === 'filling', predatesMove: false, ...common }
     }
     case 'away':
     case 'no':

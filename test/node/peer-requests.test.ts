@@ -8,13 +8,13 @@ import type { BucketRegistry } from '../../src/cluster/bucket-registry.ts'
 import { DEFAULT_BUCKET } from '../../src/core/membership/bucket-settings.ts'
 import { QuorateError } from '../../src/errors.ts'
 import { PeerRequests, type PeerRequestParts } from '../../src/node/peer-requests.ts'
-import type { ListReply, Request, WriteRequest } from '../../src/protocol/messages.ts'
+import { PROTOCOL_VERSION, type ListReply, type Request, type WriteRequest } from '../../src/protocol/messages.ts'
 import type { ExchangeService } from '../../src/repair/exchange-service.ts'
 import type { ReplicaService } from '../../src/replica/replica-service.ts'
 import { A, version, write } from '../replica/memory-home.ts'
 
 const FAILED = new QuorateError('storage-failed', 'the log can not be written')
-const FROM = { name: 'x', storage: 'storage of x' }
+const FROM = { name: 'x', storage: 'storage of x', version: PROTOCOL_VERSION }
 const CONTEXT = { budgetMs: 100, time: 1, trace: null }
 
 function requestFor(hintFor: string | null): WriteRequest {
@@ -114,4 +114,13 @@ test('a listing by other settings of the bucket is refused: its keys would be lo
   const request = { type: 'list', bucket: 'b', settingsVersion: 0 } as Request
   const answer = await new PeerRequests(parts as PeerRequestParts).handle(FROM, request, CONTEXT)
   expect(answer).toEqual({ type: 'refused', reason: 'stale-settings', correction: Buffer.from('table') })
+})
+
+test('a node of the version before is told no slot that it would close the link for', () => {
+  const found = { type: 'look', view: null, filling: false, predatesMove: true, missing: DotSet.empty() } as const
+  const service = { look: () => found } as Partial<ReplicaService> as ReplicaService
+  const { handle } = new PeerRequests({ service } as Partial<PeerRequestParts> as PeerRequestParts)
+  const request = { type: 'read', mustInclude: null, fallback: false } as Request
+  expect(handle(FROM, request, CONTEXT)).toMatchObject({ predatesMove: true })
+  expect(handle({ ...FROM, version: 8 }, request, CONTEXT)).toMatchObject({ predatesMove: false })
 })

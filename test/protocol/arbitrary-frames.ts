@@ -97,6 +97,7 @@ export const reply: Arbitrary<Reply> = fc.oneof(
     view: orNull(binary),
     missing: orNull(binary),
     filling: fc.boolean(),
+    predatesMove: fc.boolean(),
   }),
   fc.record({
     type: fc.constant('list' as const),

@@ -75,6 +75,7 @@ const reply: Arbitrary<Frame> = fc.record({
       view: orNull(binary),
       missing: orNull(binary),
       filling: fc.boolean(),
+      predatesMove: fc.boolean(),
     }),
   ),
 })

@@ -90,7 +90,7 @@ test('what a home has lost it refuses as old, but makes no tag dead and no stub:
   const view = { versions, seen: DotSet.of(d0, d1, older.dot), deadTags: [older] }
   const options = { intent: 'repair', conflict: 'siblings', durable: false, tellContext: true } as const
   expect(await home!.replica.write(key, view, options)).toMatchObject({ stored: false, refused: [d0, d1] })
-  expect(await home!.replica.look(key, false)).toEqual({ view: null, filling: false })
+  expect(await home!.replica.look(key, false)).toMatchObject({ view: null, filling: false })
   expect(home!.replica.mergeExchanged(key, view, view.seen, 'siblings').changed).toBe(false)
   // Then a hash tree tells it from a deletion.
   expect(home!.replica.settle(key, view, view.seen, 'siblings', false)).toBe(true)
