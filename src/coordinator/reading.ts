@@ -95,7 +95,7 @@ export async function read(
     const isHeldThere =
       !isStrictHere ||
       plan.others === null ||
-      (plan.isBinding && (await holdThere(parts, plan, plan.others, result, view)))
+      (plan.isBinding && (await holdThere(parts, plan, plan.others, result, view, nowMs)))
     const guarantee = readGuarantee({
       n: plan.n,
       requestR: plan.r,
@@ -286,11 +286,14 @@ function holdThere(
   { homes, r, bucketW }: OtherHomes,
   result: ReadRoundResult,
   view: View,
+  nowMs: number,
 ): Promise<boolean> {
   const needed = strictHomesNeeded(homes.length, r, bucketW)
   const isTheSame = (seen: View | null): boolean => seen === view || sameVersions(seen ?? EMPTY_VIEW, view)
   const agreeing = new Set(result.homes.filter(({ answer }) => isTheSame(answer.view)).map(({ member }) => member))
-  if (result.homes.every(({ member, answer }) => answer.predatesMove && agreeing.has(member)))
+  // That a deadline has passed no transfer tells.
+  const hasExpired = view.versions.some(({ deadlineMs }) => deadlineMs !== null && deadlineMs <= nowMs)
+  if (!hasExpired && result.homes.every(({ member, answer }) => answer.predatesMove && agreeing.has(member)))
     for (const home of homes) if (!plan.homes.includes(home)) agreeing.add(home)
   let holding = homes.filter((home) => agreeing.has(home)).length
   if (holding >= needed || view.versions.length === 0) return Promise.resolve(true)

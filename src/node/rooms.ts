@@ -244,7 +244,7 @@ export async function openRooms(options: NodeOptions, life: Lifecycle): Promise<
       // Homes whose clocks have not the same closed tell each other whole views, where digests would do.
       life.background.wake('closing lives')
       const { table } = membership
-      if (before !== null && before.transitions.digest !== table?.transitions.digest) filling.noteTransition()
+      if (before !== null && table?.transitions.isBegunSince(before.transitions)) filling.noteTransition()
       if (table === null || !isFormed) corrector.push(links.members)
       isFormed = table !== null
       detector.setMembers(table?.names ?? [])

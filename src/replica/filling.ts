@@ -23,7 +23,7 @@ export class Filling {
   #arrivedFor = ''
   /** The changes for which everything has come. */
   #hasAllOf = ''
-  /** The last change here before this node heard of the transition as it is now; none where that was before its start. */
+  /** The last change here before this node first heard of the transition; none where that was before its start. */
   #lastBeforeMove: Lsn = -1
 
   /** How many partitions were removed from here since the start, and how often each. */
@@ -103,7 +103,7 @@ export class Filling {
     return this.#arrivedFor !== directory.membersDigest || !this.#arrived.has(partition)
   }
 
-  /** A transition has begun, taken in more changes, or made a step; nothing was served under it yet. */
+  /** A transition has begun, and nothing was served under it yet. Not for changes that are added: a set without them may still be agreed on. */
   noteTransition(): void {
     // A storage that lost something may have lost that it had heard of it before.
     this.#lastBeforeMove = this.#all ? -1 : this.#storage.lastLsn

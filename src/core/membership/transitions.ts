@@ -129,6 +129,11 @@ export class Transitions {
     return this.#with({ words: new Map(this.#facts.words).set(name, { ...word, of: '', revision: word.revision + 1 }) })
   }
 
+  /** Whether all are gathering for a transition of which the older ones knew nothing; not for one more change in it. */
+  isBegunSince(older: Transitions): boolean {
+    return this.step === 'gathering' && (older.step === 'settled' || older.rosters.length < this.rosters.length)
+  }
+
   /** Whose word is missing for this step. */
   get waitingFor(): readonly string[] {
     const isSaid = (name: string): boolean =>

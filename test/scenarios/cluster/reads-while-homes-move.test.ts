@@ -2,15 +2,16 @@
 // else the read itself must.
 
 import { expect, test, vi } from 'vitest'
+import type { PutOptions } from '../../../src/coordinator/operations.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { Story } from './story.ts'
 
 const KEYS = Array.from({ length: 20 }, (_, i) => `key ${i}`)
 
 /** Three nodes with a value for each key, and three that join. Nobody is filled, so the change stays under way. */
-async function moving(): Promise<{ story: Story; newcomer: Host }> {
+async function moving(options: Partial<PutOptions> = {}): Promise<{ story: Story; newcomer: Host }> {
   const story = await Story.begin({ nodes: 3, healing: { antiEntropy: false, readAllRate: 0 } })
-  for (const key of KEYS) await story.write(story.r0, 'old', { w: 'all' }, key)
+  for (const key of KEYS) await story.write(story.r0, 'old', { w: 'all', ...options }, key)
   const newcomer = await join(story, 3)
   return { story, newcomer }
 }
@@ -68,9 +69,16 @@ test('or a storage was replaced: those who have all do not ask again for that', 
   expect(await writtenBack(story, story.r0)).toBeGreaterThan(0)
 })
 
-test('with one more change all exchange anew, and it was there before that', async () => {
+// Found by a review, both.
+test('or one more change came: the set without it may be agreed on all the same, and then nobody exchanges anew', async () => {
   const { story } = await moving()
   await overwrite(story)
   await join(story, 1)
-  expect(await writtenBack(story, story.r0)).toBe(0)
+  expect(await writtenBack(story, story.r0)).toBeGreaterThan(0)
+})
+
+test('and so is what has expired: the new homes must know the time, or it would live again there', async () => {
+  const { story } = await moving({ ttlMs: 30_000 })
+  await story.cluster.time.runFor(30_000)
+  expect(await writtenBack(story, story.r0)).toBeGreaterThan(0)
 })
