@@ -85,6 +85,8 @@ export async function read(
       // "Not found" is said on the word of homes alone.
       const verdict = readVerdict(result.tally, false)
       const short = verdict.state === 'pending' ? null : failureOf(plan, { ...result, verdict }, explanation)
+      // The round ended on the stand-in's word: a home may have been about to answer.
+      if (short && !isLast()) continue
       if (short) return short
       counts = verdict.counts
     }

@@ -1,6 +1,7 @@
 // A read whose write-back meets homes that have moved on, or homes that are moving.
 
 import { expect, test } from 'vitest'
+import type { Dot } from '../../src/core/causality/dot.ts'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
 import { HybridClock } from '../../src/core/causality/hybrid-clock.ts'
 import { type Plan, planFor } from '../../src/coordinator/plan.ts'
@@ -89,6 +90,32 @@ test('where all that a stand-in shows is long gone, the answer counts homes alon
   }
   const result = await readFrom(replicas, { ...plan, fallbacks: ['stand-in'] }, wanted)
   expect(result).toMatchObject({ view: { versions: [] }, replied: 2, hinted: 0 })
+})
+
+// Found by seed 1200253: it failed at once, with most of its time left and the answer of a home on its way.
+test('where a stand-in was faster than a home, and what it shows was overwritten meanwhile, it asks again', async () => {
+  const { time, plan, readFrom } = await stage()
+  const [first, second, third] = [1, 2, 3].map((counter) => ({ life: A, counter })) as [Dot, Dot, Dot]
+  const old = write(version(first, 'first'))
+  const hinted = write(version(second, 'second'), old.seen)
+  const newest = write(version(third, 'third'), hinted.seen)
+  const replicas: Played = {
+    reachable: () => true,
+    onChange: () => () => {},
+    read: (member, _question, _deadlineAt, done) => {
+      // Its disk is full.
+      if (member === 'y') return
+      const view = member === 'stand-in' ? hinted : time.now < 50 ? old : newest
+      const facts = { same: false, missing: DotSet.empty(), filling: false, predatesMove: false, time: 1 }
+      time.after(member === 'z' ? 2 : 1, () => done({ type: 'answered', view, ...facts }))
+    },
+    write: (_member, _write, _hintFor, _deadlineAt, done) => {
+      const facts = { stored: false, durable: true, heldLive: true, siblings: 1, context: null, filling: false }
+      done({ type: 'written', refused: [second], ...facts })
+    },
+  }
+  const result = await readFrom(replicas, { ...plan, homes: ['x', 'y', 'z'], fallbacks: ['stand-in'] })
+  expect(result).toMatchObject({ type: 'read', view: { versions: [{ dot: third }] } })
 })
 
 test.each([
