@@ -25,6 +25,11 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [edit('core/causality/view.ts', "if (conflict === 'lww') return meetLast", 'if (conflict) return meetLast')],
   },
   {
+    name: 'all-reads-left-to-the-transfer',
+    guarantee: 'G9, G12',
+    edits: [edit('replica/filling.ts', 'lsn <= this.#lastBeforeMove && ', '')],
+  },
+  {
     name: 'pending-homes-ignored',
     guarantee: 'G1, G9',
     edits: [
