@@ -53,6 +53,7 @@ type SettingsProperties = {
   name: Type.TString
   host: Type.TString
   port: Type.TInteger
+  allowedHosts: Type.TArray<Type.TString>
   peerHost: Type.TString
   peerPort: Type.TInteger
   advertise: Type.TUnion<[Type.TString, Type.TNull]>
@@ -98,6 +99,13 @@ function properties(): SettingsProperties {
       expected: 'a host name or an address',
     }),
     port: port('port that clients are served on', 7480),
+    allowedHosts: Type.Array(Type.String({ pattern: HOST }), {
+      kind: 'list',
+      default: [],
+      maxItems: 100,
+      description: 'further host names that browsers may use for this node',
+      expected: 'a list of at most 100 host names, separated by commas',
+    }),
     peerHost: Type.String({
       kind: 'text',
       pattern: HOST,

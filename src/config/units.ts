@@ -1,0 +1,62 @@
+// Parses sizes, durations and booleans. Settings and command-line options share these spellings.
+// Every parser returns null for text that it does not understand; range checks belong to the caller.
+
+export type Units = ReadonlyMap<string, number>
+
+/** Bytes per unit, by lower-case name. `4G`, `4Gi` and `4GiB` are binary; `4GB` is decimal. */
+export const SIZE_UNITS: Units = new Map([
+  ...spellings(1, '', 'b', 'byte', 'bytes'),
+  ...['k', 'm', 'g', 't', 'p'].flatMap((prefix, index) => [
+    ...spellings(1024 ** (index + 1), prefix, `${prefix}i`, `${prefix}ib`),
+    ...spellings(1000 ** (index + 1), `${prefix}b`),
+  ]),
+])
+
+/** Milliseconds per unit, by lower-case name. */
+export const DURATION_UNITS: Units = new Map([
+  ...spellings(1, 'ms', 'msec', 'millisecond', 'milliseconds'),
+  ...spellings(1000, 's', 'sec', 'secs', 'second', 'seconds'),
+  ...spellings(60_000, 'm', 'min', 'mins', 'minute', 'minutes'),
+  ...spellings(3_600_000, 'h', 'hr', 'hrs', 'hour', 'hours'),
+  ...spellings(86_400_000, 'd', 'day', 'days'),
+])
+
+const BOOLEANS: ReadonlyMap<string, boolean> = new Map([
+  ...spellings(true, 'true', '1', '?1', 'yes', 'on'),
+  ...spellings(false, 'false', '0', '?0', 'no', 'off'),
+])
+
+/** Returns bytes. A value with a unit is rounded to whole bytes. */
+export function parseSize(text: string): number | null {
+  return parseQuantity(text, (unit) => SIZE_UNITS.get(unit))
+}
+
+/**
+ * Returns milliseconds. A bare number counts in `bareUnitMs`: pass 1000 for an option in seconds.
+ * A value in any unit but milliseconds is rounded to whole milliseconds.
+ */
+export function parseDuration(text: string, bareUnitMs = 1): number | null {
+  return parseQuantity(text, (unit) => (unit === '' ? bareUnitMs : DURATION_UNITS.get(unit)))
+}
+
+export function parseBoolean(text: string): boolean | null {
+  return BOOLEANS.get(unquote(text).toLowerCase()) ?? null
+}
+
+/** Trims `text` and removes one pair of surrounding quotes, which `docker run --env-file` and cmd.exe pass through. */
+export function unquote(text: string): string {
+  const trimmed = text.trim()
+  const match = /^"([^"]*)"$|^'([^']*)'$/.exec(trimmed)
+  return match === null ? trimmed : (match[1] ?? match[2] ?? '').trim()
+}
+
+function parseQuantity(text: string, factorOf: (unit: string) => number | undefined): number | null {
+  const match = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/.exec(unquote(text).toLowerCase())
+  const factor = factorOf(match?.[2] ?? '')
+  if (match === null || factor === undefined) return null
+  return factor === 1 ? Number(match[1]) : Math.round(Number(match[1]) * factor)
+}
+
+function spellings<T>(value: T, ...names: readonly string[]): [string, T][] {
+  return names.map((name) => [name, value])
+}
