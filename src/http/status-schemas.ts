@@ -38,6 +38,7 @@ const clusterJson = Type.Object({
   id: Type.String(),
   name: Type.String(),
   partitions: count,
+  featureLevel: Type.Integer({ minimum: 0, description: 'The lowest feature level of all members.' }),
   members: Type.Array(
     Type.Object({
       name: Type.String(),
@@ -67,6 +68,10 @@ const clusterJson = Type.Object({
       ),
       ownedPartitions: count,
       version: orNull(Type.String(), 'Of its software; null: never heard.'),
+      featureLevel: Type.Integer({
+        minimum: 0,
+        description: 'The feature level that it last advertised; 0 if it advertises none or was never heard.',
+      }),
     }),
   ),
   ...changeJson,

@@ -22,12 +22,16 @@ export interface MemberStatus {
   readonly ownedPartitions: number
   /** Of the software there, as it last said; null: never heard. */
   readonly version: string | null
+  /** The feature level that it last advertised; 0 if it advertises none or was never heard. */
+  readonly featureLevel: number
 }
 
 export interface ClusterStatus {
   readonly id: string
   readonly name: string
   readonly partitions: number
+  /** The lowest feature level of all members. */
+  readonly featureLevel: number
   readonly members: readonly MemberStatus[]
   /** What is under way; null: nothing. */
   readonly change: MemberChange | null

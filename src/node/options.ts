@@ -12,6 +12,8 @@ import type { Logger } from '../telemetry/log.ts'
 export interface NodeOptions {
   readonly name: string
   readonly version: string
+  /** The feature level to advertise; by default that of this build. Simulations lower it to model mixed versions. */
+  readonly featureLevel?: number
   readonly clusterName: string
   /** The first seals and proves, all are accepted; empty: none. */
   readonly secrets: readonly string[]

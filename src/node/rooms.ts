@@ -11,6 +11,7 @@ import { QuorateError } from '../errors.ts'
 import { BucketRegistry } from '../cluster/bucket-registry.ts'
 import { Corrector } from '../cluster/corrector.ts'
 import { DiskAges } from '../cluster/disk-ages.ts'
+import { FEATURE_LEVEL, FeatureLevels } from '../cluster/feature-levels.ts'
 import { Gossip } from '../cluster/gossip.ts'
 import { Membership } from '../cluster/membership.ts'
 import { Reachability } from '../cluster/reachability.ts'
@@ -60,6 +61,7 @@ export interface Rooms {
   readonly directory: () => Directory
   readonly storage: Storage
   readonly membership: Membership
+  readonly featureLevels: FeatureLevels
   readonly buckets: BucketRegistry
   readonly corrector: Corrector
   readonly gossip: Gossip
@@ -153,6 +155,8 @@ export async function openRooms(options: NodeOptions, life: Lifecycle): Promise<
   const exchange = new ExchangeService(repair)
   const hybridNow = (): number => hybrid.read(clock.now())
   const seldom = new Seldom(() => clock.monotonic())
+  const ownLevel = options.featureLevel ?? FEATURE_LEVEL
+  const featureLevels = new FeatureLevels({ storage, self: name, ownLevel, table: () => membership.table })
 
   const links = new PeerLinks({
     clock,
@@ -181,10 +185,12 @@ export async function openRooms(options: NodeOptions, life: Lifecycle): Promise<
         table: membership.encoded,
         software: options.version,
         recovered,
+        featureLevel: ownLevel,
       }),
       admit: (hello) => membership.admit(hello),
       onHello: (hello) => {
         diskAges.meet(hello)
+        featureLevels.observe(hello)
         membership.onHello(hello)
       },
       onGoodbye: (peer, reason, detail) => {
@@ -241,6 +247,7 @@ export async function openRooms(options: NodeOptions, life: Lifecycle): Promise<
     onChange: (before) => {
       current = null
       links.membersChanged()
+      featureLevels.persist()
       // Homes whose clocks have not the same closed tell each other whole views, where digests would do.
       life.background.wake('closing lives')
       const { table } = membership
@@ -438,6 +445,7 @@ export async function openRooms(options: NodeOptions, life: Lifecycle): Promise<
     directory: known,
     storage,
     membership,
+    featureLevels,
     buckets,
     corrector,
     gossip,

@@ -4,6 +4,7 @@ import { hexOf } from '../core/hash64.ts'
 import type { Directory } from '../core/membership/directory.ts'
 import { keyHash, partitionOfHash } from '../core/ring/key-hash.ts'
 import { partitionId } from '../core/ring/partition.ts'
+import type { FeatureLevels } from '../cluster/feature-levels.ts'
 import type { Membership } from '../cluster/membership.ts'
 import type { Reachability } from '../cluster/reachability.ts'
 import { QuorateError } from '../errors.ts'
@@ -16,13 +17,14 @@ import type { ClusterStatus, HintStatus, KeyPlacement, MemberChange, MemberStatu
 
 export function clusterStatus(parts: {
   readonly membership: Membership
+  readonly featureLevels: FeatureLevels
   readonly links: PeerLinks
   readonly reachability: Reachability
   readonly filling: Filling
   readonly clock: Clock
   readonly self: { readonly name: string; readonly version: string }
 }): ClusterStatus {
-  const { membership, links, reachability, filling, clock, self } = parts
+  const { membership, featureLevels, links, reachability, filling, clock, self } = parts
   const { table, ring } = membership
   if (!table || !ring) throw new QuorateError('cluster', 'not part of a cluster yet')
   const { transitions } = table
@@ -55,6 +57,7 @@ export function clusterStatus(parts: {
       lastHeartbeatMs: isSelf ? 0 : heardAt === null ? null : Math.round(clock.monotonic() - heardAt),
       ownedPartitions: ring.ownedPartitions(member.name, defaults.n ?? 3).length,
       version: isSelf ? self.version : links.softwareOf(member.name),
+      featureLevel: featureLevels.of(member.name),
     }
   })
   const { step } = transitions
@@ -71,6 +74,7 @@ export function clusterStatus(parts: {
     id: table.clusterId,
     name: table.terms.clusterName,
     partitions: table.terms.partitions,
+    featureLevel: featureLevels.cluster,
     members,
     change,
     replacements: [...transitions.awaitedHeirs].map(([member, heir]) => ({ member, with: heir })),

@@ -128,6 +128,7 @@ function frameFields(frame: Frame): readonly unknown[] {
         frame.table,
         frame.software ?? null,
         frame.recovered ?? null,
+        frame.featureLevel ?? 0,
       ]
     case 'proof':
       return [PROOF, frame.proof]
@@ -194,5 +195,6 @@ function parseHello(fields: Fields): HelloFrame {
     table: binary(fields, 10),
     software: fields.length > 11 ? textOrNull(fields, 11, LABEL_BYTES_MAX) : null,
     recovered: fields.length > 12 && fields[12] !== null ? amount(fields, 12) : null,
+    featureLevel: fields.length > 13 ? integer(fields, 13, 0xffff) : 0,
   }
 }

@@ -343,6 +343,8 @@ export interface HelloFrame {
   readonly software?: string | null
   /** How far its log reached when this run of the process began, as an LSN. Null or absent: it does not say. */
   readonly recovered?: number | null
+  /** The sender's feature level (cluster/feature-levels.ts). Absent: 0. */
+  readonly featureLevel?: number
 }
 
 /** Second frame in both directions when a secret is set: HMAC-SHA256 over both hellos. Empty otherwise. */

@@ -315,8 +315,9 @@ export class FakeNode implements NodeApi, Coordinator {
       lastHeartbeatMs: index,
       ownedPartitions: 64,
       version: this.version,
+      featureLevel: 1,
     }))
-    return { id: CLUSTER, name: 'test', partitions: 64, members, change: null, replacements: [] }
+    return { id: CLUSTER, name: 'test', partitions: 64, featureLevel: 1, members, change: null, replacements: [] }
   }
 
   surveyCluster(): ReturnType<NodeApi['surveyCluster']> {

@@ -170,6 +170,7 @@ export const frame: Arbitrary<Frame> = fc.oneof(
     table: binary,
     software: orNull(label),
     recovered: orNull(amount),
+    featureLevel: fc.nat(0xffff),
   }),
   fc.record({ type: fc.constant('proof' as const), proof: binary }),
   fc

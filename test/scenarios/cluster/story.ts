@@ -12,6 +12,7 @@ import type {
 } from '../../../src/coordinator/operations.ts'
 import { invariant } from '../../../src/errors.ts'
 import type { NodeApi } from '../../../src/node/api.ts'
+import type { NodeOptions } from '../../../src/node/options.ts'
 import { type Host, SimulatedCluster, type SimulatedClusterOptions } from '../../../src/simulator/simulated-cluster.ts'
 
 export const KEY = 'kettle'
@@ -178,6 +179,11 @@ export class Story {
 export function nodeOf(host: Host | undefined): NodeApi {
   if (!host?.node) throw new RangeError(`${host?.name ?? 'nobody'} does not run`)
   return host.node
+}
+
+/** Overrides options for the next starts of the host's node. */
+export function configure(host: Host, options: Partial<NodeOptions>): void {
+  host.traits = { ...host.traits, ...options }
 }
 
 export function hears(a: Host, b: Host): boolean {

@@ -1,0 +1,96 @@
+// Tracks the feature level of each member, so that nothing is sent or stored that a member cannot read during a rolling upgrade or
+// after a rollback. A level travels as a trailing field of the hello frame, which nodes of level 0 ignore. The last known levels are
+// kept in catalog entries, which those nodes also ignore.
+// Invariant: a level belongs to one storage of a member and is replaced, never merged, so a rollback lowers it.
+
+import type { MemberTable } from '../core/membership/member-table.ts'
+import { QuorateError } from '../errors.ts'
+import type { HelloFrame } from '../protocol/messages.ts'
+import type { Storage } from '../storage/storage.ts'
+
+/**
+ * The level of this build. Raise it with any message, field or disk format that the previous level cannot read, and use that only
+ * while `FeatureLevels.cluster` has reached the new level.
+ *
+ * - 0: advertises no level.
+ * - 1: advertises its level.
+ */
+export const FEATURE_LEVEL = 1
+
+export interface FeatureLevelsDeps {
+  readonly storage: Pick<Storage, 'catalog' | 'catalogNames' | 'setCatalog'>
+  readonly self: string
+  readonly ownLevel: number
+  /** Null until this node belongs to a cluster. */
+  readonly table: () => MemberTable | null
+}
+
+interface Advertised {
+  readonly storage: string
+  readonly level: number
+}
+
+/** Followed by the member's name; the value is `<storage> <level>`. Level 0 has no entry. */
+const CATALOG_PREFIX = 'feature-level/'
+
+export class FeatureLevels {
+  readonly #deps: FeatureLevelsDeps
+  readonly #advertised = new Map<string, Advertised>()
+
+  constructor(deps: FeatureLevelsDeps) {
+    this.#deps = deps
+    for (const key of deps.storage.catalogNames(CATALOG_PREFIX)) {
+      const [storage = '', level] = this.#stored(key)?.split(' ') ?? []
+      this.#advertised.set(key.slice(CATALOG_PREFIX.length), { storage, level: Number(level) || 0 })
+    }
+  }
+
+  /** The level that the member last advertised, reachable or not; 0 if its current storage was never heard. */
+  of(member: string): number {
+    const { self, ownLevel, table } = this.#deps
+    if (member === self) return ownLevel
+    const advertised = this.#advertised.get(member)
+    return advertised !== undefined && advertised.storage === table()?.storageOf(member) ? advertised.level : 0
+  }
+
+  /** The lowest level of all members, joining and leaving ones included; 0 until the members are known. */
+  get cluster(): number {
+    const members = this.#deps.table()?.members
+    return members ? Math.min(...members.map(({ name }) => this.of(name))) : 0
+  }
+
+  /** The members to upgrade before a feature of this level can be used, in name order. */
+  membersBelow(level: number): readonly string[] {
+    return this.#deps.table()?.names.filter((name) => this.of(name) < level) ?? []
+  }
+
+  /** Records the level in the hello of an authenticated and admitted peer. */
+  observe({ name, storage, featureLevel }: HelloFrame): void {
+    this.#advertised.set(name, { storage, level: featureLevel ?? 0 })
+    this.persist()
+  }
+
+  /** Brings the catalog in line with the member table; call it whenever the table changes. */
+  persist(): void {
+    const { storage, self } = this.#deps
+    const table = this.#deps.table()
+    if (table === null) return
+    const wanted = new Map<string, string>()
+    for (const member of table.members) {
+      const level = member.name === self ? 0 : this.of(member.name)
+      if (level > 0) wanted.set(CATALOG_PREFIX + member.name, `${member.storage} ${level}`)
+    }
+    try {
+      for (const key of storage.catalogNames(CATALOG_PREFIX)) if (!wanted.has(key)) storage.setCatalog(key, null)
+      for (const [key, value] of wanted) if (this.#stored(key) !== value) storage.setCatalog(key, Buffer.from(value))
+    } catch (error) {
+      // A failed storage stops the node through its own listener, and link hooks must not throw.
+      if (!(error instanceof QuorateError)) throw error
+    }
+  }
+
+  #stored(key: string): string | undefined {
+    const bytes = this.#deps.storage.catalog(key)
+    return bytes && Buffer.from(bytes).toString()
+  }
+}
