@@ -11,6 +11,7 @@ import { createMetrics } from '../telemetry/metrics.ts'
 import type { RouteLatency } from '../telemetry/latency.ts'
 import { AllowTable } from './allow-table.ts'
 import { BodyBudget } from './body-budget.ts'
+import { BrowserGuard } from './browser-guard.ts'
 import { Coalesced } from './coalesced.ts'
 import { endUnread } from './connections.ts'
 import { watchEventLoop } from './event-loop-watch.ts'
@@ -38,12 +39,16 @@ export interface HttpAppOptions {
   /** Null: silent. */
   readonly logger: FastifyBaseLogger | null
   readonly limits?: Partial<HttpLimits>
+  /** See `BrowserGuard`. Null or absent: Host is not checked. */
+  readonly allowedHosts?: readonly string[] | null
 }
 
 export interface HttpApp {
   readonly app: FastifyInstance
   readonly front: KeyFront
   readonly bodies: BodyBudget
+  /** Why a request is refused before its body is read, if it is. */
+  readonly refusalOf: (request: IncomingMessage) => Refusal | null
   /** Answers a request that Node hands over before there is a route for it. */
   readonly refuse: (request: IncomingMessage, response: ServerResponse, problem: Problem) => void
 }
@@ -62,6 +67,8 @@ export async function buildFrontedApp(options: HttpAppOptions): Promise<HttpApp>
   const allow = new AllowTable()
   const unmatched = metrics.route('*', 'none')
   const bodies = new BodyBudget(limits.bodyBytesMax, limits.smallBodyBytesMax)
+  const guard = new BrowserGuard(options.allowedHosts ?? null)
+  const refusalOf = (request: IncomingMessage): Refusal | null => refusalOfHead(request) ?? guard.refusalOf(request)
 
   const problemOf = (error: unknown, id: () => string, headers: IncomingHttpHeaders): Problem => {
     const problem =
@@ -142,7 +149,6 @@ export async function buildFrontedApp(options: HttpAppOptions): Promise<HttpApp>
       optimizeEmptyRequests: true,
     },
   })
-  app.server.maxConnections = limits.connectionsMax
   // Bounded by their bytes; Node would drop the headers beyond a count silently.
   app.server.maxHeadersCount = 0
   // Who has said all and closes that side is answered. (Node’s types do not know it.)
@@ -201,7 +207,7 @@ export async function buildFrontedApp(options: HttpAppOptions): Promise<HttpApp>
     done()
   })
   app.addHook('onRequest', (request, reply, done) => {
-    const refusal = refusalOfHead(request.raw)
+    const refusal = refusalOf(request.raw)
     if (refusal !== null) {
       if (request.is404) countUnmatched(PROBLEMS[refusal.code].status)
       done(refusal)
@@ -246,6 +252,7 @@ export async function buildFrontedApp(options: HttpAppOptions): Promise<HttpApp>
   const front = new KeyFront({
     limits,
     bodies,
+    guard,
     get: operations.get,
     put: operations.put,
     onAnswer: ({ request, arrivedAt }, status) => {
@@ -259,6 +266,7 @@ export async function buildFrontedApp(options: HttpAppOptions): Promise<HttpApp>
     app,
     front,
     bodies,
+    refusalOf,
     refuse: (request, response, problem) => {
       const target = normalTarget(request.url ?? '/')
       const names = namesOfTarget(target)

@@ -46,6 +46,8 @@ const PROBLEM_HEADERS: Readonly<Record<number, readonly AnswerHeader[]>> = {
 export const COMMON_PROBLEMS: readonly ProblemCode[] = [
   'bad-request',
   'bad-url',
+  'cross-origin',
+  'host-not-allowed',
   'unknown-route',
   'method-not-allowed',
   'slow-request',
@@ -56,6 +58,7 @@ export const COMMON_PROBLEMS: readonly ProblemCode[] = [
   'internal',
   'unsupported-transfer-coding',
   'not-ready',
+  'too-many-connections',
 ]
 
 export function jsonDoc(description: string, schema: TSchema, headers?: ResponseDoc['headers']): ResponseDoc {

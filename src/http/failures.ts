@@ -138,6 +138,11 @@ export function notReady(reason: string): Problem {
   return { code: 'not-ready', detail: reason, fields: { reason }, headers: RETRY }
 }
 
+export function tooManyConnections(connectionsMax: number): Problem {
+  const detail = `this node already serves its limit of ${connectionsMax} client connections, so the request was not carried out; retry, use another node, or close idle connections`
+  return { code: 'too-many-connections', detail, fields: { outcome: 'not-applied' }, headers: RETRY }
+}
+
 /** For a value, while others take all the room that there is. */
 export function noRoom(): Refusal {
   const detail = 'more values are on their way than this node has room for; nothing was written'

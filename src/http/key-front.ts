@@ -4,6 +4,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { BodyBudget } from './body-budget.ts'
+import type { BrowserGuard } from './browser-guard.ts'
 import { KeyExchange } from './key-exchange.ts'
 import { BUCKET_BYTES_MAX, type HttpLimits, KEY_BYTES_MAX } from './limits.ts'
 import { Body } from './body.ts'
@@ -13,6 +14,7 @@ import { ValueRequest } from './value-request.ts'
 export interface KeyFrontOptions {
   readonly limits: HttpLimits
   readonly bodies: BodyBudget
+  readonly guard: BrowserGuard
   readonly get: (exchange: KeyExchange) => void
   readonly put: (exchange: KeyExchange) => void
   readonly onAnswer: (exchange: KeyExchange, status: number) => void
@@ -41,7 +43,7 @@ export class KeyFront {
     if ((!isPut && method !== 'GET') || !this.#isOpen || url === undefined) return false
     if (request.httpVersionMinor !== 1 || !isPlainHead(request, isPut)) return false
     const slash = plainKeyAt(url)
-    if (slash < 0) return false
+    if (slash < 0 || this.#options.guard.refusalOf(request) !== null) return false
     const length = isPut ? this.#bodyLength(headers['content-length']) : 0
     if (length < 0 || (length > 0 && !this.#options.bodies.openFor(response)(length))) return false
     const exchange = new KeyExchange(request, response, url.slice(PREFIX.length, slash), url.slice(slash + 1))

@@ -19,7 +19,10 @@ export interface HttpLimits {
   readonly bodyBytesMax: number
   /** Beyond that, for bodies of at most `SMALL_BODY_BYTES` alone: large ones that come slowly do not keep them out. */
   readonly smallBodyBytesMax: number
-  /** So many clients wait for answers at most, too: the requests of one connection are served one after the other (`turns.ts`). */
+  /**
+   * Client connections that are served. It also bounds the requests in progress, because each connection has one at a time.
+   * Clients occupy at most `CONNECTION_DESCRIPTORS_EXTRA` file descriptors more than this.
+   */
   readonly connectionsMax: number
 }
 
@@ -35,6 +38,11 @@ export const HTTP_LIMITS: HttpLimits = {
   smallBodyBytesMax: 16 * 1024 * 1024,
   connectionsMax: 10_000,
 }
+
+/** Connections beyond `connectionsMax` that are kept open to receive a 503, and for how long each. */
+export const SURPLUS_CONNECTIONS_MAX = 32
+export const SURPLUS_CONNECTION_MS = 2000
+export const CONNECTION_DESCRIPTORS_EXTRA: number = SURPLUS_CONNECTIONS_MAX + 1
 
 export const SMALL_BODY_BYTES: number = 64 * 1024
 

@@ -13,6 +13,8 @@ export type ProblemCode =
   | 'bad-quorum'
   | 'bad-context'
   | 'bad-cursor'
+  | 'cross-origin'
+  | 'host-not-allowed'
   | 'not-found'
   | 'unknown-route'
   | 'method-not-allowed'
@@ -41,6 +43,7 @@ export type ProblemCode =
   | 'clock-ahead'
   | 'members-unreachable'
   | 'not-ready'
+  | 'too-many-connections'
   | 'storage-full'
 
 interface ProblemKind {
@@ -58,6 +61,8 @@ export const PROBLEMS: Readonly<Record<ProblemCode, ProblemKind>> = {
   'bad-quorum': { status: 400, title: 'The replica count asked for is not within 1..N' },
   'bad-context': { status: 400, title: 'The causal context is malformed, altered, or of another key or cluster' },
   'bad-cursor': { status: 400, title: 'The cursor is malformed or of another bucket or prefix' },
+  'cross-origin': { status: 403, title: 'A page of another origin may not change anything' },
+  'host-not-allowed': { status: 403, title: 'Browsers may not reach the node under this name' },
   'not-found': { status: 404, title: 'No live value' },
   'unknown-route': { status: 404, title: 'No such route' },
   'method-not-allowed': { status: 405, title: 'The route does not have this method' },
@@ -86,6 +91,7 @@ export const PROBLEMS: Readonly<Record<ProblemCode, ProblemKind>> = {
   'clock-ahead': { status: 503, title: 'A timestamp is too far ahead of the clocks' },
   'members-unreachable': { status: 503, title: 'Not every member could be asked' },
   'not-ready': { status: 503, title: 'This node does not serve now' },
+  'too-many-connections': { status: 503, title: 'The node has too many client connections' },
   'storage-full': { status: 507, title: 'Disks or memory are full' },
 }
 

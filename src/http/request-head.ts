@@ -33,9 +33,6 @@ export function refusalOfHead({ headers, httpVersionMinor, method, url }: Incomi
   }
   if (url !== undefined && !isDecodable(url))
     return new Refusal('bad-url', 'the query is not valid percent-encoded UTF-8')
-  // A browser sends a POST without a body for any page, and asks nobody: `leave` needs no more than that.
-  if (method !== 'GET' && method !== 'HEAD' && headers['sec-fetch-site'] === 'cross-site')
-    return new Refusal('bad-header', 'Sec-Fetch-Site: pages of other sites change nothing here')
   if (method !== 'PUT' && method !== 'POST' && method !== 'PATCH') return null
   const coding = headers['content-encoding']
   // A value is given back without it: what was stored would be another value.
@@ -65,6 +62,5 @@ export function isPlainHead({ headers }: IncomingMessage, isPut: boolean): boole
   const { host } = headers
   if (host === undefined || !isHost(host) || headers['transfer-encoding'] !== undefined) return false
   if (!isPut) return true
-  if (headers['content-encoding'] !== undefined || headers['content-range'] !== undefined) return false
-  return headers['sec-fetch-site'] !== 'cross-site'
+  return headers['content-encoding'] === undefined && headers['content-range'] === undefined
 }

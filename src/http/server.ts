@@ -5,10 +5,12 @@ import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { FastifyBaseLogger } from 'fastify'
 import type { NodeApi } from '../node/api.ts'
 import { buildFrontedApp } from './app.ts'
+import { ConnectionLimit } from './connection-limit.ts'
 import { Connections } from './connections.ts'
+import { tooManyConnections } from './failures.ts'
 import { isKeyTarget, normalTarget } from './key-target.ts'
 import { HTTP_LIMITS, type HttpLimits } from './limits.ts'
-import { refusalOfHead } from './request-head.ts'
+import { listen, resolveListenAddresses } from './listeners.ts'
 import { mustWait, serveInTurn } from './turns.ts'
 import { ValueRequest } from './value-request.ts'
 
@@ -20,6 +22,11 @@ export interface HttpServerOptions {
   /** Null: silent. */
   readonly logger: FastifyBaseLogger | null
   readonly limits?: Partial<HttpLimits>
+  /**
+   * Names under which a browser may reach the node, besides `host`, `localhost` and IP addresses. Host is checked if the node
+   * listens on loopback only, or if this list is not empty.
+   */
+  readonly allowedHosts?: readonly string[]
 }
 
 export interface HttpServer {
@@ -36,15 +43,30 @@ export interface HttpServer {
 }
 
 export async function createHttpServer(options: HttpServerOptions): Promise<HttpServer> {
-  const { node, host, port, logger } = options
+  const { node, host, port, logger, allowedHosts = [] } = options
   const limits: HttpLimits = { ...HTTP_LIMITS, ...options.limits }
-  const { app, front, bodies, refuse } = await buildFrontedApp({ node, logger, limits })
+  const addresses = await resolveListenAddresses(host)
+  const { app, front, bodies, refusalOf, refuse } = await buildFrontedApp({
+    node,
+    logger,
+    limits,
+    allowedHosts: addresses.isLoopback || allowedHosts.length > 0 ? [host, ...allowedHosts] : null,
+  })
+  const warnOfSurplus = rateLimitedWarning(logger, 'turning clients away: the connection limit is reached')
+  const limit = new ConnectionLimit(app.server, limits.connectionsMax, () =>
+    warnOfSurplus({ connectionsMax: limits.connectionsMax }),
+  )
   const connections = new Connections(app.server)
   let isEnding = false
   /** Whether a request is late is settled when it comes, not when its turn has come. */
   const inTurn =
     (serve: Serve): Serve =>
     (request, response) => {
+      if (limit.isSurplus(request.socket)) {
+        response.shouldKeepAlive = false
+        // An orchestrator restarts a node that fails its liveness probe.
+        if (request.url !== '/healthz') return refuse(request, response, tooManyConnections(limits.connectionsMax))
+      }
       if (isEnding) {
         response.shouldKeepAlive = false
         if (request instanceof ValueRequest) request.isLate = true
@@ -61,7 +83,7 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
     // A client that waits to be asked for a body that is refused is answered without having sent it; nothing may follow then.
     const length = Number(request.headers['content-length'] ?? 0)
     const isTooMuch = !bodies.hasRoom(length) && isKeyTarget(normalTarget(request.url ?? '/'))
-    if (length > limits.valueBytesMax || isTooMuch || refusalOfHead(request) !== null) response.shouldKeepAlive = false
+    if (length > limits.valueBytesMax || isTooMuch || refusalOf(request) !== null) response.shouldKeepAlive = false
     else response.writeContinue()
     serveFronted(request, response)
   }
@@ -74,20 +96,34 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
     front.close()
     return connections.end(withinMs)
   }
-  await app.listen({ host, port })
-  const bound = app.server.address()
-  const boundPort = typeof bound === 'object' && bound !== null ? bound.port : port
+  const warnOfListener = rateLimitedWarning(logger, 'the client port could not accept connections')
+  const listeners = await listen(app, addresses, port, (err) => warnOfListener({ err }))
   const shownHost = host.includes(':') ? `[${host}]` : host
   return {
-    address: `http://${shownHost}:${boundPort}`,
-    port: boundPort,
+    address: `http://${shownHost}:${listeners.port}`,
+    port: listeners.port,
     finish,
     close: async (withinMs = limits.requestTimeoutMs) => {
       await finish(withinMs)
+      listeners.close()
       const closed = app.close()
       connections.cut()
       await closed
     },
+  }
+}
+
+const WARNING_INTERVAL_MS = 60_000
+
+/** Logs the first occurrence, then at most one line per interval, with the count so far. */
+function rateLimitedWarning(logger: FastifyBaseLogger | null, message: string): (fields: object) => void {
+  let total = 0
+  let nextAtMs = 0
+  return (fields) => {
+    total++
+    if (performance.now() < nextAtMs) return
+    nextAtMs = performance.now() + WARNING_INTERVAL_MS
+    logger?.warn({ ...fields, total }, message)
   }
 }
 

@@ -27,7 +27,7 @@ describe('with and without it', () => {
   let app: FastifyInstance
   beforeEach(async () => {
     plainNode = new FakeNode()
-    app = await buildHttpApp({ node: plainNode, logger: null, limits: LIMITS })
+    app = await buildHttpApp({ node: plainNode, logger: null, limits: LIMITS, allowedHosts: [] })
     await app.listen({ host: '127.0.0.1', port: 0 })
   })
   afterEach(async () => await app.close())
@@ -55,6 +55,8 @@ describe('with and without it', () => {
     ['content-encoding', 'identity'],
     ['content-encoding', 'gzip'],
     ['sec-fetch-site', 'cross-site'],
+    ['origin', 'http://other.test'],
+    ['user-agent', 'Mozilla/5.0'],
     ['host', 'x'],
     ['prefer', 'foo="x, return=representation"'],
     ['connection', 'close'],

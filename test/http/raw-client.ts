@@ -10,8 +10,8 @@ export interface RawClient {
 }
 
 /** `sockets`: gets the socket before it is connected, to be closed in any case. */
-export async function rawClient(port: number, sent: string, sockets: Socket[]): Promise<RawClient> {
-  const socket = connect(port, '127.0.0.1')
+export async function rawClient(port: number, sent: string, sockets: Socket[], host = '127.0.0.1'): Promise<RawClient> {
+  const socket = connect(port, host)
   sockets.push(socket)
   let text = ''
   socket.setEncoding('latin1').on('data', (chunk: string) => (text += chunk))

@@ -161,7 +161,7 @@ test('whatever is answered is counted', async () => {
 
 // A browser asks nobody before it sends a POST without a body: any page could have made a node leave.
 test('a page of another site reads what it can, and changes nothing', async () => {
-  const foreign = ['Host: x', 'Sec-Fetch-Site: cross-site', 'Content-Length: 0']
+  const foreign = ['Host: localhost', 'Sec-Fetch-Site: cross-site', 'Content-Length: 0']
   for (const [method, target] of [
     ['POST', '/v1/cluster/leave'],
     ['DELETE', '/v1/kv/b/k'],
@@ -172,6 +172,6 @@ test('a page of another site reads what it can, and changes nothing', async () =
   expect([node.changed, node.asked]).toEqual([[], []])
   expect(statusOf(await send('GET', '/healthz', foreign))).toBe(200)
   expect(
-    statusOf(await send('PUT', '/v1/kv/b/k', ['Host: x', 'Sec-Fetch-Site: same-origin', 'Content-Length: 0'])),
+    statusOf(await send('PUT', '/v1/kv/b/k', ['Host: localhost', 'Sec-Fetch-Site: same-origin', 'Content-Length: 0'])),
   ).toBe(201)
 })
