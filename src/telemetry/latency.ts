@@ -43,19 +43,23 @@ export class RouteLatency {
   readonly byClass: Map<string, LatencyRecorder> = new Map()
   readonly #classes: (LatencyRecorder | undefined)[] = []
 
-  constructor(method: string, route: string) {
+  /** `initialClasses` (5 for 5xx) exist before their first request; the others are created by it. */
+  constructor(method: string, route: string, initialClasses: readonly number[]) {
     this.method = method
     this.route = route
+    for (const hundreds of initialClasses) this.#addClass(hundreds)
   }
 
   observe(status: number, milliseconds: number): void {
     const hundreds = Math.floor(status / 100)
-    let recorder = this.#classes[hundreds]
-    if (recorder === undefined) {
-      recorder = new LatencyRecorder()
-      this.#classes[hundreds] = recorder
-      this.byClass.set(`${hundreds}xx`, recorder)
-    }
+    const recorder = this.#classes[hundreds] ?? this.#addClass(hundreds)
     recorder.observe(milliseconds / 1000)
+  }
+
+  #addClass(hundreds: number): LatencyRecorder {
+    const recorder = new LatencyRecorder()
+    this.#classes[hundreds] = recorder
+    this.byClass.set(`${hundreds}xx`, recorder)
+    return recorder
   }
 }

@@ -1,14 +1,14 @@
-// The node's figures as Prometheus text. Decides metric names and labels; reads its sources at scrape time only and knows neither
-// who serves the text nor what a key is. Invariant: labels are members, routes and status classes, never a bucket's key.
+// Builds the Prometheus text of a node, reading the node only at scrape time.
+// Invariant: label values come from bounded sets (members, partitions, route patterns, status classes), never from bucket names or keys.
 
-import { collectDefaultMetrics, Counter, Gauge, Registry } from 'prom-client'
+import { collectDefaultMetrics, Registry } from 'prom-client'
 import { QuorateError } from '../errors.ts'
-import { flattenStats } from './flatten-stats.ts'
-import { histogramText } from './histogram-text.ts'
 import { RouteLatency } from './latency.ts'
+import { MetricSet, type Sample } from './metric-set.ts'
 import type { ProcessFigures } from './process-figures.ts'
+import { addStatsMetrics } from './stats-metrics.ts'
 
-/** What a node tells about itself; the node's own interface has these methods. */
+/** The part of the node's interface that metrics are read from. */
 export interface MetricsSource {
   readonly name: string
   readonly version: string
@@ -52,22 +52,56 @@ export interface MetricsSource {
 
 export interface Metrics {
   readonly contentType: string
-  /** A recorder for one route; the pattern is its label. */
+  /** Returns the latency recorder of one route; the pattern becomes its label. */
   route(method: string, pattern: string): RouteLatency
-  /** One more request was refused since too much is under way. */
+  /** Counts a request that was refused with 429. */
   countOverloaded(): void
-  /** The text of one scrape. */
+  /** Returns the text of one scrape. */
   scrape(): Promise<string>
 }
 
-/** A node with ten thousand figures has a bug; its scrape shall not become one. */
-const STATS_MAX = 2000
+/** The routes that the availability and latency objectives cover. */
+const OBJECTIVE_ROUTE_PREFIX = '/v1/kv/'
 
-/** Names that have labels or another meaning here: a figure of the same name is left out. */
-const OWN_LABELS = /^quorate_(?:build_info|ready|peer_|partition_|hints?_|http_|repair_)/
+/**
+ * The status classes whose series exist at zero from the start. `rate()` needs two samples, so it cannot see the requests that create a
+ * series. Any route can fail with 5xx; the objectives also divide by all the other classes of their routes.
+ */
+function initialClasses(pattern: string): readonly number[] {
+  return pattern.startsWith(OBJECTIVE_ROUTE_PREFIX) ? [2, 3, 4, 5] : [5]
+}
 
-/** A node that has not started has no figures; its process has, and those are wanted just then. */
-function unlessClosed<T>(read: () => T): T | null {
+/** `readProcess` works before the node has started, unlike most of `source`. */
+export function createMetrics(source: MetricsSource, readProcess: (() => ProcessFigures) | null = null): Metrics {
+  const runtime = new Registry()
+  collectDefaultMetrics({ register: runtime })
+  const routes: RouteLatency[] = []
+  let overloaded = 0
+
+  return {
+    contentType: runtime.contentType,
+    route: (method, pattern) => {
+      const latency = new RouteLatency(method, pattern, initialClasses(pattern))
+      routes.push(latency)
+      return latency
+    },
+    countOverloaded: () => void overloaded++,
+    scrape: async () => {
+      const set = new MetricSet()
+      set.gauge('quorate_build_info', 'Always 1; the labels give the version and the name of the node.', [
+        [{ version: source.version, node: source.name }, 1],
+      ])
+      set.gauge('quorate_ready', '1 while this node serves requests.', source.readiness().ready ? 1 : 0)
+      addHttp(set, routes, overloaded)
+      for (const add of [addHints, addPeers, addRepair, addPartitions]) ifStarted(() => add(set, source))
+      addStatsMetrics(set, { ...ifStarted(() => source.stats()), process: readProcess?.() })
+      return `${await runtime.metrics()}\n${await set.text()}`
+    },
+  }
+}
+
+/** A node that is still starting throws when asked; the scrape then shows the metrics that do exist. */
+function ifStarted<T>(read: () => T): T | null {
   try {
     return read()
   } catch (error) {
@@ -76,149 +110,88 @@ function unlessClosed<T>(read: () => T): T | null {
   }
 }
 
-/** `ofProcess`: known before the node has started, too. */
-export function createMetrics(source: MetricsSource, ofProcess: (() => ProcessFigures) | null = null): Metrics {
-  const registry = new Registry()
-  collectDefaultMetrics({ register: registry })
-  const routes: RouteLatency[] = []
-  let overloaded = 0
-  const gauges = new Map<string, Gauge>()
-  const counters = new Map<string, Counter>()
-
-  const gauge = (name: string, help: string, labels: readonly string[] = []): Gauge => {
-    const known = gauges.get(name)
-    if (known !== undefined) return known
-    const made = new Gauge({ name, help, labelNames: [...labels], registers: [registry] })
-    gauges.set(name, made)
-    return made
-  }
-  const counter = (name: string, help: string, value: number): void => {
-    let known = counters.get(name)
-    if (known === undefined) {
-      known = new Counter({ name, help, registers: [registry] })
-      counters.set(name, known)
-    }
-    // The source counts; Prometheus' client can only add.
-    known.reset()
-    known.inc(Math.max(0, value))
-  }
-
-  gauge('quorate_build_info', 'Always 1; the version is a label.', ['version', 'node']).set(
-    { version: source.version, node: source.name },
-    1,
+function addHttp(set: MetricSet, routes: readonly RouteLatency[], overloaded: number): void {
+  set.counter('quorate_http_overloaded_total', 'Requests refused with 429 because the node was overloaded.', overloaded)
+  set.histogram(
+    'quorate_http_request_duration_seconds',
+    'Time from the arrival of the request headers to the end of the response.',
+    routes.flatMap(({ method, route, byClass }) =>
+      [...byClass].map(([statusClass, figures]) => ({ labels: { method, route, class: statusClass }, figures })),
+    ),
   )
-  const httpText = (): string =>
-    histogramText(
-      'quorate_http_request_duration_seconds',
-      'Time from the arrival of a request’s headers to the end of its answer.',
-      routes.flatMap((route) =>
-        [...route.byClass].map(([statusClass, figures]) => ({
-          labels: { method: route.method, route: route.route, class: statusClass },
-          figures,
-        })),
-      ),
-    )
+}
 
-  const readHints = (): void => {
-    const status = source.hints()
-    gauge('quorate_hints', 'Hints held for other members.').set(status.hints)
-    gauge('quorate_hint_bytes', 'Bytes of hints held.').set(status.bytes)
-    gauge('quorate_hint_bytes_max', 'Bytes of hints that may be held.').set(status.bytesMax)
-    const oldest = status.targets.reduce((age, target) => Math.max(age, target.oldestMs), 0)
-    gauge('quorate_hint_oldest_age_seconds', 'Age of the oldest hint; 0 without hints.').set(oldest / 1000)
-    const held = gauge('quorate_hints_by_target', 'Hints held, by the member they wait for.', ['target'])
-    const ages = gauge('quorate_hint_oldest_age_seconds_by_target', 'Age of the oldest hint by target.', ['target'])
-    held.reset()
-    ages.reset()
-    for (const target of status.targets) {
-      held.set({ target: target.node }, target.hints)
-      ages.set({ target: target.node }, target.oldestMs / 1000)
-    }
-  }
+function addHints(set: MetricSet, source: MetricsSource): void {
+  const { hints, bytes, bytesMax, targets } = source.hints()
+  set.gauge('quorate_hints', 'Hints held for other members.', hints)
+  set.gauge('quorate_hint_bytes', 'Size of the hints held.', bytes)
+  set.gauge('quorate_hint_bytes_max', 'The quota for hints.', bytesMax)
+  const oldestMs = targets.reduce((age, target) => Math.max(age, target.oldestMs), 0)
+  set.gauge('quorate_hint_oldest_age_seconds', 'Age of the oldest hint; 0 without hints.', oldestMs / 1000)
+  set.gauge(
+    'quorate_hints_by_target',
+    'Hints held for each member.',
+    targets.map((target) => [{ target: target.node }, target.hints]),
+  )
+  set.gauge(
+    'quorate_hint_oldest_age_seconds_by_target',
+    'Age of the oldest hint for each member.',
+    targets.map((target) => [{ target: target.node }, target.oldestMs / 1000]),
+  )
+}
 
-  const readPeers = (): void => {
-    const peers = source.peers()
-    const reachable = gauge('quorate_peer_reachable', '1 when the member is heard now, 0 when it is not.', ['peer'])
-    reachable.reset()
-    for (const { name, reachable: heard } of peers) reachable.set({ peer: name }, heard ? 1 : 0)
-  }
+function addPeers(set: MetricSet, source: MetricsSource): void {
+  set.gauge(
+    'quorate_peer_reachable',
+    '1 while this node has a working link to the member.',
+    source.peers().map(({ name, reachable }) => [{ peer: name }, reachable ? 1 : 0]),
+  )
+}
 
-  /** A round with a peer compares all that both hold: a partition is as old as the longest ago of the rounds with its other homes. */
-  const readPartitions = (roundMs: ReadonlyMap<string, number | null>): void => {
-    const ages = gauge(
-      'quorate_partition_comparison_age_seconds',
-      'Since this partition was last compared with all its other homes; none before it ever was.',
-      ['partition'],
-    )
-    ages.reset()
-    const { members, preferenceLists } = source.ring()
-    const self = members.findIndex(({ name }) => name === source.name)
-    for (const [partition, homes] of preferenceLists.entries()) {
-      if (!homes.includes(self)) continue
-      const others = homes.filter((home) => home !== self).map((home) => roundMs.get(members[home]?.name ?? '') ?? null)
-      if (others.length > 0 && !others.includes(null)) ages.set({ partition }, Math.max(...others.map(Number)) / 1000)
-    }
-  }
+function addRepair(set: MetricSet, source: MetricsSource): void {
+  const status = source.repairStatus()
+  set.counter('quorate_repair_rounds_total', 'Anti-entropy rounds.', status.rounds)
+  set.counter('quorate_repair_round_failures_total', 'Anti-entropy rounds that failed.', status.roundFailures)
+  set.counter('quorate_repair_comparisons_total', 'Partitions compared by anti-entropy.', status.comparisons)
+  set.counter('quorate_repair_keys_total', 'Keys repaired by anti-entropy.', status.keysRepaired)
+  set.counter('quorate_repair_sent_bytes_total', 'Bytes sent by anti-entropy.', status.bytesSent)
+  set.counter('quorate_repair_received_bytes_total', 'Bytes received by anti-entropy.', status.bytesReceived)
+  set.counter('quorate_read_repairs_total', 'Keys repaired by reads.', status.readRepairs)
+  set.counter('quorate_collected_total', 'Tombstones and expired versions purged.', status.collected)
+  set.gauge('quorate_partitions_filling', 'Partitions that this node is still bootstrapping.', status.filling)
+  set.gauge(
+    'quorate_repair_oldest_comparison_age_seconds',
+    'Longest time since an anti-entropy round with any peer, or since the start if there was none; absent without peers.',
+    status.oldestComparisonMs === null ? null : status.oldestComparisonMs / 1000,
+  )
+  const synced = status.peers.filter(({ lastRoundMs }) => lastRoundMs !== null)
+  set.gauge(
+    'quorate_repair_last_round_age_seconds',
+    'Time since the last anti-entropy round with the peer.',
+    synced.map(({ node, lastRoundMs }) => [{ peer: node }, Number(lastRoundMs) / 1000]),
+  )
+  set.gauge(
+    'quorate_repair_differing',
+    'Partitions that differed in the last anti-entropy round with the peer.',
+    synced.map(({ node, differing }) => [{ peer: node }, differing]),
+  )
+}
 
-  const readRepair = (): void => {
-    const status = source.repairStatus()
-    counter('quorate_repair_rounds_total', 'Anti-entropy rounds.', status.rounds)
-    counter('quorate_repair_comparisons_total', 'Partition comparisons.', status.comparisons)
-    counter('quorate_repair_keys_total', 'Keys that anti-entropy repaired.', status.keysRepaired)
-    counter('quorate_repair_sent_bytes_total', 'Bytes of anti-entropy sent.', status.bytesSent)
-    counter('quorate_repair_received_bytes_total', 'Bytes of anti-entropy received.', status.bytesReceived)
-    counter('quorate_read_repairs_total', 'Keys that reads repaired.', status.readRepairs)
-    counter('quorate_collected_total', 'Deletions and expired versions collected.', status.collected)
-    gauge('quorate_partitions_filling', 'Partitions of this storage that are not complete yet.').set(status.filling)
-    counter('quorate_repair_round_failures_total', 'Rounds with a peer that failed.', status.roundFailures)
-    const oldest = gauge(
-      'quorate_repair_oldest_comparison_age_seconds',
-      'Age of the last round with the peer that was compared longest ago, or since the start if one never was; none without peers.',
-    )
-    if (status.oldestComparisonMs === null) oldest.remove()
-    else oldest.set(status.oldestComparisonMs / 1000)
-    const rounds = gauge('quorate_repair_last_round_age_seconds', 'Age of the last round with a peer.', ['peer'])
-    const differing = gauge('quorate_repair_differing', 'What the last round with a peer found different.', ['peer'])
-    rounds.reset()
-    differing.reset()
-    for (const peer of status.peers) {
-      if (peer.lastRoundMs === null) continue
-      rounds.set({ peer: peer.node }, peer.lastRoundMs / 1000)
-      differing.set({ peer: peer.node }, peer.differing)
-    }
-    readPartitions(new Map(status.peers.map(({ node, lastRoundMs }) => [node, lastRoundMs])))
+/** A round covers every partition that two nodes share, so a partition's age is that of the oldest round with its other replicas. */
+function addPartitions(set: MetricSet, source: MetricsSource): void {
+  const roundMs = new Map(source.repairStatus().peers.map(({ node, lastRoundMs }) => [node, lastRoundMs]))
+  const ring = ifStarted(() => source.ring())
+  const names = ring?.members.map(({ name }) => name) ?? []
+  const self = names.indexOf(source.name)
+  const samples: Sample[] = []
+  for (const [partition, replicas] of ring?.preferenceLists.entries() ?? []) {
+    if (!replicas.includes(self)) continue
+    const ages = replicas.filter((index) => index !== self).map((index) => roundMs.get(names[index] ?? '') ?? null)
+    if (ages.length > 0 && !ages.includes(null)) samples.push([{ partition }, Math.max(...ages.map(Number)) / 1000])
   }
-
-  /** Sets the gauges; returns the text of what are histograms. */
-  const readStats = (stats: Readonly<Record<string, unknown>>): string => {
-    let text = ''
-    for (const figure of flattenStats(stats, STATS_MAX)) {
-      const name = `quorate_${figure.name}`
-      const help = `${figure.path} of /v1/stats.`
-      if (figure.type === 'histogram')
-        text += `\n${histogramText(name, help, [{ labels: {}, figures: figure.figures }])}`
-      else if (!counters.has(name) && !OWN_LABELS.test(name)) gauge(name, help).set(figure.value)
-    }
-    return text
-  }
-
-  return {
-    contentType: registry.contentType,
-    route: (method, pattern) => {
-      const latency = new RouteLatency(method, pattern)
-      routes.push(latency)
-      return latency
-    },
-    countOverloaded: () => void overloaded++,
-    scrape: async () => {
-      gauge('quorate_ready', '1 when this node serves.').set(source.readiness().ready ? 1 : 0)
-      counter('quorate_http_overloaded_total', 'Requests refused with 429: too much was under way.', overloaded)
-      unlessClosed(readHints)
-      unlessClosed(readPeers)
-      unlessClosed(readRepair)
-      const process = ofProcess === null ? '' : readStats({ process: ofProcess() })
-      const histograms = `\n${httpText()}${process}${unlessClosed(() => readStats(source.stats())) ?? ''}`
-      return (await registry.metrics()) + histograms
-    },
-  }
+  set.gauge(
+    'quorate_partition_comparison_age_seconds',
+    'Time since the partition was compared with all its other replicas; absent until it has been.',
+    samples,
+  )
 }

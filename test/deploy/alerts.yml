@@ -1,4 +1,4 @@
-# Played through by `promtool test rules`: what a cluster of three goes through, and who is woken when.
+# Scenarios for `promtool test rules`: which alerts fire, and when.
 
 rule_files: [../../scripts/deploy/monitoring/alerts.yml]
 evaluation_interval: 1m
@@ -23,9 +23,9 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page }
             exp_annotations:
-              summary: 'Quorate answers 5xx: 2% of the requests on keys'
-              do: quorate cluster says who is away; the body of a 503 names the replicas and what each answered, a 507 means no room
-      # Soon after the trouble is over nobody is called any more.
+              summary: 'Quorate responds with 5xx to 2% of key requests'
+              do: Run quorate cluster to find unreachable members. The body of a 503 lists what each replica answered; a 507 means that storage is full.
+      # The alert ends soon after the failures do.
       - { alertname: QuorateFailingFast, eval_time: 215m }
       - { alertname: QuorateSlowFast, eval_time: 150m }
 
@@ -42,18 +42,18 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, peer: b }
             exp_annotations:
-              summary: b is heard by nobody
-              do: bring it back with its volume; where that is lost, start it empty, and it is filled; only a host that never returns is removed
+              summary: b is unreachable from every node
+              do: Restart it with its volume. If the volume is lost, start it empty and it rebuilds. Remove it only if the host will not return.
       - { alertname: QuorateSeveralMembersAway, eval_time: 20m }
       - alertname: QuorateSeveralMembersAway
         eval_time: 27m
         exp_alerts:
           - exp_labels: { severity: page }
             exp_annotations:
-              summary: '2 members are heard by nobody: keys may have lost most of their homes'
-              do: bring one of them back first; never remove or wipe one while others are away
+              summary: '2 members are unreachable from every node; some keys may have lost most of their replicas'
+              do: Bring one of them back first. Do not remove or wipe a member while others are down.
 
-  - name: a node is full, and said by its name
+  - name: a full node is reported by name
     interval: 1m
     input_series:
       - { series: 'quorate_storage_full{instance="a"}', values: 0x4 1x10 }
@@ -64,8 +64,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, instance: a, node: host-1 }
             exp_annotations:
-              summary: 'host-1 refuses writes: no room'
-              do: quorate_storage_lacks_… says in what; give it more, delete, or add a node
+              summary: 'host-1 refuses writes because its storage is full'
+              do: The quorate_storage_lacks_* metrics name the resource. Raise its limit, delete data or add a node.
 
   - name: all are restarted, one after the other; later one crashes every four minutes
     interval: 1m
@@ -73,7 +73,7 @@ tests:
       - { series: 'quorate_peer_reachable{instance="a", peer="b"}', values: '1x4 0 1x60' }
       - { series: 'quorate_peer_reachable{instance="a", peer="c"}', values: '1x9 0 1x29 0 1x3 0 1x3 0 1x3 0 1x10' }
       - { series: 'quorate_peer_reachable{instance="b", peer="c"}', values: '1x9 0 1x29 0 1x3 0 1x3 0 1x3 0 1x10' }
-      # Who crashes hears the others anew each time.
+      # The crashing node also sees its peers come and go.
       - { series: 'quorate_peer_reachable{instance="c", peer="b"}', values: '1x9 0 1x29 0 1x3 0 1x3 0 1x3 0 1x10' }
     alert_rule_test:
       - { alertname: QuorateMemberRestarting, eval_time: 30m }
@@ -83,10 +83,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, peer: c }
             exp_annotations: &restarting
-              summary: c ends and starts again and again
-              do: the end of its log says why; where it says nothing, the kernel may have killed it for its memory
+              summary: c keeps restarting
+              do: Read the end of its log. If the log gives no cause, the kernel may have killed it for exceeding its memory limit.
 
-  - name: one is back so soon each time that nobody misses it, at another address
+  - name: a node restarts too quickly to be seen as unreachable, and changes its address
     interval: 1m
     input_series:
       - { series: 'process_start_time_seconds{instance="c1"}', values: '100x9 700x9 1300x9 _x20' }
@@ -101,7 +101,7 @@ tests:
           - exp_labels: { severity: ticket, peer: c }
             exp_annotations: *restarting
 
-  - name: a is filled for an hour, and b as well, but gets nothing; c is a member that comes to have more
+  - name: a bootstraps for an hour, b bootstraps without progress, and c takes over more partitions
     interval: 1m
     input_series:
       - { series: 'quorate_partitions_filling{instance="a"}', values: '0x4 700x50' }
@@ -121,8 +121,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, instance: b, node: host-2 }
             exp_annotations:
-              summary: host-2 is being filled and gets no further
-              do: 'a member that is away holds it up: quorate cluster'
+              summary: host-2 is bootstrapping and makes no progress
+              do: 'Run quorate cluster. An unreachable member is the usual cause.'
       - { alertname: QuorateNotCompared, eval_time: 50m }
 
   - name: c is away and comes back; b is never compared, though it is there
@@ -141,10 +141,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, instance: a, node: host-1 }
             exp_annotations:
-              summary: host-1 has not been compared with some member for 50m 0s
-              do: quorate repair --url http://a says what fails
+              summary: host-1 has had no anti-entropy sync with some member for 50m 0s
+              do: Run quorate repair --url http://a to see what fails.
 
-  - name: what others miss fills the memory, and what others write the disk
+  - name: hints fill the memory, and other programs fill the disk
     interval: 1m
     input_series:
       - { series: 'quorate_storage_memory_data_bytes{instance="a"}', values: 600x30 }
@@ -178,24 +178,40 @@ tests:
           - exp_labels: { severity: ticket, instance: a, node: host-1 }
             exp_annotations:
               summary: host-1 has used 90% of its memory
-              do: add a node, or give all of them more; more than 16 GiB help large values alone
+              do: Add a node or raise the memory budget of all nodes. Only large values can use memory beyond 16 GiB.
           - exp_labels: { severity: ticket, instance: c, node: host-3 }
             exp_annotations:
               summary: host-3 has used 95% of its memory
-              do: add a node, or give all of them more; more than 16 GiB help large values alone
+              do: Add a node or raise the memory budget of all nodes. Only large values can use memory beyond 16 GiB.
       - alertname: QuorateHintsFilling
         eval_time: 20m
         exp_alerts:
           - exp_labels: { severity: ticket, instance: a, node: host-1 }
             exp_annotations:
-              summary: host-1 has used 90.91% of its room for what absent members miss
-              do: 'quorate hints says for whom: bring that member back; without room this node stands in for nobody'
+              summary: host-1 has used 90.91% of its hint quota
+              do: 'Run quorate hints to find the absent member and bring it back. At its quota this node stops acting as a fallback.'
       - alertname: QuorateDiskFilling
         eval_time: 20m
         exp_alerts:
           - exp_labels: { severity: ticket, instance: a, node: host-1 }
             exp_annotations:
               summary: host-1 has used 90% of its disk
-              do: &room add a node, or make room on that host
+              do: &room Add a node or free disk space on that host.
           - exp_labels: { severity: ticket, instance: c, node: host-3 }
             exp_annotations: { summary: host-3 has used 95% of its disk, do: *room }
+
+  - name: one clock is 300 ms off and another 200 ms
+    interval: 1m
+    input_series:
+      - { series: 'quorate_clock_offset_seconds{instance="a"}', values: 0.3x10 }
+      - { series: 'quorate_clock_offset_seconds{instance="b"}', values: 0.2x10 }
+      - { series: 'quorate_build_info{instance="a", node="host-1"}', values: 1x10 }
+      - { series: 'quorate_build_info{instance="b", node="host-2"}', values: 1x10 }
+    alert_rule_test:
+      - alertname: QuorateClockOff
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a, node: host-1 }
+            exp_annotations:
+              summary: The clock of host-1 is off by 300ms; at 500ms the node stops serving
+              do: Check time synchronization on that host.

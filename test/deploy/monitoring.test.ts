@@ -1,5 +1,5 @@
-// What watches a cluster knows only what its nodes tell: every figure that the dashboard and the alerts ask for is one that nodes have. And
-// the alerts fire when they should (`alerts.yml`, played through by promtool; skipped, with the reason, where it is not installed).
+// Checks the metrics of a real node against the alerts, the dashboard, the reference page and promtool. The promtool tests are skipped where
+// it is not installed.
 
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
@@ -7,6 +7,7 @@ import { fileURLToPath } from 'node:url'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { parse } from 'yaml'
 import { Cluster } from '../../scripts/torture/cluster.ts'
+import { STATS_METRICS } from '../../src/telemetry/stats-table.ts'
 
 const DEPLOY = fileURLToPath(new URL('../../scripts/deploy/', import.meta.url))
 const ALERTS = `${DEPLOY}monitoring/alerts.yml`
@@ -24,32 +25,83 @@ const dashboard = JSON.parse(readFileSync(`${DEPLOY}monitoring/grafana/dashboard
   panels: { title: string; targets?: { expr: string }[] }[]
 }
 
-/** Names of series and of labels that a query selects by, without functions, strings and what is only a label. */
+/** The metric and recording rule names that a query uses. */
 function seriesIn(query: string): readonly string[] {
   return [...query.replace(/"[^"]*"/g, '').matchAll(/\b(?:quorate|process|nodejs)[a-z_]*(?::[\w:]+)?\b/g)].map(
     ([name]) => name,
   )
 }
 
+const queries = [
+  ...rules.map(({ record, alert, expr }) => [record ?? alert ?? '', expr] as const),
+  ...dashboard.panels.flatMap(({ title, targets = [] }) => targets.map(({ expr }) => [title, expr] as const)),
+].flatMap(([owner, expr]) => seriesIn(expr).map((name) => [owner, name] as const))
+
+/** The first scrape of a node that has served no key request. */
+let scrape = ''
+let types: (readonly [name: string, type: string])[] = []
+let deprecated = new Map<string, string>()
+let operations: string[] = []
+
+beforeAll(async () => {
+  await using cluster = await Cluster.start({ nodes: 2 })
+  const get = async (path: string): Promise<string> =>
+    (await cluster.http.call(cluster.node(0).url, 'GET', path)).body.toString()
+  scrape = await get('/metrics')
+  types = [...scrape.matchAll(/^# TYPE (\S+) (\S+)$/gm)].map(([, name = '', type = '']) => [name, type])
+  deprecated = new Map(
+    [...scrape.matchAll(/^# HELP (\S+) Deprecated: use (\w+)\.$/gm)].map(([, name = '', next = '']) => [name, next]),
+  )
+  const { paths } = JSON.parse(await get('/openapi.json')) as { paths: Record<string, object> }
+  operations = Object.entries(paths).flatMap(([path, methods]) =>
+    Object.keys(methods).map(
+      (method) => `method="${method.toUpperCase()}",route="${path.replace(/\{(\w+)\}/g, ':$1')}"`,
+    ),
+  )
+}, 120_000)
+
+describe('the first scrape of a node', () => {
+  test('has a 5xx series for every operation and for requests that match no route', () => {
+    expect(operations.length).toBeGreaterThan(20)
+    const isMissing = (labels: string): boolean =>
+      !scrape.includes(`\nquorate_http_request_duration_seconds_count{${labels},class="5xx"} `)
+    expect([...operations, 'method="*",route="none"'].filter(isMissing)).toEqual([])
+  })
+
+  test('has a sample of every counter', () => {
+    const counters = types.filter(([, type]) => type === 'counter').map(([name]) => name)
+    expect(counters.length).toBeGreaterThan(20)
+    expect(counters.filter((name) => !new RegExp(`^${name}[ {]`, 'm').test(scrape))).toEqual([])
+  })
+
+  test('has every metric of the stats table, so no field was renamed without it', () => {
+    expect(types).toEqual(expect.arrayContaining(STATS_METRICS.map(({ name, type }) => [name, type])))
+  })
+
+  test('declares each name once, and has the replacement of each deprecated one', () => {
+    const names = new Set(types.map(([name]) => name))
+    expect(names.size).toBe(types.length)
+    expect(deprecated.size).toBeGreaterThan(10)
+    expect([...deprecated.values()].filter((name) => !names.has(name))).toEqual([])
+  })
+
+  test('has no metric of its own that the reference page omits', () => {
+    const page = readFileSync(new URL('../../docs/monitoring.md', import.meta.url), 'utf8')
+    const own = types.map(([name]) => name).filter((name) => name.startsWith('quorate_') && !deprecated.has(name))
+    expect(own.filter((name) => !page.includes(`\`${name}\``))).toEqual([])
+  })
+})
+
 describe('the dashboard and the alerts', () => {
-  const known = new Set(rules.flatMap(({ record }) => (record === undefined ? [] : [record])))
-
-  beforeAll(async () => {
-    await using cluster = await Cluster.start({ nodes: 2 })
-    const { body } = await cluster.http.call(cluster.node(0).url, 'GET', '/metrics')
-    for (const [, name = '', type] of body.toString().matchAll(/^# TYPE (\S+) (\S+)$/gm)) {
-      known.add(name)
-      if (type === 'histogram') for (const part of ['bucket', 'sum', 'count']) known.add(`${name}_${part}`)
-    }
-  }, 120_000)
-
-  test('ask for nothing that a node does not tell', () => {
-    const asked = [
-      ...rules.map(({ record, alert, expr }) => [record ?? alert ?? '', expr] as const),
-      ...dashboard.panels.flatMap(({ title, targets = [] }) => targets.map(({ expr }) => [title, expr] as const)),
-    ].flatMap(([who, expr]) => seriesIn(expr).map((name) => [who, name] as const))
-    expect(asked.length).toBeGreaterThan(80)
-    expect(asked.filter(([, name]) => !known.has(name))).toEqual([])
+  test('use only metrics that a node exports and that are not deprecated', () => {
+    const known = new Set([
+      ...rules.map(({ record }) => record),
+      ...types.flatMap(([name, type]) =>
+        type === 'histogram' ? ['bucket', 'sum', 'count'].map((part) => `${name}_${part}`) : name,
+      ),
+    ])
+    expect(queries.length).toBeGreaterThan(80)
+    expect(queries.filter(([, name]) => !known.has(name) || deprecated.has(name))).toEqual([])
   })
 
   test('say what is wrong and what to do', () => {
@@ -60,17 +112,27 @@ describe('the dashboard and the alerts', () => {
   })
 })
 
-describe('promtool', () => {
-  const isThere = spawnSync('promtool', ['--version']).status === 0
-  const play = fileURLToPath(new URL('alerts.yml', import.meta.url))
-  for (const words of [
+describe('promtool', { timeout: 120_000 }, () => {
+  const isInstalled = spawnSync('promtool', ['--version']).status === 0
+  const notInstalled = 'promtool is not installed (Debian, Ubuntu: package prometheus)'
+  for (const args of [
     ['check', 'config', `${DEPLOY}monitoring/prometheus.yml`],
-    ['test', 'rules', play],
+    ['test', 'rules', fileURLToPath(new URL('alerts.yml', import.meta.url))],
   ]) {
-    test(words.slice(0, 2).join(' '), (ctx) => {
-      if (!isThere) ctx.skip('promtool is not installed (Debian, Ubuntu: package prometheus)')
-      const { status, stdout, stderr } = spawnSync('promtool', words, { encoding: 'utf8' })
+    test(args.slice(0, 2).join(' '), (ctx) => {
+      if (!isInstalled) ctx.skip(notInstalled)
+      const { status, stdout, stderr } = spawnSync('promtool', args, { encoding: 'utf8' })
       expect(status, stdout + stderr).toBe(0)
     })
   }
+
+  test('check metrics flags only names that have a replacement', (ctx) => {
+    if (!isInstalled) ctx.skip(notInstalled)
+    const { stdout, stderr } = spawnSync('promtool', ['check', 'metrics'], { input: scrape, encoding: 'utf8' })
+    // prom-client exports these three sums beside the same gauges without the suffix.
+    const fromClient = /^nodejs_active_(?:handles|requests|resources)_total /
+    const findings = (stdout + stderr).trim().split('\n')
+    expect(findings).toContainEqual(expect.stringMatching(/^quorate_clock_offset_ms /))
+    expect(findings.filter((line) => !fromClient.test(line) && !deprecated.has(line.split(' ')[0] ?? ''))).toEqual([])
+  })
 })

@@ -2,7 +2,6 @@
 
 import { expect, test } from 'vitest'
 import { QuorateError } from '../../src/errors.ts'
-import { flattenStats } from '../../src/telemetry/flatten-stats.ts'
 import { histogramText } from '../../src/telemetry/histogram-text.ts'
 import { createLogger } from '../../src/telemetry/logger.ts'
 import { createMetrics, type MetricsSource } from '../../src/telemetry/metrics.ts'
@@ -43,7 +42,7 @@ test('a scrape shows the source as it is now', async () => {
     repairStatus: () => ({ ...REPAIR, rounds, ...repair }),
     ring: () => RING,
     stats: () => ({
-      coordinator: { getsTotal: 7, last: { bounds: [1, 2], counts: [1, 1, 1], count: 3, sum: 6 } },
+      writes: { toLastHomeSeconds: { bounds: [1, 2], counts: [1, 1, 1], count: 3, sum: 6 } },
       storage: { bytesMax: 100, full: true },
       ready: false,
       hints: 9,
@@ -58,7 +57,7 @@ test('a scrape shows the source as it is now', async () => {
   for (const line of [
     'quorate_build_info{version="1.2.3",node="node-0"} 1',
     'quorate_ready 1',
-    'quorate_hints 9',
+    'quorate_hints 2',
     'quorate_hint_oldest_age_seconds 2.5',
     'quorate_hints_by_target{target="node-1"} 2',
     'quorate_repair_rounds_total 4',
@@ -70,9 +69,8 @@ test('a scrape shows the source as it is now', async () => {
     'quorate_storage_full 1',
     'quorate_repair_last_round_age_seconds{peer="node-1"} 1.5',
     'quorate_partition_comparison_age_seconds{partition="0"} 1.5',
-    'quorate_coordinator_gets_total 7',
-    'quorate_coordinator_last_bucket{le="2"} 2',
-    'quorate_coordinator_last_bucket{le="+Inf"} 3',
+    'quorate_writes_to_last_home_seconds_bucket{le="2"} 2',
+    'quorate_writes_to_last_home_seconds_bucket{le="+Inf"} 3',
     'quorate_http_request_duration_seconds_bucket{method="GET",route="/v1/kv/:bucket/:key",class="2xx",le="0.0005"} 0',
     'quorate_http_request_duration_seconds_bucket{method="GET",route="/v1/kv/:bucket/:key",class="2xx",le="0.001"} 1',
     'quorate_http_request_duration_seconds_bucket{method="GET",route="/v1/kv/:bucket/:key",class="2xx",le="60"} 2',
@@ -141,35 +139,66 @@ test('the process has its memory and its delays, whether the node has started or
     expect(text.split('\n'), line).toContain(line)
 })
 
-test('no name is given twice', async () => {
-  const source: MetricsSource = {
+function sourceWith(stats: Record<string, unknown>): MetricsSource {
+  return {
     name: 'n',
     version: '1',
     readiness: () => ({ ready: false }),
     hints: () => ({ hints: 0, bytes: 0, bytesMax: 0, targets: [] }),
-    peers: () => [{ name: 'm', reachable: true }],
+    peers: () => [],
     repairStatus: () => REPAIR,
     ring: () => RING,
-    stats: () => ({ repair: { roundsTotal: 1 }, peer: { reachable: 1 }, http: { a: 1 }, aB: 1, a_b: 2 }),
+    stats: () => stats,
   }
-  const metrics = createMetrics(source)
-  metrics.route('GET', '/a').observe(200, 1)
-  const names = [...(await metrics.scrape()).matchAll(/^# TYPE (\S+)/gm)].map((match) => match[1])
-  expect(new Set(names).size).toBe(names.length)
+}
+
+test('every route has a 5xx series before its first request, and key routes have every class', async () => {
+  const metrics = createMetrics(sourceWith({}))
+  metrics.route('PUT', '/v1/kv/:bucket/:key')
+  metrics.route('GET', '/readyz')
+  expect((await metrics.scrape()).match(/(?<=^quorate_http_request_duration_seconds_count).*/gm)).toEqual([
+    '{method="PUT",route="/v1/kv/:bucket/:key",class="2xx"} 0',
+    '{method="PUT",route="/v1/kv/:bucket/:key",class="3xx"} 0',
+    '{method="PUT",route="/v1/kv/:bucket/:key",class="4xx"} 0',
+    '{method="PUT",route="/v1/kv/:bucket/:key",class="5xx"} 0',
+    '{method="GET",route="/readyz",class="5xx"} 0',
+  ])
 })
 
-test('stats are flattened to finite numbers with plain names, up to a bound', () => {
-  const stats = {
-    'a-B': { c: 1, d: 'text', e: null, f: [1], g: Number.NaN, 'weird "key"': 2 },
-    on: true,
-    deep: { a: { b: { c: { d: { e: 1 } } } } },
-  }
-  expect(flattenStats(stats, 10).map((figure) => [figure.name, figure.type === 'value' && figure.value])).toEqual([
-    ['a_b_c', 1],
-    ['a_b_weird_key_', 2],
-    ['on', 1],
-  ])
-  expect(flattenStats({ a: 1, b: 2, c: 3 }, 2)).toHaveLength(2)
+test('a deprecated name keeps its type and unit beside its replacement', async () => {
+  const text = await createMetrics(
+    sourceWith({
+      storage: { syncMsTotal: 1500 },
+      clock: { offsetMs: 250 },
+      traffic: { closed: { 'greeting-timeout': 2, later: 1 }, sent: { 'request.write': { frames: 3, bytes: 90 } } },
+    }),
+  ).scrape()
+  expect(text.split('\n')).toEqual(
+    expect.arrayContaining([
+      '# TYPE quorate_storage_sync_ms_total gauge',
+      'quorate_storage_sync_ms_total 1500',
+      '# TYPE quorate_storage_sync_seconds_total counter',
+      'quorate_storage_sync_seconds_total 1.5',
+      'quorate_clock_offset_ms 250',
+      'quorate_clock_offset_seconds 0.25',
+      '# TYPE quorate_traffic_sent_request_write_bytes gauge',
+      'quorate_traffic_sent_request_write_bytes 90',
+      'quorate_link_bytes_total{direction="sent",type="request.write"} 90',
+      'quorate_link_frames_total{direction="sent",type="request.write"} 3',
+      'quorate_link_frames_total{direction="received",type="reply.refused"} 0',
+      'quorate_traffic_closed_greeting_timeout 2',
+      'quorate_link_closes_total{reason="greeting-timeout"} 2',
+      'quorate_link_closes_total{reason="broken"} 0',
+      'quorate_link_closes_total{reason="later"} 1',
+    ]),
+  )
+  expect(text).not.toContain('quorate_traffic_closed_later')
+})
+
+test('fields that are unlisted, absent or not finite are not exported', async () => {
+  const stats = { storage: { keys: Number.NaN, disk: null, unlisted: 1, segments: 2 } }
+  const text = await createMetrics(sourceWith(stats)).scrape()
+  expect(text.match(/^quorate_storage_.*/gm)).toEqual(['quorate_storage_segments 2'])
 })
 
 test('histogram text escapes labels', () => {

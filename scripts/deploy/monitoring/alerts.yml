@@ -1,8 +1,8 @@
-# What to be woken for, and what can wait until morning. Each alert says what to do; `test/deploy/alerts.yml` plays through when they fire.
+# Alert rules: severity `page` needs attention now, `ticket` can wait. `test/deploy/alerts.yml` tests when they fire.
 #
-# The objectives: over 30 days 99.9 % of the requests on keys are answered otherwise than by 5xx, and 99 % within 100 ms. Alerts look at how
-# fast what may fail is being used up, in a long and a short window at once (The Site Reliability Workbook, chapter 5): the long one so that
-# a hiccup wakes nobody, the short one so that it ends with the trouble.
+# Objectives over 30 days: 99.9% of key requests get a status other than 5xx, and 99% are answered within 100 ms. The burn-rate alerts use a
+# long and a short window together (The Site Reliability Workbook, chapter 5). The long one ignores brief spikes; the short one ends the
+# alert soon after the problem ends.
 
 groups:
   - name: quorate-objectives
@@ -74,8 +74,8 @@ groups:
         for: 2m
         labels: { severity: page }
         annotations:
-          summary: 'Quorate answers 5xx: {{ $value | humanizePercentage }} of the requests on keys'
-          do: 'quorate cluster says who is away; the body of a 503 names the replicas and what each answered, a 507 means no room'
+          summary: 'Quorate responds with 5xx to {{ $value | humanizePercentage }} of key requests'
+          do: 'Run quorate cluster to find unreachable members. The body of a 503 lists what each replica answered; a 507 means that storage is full.'
       - alert: QuorateFailingSlowly
         expr: >-
           (quorate:failed:ratio_rate1d > 3 * 0.001 and quorate:failed:ratio_rate2h > 3 * 0.001)
@@ -84,8 +84,8 @@ groups:
         for: 15m
         labels: { severity: ticket }
         annotations:
-          summary: 'Quorate answers 5xx: {{ $value | humanizePercentage }} of the requests on keys'
-          do: 'quorate cluster says who is away; the body of a 503 names the replicas and what each answered, a 507 means no room'
+          summary: 'Quorate responds with 5xx to {{ $value | humanizePercentage }} of key requests'
+          do: 'Run quorate cluster to find unreachable members. The body of a 503 lists what each replica answered; a 507 means that storage is full.'
       - alert: QuorateSlowFast
         expr: >-
           (quorate:slow:ratio_rate1h > 14.4 * 0.01 and quorate:slow:ratio_rate5m > 14.4 * 0.01)
@@ -94,8 +94,8 @@ groups:
         for: 2m
         labels: { severity: page }
         annotations:
-          summary: 'Quorate takes more than 100 ms: {{ $value | humanizePercentage }} of the requests on keys'
-          do: 'look at the disks (time of a sync) and event loops on the dashboard; one slow node shows in ?explain=1'
+          summary: 'Quorate takes more than 100 ms for {{ $value | humanizePercentage }} of key requests'
+          do: 'Check disk sync time and event loop delay on the dashboard. Add ?explain=1 to a request to find a slow replica.'
       - alert: QuorateSlowSlowly
         expr: >-
           (quorate:slow:ratio_rate1d > 3 * 0.01 and quorate:slow:ratio_rate2h > 3 * 0.01)
@@ -104,8 +104,8 @@ groups:
         for: 15m
         labels: { severity: ticket }
         annotations:
-          summary: 'Quorate takes more than 100 ms: {{ $value | humanizePercentage }} of the requests on keys'
-          do: 'look at the disks (time of a sync) and event loops on the dashboard; one slow node shows in ?explain=1'
+          summary: 'Quorate takes more than 100 ms for {{ $value | humanizePercentage }} of key requests'
+          do: 'Check disk sync time and event loop delay on the dashboard. Add ?explain=1 to a request to find a slow replica.'
 
   - name: quorate-state
     rules:
@@ -115,59 +115,59 @@ groups:
         for: 2m
         labels: { severity: page }
         annotations:
-          summary: 'No node of Quorate answers Prometheus'
-          do: 'docker service ps, and the log of any node'
+          summary: 'Prometheus cannot scrape any Quorate node'
+          do: 'Check that the nodes run (docker service ps) and read the log of one.'
       - alert: QuorateSeveralMembersAway
         expr: >-
           count(max by (peer) (quorate_peer_reachable) == 0) > 1
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: '{{ $value }} members are heard by nobody: keys may have lost most of their homes'
-          do: 'bring one of them back first; never remove or wipe one while others are away'
+          summary: '{{ $value }} members are unreachable from every node; some keys may have lost most of their replicas'
+          do: 'Bring one of them back first. Do not remove or wipe a member while others are down.'
       - alert: QuorateMemberAway
         expr: >-
           max by (peer) (quorate_peer_reachable) == 0
         for: 10m
         labels: { severity: ticket }
         annotations:
-          summary: '{{ $labels.peer }} is heard by nobody'
-          do: 'bring it back with its volume; where that is lost, start it empty, and it is filled; only a host that never returns is removed'
+          summary: '{{ $labels.peer }} is unreachable from every node'
+          do: 'Restart it with its volume. If the volume is lost, start it empty and it rebuilds. Remove it only if the host will not return.'
       - alert: QuorateMemberRestarting
-        # By what the others hear, and by when processes began: the one misses short absences, the other short lives. Three restarts an hour
-        # are a new secret.
+        # Reachability misses short outages and start times miss short-lived processes, so both are used. Rotating the secret takes three
+        # restarts, which must not fire the alert.
         expr: >-
           changes((max by (peer) (quorate_peer_reachable))[1h:1m]) > 6
           or
           changes((max by (peer) (label_replace(process_start_time_seconds * on (instance) group_left (node) quorate_build_info, "peer", "$1", "node", "(.*)")))[1h:1m]) > 3
         labels: { severity: ticket }
         annotations:
-          summary: '{{ $labels.peer }} ends and starts again and again'
-          do: 'the end of its log says why; where it says nothing, the kernel may have killed it for its memory'
+          summary: '{{ $labels.peer }} keeps restarting'
+          do: 'Read the end of its log. If the log gives no cause, the kernel may have killed it for exceeding its memory limit.'
       - alert: QuorateLinkBroken
         expr: >-
           min by (peer) (quorate_peer_reachable) == 0 and max by (peer) (quorate_peer_reachable) == 1
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: '{{ $labels.peer }} is heard by some, not by all'
-          do: 'a network in parts, or a firewall on port 7481'
+          summary: '{{ $labels.peer }} is reachable from some nodes but not from others'
+          do: 'Look for a network partition or a firewall that blocks port 7481.'
       - alert: QuorateNotReady
         expr: >-
           (quorate_ready == 0) * on (instance) group_left (node) quorate_build_info
         for: 10m
         labels: { severity: ticket }
         annotations:
-          summary: '{{ $labels.node }} lives and does not serve'
-          do: 'quorate get any key --url http://{{ $labels.instance }} says why'
+          summary: '{{ $labels.node }} is running but not ready'
+          do: 'Read the reason at http://{{ $labels.instance }}/readyz.'
       - alert: QuorateStorageFull
         expr: >-
           (quorate_storage_full == 1) * on (instance) group_left (node) quorate_build_info
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: '{{ $labels.node }} refuses writes: no room'
-          do: 'quorate_storage_lacks_… says in what; give it more, delete, or add a node'
+          summary: '{{ $labels.node }} refuses writes because its storage is full'
+          do: 'The quorate_storage_lacks_* metrics name the resource. Raise its limit, delete data or add a node.'
       - alert: QuorateMemoryFilling
         expr: >-
           ((quorate_storage_memory_data_bytes + quorate_storage_memory_overhead_bytes + quorate_hint_bytes) / quorate_storage_memory_bytes_max > 0.85 or quorate_storage_addresses_used > 0.85) * on (instance) group_left (node) quorate_build_info
@@ -175,7 +175,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: '{{ $labels.node }} has used {{ $value | humanizePercentage }} of its memory'
-          do: 'add a node, or give all of them more; more than 16 GiB help large values alone'
+          do: 'Add a node or raise the memory budget of all nodes. Only large values can use memory beyond 16 GiB.'
       - alert: QuorateDiskFilling
         expr: >-
           (quorate_storage_disk_used_bytes / ((quorate_storage_disk_bytes_max > 0) < (quorate_storage_disk_used_bytes + quorate_storage_disk_free_bytes) or (quorate_storage_disk_used_bytes + quorate_storage_disk_free_bytes)) > 0.85) * on (instance) group_left (node) quorate_build_info
@@ -183,35 +183,35 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: '{{ $labels.node }} has used {{ $value | humanizePercentage }} of its disk'
-          do: 'add a node, or make room on that host'
+          do: 'Add a node or free disk space on that host.'
       - alert: QuorateHintsFilling
         expr: >-
           (quorate_hint_bytes / quorate_hint_bytes_max > 0.8) * on (instance) group_left (node) quorate_build_info
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: '{{ $labels.node }} has used {{ $value | humanizePercentage }} of its room for what absent members miss'
-          do: 'quorate hints says for whom: bring that member back; without room this node stands in for nobody'
+          summary: '{{ $labels.node }} has used {{ $value | humanizePercentage }} of its hint quota'
+          do: 'Run quorate hints to find the absent member and bring it back. At its quota this node stops acting as a fallback.'
       - alert: QuorateHintsNotDelivered
         expr: >-
           max by (peer) (label_replace(quorate_hint_oldest_age_seconds_by_target, "peer", "$1", "target", "(.*)")) > 300 and on (peer) max by (peer) (quorate_peer_reachable) == 1
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: 'Writes for {{ $labels.peer }} are kept for {{ $value | humanizeDuration }}, though it is there'
-          do: 'its log, and whether it has room'
+          summary: 'Hints for {{ $labels.peer }} have waited {{ $value | humanizeDuration }} although it is reachable'
+          do: 'Read the log of that member and check whether its storage is full.'
       - alert: QuorateNotCompared
-        # Who was away in that time could not be compared; and a node that is being filled takes one member after the other.
+        # An unreachable member cannot be synced, and a bootstrapping node syncs with one member at a time.
         expr: >-
           (quorate_repair_oldest_comparison_age_seconds > 900
           unless on (instance) (min_over_time(quorate_peer_reachable[15m]) == 0 or max_over_time(quorate_partitions_filling[15m]) > 0)) * on (instance) group_left (node) quorate_build_info
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: '{{ $labels.node }} has not been compared with some member for {{ $value | humanizeDuration }}'
-          do: 'quorate repair --url http://{{ $labels.instance }} says what fails'
+          summary: '{{ $labels.node }} has had no anti-entropy sync with some member for {{ $value | humanizeDuration }}'
+          do: 'Run quorate repair --url http://{{ $labels.instance }} to see what fails.'
       - alert: QuorateFillingStuck
-        # A partition counts until it was compared with all its homes, so for most of a fill only the keys show that it goes on.
+        # A partition counts until it is synced with all its replicas, so for most of a rebuild only the key count shows progress.
         expr: >-
           (quorate_partitions_filling >= quorate_partitions_filling offset 30m
           and min_over_time(quorate_partitions_filling[30m]) > 0
@@ -219,13 +219,13 @@ groups:
         for: 10m
         labels: { severity: ticket }
         annotations:
-          summary: '{{ $labels.node }} is being filled and gets no further'
-          do: 'a member that is away holds it up: quorate cluster'
+          summary: '{{ $labels.node }} is bootstrapping and makes no progress'
+          do: 'Run quorate cluster. An unreachable member is the usual cause.'
       - alert: QuorateClockOff
         expr: >-
-          (quorate_clock_offset_ms > 250) * on (instance) group_left (node) quorate_build_info
+          (quorate_clock_offset_seconds > 0.25) * on (instance) group_left (node) quorate_build_info
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: 'The clock of {{ $labels.node }} is off by {{ $value }} ms; at 500 it stops serving'
-          do: 'time synchronization on that host'
+          summary: 'The clock of {{ $labels.node }} is off by {{ $value | humanizeDuration }}; at 500ms the node stops serving'
+          do: 'Check time synchronization on that host.'

@@ -1,0 +1,52 @@
+// The metrics of one scrape. The node keeps its own counts, so every scrape builds a new set from them and nothing stale is left behind.
+
+import { Counter, Gauge, Registry } from 'prom-client'
+import { histogramText, type LabelledFigures } from './histogram-text.ts'
+
+export type Sample = readonly [labels: Readonly<Record<string, string | number>>, value: number]
+
+/** One value, a value for each label set, or null for a metric that has no value at the moment. */
+export type Samples = number | readonly Sample[] | null
+
+interface MetricOptions {
+  readonly name: string
+  readonly help: string
+  readonly labelNames: string[]
+  readonly registers: Registry[]
+}
+
+export class MetricSet {
+  readonly #registry = new Registry()
+  readonly #histograms: string[] = []
+
+  gauge(name: string, help: string, samples: Samples): void {
+    const gauge = new Gauge(this.#options(name, help, samples))
+    // The client starts a metric without labels at 0, which would pass for a measurement.
+    if (listOf(samples).length === 0) gauge.remove()
+    for (const [labels, value] of listOf(samples)) gauge.set(labels, value)
+  }
+
+  counter(name: string, help: string, samples: Samples): void {
+    const counter = new Counter(this.#options(name, help, samples))
+    for (const [labels, value] of listOf(samples)) counter.inc(labels, Math.max(0, value))
+  }
+
+  histogram(name: string, help: string, rows: readonly LabelledFigures[]): void {
+    this.#histograms.push(histogramText(name, help, rows))
+  }
+
+  async text(): Promise<string> {
+    return [await this.#registry.metrics(), ...this.#histograms].join('\n')
+  }
+
+  #options(name: string, help: string, samples: Samples): MetricOptions {
+    const labelNames = Object.keys(listOf(samples)[0]?.[0] ?? {})
+    return { name, help, labelNames, registers: [this.#registry] }
+  }
+}
+
+/** Leaves out values that are not finite: a NaN would keep every alert on the metric from firing. */
+function listOf(samples: Samples): readonly Sample[] {
+  const list: readonly Sample[] = typeof samples === 'number' ? [[{}, samples]] : (samples ?? [])
+  return list.filter(([, value]) => Number.isFinite(value))
+}

@@ -1,0 +1,105 @@
+// Exports the fields of `/v1/stats` that `stats-table.ts` lists, and the peer traffic counters. No metric name is derived from a field name.
+
+import type { LatencyFigures } from './latency.ts'
+import type { MetricSet, Sample } from './metric-set.ts'
+import { STATS_METRICS } from './stats-table.ts'
+
+type Fields = Readonly<Record<string, unknown>>
+
+const MESSAGE_TYPES = [
+  'write',
+  'read',
+  'list',
+  'members',
+  'settings',
+  'compare',
+  'exchange',
+  'tree',
+  'handoff',
+  'progress',
+  'placements',
+  'probe',
+]
+
+/** Frame types and close reasons that have a deprecated gauge of their own. Both lists are closed: later values appear only as labels. */
+const RELEASED_FRAME_TYPES: readonly string[] = [
+  ...MESSAGE_TYPES.flatMap((type) => [`request.${type}`, `reply.${type}`]),
+  'reply.refused',
+  'hello',
+  'proof',
+  'heartbeat',
+  'goodbye',
+]
+const RELEASED_CLOSE_REASONS: readonly string[] = [
+  'closing',
+  'protocol',
+  'wrong-cluster',
+  'bad-secret',
+  'unknown-member',
+  'name-taken',
+  'replaced',
+  'outdated',
+  'wrong-peer',
+  'duplicate',
+  'broken',
+  'silent',
+  'greeting-timeout',
+  'self',
+]
+
+/** Skips fields that are absent, such as those of the disk on a node that runs in memory. */
+export function addStatsMetrics(set: MetricSet, stats: Fields): void {
+  for (const { name, type, field, fieldUnit, deprecatedName, help } of STATS_METRICS) {
+    const value = field.split('.').reduce<unknown>((inner, key) => fieldsOf(inner)[key], stats)
+    if (type === 'histogram') {
+      if (isLatencyFigures(value)) set.histogram(name, help, [{ labels: {}, figures: value }])
+    } else if (typeof value === 'number' || typeof value === 'boolean') {
+      set[type](name, help, fieldUnit === 'ms' ? Number(value) / 1000 : Number(value))
+      if (deprecatedName !== undefined) addDeprecated(set, deprecatedName, name, Number(value))
+    }
+  }
+  if (stats['traffic'] === undefined) return
+  const traffic = fieldsOf(stats['traffic'])
+  addFrames(set, traffic, 'frames', 'quorate_link_frames_total', 'Frames exchanged with peers.')
+  addFrames(set, traffic, 'bytes', 'quorate_link_bytes_total', 'Bytes exchanged with peers.')
+  addCloses(set, fieldsOf(traffic['closed']))
+}
+
+function addFrames(set: MetricSet, traffic: Fields, unit: 'frames' | 'bytes', name: string, help: string): void {
+  const samples: Sample[] = []
+  for (const direction of ['sent', 'received']) {
+    const byType = fieldsOf(traffic[direction])
+    for (const type of new Set([...RELEASED_FRAME_TYPES, ...Object.keys(byType)])) {
+      const value = Number(fieldsOf(byType[type])[unit] ?? 0)
+      samples.push([{ direction, type }, value])
+      if (type in byType && RELEASED_FRAME_TYPES.includes(type))
+        addDeprecated(set, `quorate_traffic_${direction}_${type.replace('.', '_')}_${unit}`, name, value)
+    }
+  }
+  set.counter(name, help, samples)
+}
+
+function addCloses(set: MetricSet, byReason: Fields): void {
+  const name = 'quorate_link_closes_total'
+  const samples: Sample[] = []
+  for (const reason of new Set([...RELEASED_CLOSE_REASONS, ...Object.keys(byReason)])) {
+    const value = Number(byReason[reason] ?? 0)
+    samples.push([{ reason }, value])
+    if (reason in byReason && RELEASED_CLOSE_REASONS.includes(reason))
+      addDeprecated(set, `quorate_traffic_closed_${reason.replaceAll('-', '_')}`, name, value)
+  }
+  set.counter(name, 'Peer links that were closed.', samples)
+}
+
+function addDeprecated(set: MetricSet, name: string, replacement: string, value: number): void {
+  set.gauge(name, `Deprecated: use ${replacement}.`, value)
+}
+
+function fieldsOf(value: unknown): Fields {
+  return typeof value === 'object' && value !== null ? (value as Fields) : {}
+}
+
+function isLatencyFigures(value: unknown): value is LatencyFigures {
+  const { bounds, counts } = fieldsOf(value)
+  return Array.isArray(bounds) && Array.isArray(counts)
+}
