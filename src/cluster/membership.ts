@@ -26,6 +26,10 @@ export interface MembershipParts extends Hearing, EntryParts, Pick<Known, 'isOut
   readonly onChange: (before: MemberTable | null) => void
   /** Nothing of a client's is under way here, and nothing is kept for others: this node may leave. */
   readonly isFree: () => boolean
+  /** This node forms a cluster, or joins one under a new name. */
+  readonly onFirstEntry: () => void
+  /** A linked peer has a table that does not merge with this node's. */
+  readonly onForeignTable: (peer: string, table: MemberTable) => void
 }
 
 const TABLE = 'members'
@@ -83,6 +87,7 @@ export class Membership {
     // Another table may have come while a new storage was written down.
     const merged = this.#table ? this.#table.merge(table) : table
     if (merged === 'foreign-cluster') return
+    if (before === undefined) this.#parts.onFirstEntry()
     this.#noteTraits(before)
     this.#keep(merged)
   }
@@ -216,7 +221,8 @@ export class Membership {
     // He may have agreed on what the others have gone on from since. What becomes of him he hears from them.
     if (this.#table.transitions.isTakenOut(from)) return
     const merged = this.#table.merge(theirs.table)
-    if (merged !== 'foreign-cluster' && merged !== this.#table) this.#keep(merged)
+    if (merged === 'foreign-cluster') this.#parts.onForeignTable(from, theirs.table)
+    else if (merged !== this.#table) this.#keep(merged)
   }
 
   #hear(author: Identity, view: FoundingView): void {

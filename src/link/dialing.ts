@@ -5,13 +5,13 @@
 import type { Clock, Timer } from '../ports/clock.ts'
 import type { Random } from '../ports/random.ts'
 import { Backoff } from './backoff.ts'
+import { type JoinProblem, OWN_ADDRESS, UNRESOLVED } from './join-problems.ts'
 import type { LinkSettings } from './settings.ts'
 
 export type DialOutcome =
   | { readonly kind: 'open'; readonly found: string }
   | { readonly kind: 'self' }
-  /** `found`: another member answered there. */
-  | { readonly kind: 'failed'; readonly found: string | null }
+  | { readonly kind: 'failed'; readonly problem: JoinProblem | null }
 
 export interface DialingOptions {
   readonly clock: Clock
@@ -23,6 +23,8 @@ export interface DialingOptions {
   readonly members: () => Iterable<{ readonly name: string; readonly peerAddress: string }>
   readonly linked: (member: string) => boolean
   readonly dial: (address: string, expected: string | null) => Promise<DialOutcome>
+  /** Called again and again while a seed is misconfigured, or has had a problem for `settings.seedIntervalMs`. */
+  readonly onLastingProblem: (sentence: string, problem: JoinProblem) => void
 }
 
 /** Addresses remembered for a member that moves about; the table's comes first. */
@@ -47,10 +49,19 @@ interface Seed {
   notBefore: number
 }
 
+interface SeedProblem {
+  readonly sentence: string
+  readonly problem: JoinProblem
+  /** Monotonic time since which the address has had any problem. */
+  readonly since: number
+}
+
 export class Dialing {
   readonly #options: DialingOptions
   readonly #targets = new Map<string, Target>()
   readonly #seeds = new Map<string, Seed>()
+  /** By address, or by the seed as it was given where that does not resolve. */
+  readonly #problems = new Map<string, SeedProblem>()
   #timer: Timer | null = null
   #running = false
   #resolving = false
@@ -73,6 +84,12 @@ export class Dialing {
     this.#running = false
     this.#timer?.cancel()
     for (const target of this.#targets.values()) target.timer?.cancel()
+  }
+
+  /** What went wrong in the last attempt at each seed; misconfigurations first. */
+  get problems(): readonly string[] {
+    const rank = ({ problem }: SeedProblem): number => (problem.isMisconfigured ? 0 : 1)
+    return [...this.#problems.values()].sort((a, b) => rank(a) - rank(b)).map(({ sentence }) => sentence)
   }
 
   /** A member said where it can be reached. */
@@ -150,6 +167,7 @@ export class Dialing {
     // Side by side: a name whose server does not answer must not keep the others waiting.
     const done = await Promise.all(seeds.map((seed) => this.#walkSeed(seed, present)))
     for (const [address, seed] of this.#seeds) if (!present.has(address) && !seed.busy) this.#seeds.delete(address)
+    for (const address of this.#problems.keys()) if (!present.has(address)) this.#problems.delete(address)
     this.#resolving = false
     if (!this.#running) return
     const isComplete = done.every(Boolean)
@@ -168,15 +186,19 @@ export class Dialing {
     }
     const now = this.#options.clock.monotonic()
     let isComplete = addresses.length > 0
+    if (addresses.length === 0) {
+      present.add(seed)
+      this.#noteProblem(seed, seed, UNRESOLVED)
+    }
     for (const address of addresses) {
       present.add(address)
-      if (!this.#trySeed(address, now)) isComplete = false
+      if (!this.#trySeed(seed, address, now)) isComplete = false
     }
     return isComplete
   }
 
   /** True when nothing need be done about this address. */
-  #trySeed(address: string, now: number): boolean {
+  #trySeed(given: string, address: string, now: number): boolean {
     const { linked, settings, random } = this.#options
     let seed = this.#seeds.get(address)
     if (seed === undefined) {
@@ -186,12 +208,16 @@ export class Dialing {
     }
     const recent = now - seed.seenAt < KNOWN_SEED_MS
     if (seed.owner === null ? recent : seed.owner !== undefined && linked(seed.owner)) return true
-    for (const [member, target] of this.#targets) if (target.addresses.includes(address) && linked(member)) return true
-    if (!seed.busy && now >= seed.notBefore) void this.#dialSeed(address, seed)
+    for (const [member, target] of this.#targets) {
+      if (!target.addresses.includes(address) || !linked(member)) continue
+      this.#problems.delete(address)
+      return true
+    }
+    if (!seed.busy && now >= seed.notBefore) void this.#dialSeed(given, address, seed)
     return false
   }
 
-  async #dialSeed(address: string, seed: Seed): Promise<void> {
+  async #dialSeed(given: string, address: string, seed: Seed): Promise<void> {
     seed.busy = true
     const outcome = await this.#options.dial(address, null)
     seed.busy = false
@@ -201,5 +227,18 @@ export class Dialing {
     if (outcome.kind !== 'failed') seed.backoff.reset()
     if (outcome.kind === 'open') this.#remember(outcome.found, address)
     seed.notBefore = now + seed.backoff.nextMs()
+    // A list of all nodes, or a name for all of them, rightly includes this one.
+    const isOnlySelf = outcome.kind === 'self' && this.#seeds.size === 1 && this.#options.seeds.length === 1
+    this.#noteProblem(given, address, outcome.kind === 'failed' ? outcome.problem : isOnlySelf ? OWN_ADDRESS : null)
+  }
+
+  #noteProblem(given: string, address: string, problem: JoinProblem | null): void {
+    if (problem === null) return void this.#problems.delete(address)
+    const { clock, settings, onLastingProblem } = this.#options
+    const now = clock.monotonic()
+    const since = this.#problems.get(address)?.since ?? now
+    const sentence = `--join ${given}${given === address ? '' : ` (${address})`} ${problem.text}`
+    this.#problems.set(address, { sentence, problem, since })
+    if (problem.isMisconfigured || now - since >= settings.seedIntervalMs) onLastingProblem(sentence, problem)
   }
 }

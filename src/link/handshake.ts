@@ -13,18 +13,36 @@ export type HandshakeStep =
   | { readonly step: 'prove'; readonly proof: ProofFrame }
   | { readonly step: 'greeted'; readonly hello: HelloFrame }
   | { readonly step: 'refuse'; readonly reason: GoodbyeFrame['reason']; readonly detail: string }
+  /** The peer is of another cluster and has proven the secret. */
+  | { readonly step: 'foreign'; readonly hello: HelloFrame }
   /** The other end is this very process: an address of ours. */
   | { readonly step: 'self' }
-  /** Another process ran under this name and on this storage before: it is to say so. */
+  /** It is the peer's turn: to prove the secret, or to say that it ran under this name and on this storage before. */
   | { readonly step: 'wait' }
+
+/**
+ * A peer sends no proof once it sees another cluster id. To authenticate a peer of another cluster, this side leaves the id out of its
+ * hello and withholds its own proof, so the peer proves the secret and never admits this node.
+ *
+ * - `open`: the hello is sent at once, as it is.
+ * - `anonymous`: it is sent at once, without the id.
+ * - `deferred`: it is sent after the peer's, and without the id if that is of another cluster. Only acceptors defer, or both would wait.
+ */
+export type Opening = 'open' | 'anonymous' | 'deferred'
+
+export const SECRETS_DIFFER = 'the secrets differ; --secret must be the same on all nodes'
+export const CLUSTER_IDS_DIFFER = 'the cluster ids differ'
 
 /** The lowest version that this one still speaks. */
 const VERSION_LEAST = 8
 
 export class Handshake {
-  readonly helloBytes: Uint8Array
   readonly #role: Role
   readonly hello: HelloFrame
+  readonly #send: (hello: HelloFrame, bytes: Uint8Array) => void
+  /** This side's hello as it was sent; null until then. */
+  #sent: Uint8Array | null = null
+  #isAnonymous = false
   readonly #expected: string | null
   readonly #secrets: readonly string[]
   #peer: HelloFrame | null = null
@@ -32,12 +50,30 @@ export class Handshake {
   #isProven = false
 
   /** `expected`: the member that this connection was opened for. The first secret proves, any of them is accepted. */
-  constructor(role: Role, hello: HelloFrame, expected: string | null, secrets: readonly string[]) {
+  constructor(
+    role: Role,
+    hello: HelloFrame,
+    expected: string | null,
+    secrets: readonly string[],
+    send: (hello: HelloFrame, bytes: Uint8Array) => void,
+  ) {
     this.#role = role
     this.hello = hello
     this.#expected = expected
     this.#secrets = secrets
-    this.helloBytes = encodeFrame(hello)
+    this.#send = send
+  }
+
+  begin(opening: Opening): void {
+    if (opening !== 'deferred') this.#sayHello(opening === 'anonymous')
+  }
+
+  #sayHello(isAnonymous: boolean): Uint8Array {
+    const hello = isAnonymous ? { ...this.hello, clusterId: null } : this.hello
+    this.#isAnonymous = isAnonymous
+    this.#sent = encodeFrame(hello)
+    this.#send(hello, this.#sent)
+    return this.#sent
   }
 
   /** The peer's hello, not yet proven. */
@@ -59,6 +95,7 @@ export class Handshake {
   #receiveHello(hello: HelloFrame, body: Uint8Array): HandshakeStep {
     this.#peer = hello
     const mine = this.hello
+    const sent = this.#sent ?? this.#sayHello(isForeign(hello, mine))
     if (Buffer.compare(hello.nonce, mine.nonce) === 0) {
       return { step: 'refuse', reason: 'protocol', detail: 'my own nonce came back' }
     }
@@ -66,20 +103,29 @@ export class Handshake {
       return { step: 'refuse', reason: 'protocol', detail: `version ${hello.version} is no longer spoken` }
     }
     if (hello.clusterName !== mine.clusterName) {
-      return { step: 'refuse', reason: 'wrong-cluster', detail: 'the cluster names differ' }
+      return { step: 'refuse', reason: 'wrong-cluster', detail: clusterNamesDiffer(mine, hello) }
     }
-    if (hello.clusterId !== null && mine.clusterId !== null && hello.clusterId !== mine.clusterId) {
-      return { step: 'refuse', reason: 'wrong-cluster', detail: 'the cluster ids differ' }
-    }
-    this.#transcript = this.#role === 'initiator' ? join(this.helloBytes, body) : join(body, this.helloBytes)
+    this.#transcript = this.#role === 'initiator' ? join(sent, body) : join(body, sent)
+    if (isForeign(hello, mine))
+      return this.#isAnonymous
+        ? { step: 'wait' }
+        : { step: 'refuse', reason: 'wrong-cluster', detail: CLUSTER_IDS_DIFFER }
+    if (this.#isAnonymous) return { step: 'refuse', reason: 'closing', detail: 'another peer was expected here' }
     const proof = this.#secrets[0] === undefined ? new Uint8Array(0) : this.#prove(this.#secrets[0], this.#role)
     return { step: 'prove', proof: { type: 'proof', proof } }
   }
 
   #receiveProof(frame: ProofFrame, hello: HelloFrame): HandshakeStep {
-    if (!this.#proven(frame.proof)) return { step: 'refuse', reason: 'bad-secret', detail: 'the secrets differ' }
-    this.#isProven = true
+    if (!this.#proven(frame.proof)) return { step: 'refuse', reason: 'bad-secret', detail: SECRETS_DIFFER }
     const mine = this.hello
+    if (this.#isAnonymous) {
+      // A caller that asks for another name has reached a reused address.
+      const isForThisNode = hello.to === null || hello.to === mine.name
+      return isForThisNode
+        ? { step: 'foreign', hello }
+        : { step: 'refuse', reason: 'wrong-cluster', detail: CLUSTER_IDS_DIFFER }
+    }
+    this.#isProven = true
     if (hello.name === mine.name && hello.storage === mine.storage) {
       if (incarnationOf(hello) === incarnationOf(mine)) return { step: 'self' }
       return isLater(hello, mine) ? twin(hello) : { step: 'wait' }
@@ -142,6 +188,22 @@ export function connectionNumberOf(hello: HelloFrame): number {
 /** Which run of the peer's process this hello is from. */
 export function incarnationOf(hello: HelloFrame): string {
   return Buffer.from(hello.nonce.subarray(0, INCARNATION_BYTES)).toString('hex')
+}
+
+/** Whether two hellos are of different clusters that have the same name. */
+function isForeign(hello: HelloFrame, mine: HelloFrame): boolean {
+  const areFormed = hello.clusterId !== null && mine.clusterId !== null
+  return areFormed && hello.clusterId !== mine.clusterId && hello.clusterName === mine.clusterName
+}
+
+export function clusterNamesDiffer(...sides: readonly Pick<HelloFrame, 'name' | 'clusterName'>[]): string {
+  const names = sides.map(({ name, clusterName }) => `${printable(name, 63)} has "${printable(clusterName, 63)}"`)
+  return `the cluster names differ (${names.join(', ')}); --cluster must be the same on all nodes`
+}
+
+/** Text from an unauthenticated peer, made safe for logs and terminals. */
+export function printable(text: string, lengthMax: number): string {
+  return text.slice(0, lengthMax).replaceAll(/[\p{C}\p{Zl}\p{Zp}]/gu, '?')
 }
 
 function twin(hello: HelloFrame): HandshakeStep {

@@ -6,13 +6,16 @@ import { QuorateError } from '../errors.ts'
 import type { Connection, Listener, Transport } from '../ports/transport.ts'
 import type { Clock, Timer } from '../ports/clock.ts'
 import type { Random } from '../ports/random.ts'
+import { NAME_BYTES_MAX } from '../protocol/fields.ts'
 import type { GoodbyeFrame, HelloFrame, Request } from '../protocol/messages.ts'
 import type { Logger } from '../telemetry/log.ts'
 import { LinkCounters } from './counters.ts'
 import { Dialing } from './dialing.ts'
 import type { DialOutcome } from './dialing.ts'
-import { FRESH_BYTES, incarnationOf, isLater, newIncarnation, nonceOf } from './handshake.ts'
+import { FRESH_BYTES, incarnationOf, isLater, newIncarnation, nonceOf, printable } from './handshake.ts'
+import type { Opening } from './handshake.ts'
 import { Impairment } from './impairment.ts'
+import { connectProblem, handshakeProblem } from './join-problems.ts'
 import { afterMicrotasks } from './outbox.ts'
 import type { Schedule } from './outbox.ts'
 import { PeerLink } from './peer-link.ts'
@@ -117,6 +120,11 @@ export class PeerLinks implements Peers {
       members: hooks.members,
       linked: (member) => this.#links.has(member),
       dial: (address, expected) => this.#dial(address, expected),
+      onLastingProblem: (problem, { isMisconfigured }) => {
+        // To a member, a seed that is down is routine.
+        const matters = isMisconfigured || hooks.localHello().clusterId === null
+        if (matters && this.#refusals.isDue(problem)) logger.warn({}, problem)
+      },
     })
   }
 
@@ -168,6 +176,11 @@ export class PeerLinks implements Peers {
     if (this.#closed) done(new QuorateError('closed', 'this node is shutting down'))
     else if (link === undefined) done(new QuorateError('unreachable', `no link to ${member}`))
     else link.ask(request, options, done)
+  }
+
+  /** Why addresses given to --join lead to no member, in sentences; misconfigurations first. */
+  get joinProblems(): readonly string[] {
+    return this.#dialing.problems
   }
 
   /** Who has a link now. */
@@ -264,33 +277,42 @@ export class PeerLinks implements Peers {
       return
     }
     this.#greetings++
-    this.#add(connection, 'acceptor', null, () => {
+    const opening = this.#environment.hooks.foreignPeers?.mustAuthenticate ? 'deferred' : 'open'
+    this.#add(connection, 'acceptor', null, opening, () => {
       this.#greetings--
     })
   }
 
-  async #dial(address: string, expected: string | null): Promise<DialOutcome> {
+  async #dial(address: string, expected: string | null, opening: Opening = 'open'): Promise<DialOutcome> {
     this.counters.dials++
-    const { settings, logger } = this.#environment
+    const { settings, logger, hooks } = this.#environment
     let connection: Connection
     try {
       connection = await this.#transport.connect(address, settings.connectTimeoutMs)
     } catch (error) {
       logger.debug({ address, member: expected, error: String(error) }, 'peer not reached')
-      return { kind: 'failed', found: null }
+      return { kind: 'failed', problem: connectProblem(error) }
     }
     if (this.#closed) {
       connection.close()
-      return { kind: 'failed', found: null }
+      return { kind: 'failed', problem: null }
     }
     return new Promise((resolve) => {
-      this.#add(connection, 'initiator', expected, (link, reason) => {
+      this.#add(connection, 'initiator', expected, opening, (link, reason) => {
         const found = link.claimed?.name ?? null
         if (reason === 'self') resolve({ kind: 'self' })
         else if (link.isOpen && found !== null) resolve({ kind: 'open', found })
-        else resolve({ kind: 'failed', found: reason === 'wrong-peer' ? found : null })
+        else if (opening === 'open' && reason === 'wrong-cluster' && this.#isToBeAuthenticated(link.claimed))
+          resolve(this.#dial(address, null, 'anonymous'))
+        else resolve({ kind: 'failed', problem: handshakeProblem(reason, hooks.localHello(), link.claimed) })
       })
     })
+  }
+
+  /** Whether to call a peer of another cluster again, so that it proves the secret. */
+  #isToBeAuthenticated(hello: HelloFrame | null): boolean {
+    const { foreignPeers, localHello } = this.#environment.hooks
+    return !this.#closed && hello?.clusterName === localHello().clusterName && foreignPeers?.mustAuthenticate === true
   }
 
   /** `settled` runs once: when the link opens, or when it closes without having opened. */
@@ -298,6 +320,7 @@ export class PeerLinks implements Peers {
     connection: Connection,
     role: 'initiator' | 'acceptor',
     expected: string | null,
+    opening: Opening,
     settled: (link: PeerLink, reason: CloseReason | null) => void,
   ): void {
     let pending = true
@@ -312,7 +335,7 @@ export class PeerLinks implements Peers {
       to: expected,
       nonce: nonceOf(this.#incarnation, this.#nextConnection++, this.#environment.random.bytes(FRESH_BYTES)),
     }
-    const link = new PeerLink(this.#environment, connection, role, expected, hello, {
+    const link = new PeerLink(this.#environment, connection, role, expected, hello, opening, {
       onOpen: (opened) => {
         settle(opened, null)
         this.#opened(opened)
@@ -365,7 +388,7 @@ export class PeerLinks implements Peers {
 
   #refused(link: PeerLink, reason: GoodbyeFrame['reason'], detail: string): void {
     const { logger, hooks } = this.#environment
-    const peer = link.claimed?.name ?? null
+    const peer = link.claimed && printable(link.claimed.name, NAME_BYTES_MAX)
     // Both ends greet first, so which of them refuses is a matter of chance: where we were sent to, it is all the same.
     const isOurs = link.role === 'initiator' && (reason === 'wrong-cluster' || reason === 'bad-secret')
     if (isOurs) hooks.onGoodbye(peer, reason, detail)

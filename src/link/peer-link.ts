@@ -6,10 +6,11 @@ import { QuorateError } from '../errors.ts'
 import type { Timer } from '../ports/clock.ts'
 import type { Connection } from '../ports/transport.ts'
 import { decodeFrame, encodeFrame } from '../protocol/codec.ts'
+import { DETAIL_BYTES_MAX, NAME_BYTES_MAX } from '../protocol/fields.ts'
 import type { Frame, GoodbyeFrame, HelloFrame, Request, RequestFrame } from '../protocol/messages.ts'
 import { FrameReader, HEAD_BYTES } from './framing.ts'
-import { Handshake } from './handshake.ts'
-import type { Role } from './handshake.ts'
+import { CLUSTER_IDS_DIFFER, Handshake, printable } from './handshake.ts'
+import type { Opening, Role } from './handshake.ts'
 import { Heartbeats } from './heartbeats.ts'
 import { InFlight } from './in-flight.ts'
 import { Outbox } from './outbox.ts'
@@ -66,6 +67,7 @@ export class PeerLink {
     role: Role,
     expected: string | null,
     hello: HelloFrame,
+    opening: Opening,
     events: LinkEvents,
   ) {
     const { clock, settings } = environment
@@ -73,7 +75,10 @@ export class PeerLink {
     this.#environment = environment
     this.#connection = connection
     this.#events = events
-    this.#handshake = new Handshake(role, hello, expected, environment.secrets)
+    this.#handshake = new Handshake(role, hello, expected, environment.secrets, (sent, bytes) => {
+      environment.counters.countSent(sent, bytes.length)
+      this.#outbox.push(bytes)
+    })
     this.#outbox = new Outbox(connection, environment.schedule, settings.partBytes)
     this.#reader = new FrameReader(settings.greetingBytesMax)
     this.requests = new InFlight(clock, environment.counters)
@@ -98,8 +103,7 @@ export class PeerLink {
       this.#adjustReading()
     }
     connection.onClose = () => this.#end('broken', false)
-    environment.counters.countSent(hello, this.#handshake.helloBytes.length)
-    this.#outbox.push(this.#handshake.helloBytes)
+    this.#handshake.begin(opening)
   }
 
   /** The admitted peer's hello; null before. */
@@ -271,6 +275,10 @@ export class PeerLink {
       case 'refuse':
         this.#events.onRefused(this, next.reason, next.detail)
         return this.close(next.reason, next.detail)
+      case 'foreign':
+        this.#events.onRefused(this, 'wrong-cluster', CLUSTER_IDS_DIFFER)
+        this.close('wrong-cluster', CLUSTER_IDS_DIFFER)
+        return this.#environment.hooks.foreignPeers?.onAuthenticated(next.hello)
       case 'self':
         return this.#end('self', false)
       case 'wait':
@@ -350,7 +358,7 @@ export class PeerLink {
     const peer = this.#peer?.name ?? this.#handshake.claimed?.name ?? null
     logger.debug({ peer, remote: this.remote, reason: frame.reason, detail: frame.detail }, 'peer said goodbye')
     if (this.#handshake.isProven || SAID_BY_STRANGERS.has(frame.reason))
-      hooks.onGoodbye(peer, frame.reason, frame.detail)
+      hooks.onGoodbye(peer && printable(peer, NAME_BYTES_MAX), frame.reason, printable(frame.detail, DETAIL_BYTES_MAX))
     this.#end(frame.reason, true)
   }
 

@@ -97,6 +97,16 @@ export type Admission =
   | { readonly accept: true }
   | { readonly accept: false; readonly reason: GoodbyeFrame['reason']; readonly detail: string }
 
+/**
+ * Peers with this node's cluster name but another cluster id. They are never linked, and normally refused before either side proves
+ * the secret.
+ */
+export interface ForeignPeers {
+  /** Whether such a peer is to prove the secret before it is refused. */
+  readonly mustAuthenticate: boolean
+  onAuthenticated(hello: HelloFrame): void
+}
+
 /** What the rooms above decide and want to know. All are called synchronously and must not throw. */
 export interface LinkHooks {
   readonly localHello: () => LocalHello
@@ -104,6 +114,7 @@ export interface LinkHooks {
   readonly admit: (hello: HelloFrame) => Admission
   /** An admitted peer's hello. */
   readonly onHello: (hello: HelloFrame) => void
+  readonly foreignPeers?: ForeignPeers
   /** The peer closed the link and said why; `peer` is null when it never said who it is. */
   readonly onGoodbye: (peer: string | null, reason: GoodbyeFrame['reason'], detail: string) => void
   readonly handler: RequestHandler

@@ -15,6 +15,7 @@ import type { NodeOptions } from './options.ts'
 import { type Lifecycle, openRooms, type Rooms, TIME_AHEAD_BOUNDS } from './rooms.ts'
 
 const SHUTTING_DOWN = 'this node is shutting down'
+const JOIN_PROBLEMS_SHOWN_MAX = 3
 
 export class NodeLife {
   readonly background: Background
@@ -65,6 +66,7 @@ export class NodeLife {
       logger.info({ keys, hints, tornBytes, elapsedMs: Math.round(elapsedMs) }, what)
     }
     this.#mustGoOn()
+    rooms.lostCluster.load()
     rooms.membership.load()
     await rooms.links.start()
     await rooms.membership.entry?.start()
@@ -73,7 +75,7 @@ export class NodeLife {
     for (let isTaught = false; !membership.belongs;) {
       this.#mustGoOn()
       isTaught ||= await this.#learnPlacements(rooms)
-      const { waitingFor } = membership
+      const waitingFor = this.#waitingFor
       // Whoever starts a node that nobody answers must see why it does not get ready.
       if (waitingFor !== null && waitingFor !== told)
         logger.info({ join: this.#options.join }, `waiting: ${waitingFor}`)
@@ -90,6 +92,7 @@ export class NodeLife {
     const settledAt = startedAt + TIME_AHEAD_BOUNDS * timings.clockBoundMs
     if (!storage.recovery.isNew && clock.monotonic() < settledAt) await sleep(clock, settledAt - clock.monotonic())
     while (membership.isContested && !this.#failure) await sleep(clock, timings.heartbeatMs / 5)
+    for (; rooms.lostCluster.reason !== null; this.#mustGoOn()) await sleep(clock, timings.heartbeatMs)
     this.#mustGoOn()
     this.#state = 'serving'
     rooms.healer.begin(this.background)
@@ -216,13 +219,23 @@ export class NodeLife {
   whyNotServing(): string | null {
     if (this.#failure) return this.#failure.message
     if (this.#state === 'draining' || this.#state === 'stopped') return SHUTTING_DOWN
+    if (this.#rooms?.lostCluster.reason) return this.#rooms.lostCluster.reason
     if (this.#rooms?.membership.table?.transitions.isLeaving(this.#options.name))
       return 'this node is leaving the cluster'
     if (this.#isOusted) return 'another node runs under this name'
-    if (this.#state === 'starting') return this.#rooms?.membership.waitingFor ?? 'starting'
+    if (this.#state === 'starting') return this.#waitingFor ?? 'starting'
     if (this.clockWatch.isOff)
       return `this node's clock is ${Math.round(this.clockWatch.offsetMs)} ms away from its peers'`
     return null
+  }
+
+  /** What keeps this node from being a member, with what is wrong with its --join addresses until it has found a cluster. */
+  get #waitingFor(): string | null {
+    if (!this.#rooms) return null
+    const { membership, links } = this.#rooms
+    const { waitingFor } = membership
+    if (waitingFor === null || membership.terms !== null) return waitingFor
+    return [waitingFor, ...links.joinProblems.slice(0, JOIN_PROBLEMS_SHOWN_MAX)].join('; ')
   }
 
   readiness(): Readiness {

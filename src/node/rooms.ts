@@ -13,6 +13,7 @@ import { Corrector } from '../cluster/corrector.ts'
 import { DiskAges } from '../cluster/disk-ages.ts'
 import { FEATURE_LEVEL, FeatureLevels } from '../cluster/feature-levels.ts'
 import { Gossip } from '../cluster/gossip.ts'
+import { LostCluster } from '../cluster/lost-cluster.ts'
 import { Membership } from '../cluster/membership.ts'
 import { Reachability } from '../cluster/reachability.ts'
 import { DotMint } from '../coordinator/dot-mint.ts'
@@ -62,6 +63,7 @@ export interface Rooms {
   readonly storage: Storage
   readonly membership: Membership
   readonly featureLevels: FeatureLevels
+  readonly lostCluster: LostCluster
   readonly buckets: BucketRegistry
   readonly corrector: Corrector
   readonly gossip: Gossip
@@ -157,6 +159,16 @@ export async function openRooms(options: NodeOptions, life: Lifecycle): Promise<
   const seldom = new Seldom(() => clock.monotonic())
   const ownLevel = options.featureLevel ?? FEATURE_LEVEL
   const featureLevels = new FeatureLevels({ storage, self: name, ownLevel, table: () => membership.table })
+  const lostCluster: LostCluster = new LostCluster({
+    storage,
+    logger,
+    self: name,
+    clusterName,
+    table: () => membership.table,
+    nowMs: () => clock.now(),
+    closeLinks: () => life.background.own(links.close()),
+    onFatal: (error) => life.fail(error),
+  })
 
   const links = new PeerLinks({
     clock,
@@ -193,6 +205,7 @@ export async function openRooms(options: NodeOptions, life: Lifecycle): Promise<
         featureLevels.observe(hello)
         membership.onHello(hello)
       },
+      foreignPeers: lostCluster,
       onGoodbye: (peer, reason, detail) => {
         // A copy of this node's directory takes this one for the copy. Members know better whom they hear; but who is only starting gives way.
         if (reason === 'name-taken' && peer === name && links.members.length > 0 && life.serving()) return
@@ -266,6 +279,8 @@ export async function openRooms(options: NodeOptions, life: Lifecycle): Promise<
     },
     isFree: () => life.inFlight() + writes.count + storage.hints.count === 0,
     onFatal: (error) => life.fail(error),
+    onFirstEntry: () => lostCluster.noteEntry(),
+    onForeignTable: (peer, table) => lostCluster.consider(peer, table),
     onNewStorage: () => filling.begin(identity.slice(0, 8)),
     becomeAnother: async () => void (await newIdentity(storage, options)),
   })
@@ -446,6 +461,7 @@ export async function openRooms(options: NodeOptions, life: Lifecycle): Promise<
     storage,
     membership,
     featureLevels,
+    lostCluster,
     buckets,
     corrector,
     gossip,

@@ -34,6 +34,8 @@ function membershipOf(self: Identity, storage: Storage, parts: Partial<Membershi
     isOutdated: () => false,
     onChange: () => {},
     isFree: () => true,
+    onFirstEntry: () => {},
+    onForeignTable: () => {},
     onFatal: (error) => {
       throw error
     },

@@ -17,6 +17,7 @@ class Seeker {
   constructor(seeds: readonly string[]) {
     const { clock } = new SimulatedProcess(this.time, 'me')
     this.dialing = new Dialing({
+      onLastingProblem: () => {},
       clock,
       random: new SeededRandom(1),
       settings: DEFAULT_LINK_SETTINGS,
@@ -31,7 +32,7 @@ class Seeker {
       linked: (member) => this.linked.has(member),
       dial: (address): Promise<DialOutcome> => {
         const found = this.nodes.get(address)
-        if (found === undefined) return Promise.resolve({ kind: 'failed', found: null })
+        if (found === undefined) return Promise.resolve({ kind: 'failed', problem: null })
         this.linked.add(found)
         this.dialing.learn(found, `${found}:7481`)
         return Promise.resolve({ kind: 'open', found })

@@ -52,6 +52,8 @@ function storageOf({ time, random }: SimulatedCluster, { name, disk }: Host): Pr
 function keep(storage: Storage, self: Identity, table: MemberTable): void {
   const nobody = (): null => null
   const membership = new Membership({
+    onFirstEntry: () => {},
+    onForeignTable: () => {},
     ...{ storage, self, terms: table.terms, logger: SILENT_LOGGER, expect: null, silenceMs: 0, gatherMs: 0 },
     monotonic: () => 0,
     heard: nobody,

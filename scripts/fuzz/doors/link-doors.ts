@@ -99,7 +99,7 @@ function meet(bytes: Buffer, greets: boolean): Met {
       members: () => [],
     },
   }
-  const link = new PeerLink(environment, connection, 'acceptor', null, hello('me', 1), {
+  const link = new PeerLink(environment, connection, 'acceptor', null, hello('me', 1), 'open', {
     onOpen: () => {},
     onRefused: () => {},
     onClosed: (_link, reason) => (closed = reason),
