@@ -13,7 +13,7 @@ import type { Storage } from '../storage/storage.ts'
  * while `FeatureLevels.cluster` has reached the new level.
  *
  * - 0: advertises no level.
- * - 1: advertises its level.
+ * - 1: advertises its level, and accepts frames that hold the siblings of more than three replicas.
  */
 export const FEATURE_LEVEL = 1
 

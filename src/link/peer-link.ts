@@ -16,6 +16,7 @@ import { InFlight } from './in-flight.ts'
 import { Outbox } from './outbox.ts'
 import type { AnswerTo, RequestHandler, RequestOptions } from './peers.ts'
 import { Serving } from './serving.ts'
+import { SendLimits } from './send-limits.ts'
 import type { LinkEnvironment } from './settings.ts'
 
 export type CloseReason = GoodbyeFrame['reason'] | 'broken' | 'silent' | 'greeting-timeout' | 'self'
@@ -45,6 +46,7 @@ export class PeerLink {
   readonly #events: LinkEvents
   readonly #handshake: Handshake
   readonly #outbox: Outbox
+  readonly #limits: SendLimits
   readonly #reader: FrameReader
   #stage: Stage = 'greeting'
   /** In monotonic time; Infinity: not yet. */
@@ -80,6 +82,7 @@ export class PeerLink {
       this.#outbox.push(bytes)
     })
     this.#outbox = new Outbox(connection, environment.schedule, settings.partBytes)
+    this.#limits = new SendLimits(settings)
     this.#reader = new FrameReader(settings.greetingBytesMax)
     this.requests = new InFlight(clock, environment.counters)
     this.#serving = new Serving(
@@ -179,8 +182,7 @@ export class PeerLink {
     const id = this.requests.nextId()
     const frame: RequestFrame = { type: 'request', id, budgetMs: Math.max(0, budgetMs), time, trace, request }
     const pending = this.#outbox.pendingBytes
-    const { frameBytesMax, pendingBytesMax } = this.#environment.settings
-    const bytesMax = pending === 0 ? frameBytesMax : Math.min(frameBytesMax, pendingBytesMax - pending)
+    const bytesMax = this.#limits.requestBytesMax(pending)
     let said: boolean
     try {
       said = this.#say(frame, bytesMax)
@@ -250,7 +252,7 @@ export class PeerLink {
         counters.countReceived(frame, reader.to - reader.from + HEAD_BYTES)
         if (this.#stage === 'greeting') this.#greet(frame, reader.bytes.subarray(reader.from, reader.to))
         else this.#accept(frame)
-        if (this.inbound >= settings.inboundMax || onWire + this.#outbox.unwrittenBytes > settings.pendingBytesMax)
+        if (this.inbound >= settings.inboundMax || onWire + this.#outbox.unwrittenBytes > this.#limits.pendingBytesMax)
           this.#adjustReading()
       }
     } catch (error) {
@@ -297,7 +299,8 @@ export class PeerLink {
     const verdict = hooks.admit(hello)
     if (!verdict.accept) return this.close(verdict.reason, verdict.detail)
     this.#stage = 'admitted'
-    this.#reader.setLimit(settings.frameBytesMax)
+    this.#reader.setLimit(settings.oversizeFrameBytesMax)
+    this.#limits.setPeerLevel(hello.featureLevel ?? 0)
     hooks.onHello(hello)
     if (this.#is('closed')) return
     // The first heartbeat tells the peer that it is admitted.
@@ -363,13 +366,14 @@ export class PeerLink {
   }
 
   /** False when the frame is too large; then nothing was said, nor when it throws `protocol` since the peer could not read it. */
-  #say(frame: Frame, bytesMax: number = this.#environment.settings.frameBytesMax): boolean {
+  #say(frame: Frame, bytesMax: number = this.#limits.frameBytesMax): boolean {
     const { counters, impairment } = this.#environment
     const length =
       impairment.active && this.#peer !== null
         ? this.#sayImpaired(this.#peer.name, frame, bytesMax)
         : this.#outbox.say(frame, bytesMax)
     if (length > bytesMax) return false
+    this.#limits.noteQueued(length)
     counters.countSent(frame, length + HEAD_BYTES)
     return true
   }
@@ -394,11 +398,13 @@ export class PeerLink {
     const { settings } = this.#environment
     if (this.#stage === 'closed') return
     const pending = this.#outbox.pendingBytes
+    this.#limits.notePending(pending)
+    const { pendingBytesMax } = this.#limits
     if (!this.#paused) {
-      if (this.inbound < settings.inboundMax && pending <= settings.pendingBytesMax) return
+      if (this.inbound < settings.inboundMax && pending <= pendingBytesMax) return
       this.#paused = true
       this.#connection.pause()
-    } else if (this.inbound <= settings.inboundMax * RESUMED_AT && pending <= settings.pendingBytesMax * RESUMED_AT) {
+    } else if (this.inbound <= settings.inboundMax * RESUMED_AT && pending <= pendingBytesMax * RESUMED_AT) {
       this.#paused = false
       this.#heartbeats.heard()
       this.#connection.resume()

@@ -3,7 +3,7 @@
 
 import type { Clock } from '../ports/clock.ts'
 import type { Random } from '../ports/random.ts'
-import { GROWTH_MAX } from '../protocol/bounds.ts'
+import { GROWTH_MAX, UNION_REPLICAS_MAX } from '../protocol/bounds.ts'
 import type { GoodbyeFrame, HelloFrame } from '../protocol/messages.ts'
 import type { Logger } from '../telemetry/log.ts'
 import type { LinkCounters } from './counters.ts'
@@ -31,7 +31,10 @@ export interface LinkSettings {
   readonly inboundMax: number
   /** Bytes said and not yet on the wire, per link; beyond it requests are refused and reading stops. */
   readonly pendingBytesMax: number
+  /** The largest ordinary frame. */
   readonly frameBytesMax: number
+  /** The largest frame of all. One frame above `frameBytesMax` at a time may wait in a link's queue on top of `pendingBytesMax`. */
+  readonly oversizeFrameBytesMax: number
   /** Larger frames leave in parts of so many bytes, so that others need not wait for them. */
   readonly partBytes: number
   /** The larger of hello and proof; strangers get no more memory. */
@@ -54,26 +57,40 @@ export const DEFAULT_LINK_SETTINGS: LinkSettings = {
   inboundMax: 4096,
   pendingBytesMax: 32 * 1024 * 1024,
   frameBytesMax: 24 * 1024 * 1024,
+  oversizeFrameBytesMax: 24 * 1024 * 1024,
   partBytes: 128 * 1024,
   greetingBytesMax: 1024 * 1024,
   greetingsMax: 64,
   seedIntervalMs: 5000,
 }
 
-const HOMES = 3
+/** The replication factor that ordinary frames, and with them the queue of each link, are sized for. */
+const ORDINARY_REPLICAS = 3
+/** For the keys, contexts and metadata of the siblings on so many replicas. */
+const MARGIN_BYTES = 4 * 1024 * 1024
+
+/** Peers below this feature level close the link on a frame larger than `frameBytesMax`. */
+export const OVERSIZE_FRAMES_LEVEL = 1
+
+type FrameBounds = Pick<LinkSettings, 'frameBytesMax' | 'oversizeFrameBytesMax' | 'pendingBytesMax'>
 
 /**
- * Frames that hold the union of what the homes of a key may hold of it when each holds something else: a view travels whole or not at
- * all. Equal on both ends of a link, or what one sends the other refuses.
+ * A key's state travels in one frame, so a frame must hold the union of its replicas' siblings when all of them differ. With the
+ * largest sibling limit that is 1940 MiB, below the 2 GiB that a frame's length can express. Both ends of a link need the same bounds.
  */
-export function frameBounds(siblingBytesMax: number): Pick<LinkSettings, 'frameBytesMax' | 'pendingBytesMax'> {
+export function frameBounds(siblingBytesMax: number): FrameBounds {
   const { frameBytesMax, pendingBytesMax } = DEFAULT_LINK_SETTINGS
-  const more = Math.max(0, HOMES * GROWTH_MAX * siblingBytesMax + MARGIN_BYTES - frameBytesMax)
-  return { frameBytesMax: frameBytesMax + more, pendingBytesMax: pendingBytesMax + more }
+  const unionBytes = (replicas: number): number =>
+    Math.max(
+      frameBytesMax,
+      replicas * GROWTH_MAX * siblingBytesMax + Math.ceil(replicas / ORDINARY_REPLICAS) * MARGIN_BYTES,
+    )
+  return {
+    frameBytesMax: unionBytes(ORDINARY_REPLICAS),
+    oversizeFrameBytesMax: unionBytes(UNION_REPLICAS_MAX),
+    pendingBytesMax: unionBytes(ORDINARY_REPLICAS) + pendingBytesMax - frameBytesMax,
+  }
 }
-
-/** Names, contexts and metadata of the siblings. */
-const MARGIN_BYTES = 4 * 1024 * 1024
 
 /** Frames below both this and `partBytes` always leave whole and in order: from this size on a value stays where it is. */
 const LARGE_BYTES_MIN = 64 * 1024
@@ -85,8 +102,10 @@ const LOST_MAX = 1024
  * So many requests of a peer may be missing while later ones are here: only a large frame is ever overtaken, and at any time those that
  * wait have room in the peer's queue together.
  */
-export function overtakenMax({ frameBytesMax, pendingBytesMax, partBytes }: LinkSettings): number {
-  const bytesMax = Math.max(frameBytesMax, pendingBytesMax)
+export function overtakenMax(settings: LinkSettings): number {
+  const { frameBytesMax, oversizeFrameBytesMax, pendingBytesMax, partBytes } = settings
+  const oversizeBytes = oversizeFrameBytesMax > frameBytesMax ? oversizeFrameBytesMax : 0
+  const bytesMax = Math.max(frameBytesMax, pendingBytesMax) + oversizeBytes
   return LOST_MAX + Math.ceil(bytesMax / Math.min(partBytes, LARGE_BYTES_MIN))
 }
 

@@ -3,10 +3,13 @@
 // arrays get through, none deeper than DEPTH_MAX, and every length lies inside the frame.
 
 import { isUtf8 } from 'node:buffer'
+import { REPLICAS_MAX } from '../core/ring/partition.ts'
 import { QuorateError } from '../errors.ts'
 
 /** What hints may make of one key at a home, in what a client may leave there: the replica sees to it, frames are made for it. */
 export const GROWTH_MAX = 4
+/** The largest frame holds the siblings of so many replicas. */
+export const UNION_REPLICAS_MAX: number = REPLICAS_MAX
 
 export const DEPTH_MAX = 8
 /** Items of all arrays together; a decoded array slot costs eight bytes. */

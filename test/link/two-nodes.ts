@@ -17,6 +17,7 @@ export interface NodeOptions {
   readonly clusterId?: string | null
   readonly clusterName?: string
   readonly software?: string
+  readonly featureLevel?: number
   readonly storage?: string
   /** What it calls itself, where that is not the name of its host. */
   readonly calledAs?: string
@@ -87,6 +88,7 @@ export class World {
           clusterId: options.clusterId ?? null,
           clusterName: options.clusterName ?? 'test',
           table: new Uint8Array(0),
+          featureLevel: options.featureLevel ?? 0,
           ...(options.software !== undefined && { software: options.software }),
         }),
         admit: options.admit ?? (() => ({ accept: true })),

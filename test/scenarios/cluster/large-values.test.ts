@@ -2,6 +2,7 @@
 
 import { describe, expect, test } from 'vitest'
 import { frameBounds } from '../../../src/link/settings.ts'
+import { PART } from '../../../src/protocol/messages.ts'
 import { MIB, Story } from './story.ts'
 
 describe('large values', () => {
@@ -45,9 +46,11 @@ describe('large values', () => {
     expect(await story.shows(r0, { r: 3 })).toEqual([...waiting, 'resolved'])
   })
 
-  test('frames hold what three homes may hold of a key', () => {
+  test('ordinary frames hold the siblings of three replicas, oversize frames those of fifteen', () => {
     expect(frameBounds(1).frameBytesMax).toBe(24 * MIB)
     expect(frameBounds(4 * MIB).frameBytesMax).toBe((12 * 4 + 4) * MIB)
+    expect(frameBounds(4 * MIB).oversizeFrameBytesMax).toBe((60 * 4 + 20) * MIB)
+    expect(frameBounds(32 * MIB).oversizeFrameBytesMax).toBeLessThan(PART)
     expect(frameBounds(32 * MIB).pendingBytesMax).toBeGreaterThan(frameBounds(32 * MIB).frameBytesMax)
   })
 })

@@ -1,0 +1,48 @@
+// How large a frame, and the queue of frames, may be on one link. The queue is sized for ordinary frames, so that a slow peer holds
+// little memory. An oversize frame (a key's siblings from more than three replicas) is counted on top: otherwise it would block all
+// other requests, and two of them in opposite directions would stop both ends from reading.
+// Invariant: at most one oversize frame is counted on top, and none is sent to a peer that would close the link over it.
+
+import { type LinkSettings, OVERSIZE_FRAMES_LEVEL } from './settings.ts'
+
+export class SendLimits {
+  readonly #settings: LinkSettings
+  /** The largest frame that the peer accepts. */
+  frameBytesMax: number
+  /** The size of the oversize frame in the queue; 0: none. */
+  #oversizeBytes = 0
+
+  constructor(settings: LinkSettings) {
+    this.#settings = settings
+    this.frameBytesMax = settings.frameBytesMax
+  }
+
+  /** Beyond it requests are refused and the link stops reading. */
+  get pendingBytesMax(): number {
+    return this.#settings.pendingBytesMax + this.#oversizeBytes
+  }
+
+  setPeerLevel(featureLevel: number): void {
+    if (featureLevel >= OVERSIZE_FRAMES_LEVEL) this.frameBytesMax = this.#settings.oversizeFrameBytesMax
+  }
+
+  /** The largest request that may join a queue of so many bytes. */
+  requestBytesMax(pendingBytes: number): number {
+    this.notePending(pendingBytes)
+    if (this.#isShort(pendingBytes)) return this.frameBytesMax
+    return Math.min(this.#settings.frameBytesMax, this.pendingBytesMax - pendingBytes)
+  }
+
+  noteQueued(frameBytes: number): void {
+    if (frameBytes > this.#settings.frameBytesMax) this.#oversizeBytes = Math.max(this.#oversizeBytes, frameBytes)
+  }
+
+  notePending(pendingBytes: number): void {
+    if (this.#isShort(pendingBytes)) this.#oversizeBytes = 0
+  }
+
+  /** Whether any ordinary frame still fits into the queue. */
+  #isShort(pendingBytes: number): boolean {
+    return pendingBytes <= Math.max(0, this.#settings.pendingBytesMax - this.#settings.frameBytesMax)
+  }
+}
