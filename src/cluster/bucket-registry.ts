@@ -41,8 +41,16 @@ import {
   TABLE,
 } from './bucket-messages.ts'
 
+interface BucketState {
+  readonly settings: BucketSettings
+  readonly configured: boolean
+}
+
+type Precondition = (current: BucketState) => boolean
+
 export type BucketChange =
   | { readonly type: 'ok'; readonly settings: BucketSettings }
+  | { readonly type: 'precondition-failed'; readonly current: BucketState }
   | { readonly type: 'bucket-fixed'; readonly property: string }
   | { readonly type: 'members-unreachable'; readonly members: readonly string[] }
 
@@ -237,9 +245,12 @@ export class BucketRegistry {
   }
 
   /** Where several settle one bucket at once each steps back, and comes again at a moment of its own. */
-  async change(bucket: string, changes: Partial<BucketSettings>): Promise<BucketChange> {
+  async change(bucket: string, changes: Partial<BucketSettings>, precondition?: Precondition): Promise<BucketChange> {
     const { clock, self } = this.#parts
     for (let attempt = 1; ; attempt++) {
+      // Checked before every attempt: a change that lost to a concurrent one must not be made again on top of it.
+      const current = { settings: this.#settledOf(bucket).settings, configured: this.#table.has(bucket) }
+      if (precondition?.(current) === false) return { type: 'precondition-failed', current }
       const outcome = await this.#change(bucket, changes)
       if (outcome.type !== 'being-settled') return outcome
       if (attempt === ATTEMPTS_MAX) return { type: 'members-unreachable', members: outcome.by }

@@ -217,13 +217,13 @@ export class KeyCoordinator {
     context: CausalContext,
     arrivedAt: HybridTime,
     tag: Tag | null = null,
-    ttlMs?: number,
+    ttlMs?: number | null,
   ): Attempt {
     const { clock, clockBoundMs, hybrid, mint, random } = this.#parts
     const { ttlSeconds, ttlJitter } = plan.settings
     const byDefault =
       ttlSeconds === null ? null : ttlSeconds * 1000 * (1 - ttlJitter * (ttlJitter > 0 ? random.next() : 0))
-    const lifetimeMs = content === null ? null : (ttlMs ?? byDefault)
+    const lifetimeMs = content === null ? null : ttlMs === undefined ? byDefault : ttlMs
     const isLater = arrivedAt > Math.max(context.stamp, tag?.basis ?? 0)
     const stamp = isLater ? arrivedAt : hybrid.tick(clock.now(), context.stamp, clockBoundMs)
     const deadlineMs =

@@ -34,8 +34,8 @@ export interface PutOptions extends KeyOptions {
   readonly content: Content
   readonly context?: CausalContext | 'latest'
   readonly precondition?: Precondition
-  /** Relative expiry, milliseconds; absent: the bucket's. */
-  readonly ttlMs?: number
+  /** Relative expiry, milliseconds; null: none; absent: the bucket's. */
+  readonly ttlMs?: number | null
   readonly idempotencyKey?: string
   readonly returnRepresentation?: boolean
 }

@@ -3,7 +3,7 @@
 
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import { pipeline, Readable } from 'node:stream'
+import { pipeline } from 'node:stream'
 import swagger from '@fastify/swagger'
 import { fastify, type FastifyBaseLogger, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { NodeApi } from '../node/api.ts'
@@ -16,6 +16,7 @@ import { Coalesced } from './coalesced.ts'
 import { endUnread } from './connections.ts'
 import { watchEventLoop } from './event-loop-watch.ts'
 import { noRoom, problemOfError } from './failures.ts'
+import { takeJsonBody } from './json-body.ts'
 import { KeyExchange, noStore } from './key-exchange.ts'
 import { KeyFront } from './key-front.ts'
 import { isKeyTarget, KEY_ROUTE, namesOfTarget, normalTarget } from './key-target.ts'
@@ -33,6 +34,7 @@ import { processRoutes } from './routes/process.ts'
 import { ProblemJson } from './schemas.ts'
 import { compileValidator } from './validation.ts'
 import { ValueRequest } from './value-request.ts'
+import { quoted } from './wording.ts'
 
 export interface HttpAppOptions {
   readonly node: NodeApi
@@ -133,7 +135,7 @@ export async function buildFrontedApp(options: HttpAppOptions): Promise<HttpApp>
       // What cannot be read may be about a key.
       const receiptOf = (url: string | null): string | null =>
         url === null || isKeyTarget(normalTarget(url)) ? emptyReceipt(node) : null
-      const status = answerParserError(error, socket, receiptOf)
+      const status = answerParserError(error, socket, limits, receiptOf)
       if (status !== null) countUnmatched(status)
     },
     http: {
@@ -185,10 +187,13 @@ export async function buildFrontedApp(options: HttpAppOptions): Promise<HttpApp>
     const methods = allow.methodsOf(pathOf(request))
     const problem: Problem =
       methods.length === 0
-        ? { code: 'unknown-route', detail: 'see /openapi.json for the routes; a / in a key is %2F' }
+        ? {
+            code: 'unknown-route',
+            detail: `no route has the path ${quoted(pathOf(request))}; keys are at /v1/kv/{bucket}/{key} (a / in a key is %2F), and /openapi.json lists all routes`,
+          }
         : {
             code: 'method-not-allowed',
-            detail: `this route has ${methods.join(', ')}`,
+            detail: `${request.method} is not allowed on this route; use one of: ${methods.join(', ')}`,
             headers: { allow: methods.join(', ') },
           }
     countUnmatched(PROBLEMS[problem.code].status)
@@ -223,7 +228,11 @@ export async function buildFrontedApp(options: HttpAppOptions): Promise<HttpApp>
         version: node.version,
         description:
           'A leaderless, Dynamo-style quorum key-value store. Errors are RFC 9457 problems; answers under /v1 carry `Cache-Control: no-store`.',
+        license: { name: 'MIT', identifier: 'MIT' },
       },
+      servers: [{ url: '/', description: 'The node that serves this document. Every node serves the whole API.' }],
+      // No route needs credentials.
+      security: [],
     },
     refResolver: {
       buildLocalReference: (json, _base, _fragment, i) =>
@@ -296,23 +305,4 @@ function pathOf(request: FastifyRequest): string {
 function takeAnyBody(app: FastifyInstance): void {
   app.removeAllContentTypeParsers()
   app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, done) => done(null, body))
-}
-
-/** JSON only, without prototypes: fastify's own parser refuses `__proto__` and `constructor.prototype`. */
-function takeJsonBody(app: FastifyInstance): void {
-  // A request without a body has no stream that would end (see `optimizeEmptyRequests`), and fastify waits for one if there is a type.
-  app.addHook('preParsing', ({ headers }, _reply, payload, done) => {
-    const isEmpty = headers['content-length'] === undefined && headers['transfer-encoding'] === undefined
-    done(null, isEmpty && headers['content-type'] !== undefined ? Readable.from([]) : payload)
-  })
-  app.removeAllContentTypeParsers()
-  const parseJson = app.getDefaultJsonParser('error', 'error')
-  app.addContentTypeParser('application/json', { parseAs: 'string' }, (request, body, done) => {
-    // Nothing is of any type: whoever needs a body says so by its schema.
-    if (body === '') done(null, null)
-    else void parseJson(request, body.toString(), done)
-  })
-  app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, done) => {
-    done(body.length === 0 ? null : new Refusal('unsupported-media-type', 'send application/json'), null)
-  })
 }

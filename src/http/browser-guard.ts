@@ -13,16 +13,13 @@ import { Refusal } from './problems.ts'
 import { quoted } from './wording.ts'
 
 export class BrowserGuard {
-  readonly #names: readonly string[] | null
+  readonly #names: ReadonlySet<string> | null
   /** Nearly every request has the Host of the one before. */
   #lastAllowedHost = ''
 
-  /**
-   * `allowedHosts`: the names, besides `localhost` and IP addresses, under which a browser may reach the node. `*.example.com`
-   * covers subdomains and `*` every name. Null: Host is not checked.
-   */
+  /** `allowedHosts`: the names, besides `localhost` and IP addresses, that a browser may use. Null: Host is not checked. */
   constructor(allowedHosts: readonly string[] | null) {
-    this.#names = allowedHosts === null ? null : ['localhost', '*.localhost', ...allowedHosts.map(hostName)]
+    this.#names = allowedHosts === null ? null : new Set(['localhost', ...allowedHosts.map(hostName)])
   }
 
   refusalOf({ method, headers }: IncomingMessage): Refusal | null {
@@ -40,14 +37,10 @@ export class BrowserGuard {
   #isAllowedHost(host: string): boolean {
     if (this.#names === null || host === this.#lastAllowedHost) return true
     const name = hostName(host)
-    const isAllowed = isIP(name) !== 0 || this.#names.some((allowed) => matches(allowed, name))
+    const isAllowed = isIP(name) !== 0 || this.#names.has(name) || name.endsWith('.localhost')
     if (isAllowed) this.#lastAllowedHost = host
     return isAllowed
   }
-}
-
-function matches(pattern: string, name: string): boolean {
-  return pattern === name || pattern === '*' || (pattern.startsWith('*.') && name.endsWith(pattern.slice(1)))
 }
 
 /** In lower case, without port, brackets or final dot. */

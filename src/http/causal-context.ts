@@ -20,7 +20,7 @@ export function openToken(node: NodeApi, bucket: string, key: string, token: str
   if (context === null) {
     throw new Refusal(
       'bad-context',
-      'Quorate-Context must be what an answer on this very key carried, unaltered, at most 4 KiB',
+      'Quorate-Context is altered, or belongs to another key or cluster; send the one from a response for this key unchanged (`latest` works on PUT and DELETE only)',
     )
   }
   return context

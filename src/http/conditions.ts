@@ -2,6 +2,7 @@
 // keys. Invariant: a malformed tag list is an error, a malformed date is no date (section 13.1.3).
 
 import type { IncomingHttpHeaders } from 'node:http'
+import { quoted } from './wording.ts'
 
 export interface EntityTag {
   readonly weak: boolean
@@ -22,6 +23,38 @@ export function parseEntityTags(text: string): readonly EntityTag[] | '*' | null
     if (match[2] !== undefined) tags.push({ weak: match[1] !== undefined, tag: match[2] })
   }
   return tags.length > 0 ? tags : null
+}
+
+export const ENTITY_TAGS_WANTED = '* or entity tags in double quotes, as in the ETag header'
+
+/** Which of If-Match and If-None-Match is malformed, and how. One of them is. */
+export function whyMalformed(headers: IncomingHttpHeaders): string {
+  const name = parseEntityTags(headers['if-match'] ?? '*') === null ? 'if-match' : 'if-none-match'
+  return `${name} must be ${ENTITY_TAGS_WANTED} (got ${quoted(headers[name])})`
+}
+
+const ABSENT = { key: 'the key has no live value', bucket: 'the bucket is not configured' }
+const PRESENT = { key: 'the key already has a value', bucket: 'the bucket is already configured' }
+
+/** Why a request's preconditions failed. `etag` is the current one; null if the key or bucket does not exist. */
+export function whyPreconditionFailed(
+  headers: IncomingHttpHeaders,
+  subject: 'key' | 'bucket',
+  etag: string | null,
+  isWrite: boolean,
+): string {
+  const tags = parseEntityTags(headers['if-match'] ?? '')
+  if (tags === null) {
+    return isWrite
+      ? `If-None-Match: * failed: ${PRESENT[subject]}`
+      : `the ${subject} was written after the date in If-Unmodified-Since`
+  }
+  if (isWrite && headers['if-none-match'] !== undefined)
+    return 'If-Match and If-None-Match: * cannot both hold; send only one of them'
+  if (etag === null || tags === '*') return `If-Match failed: ${ABSENT[subject]}`
+  if (tags.every(({ weak }) => weak) || tags.some(({ weak, tag }) => weak && tag === etag))
+    return 'If-Match has a weak entity tag (W/"…"), which never matches. A compressing proxy may have added the W/; send the tag without it'
+  return `If-Match does not name the current ETag of the ${subject}; read it again and retry`
 }
 
 const IMF = /^[A-Z][a-z]{2}, \d{2} [A-Z][a-z]{2} \d{4} \d{2}:\d{2}:\d{2} GMT$/

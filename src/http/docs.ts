@@ -46,6 +46,7 @@ const PROBLEM_HEADERS: Readonly<Record<number, readonly AnswerHeader[]>> = {
 export const COMMON_PROBLEMS: readonly ProblemCode[] = [
   'bad-request',
   'bad-url',
+  'bad-header',
   'cross-origin',
   'host-not-allowed',
   'unknown-route',
@@ -82,6 +83,8 @@ export type AnswerHeader =
   | 'Retry-After'
   | 'Allow'
   | 'Accept-Encoding'
+  | 'X-Content-Type-Options'
+  | 'Content-Security-Policy'
 
 const ALL: Readonly<Record<AnswerHeader, HeaderDoc>> = {
   'Quorate-Receipt': text(
@@ -93,12 +96,14 @@ const ALL: Readonly<Record<AnswerHeader, HeaderDoc>> = {
   'Quorate-Expires': text('RFC 3339 time from which on the version is gone.'),
   'Quorate-Explain': text('List (RFC 9651, at most 4 KiB) of each replica’s answer, with ?explain=1.'),
   'Quorate-Meta-*': text('Each as it was stored with the value.'),
-  ETag: text('Names the set of live versions.'),
+  ETag: text('Names the live versions of a key, or the settings of a bucket.'),
   'Last-Modified': text('HTTP date of the latest version.'),
   'Preference-Applied': text('`return=representation` where it was asked for.'),
   'Retry-After': count('Seconds. Only where nothing was applied and another try may fare better.'),
   Allow: text('The methods that the route has.'),
   'Accept-Encoding': text('`identity`, after a Content-Encoding that is not.'),
+  'X-Content-Type-Options': text('`nosniff`.'),
+  'Content-Security-Policy': text('A sandbox, so that a stored page runs no scripts on the node’s origin.'),
 }
 
 export function headerDocs(...names: readonly AnswerHeader[]): Readonly<Record<string, HeaderDoc>> {

@@ -1,14 +1,17 @@
 // The one place where outcomes and coded errors of the rooms below become problems. Decides codes, fields and Retry-After; knows
 // nothing of requests. Invariant: Retry-After is given only where nothing was applied.
 
+import type { IncomingHttpHeaders } from 'node:http'
 import type { Failure, ListOutcome } from '../coordinator/operations.ts'
 import type { BucketOutcome, MembersOutcome } from '../node/api.ts'
 import { type ErrorCode, QuorateError } from '../errors.ts'
+import { whyPreconditionFailed } from './conditions.ts'
 import { type Problem, type ProblemCode, Refusal } from './problems.ts'
+import { quoted } from './wording.ts'
 
 const RETRY: Readonly<Record<string, string>> = { 'retry-after': '1' }
 
-export function problemOfFailure(failure: Failure): Problem {
+export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders): Problem {
   switch (failure.type) {
     case 'bad-quorum':
       return { code: 'bad-quorum', detail: failure.detail }
@@ -36,13 +39,20 @@ export function problemOfFailure(failure: Failure): Problem {
     case 'precondition-failed':
       return {
         code: 'precondition-failed',
-        detail: failure.etag === null ? 'there is no live value now' : 'the key holds something else now',
+        detail: whyPreconditionFailed(headers, 'key', failure.etag, true),
         ...(failure.etag !== null && { headers: { etag: `"${failure.etag}"` } }),
       }
     case 'too-many-siblings':
-      return { code: 'too-many-siblings', detail: 'read the key, merge its siblings and write with their context' }
+      return {
+        code: 'too-many-siblings',
+        detail:
+          'this write would exceed the limit on siblings of one key; read the key, merge its siblings and write with their context',
+      }
     case 'idempotency-mismatch':
-      return { code: 'idempotency-mismatch', detail: 'another body was sent under this Idempotency-Key before' }
+      return {
+        code: 'idempotency-mismatch',
+        detail: 'this Idempotency-Key was already used with another body; use a new one for a new write',
+      }
     case 'context-too-large':
       return {
         code: 'context-too-large',
@@ -73,7 +83,8 @@ export function problemOfListing(outcome: Exclude<ListOutcome, { readonly type: 
     case 'bad-cursor':
       return {
         code: 'bad-cursor',
-        detail: 'cursors are opaque and belong to the listing that gave them: the same bucket and prefix',
+        detail:
+          'the cursor is altered, or comes from a listing of another bucket or prefix; send it unchanged with the same bucket and prefix',
       }
     case 'bad-quorum':
       return { code: 'bad-quorum', detail: outcome.detail }
@@ -91,12 +102,14 @@ export function problemOfListing(outcome: Exclude<ListOutcome, { readonly type: 
   }
 }
 
-export function problemOfBucket(outcome: Exclude<BucketOutcome, { readonly type: 'ok' }>): Problem {
+export function problemOfBucket(
+  outcome: Exclude<BucketOutcome, { readonly type: 'ok' | 'precondition-failed' }>,
+): Problem {
   switch (outcome.type) {
     case 'bucket-fixed':
       return {
         code: 'bucket-fixed',
-        detail: `${outcome.property} is settled: the bucket is configured or holds keys`,
+        detail: `${outcome.property} cannot change once a bucket is configured or holds keys; use a new bucket`,
         fields: { property: outcome.property },
       }
     case 'members-unreachable':
@@ -114,15 +127,18 @@ export function problemOfBucket(outcome: Exclude<BucketOutcome, { readonly type:
 export function problemOfMembers(outcome: Exclude<MembersOutcome, { readonly type: 'ok' }>): Problem {
   switch (outcome.type) {
     case 'unknown-member':
-      return { code: 'unknown-member', detail: `${outcome.name} is no member` }
+      return unknownMember(outcome.name)
     case 'bad-change':
-      return { code: 'bad-body', detail: `${outcome.name}: not what a member, its zone or its heir can be called` }
+      return {
+        code: 'bad-body',
+        detail: `the change of ${quoted(outcome.name)} is not valid: a member needs a valid name, zone and weight, and cannot replace itself`,
+      }
     case 'quorum-at-risk': {
       const { partitions, stays } = outcome
       const why =
         stays === null
-          ? `${partitions} partitions would lack too many of their homes`
-          : `too few would be left without ${stays}`
+          ? `${partitions} partitions would lose their quorum of primary replicas`
+          : `too few members would be left without ${stays}`
       return {
         code: 'quorum-at-risk',
         detail: `${why}; members that are dead for good are removed with "force": true (--force), as long as one is left`,
@@ -132,6 +148,13 @@ export function problemOfMembers(outcome: Exclude<MembersOutcome, { readonly typ
     case 'not-serving':
       return notReady(outcome.detail)
   }
+}
+
+export function unknownMember(name: string): Refusal {
+  return new Refusal(
+    'unknown-member',
+    `${quoted(name)} is not a member of this cluster; GET /v1/cluster lists the members`,
+  )
 }
 
 export function notReady(reason: string): Problem {
@@ -145,7 +168,8 @@ export function tooManyConnections(connectionsMax: number): Problem {
 
 /** For a value, while others take all the room that there is. */
 export function noRoom(): Refusal {
-  const detail = 'more values are on their way than this node has room for; nothing was written'
+  const detail =
+    'this node is already receiving as many bytes of values as it can buffer; nothing was written, so retry'
   return new Refusal('overloaded', detail, { headers: RETRY })
 }
 

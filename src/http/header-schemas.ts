@@ -19,30 +19,42 @@ export type HeaderName =
   | 'prefer'
   | 'traceparent'
 
-const LEVEL = '^(?:one|quorum|all|-?[0-9]{1,15})$'
 const TAGS = '^(?:\\*|[\\t ,]*(?:W/)?"[^"]*"[\\s\\S]*)$'
 
+export type OptionName = 'r' | 'w' | 'sloppy' | 'timeout' | 'ttl'
+
+/** Each is a query parameter of this name and a header `Quorate-<name>`. `option-values.ts` has their spellings. */
+export const OPTIONS: Readonly<Record<OptionName, TOptional<TString>>> = {
+  r: option('Replicas that must answer a read: 1..N, `one`, `quorum` or `all`, in any case. Default: the bucket’s.'),
+  w: option(
+    'Replicas that must acknowledge a write: 1..N, `one`, `quorum` or `all`, in any case. Default: the bucket’s.',
+  ),
+  sloppy: option(
+    'Whether fallbacks may replace unreachable primary replicas: `true`, `1`, `?1`, or `false`, `0`, `?0`. Default: the bucket’s.',
+  ),
+  timeout: option(
+    `Time for the whole operation: milliseconds, or a number with a unit (\`500ms\`, \`2s\`); 1..${OPERATION_TIMEOUT_MS_MAX} ms. Default: ${OPERATION_TIMEOUT_MS}.`,
+  ),
+  ttl: option(
+    `Time until the value expires: seconds, or a number with a unit (\`500ms\`, \`60s\`, \`5m\`, \`1h\`, \`7d\`); from 1 ms to ${TTL_SECONDS_MAX} s. \`none\`: no expiry. Default: the bucket’s.`,
+  ),
+}
+
+function option(description: string): TOptional<TString> {
+  return Type.Optional(
+    Type.String({ description: `${description} If given as both header and query parameter, the two must agree.` }),
+  )
+}
+
 export const HEADERS: Readonly<Record<HeaderName, TOptional<TString>>> = {
-  'quorate-r': header(LEVEL, 'Replicas that must answer a read: 1..N, `one`, `quorum`, `all`. Default: the bucket’s.'),
-  'quorate-w': header(
-    LEVEL,
-    'Replicas that must acknowledge a write: 1..N, `one`, `quorum`, `all`. Default: the bucket’s.',
-  ),
-  'quorate-sloppy': header(
-    '^\\?[01]$',
-    '`?1`: healthy fallbacks may stand in for unreachable home replicas; `?0`: they may not.',
-  ),
-  'quorate-timeout': header(
-    '^[1-9][0-9]{0,4}$',
-    `Milliseconds for the whole operation, 1..${OPERATION_TIMEOUT_MS_MAX}. Default: ${OPERATION_TIMEOUT_MS}.`,
-  ),
+  'quorate-r': OPTIONS.r,
+  'quorate-w': OPTIONS.w,
+  'quorate-sloppy': OPTIONS.sloppy,
+  'quorate-timeout': OPTIONS.timeout,
+  'quorate-ttl': OPTIONS.ttl,
   'quorate-context': header(
     '^[A-Za-z0-9_-]{1,4096}$',
     'The causal context of an earlier answer on this key. On PUT and DELETE: what this write supersedes, or `latest`. On GET and HEAD: what the answer must include.',
-  ),
-  'quorate-ttl': header(
-    '^[0-9]{1,12}(?:\\.[0-9]{1,3})?$',
-    `Seconds until the version expires, more than 0, at most ${TTL_SECONDS_MAX}; three decimals.`,
   ),
   'idempotency-key': header(
     '^(?:[!#-+\\--\\[\\]-~]+|"(?:[ !#-\\[\\]-~]|\\\\["\\\\])+")$',

@@ -4,11 +4,12 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import { type HeaderList, writeAnswer } from './answer.ts'
 import { problemBody, PROBLEM_TYPE, PROBLEMS, type Problem } from './problems.ts'
+import type { OptionQuery } from './request-headers.ts'
 
 const NO_BYTES: Uint8Array = Buffer.alloc(0)
 
-export interface KeyQueryShape {
-  readonly explain?: '0' | '1'
+export interface KeyQueryShape extends OptionQuery {
+  readonly explain?: string
   readonly sibling?: string
 }
 

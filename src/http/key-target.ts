@@ -36,7 +36,10 @@ function checkName(what: string, name: string, bytesMax: number): string {
 function checkLength(what: string, name: string, bytesMax: number): string {
   // A character is three bytes of UTF-8 at most (a surrogate pair: four), so most names need no counting.
   if (name.length * 3 > bytesMax && Buffer.byteLength(name) > bytesMax) {
-    throw new Refusal('key-too-long', `a ${what} has at most ${bytesMax} bytes of UTF-8`)
+    throw new Refusal(
+      'key-too-long',
+      `a ${what} has at most ${bytesMax} bytes of UTF-8 (got ${Buffer.byteLength(name)})`,
+    )
   }
   return name
 }

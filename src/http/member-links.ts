@@ -4,6 +4,7 @@
 import { Agent } from 'undici'
 import type { DevLinks, NodeApi } from '../node/api.ts'
 import { Refusal } from './problems.ts'
+import { quoted } from './wording.ts'
 
 /** A request with it is for the one node that it reaches: `?1`. */
 export const FORWARDED = 'quorate-forwarded'
@@ -13,8 +14,13 @@ const TOLD_WITHIN_MS = 1000
 export function checkPairs({ cut }: DevLinks, members: readonly string[]): void {
   for (const pair of cut) {
     const stranger = pair.find((name) => !members.includes(name))
-    if (stranger !== undefined) throw new Refusal('bad-body', `cut: "${stranger}" is no member: ${members.join(', ')}`)
-    if (pair[0] === pair[1]) throw new Refusal('bad-body', `cut: "${pair[0]}" has no link to itself`)
+    if (stranger !== undefined)
+      throw new Refusal(
+        'bad-body',
+        `cut names ${quoted(stranger)}, which is not a member; the members are: ${members.join(', ')}`,
+      )
+    if (pair[0] === pair[1])
+      throw new Refusal('bad-body', `cut names ${quoted(pair[0])} twice; a link joins two different members`)
   }
 }
 

@@ -5,21 +5,31 @@
 import { IncomingMessage, type ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { currentOf, endUnread, latestOf } from './connections.ts'
+import type { HttpLimits } from './limits.ts'
 import { problemBody, PROBLEM_TYPE, PROBLEMS, type Problem } from './problems.ts'
 
-function problemOfParserError(code: string | undefined): Problem {
+function problemOfParserError(error: Error, limits: HttpLimits): Problem {
+  const code: unknown = Reflect.get(error, 'code')
   switch (code) {
     case 'HPE_HEADER_OVERFLOW':
-      return { code: 'headers-too-large', detail: 'the request line and headers are longer than this node reads' }
-    case 'ERR_HTTP_REQUEST_TIMEOUT':
-      return { code: 'slow-request', detail: 'the request was not complete in time' }
-    case 'HPE_CHUNK_EXTENSIONS_OVERFLOW':
-      return { code: 'value-too-large', detail: 'chunk extensions are longer than this node reads' }
-    default:
       return {
-        code: 'bad-request',
-        detail: `not a well-formed HTTP/1.1 request${code === undefined ? '' : ` (${code})`}`,
+        code: 'headers-too-large',
+        detail: `the request line and headers exceed ${limits.headerBytesMax} bytes together`,
       }
+    case 'ERR_HTTP_REQUEST_TIMEOUT':
+      return {
+        code: 'slow-request',
+        detail: `the headers must arrive within ${limits.headersTimeoutMs} ms and the whole request within ${limits.requestTimeoutMs} ms; check that Content-Length matches the body`,
+      }
+    case 'HPE_CHUNK_EXTENSIONS_OVERFLOW':
+      return { code: 'value-too-large', detail: 'the chunk extensions are too long; send the chunks without them' }
+    default: {
+      const advice =
+        code === 'HPE_INVALID_URL' || code === 'HPE_INVALID_CONSTANT'
+          ? '; percent-encode spaces and characters outside ASCII in the URL'
+          : ''
+      return { code: 'bad-request', detail: `the request is not well-formed HTTP/1.1 (${error.message})${advice}` }
+    }
   }
 }
 
@@ -27,6 +37,7 @@ function problemOfParserError(code: string | undefined): Problem {
 export function answerParserError(
   error: Error,
   socket: Socket,
+  limits: HttpLimits,
   receiptOf: (url: string | null) => string | null,
 ): number | null {
   const code: unknown = Reflect.get(error, 'code')
@@ -47,7 +58,7 @@ export function answerParserError(
     socket.destroySoon()
     return null
   }
-  const problem = problemOfParserError(typeof code === 'string' ? code : undefined)
+  const problem = problemOfParserError(error, limits)
   const receipt = receiptOf(current?.req.url ?? null)
   socket.end(rawProblem(problem, receipt === null ? [] : [`Quorate-Receipt: ${receipt}`]), () => socket.destroySoon())
   return PROBLEMS[problem.code].status
@@ -65,7 +76,7 @@ export function answerConnect(socket: Socket): boolean {
   }
   const problem = {
     code: 'method-not-allowed',
-    detail: 'this server is no proxy: there is nothing to CONNECT to',
+    detail: 'CONNECT is not allowed: this server is not a proxy',
   } as const
   socket.end(rawProblem(problem, ['Allow: ']), () => socket.destroySoon())
   return true

@@ -13,20 +13,20 @@ export function problemOfFastifyError(error: unknown, bodyBytesMax: number): Pro
   const status: unknown = Reflect.get(error, 'statusCode')
   switch (code) {
     case 'FST_ERR_BAD_URL':
-      return { code: 'bad-url', detail: 'the path is not valid percent-encoded UTF-8' }
+      return { code: 'bad-url', detail: 'the path is not valid percent-encoded UTF-8; a literal % is %25' }
     case 'FST_ERR_MAX_PARAM_LENGTH':
       return { code: 'key-too-long', detail: 'a part of the path is too long' }
     case 'FST_ERR_CTP_BODY_TOO_LARGE':
-      return { code: 'value-too-large', detail: `the body is longer than ${bodyBytesMax} bytes` }
+      return {
+        code: 'value-too-large',
+        detail: `the body is longer than ${bodyBytesMax} bytes, this node's --value-bytes-max`,
+      }
     case 'FST_ERR_CTP_INVALID_MEDIA_TYPE':
-      return { code: 'unsupported-media-type', detail: 'send application/json' }
-    case 'FST_ERR_CTP_EMPTY_JSON_BODY':
-    case 'FST_ERR_CTP_INVALID_JSON_BODY':
-      return { code: 'bad-body', detail: 'the body is not JSON' }
+      return { code: 'unsupported-media-type', detail: 'Content-Type is malformed; send application/json' }
     default:
       // What is left with a 4xx came from reading the body: cut off, or not as long as announced.
       if (typeof status === 'number' && status >= 400 && status < 500)
-        return { code: 'bad-body', detail: error.message }
+        return { code: 'bad-body', detail: `the body could not be read: ${error.message}` }
       return null
   }
 }

@@ -1,48 +1,114 @@
-// Reads the headers of a request on a key into the options of an operation. Decides what is malformed (400, before anything is
-// tried) and what is ignored: headers of the Quorate- family that no route knows. Knows nothing of the outcome.
+// Reads the headers of a request, and the query parameters that stand for them, into the options of an operation. Whatever is
+// malformed is a 400 before anything is tried.
 
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Precondition } from '../coordinator/operations.ts'
 import type { Level } from '../core/membership/bucket-settings.ts'
-import { parseEntityTags } from './conditions.ts'
-import { type HeaderName, matchesSchema } from './header-schemas.ts'
+import { ENTITY_TAGS_WANTED, parseEntityTags } from './conditions.ts'
+import { type HeaderName, matchesSchema, type OptionName } from './header-schemas.ts'
 import { IDEMPOTENCY_KEY_MAX, OPERATION_TIMEOUT_MS, OPERATION_TIMEOUT_MS_MAX, TTL_SECONDS_MAX } from './limits.ts'
+import { BOOLEAN_SPELLINGS, parseBoolean, parseDurationMs, parseLevel } from './option-values.ts'
 import { Refusal } from './problems.ts'
 import { parseSfString } from './structured-fields.ts'
+import { quoted } from './wording.ts'
 
 const META_PREFIX = 'quorate-meta-'
 
-function badHeader(name: HeaderName, wanted: string): Refusal {
-  return new Refusal('bad-header', `${name}: ${wanted}`, { fields: { header: name } })
+export type OptionQuery = Readonly<Partial<Record<OptionName, string>>>
+
+const NO_QUERY: OptionQuery = {}
+
+function badHeader(name: HeaderName, wanted: string, given: unknown): Refusal {
+  return new Refusal('bad-header', `${name} must be ${wanted} (got ${quoted(given)})`, { fields: { header: name } })
 }
 
-/** The text of a header that matches its schema; undefined when it is absent. */
-function read(headers: IncomingHttpHeaders, name: HeaderName, wanted: string): string | undefined {
-  const text = headers[name]
-  if (text === undefined) return undefined
-  if (typeof text !== 'string' || !matchesSchema(name, text)) throw badHeader(name, wanted)
-  return text
+interface Option<T> {
+  readonly parameter: OptionName
+  readonly header: HeaderName
+  /** Completes "must be …". */
+  readonly wanted: string
+  /** Undefined: malformed or out of range. */
+  readonly parse: (text: string) => T | undefined
 }
 
-export function readLevel(headers: IncomingHttpHeaders, name: 'quorate-r' | 'quorate-w'): Level | undefined {
-  const text = read(headers, name, 'an integer within 1..N, or one, quorum, all')
-  if (text === undefined || text === 'one' || text === 'quorum' || text === 'all') return text
-  const level = Number(text)
-  if (level < 1) throw new Refusal('bad-quorum', `${name}: ${level} replicas; at least one must answer`)
+/** Undefined if neither the header nor the query parameter is given. */
+function readOption<T>(option: Option<T>, headers: IncomingHttpHeaders, query: OptionQuery): T | undefined {
+  const { parameter, header, wanted, parse } = option
+  const inHeader = headers[header]
+  const value = inHeader === undefined ? undefined : parse(String(inHeader))
+  if (inHeader !== undefined && value === undefined) throw badHeader(header, wanted, inHeader)
+  const inQuery = query[parameter]
+  if (inQuery === undefined) return value
+  const fromQuery = parse(inQuery)
+  if (fromQuery !== undefined && (value === undefined || value === fromQuery)) return fromQuery
+  const detail =
+    fromQuery === undefined
+      ? `${parameter} must be ${wanted} (got ${quoted(inQuery)})`
+      : `the query parameter ${parameter} (${quoted(inQuery)}) contradicts the header ${header} (${quoted(inHeader)}); send only one of them`
+  throw new Refusal('bad-query', detail, { fields: { parameter } })
+}
+
+const LEVEL = { wanted: 'a number of replicas from 1 to N, or one of: one, quorum, all', parse: parseLevel }
+const R: Option<Level> = { parameter: 'r', header: 'quorate-r', ...LEVEL }
+const W: Option<Level> = { parameter: 'w', header: 'quorate-w', ...LEVEL }
+
+export function readLevel(
+  headers: IncomingHttpHeaders,
+  name: 'quorate-r' | 'quorate-w',
+  query: OptionQuery = NO_QUERY,
+): Level | undefined {
+  const option = name === 'quorate-r' ? R : W
+  const level = readOption(option, headers, query)
+  if (typeof level === 'number' && level < 1)
+    throw new Refusal('bad-quorum', `${option.parameter} must be at least 1 replica (got ${level})`)
   return level
 }
 
-export function readTimeoutMs(headers: IncomingHttpHeaders): number {
-  if (headers['quorate-timeout'] === undefined) return OPERATION_TIMEOUT_MS
-  const wanted = `milliseconds, 1..${OPERATION_TIMEOUT_MS_MAX}`
-  const ms = Number(read(headers, 'quorate-timeout', wanted))
-  if (ms > OPERATION_TIMEOUT_MS_MAX) throw badHeader('quorate-timeout', wanted)
-  return ms
+function durationUpTo(text: string, bareUnitMs: number, maxMs: number): number | undefined {
+  const ms = parseDurationMs(text, bareUnitMs)
+  return ms !== undefined && ms >= 1 && ms <= maxMs ? ms : undefined
 }
 
-export function readSloppy(headers: IncomingHttpHeaders): boolean | undefined {
-  const text = read(headers, 'quorate-sloppy', '?1 or ?0')
-  return text === undefined ? undefined : text === '?1'
+const TIMEOUT: Option<number> = {
+  parameter: 'timeout',
+  header: 'quorate-timeout',
+  wanted: `from 1 to ${OPERATION_TIMEOUT_MS_MAX} milliseconds, as a number or with a unit such as 500ms or 2s`,
+  parse: (text) => durationUpTo(text, 1, OPERATION_TIMEOUT_MS_MAX),
+}
+
+export function readTimeoutMs(headers: IncomingHttpHeaders, query: OptionQuery = NO_QUERY): number {
+  return readOption(TIMEOUT, headers, query) ?? OPERATION_TIMEOUT_MS
+}
+
+const SLOPPY: Option<boolean> = {
+  parameter: 'sloppy',
+  header: 'quorate-sloppy',
+  wanted: `one of: ${BOOLEAN_SPELLINGS}`,
+  parse: parseBoolean,
+}
+
+export function readSloppy(headers: IncomingHttpHeaders, query: OptionQuery = NO_QUERY): boolean | undefined {
+  return readOption(SLOPPY, headers, query)
+}
+
+const TTL: Option<number | null> = {
+  parameter: 'ttl',
+  header: 'quorate-ttl',
+  wanted: `from 0.001 to ${TTL_SECONDS_MAX} seconds, as a number or with a unit such as 500ms, 60s, 5m, 1h or 7d, or none for no expiry`,
+  parse: (text) => (text.toLowerCase() === 'none' ? null : durationUpTo(text, 1000, TTL_SECONDS_MAX * 1000)),
+}
+
+/** Null: no expiry, whatever the bucket's default. */
+export function readTtlMs(headers: IncomingHttpHeaders, query: OptionQuery = NO_QUERY): number | null | undefined {
+  return readOption(TTL, headers, query)
+}
+
+/** For a boolean that is only a header or only a query parameter. Absent is false. */
+export function readFlag(name: string, text: unknown, code: 'bad-header' | 'bad-query'): boolean {
+  if (text === undefined) return false
+  const value = typeof text === 'string' ? parseBoolean(text) : undefined
+  if (value === undefined) throw new Refusal(code, `${name} must be one of: ${BOOLEAN_SPELLINGS} (got ${quoted(text)})`)
+  return value
 }
 
 /** The header as it came: a token to be opened, or `latest`. Malformed is bad-context, like anything that does not open. */
@@ -52,36 +118,31 @@ export function readContextToken(headers: IncomingHttpHeaders): string | undefin
   return text === undefined ? undefined : String(text)
 }
 
-export function readTtlMs(headers: IncomingHttpHeaders): number | undefined {
-  const wanted = `seconds, more than 0, at most ${TTL_SECONDS_MAX}, with at most three decimals`
-  const text = read(headers, 'quorate-ttl', wanted)
-  if (text === undefined) return undefined
-  const ttlMs = Math.round(Number(text) * 1000)
-  if (ttlMs < 1 || ttlMs > TTL_SECONDS_MAX * 1000) throw badHeader('quorate-ttl', wanted)
-  return ttlMs
-}
-
 export function readIdempotencyKey(headers: IncomingHttpHeaders): string | undefined {
-  const wanted = `1..${IDEMPOTENCY_KEY_MAX} characters, quoted or bare`
-  const text = read(headers, 'idempotency-key', wanted)
+  const text = headers['idempotency-key']
   if (text === undefined) return undefined
-  const key = text.startsWith('"') ? parseSfString(text) : text
-  if (key === null || key.length > IDEMPOTENCY_KEY_MAX) throw badHeader('idempotency-key', wanted)
-  return key
+  const isWellFormed = typeof text === 'string' && matchesSchema('idempotency-key', text)
+  const key = !isWellFormed ? null : text.startsWith('"') ? parseSfString(text) : text
+  if (key !== null && key.length <= IDEMPOTENCY_KEY_MAX) return key
+  const wanted = `1 to ${IDEMPOTENCY_KEY_MAX} printable ASCII characters, in double quotes if they include a space, comma, quote or backslash`
+  throw badHeader('idempotency-key', wanted, text)
 }
 
 export function readPrecondition(headers: IncomingHttpHeaders): Precondition | undefined {
   // Beside If-Match the date is to be ignored (RFC 9110, section 13.1.4).
   if (headers['if-unmodified-since'] !== undefined && headers['if-match'] === undefined) {
     // Ignoring a precondition of a write would break the promise that the client relies on.
-    throw new Refusal('bad-header', 'if-unmodified-since: dates cannot guard a write; use If-Match')
+    throw new Refusal(
+      'bad-header',
+      'if-unmodified-since cannot guard a write, because dates are too coarse; use If-Match',
+    )
   }
   const match = headers['if-match']
   const noneMatch = headers['if-none-match']
-  if (noneMatch !== undefined && noneMatch.trim() !== '*') throw badHeader('if-none-match', 'only * can guard a write')
+  if (noneMatch !== undefined && noneMatch.trim() !== '*') throw badHeader('if-none-match', '* on a write', noneMatch)
   if (match === undefined) return noneMatch === undefined ? undefined : { type: 'none' }
   const tags = parseEntityTags(match)
-  if (tags === null) throw badHeader('if-match', '* or quoted entity tags')
+  if (tags === null) throw badHeader('if-match', ENTITY_TAGS_WANTED, match)
   // Something must be there and nothing may: no tag allows that.
   if (noneMatch !== undefined) return { type: 'match', etags: [] }
   return { type: 'match', etags: tags === '*' ? '*' : tags.filter((t) => !t.weak).map((t) => t.tag) }
@@ -114,8 +175,8 @@ export function readMeta(headers: IncomingHttpHeaders, bytesMax: number): readon
     if (name.charCodeAt(0) !== 0x71 || !name.startsWith(META_PREFIX)) continue
     const short = name.slice(META_PREFIX.length)
     const value = String(headers[name])
-    if (short === '') throw new Refusal('bad-header', 'quorate-meta-: a name must follow')
-    if (!isFieldValue(value)) throw new Refusal('bad-header', `${name}: control characters cannot be returned`)
+    if (short === '') throw new Refusal('bad-header', 'the header quorate-meta- lacks a name; send Quorate-Meta-<name>')
+    if (!isFieldValue(value)) throw new Refusal('bad-header', `${name} must not contain control characters`)
     bytes += short.length + value.length
     if (bytes > bytesMax)
       throw new Refusal('meta-too-large', `Quorate-Meta-* names and values exceed ${bytesMax} bytes`)

@@ -3,6 +3,8 @@
 
 import { type Static, type TSchema, Type } from 'typebox'
 import type { BucketSettings } from '../core/membership/bucket-settings.ts'
+import { OPTIONS } from './header-schemas.ts'
+import type { OptionQuery } from './request-headers.ts'
 import { BUCKET_BYTES_MAX, KEY_BYTES_MAX, TTL_SECONDS_MAX } from './limits.ts'
 import { PROBLEM_CODES } from './problems.ts'
 
@@ -47,8 +49,10 @@ const bucketName = Type.String({
   description: `1–${BUCKET_BYTES_MAX} bytes of UTF-8, percent-encoded; not "." or "..".`,
 })
 const explain = Type.Optional(
-  Type.Union([Type.Literal('1'), Type.Literal('0')], { description: '`1` adds Quorate-Explain.' }),
+  Type.String({ description: '`1`, `true` or `?1` adds Quorate-Explain; `0`, `false` or `?0` does not.' }),
 )
+const { r, w, sloppy, timeout, ttl } = OPTIONS
+const keyQuery = { r, w, sloppy, timeout, explain }
 
 export const BucketPath: TSchema = Type.Object({ bucket: bucketName })
 
@@ -59,10 +63,12 @@ export const KeyPath: TSchema = Type.Object({
   }),
 })
 
-export const KeyQuery: TSchema = Type.Object({ explain })
+export const PutQuery: TSchema = Type.Object({ ...keyQuery, ttl })
+
+export const DeleteQuery: TSchema = Type.Object(keyQuery)
 
 export const GetQuery: TSchema = Type.Object({
-  explain,
+  ...keyQuery,
   sibling: Type.Optional(Type.String({ description: 'One of several siblings, by its version.' })),
 })
 
@@ -78,9 +84,12 @@ export const ListQuery: TSchema = Type.Object({
   cursor: Type.Optional(
     Type.String({ maxLength: 8192, description: 'Of the page before, of the same bucket and prefix.' }),
   ),
+  r,
+  sloppy,
+  timeout,
 })
 
-export interface ListQueryShape {
+export interface ListQueryShape extends OptionQuery {
   readonly prefix?: string
   readonly limit?: number
   readonly cursor?: string

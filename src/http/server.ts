@@ -13,6 +13,7 @@ import { HTTP_LIMITS, type HttpLimits } from './limits.ts'
 import { listen, resolveListenAddresses } from './listeners.ts'
 import { mustWait, serveInTurn } from './turns.ts'
 import { ValueRequest } from './value-request.ts'
+import { quoted } from './wording.ts'
 
 export interface HttpServerOptions {
   readonly node: NodeApi
@@ -89,7 +90,10 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
   }
   app.server.on('checkContinue', inTurn(serveExpecting))
   const refuseExpecting: Serve = (request, response) =>
-    refuse(request, response, { code: 'expectation-failed', detail: 'only 100-continue can be expected' })
+    refuse(request, response, {
+      code: 'expectation-failed',
+      detail: `Expect must be 100-continue (got ${quoted(request.headers.expect)})`,
+    })
   app.server.on('checkExpectation', inTurn(refuseExpecting))
   const finish = (withinMs: number): Promise<boolean> => {
     isEnding = true

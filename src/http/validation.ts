@@ -1,50 +1,47 @@
-// Turns the routes' schemas into validators. Decides which parts fastify checks: JSON bodies and queries; headers and names of keys
-// are checked by `request-headers.ts` and `key-target.ts`, which give them their own codes. Invariant: a refusal is a Refusal.
+// Turns the routes' schemas into validators for JSON bodies and queries. Headers and key names are checked by `request-headers.ts`
+// and `key-target.ts`, which give them their own codes. Invariant: every validation error is a Refusal that names its field.
 
 import type { FastifySchemaCompiler } from 'fastify'
-import type { TSchema } from 'typebox'
 import { Compile } from 'typebox/compile'
+import { refusalOfNearMiss } from './misspellings.ts'
 import { Refusal } from './problems.ts'
+import { explainMismatch, type RequestSchema } from './schema-mismatch.ts'
 
-export const compileValidator: FastifySchemaCompiler<TSchema> = ({ schema, httpPart }) => {
-  if (httpPart !== 'body' && httpPart !== 'querystring') return () => true
+type Validate = (value: unknown) => { readonly value: unknown } | { readonly error: Refusal }
+
+export const compileValidator: FastifySchemaCompiler<RequestSchema> = ({ schema, httpPart }) => {
+  if (httpPart === 'body') return bodyValidator(schema)
+  return httpPart === 'querystring' ? queryValidator(schema) : () => true
+}
+
+function bodyValidator(schema: RequestSchema): Validate {
   const validator = Compile(schema)
-  const isQuery = httpPart === 'querystring'
-  const numeric = isQuery ? numericNames(schema) : []
-  return (value: unknown) => {
-    // Everything in a query is text; what shall be a number is converted, strictly: "1e2" and "" stay text and fail.
-    const candidate = numeric.length > 0 ? withNumbers(value, numeric) : value
-    if (validator.Check(candidate)) return { value: candidate }
-    const errors = validator.Errors(candidate)
-    const [first] = errors
-    const at = first?.instancePath ?? ''
-    const where = at === '' ? (isQuery ? 'the query' : 'the body') : at.slice(1)
-    const unknown = errors.find((error) => error.keyword === 'additionalProperties')
-    if (unknown?.keyword === 'additionalProperties') {
-      const names = unknown.params.additionalProperties
-      return {
-        error: new Refusal('unknown-property', `unknown: ${names.join(', ')}`, { fields: { properties: names } }),
-      }
+  return (value) => {
+    if (validator.Check(value)) return { value }
+    const { detail, unknownProperties: properties } = explainMismatch(schema, value)
+    if (properties === undefined) return { error: new Refusal('bad-body', detail) }
+    return { error: new Refusal('unknown-property', detail, { fields: { properties } }) }
+  }
+}
+
+function queryValidator(schema: RequestSchema): Validate {
+  const validator = Compile(schema)
+  const { properties = {} } = schema
+  const known = Object.keys(properties)
+  return (query) => {
+    const value: Record<string, unknown> = typeof query === 'object' ? { ...query } : {}
+    const nearMiss = refusalOfNearMiss(Object.keys(value), known)
+    if (nearMiss !== null) return { error: nearMiss }
+    for (const name of known) {
+      const given = value[name]
+      if (Array.isArray(given))
+        return { error: new Refusal('bad-query', `${name} is given ${given.length} times in the query; give it once`) }
+      // Only digits become a number: "1e2" and "" stay text and fail.
+      if (properties[name]?.type === 'integer' && typeof given === 'string' && /^[0-9]{1,9}$/.test(given))
+        value[name] = Number(given)
     }
-    return { error: new Refusal(isQuery ? 'bad-query' : 'bad-body', `${where} ${first?.message ?? 'is malformed'}`) }
+    return validator.Check(value)
+      ? { value }
+      : { error: new Refusal('bad-query', explainMismatch(schema, value).detail) }
   }
-}
-
-/** Those of an object schema's properties that are integers. */
-function numericNames(schema: TSchema): string[] {
-  const properties: unknown = Reflect.get(schema, 'properties')
-  if (typeof properties !== 'object' || properties === null) return []
-  return Object.entries(properties).flatMap(([name, property]: [string, unknown]) =>
-    typeof property === 'object' && property !== null && Reflect.get(property, 'type') === 'integer' ? [name] : [],
-  )
-}
-
-function withNumbers(query: unknown, names: readonly string[]): unknown {
-  if (typeof query !== 'object' || query === null) return query
-  const converted: Record<string, unknown> = { ...query }
-  for (const name of names) {
-    const value = converted[name]
-    if (typeof value === 'string' && /^[0-9]{1,9}$/.test(value)) converted[name] = Number(value)
-  }
-  return converted
 }

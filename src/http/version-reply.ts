@@ -31,6 +31,15 @@ export function lastModifiedMs(versions: readonly Version[], nowMs: number): num
   return Math.min(msFromHybrid(stamp), nowMs)
 }
 
+/**
+ * For every response that shows or revalidates stored values. Any client can store HTML or SVG. The sandbox gives it an origin of its
+ * own and no scripts, so it cannot call the API from a browser that opens it.
+ */
+export function addSandbox(headers: HeaderList): void {
+  headers.push('x-content-type-options', 'nosniff')
+  headers.push('content-security-policy', "sandbox; default-src 'none'; style-src 'unsafe-inline'")
+}
+
 /** Sends one version as the body, with these headers besides its own; throws where what is stored cannot be told in a header. */
 export function sendVersion(exchange: KeyExchange, version: LiveVersion, headers: HeaderList): void {
   const { content, deadlineMs, dot } = version

@@ -159,8 +159,15 @@ export interface RepairOutcome extends RepairStatus {
   readonly failed: readonly string[]
 }
 
+export interface BucketState {
+  readonly settings: BucketSettings
+  /** False: the settings are the cluster's defaults. */
+  readonly configured: boolean
+}
+
 export type BucketOutcome =
   | { readonly type: 'ok'; readonly settings: BucketSettings }
+  | { readonly type: 'precondition-failed'; readonly current: BucketState }
   | { readonly type: 'bucket-fixed'; readonly property: string }
   | { readonly type: 'members-unreachable'; readonly members: readonly string[] }
   | { readonly type: 'not-serving'; readonly detail: string }
@@ -188,10 +195,15 @@ export interface NodeApi {
   /** Serving: it has joined, is not draining, its clock and disk are fine. Otherwise why not, in words. */
   readiness(): Readiness
   listBuckets(): readonly { readonly name: string; readonly settings: BucketSettings; readonly configured: boolean }[]
-  getBucket(bucket: string): { readonly settings: BucketSettings; readonly configured: boolean }
+  getBucket(bucket: string): BucketState
   /** What these changes of members would come to; with `isMade` they are also begun. */
   changeMembers(changes: readonly Change[], isMade: boolean): Promise<MembersOutcome>
-  putBucket(bucket: string, changes: Partial<BucketSettings>): Promise<BucketOutcome>
+  /** The change is made only on top of a state that satisfies `precondition`. */
+  putBucket(
+    bucket: string,
+    changes: Partial<BucketSettings>,
+    precondition?: (current: BucketState) => boolean,
+  ): Promise<BucketOutcome>
   /** As this node knows it, without asking anybody. */
   cluster(): ClusterStatus
   /** And who lacks what it is to hold, by each one's own word. */

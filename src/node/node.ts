@@ -10,6 +10,7 @@ import type { Coordinator } from '../coordinator/operations.ts'
 import { sleep } from '../ports/clock.ts'
 import type {
   BucketOutcome,
+  BucketState,
   ClusterStatus,
   DevLinks,
   HintStatus,
@@ -80,15 +81,19 @@ export class QuorateNode implements NodeApi {
       .map((name) => ({ name, settings: buckets.settingsOf(name).settings, configured: true }))
   }
 
-  getBucket(bucket: string): { readonly settings: BucketSettings; readonly configured: boolean } {
+  getBucket(bucket: string): BucketState {
     const { buckets } = this.#opened()
     return { settings: buckets.settingsOf(bucket).settings, configured: buckets.configured.has(bucket) }
   }
 
-  async putBucket(bucket: string, changes: Partial<BucketSettings>): Promise<BucketOutcome> {
+  async putBucket(
+    bucket: string,
+    changes: Partial<BucketSettings>,
+    precondition?: (current: BucketState) => boolean,
+  ): Promise<BucketOutcome> {
     const why = this.life.whyNotServing()
     if (why !== null) return { type: 'not-serving', detail: why }
-    return this.#opened().buckets.change(bucket, changes)
+    return this.#opened().buckets.change(bucket, changes, precondition)
   }
 
   async changeMembers(changes: readonly Change[], isMade: boolean): Promise<MembersOutcome> {

@@ -229,3 +229,16 @@ test('of two changes at once none is lost', async () => {
   for (const { registry } of members)
     expect(registry.settingsOf('b').settings).toMatchObject({ w: 'all', ttlSeconds: 60 })
 })
+
+test.for([
+  ['free', { r: 1 }, { w: 1 }],
+  ['fixed', { n: 2 }, { conflict: 'lww' }],
+] as const)('of two concurrent changes of %s settings under one precondition, one is made', async ([, ...changes]) => {
+  const members = await registries()
+  const outcomes = await Promise.all(
+    changes.map((change, i) => members[i]!.registry.change('b', change, ({ configured }) => !configured)),
+  )
+  expect(outcomes.map(({ type }) => type).sort()).toEqual(['ok', 'precondition-failed'])
+  const made = changes[outcomes.findIndex(({ type }) => type === 'ok')]
+  for (const { registry } of members) expect(registry.settingsOf('b').settings).toEqual({ ...DEFAULT_BUCKET, ...made })
+})

@@ -25,6 +25,7 @@ import type {
 } from '../../src/coordinator/operations.ts'
 import type {
   BucketOutcome,
+  BucketState,
   DevLinks,
   KeyPlacement,
   MembersOutcome,
@@ -179,7 +180,7 @@ export class FakeNode implements NodeApi, Coordinator {
     after.seen.add(dot)
     if (sealContext(after, options.bucket, options.key, this.sealer) === null)
       return Promise.resolve({ type: 'context-too-large', ...told })
-    const deadlineMs = options.ttlMs === undefined ? null : this.now + options.ttlMs
+    const deadlineMs = typeof options.ttlMs === 'number' ? this.now + options.ttlMs : null
     held.versions = held.versions.filter((version) => !past.has(version.dot))
     held.versions.push({ dot, stamp, deadlineMs, tag: null, content: options.content })
     held.versions.sort((a, b) => compareDots(a.dot, b.dot))
@@ -291,8 +292,14 @@ export class FakeNode implements NodeApi, Coordinator {
     })
   }
 
-  putBucket(bucket: string, changes: Partial<BucketSettings>): Promise<BucketOutcome> {
+  putBucket(
+    bucket: string,
+    changes: Partial<BucketSettings>,
+    precondition?: (current: BucketState) => boolean,
+  ): Promise<BucketOutcome> {
     if (this.nextBucket !== null) return Promise.resolve(this.nextBucket)
+    const current = this.getBucket(bucket)
+    if (precondition?.(current) === false) return Promise.resolve({ type: 'precondition-failed', current })
     const known = this.#buckets.get(bucket)
     if (known !== undefined && changes.n !== undefined && changes.n !== known.n) {
       return Promise.resolve({ type: 'bucket-fixed', property: 'n' })

@@ -170,7 +170,7 @@ describe('PUT', () => {
     ] as const)
       expect((await put('d', { prefer })).statusCode === 204 ? 204 : 300, prefer).toBe(status)
   })
-  test('malformed headers are 400, unknown ones are ignored', async () => {
+  test('malformed headers are 400', async () => {
     const bad: [string, string, string][] = [
       ['quorate-r', 'two', 'bad-header'],
       ['quorate-r', '2.0', 'bad-header'],
@@ -178,8 +178,8 @@ describe('PUT', () => {
       ['quorate-w', '0', 'bad-quorum'],
       ['quorate-w', '-1', 'bad-quorum'],
       ['quorate-w', '4', 'bad-quorum'],
-      ['quorate-sloppy', '1', 'bad-header'],
-      ['quorate-sloppy', 'true', 'bad-header'],
+      ['quorate-sloppy', '2', 'bad-header'],
+      ['quorate-sloppy', 'maybe', 'bad-header'],
       ['quorate-timeout', '0', 'bad-header'],
       ['quorate-timeout', '60001', 'bad-header'],
       ['quorate-ttl', '0', 'bad-header'],
@@ -200,8 +200,8 @@ describe('PUT', () => {
       expect([answer.statusCode, problem(answer)['code']], `${name}: ${value}`).toEqual([400, code])
       expect(answer.headers['quorate-receipt']).toMatch(/^n=3, required=/)
     }
-    expect((await put('x', { 'quorate-colour': 'red', 'quorate-meta-': '' })).statusCode).toBe(400)
-    expect((await put('x', { 'quorate-colour': 'red', 'idempotency-key': 'y'.repeat(64) })).statusCode).toBe(201)
+    expect((await put('x', { 'quorate-meta-': '' })).statusCode).toBe(400)
+    expect((await put('x', { 'x-colour': 'red', 'idempotency-key': 'y'.repeat(64) })).statusCode).toBe(201)
   })
   test('metadata beyond 8 KiB is 431', async () => {
     expect((await put('x', { 'quorate-meta-a': 'x'.repeat(8191) })).statusCode).toBe(201)

@@ -2,6 +2,8 @@
 
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import type { FastifyInstance, InjectOptions } from 'fastify'
+import { Value } from 'typebox/value'
+import { SETTINGS } from '../../src/config/settings.ts'
 import { buildHttpApp } from '../../src/http/app.ts'
 import { FakeNode } from './fake-node.ts'
 
@@ -114,4 +116,31 @@ test.for([
 ] as const)('%s %s %j is refused', async ([method, url, body, status, code]) => {
   expect(await ask(method, url, body)).toMatchObject([status, { code }])
   expect(node.changed).toEqual([])
+})
+
+test('names, zones and weights are accepted exactly where the flags accept them', async () => {
+  const flagAccepts = (setting: string, value: unknown): boolean =>
+    SETTINGS.some(({ name, schema }) => name === setting && Value.Check(schema, value))
+  const accepts = async (...request: Parameters<typeof ask>): Promise<boolean> => (await ask(...request))[0] === 200
+  const names = ['a', 'eu-1.B_2', 'x'.repeat(63), 'x'.repeat(64), '-a', 'a b', 'a\n', '\u001b[2J', 'zürich', 'a/b']
+  const traits = [
+    ...names.map((zone) => ['zone', zone] as const),
+    ...[0, 0.009, 0.01, 2.5, 100, 100.5, 1000].map((weight) => ['weight', weight] as const),
+  ]
+  for (const [trait, value] of traits) {
+    const results = [
+      await accepts('PATCH', '/members/node-1', { [trait]: value }),
+      await accepts('POST', '/plan', { set: [{ name: 'node-1', [trait]: value }] }),
+      await accepts('POST', '/plan', { join: [{ name: 'node-9', [trait]: value }] }),
+    ]
+    expect(new Set(results), JSON.stringify(value)).toEqual(new Set([flagAccepts(trait, value)]))
+  }
+  for (const name of names) {
+    const results = [
+      await accepts('POST', '/members/node-1/replace', { with: name }),
+      await accepts('POST', '/plan', { replace: [{ name: 'node-1', with: name }] }),
+      await accepts('POST', '/plan', { join: [{ name }] }),
+    ]
+    expect(new Set(results), JSON.stringify(name)).toEqual(new Set([flagAccepts('name', name)]))
+  }
 })

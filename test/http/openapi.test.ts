@@ -112,7 +112,7 @@ test('the conditions of a read stand at GET and HEAD', async () => {
 test('a value’s body, its metadata, and every header of an answer stand in it', async () => {
   const { paths } = await openApi()
   const { get, put, delete: remove, head } = paths['/v1/kv/{bucket}/{key}'] ?? {}
-  expect(put?.requestBody).toMatchObject({ content: { '*/*': { schema: { type: 'string', format: 'binary' } } } })
+  expect(put?.requestBody).toHaveProperty(['content', '*/*'])
   expect(put?.parameters).toContainEqual(expect.objectContaining({ in: 'header', name: 'quorate-meta-*' }))
   const headersOf = (operation: Operation | undefined, status: number): string[] =>
     Object.keys(operation?.responses[status]?.headers ?? {})
@@ -250,4 +250,29 @@ test('no answer on a key has a header that does not stand in it', async () => {
     'PUT 400',
     'PUT 412',
   ])
+})
+
+test('it declares its server, security and license, as linters require', async () => {
+  expect(await openApi()).toMatchObject({ servers: [{ url: '/' }], security: [], info: { license: { name: 'MIT' } } })
+})
+
+test('values are bytes to a client generator, in both directions', async () => {
+  const { get, put } = (await openApi()).paths['/v1/kv/{bucket}/{key}'] ?? {}
+  for (const body of [put?.requestBody, put?.responses['200'], get?.responses['200']]) {
+    expect(body).toHaveProperty(['content', 'application/octet-stream', 'schema'], { type: 'string', format: 'binary' })
+    expect(body).toHaveProperty(['content', '*/*', 'schema'])
+    expect(body).not.toHaveProperty(['content', '*/*', 'schema', 'type'])
+  }
+})
+
+test('the options are documented as query parameters where they apply', async () => {
+  const { paths } = await openApi()
+  const names = (path: string, method: string, place = 'query'): string[] =>
+    (paths[path]?.[method]?.parameters ?? []).filter((one) => one.in === place).map(({ name }) => name)
+  const shared = ['r', 'w', 'sloppy', 'timeout', 'explain']
+  expect(names('/v1/kv/{bucket}/{key}', 'get')).toEqual([...shared, 'sibling'])
+  expect(names('/v1/kv/{bucket}/{key}', 'put')).toEqual([...shared, 'ttl'])
+  expect(names('/v1/kv/{bucket}/{key}', 'delete')).toEqual(shared)
+  expect(names('/v1/kv/{bucket}', 'get')).toEqual(['prefix', 'limit', 'cursor', 'r', 'sloppy', 'timeout'])
+  expect(names('/v1/buckets/{bucket}', 'put', 'header')).toEqual(['if-match', 'if-none-match'])
 })

@@ -280,3 +280,33 @@ test('unknown routes are 404, known ones without the method 405 with Allow', asy
     ])
   }
 })
+
+test('JSON is read as curl -d sends it, and with the spellings of request options', async () => {
+  const types = ['application/x-www-form-urlencoded', 'Application/JSON; charset=utf-8', 'application/merge-patch+json']
+  for (const headers of [{}, ...types.map((type) => ({ 'content-type': type }))]) {
+    const { body } = await ask('PUT', '/v1/buckets/b', '\uFEFF {"w": "ALL", "ttlSeconds": "1h"}', headers)
+    expect(body).toMatchObject({ w: 'all', ttlSeconds: 3600 })
+    expect((await ask('PUT', '/v1/buckets/b', '{"ttlSeconds": "none"}', headers)).body['ttlSeconds']).toBeNull()
+    expect((await ask('PATCH', '/v1/cluster/members/node-1', '{"weight": 2}', headers)).status).toBe(200)
+  }
+  expect((await ask('PUT', '/v1/buckets/b', '{}', { 'content-type': 'text/xml' })).status).toBe(415)
+})
+
+test('a change of a bucket honours If-Match and If-None-Match', async () => {
+  const put = (changes: object, headers: Record<string, string>) => ask('PUT', '/v1/buckets/b', changes, headers)
+  const tag = async (): Promise<string> => String((await ask('GET', '/v1/buckets/b')).headers.etag)
+  const defaults = await tag()
+  expect((await put({ r: 1 }, { 'if-match': '*' })).body).toMatchObject({
+    status: 412,
+    detail: 'If-Match failed: the bucket is not configured',
+  })
+  const first = await put({ r: 1 }, { 'if-match': defaults })
+  expect([first.status, first.headers.etag]).toEqual([200, await tag()])
+  for (const headers of [{ 'if-match': defaults }, { 'if-match': `W/${await tag()}` }, { 'if-none-match': '*' }])
+    expect(await put({ r: 2 }, headers)).toMatchObject({ status: 412, headers: { etag: first.headers.etag } })
+  expect((await put({ r: 2 }, { 'if-match': 'bare' })).status).toBe(400)
+  expect(node.getBucket('b').settings.r).toBe(1)
+  expect((await put({ r: 2 }, { 'if-match': `"other", ${await tag()}` })).body['r']).toBe(2)
+  expect((await put({ r: 3 }, { 'if-match': '*' })).body['r']).toBe(3)
+  expect((await ask('PUT', '/v1/buckets/new', {}, { 'if-none-match': '*' })).status).toBe(200)
+})

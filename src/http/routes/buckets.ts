@@ -3,16 +3,19 @@
 
 import type {} from '@fastify/swagger'
 import type { FastifyInstance } from 'fastify'
-import type { ListOptions } from '../../coordinator/operations.ts'
+import type { ListOptions, Precondition } from '../../coordinator/operations.ts'
+import { hash64, hexOf } from '../../core/hash64.ts'
 import type { BucketSettings, Level } from '../../core/membership/bucket-settings.ts'
-import type { NodeApi } from '../../node/api.ts'
-import { COMMON_PROBLEMS, jsonDoc, problemDocs } from '../docs.ts'
+import type { BucketState, NodeApi } from '../../node/api.ts'
+import { whyPreconditionFailed } from '../conditions.ts'
+import { COMMON_PROBLEMS, headerDocs, jsonDoc, problemDocs } from '../docs.ts'
 import { problemOfBucket, problemOfListing } from '../failures.ts'
 import { HEADERS } from '../header-schemas.ts'
 import { sendJson } from '../json-reply.ts'
 import { checkBucket, checkPrefix } from '../key-target.ts'
+import { parseDurationMs, parseLevel } from '../option-values.ts'
 import { Refusal, sendProblem } from '../problems.ts'
-import { readLevel, readSloppy, readTimeoutMs } from '../request-headers.ts'
+import { readLevel, readPrecondition, readSloppy, readTimeoutMs } from '../request-headers.ts'
 import {
   BucketChangesJson,
   BucketJson,
@@ -39,12 +42,12 @@ export function listingRoute(app: FastifyInstance, node: NodeApi): void {
         summary: 'Lists keys',
         operationId: 'listKeys',
         description:
-          'In the order of (64-bit hash, key), each partition read at the bucket’s R. A page may be short while `more` is true. A cursor goes on with the bucket and prefix that it came of.',
+          'In the order of (64-bit hash, key), each partition read at the bucket’s R. Fallbacks never count, whatever `sloppy` says. A page may be short while `more` is true. A cursor goes on with the bucket and prefix that it came of.',
         params: BucketPath,
         querystring: ListQuery,
         headers: Type.Object({
           'quorate-r': HEADERS['quorate-r'],
-          'quorate-sloppy': Type.Optional(Type.String({ description: '`?1` or `?0`; fallbacks never count here.' })),
+          'quorate-sloppy': HEADERS['quorate-sloppy'],
           'quorate-timeout': HEADERS['quorate-timeout'],
         }),
         response: {
@@ -53,7 +56,6 @@ export function listingRoute(app: FastifyInstance, node: NodeApi): void {
             ...COMMON_PROBLEMS,
             'bad-key',
             'bad-query',
-            'bad-header',
             'bad-quorum',
             'bad-cursor',
             'key-too-long',
@@ -66,15 +68,15 @@ export function listingRoute(app: FastifyInstance, node: NodeApi): void {
       const bucket = checkBucket(request.params.bucket)
       const { prefix, limit, cursor } = request.query
       requireReady(node)
-      const r = readLevel(request.headers, 'quorate-r')
+      const r = readLevel(request.headers, 'quorate-r', request.query)
       // No fallback stands in here; but what is malformed is refused, as on a key.
-      readSloppy(request.headers)
+      readSloppy(request.headers, request.query)
       const options: ListOptions = {
         bucket,
         prefix: checkPrefix(prefix ?? ''),
         limit: limit ?? LIST_LIMIT_DEFAULT,
         cursor: cursor === undefined || cursor === '' ? null : cursor,
-        timeoutMs: readTimeoutMs(request.headers),
+        timeoutMs: readTimeoutMs(request.headers, request.query),
         ...(r !== undefined && { r }),
       }
       const outcome = await node.coordinator.list(options)
@@ -116,7 +118,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi): void {
         description: 'A bucket that nobody configured has the cluster’s defaults.',
         params: BucketPath,
         response: {
-          200: jsonDoc('The settings in force.', BucketJson),
+          200: jsonDoc('The settings in force.', BucketJson, headerDocs('ETag')),
           ...problemDocs(...COMMON_PROBLEMS, 'bad-key', 'key-too-long'),
         },
       },
@@ -124,7 +126,8 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi): void {
     (request, reply) => {
       const bucket = checkBucket(request.params.bucket)
       requireReady(node)
-      return sendJson(reply, node.getBucket(bucket).settings)
+      const state = node.getBucket(bucket)
+      return sendJson(reply.header('etag', `"${entityTag(state)}"`), state.settings)
     },
   )
   app.put<BucketRoute & { Body: Partial<BucketSettings> }>(
@@ -135,19 +138,25 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi): void {
         summary: 'Changes a bucket’s settings',
         operationId: 'putBucket',
         description:
-          'Absent properties stay. `n`, `conflict` and `durability` are fixed once configured or once the bucket holds keys.',
+          'Absent properties stay. `n`, `conflict` and `durability` are fixed once configured or once the bucket holds keys. `r` and `w` may be in any case, and `ttlSeconds` may be a duration with a unit (`"1h"`) or `"none"`.',
         params: BucketPath,
+        headers: Type.Object({
+          'if-match': Type.Optional(
+            Type.String({ description: 'The ETag of the settings to change, or `*` for any configured bucket.' }),
+          ),
+          'if-none-match': Type.Optional(Type.String({ description: '`*`: only if the bucket is not configured.' })),
+        }),
         body: BucketChangesJson,
         response: {
-          200: jsonDoc('The settings now in force.', BucketJson),
+          200: jsonDoc('The settings now in force.', BucketJson, headerDocs('ETag')),
           ...problemDocs(
             ...COMMON_PROBLEMS,
             'bad-key',
-            'bad-header',
             'key-too-long',
             'bad-body',
             'bad-quorum',
             'bucket-fixed',
+            'precondition-failed',
             'unsupported-media-type',
             'unsupported-encoding',
             'unknown-property',
@@ -155,21 +164,60 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi): void {
           ),
         },
       },
+      preValidation: ({ body }, _reply, done) => {
+        normalizeSpellings(body)
+        done()
+      },
     },
     async (request, reply) => {
       const bucket = checkBucket(request.params.bucket)
       const changes = request.body
+      const precondition = readPrecondition(request.headers)
       requireReady(node)
       const { n, r, w } = { ...node.getBucket(bucket).settings, ...changes }
       requireLevel('r', r, n)
       requireLevel('w', w, n)
-      const outcome = await node.putBucket(bucket, changes)
+      const outcome = await node.putBucket(bucket, changes, precondition && ((state) => holds(precondition, state)))
+      if (outcome.type === 'precondition-failed') {
+        const etag = entityTag(outcome.current)
+        const detail = whyPreconditionFailed(request.headers, 'bucket', etag, true)
+        return sendProblem(reply, { code: 'precondition-failed', detail, headers: { etag: `"${etag}"` } })
+      }
       if (outcome.type !== 'ok') return sendProblem(reply, problemOfBucket(outcome))
-      return sendJson(reply, outcome.settings)
+      const { settings } = outcome
+      return sendJson(reply.header('etag', `"${entityTag({ settings, configured: true })}"`), settings)
     },
   )
 }
 
+/** Depends on the state alone, so that every node gives the same tag. */
+function entityTag({ settings, configured }: BucketState): string {
+  return hexOf(hash64(`${configured} ${JSON.stringify(settings, Object.keys(settings).sort())}`))
+}
+
+/** For `*`, a bucket exists once it is configured. */
+function holds(precondition: Precondition, state: BucketState): boolean {
+  if (precondition.type === 'none') return !state.configured
+  return precondition.etags === '*' ? state.configured : precondition.etags.includes(entityTag(state))
+}
+
+/** Rewrites the spellings that request options allow to those of the schema. Anything else is left for validation to refuse. */
+function normalizeSpellings(body: unknown): void {
+  if (typeof body !== 'object' || body === null) return
+  for (const [name, given] of Object.entries(body)) {
+    if (typeof given !== 'string') continue
+    if (name === 'r' || name === 'w') {
+      const level = parseLevel(given)
+      if (typeof level === 'string') Reflect.set(body, name, level)
+    } else if (name === 'ttlSeconds') {
+      const ms = parseDurationMs(given)
+      if (ms !== undefined) Reflect.set(body, name, ms / 1000)
+      else if (given.toLowerCase() === 'none') Reflect.set(body, name, null)
+    }
+  }
+}
+
 function requireLevel(name: string, level: Level, n: number): void {
-  if (typeof level === 'number' && level > n) throw new Refusal('bad-quorum', `${name}: ${level} of ${n} replicas`)
+  if (typeof level === 'number' && level > n)
+    throw new Refusal('bad-quorum', `${name} must be at most the bucket's n, which is ${n} (got ${level})`)
 }

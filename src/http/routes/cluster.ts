@@ -10,7 +10,8 @@ import { COMMON_PROBLEMS, jsonDoc, problemDocs, type ResponseDoc } from '../docs
 import { sendJson } from '../json-reply.ts'
 import { checkBucket, checkKey, type KeyParams } from '../key-target.ts'
 import { checkPairs, FORWARDED, tellMembers } from '../member-links.ts'
-import { type ProblemCode, Refusal } from '../problems.ts'
+import type { ProblemCode } from '../problems.ts'
+import { readFlag } from '../request-headers.ts'
 import { DevLinksJson, type DevLinksShape, KeyPath, LinksSetJson, RingQuery, type RingQueryShape } from '../schemas.ts'
 import {
   ClusterJson,
@@ -137,7 +138,6 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
           jsonDoc('The state of the links.', LinksSetJson),
           'unsupported-media-type',
           'unsupported-encoding',
-          'bad-header',
           'bad-body',
           'unknown-property',
         ),
@@ -151,16 +151,14 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
     },
     async (request, reply) => {
       const { cut, delayMs, dropRate } = request.body
-      const forwarded = request.headers[FORWARDED]
-      if (forwarded !== undefined && forwarded !== '?1' && forwarded !== '?0')
-        throw new Refusal('bad-header', `${FORWARDED}: ?1 or ?0`)
+      const isForwarded = readFlag(FORWARDED, request.headers[FORWARDED], 'bad-header')
       const links = { cut: cut ?? [], delayMs: delayMs ?? 0, dropRate: dropRate ?? 0 }
       checkPairs(
         links,
         node.cluster().members.map(({ name }) => name),
       )
       setLinks(links)
-      const unreached = forwarded === '?1' ? [] : await tellMembers(node, links)
+      const unreached = isForwarded ? [] : await tellMembers(node, links)
       return sendJson(reply, { ...links, unreached })
     },
   )

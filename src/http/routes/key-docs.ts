@@ -7,12 +7,11 @@ import { type AnswerHeader, COMMON_PROBLEMS, headerDocs, jsonDoc, problemDocs, t
 import { type HeaderName, HEADERS } from '../header-schemas.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import type { ProblemCode } from '../problems.ts'
-import { GetQuery, KeyPath, KeyQuery, SiblingsJson } from '../schemas.ts'
+import { DeleteQuery, GetQuery, KeyPath, PutQuery, SiblingsJson } from '../schemas.ts'
 
 const KEY_PROBLEMS: readonly ProblemCode[] = [
   ...COMMON_PROBLEMS,
   'bad-key',
-  'bad-header',
   'bad-query',
   'bad-quorum',
   'bad-context',
@@ -63,7 +62,13 @@ const MORE: Readonly<Record<number, ResponseDoc['headers']>> = {
   412: headerDocs('ETag'),
 }
 
-const bytes = { '*/*': { schema: { type: 'string', format: 'binary' } } } as const
+// Generators need a concrete media type, with `format: binary`, to send bytes. Those that map that format to a string get their
+// byte type from the wildcard, which has no `type`, as OpenAPI 3.1 writes raw content.
+const bytes = {
+  'application/octet-stream': { schema: { type: 'string', format: 'binary' } },
+  '*/*': { schema: { description: 'Any bytes, of any media type.' } },
+} as const
+const SANDBOX: readonly AnswerHeader[] = ['X-Content-Type-Options', 'Content-Security-Policy']
 const empty = (description: string, ...names: readonly AnswerHeader[]): ResponseDoc => ({
   description,
   headers: headerDocs('Quorate-Receipt', 'Quorate-Explain', ...names),
@@ -84,13 +89,22 @@ const GET_RESPONSES = responses(
         'Quorate-Meta-*',
         'Quorate-Receipt',
         'Quorate-Explain',
+        ...SANDBOX,
       ),
       content: bytes,
     },
     300: jsonDoc(
       'Siblings: concurrent versions, in an order that all nodes share. Values beyond 1 MiB in all are left out.',
       SiblingsJson,
-      headerDocs('ETag', 'Last-Modified', 'Quorate-Context', 'Quorate-Siblings', 'Quorate-Receipt', 'Quorate-Explain'),
+      headerDocs(
+        'ETag',
+        'Last-Modified',
+        'Quorate-Context',
+        'Quorate-Siblings',
+        'Quorate-Receipt',
+        'Quorate-Explain',
+        ...SANDBOX,
+      ),
     ),
     304: empty(
       'What the client holds is still right. With Quorate-Context only where an entity tag says what it holds: by a date, or by `*`, nobody knows, and a write under the context could overwrite what the client has never seen.',
@@ -98,6 +112,7 @@ const GET_RESPONSES = responses(
       'Last-Modified',
       'Quorate-Context',
       'Quorate-Siblings',
+      ...SANDBOX,
     ),
   },
   'not-found',
@@ -124,7 +139,7 @@ export const PUT_SCHEMA: FastifySchema = {
   description:
     'The body, of any content type, becomes a new version. With a context it supersedes exactly what that context saw, without one it is concurrent with all that is stored. Quorate-Meta-* headers are stored and returned: 8 KiB of names and values, beyond that 431. Preconditions are best effort between racing writers. If-Unmodified-Since is refused.',
   params: KeyPath,
-  querystring: KeyQuery,
+  querystring: PutQuery,
   headers: Type.Object({ ...headers('quorate-ttl', 'idempotency-key', 'prefer'), ...META }),
   // By content type, so that nothing is checked: a value is any bytes of any type.
   body: {
@@ -146,6 +161,7 @@ export const PUT_SCHEMA: FastifySchema = {
           'ETag',
           'Last-Modified',
           'Preference-Applied',
+          ...SANDBOX,
         ),
         content: { ...bytes, 'application/json': { schema: SiblingsJson } },
       },
@@ -174,7 +190,7 @@ export const DELETE_SCHEMA: FastifySchema = {
   description:
     'Supersedes what its context saw; without Quorate-Context what a read of R home replicas finds (`latest`). Idempotent: where nothing is found nothing is written. `?sibling=` is refused, as on PUT: the context says what goes.',
   params: KeyPath,
-  querystring: KeyQuery,
+  querystring: DeleteQuery,
   headers: Type.Object(headers()),
   response: responses(
     {

@@ -11,6 +11,7 @@ import { Refusal } from '../problems.ts'
 import {
   type Mutable,
   readContextToken,
+  readFlag,
   readLevel,
   readPrecondition,
   readSloppy,
@@ -29,15 +30,15 @@ export function requireUsable(node: NodeApi, { bucket, key, request }: KeyExchan
 
 /** What all requests on a key share. */
 export function readKeyOptions({ headers, query }: KeyExchange, options: Mutable<KeyOptions>): void {
-  options.timeoutMs = readTimeoutMs(headers)
+  options.timeoutMs = readTimeoutMs(headers, query)
   options.trace = readTrace(headers)
-  const r = readLevel(headers, 'quorate-r')
+  const r = readLevel(headers, 'quorate-r', query)
   if (r !== undefined) options.r = r
-  const w = readLevel(headers, 'quorate-w')
+  const w = readLevel(headers, 'quorate-w', query)
   if (w !== undefined) options.w = w
-  const sloppy = readSloppy(headers)
+  const sloppy = readSloppy(headers, query)
   if (sloppy !== undefined) options.sloppy = sloppy
-  if (query.explain === '1') options.explain = true
+  if (readFlag('explain', query.explain, 'bad-query')) options.explain = true
 }
 
 export function readWriteOptions(
@@ -47,7 +48,7 @@ export function readWriteOptions(
 ): void {
   if (exchange.query.sibling !== undefined) {
     const detail =
-      'sibling: only reads take it. A write supersedes what its Quorate-Context has seen: under the context of that version’s own PUT it leaves the other siblings, under that of a GET it replaces all'
+      'sibling applies to reads only. A write supersedes what its Quorate-Context covers: send the context from the PUT of one sibling to replace only that one, or the context from a GET to replace all'
     throw new Refusal('bad-query', detail)
   }
   const token = readContextToken(exchange.headers)

@@ -27,7 +27,7 @@ import type { HeaderList } from '../answer.ts'
 import type { BodyBudget } from '../body-budget.ts'
 import { openToken, sealToken } from '../causal-context.ts'
 import { Coalesced } from '../coalesced.ts'
-import { formatHttpDate, judgeConditions } from '../conditions.ts'
+import { formatHttpDate, judgeConditions, whyMalformed, whyPreconditionFailed } from '../conditions.ts'
 import { noRoom, problemOfFailure } from '../failures.ts'
 import { KeyExchange, type KeyQueryShape, noStore } from '../key-exchange.ts'
 import { KEY_ROUTE, type KeyParams } from '../key-target.ts'
@@ -43,7 +43,15 @@ import {
   readMeta,
   readTtlMs,
 } from '../request-headers.ts'
-import { lastModifiedMs, type LiveVersion, onlyLive, sendVersion, siblingListing } from '../version-reply.ts'
+import {
+  addSandbox,
+  lastModifiedMs,
+  type LiveVersion,
+  onlyLive,
+  sendVersion,
+  siblingListing,
+} from '../version-reply.ts'
+import { quoted } from '../wording.ts'
 import { DELETE_SCHEMA, GET_SCHEMA, HEAD_SCHEMA, PUT_SCHEMA } from './key-docs.ts'
 import { readKeyOptions, readWriteOptions, requireUsable } from './key-options.ts'
 
@@ -163,7 +171,7 @@ function getKey(node: NodeApi, exchange: KeyExchange): Promise<GetOutcome> {
 function sendGot(node: NodeApi, exchange: KeyExchange, outcome: GetOutcome): void {
   const headers = told(node, exchange, outcome)
   if (outcome.type === 'found') return sendFound(node, exchange, outcome, headers)
-  if (outcome.type !== 'not-found') return exchange.sendProblem(headers, problemOfFailure(outcome))
+  if (outcome.type !== 'not-found') return exchange.sendProblem(headers, problemOfFailure(outcome, exchange.headers))
   sendNotFound(node, exchange, outcome, headers)
 }
 
@@ -207,19 +215,19 @@ function sendFound(node: NodeApi, exchange: KeyExchange, found: Found, headers: 
         headers.push('etag', `"${etag}"`)
         return exchange.sendProblem(headers, {
           code: 'precondition-failed',
-          detail: 'the key holds something else now',
+          detail: whyPreconditionFailed(exchange.headers, 'key', etag, false),
         })
       case 'malformed':
         return exchange.sendProblem(headers, {
           code: 'bad-header',
-          detail: 'If-Match and If-None-Match take * or quoted entity tags',
+          detail: whyMalformed(exchange.headers),
         })
     }
   }
   if (sibling !== undefined) {
     return exchange.sendProblem(headers, {
       code: 'not-found',
-      detail: 'no live version of this key has that name (any more)',
+      detail: `the key has no live sibling ${quoted(sibling)}; read it without ?sibling= to see the current ones`,
     })
   }
   addWhatIsThere(headers, token, versions.length, etag, modifiedMs)
@@ -239,18 +247,19 @@ function addWhatIsThere(
   headers.push('quorate-siblings', String(siblings))
   headers.push('etag', `"${etag}"`)
   headers.push('last-modified', formatHttpDate(modifiedMs))
+  addSandbox(headers)
 }
 
 function putKey(node: NodeApi, exchange: KeyExchange, limits: HttpLimits): Promise<PutOutcome> {
   const { bucket, key, headers, body: bytes } = exchange
   requireUsable(node, exchange)
   const contentType = exchange.contentType === '' ? OCTETS : exchange.contentType
-  if (!isFieldValue(contentType)) throw new Refusal('bad-header', 'content-type: control characters cannot be returned')
+  if (!isFieldValue(contentType)) throw new Refusal('bad-header', 'content-type must not contain control characters')
   const content = { contentType, meta: readMeta(headers, limits.metaBytesMax), bytes }
   const options: Mutable<PutOptions> = { bucket, key, timeoutMs: 0, trace: null, content }
   readKeyOptions(exchange, options)
   readWriteOptions(node, exchange, options)
-  const ttlMs = readTtlMs(headers)
+  const ttlMs = readTtlMs(headers, exchange.query)
   if (ttlMs !== undefined) options.ttlMs = ttlMs
   const idempotencyKey = readIdempotencyKey(headers)
   if (idempotencyKey !== undefined) options.idempotencyKey = idempotencyKey
@@ -260,7 +269,7 @@ function putKey(node: NodeApi, exchange: KeyExchange, limits: HttpLimits): Promi
 
 function sendPut(node: NodeApi, exchange: KeyExchange, outcome: PutOutcome): void {
   const headers = told(node, exchange, outcome)
-  if (outcome.type !== 'stored') return exchange.sendProblem(headers, problemOfFailure(outcome))
+  if (outcome.type !== 'stored') return exchange.sendProblem(headers, problemOfFailure(outcome, exchange.headers))
   sendStored(node, exchange, outcome, headers)
 }
 
@@ -280,6 +289,7 @@ function sendStored(node: NodeApi, exchange: KeyExchange, stored: Stored, header
   if (first === undefined) return exchange.send(stored.created ? 201 : 204, headers, null)
   headers.push('preference-applied', 'return=representation')
   headers.push('last-modified', formatHttpDate(lastModifiedMs(shown, node.nowMs())))
+  addSandbox(headers)
   if (shown.length === 1) return sendVersion(exchange, first, headers)
   headers.push('content-type', 'application/json')
   exchange.send(200, headers, siblingListing(bucket, key, token, shown))
@@ -297,7 +307,7 @@ function deleteKey(node: NodeApi, exchange: KeyExchange): Promise<Deleted | Fail
 
 function sendDeleted(node: NodeApi, exchange: KeyExchange, outcome: Deleted | Failure): void {
   const headers = told(node, exchange, outcome)
-  if (outcome.type !== 'deleted') return exchange.sendProblem(headers, problemOfFailure(outcome))
+  if (outcome.type !== 'deleted') return exchange.sendProblem(headers, problemOfFailure(outcome, exchange.headers))
   if (outcome.context !== null) {
     const token = sealToken(node, exchange.bucket, exchange.key, outcome.context)
     if (token !== null) headers.push('quorate-context', token)

@@ -7,14 +7,24 @@ import { type Static, type TSchema, Type } from 'typebox'
 import type { Change } from '../../core/membership/changes.ts'
 import type { NodeApi } from '../../node/api.ts'
 import { COMMON_PROBLEMS, jsonDoc, problemDocs } from '../docs.ts'
-import { problemOfMembers } from '../failures.ts'
+import { problemOfMembers, unknownMember } from '../failures.ts'
 import { sendJson } from '../json-reply.ts'
 import { type ProblemCode, Refusal, sendProblem } from '../problems.ts'
 import { MemberPlanJson } from '../status-schemas.ts'
+import { quoted } from '../wording.ts'
 
+// These are the rules of --name, --zone and --weight.
+const NAME = '[A-Za-z0-9][A-Za-z0-9._-]{0,62}'
+const NAME_RULE = '1 to 63 letters, digits, ".", "_" or "-", with a letter or digit first'
+const newName = { pattern: `^${NAME}$`, 'x-expected': NAME_RULE }
+const weight = Type.Number({ minimum: 0.01, maximum: 100, description: 'Twice the weight, twice the data.' })
+const zone = Type.String({
+  pattern: `^(?:${NAME})?$`,
+  'x-expected': NAME_RULE,
+  description: 'The failure domain. Empty: none.',
+})
+/** Of an existing member. Any other name is 404. */
 const name = Type.String({ minLength: 1, maxLength: 63 })
-const weight = Type.Number({ minimum: 0.01, maximum: 1000, description: 'Twice the weight, twice the data.' })
-const zone = Type.String({ maxLength: 63, description: 'What fails together. Empty: none.' })
 const only = { additionalProperties: false }
 /** Where keys would lie is computed in one go. */
 const listOf = <T extends TSchema>(item: T): Type.TOptional<Type.TArray<T>> =>
@@ -23,10 +33,10 @@ const traits = { weight: Type.Optional(weight), zone: Type.Optional(Type.Union([
 
 const planBody = Type.Object(
   {
-    join: listOf(Type.Object({ name, ...traits }, only)),
+    join: listOf(Type.Object({ name: Type.String(newName), ...traits }, only)),
     leave: listOf(name),
     remove: listOf(name),
-    replace: listOf(Type.Object({ name, with: name }, only)),
+    replace: listOf(Type.Object({ name, with: Type.String(newName) }, only)),
     set: listOf(Type.Object({ name, ...traits }, only)),
   },
   only,
@@ -37,12 +47,11 @@ const leaveBody = Type.Union([
   Type.Object({ name: Type.Optional(Type.String({ description: 'Whom it is meant for, to be sure.' })) }, only),
   Type.Null(),
 ])
-const newcomer = Type.String({
-  minLength: 1,
-  maxLength: 63,
-  description: 'Who takes its place: started now or later, with `--join`.',
+const replacement = Type.String({
+  ...newName,
+  description: 'The node that takes its place: started now or later, with `--join`.',
 })
-const replaceBody = Type.Object({ with: newcomer, force }, only)
+const replaceBody = Type.Object({ with: replacement, force }, only)
 const traitsBody = Type.Object(traits, only)
 const MemberPath: TSchema = Type.Object({ member: name })
 
@@ -76,7 +85,7 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
   /** What is not said stays as it is, or as it was asked to become. */
   const setting = (member: string, { weight, zone }: Static<typeof traitsBody>): Change => {
     const known = node.cluster().members.find((one) => one.name === member)
-    if (!known) throw new Refusal('unknown-member', `${member} is no member`)
+    if (!known) throw unknownMember(member)
     return {
       type: 'set',
       name: member,
@@ -89,11 +98,11 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
   const replacing = (member: string, heir: string, isForced: boolean): Change => {
     const { members, change: underWay } = node.cluster()
     const place = members.find((one) => one.name === member)
-    if (!place) throw new Refusal('unknown-member', `${member} is no member`)
+    if (!place) throw unknownMember(member)
     if (members.some((one) => one.name === heir) && underWay?.joining.includes(heir) !== true)
       throw new Refusal(
         'member-exists',
-        `${heir} holds data already; ${member} may leave or be removed without an heir`,
+        `${heir} is already a member and holds data; name a new node, or let ${member} leave or remove it without a replacement`,
       )
     const isGone = place.status === 'unreachable' && place.reachableFrom !== 'others'
     return isGone ? { type: 'remove', name: member, isForced, heir } : { type: 'leave', name: member, heir }
@@ -129,7 +138,10 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
     ({ body }, reply) => {
       // An address may be another node's: each machine has its own 127.0.0.1.
       if (body?.name !== undefined && body.name !== node.name)
-        throw new Refusal('unknown-member', `this is ${node.name}, not ${body.name}`)
+        throw new Refusal(
+          'unknown-member',
+          `this is ${node.name}, not ${quoted(body.name)}; send the request to the node that is to leave`,
+        )
       return change(reply, [{ type: 'leave', name: node.name }], true)
     },
   )

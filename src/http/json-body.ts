@@ -1,0 +1,48 @@
+// Reads the body of every route that takes JSON. `curl -d` labels whatever it sends as a form, so a body with that type, or with none,
+// is read as JSON too. Invariant: no parsed body has a `__proto__` or `constructor.prototype` key.
+
+import { Readable } from 'node:stream'
+import type { FastifyBodyParser, FastifyInstance } from 'fastify'
+import { Refusal } from './problems.ts'
+import { printable, quoted } from './wording.ts'
+
+const JSON_TYPE = /^application\/(?:[\w.-]+\+)?json\s*(?:;|$)/i
+const UNDECLARED_TYPE = /^(?:application\/x-www-form-urlencoded\s*(?:;|$)|$)/i
+
+export function takeJsonBody(app: FastifyInstance): void {
+  // A request without a body has no stream that would end (see `optimizeEmptyRequests`), and fastify waits for one if there is a type.
+  app.addHook('preParsing', ({ headers }, _reply, payload, done) => {
+    const isEmpty = headers['content-length'] === undefined && headers['transfer-encoding'] === undefined
+    done(null, isEmpty && headers['content-type'] !== undefined ? Readable.from([]) : payload)
+  })
+  const parseJson = app.getDefaultJsonParser('error', 'error')
+  const parse: FastifyBodyParser<Buffer> = (request, body, done) => {
+    // An empty body may have any type. A route that needs a body says so in its schema.
+    if (body.length === 0) return done(null, null)
+    const type = request.headers['content-type'] ?? ''
+    const text = body.toString()
+    const isJson = JSON_TYPE.test(type) || (UNDECLARED_TYPE.test(type) && /^\s*'?[{[]/.test(text))
+    if (!isJson) return done(notJson(type, text))
+    void parseJson(request, text, (error, value) => done(error === null ? null : malformedJson(text), value))
+  }
+  app.removeAllContentTypeParsers()
+  app.addContentTypeParser('*', { parseAs: 'buffer' }, parse)
+}
+
+function notJson(type: string, text: string): Refusal {
+  const detail = UNDECLARED_TYPE.test(type)
+    ? `the body must be a JSON object such as {"name": "value"}, not form fields or text (got ${quoted(text)})`
+    : `Content-Type must be application/json (got ${quoted(type)})`
+  return new Refusal('unsupported-media-type', detail)
+}
+
+/** Fastify's parser does not pass on why it failed. */
+function malformedJson(text: string): Refusal {
+  try {
+    JSON.parse(text.replace(/^\uFEFF/, ''))
+  } catch (error) {
+    const cause = error instanceof Error ? `: ${printable(error.message)}` : ''
+    return new Refusal('bad-body', `the body is not valid JSON${cause}`)
+  }
+  return new Refusal('bad-body', 'the body must not have a property named __proto__ or constructor.prototype')
+}

@@ -1,0 +1,111 @@
+// Refuses header and parameter names that look like ours but are not. Ignoring `Quorate-TLL` or `?prefx=` would report success for a
+// request that did something else than its sender meant. Unrelated names (cache busters, tracing) pass.
+
+import type { IncomingHttpHeaders } from 'node:http'
+import { Refusal } from './problems.ts'
+import { quoted } from './wording.ts'
+
+const REQUEST_HEADERS = [
+  'Quorate-R',
+  'Quorate-W',
+  'Quorate-Sloppy',
+  'Quorate-Timeout',
+  'Quorate-TTL',
+  'Quorate-Context',
+]
+/** Accepted and ignored, so that a client may send a response's headers back with a changed value. */
+const RESPONSE_HEADERS = [
+  'Quorate-Receipt',
+  'Quorate-Siblings',
+  'Quorate-Version',
+  'Quorate-Expires',
+  'Quorate-Explain',
+]
+const OUR_HEADERS = [...REQUEST_HEADERS, 'Quorate-Forwarded', ...RESPONSE_HEADERS]
+const KNOWN_HEADERS: ReadonlySet<string> = new Set(OUR_HEADERS.map((name) => name.toLowerCase()))
+/** Standard headers to which users may add our prefix. */
+const STANDARD_HEADERS = ['Idempotency-Key', 'If-Match', 'If-None-Match', 'Prefer']
+
+const OUR_PREFIX = /^(?:x[-_])?quorate[-_]/i
+
+/** Bounds the work of comparing two names. */
+const COMPARED_CHARS_MAX = 40
+
+/** The first `Quorate-…` or `X-Quorate-…` header that is not one of ours, or null. */
+export function unknownHeader(headers: IncomingHttpHeaders): string | null {
+  for (const name in headers) {
+    const first = name.charCodeAt(0)
+    if ((first !== 0x71 && first !== 0x78) || KNOWN_HEADERS.has(name)) continue
+    if (OUR_PREFIX.test(name) && !name.startsWith('quorate-meta-')) return name
+  }
+  return null
+}
+
+export function refusalOfUnknownHeader(name: string): Refusal {
+  const metaName = /^meta(?:data)?(?:[-_](.{1,40}))?/.exec(name.replace(OUR_PREFIX, ''))
+  const nearest =
+    metaName === null
+      ? nearestName(name, [...OUR_HEADERS, ...STANDARD_HEADERS])
+      : `Quorate-Meta-${metaName[1] ?? '<name>'}`
+  const note = RESPONSE_HEADERS.includes(nearest) ? ', which has no effect in a request' : ''
+  const others =
+    note === '' && (metaName !== null || isNearMiss(name, nearest) || distance(name, nearest) <= 1)
+      ? ''
+      : `. The request headers are ${REQUEST_HEADERS.join(', ')} and Quorate-Meta-<name>`
+  const detail = `unknown header ${quoted(name)}; the nearest valid name is ${nearest}${note}${others}`
+  return new Refusal('bad-header', detail, { fields: { header: name, nearest } })
+}
+
+/** Refuses the first parameter that is a near miss of one that the route knows. */
+export function refusalOfNearMiss(given: readonly string[], known: readonly string[]): Refusal | null {
+  for (const name of given) {
+    const nearest = known.includes(name) ? undefined : known.find((one) => isNearMiss(name, one))
+    if (nearest === undefined) continue
+    const detail = `unknown query parameter ${quoted(name)}; did you mean ${nearest}?`
+    return new Refusal('bad-query', detail, { fields: { parameter: name, nearest } })
+  }
+  return null
+}
+
+/**
+ * Case, word separators and our header prefix aside, a name of four or more letters may be one edit away, and one of seven or more two
+ * edits behind the same first letter. Shorter names have too many innocent neighbours.
+ */
+export function isNearMiss(given: string, known: string): boolean {
+  const [a, b] = [letters(given), letters(known)]
+  const editsMax = b.length < 4 ? 0 : b.length >= 7 && a[0] === b[0] ? 2 : 1
+  return Math.abs(a.length - b.length) <= editsMax && distance(a, b) <= editsMax
+}
+
+/** The earliest of the nearest. `known` is not empty. */
+function nearestName(given: string, known: readonly string[]): string {
+  return known.reduce((best, name) => (distance(given, name) < distance(given, best) ? name : best))
+}
+
+function letters(name: string): string {
+  return name
+    .slice(0, COMPARED_CHARS_MAX)
+    .replace(OUR_PREFIX, '')
+    .replace(/(?<=[a-z])[-_](?=[a-z])|\[\]$/gi, '')
+    .toLowerCase()
+}
+
+/** Damerau-Levenshtein distance (optimal string alignment) between the letters of two names. */
+function distance(first: string, second: string): number {
+  const [a, b] = [letters(first), letters(second)]
+  const width = b.length + 1
+  const table: number[] = []
+  const at = (i: number, j: number): number => table[i * width + j] ?? 0
+  for (let i = 0; i <= a.length; i++) {
+    for (let j = 0; j <= b.length; j++) {
+      if (i === 0 || j === 0) {
+        table.push(i + j)
+        continue
+      }
+      const isSwap = i > 1 && j > 1 && a[i - 1] === b[j - 2] && a[i - 2] === b[j - 1]
+      const replaced = at(i - 1, j - 1) + (a[i - 1] === b[j - 1] ? 0 : 1)
+      table.push(Math.min(replaced, at(i - 1, j) + 1, at(i, j - 1) + 1, isSwap ? at(i - 2, j - 2) + 1 : Infinity))
+    }
+  }
+  return at(a.length, b.length)
+}
