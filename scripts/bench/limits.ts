@@ -3,7 +3,7 @@
 
 import { spawnSync } from 'node:child_process'
 import { tmpdir } from 'node:os'
-import { parseText } from '../../src/config/parse-value.ts'
+import { parseSize } from '../../src/config/units.ts'
 import { readArguments, refuse, wholeNumber } from '../command-line.ts'
 import { type Outcome, play, type Scenario } from './limits/scenario.ts'
 import { VALUE_BYTES } from './parts/key-space.ts'
@@ -72,10 +72,7 @@ function* scenarios(session: Session, skipped: string[]): IterableIterator<Scena
 }
 
 function bytesOf(name: string, text: string): number {
-  const parsed = parseText('bytes', text)
-  if (parsed.type === 'malformed' || typeof parsed.value !== 'number')
-    return refuse(`--${name} takes a size: 512MiB`, USAGE)
-  return parsed.value
+  return parseSize(text) ?? refuse(`--${name} takes a size: 512MiB`, USAGE)
 }
 
 function mounted(session: Session, place: string, bytes: number): boolean {

@@ -1,5 +1,6 @@
-// What is in force and where it came from, fit to be shown: secrets are masked here and nowhere shown otherwise.
+// Lists the effective settings and their sources for display, with secrets masked.
 
+import { MASK } from './messages.ts'
 import type { Configuration } from './resolve.ts'
 import { SETTINGS, type Setting } from './settings.ts'
 
@@ -15,7 +16,7 @@ export interface DescribedSetting {
   readonly description: string
 }
 
-export const MASK = '********'
+export { MASK }
 
 export function describeConfig({ settings, provenance }: Configuration): DescribedSetting[] {
   return SETTINGS.map((setting) => ({
@@ -29,7 +30,7 @@ export function describeConfig({ settings, provenance }: Configuration): Describ
   }))
 }
 
-/** The number of secrets stays visible: rotating them is a matter of how many there are. */
+/** The number of secrets stays visible, because it shows how far a rotation has come. */
 function masked(setting: Setting, value: unknown): unknown {
   if (!setting.secret) return value
   return Array.isArray(value) ? value.map(() => MASK) : MASK

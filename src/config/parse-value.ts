@@ -1,73 +1,72 @@
-// Turns the text of a flag or of an environment variable, or a value of the file, into a setting's typed value.
-// Knows nothing of limits (the schema does) nor of where the text came from.
+// Turns the text of a flag or variable, or a value of the config file, into a setting's typed value.
+// A value that cannot be converted is returned unchanged or as undefined, so the setting's schema rejects it.
 
-import type { SettingKind } from './settings.ts'
+import { formatAddress, parseAddress } from './address.ts'
+import type { Setting } from './settings.ts'
+import { parseBoolean, parseDuration, parseSize, unquote } from './units.ts'
 
-export type Parsed = { readonly type: 'value'; readonly value: unknown } | { readonly type: 'malformed' }
+export function parseValue(setting: Setting, given: unknown): unknown {
+  if (typeof given === 'string') return parseText(setting, given)
+  if (setting.kind === 'list' && Array.isArray(given)) return given.map((item) => parseItem(setting, item))
+  if (setting.kind === 'boolean' && typeof given === 'number') return parseBoolean(String(given)) ?? undefined
+  // A zone or a name such as 1 is easily written without quotes.
+  if (setting.kind === 'text' && setting.address === null && Number.isSafeInteger(given)) return String(given)
+  return given
+}
 
-const MALFORMED: Parsed = { type: 'malformed' }
+/** Splits a list that holds no secrets: items are separated by commas, semicolons or white space, or form a JSON array. */
+export function splitList(text: string): string[] {
+  const list = unquote(text)
+  const items = /^\[\s*(["'].*)?\]$/s.test(list) ? list.slice(1, -1) : list
+  return items
+    .split(/[\s,;]+/)
+    .map(unquote)
+    .filter((item) => item !== '')
+}
 
-const BYTE_UNITS: ReadonlyMap<string, number> = new Map([
-  ['', 1],
-  ['b', 1],
-  ['k', 1024],
-  ['kib', 1024],
-  ['m', 1024 ** 2],
-  ['mib', 1024 ** 2],
-  ['g', 1024 ** 3],
-  ['gib', 1024 ** 3],
-  ['t', 1024 ** 4],
-  ['tib', 1024 ** 4],
-])
-
-const DURATION_UNITS: ReadonlyMap<string, number> = new Map([
-  ['', 1],
-  ['ms', 1],
-  ['s', 1000],
-  ['min', 60_000],
-  ['h', 3_600_000],
-])
-
-const TRUE = ['true', '1', 'yes', 'on']
-const FALSE = ['false', '0', 'no', 'off']
-
-export function parseText(kind: SettingKind, text: string): Parsed {
-  const trimmed = text.trim()
-  switch (kind) {
+function parseText(setting: Setting, given: string): unknown {
+  const text = setting.verbatim ? given : unquote(given)
+  switch (setting.kind) {
     case 'text':
-      return { type: 'value', value: trimmed }
+      return parseItem(setting, text)
+    case 'enum':
+      return text.toLowerCase()
     case 'integer':
-      return /^-?\d+$/.test(trimmed) ? { type: 'value', value: Number(trimmed) } : MALFORMED
+      return /^[+-]?\d+$/.test(text) ? Number(text) : undefined
     case 'number':
-      return /^-?\d+(\.\d+)?$/.test(trimmed) ? { type: 'value', value: Number(trimmed) } : MALFORMED
+      return /^[+-]?(\d+(\.\d+)?|\.\d+)$/.test(text) ? Number(text) : undefined
     case 'bytes':
-      return withUnit(trimmed, BYTE_UNITS)
+      return parseSize(text) ?? undefined
     case 'duration':
-      return withUnit(trimmed, DURATION_UNITS)
+      return parseDuration(text) ?? undefined
     case 'boolean':
-      if (TRUE.includes(trimmed.toLowerCase())) return { type: 'value', value: true }
-      return FALSE.includes(trimmed.toLowerCase()) ? { type: 'value', value: false } : MALFORMED
+      return parseBoolean(text) ?? undefined
     case 'list':
-      return {
-        type: 'value',
-        value: trimmed
-          .split(',')
-          .map((item) => item.trim())
-          .filter((item) => item !== ''),
-      }
+      return setting.verbatim ? splitAtCommas(text) : splitList(text).map((item) => parseItem(setting, item))
   }
 }
 
-/** A file has types of its own; text is read as elsewhere where the setting is not text itself (`"64 MiB"`, `"a,b"`). */
-export function parseFileValue(kind: SettingKind, value: unknown): Parsed {
-  if (kind === 'text' || typeof value !== 'string') return { type: 'value', value }
-  return parseText(kind, value)
+/** Accepts a host, `*.example.com` for its subdomains, or `*` for every name. */
+function parseNamePattern(text: string): string | undefined {
+  if (text === '*') return text
+  const wildcard = /^(?:\w+:\/\/)?\*\./.exec(text)?.[0] ?? ''
+  const host = parseAddress(text.slice(wildcard.length))?.host
+  return host === undefined || wildcard === '' ? host : `*.${host}`
 }
 
-/** Whole bytes, or milliseconds. */
-function withUnit(text: string, units: ReadonlyMap<string, number>): Parsed {
-  const match = /^(\d+(?:\.\d+)?)\s*([A-Za-z]*)$/.exec(text)
-  const unit = units.get((match?.[2] ?? '').toLowerCase())
-  if (match === null || unit === undefined) return MALFORMED
-  return { type: 'value', value: unit === 1 ? Number(match[1]) : Math.round(Number(match[1]) * unit) }
+function splitAtCommas(text: string): string[] {
+  return text
+    .split(',')
+    .map((item) => item.trim())
+    .filter((item) => item !== '')
+}
+
+/** Brings an address into its canonical form; other items stay as they are. */
+export function parseItem(setting: Setting, item: unknown): unknown {
+  if (setting.address === null || typeof item !== 'string') return item
+  if (setting.address === 'name') return parseNamePattern(unquote(item).toLowerCase())
+  const address = parseAddress(item)
+  // A node has no TLS, so accepting https:// would promise encryption that does not happen.
+  if (address === null || address.scheme === 'https') return undefined
+  return setting.address === 'listen' ? address.host : formatAddress(address.host, address.port)
 }

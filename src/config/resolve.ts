@@ -1,7 +1,11 @@
-// Decides the settings in force: the most important source that says something wins, and everything wrong is told at once.
-// Pure over its input. Invariant: what comes out is valid, complete and frozen, and says of each value where it came from.
+// Decides the effective settings: the source with the highest precedence wins, and all errors are reported together.
+// The result is valid, complete and frozen, and records where each value came from.
 
 import Value from 'typebox/value'
+import { parseAddress } from './address.ts'
+import { invalidValue, literalValueWarnings, sourceOf } from './diagnostics.ts'
+import { defaultMemoryBudget } from './memory-default.ts'
+import { parseValue } from './parse-value.ts'
 import { rulesBroken } from './rules.ts'
 import { SETTINGS, SettingsSchema, type Setting, type SettingName, type Settings } from './settings.ts'
 import { collect, type Candidate, type ConfigInput, type Provenance, type Violation } from './sources.ts'
@@ -12,37 +16,45 @@ export interface Configuration {
 }
 
 export type ConfigOutcome =
-  | { readonly type: 'ok'; readonly configuration: Configuration }
+  /** `warnings` are about values that are valid but probably not what was meant. */
+  | { readonly type: 'ok'; readonly configuration: Configuration; readonly warnings: readonly string[] }
   | { readonly type: 'violations'; readonly violations: readonly Violation[] }
 
 const DEFAULT: Provenance = { source: 'default', from: 'default' }
+const PRECEDENCE = ['flag', 'env', 'file', 'default']
 const PEER_PORT_DEFAULT = 7481
+/** The port setting that a listen address sets when it is written as `host:port`. */
+const PORT_OF: Partial<Record<SettingName, SettingName>> = { host: 'port', peerHost: 'peerPort' }
 
 export function resolveConfig(input: ConfigInput): ConfigOutcome {
   const { candidates, violations: unknown } = collect(input)
   const violations = [...unknown]
   const values = new Map<SettingName, unknown>()
   const provenance = new Map<SettingName, Provenance>()
-  // Every candidate is judged, also one that another source outvotes: a wrong value is a mistake wherever it stands.
+  const winners: Candidate[] = []
+  // An overridden value is validated too: it is a mistake that takes effect as soon as the override is removed.
   for (const candidate of candidates) {
-    const { setting, parsed } = candidate
-    if (parsed.type === 'malformed' || !accepts(setting, parsed.value)) {
-      violations.push({ setting: setting.name, message: wrong(candidate) })
-    } else if (!values.has(setting.name)) {
-      values.set(setting.name, parsed.value)
+    const { setting } = candidate
+    const value = parseValue(setting, candidate.given)
+    if (!Value.Check(setting.schema, value)) violations.push(invalidValue(candidate, candidates))
+    else if (!values.has(setting.name)) {
+      values.set(setting.name, value)
       provenance.set(setting.name, candidate.provenance)
+      winners.push(candidate)
     }
   }
+  for (const winner of winners) violations.push(...takeListenPort(winner, values, provenance))
   for (const setting of SETTINGS) {
     if (values.has(setting.name)) continue
-    values.set(setting.name, structuredClone(setting.name === 'name' ? defaultName(input.hostname) : setting.default))
-    provenance.set(setting.name, DEFAULT)
+    const { value, from } = defaultOf(setting, input)
+    values.set(setting.name, value)
+    provenance.set(setting.name, { source: 'default', from })
   }
   violations.push(...chooseStorage(values, provenance))
 
   const settings: unknown = Object.fromEntries(values)
   if (!Value.Check(SettingsSchema, settings)) {
-    // Only what a candidate got wrong can be wrong here, and that has been told.
+    // Only a candidate's value can be invalid here, and that has been reported.
     return { type: 'violations', violations }
   }
   const complete: Settings = { ...settings, join: settings.join.map(withPeerPort) }
@@ -52,16 +64,45 @@ export function resolveConfig(input: ConfigInput): ConfigOutcome {
   return {
     type: 'ok',
     configuration: Object.freeze({ settings: freeze(complete), provenance: Object.freeze(sources) }),
+    warnings: winners.flatMap(literalValueWarnings),
   }
 }
 
-/** `data` and `memory` are one choice: whichever the more important source names settles it. */
+/** `--host a:9000` also sets `port`, with the precedence of its own source. */
+function takeListenPort(
+  candidate: Candidate,
+  values: Map<SettingName, unknown>,
+  provenance: Map<SettingName, Provenance>,
+): Violation[] {
+  const name = PORT_OF[candidate.setting.name]
+  if (name === undefined || typeof candidate.given !== 'string') return []
+  const port = parseAddress(candidate.given)?.port ?? null
+  if (port === null) return []
+  const other = provenance.get(name) ?? DEFAULT
+  if (other.source === candidate.provenance.source && values.get(name) !== port) {
+    const message = `${sourceOf(candidate)} names port ${port}, but ${name} is ${String(values.get(name))} (${other.from}); give the port once`
+    return [{ setting: name, message }]
+  }
+  if (PRECEDENCE.indexOf(candidate.provenance.source) < PRECEDENCE.indexOf(other.source)) {
+    values.set(name, port)
+    provenance.set(name, candidate.provenance)
+  }
+  return []
+}
+
+function defaultOf(setting: Setting, input: ConfigInput): { readonly value: unknown; readonly from: string } {
+  if (setting.name === 'name') return { value: defaultName(input.hostname), from: DEFAULT.from }
+  if (setting.name !== 'memoryBytesMax') return { value: structuredClone(setting.default), from: DEFAULT.from }
+  const { bytes, reason } = defaultMemoryBudget(input.memoryLimit)
+  return { value: bytes, from: reason === null ? DEFAULT.from : `${DEFAULT.from} (${reason})` }
+}
+
+/** `data` and `memory` are one choice: the source with the higher precedence makes it. */
 function chooseStorage(values: Map<SettingName, unknown>, provenance: Map<SettingName, Provenance>): Violation[] {
   const from = (name: SettingName): Provenance => provenance.get(name) ?? DEFAULT
   if (values.get('memory') === true && values.get('data') !== null) {
-    const ranks = ['flag', 'env', 'file', 'default']
-    const memory = ranks.indexOf(from('memory').source)
-    const data = ranks.indexOf(from('data').source)
+    const memory = PRECEDENCE.indexOf(from('memory').source)
+    const data = PRECEDENCE.indexOf(from('data').source)
     if (memory === data) {
       const message = `${from('memory').from} asks for memory alone and ${from('data').from} for a data directory; choose one`
       return [{ setting: 'memory', message }]
@@ -77,15 +118,7 @@ function chooseStorage(values: Map<SettingName, unknown>, provenance: Map<Settin
   return []
 }
 
-function accepts(setting: Setting, value: unknown): boolean {
-  return Value.Check(setting.schema, value)
-}
-
-function wrong(candidate: Candidate): string {
-  return `${candidate.provenance.from}${candidate.provenance.source === 'file' ? `: ${candidate.setting.name}` : ''}: ${candidate.shown} is not ${candidate.setting.expected}`
-}
-
-/** A host name can hold what a member's name cannot. */
+/** A host name may contain characters that a member's name may not. */
 function defaultName(hostname: string): string {
   const name = hostname.replace(/[^A-Za-z0-9._-]/g, '-').replace(/^[^A-Za-z0-9]+/, '')
   return name.slice(0, 63) || 'node'

@@ -1,4 +1,4 @@
-// Rules that more than one setting, or more than a range, decides. Pure: settings in, violations out, all of them at once.
+// Checks the rules that span several settings or that a range cannot express.
 
 import type { Settings } from './settings.ts'
 import type { Violation } from './sources.ts'
@@ -32,7 +32,7 @@ export function rulesBroken(settings: Settings): Violation[] {
   rule(
     settings.expect === null || settings.expect === 1 || settings.join.length > 0,
     'expect',
-    `expect is ${settings.expect}, but join names nobody to wait for`,
+    `expect is ${settings.expect}, but join names nobody to wait for; set join to the peer addresses of the initial members`,
   )
   return broken
 }

@@ -1,10 +1,17 @@
-// Every setting of a node: one schema, from which flags, environment names, file keys, defaults and documentation follow.
-// Knows nothing of where values come from. Invariant: a property's name determines its flag and its environment variable.
+// The schema of all settings of a node. Flags, environment variables, config file keys, defaults and help texts derive from it.
 
 import Type, { type Static, type TSchema } from 'typebox'
+import { MEMORY_BYTES_DEFAULT } from './memory-default.ts'
+import { formatBytes } from './units.ts'
 
 /** How a setting is written as text: in a flag or in the environment. */
-export type SettingKind = 'text' | 'integer' | 'number' | 'bytes' | 'duration' | 'boolean' | 'list'
+export type SettingKind = 'text' | 'enum' | 'integer' | 'number' | 'bytes' | 'duration' | 'boolean' | 'list'
+
+/**
+ * What is kept of an address. `listen`: the host, IPv6 without brackets; a port goes to the port setting. `peer`: the host and any port,
+ * IPv6 in brackets. `name`: only the host, in lower case, IPv6 without brackets.
+ */
+export type AddressRole = 'listen' | 'peer' | 'name'
 
 const LOG_LEVELS = ['fatal', 'error', 'warn', 'info', 'debug', 'trace', 'silent'] as const
 export type LogLevel = (typeof LOG_LEVELS)[number]
@@ -13,27 +20,35 @@ const KIB = 1024
 const MIB = 1024 * KIB
 const GIB = 1024 * MIB
 
-/** A value is held, and travels, in one piece. */
+/** A value is stored and sent in one piece. */
 const VALUE_BYTES_LIMIT = 16 * MIB
 
 function port(description: string, value: number): Type.TInteger {
-  const expected = 'a port, 0 to 65535 (0: any free one)'
+  const expected = 'a port from 0 to 65535, where 0 picks a free one'
   return Type.Integer({ kind: 'integer', minimum: 0, maximum: 65_535, default: value, description, expected })
 }
 
 function bytes(description: string, value: number, minimum: number, maximum: number): Type.TInteger {
-  const expected = `a size, ${formatBytes(minimum)} to ${formatBytes(maximum)} (bytes, or with KiB, MiB, GiB)`
+  const expected = `a size from ${formatBytes(minimum)} to ${formatBytes(maximum)}, in bytes or with a unit such as MB, MiB or G`
   return Type.Integer({ kind: 'bytes', minimum, maximum, default: value, description, expected })
 }
 
 function duration(description: string, value: number, minimum: number, maximum: number): Type.TInteger {
-  const expected = `a duration, ${minimum} ms to ${maximum} ms (milliseconds, or with ms, s, min)`
+  const expected = `a duration from ${minimum} ms to ${maximum} ms, in milliseconds or with ms, s, m, h or d`
   return Type.Integer({ kind: 'duration', minimum, maximum, default: value, description, expected })
 }
 
-function nullableText(description: string, expected: string, pattern: string): Type.TUnion<[Type.TString, Type.TNull]> {
-  const options = { kind: 'text', default: null, description, expected }
+function nullableText(
+  description: string,
+  expected: string,
+  { pattern = '', ...facts }: { pattern?: string; address?: AddressRole; verbatim?: boolean },
+): Type.TUnion<[Type.TString, Type.TNull]> {
+  const options = { kind: 'text', default: null, description, expected, ...facts }
   return Type.Union([Type.String({ minLength: 1, maxLength: 4096, pattern }), Type.Null()], options)
+}
+
+function listenAddress(description: string): Type.TString {
+  return Type.String({ kind: 'text', address: 'listen', default: '127.0.0.1', description, expected: ADDRESS_RULE })
 }
 
 function switched(description: string): Type.TBoolean {
@@ -42,9 +57,7 @@ function switched(description: string): Type.TBoolean {
 
 const NAME = '^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$'
 const NAME_RULE = '1 to 63 letters, digits, ".", "_" or "-", a letter or digit first'
-/** A host name or an IPv4 address, or an IPv6 address in or without brackets. */
-const HOST = '^(?:[A-Za-z0-9_](?:[A-Za-z0-9._-]{0,252}[A-Za-z0-9_.])?|\\[?[0-9A-Fa-f:.]*:[0-9A-Fa-f:.]*\\]?)$'
-const HOST_PORT = '^(?:[A-Za-z0-9_][A-Za-z0-9._-]{0,253}|\\[[0-9A-Fa-f:.]+\\])(?::[0-9]{1,5})?$'
+const ADDRESS_RULE = 'an address such as host, host:port, ::1 or [::1]:port'
 
 export const SettingsSchema: Type.TObject<SettingsProperties> = Type.Object(properties())
 
@@ -88,56 +101,49 @@ function properties(): SettingsProperties {
     name: Type.String({
       kind: 'text',
       pattern: NAME,
-      description: 'the member that this node is, unique in the cluster (default: the host name)',
+      description: 'name of this node, unique in the cluster (default: the host name)',
       expected: `a name: ${NAME_RULE}`,
     }),
-    host: Type.String({
-      kind: 'text',
-      pattern: HOST,
-      default: '127.0.0.1',
-      description: 'address that clients are served on',
-      expected: 'a host name or an address',
-    }),
-    port: port('port that clients are served on', 7480),
-    allowedHosts: Type.Array(Type.String({ pattern: HOST }), {
+    host: listenAddress('address to listen on for clients'),
+    port: port('port to listen on for clients', 7480),
+    allowedHosts: Type.Array(Type.String(), {
       kind: 'list',
+      address: 'name',
       default: [],
       maxItems: 100,
-      description: 'further host names that browsers may use for this node',
-      expected: 'a list of at most 100 host names, separated by commas',
+      description: 'further host names that browsers may use for this node; *.example.com covers subdomains',
+      expected: 'a list of at most 100 host names, such as db.example.com, *.example.com or *',
     }),
-    peerHost: Type.String({
-      kind: 'text',
-      pattern: HOST,
-      default: '127.0.0.1',
-      description: 'address that other nodes are served on',
-      expected: 'a host name or an address',
-    }),
-    peerPort: port('port that other nodes are served on', 7481),
+    peerHost: listenAddress('address to listen on for other nodes'),
+    peerPort: port('port to listen on for other nodes', 7481),
     advertise: nullableText(
-      'host, or host:peer-port, under which others reach this node, where it is not the address it listens on',
-      'a host, or host:port',
-      HOST_PORT,
+      'host or host:peer-port at which other nodes reach this one, if it differs from the listen address',
+      ADDRESS_RULE,
+      { address: 'peer' },
     ),
-    data: nullableText("directory of this node's data (default: ./.quorate/<name>)", 'a directory', '^[^\\0]+$'),
+    data: nullableText("directory of this node's data (default: ./.quorate/<name>)", 'a directory', {
+      pattern: '^[^\\0]+$',
+      verbatim: true,
+    }),
     memory: switched('keep nothing on disk'),
-    join: Type.Array(Type.String({ pattern: HOST_PORT }), {
+    join: Type.Array(Type.String(), {
       kind: 'list',
+      address: 'peer',
       default: [],
       maxItems: 1000,
-      description: 'peer addresses to meet the cluster at; a DNS name stands for all its addresses',
-      expected: 'host:port, separated by commas (the port is 7481 where it is left out)',
+      description: 'peer addresses of cluster members (port 7481 if left out); a DNS name stands for all its addresses',
+      expected: 'a list of at most 1000 addresses such as host, host:port, ::1 or [::1]:port',
     }),
     expect: Type.Union([Type.Integer({ minimum: 1, maximum: 1000 }), Type.Null()], {
       kind: 'integer',
       default: null,
-      description: 'on a first start, found the cluster once this many members know each other',
+      description: 'on the first start, form the cluster once this many nodes know each other',
       expected: 'a number of members, 1 to 1000',
     }),
     zone: nullableText(
-      'zone (rack, room, region) that this node fails with: copies lie in as many as there are',
+      'failure domain of this node (rack, data center, region); replicas are spread across zones',
       `a zone: ${NAME_RULE}`,
-      NAME,
+      { pattern: NAME },
     ),
     weight: Type.Number({
       kind: 'number',
@@ -151,23 +157,24 @@ function properties(): SettingsProperties {
       kind: 'text',
       pattern: NAME,
       default: 'quorate',
-      description: 'name of the cluster; nodes of another name are refused',
+      description: 'name of the cluster; nodes with another cluster name are refused',
       expected: `a name: ${NAME_RULE}`,
     }),
     secret: Type.Array(Type.String({ minLength: 1, maxLength: 1024 }), {
       kind: 'list',
       secret: true,
+      verbatim: true,
       default: [],
       maxItems: 16,
-      description: 'secrets shared by the cluster: the first one seals, all of them open',
-      expected: 'one or more secrets, separated by commas',
+      description: 'secrets shared by the cluster: the first one signs, all of them verify',
+      expected: 'at most 16 secrets of 1 to 1024 characters each, separated by commas',
     }),
     partitions: Type.Integer({
       kind: 'integer',
       minimum: 1,
       maximum: 65_536,
       default: 1024,
-      description: 'partitions of the ring (Q), a power of two; settled when the cluster is founded',
+      description: 'partitions of the ring (Q), a power of two; fixed when the cluster is formed',
       expected: 'a power of two, 1 to 65536',
     }),
     valueBytesMax: bytes('largest value; the same on all nodes', MIB, 1, VALUE_BYTES_LIMIT),
@@ -186,26 +193,26 @@ function properties(): SettingsProperties {
       2 * VALUE_BYTES_LIMIT,
     ),
     hintBytesMax: bytes(
-      'bytes of hints kept for others; beyond them this node refuses to stand in',
+      'bytes of hints kept for others; beyond them this node refuses to act as a fallback',
       256 * MIB,
       0,
       1024 * GIB,
     ),
     memoryBytesMax: bytes(
-      'resident memory of the process; what data would take beyond it is refused',
-      4 * GIB,
+      'budget for the resident memory of the process; writes beyond it are refused',
+      MEMORY_BYTES_DEFAULT,
       MIB,
       1024 * GIB,
     ),
     diskBytesMax: Type.Union([Type.Integer({ minimum: 8 * MIB, maximum: 1024 * 1024 * GIB }), Type.Null()], {
       kind: 'bytes',
       default: null,
-      description: 'size of the data directory; what would take it near that is refused (default: what the disk has)',
-      expected: 'a size, 8 MiB to 1024 TiB (bytes, or with KiB, MiB, GiB)',
+      description: 'budget for the data directory; writes are refused near it (default: the free space of the disk)',
+      expected: 'a size from 8 MiB to 1024 TiB, in bytes or with a unit such as MB, MiB or G',
     }),
-    segmentBytesMax: bytes('size at which a log segment is closed at the latest', 64 * MIB, 64 * KIB, 2 * GIB),
+    segmentBytesMax: bytes('largest size of a write-ahead log segment', 64 * MIB, 64 * KIB, 2 * GIB),
     checkpointBytesMin: bytes(
-      'bytes that the log may always hold; beyond them 0.4 of the live data',
+      'a checkpoint starts when the write-ahead log exceeds both this size and 40% of the live data',
       16 * MIB,
       64 * KIB,
       1024 * GIB,
@@ -213,14 +220,14 @@ function properties(): SettingsProperties {
     heartbeatMs: duration('interval of heartbeats between nodes', 500, 10, 60_000),
     failureTimeoutMs: duration('silence after which a peer counts as unreachable', 2000, 50, 600_000),
     clockBoundMs: duration('largest difference between clocks that is tolerated', 500, 1, 600_000),
-    antiEntropyIntervalMs: duration('interval of comparisons with other replicas', 10_000, 50, 86_400_000),
-    drainMs: duration('time to finish requests in before the process ends', 10_000, 0, 600_000),
+    antiEntropyIntervalMs: duration('interval of anti-entropy syncs with other replicas', 10_000, 50, 86_400_000),
+    drainMs: duration('time for finishing requests at shutdown', 10_000, 0, 600_000),
     logLevel: Type.Unsafe<LogLevel>(
       Type.Enum([...LOG_LEVELS], {
-        kind: 'text',
+        kind: 'enum',
         default: 'info',
-        description: 'least level that is logged',
-        expected: `one of ${LOG_LEVELS.join(', ')}`,
+        description: `lowest level that is logged: ${LOG_LEVELS.join(', ')}`,
+        expected: `one of: ${LOG_LEVELS.join(', ')}`,
       }),
     ),
     dev: switched('development mode: links can be cut on request; never in production'),
@@ -238,14 +245,19 @@ export interface Setting {
   /** `QUORATE_PEER_PORT`; with `_FILE` behind it, the name of a file that holds the value. */
   readonly env: string
   readonly description: string
-  /** What a value must be, in words that continue "is not …". */
+  /** What a value must be, in words that continue "must be …". */
   readonly expected: string
   readonly default: unknown
   readonly secret: boolean
+  /** Whether any character may be part of the value, so that quotes are kept and only commas separate items. */
+  readonly verbatim: boolean
+  /** Null unless the value, or each of its items, is an address. */
+  readonly address: AddressRole | null
   readonly schema: TSchema
 }
 
-const KINDS: readonly SettingKind[] = ['text', 'integer', 'number', 'bytes', 'duration', 'boolean', 'list']
+const ADDRESS_ROLES: readonly AddressRole[] = ['listen', 'peer', 'name']
+const KINDS: readonly SettingKind[] = ['text', 'enum', 'integer', 'number', 'bytes', 'duration', 'boolean', 'list']
 
 /** All settings in the order in which they are documented. */
 export const SETTINGS: readonly Setting[] = Object.entries(SettingsSchema.properties).map(([name, schema]) => {
@@ -260,18 +272,8 @@ export const SETTINGS: readonly Setting[] = Object.entries(SettingsSchema.proper
     expected: String(facts.get('expected')),
     default: facts.get('default'),
     secret: facts.get('secret') === true,
+    verbatim: facts.get('verbatim') === true,
+    address: ADDRESS_ROLES.find((role) => role === facts.get('address')) ?? null,
     schema,
   }
 })
-
-/** `1.5 MiB`, `64 KiB`, `17 bytes`: exact, or in bytes. */
-export function formatBytes(count: number): string {
-  for (const [unit, size] of [
-    ['GiB', GIB],
-    ['MiB', MIB],
-    ['KiB', KIB],
-  ] as const) {
-    if (count >= size && (count * 2) % size === 0) return `${count / size} ${unit}`
-  }
-  return `${count} bytes`
-}

@@ -1,18 +1,23 @@
-// Collects what each source says about each setting: flags, environment (also through files), configuration file.
-// Judges only what belongs to no setting; touches no file itself: reading is handed in.
+// Collects what the flags, the environment and the config file say about each setting.
+// It reports unknown names and unreadable files; `resolve.ts` validates the values. The caller supplies the function that reads files.
 
-import { parseFileValue, parseText, type Parsed } from './parse-value.ts'
+import type { MemoryLimit } from './memory-default.ts'
+import { quote, showPath } from './messages.ts'
+import { nearest } from './nearest.ts'
+import { isServiceLink } from './service-links.ts'
 import { SETTINGS, type Setting, type SettingName } from './settings.ts'
+import { parseJson } from './text-file.ts'
+import { unquote } from './units.ts'
 
 export type SourceKind = 'flag' | 'env' | 'file' | 'default'
 
 export interface Provenance {
   readonly source: SourceKind
-  /** `--port`, `QUORATE_PORT`, `QUORATE_SECRET_FILE=/run/secrets/quorate`, `quorate.json`, `default`. */
+  /** `--port`, `QUORATE_PORT`, `QUORATE_SECRET_FILE=/run/secrets/quorate`, `quorate.json`, `default`. Safe to print. */
   readonly from: string
 }
 
-/** One wrong thing; `message` is a whole sentence that names the source and never shows a secret. */
+/** One error. `message` names the source, is safe to print and never shows a secret. */
 export interface Violation {
   readonly setting: string
   readonly message: string
@@ -22,148 +27,153 @@ export interface Violation {
 export interface Candidate {
   readonly setting: Setting
   readonly provenance: Provenance
-  readonly parsed: Parsed
-  /** As it was written, for messages. */
-  readonly shown: string
+  /** Text, or any JSON value from the config file. */
+  readonly given: unknown
+  /** Whether messages must not show `given`. That holds for every `_FILE` variable, which may name a secret's file by mistake. */
+  readonly confidential: boolean
 }
 
 export interface ConfigInput {
-  /** By setting name; text, or true for a switch that stands alone. */
+  /** By setting name; text, or true for a switch without a value. */
   readonly flags: Readonly<Partial<Record<SettingName, string | boolean>>>
   readonly env: Readonly<Record<string, string | undefined>>
-  /** Path of the configuration file (`--config`, else QUORATE_CONFIG), or null. */
+  /** Path of the config file (`--config`, else QUORATE_CONFIG), or null. */
   readonly configFile: string | null
-  /** Reads a whole file as UTF-8; throws as the system does. */
-  readonly readText: (path: string) => string
-  /** The default name. */
+  /** Reads a whole file, as UTF-8 or in the encoding that `decodeText` detects. Throws the system's error. */
+  readonly readText: (path: string, encoding: 'utf8' | 'detect') => string
+  /** The default node name. */
   readonly hostname: string
+  readonly memoryLimit?: MemoryLimit
 }
 
 export interface Collected {
-  /** The most important source first. */
+  /** In order of precedence. */
   readonly candidates: readonly Candidate[]
   readonly violations: readonly Violation[]
 }
 
-/** Environment names that are not settings of a node: the client side of the command line, and tests. */
+const ENV_PREFIX = 'QUORATE_'
+const FILE_SUFFIX = '_FILE'
+/** Variables that client commands and tests read. They are not settings of a node. */
 const OTHER_ENV = ['QUORATE_URL', 'QUORATE_CONFIG', 'QUORATE_SEED']
 const OTHER_ENV_PREFIX = 'QUORATE_TEST_'
 
+const NOTHING: Collected = { candidates: [], violations: [] }
+
 export function collect(input: ConfigInput): Collected {
-  const parts = [fromFlags(input), fromEnvironment(input), fromFile(input)]
-  return {
-    candidates: parts.flatMap((part) => part.candidates),
-    violations: parts.flatMap((part) => part.violations),
-  }
+  const env = ownVariables(input.env)
+  return merge([
+    ...SETTINGS.map((setting) => fromFlag(setting, input)),
+    ...SETTINGS.map((setting) => fromEnvironment(setting, env, input)),
+    ...[...env.keys()].toSorted().map(checkVariableName),
+    fromConfigFile(input),
+  ])
 }
 
-function fromFlags(input: ConfigInput): Collected {
-  const candidates: Candidate[] = []
-  for (const setting of SETTINGS) {
-    const given = input.flags[setting.name]
-    if (given === undefined) continue
-    candidates.push({
-      setting,
-      provenance: { source: 'flag', from: setting.flag },
-      parsed: typeof given === 'string' ? parseText(setting.kind, given) : { type: 'value', value: given },
-      shown: shown(setting, given),
-    })
-  }
-  return { candidates, violations: [] }
+function fromFlag(setting: Setting, input: ConfigInput): Collected {
+  const given = input.flags[setting.name]
+  if (given === undefined) return NOTHING
+  return found(setting, { source: 'flag', from: setting.flag }, typeof given === 'string' ? given.trim() : given)
 }
 
-function fromEnvironment(input: ConfigInput): Collected {
-  const candidates: Candidate[] = []
-  const violations: Violation[] = []
-  const known = new Set(OTHER_ENV)
-  for (const setting of SETTINGS) {
-    const fileVariable = `${setting.env}_FILE`
-    known.add(setting.env).add(fileVariable)
-    // An empty variable counts as unset: compose files cannot leave one out.
-    const text = input.env[setting.env] || undefined
-    const path = input.env[fileVariable] || undefined
-    if (text !== undefined && path !== undefined) {
-      violations.push({
-        setting: setting.name,
-        message: `${setting.env} and ${fileVariable} are both set; set one of them`,
-      })
-    } else if (text !== undefined) {
-      const provenance: Provenance = { source: 'env', from: setting.env }
-      candidates.push({ setting, provenance, parsed: parseText(setting.kind, text), shown: shown(setting, text) })
-    } else if (path !== undefined) {
-      try {
-        const content = input.readText(path)
-        // Unlike an empty variable: a file is there on purpose, and a node without its secret would let everybody in.
-        if (content.trim() === '') {
-          violations.push({ setting: setting.name, message: `${fileVariable}: ${path} is empty` })
-          continue
-        }
-        const provenance: Provenance = { source: 'env', from: `${fileVariable}=${path}` }
-        candidates.push({
-          setting,
-          provenance,
-          parsed: parseText(setting.kind, content),
-          shown: shown(setting, content.trim()),
-        })
-      } catch (error) {
-        violations.push({
-          setting: setting.name,
-          message: `${fileVariable}: ${path} cannot be read (${reason(error)})`,
-        })
-      }
-    }
+function ownVariables(env: ConfigInput['env']): Map<string, string> {
+  const own = new Map<string, string>()
+  for (const [name, value = ''] of Object.entries(env)) {
+    if (name.startsWith(ENV_PREFIX) && !isServiceLink(name, value)) own.set(name, value)
   }
-  for (const name of Object.keys(input.env).toSorted()) {
-    if (!name.startsWith('QUORATE_') || known.has(name) || name.startsWith(OTHER_ENV_PREFIX)) continue
-    violations.push({
-      setting: name,
-      message: `${name} is set, but there is no such setting${suggestion(name, [...known])}`,
-    })
-  }
-  return { candidates, violations }
+  return own
 }
 
-function fromFile(input: ConfigInput): Collected {
-  const path = input.configFile
-  if (path === null) return { candidates: [], violations: [] }
-  const fail = (message: string): Collected => ({ candidates: [], violations: [{ setting: 'config', message }] })
-  let parsed: unknown
+function fromEnvironment(setting: Setting, env: ReadonlyMap<string, string>, input: ConfigInput): Collected {
+  const fileVariable = setting.env + FILE_SUFFIX
+  const text = env.get(setting.env) ?? ''
+  const path = env.get(fileVariable) ?? ''
+  // An empty variable counts as unset, because a Compose file cannot leave one out.
+  const hasText = text !== '' && (setting.verbatim || !isEmptyQuotes(text))
+  if (path === '' || isEmptyQuotes(path))
+    return hasText ? found(setting, { source: 'env', from: setting.env }, text.trim()) : NOTHING
+  if (hasText) return failed(setting.name, `${setting.env} and ${fileVariable} are both set; set one of them`)
+
+  let content: string
   try {
-    parsed = JSON.parse(input.readText(path))
+    // A secret may be random bytes, which can start like UTF-16.
+    content = readFile(input, path, setting.secret ? 'utf8' : 'detect').trim()
   } catch (error) {
-    return fail(
-      error instanceof SyntaxError
-        ? `${path} is not JSON (${error.message})`
-        : `${path} cannot be read (${reason(error)})`,
+    // The variable may hold the secret itself instead of a path.
+    const file = setting.secret && !looksLikePath(path) ? 'the file that it names' : showPath(path)
+    return failed(setting.name, `${fileVariable}: ${file} cannot be read (${reason(error)})`)
+  }
+  // An empty file is an error, unlike an empty variable: a node without its secret would accept any peer.
+  if (content === '') return failed(setting.name, `${fileVariable}: ${showPath(path)} is empty`)
+  return found(setting, { source: 'env', from: `${fileVariable}=${showPath(path)}` }, content, true)
+}
+
+function checkVariableName(name: string): Collected {
+  const suffix = name.endsWith(FILE_SUFFIX) ? FILE_SUFFIX : ''
+  const stem = name.slice(0, name.length - suffix.length)
+  const variables = SETTINGS.map(({ env }) => env)
+  if (variables.includes(stem) || OTHER_ENV.includes(name) || name.startsWith(OTHER_ENV_PREFIX)) return NOTHING
+  const known = [...variables, ...OTHER_ENV].map((variable) => variable.slice(ENV_PREFIX.length))
+  const near = nearest(stem.slice(ENV_PREFIX.length), known)
+  const meant = near === null ? null : ENV_PREFIX + near + (variables.includes(ENV_PREFIX + near) ? suffix : '')
+  return failed(showPath(name), `${showPath(name)} is set, but there is no such setting${advice(meant)}`)
+}
+
+function fromConfigFile(input: ConfigInput): Collected {
+  const path = input.configFile
+  if (path === null || isEmptyQuotes(path)) return NOTHING
+  const file = showPath(path)
+  let text: string
+  try {
+    text = readFile(input, path, 'detect')
+  } catch (error) {
+    if (/^\W*\{/.test(path))
+      return failed('config', '--config and QUORATE_CONFIG take the path of a JSON file, not the JSON itself')
+    return failed('config', `${file} cannot be read (${reason(error)})`)
+  }
+  if (text.trim() === '') return failed('config', `${file} is empty; a config file without settings holds {}`)
+  const json = parseJson(text)
+  if (json.type === 'syntax-error') {
+    return failed(
+      'config',
+      `${file} is not JSON: syntax error at line ${json.line}, column ${json.column} (names and text need double quotes; comments and trailing commas are not allowed)`,
     )
   }
-  if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed))
-    return fail(`${path} is not a JSON object`)
-  const candidates: Candidate[] = []
-  const violations: Violation[] = []
-  const names = SETTINGS.map((setting) => setting.name)
-  for (const [key, value] of Object.entries(parsed)) {
-    const setting = SETTINGS.find((one) => one.name === key)
-    if (setting === undefined) {
-      if (key === '$schema') continue
-      violations.push({ setting: key, message: `${path}: there is no setting "${key}"${suggestion(key, names)}` })
-    } else {
-      const provenance: Provenance = { source: 'file', from: path }
-      candidates.push({
-        setting,
-        provenance,
-        parsed: parseFileValue(setting.kind, value),
-        shown: shown(setting, value),
-      })
-    }
-  }
-  return { candidates, violations }
+  const { value } = json
+  if (typeof value !== 'object' || value === null || Array.isArray(value))
+    return failed('config', `${file} is not a JSON object`)
+  return merge(Object.entries(value).map(([key, given]) => fromProperty(file, key, given)))
 }
 
-function shown(setting: Setting, value: unknown): string {
-  if (setting.secret) return 'what it holds'
-  const text = typeof value === 'string' ? value : JSON.stringify(value)
-  return `"${text.length > 80 ? `${text.slice(0, 80)}…` : text}"`
+function fromProperty(file: string, key: string, given: unknown): Collected {
+  if (key === '$schema') return NOTHING
+  const setting = SETTINGS.find(({ name }) => name === key)
+  if (setting !== undefined) return found(setting, { source: 'file', from: file }, given)
+  const names = SETTINGS.map(({ name }) => name)
+  const meant = nearest(key.replace(ENV_PREFIX, ''), names)
+  return failed(showPath(key), `${file}: there is no setting ${quote(key)}${advice(meant)}`)
+}
+
+/** Tries the path as given, then without the quotes and white space that an env file leaves around it. */
+function readFile(input: ConfigInput, path: string, encoding: 'utf8' | 'detect'): string {
+  try {
+    return input.readText(path, encoding)
+  } catch (error) {
+    if (unquote(path) === path) throw error
+    return input.readText(unquote(path), encoding)
+  }
+}
+
+function isEmptyQuotes(text: string): boolean {
+  return /^(""|'')$/.test(text.trim())
+}
+
+function looksLikePath(text: string): boolean {
+  return /^(~|\.{0,2})\/[\w./-]+$|^[\w./-]+\.[a-z]{3,6}$/.test(unquote(text))
+}
+
+function advice(meant: string | null): string {
+  return meant === null ? ' ("quorate start --help" lists the settings)' : ` (did you mean ${meant}?)`
 }
 
 function reason(error: unknown): string {
@@ -171,25 +181,17 @@ function reason(error: unknown): string {
   return error instanceof Error ? error.message : String(error)
 }
 
-/** The known name at the smallest edit distance, if it is near enough to be a slip of the fingers. */
-function suggestion(name: string, known: readonly string[]): string {
-  let best: { readonly name: string; readonly distance: number } | null = null
-  for (const candidate of known) {
-    const distance = editDistance(name.toLowerCase(), candidate.toLowerCase())
-    if (distance <= 3 && (best === null || distance < best.distance)) best = { name: candidate, distance }
-  }
-  return best === null ? '' : ` (did you mean ${best.name}?)`
+function found(setting: Setting, provenance: Provenance, given: unknown, confidential = setting.secret): Collected {
+  return { candidates: [{ setting, provenance, given, confidential }], violations: [] }
 }
 
-function editDistance(a: string, b: string): number {
-  let row = Array.from({ length: b.length + 1 }, (_, index) => index)
-  for (let i = 1; i <= a.length; i++) {
-    const next = [i]
-    for (let j = 1; j <= b.length; j++) {
-      const replaced = (row[j - 1] ?? 0) + (a[i - 1] === b[j - 1] ? 0 : 1)
-      next.push(Math.min(replaced, (row[j] ?? 0) + 1, (next[j - 1] ?? 0) + 1))
-    }
-    row = next
+function failed(setting: string, message: string): Collected {
+  return { candidates: [], violations: [{ setting, message }] }
+}
+
+function merge(parts: readonly Collected[]): Collected {
+  return {
+    candidates: parts.flatMap((part) => part.candidates),
+    violations: parts.flatMap((part) => part.violations),
   }
-  return row[b.length] ?? 0
 }

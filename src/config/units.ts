@@ -50,6 +50,18 @@ export function unquote(text: string): string {
   return match === null ? trimmed : (match[1] ?? match[2] ?? '').trim()
 }
 
+/** Formats a size exactly: `1.5 MiB`, `64 KiB`, `17 bytes`. */
+export function formatBytes(count: number): string {
+  for (const [unit, size] of [
+    ['GiB', 2 ** 30],
+    ['MiB', 2 ** 20],
+    ['KiB', 2 ** 10],
+  ] as const) {
+    if (count >= size && (count * 2) % size === 0) return `${count / size} ${unit}`
+  }
+  return `${count} bytes`
+}
+
 function parseQuantity(text: string, factorOf: (unit: string) => number | undefined): number | null {
   const match = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/.exec(unquote(text).toLowerCase())
   const factor = factorOf(match?.[2] ?? '')

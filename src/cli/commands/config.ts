@@ -1,7 +1,8 @@
-// `quorate config`: the settings that `quorate start` would run with here, where each came from, secrets masked.
+// `quorate config`: prints the settings that `quorate start` would use here and their sources, with secrets masked.
 
 import type { Command } from 'commander'
 import { describeConfig } from '../../config/describe.ts'
+import { escapeText } from '../../config/messages.ts'
 import { printJson, type CommandIo } from '../command-io.ts'
 import { printTable } from '../display.ts'
 import { addSettingFlags, configurationOf } from '../setting-flags.ts'
@@ -20,7 +21,7 @@ export function register(command: Command, io: CommandIo): void {
       }
       const rows = described.map(({ name, value, from }) => [
         name,
-        Array.isArray(value) ? value.join(', ') : String(value),
+        escapeText(Array.isArray(value) ? value.join(', ') : String(value)),
         from,
       ])
       await printTable(io, ['setting', 'value', 'from'], rows)

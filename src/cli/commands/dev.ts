@@ -1,16 +1,21 @@
-// `quorate dev`: a local cluster of real processes. Plans them, waits until all serve, says what to try, stops them in the end.
-// Invariant: prints nothing as ready before the whole cluster is; leaves no process behind.
+// `quorate dev`: runs a local cluster of real processes until it is interrupted.
+// It reports no node as ready before all of them are, and it leaves no process behind.
 
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { extname, join, relative, resolve } from 'node:path'
-import type { Command } from 'commander'
+import { InvalidArgumentError, type Command } from 'commander'
+import { formatAddress, parseAddress } from '../../config/address.ts'
+import { defaultMemoryBudget } from '../../config/memory-default.ts'
+import { escapeText, MASK } from '../../config/messages.ts'
+import { parseBoolean, parseDuration } from '../../config/units.ts'
 import { ChildNode, type ChildNodePlan, type Exit } from '../child-node.ts'
 import { print, say, styled, type CommandIo } from '../command-io.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
 import { portsInUse } from '../free-ports.ts'
 import { integer } from '../key-flags.ts'
 import { onNpmGone } from '../npm-parent.ts'
+import { hideValuesInUsageErrors } from '../usage-errors.ts'
 
 interface DevFlags {
   readonly nodes: number
@@ -28,9 +33,12 @@ const PORT_MAX = 65_535
 const COMMAND = extname(import.meta.filename) === '.ts' ? 'npm run -s quorate --' : 'quorate'
 /** Beyond a node's own drain deadline (10 s by default), so that it ends by itself where it can. */
 const STOP_DEADLINE_MS = 15_000
+const READY_WITHIN_MS_MAX = 3_600_000
+/** About what one node's process needs under load, without any data. */
+const NODE_OVERHEAD_BYTES = 150 * 2 ** 20
 
 export function register(command: Command, io: CommandIo): void {
-  command
+  hideValuesInUsageErrors(command)
     .option('--nodes <count>', 'how many nodes', integer(1, 64), 5)
     .option(
       '--base-port <port>',
@@ -39,9 +47,9 @@ export function register(command: Command, io: CommandIo): void {
       7480,
     )
     .option('--data <dir>', 'directory of the cluster, one directory below for each node (default: ./.quorate)')
-    .option('--memory', 'keep nothing on disk')
-    .option('--verbose', "show the nodes' logs here as well")
-    .option('--ready-within <seconds>', 'give up when the cluster does not serve by then', integer(1, 3600), 60)
+    .option('--memory [boolean]', 'keep nothing on disk', boolean)
+    .option('--verbose [boolean]', "show the nodes' logs here as well", boolean)
+    .option('--ready-within <seconds>', 'give up when the cluster does not serve by then', seconds, 60)
     .argument('[options...]', 'after "--": more options of "quorate start", for every node')
     .action(async (startOptions: readonly string[], flags: DevFlags) => {
       if (flags.memory && flags.data !== undefined)
@@ -52,6 +60,7 @@ export function register(command: Command, io: CommandIo): void {
           `${flags.nodes} nodes from port ${flags.basePort} on need ports beyond ${PORT_MAX}`,
         )
       }
+      warnOfLittleMemory(flags.nodes, io)
       const folder = flags.memory ? mkdtempSync(join(tmpdir(), 'quorate-dev-')) : resolve(flags.data ?? './.quorate')
       try {
         await runCluster(plans(folder, flags, startOptions), io, flags)
@@ -61,16 +70,48 @@ export function register(command: Command, io: CommandIo): void {
     })
 }
 
+function boolean(text: string): boolean {
+  const value = parseBoolean(text)
+  if (value === null) throw new InvalidArgumentError('Not true or false.')
+  return value
+}
+
+function seconds(text: string): number {
+  const ms = parseDuration(text, 1000)
+  if (ms === null || ms < 1 || ms > READY_WITHIN_MS_MAX)
+    throw new InvalidArgumentError('Not a duration of at most an hour, such as 90, 90s or 5m.')
+  return ms / 1000
+}
+
+function warnOfLittleMemory(nodes: number, io: CommandIo): void {
+  const limit = process.constrainedMemory()
+  if (limit <= 0 || limit >= nodes * NODE_OVERHEAD_BYTES) return
+  const warning = `warning: this container has ${Math.floor(limit / 2 ** 20)} MiB of memory and each node needs about ${NODE_OVERHEAD_BYTES / 2 ** 20} MiB; the system may kill a node, so raise the limit or lower --nodes`
+  say(io, styled(io.stderr, 'yellow', warning))
+}
+
+/** The host at which the nodes reach one another: the `--peer-host` among the options for `start`, unless that is a wildcard. */
+function peerHostOf(startOptions: readonly string[]): string {
+  const words = startOptions.flatMap((word) => word.split('='))
+  const index = words.lastIndexOf('--peer-host')
+  const host = index < 0 ? undefined : parseAddress(words[index + 1] ?? '')?.host
+  return host === undefined || host === '0.0.0.0' || host === '::' ? HOST : host
+}
+
 function plans(folder: string, flags: DevFlags, startOptions: readonly string[]): ChildNodePlan[] {
   mkdirSync(folder, { recursive: true })
   const ports = Array.from({ length: flags.nodes }, (_, index) => flags.basePort + PORT_STEP * index)
+  const peerHost = peerHostOf(startOptions)
+  const isMemoryLimited =
+    defaultMemoryBudget({ bytes: process.constrainedMemory(), nodes: flags.nodes }).reason !== null
+  const sharing = isMemoryLimited ? ['--memory-shared-by', String(flags.nodes)] : []
   return ports.map((port, index) => {
     const name = `node-${index}`
-    const others = ports.filter((other) => other !== port).map((other) => `${HOST}:${other + 1}`)
+    const others = ports.filter((other) => other !== port).map((other) => formatAddress(peerHost, other + 1))
     const storage = flags.memory ? ['--memory'] : ['--data', join(folder, name)]
     const addresses = ['--host', HOST, '--port', String(port), '--peer-host', HOST, '--peer-port', String(port + 1)]
     const cluster = others.length > 0 ? ['--join', others.join(','), '--expect', String(flags.nodes)] : []
-    const args = ['--name', name, ...addresses, ...storage, ...cluster, '--dev', ...startOptions]
+    const args = ['--name', name, ...addresses, ...storage, ...cluster, '--dev', ...sharing, ...startOptions]
     // Beside the data directory, which belongs to the storage alone.
     return { name, port, peerPort: port + 1, args, logFile: join(folder, `${name}.log`) }
   })
@@ -106,7 +147,7 @@ async function runCluster(nodePlans: readonly ChildNodePlan[], io: CommandIo, fl
     }
     for (const node of nodes) void node.exited.then((exit) => stopping || tellExit(node, exit, io))
     await print(io, `${lines.join('\n')}\n`)
-    await print(io, tryNext(nodes, flags.memory ?? false))
+    await print(io, tryNext(nodes, lines, flags.memory ?? false))
     await Promise.race([asked.promise, Promise.all(nodes.map((node) => node.exited))])
     if (!stopping) throw new CommandError(EXIT.failed, 'no node is left')
   } catch (error) {
@@ -124,8 +165,8 @@ async function runCluster(nodePlans: readonly ChildNodePlan[], io: CommandIo, fl
   }
 }
 
-function after(seconds: number): Promise<'late'> {
-  return new Promise((done) => setTimeout(() => done('late'), seconds * 1000).unref())
+function after(delaySeconds: number): Promise<'late'> {
+  return new Promise((done) => setTimeout(() => done('late'), delaySeconds * 1000).unref())
 }
 
 function tails(nodes: readonly ChildNode[]): string {
@@ -142,16 +183,22 @@ function tellExit(node: ChildNode, { code, signal }: Exit, io: CommandIo): void 
       `${node.plan.name} (pid ${node.pid}) ${how}; its log is ${shortPath(node.plan.logFile)}`,
     ),
   )
-  say(io, `  it comes back by: ${COMMAND} start ${node.plan.args.map(quoted).join(' ')}`)
+  say(io, `  it comes back by: ${COMMAND} start ${escapeText(withoutSecrets(node.plan.args).map(quoted).join(' '))}`)
 }
 
-/** As a shell takes it. */
+function withoutSecrets(args: readonly string[]): string[] {
+  return args.map((word, index) =>
+    args[index - 1] === '--secret' ? MASK : word.replace(/^(--secret=).*/s, `$1${MASK}`),
+  )
+}
+
+/** Quotes a word for a POSIX shell. */
 function quoted(word: string): string {
   return /^[\w./:,=@%+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
 }
 
-function tryNext(nodes: readonly ChildNode[], memory: boolean): string {
-  const url = (index: number): string => `http://${HOST}:${nodes[index % nodes.length]?.plan.port}`
+function tryNext(nodes: readonly ChildNode[], readyLines: readonly string[], memory: boolean): string {
+  const url = (index: number): string => quoted(readyLines[index % nodes.length]?.split(' ')[2] ?? '')
   const last = nodes.at(-1)
   const kept = memory ? 'in memory only' : `in ${shortPath(resolve(last?.plan.logFile ?? '', '..'))}`
   const killing =

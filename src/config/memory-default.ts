@@ -1,0 +1,33 @@
+// Decides the default memory budget from the limit of the container, or control group, that the process runs in.
+
+import { formatBytes } from './units.ts'
+
+export interface MemoryLimit {
+  /** As `process.constrainedMemory()` reports it: 0, or an enormous number, means that there is no limit. */
+  readonly bytes: number
+  /** How many nodes run under this limit. */
+  readonly nodes: number
+}
+
+export interface MemoryDefault {
+  readonly bytes: number
+  /** How the limit lowered the default, or null if it did not. */
+  readonly reason: string | null
+}
+
+const MIB = 2 ** 20
+/** The default where no limit lowers it. */
+export const MEMORY_BYTES_DEFAULT: number = 4096 * MIB
+/** The rest is headroom for garbage between collections, kernel buffers, and other processes such as a health check. */
+const PERCENT_OF_LIMIT = 75
+
+export function defaultMemoryBudget(limit: MemoryLimit | undefined): MemoryDefault {
+  const share =
+    limit === undefined || limit.bytes <= 0 ? Infinity : (limit.bytes * PERCENT_OF_LIMIT) / 100 / limit.nodes
+  if (limit === undefined || share >= MEMORY_BYTES_DEFAULT) return { bytes: MEMORY_BYTES_DEFAULT, reason: null }
+  const divided = limit.nodes > 1 ? `, divided among ${limit.nodes} nodes` : ''
+  return {
+    bytes: Math.max(1, Math.floor(share / MIB)) * MIB,
+    reason: `${PERCENT_OF_LIMIT}% of the container's ${formatBytes(limit.bytes)}${divided}`,
+  }
+}
