@@ -37,8 +37,8 @@ STOPSIGNAL SIGTERM
 # Alive, and done with reading its log: from then on others reach it. Never "has joined": a scheduler that waits for "healthy" before it
 # lets a node be found would wait for ever. The start period holds the longest recovery (some 200,000 keys a second); it ends with the
 # first success. Then a minute without an answer counts, and no less: that a machine is busy is no reason to kill its node.
-# It asks QUORATE_PORT, so change the port by that variable rather than by --port.
+# The check reads QUORATE_PORT, so change the port with that variable. Like the node, it skips quotes and ignores a tcp:// service link.
 HEALTHCHECK --interval=5s --timeout=10s --start-period=30m --retries=12 \
-  CMD ["node", "-e", "fetch(`http://127.0.0.1:${process.env.QUORATE_PORT || 7480}/healthz`, { signal: AbortSignal.timeout(9000) }).then((r) => r.json()).then((health) => process.exit(health.recovered ? 0 : 1), () => process.exit(1))"]
+  CMD ["node", "-e", "fetch(`http://127.0.0.1:${/^[^0-9a-z]*([0-9]+)/.exec(process.env.QUORATE_PORT)?.[1] ?? 7480}/healthz`, { signal: AbortSignal.timeout(9000) }).then((r) => r.json()).then((health) => process.exit(health.recovered ? 0 : 1), () => process.exit(1))"]
 ENTRYPOINT ["node", "/app/dist/main.js"]
 CMD ["start", "--data", "/data"]

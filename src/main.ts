@@ -1,15 +1,17 @@
 #!/usr/bin/env node
-// The command line's entry: decides only whether this runtime is recent enough, and right for a server, before anything else is loaded.
-// Invariant: no static import, and no syntax that an older Node would refuse to parse.
+// The entry point of the command line. It checks the Node version before it loads anything else,
+// so it must have no static import and no syntax that an older Node cannot parse.
 
 const MAJOR_MIN = 24
 
 const major = Number.parseInt(process.versions.node, 10)
 if (major < MAJOR_MIN) {
+  const alternative = import.meta.url.endsWith('.ts')
+    ? 'run "npm ci" once in this clone, then "npm run -s quorate -- <command>": it brings the right Node along'
+    : `add it to your project with "npm install --save-dev node@${MAJOR_MIN}" and run "npx quorate <command>"`
   process.stderr.write(
     `quorate needs Node ${MAJOR_MIN} or newer; this is Node ${process.versions.node} (${process.execPath}).\n` +
-      `From a clone, run "npm ci" once, then "npm run -s quorate -- <command>": it brings the right Node along.\n` +
-      `Otherwise install Node ${MAJOR_MIN} (https://nodejs.org) and try again.\n`,
+      `Install Node ${MAJOR_MIN} (https://nodejs.org) and try again. Or ${alternative}.\n`,
   )
   process.exitCode = 1
 } else {

@@ -1,6 +1,7 @@
 // The list of commands: name, summary, and where its code is. Only the command that runs is loaded.
 
 import type { Command } from 'commander'
+import { IS_CLONE } from './clone.ts'
 import type { CommandIo } from './command-io.ts'
 
 /** Declares a command's arguments and options, and what it does. */
@@ -11,6 +12,11 @@ export interface CatalogueEntry {
   readonly summary: string
   readonly load: () => Promise<{ readonly register: Register }>
 }
+
+/** These run scripts of the repository, so an installed package does not offer them. */
+const CLONE_COMMANDS: readonly CatalogueEntry[] = [
+  { name: 'simulate', summary: 'run the simulator', load: () => import('./commands/simulate.ts') },
+]
 
 export const COMMANDS: readonly CatalogueEntry[] = [
   { name: 'start', summary: 'run one node', load: () => import('./commands/start.ts') },
@@ -34,8 +40,12 @@ export const COMMANDS: readonly CatalogueEntry[] = [
     summary: 'how many nodes a use case takes, or how far some go',
     load: () => import('./commands/plan-capacity.ts'),
   },
-  { name: 'bench', summary: 'run a benchmark (in a clone)', load: () => import('./commands/bench.ts') },
-  { name: 'simulate', summary: 'run the simulator (in a clone)', load: () => import('./commands/simulate.ts') },
+  {
+    name: 'bench',
+    summary: 'measure the throughput and latency of a running cluster',
+    load: () => import('./commands/bench.ts'),
+  },
+  ...(IS_CLONE ? CLONE_COMMANDS : []),
   {
     name: 'config',
     summary: 'show the settings in force and their sources',

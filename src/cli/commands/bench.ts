@@ -1,41 +1,57 @@
-// `quorate bench`: runs one of the repository's benchmarks, or says which there are.
+// `quorate bench`: loads a running cluster. In a clone it also lists and runs the repository's own benchmarks.
 
 import { readdirSync } from 'node:fs'
 import type { Command } from 'commander'
-import { PROJECT_FOLDER, runCloneScript } from '../clone-script.ts'
-import { print, type CommandIo } from '../command-io.ts'
+import { quote } from '../../config/messages.ts'
+import { IS_CLONE, PROJECT_FOLDER } from '../clone.ts'
+import { runCloneScript } from '../clone-script.ts'
+import { print, say, type CommandIo } from '../command-io.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
+import { addLoadFlags, runLoad } from '../load-command.ts'
+import { nodeFlags } from '../node-command.ts'
 
 const FOLDER = 'scripts/bench'
+const USE_URL = '"quorate bench --url <url>" measures a running cluster'
 
 export function register(command: Command, io: CommandIo): void {
+  addLoadFlags(command)
+  if (!IS_CLONE) {
+    command.allowExcessArguments().action(async () => {
+      const [name] = command.args
+      if (name !== undefined) throw new CommandError(EXIT.usage, `bench takes no argument ${quote(name)}; ${USE_URL}`)
+      await runLoad(command, io)
+    })
+    return
+  }
   command
-    .argument('[name]', 'which benchmark; nothing: list them')
-    .argument('[arguments...]', 'for the benchmark')
+    .argument('[name]', "one of the repository's benchmarks; without a name or an option, they are listed")
+    .argument('[arguments...]', 'for that benchmark')
     .passThroughOptions()
     .action(async (name: string | undefined, args: readonly string[]) => {
-      const names = benchmarks()
-      if (name === undefined) return print(io, names.map((one) => `${one}\n`).join(''))
-      if (!names.includes(name)) {
-        throw new CommandError(
-          EXIT.usage,
-          `there is no benchmark "${name}"; there are: ${names.join(', ') || 'none here'}`,
-        )
-      }
-      await runCloneScript(`${FOLDER}/${name}.ts`, args)
+      const hasOptions = command.options.some(
+        (option) => command.getOptionValueSource(option.attributeName()) === 'cli',
+      )
+      if (name !== undefined) return runNamed(name, args, hasOptions)
+      if (hasOptions || nodeFlags(command).url !== undefined) return runLoad(command, io)
+      await print(io, `${benchmarks().join('\n')}\n`)
+      say(io, `"quorate bench <name>" runs one of these; ${USE_URL}`)
     })
 }
 
-function benchmarks(): string[] {
-  try {
-    return readdirSync(`${PROJECT_FOLDER}${FOLDER}`)
-      .filter((file) => file.endsWith('.ts') && file !== 'run.ts')
-      .map((file) => file.slice(0, -3))
-      .toSorted()
-  } catch {
+async function runNamed(name: string, args: readonly string[], hasOptions: boolean): Promise<void> {
+  const names = benchmarks()
+  if (!names.includes(name))
     throw new CommandError(
-      EXIT.failed,
-      `${FOLDER} is not here: it comes with a clone of the repository, not with the package`,
+      EXIT.usage,
+      `there is no benchmark ${quote(name)}; there are: ${names.join(', ')}; ${USE_URL}`,
     )
-  }
+  if (hasOptions) throw new CommandError(EXIT.usage, `put the options of the benchmark "${name}" after its name`)
+  await runCloneScript(`${FOLDER}/${name}.ts`, args)
+}
+
+function benchmarks(): string[] {
+  return readdirSync(`${PROJECT_FOLDER}${FOLDER}`)
+    .filter((file) => file.endsWith('.ts') && file !== 'run.ts')
+    .map((file) => file.slice(0, -3))
+    .toSorted()
 }
