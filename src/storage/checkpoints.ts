@@ -281,7 +281,7 @@ export class Checkpoints {
         this.#options.onRoom()
         this.#tryAgain()
         this.#retryBytes = this.logBytes + this.#options.checkpointBytesMin
-        logger.warn({ err: error }, 'no room for a checkpoint')
+        logger.warn({ error: error.message }, 'no room for a checkpoint')
         throw new QuorateError('storage-full', 'no room for a checkpoint', { cause: error })
       }
       throw log.fail(error)

@@ -227,9 +227,12 @@ export class Log {
     return this.#rotation.promise
   }
 
-  /** Syncs everything, then says in the log and the manifest that this was the end. */
-  async close(): Promise<void> {
-    if (this.#closed) return
+  /**
+   * Syncs everything, then records the clean shutdown in the log and the manifest. Resolves with false if every change is durable but
+   * the disk had no space for that record; the next start then recovers as after a crash.
+   */
+  async close(): Promise<boolean> {
+    if (this.#closed) return true
     // Whoever ends does not wait for room.
     this.#closing = true
     this.#outOfRoom?.resolve()
@@ -238,12 +241,16 @@ export class Log {
     encodeCleanShutdownEntry(this.sink)
     const last = this.added()
     this.#closed = true
-    await this.synced(last)
     try {
+      await this.synced(last)
       await writeManifest(this.#options.disk, this.#options.keys, this.#segments.current, this.#nextBatch - 1)
       await this.#segments.close()
+      return true
     } catch (error) {
-      throw this.fail(error)
+      const failure = this.fail(error)
+      if (!isNoSpace(failure.cause)) throw failure
+      await this.#segments.close().catch(() => {})
+      return false
     }
   }
 
@@ -365,7 +372,8 @@ export class Log {
     this.#rotation?.reject(failure)
     this.#queue = []
     this.#inFlight = null
-    this.#options.onFailed(failure)
+    // Once the log is closed, only the shutdown record is left to write. `close` reports a lack of space for it.
+    if (!(this.#closed && isNoSpace(error))) this.#options.onFailed(failure)
     return failure
   }
 }

@@ -367,7 +367,11 @@ export class Storage {
   async #close(): Promise<void> {
     this.#room.stop()
     await this.#checkpoints?.stop()
-    if (this.#log && !this.#log.failed) await this.#log.close()
+    if (!this.#log || this.#log.failed || (await this.#log.close())) return
+    this.#options.logger.warn(
+      {},
+      'the disk is full, so the clean shutdown was not recorded. No data is lost; free disk space before the next start',
+    )
   }
 
   /** Where to encode the next entry; null in memory only. */
@@ -383,7 +387,7 @@ export class Storage {
 
   #failed(error: QuorateError): void {
     this.#checkpoints?.failed()
-    this.#options.logger.error({ err: error }, 'the storage failed and stops')
+    this.#options.logger.error({ error: error.message }, 'the storage failed and stops')
     for (const listener of this.#listeners.splice(0)) listener(error)
   }
 }

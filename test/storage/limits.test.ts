@@ -131,6 +131,23 @@ describe('a disk that refuses an append', () => {
     expect(refused).toBeGreaterThan(100)
   })
 
+  test.each(['log-', 'manifest'])(
+    'closes with a warning if only the shutdown record in %s does not fit',
+    async (file) => {
+      const disk = new CrashDisk()
+      const lines: Line[] = []
+      const storage = await openStorage(disk, { logger: remember(lines) })
+      await put(storage, 1)
+      disk.fault = (operation, name) => {
+        if (operation === 'append' && name.startsWith(file)) throw Object.assign(new Error('full'), { code: 'ENOSPC' })
+      }
+      await storage.close()
+      expect(lines.map(({ level }) => level)).toEqual(['warn'])
+      const again = await openStorage(disk.powerCut(), {})
+      expect(again.recovery).toMatchObject({ wasClean: false, damaged: [], keys: 1 })
+    },
+  )
+
   test('says why, and ends when it is told to', async () => {
     const disk = new CrashDisk()
     const clock = new HandClock()
