@@ -1,70 +1,66 @@
-// One process a data directory. The holder listens on a Unix socket in it, which refuses connections the moment that process is
-// dead, however it died: so a stale lock is known for certain and taken over at once, without trusting process ids.
+// Keeps a data directory to one process. The holder listens on a Unix socket in it, which refuses connections the moment that process
+// dies, however it dies. A stale lock is therefore known for certain and taken over at once, without trusting process ids.
 // Invariant: locks are numbered, a number is taken by link(2) only after the one before was seen dead, and the highest is never
-// removed; so of all that find the same dead lock one takes the next number, and a late one sees that it was overtaken.
+// removed. Of all processes that find the same dead lock, one takes the next number, and a late one sees that it was overtaken.
 
 import { randomBytes } from 'node:crypto'
-import { link, mkdir, open, readdir, rm } from 'node:fs/promises'
-import type { FileHandle } from 'node:fs/promises'
+import { chmod, link, readdir, rm } from 'node:fs/promises'
 import { createConnection, createServer } from 'node:net'
 import type { Server } from 'node:net'
+import { join } from 'node:path'
 import { QuorateError } from '../errors.ts'
+import { directoryFailure, prepareDirectory, PRIVATE_FILE_MODE } from './data-directory.ts'
+import { shortPath } from './short-path.ts'
+import { systemCode } from './system-error.ts'
 
 export type Release = () => Promise<void>
 
 const ATTEMPTS_MAX = 50
 const LOCK_NAME = /^\.lock\.(\d{1,15})$/
+/** Covers `.lock.<number>` and `.taking.<pid>.<8 digits>`. */
+const NAME_BYTES_MAX = 28
 
-/** Creates the directory where it is missing. Rejects with `config` when a living process holds it, or when it cannot be written. */
+/** Creates the directory if it is missing. Rejects with `config` if a running process holds it, or if it cannot be used. */
 export async function lockDirectory(path: string): Promise<Release> {
-  const directory = await opened(path)
-  // A socket's path has about 100 bytes; by way of the descriptor it is always short.
-  const base = process.platform === 'linux' ? `/proc/self/fd/${directory.fd}` : path
+  await prepareDirectory(path)
+  try {
+    const alias = await shortPath(path, NAME_BYTES_MAX)
+    try {
+      const server = await hold(path, alias.path)
+      // The socket file stays: a number that was used once must not become free again.
+      return () => new Promise((resolve) => server.close(() => resolve()))
+    } finally {
+      await alias.dispose()
+    }
+  } catch (error) {
+    throw await directoryFailure(path, error)
+  }
+}
+
+/** `base` is a short alias of `path`. */
+async function hold(path: string, base: string): Promise<Server> {
   const mine = `${base}/.taking.${process.pid}.${randomBytes(4).toString('hex')}`
-  let server: Server | null = null
+  const server = await listen(mine)
   try {
-    server = await listen(mine)
+    // Some file systems have no modes for sockets; the lock works without one.
+    await chmod(mine, PRIVATE_FILE_MODE).catch(() => {})
     await acquire(path, base, mine)
-    await rm(mine, { force: true })
+    return server
   } catch (error) {
-    server?.close()
+    server.close()
+    throw error
+  } finally {
     await rm(mine, { force: true }).catch(() => {})
-    await directory.close()
-    throw unusable(path, 'cannot be written', error)
   }
-  const held = server
-  return async () => {
-    // The file stays: a number that was used once must not become free again.
-    await new Promise<void>((resolve) => held.close(() => resolve()))
-    await directory.close()
-  }
-}
-
-async function opened(path: string): Promise<FileHandle> {
-  try {
-    // Recursive, Node says ENOENT whatever the reason was.
-    await mkdir(path, { recursive: true }).catch(() => mkdir(path))
-    return await open(path, 'r')
-  } catch (error) {
-    throw unusable(path, 'cannot be used as a data directory', error)
-  }
-}
-
-/** The system's own words name the socket, which tells an operator nothing. */
-function unusable(path: string, what: string, error: unknown): unknown {
-  const code = codeOf(error)
-  return typeof code !== 'string' || error instanceof QuorateError
-    ? error
-    : new QuorateError('config', `${path} ${what} (${code})`, { cause: error })
 }
 
 async function acquire(path: string, base: string, mine: string): Promise<void> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     const last = Math.max(0, ...(await lockNumbers(base)))
-    if (last > 0 && (await answers(`${base}/.lock.${last}`))) break
+    if (last > 0 && (await isHeld(path, base, `.lock.${last}`))) break
     const taken = last + 1
     if (!(await linked(mine, `${base}/.lock.${taken}`))) continue
-    // Slow since the look above: others may have taken this number, died, and been cleared away by a later holder.
+    // If this process was slow, others may have taken this number, died, and been cleared away by a later holder.
     const now = await lockNumbers(base)
     if (now.some((number) => number > taken)) {
       await rm(`${base}/.lock.${taken}`, { force: true })
@@ -73,7 +69,10 @@ async function acquire(path: string, base: string, mine: string): Promise<void> 
     for (const number of now) if (number < taken) await rm(`${base}/.lock.${number}`, { force: true })
     return
   }
-  throw new QuorateError('config', `${path} is in use by another process`)
+  throw new QuorateError(
+    'config',
+    `${path} is in use by another process. Stop that node, or choose another directory with --data`,
+  )
 }
 
 async function lockNumbers(base: string): Promise<readonly number[]> {
@@ -86,7 +85,8 @@ async function lockNumbers(base: string): Promise<readonly number[]> {
 function listen(path: string): Promise<Server> {
   return new Promise((resolve, reject) => {
     const server = createServer((socket) => socket.destroy())
-    server.once('error', reject)
+    // The listener stays attached, so that a failed accept (EMFILE) does not end the process.
+    server.on('error', reject)
     server.listen(path, () => {
       server.unref()
       resolve(server)
@@ -94,29 +94,30 @@ function listen(path: string): Promise<Server> {
   })
 }
 
-function answers(path: string): Promise<boolean> {
-  return new Promise((resolve) => {
-    const socket = createConnection(path)
+/** Rejects if there is no way to tell, as with another user's lock: it may be live, so it is never taken over. */
+async function isHeld(path: string, base: string, name: string): Promise<boolean> {
+  const error = await new Promise<Error | null>((resolve) => {
+    const socket = createConnection(`${base}/${name}`)
     socket.once('connect', () => {
       socket.destroy()
-      resolve(true)
+      resolve(null)
     })
-    // A full backlog (EAGAIN) or a lack of rights also means that somebody lives there.
-    socket.once('error', (error) => resolve(codeOf(error) !== 'ECONNREFUSED' && codeOf(error) !== 'ENOENT'))
+    socket.once('error', resolve)
   })
+  const code = systemCode(error)
+  // EAGAIN is a full backlog, and ECONNRESET a holder that closed this connection.
+  if (error === null || code === 'EAGAIN' || code === 'ECONNRESET') return true
+  if (code === 'ECONNREFUSED' || code === 'ENOENT' || code === 'ENOTSOCK') return false
+  throw await directoryFailure(path, error, join(path, name))
 }
 
-/** False when the name is taken. */
+/** False if the name is taken. */
 async function linked(from: string, to: string): Promise<boolean> {
   try {
     await link(from, to)
     return true
   } catch (error) {
-    if (codeOf(error) === 'EEXIST') return false
+    if (systemCode(error) === 'EEXIST') return false
     throw error
   }
-}
-
-function codeOf(error: unknown): unknown {
-  return error instanceof Error && 'code' in error ? error.code : undefined
 }

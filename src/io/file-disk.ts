@@ -1,16 +1,19 @@
-// The Disk port on one directory of a real file system. Knows nothing of what is stored, and never retries what failed: but where this process
-// has no descriptor left nothing has been tried yet.
+// The Disk port on one directory of a real file system. It knows nothing of what is stored. It never retries a failed write, but
+// it waits for a free file descriptor, because nothing has been attempted at that point.
 // Invariant: an append that is rejected leaves the file as it was, or the file takes no more; a sync covers every append
 // that was called before it.
 
 import { constants, write, writev } from 'node:fs'
 import { open, readdir, rename, rm, statfs } from 'node:fs/promises'
 import type { FileHandle } from 'node:fs/promises'
+import { constants as osConstants } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Disk, DiskFile, OpenMode, Space } from '../ports/disk.ts'
+import { directoryFailure, type PermissionReport, PRIVATE_FILE_MODE, restrictPermissions } from './data-directory.ts'
 import { lockDirectory } from './directory-lock.ts'
 import type { Release } from './directory-lock.ts'
+import { systemCode } from './system-error.ts'
 
 /** Below it one copy is cheaper than a long vector. */
 const GATHER_BYTES_MAX = 64 * 1024
@@ -34,20 +37,29 @@ const FLAGS: Readonly<Record<OpenMode, number>> = {
 }
 
 export class FileDisk implements Disk {
+  /** What `FileDisk.open` did to the modes of existing data. */
+  readonly permissions: PermissionReport
   readonly #path: string
   readonly #directory: FileHandle
   readonly #release: Release
 
-  private constructor(path: string, directory: FileHandle, release: Release) {
+  private constructor(path: string, directory: FileHandle, release: Release, permissions: PermissionReport) {
+    this.permissions = permissions
     this.#path = path
     this.#directory = directory
     this.#release = release
   }
 
-  /** Creates the directory where it is missing and locks it. Rejects with `config` when another process holds it. */
+  /** Creates the directory if it is missing, locks it and makes it private. Rejects with `config` if it is locked or cannot be used. */
   static async open(path: string): Promise<FileDisk> {
     const release = await lockDirectory(path)
-    return new FileDisk(path, await open(path, 'r'), release)
+    try {
+      const permissions = await restrictPermissions(path)
+      return new FileDisk(path, await open(path, 'r'), release, permissions)
+    } catch (error) {
+      await release()
+      throw await directoryFailure(path, error)
+    }
   }
 
   /** Files alone: the root of a volume may have a `lost+found`. */
@@ -57,7 +69,11 @@ export class FileDisk implements Disk {
   }
 
   async open(name: string, mode: OpenMode): Promise<DiskFile> {
-    const handle = await withDescriptor(() => open(this.#file(name), FLAGS[mode]))
+    const handle = await withDescriptor(() => open(this.#file(name), FLAGS[mode], PRIVATE_FILE_MODE)).catch(
+      (error: unknown) => {
+        throw asNoSpace(error)
+      },
+    )
     return new RealFile(handle, (await handle.stat()).size, mode === 'create-log')
   }
 
@@ -74,8 +90,7 @@ export class FileDisk implements Disk {
   }
 
   async space(): Promise<Space> {
-    const { bsize, bavail, blocks } = await statfs(this.#path)
-    return { free: bavail * bsize, total: blocks * bsize }
+    return spaceOf(await statfs(this.#path))
   }
 
   /** Frees the directory; open files stay usable until they are closed. */
@@ -90,16 +105,35 @@ export class FileDisk implements Disk {
   }
 }
 
+/**
+ * Blocks are counted in fragments. `bsize` is only the preferred size of a transfer, and on virtiofs, NFS or ZFS it can be hundreds of
+ * times larger. Early releases of Node 24 report no `frsize`.
+ */
+export function spaceOf(stats: { bsize: number; frsize?: number; bavail: number; blocks: number }): Space {
+  const unit = stats.frsize || stats.bsize
+  return { free: stats.bavail * unit, total: stats.blocks * unit }
+}
+
+/** Compared by number, because Node has no name for EDQUOT. */
+const LIMIT_ERRNOS: readonly unknown[] = [-osConstants.errno.EDQUOT, -osConstants.errno.EFBIG]
+
+/** An exhausted quota or file size limit is a full disk to the caller: nothing is broken, and the write may succeed later. */
+function asNoSpace(error: unknown): unknown {
+  if (!(error instanceof Error && 'errno' in error && LIMIT_ERRNOS.includes(error.errno))) return error
+  const message = `the disk quota or the file size limit is reached (${error.message})`
+  return Object.assign(new Error(message, { cause: error }), { code: 'ENOSPC', syscall: 'write' })
+}
+
 const DESCRIPTOR_RETRY_MS = 50
 
-/** Waits until one is free: clients take them, and give them back. */
+/** Waits until a descriptor is free. The descriptor budget makes that rare, but the whole system can run out too (ENFILE). */
 async function withDescriptor<T>(work: () => Promise<T>): Promise<T> {
   for (;;) {
     try {
       return await work()
     } catch (error) {
-      if (!(error instanceof Error && 'code' in error && (error.code === 'EMFILE' || error.code === 'ENFILE')))
-        throw error
+      const code = systemCode(error)
+      if (code !== 'EMFILE' && code !== 'ENFILE') throw error
       await delay(DESCRIPTOR_RETRY_MS)
     }
   }
@@ -224,7 +258,7 @@ class RealFile implements DiskFile {
     try {
       await this.#writeAll([...chunks, ROOM_AHEAD], position)
     } catch (error) {
-      if (!(error instanceof Error && 'code' in error && error.code === 'ENOSPC')) throw error
+      if (systemCode(error) !== 'ENOSPC') throw error
       // All of it once more, so nothing rests on what became of the first attempt.
       await this.#writeAll(chunks, position)
     }
@@ -234,7 +268,7 @@ class RealFile implements DiskFile {
 /** By callback: the promises of `FileHandle` cost several times as much, for every batch of the log. */
 function writeChunks(fd: number, chunks: readonly Uint8Array[], position: number): Promise<number> {
   return new Promise((resolve, reject) => {
-    const done = (error: Error | null, bytes: number): void => (error ? reject(error) : resolve(bytes))
+    const done = (error: Error | null, bytes: number): void => (error ? reject(asNoSpace(error)) : resolve(bytes))
     const [first] = chunks
     if (chunks.length === 1 && first) write(fd, first, 0, first.length, position, done)
     else writev(fd, chunks, position, done)

@@ -1,9 +1,9 @@
 import { spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
-import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { lockDirectory } from '../../src/io/directory-lock.ts'
 
 let path = ''
@@ -14,6 +14,7 @@ beforeEach(async () => {
 })
 
 afterEach(async () => {
+  vi.unstubAllEnvs()
   for (const child of children.splice(0)) child.kill('SIGKILL')
   await rm(path, { recursive: true, force: true })
 })
@@ -48,7 +49,9 @@ describe('a data directory', () => {
 
   // Nobody, not even root, can make a socket in there.
   test.skipIf(process.platform !== 'linux')('that cannot be written is named, with the reason', async () => {
-    await expect(lockDirectory('/proc/self')).rejects.toThrow(/^\/proc\/self cannot be written \(E[A-Z]+\)$/)
+    await expect(lockDirectory('/proc/self')).rejects.toThrow(
+      /^cannot use \/proc\/self as the data directory: .*\(E[A-Z]+\)/,
+    )
   })
 
   test('that cannot be made is named, with the reason', async () => {
@@ -56,7 +59,7 @@ describe('a data directory', () => {
     await writeFile(join(path, 'file'), '')
     await expect(lockDirectory(below)).rejects.toMatchObject({
       code: 'config',
-      message: `${below} cannot be used as a data directory (ENOTDIR)`,
+      message: `cannot use ${below} as the data directory: ${join(path, 'file')} is a file, not a directory (ENOTDIR). Choose another path with --data`,
     })
   })
 
@@ -87,5 +90,42 @@ describe('a data directory', () => {
       for (const outcome of held) await outcome.value()
       expect(held.length).toBe(1)
     }
+  })
+})
+
+describe.each(['linux', 'darwin'] as const)('a path too long for a socket address, as on %s', (platform) => {
+  let temporary = ''
+  beforeEach(async () => {
+    vi.spyOn(process, 'platform', 'get').mockReturnValue(platform)
+    temporary = join(path, 't')
+    await mkdir(temporary)
+    vi.stubEnv('TMPDIR', temporary)
+  })
+
+  test.each([
+    ['many levels', `${'level/'.repeat(60)}data`],
+    ['few characters of many bytes', '語'.repeat(30)],
+  ])('is locked once and leaves nothing behind: %s', async (_what, name) => {
+    const deep = join(path, name)
+    const release = await lockDirectory(deep)
+    await expect(lockDirectory(deep)).rejects.toThrow('is in use by another process')
+    // A sibling that differs only beyond the limit has a lock of its own.
+    await (
+      await lockDirectory(`${deep}2`)
+    )()
+    await release()
+    await (
+      await lockDirectory(deep)
+    )()
+    expect(await readdir(deep)).toEqual(['.lock.2'])
+    expect(await readdir(temporary)).toEqual([])
+  })
+
+  test.each(['missing', 'x'.repeat(120)])('is locked although TMPDIR is of no use: %s', async (name) => {
+    vi.stubEnv('TMPDIR', join(path, name))
+    const deep = join(path, 'd'.repeat(200))
+    const release = await lockDirectory(deep)
+    await expect(lockDirectory(deep)).rejects.toThrow('is in use by another process')
+    await release()
   })
 })
