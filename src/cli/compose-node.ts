@@ -1,20 +1,29 @@
 // Composes one running node from its settings, top to bottom: logger, disk, ports of the operating system, node, HTTP server.
 // The only place that knows all rooms. Invariant: what was opened is closed again, in the opposite order, whatever fails.
 
-import { createServer } from 'node:net'
-import { totalmem } from 'node:os'
 import type { Configuration } from '../config/resolve.ts'
 import type { Settings } from '../config/settings.ts'
-import { collectGarbage } from './engine-flags.ts'
+import { CONNECTION_DESCRIPTORS_EXTRA, HTTP_LIMITS } from '../http/limits.ts'
 import { createHttpServer } from '../http/server.ts'
+import { descriptorBudget, processDescriptors } from '../io/descriptor-budget.ts'
 import { FileDisk } from '../io/file-disk.ts'
+import type { LineWriter } from '../io/line-writer.ts'
+import { explainingListen } from '../io/listen-address.ts'
 import { OsRandom } from '../io/os-random.ts'
-import { ownAddress } from '../io/own-address.ts'
+import { memoryUsage } from '../io/process-memory.ts'
 import { SocketTransport } from '../io/socket-transport.ts'
 import { endOfTurn, SystemClock } from '../io/system-clock.ts'
 import { QuorateNode } from '../node/node.ts'
 import { DEFAULT_HEALING, DEFAULT_LIMITS, DEFAULT_TIMINGS, type NodeOptions } from '../node/options.ts'
 import { createLogger } from '../telemetry/logger.ts'
+import { collectGarbage } from './engine-flags.ts'
+import { nodeAddresses } from './node-addresses.ts'
+import {
+  reportPermissions,
+  warnOfDescriptorShortage,
+  warnOfMemoryShortage,
+  warnOfWeakSecret,
+} from './start-warnings.ts'
 
 /** What a command needs of a running node. */
 export interface ComposedNode {
@@ -27,6 +36,8 @@ export interface ComposedNode {
    * False: not all was finished.
    */
   drain(deadlineMs: number, why: string): Promise<boolean>
+  /** Whether changes are waiting for disk space. A drain cannot finish while they are. */
+  isWaitingForSpace(): boolean
   /** Gives back ports and files. */
   stop(): Promise<void>
   onFatal(listener: (error: Error) => void): void
@@ -37,35 +48,36 @@ const CLOSING_MS = 1000
 /** For answers that are on their way when a node stops. */
 const LAST_ANSWERS_MS = 500
 
-const WILDCARDS = ['0.0.0.0', '::', '[::]']
+/** `log` receives the node's log lines. Rejects with `config` if the data directory or the client address cannot be used. */
+export async function composeNode(
+  { settings }: Configuration,
+  version: string,
+  log: LineWriter,
+): Promise<ComposedNode> {
+  const logger = createLogger({ node: settings.name, level: settings.logLevel, destination: log })
+  log.onDropped = (lines, cause) =>
+    logger.warn({ lines, cause }, 'log lines were dropped while the log could not be written')
+  const descriptors = processDescriptors()
+  const budget = descriptorBudget(descriptors, HTTP_LIMITS.connectionsMax, CONNECTION_DESCRIPTORS_EXTRA)
+  const { clients, peers } = await nodeAddresses(settings)
 
-export async function composeNode({ settings }: Configuration, version: string): Promise<ComposedNode> {
-  const logger = createLogger({ node: settings.name, level: settings.logLevel })
-  // Addresses are told to others before anything listens, so "any free port" is settled first.
-  const port = await settledPort(settings.host, settings.port)
-  const peerPort = await settledPort(settings.peerHost, settings.peerPort)
-
-  const own = [settings.host, settings.peerHost].some(isEverywhere) ? await ownAddress() : ''
-
-  const told = { clients: joined(settings.host, port), peers: joined(settings.peerHost, peerPort), join: settings.join }
-  logger.info({ version, name: settings.name, ...told, data: settings.memory ? null : settings.data }, 'starting')
-  const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || Infinity)
-  if (settings.memoryBytesMax > memoryBytes)
-    logger.warn(
-      { memoryBytesMax: settings.memoryBytesMax, memoryBytes },
-      'there is less memory than --memory-bytes-max: before this node refuses writes the system may kill it',
-    )
+  const addresses = { clients: clients.listening, peers: peers.listening, join: settings.join }
+  logger.info({ version, name: settings.name, ...addresses, data: settings.memory ? null : settings.data }, 'starting')
+  warnOfWeakSecret(logger, settings.secret, [clients, peers])
+  warnOfMemoryShortage(logger, settings)
+  warnOfDescriptorShortage(logger, descriptors, budget)
   // The disk before everything else: its lock keeps a second process off the directory.
   const disk = settings.memory || settings.data === null ? null : await FileDisk.open(settings.data)
+  if (disk !== null) reportPermissions(logger, disk.permissions)
   try {
     const node = new QuorateNode({
       ...nodeSettings(settings),
       version,
-      peerAddress: joined(settings.peerHost, peerPort),
-      advertisedPeerAddress: advertisedPeer(settings, peerPort, own),
-      clientAddress: joined(advertisedHost(settings, settings.host, own), port),
+      peerAddress: peers.listening,
+      advertisedPeerAddress: peers.advertised,
+      clientAddress: clients.advertised,
       clock: new SystemClock(),
-      transport: new SocketTransport(),
+      transport: new SocketTransport(budget.peerConnectionsMax),
       disk,
       random: new OsRandom(),
       logger,
@@ -75,13 +87,17 @@ export async function composeNode({ settings }: Configuration, version: string):
       healing: DEFAULT_HEALING,
     })
     // Liveness is served before the node has joined: readiness tells the two apart.
-    const limits = { valueBytesMax: settings.valueBytesMax }
-    const http = await createHttpServer({ node, host: settings.host, port, logger, limits })
+    const { host, port } = clients
+    const limits = { valueBytesMax: settings.valueBytesMax, connectionsMax: budget.clientConnectionsMax }
+    // Beyond loopback any name is allowed until the operator lists some, and the advertised host must not start such a list.
+    const isRestricted = clients.isLoopback || settings.allowedHosts.length > 0
+    const allowedHosts = isRestricted ? [clients.advertisedHost, ...settings.allowedHosts] : []
+    const http = await explainingListen(clients, createHttpServer({ node, host, port, logger, limits, allowedHosts }))
     let closed: Promise<void> | null = null
     const closeHttp = (withinMs: number): Promise<void> => (closed ??= http.close(withinMs))
     return {
       clientAddress: http.address.replace(/^http:\/\//, ''),
-      start: () => node.life.start(),
+      start: () => explainingListen(peers, node.life.start()),
       async drain(deadlineMs, why) {
         logger.info({ why, withinMs: deadlineMs }, 'draining')
         const closingMs = Math.min(CLOSING_MS, deadlineMs / 2)
@@ -93,10 +109,14 @@ export async function composeNode({ settings }: Configuration, version: string):
         await closeHttp(closingMs / 2)
         return isFinished
       },
+      isWaitingForSpace: () => node.life.rooms?.storage.room.lacks.log === true,
       async stop() {
         await closeHttp(LAST_ANSWERS_MS)
-        await node.life.stop()
-        await disk?.close()
+        try {
+          await node.life.stop()
+        } finally {
+          await disk?.close()
+        }
         logger.info({}, 'stopped')
       },
       onFatal: (listener) => node.life.onFatal(listener),
@@ -108,7 +128,7 @@ export async function composeNode({ settings }: Configuration, version: string):
 }
 
 function memoryOfProcess(): { resident: number; buffers: number; heap: number } {
-  const { rss, arrayBuffers, heapTotal } = process.memoryUsage()
+  const { rss, arrayBuffers, heapTotal } = memoryUsage()
   return { resident: rss, buffers: arrayBuffers, heap: heapTotal }
 }
 
@@ -146,36 +166,3 @@ type NodeSettings = Pick<
   | 'limits'
   | 'timings'
 >
-
-function advertisedPeer(settings: Settings, peerPort: number, own: string): string {
-  const { advertise } = settings
-  if (advertise !== null && /:\d+$/.test(advertise)) return advertise
-  return joined(advertisedHost(settings, settings.peerHost, own), peerPort)
-}
-
-/** What `--advertise` names, else where it listens; a node that listens everywhere is known by its machine's own address. */
-function advertisedHost(settings: Settings, listening: string, own: string): string {
-  if (settings.advertise !== null) return settings.advertise.replace(/:\d+$/, '')
-  return isEverywhere(listening) ? own : listening
-}
-
-function isEverywhere(host: string): boolean {
-  return WILDCARDS.includes(host)
-}
-
-function joined(host: string, port: number): string {
-  return host.includes(':') && !host.startsWith('[') ? `[${host}]:${port}` : `${host}:${port}`
-}
-
-/** `port`, or one that is free now. */
-async function settledPort(host: string, port: number): Promise<number> {
-  if (port !== 0) return port
-  return new Promise((resolve, reject) => {
-    const server = createServer()
-    server.once('error', reject)
-    server.listen({ host, port: 0 }, () => {
-      const bound = server.address()
-      server.close(() => resolve(bound !== null && typeof bound === 'object' ? bound.port : 0))
-    })
-  })
-}

@@ -7,7 +7,8 @@ import { hostname, networkInterfaces } from 'node:os'
 /** A name that no file knows and no server answers for must not hold up the start. */
 const LOOKUP_MS = 1000
 
-export async function ownAddress(name: string = hostname()): Promise<string> {
+/** `family` 4 is for a listener on 0.0.0.0, which no IPv6 address reaches; 0 allows both. */
+export async function ownAddress(name: string = hostname(), family: 0 | 4 = 0): Promise<string> {
   const own = Object.values(networkInterfaces())
     .flatMap((addresses) => addresses ?? [])
     .filter(({ internal, scopeid }) => !internal && !scopeid)
@@ -15,7 +16,7 @@ export async function ownAddress(name: string = hostname()): Promise<string> {
   const tooLate = Promise.withResolvers<readonly { readonly address: string }[]>()
   const timer = setTimeout(() => tooLate.resolve([]), LOOKUP_MS)
   try {
-    const found = await Promise.race([lookup(name, { all: true }), tooLate.promise])
+    const found = await Promise.race([lookup(name, { all: true, family }), tooLate.promise])
     return found.find(({ address }) => own.includes(address))?.address ?? name
   } catch {
     return name

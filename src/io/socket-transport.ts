@@ -4,12 +4,13 @@
 import type { LookupAddress } from 'node:dns'
 import { lookup } from 'node:dns/promises'
 import { createServer } from 'node:http'
-import type { IncomingMessage } from 'node:http'
+import type { IncomingMessage, Server } from 'node:http'
 import { isIP, type LookupFunction } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { Client } from 'undici'
 import { QuorateError } from '../errors.ts'
 import type { Connection, Listener, Transport } from '../ports/transport.ts'
+import { joinAddress } from './listen-address.ts'
 import { SocketConnection } from './socket-connection.ts'
 
 const PROTOCOL = 'quorate'
@@ -22,6 +23,12 @@ export class SocketTransport implements Transport {
    * reach it that are given up earlier must not line up before the names that matter.
    */
   readonly #lookups = new Map<string, Promise<readonly LookupAddress[]>>()
+  readonly #connectionsMax: number
+
+  /** `connectionsMax` bounds the connections that a listener holds, upgraded or not. */
+  constructor(connectionsMax: number = CONNECTIONS_MAX) {
+    this.#connectionsMax = connectionsMax
+  }
 
   listen(address: string, accept: (connection: Connection) => void): Promise<Listener> {
     const { host, port } = splitAddress(address)
@@ -32,7 +39,7 @@ export class SocketTransport implements Transport {
       maxHeaderSize: 8192,
       connectionsCheckingInterval: 1000,
     })
-    server.maxConnections = CONNECTIONS_MAX
+    const upgraded = limitConnections(server, this.#connectionsMax)
     server.on('request', (request, response) => {
       request.resume()
       response.writeHead(426, { Upgrade: PROTOCOL, Connection: 'close', 'Content-Type': 'text/plain' })
@@ -42,9 +49,12 @@ export class SocketTransport implements Transport {
     server.on('connect', (_request, socket) => answer(socket, '405 Method Not Allowed'))
     server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
       if (request.headers.upgrade?.toLowerCase() !== PROTOCOL) return answer(socket, '426 Upgrade Required')
+      upgraded(socket)
       socket.write(`HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${PROTOCOL}\r\n\r\n`)
       if (head.length > 0) socket.unshift(head)
-      accept(new SocketConnection(socket, `${request.socket.remoteAddress ?? '?'}:${request.socket.remotePort ?? 0}`))
+      accept(
+        new SocketConnection(socket, joinAddress(request.socket.remoteAddress ?? '?', request.socket.remotePort ?? 0)),
+      )
     })
     return new Promise((resolve, reject) => {
       server.once('error', reject)
@@ -68,8 +78,9 @@ export class SocketTransport implements Transport {
 
   async connect(address: string, timeoutMs: number): Promise<Connection> {
     const { host, port } = splitAddress(address)
-    const client = new Client(`http://${joinAddress(host, port)}`, {
-      connect: { timeout: timeoutMs, noDelay: true, lookup: this.#lookup },
+    // A URL cannot hold an IPv6 zone (`fe80::1%eth0`), so such an address goes through the lookup instead.
+    const client = new Client(`http://${joinAddress(host.includes('%') ? 'peer.invalid' : host, port)}`, {
+      connect: { timeout: timeoutMs, noDelay: true, lookup: this.#lookupOf(host) },
     })
     const tooLate = setTimeout(() => {
       void client.destroy(new Error(`not connected within ${timeoutMs} ms`)).catch(() => {})
@@ -106,11 +117,36 @@ export class SocketTransport implements Transport {
     return asked
   }
 
-  readonly #lookup: LookupFunction = (host, { all }, done) => {
-    this.#find(host).then(
-      (found) => (all ? done(null, [...found]) : done(null, found[0]?.address ?? '', found[0]?.family)),
-      (error: NodeJS.ErrnoException) => done(error, []),
-    )
+  #lookupOf(host: string): LookupFunction {
+    return (_name, { all }, done) => {
+      this.#find(host).then(
+        (found) => (all ? done(null, [...found]) : done(null, found[0]?.address ?? '', found[0]?.family)),
+        (error: NodeJS.ErrnoException) => done(error, []),
+      )
+    }
+  }
+}
+
+/**
+ * At the limit, closes the oldest connection that has not upgraded. A peer upgrades with its first packet, so idle connections cannot
+ * keep it out, as they would under `server.maxConnections`. The returned function marks a connection as upgraded.
+ */
+function limitConnections(server: Server, connectionsMax: number): (socket: Duplex) => void {
+  const waiting = new Set<Duplex>()
+  const upgraded = new Set<Duplex>()
+  server.on('connection', (socket: Duplex) => {
+    waiting.add(socket)
+    socket.once('close', () => {
+      waiting.delete(socket)
+      upgraded.delete(socket)
+    })
+    if (waiting.size + upgraded.size <= connectionsMax) return
+    const [oldest = socket] = waiting
+    waiting.delete(oldest)
+    oldest.destroy()
+  })
+  return (socket) => {
+    if (waiting.delete(socket)) upgraded.add(socket)
   }
 }
 
@@ -133,8 +169,4 @@ function splitAddress(address: string): { host: string; port: number } {
     throw new QuorateError('unreachable', `not an address: ${address}`)
   }
   return { host, port }
-}
-
-function joinAddress(host: string, port: number): string {
-  return isIP(host) === 6 ? `[${host}]:${port}` : `${host}:${port}`
 }

@@ -10,8 +10,8 @@ export interface LoggerOptions {
   /** The member's name: `node` on every line. */
   readonly node: string
   readonly level: LevelWithSilent
-  /** Where lines go; default: standard error, because standard output is for data. */
-  readonly destination?: DestinationStream
+  /** Receives each line. It must not throw: a log that cannot be written is no reason to stop. */
+  readonly destination: DestinationStream
 }
 
 const MASKED = ['secret', '*.secret', 'context', '*.context', 'headers.authorization', 'headers["quorate-context"]']
@@ -25,6 +25,6 @@ export function createLogger(options: LoggerOptions): Logger {
       formatters: { level: (label) => ({ level: label }) },
       redact: { paths: MASKED, censor: '***' },
     },
-    options.destination ?? pino.destination({ dest: 2, sync: true }),
+    options.destination,
   )
 }

@@ -8,6 +8,7 @@ import { OsRandom } from '../../src/io/os-random.ts'
 import { PeerLinks } from '../../src/link/links.ts'
 import type { Connection, Listener } from '../../src/ports/transport.ts'
 import { SILENT_LOGGER } from '../../src/telemetry/log.ts'
+import { IPV6_LOOPBACK } from './ipv6.ts'
 import { stored, write } from '../link/two-nodes.ts'
 import { PROTOCOL_VERSION } from '../../src/protocol/messages.ts'
 
@@ -63,6 +64,32 @@ describe('the peer port', () => {
     await vi.waitUntil(() => received.join('') === 'early')
     socket.write(' late')
     await vi.waitUntil(() => received.join('') === 'early late')
+  })
+
+  test('at its limit closes idle connections, keeps upgraded ones, and still admits a peer', async () => {
+    const received: string[] = []
+    const listener = await new SocketTransport(4).listen('127.0.0.1:0', (connection) => {
+      connection.onData = (bytes) => received.push(Buffer.from(bytes).toString())
+    })
+    cleanups.push(() => listener.close())
+    const before = await new SocketTransport().connect(listener.address, 5000)
+    let closed = 0
+    for (let i = 0; i < 20; i++) void knock(listener.address, '').then(() => closed++)
+    await vi.waitUntil(() => closed === 17, 4000)
+    const after = await new SocketTransport().connect(listener.address, 5000)
+    for (const connection of [before, after]) connection.write(Buffer.from('x'))
+    await vi.waitUntil(() => received.length === 2, 4000)
+    expect(closed).toBe(18)
+    for (const connection of [before, after]) connection.close()
+  })
+
+  test.skipIf(IPV6_LOOPBACK === undefined)('is reached at an IPv6 address, with or without a zone', async () => {
+    const remotes: string[] = []
+    const listener = await new SocketTransport().listen('[::1]:0', ({ remote }) => remotes.push(remote))
+    cleanups.push(() => listener.close())
+    for (const address of [listener.address, listener.address.replace('::1', `::1%${IPV6_LOOPBACK}`)])
+      (await new SocketTransport().connect(address, 5000)).close()
+    expect(remotes).toEqual([expect.stringMatching(/^\[::1\]:\d+$/), expect.stringMatching(/^\[::1\]:\d+$/)])
   })
 
   test('a server that speaks something else is unreachable', async () => {

@@ -1,0 +1,54 @@
+// Divides the process's limit on open files among storage, peers and clients, so that connections cannot take the descriptors that the
+// write-ahead log and the links to other nodes need.
+
+import { readdirSync } from 'node:fs'
+
+/** For WAL segments, checkpoints, directory listings, the listeners, DNS lookups and reads of /proc. */
+const RESERVED = 32
+/** Assumed to be open already if the system does not tell. Node itself holds about 20. */
+const OPEN_AT_START = 32
+const PEER_SHARE = 1 / 4
+const PEER_CONNECTIONS_MAX = 4096
+/** Even under a limit that leaves nothing, a few connections of each kind are tried. */
+const CONNECTIONS_MIN = 4
+
+export interface Descriptors {
+  /** The soft RLIMIT_NOFILE, which Node raises to the hard limit when it starts. Infinity if there is none. */
+  readonly limit: number
+  readonly open: number
+}
+
+export interface DescriptorBudget {
+  readonly clientConnectionsMax: number
+  /** Accepted on the peer port. As many descriptors again are left for connections that this node opens. */
+  readonly peerConnectionsMax: number
+}
+
+/** `turningAway` is how many descriptors the client port needs beyond its limit, to tell clients that they are refused. */
+export function descriptorBudget(
+  { limit, open }: Descriptors,
+  clientsWanted: number,
+  turningAway: number,
+): DescriptorBudget {
+  const available = limit - open - RESERVED - turningAway
+  const inbound = Math.min(PEER_CONNECTIONS_MAX, Math.floor((available * PEER_SHARE) / 2))
+  const peerConnectionsMax = Math.max(CONNECTIONS_MIN, inbound)
+  const clients = Math.min(clientsWanted, available - 2 * peerConnectionsMax)
+  return { clientConnectionsMax: Math.max(CONNECTIONS_MIN, clients), peerConnectionsMax }
+}
+
+/** Call it before any TCP socket is open: the diagnostic report looks up the name of each one. */
+export function processDescriptors(): Descriptors {
+  // The report is Node's only portable way to read a resource limit.
+  const report: { userLimits?: { open_files?: { soft?: unknown } } } = process.report.getReport()
+  const soft = report.userLimits?.open_files?.soft
+  return { limit: typeof soft === 'number' ? soft : Infinity, open: openDescriptors() }
+}
+
+function openDescriptors(): number {
+  try {
+    return readdirSync('/dev/fd').length
+  } catch {
+    return OPEN_AT_START
+  }
+}
