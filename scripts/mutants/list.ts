@@ -84,9 +84,9 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G2, G6',
     edits: [
       edit(
-        'coordinator/key-coordinator.ts',
+        'coordinator/new-version.ts',
         'writeView(version, context.seen, context.tags)',
-        'writeView(version, content ? DotSet.empty() : context.seen, content ? [] : context.tags)',
+        'writeView(version, content ? context.seen.subtract(context.seen) : context.seen, content ? [] : context.tags)',
       ),
     ],
   },
@@ -371,6 +371,32 @@ export const MUTANTS: readonly Mutant[] = [
         "    if (options.intent === 'client') view = { ...view, versions: view.versions.map((v) => (v.deadlineMs === null ? v : { ...v, deadlineMs: Math.floor(this.#clock.now()) + v.deadlineMs - msFromHybrid(v.stamp) })) }\n    const merged = mergeIntoRecord(before, clock, this.#withoutOldTags(view), options.conflict)\n",
       ),
     ],
+  },
+  {
+    name: 'timestamp-ignores-its-context',
+    guarantee: 'G16',
+    edits: [
+      edit(
+        'coordinator/new-version.ts',
+        'isLater ? arrivedAt : hybrid.tick(clock.now(), context.stamp, clockBoundMs)',
+        'arrivedAt',
+      ),
+    ],
+  },
+  {
+    name: 'losing-write-not-reissued',
+    guarantee: 'G16',
+    edits: [edit('coordinator/new-version.ts', 'if (!isLww || followsAll ||', 'if (true ||')],
+  },
+  {
+    name: 'future-timestamp-always-refused',
+    guarantee: 'G16',
+    edits: [edit('replica/write-limits.ts', ', time, timestampAfter(greatestTimestamp(had)))', ', time)')],
+  },
+  {
+    name: 'expiry-not-recorded',
+    guarantee: 'G15',
+    edits: [edit('coordinator/expiry-recorder.ts', 'expired.length === 0 ? read :', 'true ? read :')],
   },
   {
     name: 'hints-only-in-memory',

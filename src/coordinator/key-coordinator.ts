@@ -7,15 +7,14 @@ import { type CausalContext, EMPTY_CONTEXT } from '../core/causality/context-tok
 import { sameDot } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { type HybridTime, msFromHybrid } from '../core/causality/hybrid-clock.ts'
-import { type Content, isLive, type Mark, type Tag, type Version } from '../core/causality/version.ts'
-import { holds, writeView } from '../core/causality/view.ts'
+import { isLive, type Mark, type Version } from '../core/causality/version.ts'
+import { holds } from '../core/causality/view.ts'
 import { entityTag } from '../core/causality/view-digest.ts'
 import type { Written } from '../replica/written.ts'
 import {
   answerContext,
   contextOf,
   fits,
-  isSmall,
   lost,
   nothingDone,
   preconditionFails,
@@ -24,8 +23,10 @@ import {
   twinsOf,
   writeReceipt,
 } from './answers.ts'
+import { ExpiryRecorder } from './expiry-recorder.ts'
 import { Explanation } from './explanation.ts'
 import { markOf } from './idempotency.ts'
+import { writeNewVersion, type WrittenVersion } from './new-version.ts'
 import type {
   DeleteOptions,
   DeleteOutcome,
@@ -41,11 +42,11 @@ import type {
 import { asBase, byHomes, type Plan, planFor } from './plan.ts'
 import { type Attempt, type Base, readBase, type Started } from './put-base.ts'
 import { Reach } from './reach.ts'
-import { read, readInForce, type ReadingParts } from './reading.ts'
-import { heard, unknown, write, type WritingParts } from './writing.ts'
+import { read, readInForce } from './reading.ts'
+import type { TimestampDeps } from './timestamps.ts'
+import { heard, unknown, write } from './writing.ts'
 
-export interface KeyCoordinatorParts extends ReadingParts, WritingParts {
-  readonly clockBoundMs: number
+export interface KeyCoordinatorParts extends TimestampDeps {
   /** How long to wait for links to come up before a quorum is called unreachable. Milliseconds. */
   readonly reachGraceMs: number
 }
@@ -53,10 +54,12 @@ export interface KeyCoordinatorParts extends ReadingParts, WritingParts {
 export class KeyCoordinator {
   readonly #parts: KeyCoordinatorParts
   readonly #reach: Reach
+  readonly #expiries: ExpiryRecorder
 
   constructor(parts: KeyCoordinatorParts) {
     this.#parts = parts
     this.#reach = new Reach(parts.replicas, parts.clock, parts.reachGraceMs)
+    this.#expiries = new ExpiryRecorder(parts, this.#reach)
   }
 
   async get(options: GetOptions): Promise<GetOutcome> {
@@ -64,8 +67,11 @@ export class KeyCoordinator {
     if ('type' in started) return started
     const { explanation } = started
     const mustInclude = options.context?.seen ?? null
-    const { plan, found } = await readInForce(this.#parts, this.#reach, started.plan, asItIs, mustInclude, explanation)
-    if (found.type !== 'read') return found
+    const inForce = await readInForce(this.#parts, this.#reach, started.plan, asItIs, mustInclude, explanation)
+    if (inForce.found.type !== 'read') return inForce.found
+    const { plan } = inForce
+    const recorded = this.#expiries.record(plan, inForce.found)
+    const found = recorded instanceof Promise ? await recorded : recorded
     const receipt = readReceipt(plan, found)
     const versions = shown(found)
     // What the client brought and what the answer includes: it has seen both.
@@ -92,17 +98,19 @@ export class KeyCoordinator {
       : this.#putOver(options, base, arrivedAt)
   }
 
-  #putOver(options: PutOptions, base: Base | Failure, arrivedAt: HybridTime): Promise<PutOutcome> {
-    if ('type' in base) return Promise.resolve(base)
-    const { started } = base
+  async #putOver(options: PutOptions, base: Base | Failure, arrivedAt: HybridTime): Promise<PutOutcome> {
+    if ('type' in base) return base
+    const { started, attempt, context, tag } = base
     const { plan } = started
-    if (base.attempt) return this.#stored(started, options, base.attempt, base.context)
-    const attempt = this.#mint(plan, options.content, base.context, arrivedAt, base.tag, options.ttlMs)
-    if (!isSmall(base.context) && !fits(answerContext(base.context, attempt.version, null))) {
-      this.#parts.mint.burn(plan.name.partition, attempt.version.dot)
-      return Promise.resolve({ type: 'context-too-large', ...nothingDone(plan, plan.w) })
+    if (attempt) {
+      const again = await write(this.#parts, this.#reach, started, attempt)
+      return this.#stored(started, options, { ...again, attempt, context, isOrderUnknown: false })
     }
-    return this.#stored(started, options, attempt, base.context)
+    const lifetimeMs = options.ttlMs === undefined ? this.#defaultLifetimeMs(plan) : options.ttlMs
+    const draft = { content: options.content, context, tag, arrivedAt, lifetimeMs, read: base.read }
+    const written = await writeNewVersion(this.#parts, this.#reach, started, draft)
+    if (written === 'context-too-large') return { type: written, ...nothingDone(plan, plan.w) }
+    return this.#stored(started, options, written)
   }
 
   async delete(options: DeleteOptions): Promise<DeleteOutcome> {
@@ -121,7 +129,7 @@ export class KeyCoordinator {
       return {
         type: 'precondition-failed',
         etag: versions.length ? entityTag(versions) : null,
-        receipt: readReceipt(plan, found),
+        receipt: readReceipt(plan, await this.#expiries.record(plan, found)),
         ...(explanation && { explain: explanation.entries }),
       }
     const context = given ?? contextOf(found.view)
@@ -130,18 +138,19 @@ export class KeyCoordinator {
     const superseded = versions.filter((shown) => gone.some((v) => v === shown || areTwins(v, shown))).length
     // Nothing there to supersede, and nothing in the context that this read does not know: nothing to write.
     if (superseded === 0 && context.seen.isSubsetOf(found.view.seen)) {
+      const recorded = await this.#expiries.record(plan, found)
       const nowMs = msFromHybrid(this.#parts.hybrid.read(this.#parts.clock.now()))
-      const made = found.view.versions.find((version) => !isLive(version, nowMs))
-      if (made && (found.guarantee !== 'strict' || plan.w > plan.bucketW)) {
+      const made = recorded.view.versions.find((version) => !isLive(version, nowMs))
+      if (made && (recorded.guarantee !== 'strict' || plan.w > plan.bucketW)) {
         // Perhaps by an attempt that has not reached W: it is on as many homes as any write before it is told.
-        const again: Attempt = { version: made, view: found.view, intent: 'repair' }
+        const again: Attempt = { version: made, view: recorded.view, intent: 'repair' }
         const { result, judgedBy } = await write(this.#parts, this.#reach, { plan, explanation }, again)
         if (result.verdict.state === 'lost') {
           const told = { receipt: writeReceipt(judgedBy, result), ...(explanation && { explain: explanation.entries }) }
           return lost(judgedBy, { ...result, verdict: unknown(result.verdict) }, told)
         }
       }
-      const receipt = { ...readReceipt(plan, found), superseded: 0 }
+      const receipt = { ...readReceipt(plan, recorded), superseded: 0 }
       return {
         type: 'deleted',
         version: null,
@@ -150,20 +159,18 @@ export class KeyCoordinator {
         ...(explanation && { explain: explanation.entries }),
       }
     }
-    const deletion = this.#mint(plan, null, context, arrivedAt)
-    const answered = answerContext(context, deletion.version, null)
-    if (!fits(answered)) {
-      this.#parts.mint.burn(plan.name.partition, deletion.version.dot)
-      return { type: 'context-too-large', ...nothingDone(plan, plan.w) }
-    }
-    const { result, judgedBy } = await write(this.#parts, this.#reach, { plan, explanation }, deletion)
-    const receipt = writeReceipt(judgedBy, result)
+    const draft = { content: null, context, tag: null, arrivedAt, lifetimeMs: null, read: found }
+    const written = await writeNewVersion(this.#parts, this.#reach, { plan, explanation }, draft)
+    if (written === 'context-too-large') return { type: written, ...nothingDone(plan, plan.w) }
+    const { result, judgedBy } = written
+    const { version } = written.attempt
+    const receipt = receiptOfVersion(written)
     const explained = explanation && { explain: explanation.entries }
     if (result.verdict.state === 'lost') return lost(judgedBy, result, { receipt, ...explained })
     return {
       type: 'deleted',
-      version: deletion.version.dot,
-      context: firstThatFits(answerContext(context, deletion.version, result), answered),
+      version: version.dot,
+      context: contextAfter(written.context, version, result),
       receipt: { ...receipt, superseded },
       ...explained,
     }
@@ -201,8 +208,8 @@ export class KeyCoordinator {
     mark: Mark | null,
   ): Base | Promise<Base | Failure> {
     if (given !== 'latest' && precondition === undefined && mark === null)
-      return { started, context: given ?? EMPTY_CONTEXT, attempt: null, tag: null }
-    return readBase(this.#parts, started, { given, precondition, mark }, this.#reach)
+      return { started, context: given ?? EMPTY_CONTEXT, attempt: null, tag: null, read: null }
+    return readBase(this.#parts, started, { given, precondition, mark }, this.#reach, this.#expiries)
   }
 
   /** By this a write is earlier or later than others, however long it takes to find out what it stands on. */
@@ -211,32 +218,15 @@ export class KeyCoordinator {
     return hybrid.tick(clock.now(), 0, clockBoundMs)
   }
 
-  #mint(
-    plan: Plan,
-    content: Content | null,
-    context: CausalContext,
-    arrivedAt: HybridTime,
-    tag: Tag | null = null,
-    ttlMs?: number | null,
-  ): Attempt {
-    const { clock, clockBoundMs, hybrid, mint, random } = this.#parts
-    const { ttlSeconds, ttlJitter } = plan.settings
-    const byDefault =
-      ttlSeconds === null ? null : ttlSeconds * 1000 * (1 - ttlJitter * (ttlJitter > 0 ? random.next() : 0))
-    const lifetimeMs = content === null ? null : ttlMs === undefined ? byDefault : ttlMs
-    const isLater = arrivedAt > Math.max(context.stamp, tag?.basis ?? 0)
-    const stamp = isLater ? arrivedAt : hybrid.tick(clock.now(), context.stamp, clockBoundMs)
-    const deadlineMs =
-      lifetimeMs === null ? null : Math.min(DEADLINE_MAX_MS, Math.ceil(msFromHybrid(stamp) + lifetimeMs))
-    const version: Version = { dot: mint.next(plan.name.partition), stamp, deadlineMs, tag, content }
-    return { version, view: writeView(version, context.seen, context.tags), intent: 'client' }
+  #defaultLifetimeMs({ settings: { ttlSeconds, ttlJitter } }: Plan): number | null {
+    if (ttlSeconds === null) return null
+    return ttlSeconds * 1000 * (1 - ttlJitter * (ttlJitter > 0 ? this.#parts.random.next() : 0))
   }
 
-  async #stored(started: Started, options: PutOptions, attempt: Attempt, context: CausalContext): Promise<PutOutcome> {
-    const { explanation } = started
+  async #stored({ explanation }: Started, options: PutOptions, sent: WrittenVersion): Promise<PutOutcome> {
+    const { attempt, context, result, judgedBy: plan, heldLive } = sent
     const { version } = attempt
-    const { result, judgedBy: plan, heldLive } = await write(this.#parts, this.#reach, started, attempt)
-    const receipt = writeReceipt(plan, result)
+    const receipt = receiptOfVersion(sent)
     const told = explanation ? { receipt, explain: explanation.entries } : { receipt }
     // Of a retry the first attempt is somewhere, whoever refuses it now.
     const isFirst = attempt.intent === 'client'
@@ -252,12 +242,11 @@ export class KeyCoordinator {
     for (const answer of heard(result)) if (answer.siblings > siblings) siblings = answer.siblings
     // A retry has the outcome of the first attempt, whatever lives here by now: of a tagged write the tag decides.
     const created = version.tag ? !version.tag.replaces : !(heldLive ?? !context.seen.isEmpty)
-    // What the homes hold in its place the client has not seen.
-    const answered = answerContext(context, version, isGone ? null : result)
     const stored: PutOutcome & { readonly type: 'stored' } = {
       type: 'stored',
       created,
-      context: fits(answered) ? answered : answerContext(context, version, null),
+      // The client has not seen what the replicas hold in place of a version that is gone.
+      context: contextAfter(context, version, isGone ? null : result),
       version: version.dot,
       siblings,
       // Also where something else lives by now: what was overwritten, or lost to a greater one, has a tag that nothing matches any more.
@@ -285,13 +274,21 @@ function isRefused(written: readonly Written[], { dot }: Version): boolean {
   return false
 }
 
-function firstThatFits(all: CausalContext, least: CausalContext): CausalContext {
-  return fits(all) ? all : least
+function receiptOfVersion({ judgedBy, result, isOrderUnknown }: WrittenVersion): Receipt {
+  const receipt = writeReceipt(judgedBy, result)
+  return isOrderUnknown && receipt.guarantee === 'strict' ? { ...receipt, guarantee: 'eventual' } : receipt
+}
+
+/** Includes what the replicas reported, if that still fits in a token. */
+function contextAfter(
+  context: CausalContext,
+  version: Version,
+  result: WrittenVersion['result'] | null,
+): CausalContext {
+  const full = answerContext(context, version, result)
+  return fits(full) ? full : answerContext(context, version, null)
 }
 
 function asItIs(plan: Plan): Plan {
   return plan
 }
-
-// The last instant that a date can name.
-const DEADLINE_MAX_MS = 8_640_000_000_000_000

@@ -122,6 +122,13 @@ export function asBase(plan: Plan, monotonicNow: number): Plan {
   return { ...plan, writeBackUntil: monotonicNow + Math.max(0, plan.deadlineAt - monotonicNow) / 2 }
 }
 
+/** A write that the request did not ask for: to the bucket's W of primaries, whatever the request's own level is. */
+export function atBucketW(plan: Plan): Plan {
+  const options = { ...plan.options, w: plan.settings.w, sloppy: false }
+  const others = plan.others && { ...plan.others, w: plan.others.bucketW }
+  return { ...plan, options, others, w: plan.bucketW, sloppy: false }
+}
+
 /** On the word of R homes: a stand-in knows little of a key. */
 export function byHomes(plan: Plan): Plan {
   return plan.sloppy ? { ...plan, sloppy: false } : plan

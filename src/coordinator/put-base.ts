@@ -1,7 +1,7 @@
 // What a PUT stands on where that must be read first: under `latest`, a precondition or an idempotency key. Decides which context it
 // supersedes, or which earlier attempt it already is. Never writes. Invariant: no attempt supersedes another attempt of the same write.
 
-import { type DeadTag, endOfUse, isSameKey, usedBy, writesOf } from '../core/causality/attempts.ts'
+import { type DeadTag, endOfUse, isRetryOf, usedBy, writesOf } from '../core/causality/attempts.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../core/causality/context-token.ts'
 import type { DotSet } from '../core/causality/dot-set.ts'
 import type { HybridTime } from '../core/causality/hybrid-clock.ts'
@@ -9,11 +9,12 @@ import type { Mark, Tag, Version } from '../core/causality/version.ts'
 import { EMPTY_VIEW, type View } from '../core/causality/view.ts'
 import { entityTag } from '../core/causality/view-digest.ts'
 import { contextOf, preconditionFails, readReceipt, shown } from './answers.ts'
+import type { ExpiryRecorder } from './expiry-recorder.ts'
 import type { Explanation } from './explanation.ts'
 import type { Failure, Precondition } from './operations.ts'
 import { asBase, byHomes, type Plan } from './plan.ts'
 import type { Reach } from './reach.ts'
-import { type InForce, readInForce, type ReadingParts } from './reading.ts'
+import { type InForce, readInForce, type ReadingParts, type ReadResult } from './reading.ts'
 
 export interface Started {
   readonly plan: Plan
@@ -34,6 +35,8 @@ export interface Base {
   /** Not null: the write was made before; what remains is to bring it to enough replicas. */
   readonly attempt: Attempt | null
   readonly tag: Tag | null
+  /** Null if the key was not read first. */
+  readonly read: ReadResult | null
 }
 
 export interface AskedOf {
@@ -47,6 +50,7 @@ export async function readBase(
   { plan: first, explanation }: Started,
   { given, precondition, mark }: AskedOf,
   reach: Reach,
+  expiries: Pick<ExpiryRecorder, 'record'>,
 ): Promise<Base | Failure> {
   const context = given === 'latest' || given === undefined ? EMPTY_CONTEXT : given
   const asked = mark && { ...mark, stamp: parts.hybrid.read(parts.clock.now()) }
@@ -54,28 +58,28 @@ export async function readBase(
   // Whether the write was made before is known where all is known that its client has seen.
   const mustInclude = asked && !mustRead && !context.seen.isEmpty ? context.seen : null
   // A client that saw an earlier attempt of this very write: what became of it must be known before there is another one.
-  const isRetry = asked !== null && context.tags.some((seen) => isSameKey(asked, seen))
+  const isRetry = asked !== null && context.tags.some((seen) => isRetryOf(asked, seen))
   const isNeeded = mustRead || isRetry
   const question = (plan: Plan): Plan => asBase(mustRead ? byHomes(plan) : plan, parts.clock.monotonic())
   const { plan, found } = isNeeded
     ? await readInForce(parts, reach, first, question, mustInclude, explanation)
     : await readWhatThereIs(parts, reach, first, mustInclude, explanation)
   const started = { plan, explanation }
-  if (found.type !== 'read')
-    return isNeeded ? perhapsMade(found, asked) : baseOver(started, context, mark, EMPTY_VIEW, NO_VERSIONS)
+  if (found.type !== 'read') return isNeeded ? perhapsMade(found, asked) : baseOver(started, context, mark, null)
   const { view } = found
-  const told = (): Pick<Failure, 'receipt' | 'explain'> => ({
-    receipt: readReceipt(plan, found),
+  const told = (read: ReadResult): Pick<Failure, 'receipt' | 'explain'> => ({
+    receipt: readReceipt(plan, read),
     ...(explanation && { explain: explanation.entries }),
   })
   const made = asked && attemptOf(view, asked)
-  if (made === 'mismatch') return { type: 'idempotency-mismatch', ...told() }
+  if (made === 'mismatch') return { type: 'idempotency-mismatch', ...told(found) }
   if (made) return baseBefore(started, view, made, context)
   const versions = shown(found)
   if (preconditionFails(precondition, versions, view.versions)) {
-    return { type: 'precondition-failed', etag: versions.length ? entityTag(versions) : null, ...told() }
+    const etag = versions.length ? entityTag(versions) : null
+    return { type: 'precondition-failed', etag, ...told(await expiries.record(plan, found)) }
   }
-  return baseOver(started, mustRead ? contextOf(view) : context, mark, view, versions)
+  return baseOver(started, mustRead ? contextOf(view) : context, mark, found)
 }
 
 /** A retry is the same write: of that nobody may say that it was not applied who does not know what became of the first attempt. */
@@ -86,52 +90,45 @@ function perhapsMade(failure: Failure, asked: Asked | null): Failure {
 /**
  * Whoever answers at all may know that the write was made. Without that it still goes out: its mark makes the attempts one when they meet.
  */
-async function readWhatThereIs(
+export async function readWhatThereIs(
   parts: ReadingParts,
   reach: Reach,
   first: Plan,
   mustInclude: DotSet | null,
   explanation: Explanation | null,
-): Promise<InForce> {
+): Promise<InForce & { readonly includesContext: boolean }> {
   // So many the write needs in any case; for R alone it does not wait.
   await reach.enoughToWrite(first)
   const question = (plan: Plan): Plan => inHalfTheTime(plan, parts.clock.monotonic())
   let told = await readInForce(parts, null, first, question, mustInclude, explanation)
+  if (told.found.type === 'read') return { ...told, includesContext: true }
   if (told.found.type === 'context-not-reached')
     told = await readInForce(parts, null, told.plan, question, null, explanation)
-  if (told.found.type === 'read') return told
   // Each may wait in vain for half of what time is left: first for all who are in reach, then for anybody, and no more.
   const most = reach.count(byHomes(told.plan), told.plan.r - 1)
   for (const r of new Set([Math.max(1, most), 1]))
     if (told.found.type !== 'read')
       told = await readInForce(parts, null, told.plan, (plan) => ({ ...question(plan), r }), null, explanation)
-  return told
+  return { ...told, includesContext: false }
 }
 
 /** A new attempt: its tag says what the read has shown, however few have answered it. */
-function baseOver(
-  started: Started,
-  context: CausalContext,
-  mark: Mark | null,
-  view: View,
-  live: readonly Version[],
-): Base {
+function baseOver(started: Started, context: CausalContext, mark: Mark | null, read: ReadResult | null): Base {
   const tag = mark && {
     ...mark,
-    basis: Math.max(context.stamp, endOfEarlier(view, mark)),
-    replaces: live.length > 0,
+    basis: Math.max(context.stamp, endOfEarlier(read?.view ?? EMPTY_VIEW, mark)),
+    replaces: read !== null && shown(read).length > 0,
   }
-  return { started, context, attempt: null, tag }
+  return { started, context, attempt: null, tag, read }
 }
-
-const NO_VERSIONS: readonly Version[] = []
 
 /** The write was made before. */
 function baseBefore(started: Started, view: View, made: Version, context: CausalContext): Base {
   // Of one that is gone the view may not say it: what is collected is in clocks alone.
   const seen = view.seen.clone()
   seen.add(made.dot)
-  return { started, context, attempt: { version: made, view: { ...view, seen }, intent: 'repair' }, tag: made.tag }
+  const attempt: Attempt = { version: made, view: { ...view, seen }, intent: 'repair' }
+  return { started, context, attempt, tag: made.tag, read: null }
 }
 
 interface Asked extends Mark {
@@ -149,7 +146,7 @@ function inHalfTheTime(plan: Plan, now: number): Plan {
  * has expired. Then nothing more is written; the homes are told of it as far as they have not heard.
  */
 function attemptOf(view: View, asked: Asked): Version | 'mismatch' | null {
-  const isAttempt = (used: Asked | null): boolean => used !== null && isSameKey(asked, used)
+  const isAttempt = (used: Asked | null): boolean => used !== null && isRetryOf(asked, used)
   const living = writesOf(view.versions).flatMap(({ write, attempts }) =>
     attempts.map((attempt) => ({ ...attempt, deadlineMs: write.deadlineMs })),
   )

@@ -35,12 +35,14 @@ export interface WriteRoundTerms {
   readonly nothingToSend: boolean
 }
 
+export interface Acknowledgement extends Written {
+  readonly member: string
+}
+
 export interface WriteRoundResult {
   readonly verdict: Exclude<WriteVerdict<RefusalReason>, { state: 'pending' }>
   /** Up to the verdict, each home once. */
-  readonly written: readonly Written[]
-  /** Of these, homes that had not heard of it before. */
-  readonly newTo: readonly string[]
+  readonly written: readonly Acknowledgement[]
   /** What those who stood in held already for the home. */
   readonly hinted: readonly Found[]
   readonly tally: WriteTally<RefusalReason>
@@ -74,9 +76,8 @@ class WriteRound {
   readonly #terms: WriteRoundTerms
   readonly #explanation: Explanation | null
   readonly #onSettled: (everywhere: boolean) => void
-  readonly #written: Written[] = []
+  readonly #written: Acknowledgement[] = []
   readonly #hinted: Found[] = []
-  readonly #newTo: string[] = []
   /** How many fallbacks have had their turn. */
   #fallbacksAsked = 0
   /** By home, the fallback that holds a hint for it, or was the last to be asked to; made when there is one. */
@@ -170,8 +171,7 @@ class WriteRound {
   #take(member: string, hintFor: string | null, answer: WriteAnswer): void {
     switch (answer.type) {
       case 'written':
-        this.#written.push(answer)
-        if (answer.stored) this.#newTo.push(member)
+        this.#written.push({ ...answer, member })
         this.#note({ type: 'acknowledged', replica: member, durable: answer.durable })
         return
       case 'hinted':
@@ -265,8 +265,7 @@ class WriteRound {
     if (final.state === 'pending') return
     this.#verdict = null
     const notAsked = this.#notAsked ?? NONE
-    const [written, hinted, newTo] = [this.#written.slice(), this.#hinted.slice(), this.#newTo.slice()]
-    tell({ verdict: final, written, hinted, newTo, tally, notAsked })
+    tell({ verdict: final, written: this.#written.slice(), hinted: this.#hinted.slice(), tally, notAsked })
   }
 
   /** The dot stays open until every home has it: what no fallback keeps for an absent home is kept here. */

@@ -82,7 +82,7 @@ async function writeInRounds(
     }
     const result = await writeRound(parts, outgoing, terms, explanation, settled)
     answeredAt = clock.monotonic()
-    newTo.push(...result.newTo)
+    for (const { member, stored } of result.written) if (stored) newTo.push(member)
     heldLive = heldLive === true || heldLiveIn(result, newTo)
     // A storage was replaced meanwhile: what its predecessor acknowledged is gone with it. Or the bucket has other settings than this
     // node knew: W may be another. Every replica is asked again; those that hold the write say so at no cost.

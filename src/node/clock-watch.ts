@@ -36,32 +36,28 @@ export class ClockWatch {
    */
   get offsetMs(): number {
     const now = this.#clock.monotonic()
+    const skewMs = this.#clock.now() - now
     const fresh = [...this.#samples.values()].filter(({ at }) => at >= now - SAMPLE_LIFETIME_MS)
-    const distances = fresh.map((sample) => this.#distanceMs(sample, now)).sort((a, b) => a - b)
+    const distances = fresh.map((sample) => this.#distanceMs(sample, skewMs)).sort((a, b) => a - b)
     return distances[(distances.length - 1) >> 1] ?? 0
   }
 
   /** Asked for with every request. */
   get isOff(): boolean {
     const now = this.#clock.monotonic()
+    const skewMs = this.#clock.now() - now
     let fresh = 0
     let away = 0
     for (const sample of this.#samples.values()) {
       if (sample.at < now - SAMPLE_LIFETIME_MS) continue
       fresh++
-      if (this.#distanceMs(sample, now) > this.#boundMs) away++
+      if (this.#distanceMs(sample, skewMs) > this.#boundMs) away++
     }
     return away > 0 && away * 2 > fresh
   }
 
-  /**
-   * A step of the own clock towards the peer's counts at once: that peer may be out of reach by now. One away from it waits for the next
-   * sample, since his clock may have made it too.
-   */
-  #distanceMs({ offsetMs, at, wallMs }: Sample, now: number): number {
-    const measuredMs = Math.abs(offsetMs)
-    if (measuredMs <= this.#boundMs) return measuredMs
-    const stepMs = this.#clock.now() - wallMs - (now - at)
-    return Math.min(measuredMs, Math.abs(offsetMs - stepMs))
+  /** `skewMs` is wall time minus monotonic time now. A change of it since the sample is a step of this node's clock, and counts at once. */
+  #distanceMs(sample: Sample, skewMs: number): number {
+    return Math.abs(sample.offsetMs - (skewMs - (sample.wallMs - sample.at)))
   }
 }

@@ -3,7 +3,7 @@
 // and the time that an earlier life of this node may have told has passed.
 
 import { MalformedBytes } from '../core/bytes.ts'
-import { HybridClock, msFromHybrid } from '../core/causality/hybrid-clock.ts'
+import { HybridClock } from '../core/causality/hybrid-clock.ts'
 import { rememberPlacement } from '../core/ring/placement.ts'
 import { QuorateError } from '../errors.ts'
 import { sleep } from '../ports/clock.ts'
@@ -13,6 +13,7 @@ import { Background } from './background.ts'
 import { ClockWatch } from './clock-watch.ts'
 import type { NodeOptions } from './options.ts'
 import { type Lifecycle, openRooms, type Rooms, TIME_AHEAD_BOUNDS } from './rooms.ts'
+import { SteadyTime } from './steady-time.ts'
 
 const SHUTTING_DOWN = 'this node is shutting down'
 const JOIN_PROBLEMS_SHOWN_MAX = 3
@@ -23,8 +24,8 @@ export class NodeLife {
   /** From a write's acknowledgement to its last home's, hints included. */
   readonly toLastHome: LatencyRecorder = new LatencyRecorder()
   readonly #options: NodeOptions
-  readonly #hybrid = new HybridClock()
-  #aheadSince: number | null = null
+  readonly #hybrid: HybridClock
+  readonly #steadyTime: SteadyTime
   readonly #fatalListeners: ((error: QuorateError) => void)[] = []
   #rooms: Rooms | null = null
   #state: 'starting' | 'serving' | 'finishing' | 'draining' | 'stopped' = 'starting'
@@ -35,7 +36,10 @@ export class NodeLife {
   constructor(options: NodeOptions) {
     this.#options = options
     this.background = new Background(options)
-    this.clockWatch = new ClockWatch(options.timings.clockBoundMs, options.clock)
+    const { clockBoundMs, clockStepHoldMs } = options.timings
+    this.clockWatch = new ClockWatch(clockBoundMs, options.clock)
+    this.#hybrid = new HybridClock(clockBoundMs)
+    this.#steadyTime = new SteadyTime(options.clock, clockBoundMs, clockStepHoldMs)
   }
 
   /** Null until the storage is recovered. */
@@ -101,7 +105,7 @@ export class NodeLife {
       membership.goOn()
       rooms.reachability.goOn()
       rooms.gossip.goOn()
-      this.#heedClock()
+      this.#watchClock(rooms)
       return Promise.resolve()
     })
     this.background.every('buckets', timings.failureTimeoutMs, () => rooms.buckets.goOn())
@@ -168,6 +172,7 @@ export class NodeLife {
     return {
       hybrid: this.#hybrid,
       clockWatch: this.clockWatch,
+      steadyTime: this.#steadyTime,
       background: this.background,
       toLastHome: this.toLastHome,
       serving: () =>
@@ -244,17 +249,10 @@ export class NodeLife {
     return this.#state === 'finishing' ? { ready: false, reason: SHUTTING_DOWN, finishes: true } : { ready: true }
   }
 
-  /**
-   * Times that were told never go back: by a clock that was far ahead this node would take for expired what is not, also when it is right. So
-   * it begins anew, as with a restart: once what others may have taken over has passed.
-   */
-  #heedClock(): void {
-    const { clock, timings } = this.#options
-    const [nowMs, at] = [clock.now(), clock.monotonic()]
-    const boundMs = TIME_AHEAD_BOUNDS * timings.clockBoundMs
-    const isAhead = msFromHybrid(this.#hybrid.read(nowMs)) - nowMs > boundMs && !this.clockWatch.isOff
-    this.#aheadSince = isAhead ? (this.#aheadSince ?? at) : null
-    if (this.#aheadSince !== null && at - this.#aheadSince > boundMs) this.#hybrid.restart(nowMs)
+  /** A node whose clock seems wrong takes fresh samples from all peers: their clocks may have made the same step. */
+  #watchClock({ links }: Rooms): void {
+    this.#steadyTime.now()
+    if (this.clockWatch.isOff) for (const member of links.members) links.probe(member)
   }
 
   /** Once this node serves, one member may be wrong: it slept while this one was started again, and still has the link of before. */

@@ -86,6 +86,8 @@ export interface NodeTimings {
   readonly healingBudgetMs: number
   /** Before the next era is wanted, however many lives have ended. */
   readonly eraMsMin: number
+  /** How long a forward step of the wall clock must last before expired values are purged by it. */
+  readonly clockStepHoldMs: number
 }
 
 /** What heals besides quorums; each can be switched off where it is to be shown that the others suffice. */
@@ -125,6 +127,7 @@ export const DEFAULT_TIMINGS: NodeTimings = {
   reachGraceMs: 500,
   healingBudgetMs: 5000,
   eraMsMin: 60_000,
+  clockStepHoldMs: 300_000,
 }
 
 export const DEFAULT_HEALING: Healing = {

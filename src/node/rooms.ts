@@ -50,6 +50,7 @@ import { Healer } from './healer.ts'
 import { keepHint, sendHint } from './hint-writes.ts'
 import type { NodeOptions } from './options.ts'
 import { PeerRequests } from './peer-requests.ts'
+import type { SteadyTime } from './steady-time.ts'
 
 const STORAGE_ID = 'storage-id'
 
@@ -82,6 +83,7 @@ export interface Rooms {
 export interface Lifecycle {
   readonly hybrid: HybridClock
   readonly clockWatch: ClockWatch
+  readonly steadyTime: SteadyTime
   readonly background: Background
   /** From a write's acknowledgement to its last home's, hints included. */
   readonly toLastHome: LatencyRecorder
@@ -116,6 +118,7 @@ export async function openRooms(options: NodeOptions, life: Lifecycle): Promise<
     hybrid,
     clock,
     limits: { ...limits, clockBoundMs: timings.clockBoundMs },
+    peakTimeMs: () => life.steadyTime.peakMs,
   })
   if (damaged) {
     logger.error(
@@ -400,6 +403,7 @@ export async function openRooms(options: NodeOptions, life: Lifecycle): Promise<
       ...repair,
       clockBoundMs: timings.clockBoundMs,
       isClockOff: () => life.clockWatch.isOff,
+      steadyNow: () => life.steadyTime.now(),
     }),
     movingOut: new MovingOut({ ...repair, filling }),
     closingLives: new ClosingLives({

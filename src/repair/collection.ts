@@ -17,6 +17,8 @@ export interface CollectionParts extends RepairParts {
   readonly clockBoundMs: number
   /** This node's clock is not that of its peers: what it takes for expired may live. */
   readonly isClockOff: () => boolean
+  /** Wall time that does not follow a forward step at once. */
+  readonly steadyNow: () => number
 }
 
 /** What one pass goes by in one partition. */
@@ -64,10 +66,10 @@ export class Collection {
 
   /** Leaf by leaf: where nothing has changed, no deadline passed and no news come since the last pass, nothing is looked at. */
   async #partition(partition: PartitionId, directory: Directory, turns: Turns, signal: AbortSignal): Promise<void> {
-    const { replica, reported, storage, indexes, clock, clockBoundMs, isClockOff } = this.#parts
+    const { replica, reported, storage, indexes, steadyNow, clockBoundMs, isClockOff } = this.#parts
     if (replica.isFilling(partition) || storage.memtable.count(partition) === 0 || isClockOff()) return
-    // Not by the hybrid clock: where this node's was once ahead, that has stayed so, and what is taken out here goes everywhere.
-    const nowMs = clock.now()
+    // A purge spreads to the other replicas and cannot be undone, so it must not trust a clock that has just stepped forward.
+    const nowMs = steadyNow()
     const spentBeforeMs = nowMs - 2 * clockBoundMs
     const due = indexes.dueLeaves(partition)
     if (due.isIdle(spentBeforeMs)) return

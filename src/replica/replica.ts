@@ -76,6 +76,7 @@ export class Replica {
   readonly #hybrid: HybridClock
   readonly #clock: Clock
   readonly #limits: ReplicaLimits
+  readonly #peakTimeMs: () => number
   /** For the log: whoever tells what was found here waits for it. */
   readonly waits: SyncWaits
   #served = 0
@@ -87,6 +88,8 @@ export class Replica {
     hybrid: HybridClock
     clock: Clock
     limits: ReplicaLimits
+    /** The latest wall time that this node has believed; later than its clock after a step back. */
+    peakTimeMs?: () => number
   }) {
     this.#storage = parts.storage
     this.#indexes = parts.indexes
@@ -94,6 +97,7 @@ export class Replica {
     this.#hybrid = parts.hybrid
     this.#clock = parts.clock
     this.#limits = parts.limits
+    this.#peakTimeMs = parts.peakTimeMs ?? (() => 0)
     this.waits = new SyncWaits(parts.storage, parts.clock)
   }
 
@@ -214,19 +218,22 @@ export class Replica {
     if (filling) return this.mergeExchanged(name, view, peerClock, conflict).changed
     const entry = this.#entry(name)
     const record = entry && decodeRecord(entry.bytes)
+    // A value that expired and was purged before the clocks stepped back must not be mistaken for a lost one.
+    const nowMs = Math.max(this.#nowMs(), this.#peakTimeMs())
     if (record && view.versions.length === 0) {
-      const nowMs = this.#nowMs()
       const isHeld = record.versions.some((version) => isLive(version, nowMs))
       // An empty view changes nothing then; a stub's says what was superseded there.
       return this.mergeExchanged(name, view, isHeld ? undefined : peerClock, conflict).changed
     }
     const clock = this.#storage.clockOf(name.partition)
     // Expired versions may have been collected here a little earlier than there.
-    const spentBeforeMs = this.#nowMs() + 2 * this.#limits.clockBoundMs
+    const spentBeforeMs = nowMs + 2 * this.#limits.clockBoundMs
+    const isPurgedThere = conflict === 'lww' && isPurgedAtPeer(record, view, peerClock, spentBeforeMs)
     const isLost = view.versions.some((version) => lacks(record, clock, version, conflict, spentBeforeMs))
-    if (isLost) {
+    if (isLost || isPurgedThere) {
       if (!clock.isSubsetOf(peerClock)) return false
-      const merged = mergeIntoRecord(record, clock.subtract(view.seen), view, conflict)
+      const kept = record && isPurgedThere ? { ...record, versions: NO_VERSIONS, past: DotSet.empty() } : record
+      const merged = mergeIntoRecord(kept, clock.subtract(view.seen), view, conflict)
       this.#commit(name, entry, record, merged)
       return true
     }
@@ -351,8 +358,17 @@ function lacks(
   const [held] = record?.versions ?? NO_VERSIONS
   // In `lww` each of two homes may have let go what the other holds. Else whoever has a record is right: an older disk may be the peer's.
   if (record && conflict !== 'lww') return false
-  if (held) return compareByStamp(version, held) > 0
+  // A tombstone or expired version that was received and is gone was purged here, and `held` came after that.
+  if (held) return compareByStamp(version, held) > 0 && (isLive(version, spentBeforeMs) || !clock.has(version.dot))
   return isLive(version, spentBeforeMs) && !(record && contextOf(record, clock).has(version.dot))
+}
+
+/** In `lww`: the peer purged the tombstone or expired version held here, and then accepted a write with a smaller timestamp. */
+function isPurgedAtPeer(record: KeyRecord | undefined, view: View, peerClock: DotSet, spentBeforeMs: number): boolean {
+  const [held] = record?.versions ?? NO_VERSIONS
+  const [theirs] = view.versions
+  if (!held || !theirs || isLive(held, spentBeforeMs)) return false
+  return peerClock.has(held.dot) && compareByStamp(theirs, held) < 0
 }
 
 function bringsContent({ versions }: View): boolean {

@@ -17,7 +17,7 @@ export interface Tended {
 }
 
 /**
- * `stable`: dots that every home has reported. What is spent: deletions, and writes whose deadline was before `spentBeforeMs`. `next` is
+ * `stable`: dots that every home has reported. A version is spent if its `purgeTimeMs` is before `spentBeforeMs`. `next` is
  * the same record when nothing changes, null when nothing is left.
  */
 export function tendRecord(
@@ -27,18 +27,27 @@ export function tendRecord(
   spentBeforeMs: number,
   forgetTagsBeforeMs: number,
 ): Tended & { readonly next: KeyRecord | null } {
-  const isSpent = (v: Version): boolean => v.content === null || (v.deadlineMs !== null && v.deadlineMs < spentBeforeMs)
+  const isSpent = (version: Version): boolean => purgeTimeMs(version) < spentBeforeMs
   const kept = collect(record, clock, stable, isSpent)
   const next = kept && strip(kept, clock, stable, forgetTagsBeforeMs)
   const collected = record.versions.length - (next?.versions.length ?? 0)
   if (next === null) return { next, collected, isWaiting: false, againAtMs: Infinity }
   const writes = withoutTwins(next.versions)
   const times = [
-    ...writes.map((v) => v.deadlineMs ?? Infinity),
+    ...writes.map(purgeTimeMs),
     // On the same scale: when it is past, the tag's window is over.
     ...next.deadTags.map(({ stamp }) => msFromHybrid(stamp) + spentBeforeMs - forgetTagsBeforeMs),
   ]
   const ahead = times.filter((timeMs) => timeMs >= spentBeforeMs)
   const isClean = next.span === null && next.past.isEmpty && !writes.some(isSpent)
   return { next, collected, isWaiting: !isClean || ahead.length < times.length, againAtMs: Math.min(...ahead) }
+}
+
+/**
+ * From when a tombstone or an expired version may be purged. It stays until the clock has passed its timestamp: replicas purge at
+ * different moments, and a later write with a smaller timestamp would win on those that have purged and lose on the others.
+ */
+function purgeTimeMs({ content, deadlineMs, stamp }: Version): number {
+  const writtenAtMs = msFromHybrid(stamp)
+  return content === null ? writtenAtMs : Math.max(writtenAtMs, deadlineMs ?? Infinity)
 }

@@ -2,9 +2,9 @@
 // writes that heal. Invariant: what is known here already is never refused, nor is a deletion for lack of room.
 
 import { isSameKey, liveOf, usedBy } from '../core/causality/attempts.ts'
-import { hybridFromMs, type HybridTime, msFromHybrid } from '../core/causality/hybrid-clock.ts'
+import { hybridFromMs, type HybridTime, msFromHybrid, timestampAfter } from '../core/causality/hybrid-clock.ts'
 import type { KeyRecord, Merged } from '../core/causality/record.ts'
-import type { Version } from '../core/causality/version.ts'
+import { greatestTimestamp, type Version } from '../core/causality/version.ts'
 import type { View } from '../core/causality/view.ts'
 import { GROWTH_MAX } from '../protocol/bounds.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
@@ -31,13 +31,14 @@ export function reasonToRefuse(
 ): RefusalReason | null {
   if (!merged.stored) return null
   if (isFull && view.versions.some((v) => v.content !== null)) return 'storage-full'
-  const latest = Math.max(hybridFromMs(wallMs + limits.clockBoundMs), time)
+  const had = before?.versions ?? NO_VERSIONS
+  // A future timestamp is accepted if it directly follows a stored one, so a clock step cannot make a key unwritable.
+  const latest = Math.max(hybridFromMs(wallMs + limits.clockBoundMs), time, timestampAfter(greatestTimestamp(had)))
   for (const { stamp } of view.versions) if (stamp > latest) return 'clock-ahead'
   // Tags from the future would never be forgotten.
   for (const { stamp } of view.deadTags) if (stamp > latest) return 'clock-ahead'
   for (const version of view.versions) if (before && isOfAnotherBody(version, before)) return 'idempotency-mismatch'
   const after = merged.record?.versions ?? NO_VERSIONS
-  const had = before?.versions ?? NO_VERSIONS
   // Also where no sibling is added: one after the other could become large.
   if (after.length > 1 && bytesOf(after) > Math.max(limits.siblingBytesMax, bytesOf(had))) return 'too-many-siblings'
   if (after.length <= had.length) return null

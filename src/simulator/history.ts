@@ -38,6 +38,8 @@ export class WriteRecord {
   /** The first acknowledgement; Infinity: none. */
   acknowledgedAt: number = Infinity
   lastEndedAt = 0
+  /** The first strict acknowledgement of a request that wrote a version itself, unlike a retry that found one. */
+  strictAck: { readonly at: number; readonly stamp: number; readonly dot: Dot } | null = null
   /** The least W of an acknowledged attempt. */
   required: number = Infinity
   /** Processes that ended while it was under way, with something of its key that no disk had. */
@@ -117,6 +119,8 @@ export class KeyHistory {
   readonly #named: DotSet = DotSet.empty()
   /** Writes that a strict read called expired, by the time at which it ended. */
   readonly expiredAt: Map<WriteRecord, number> = new Map()
+  /** Tombstones that coordinators wrote to record an expiry. No client asked for them. */
+  readonly expiryTombstones: DotSet = DotSet.empty()
   /** Strict reads prove nothing while a copy of this key is known to be lost unnoticed. */
   suspended = false
   suspendedAt = -1

@@ -11,8 +11,9 @@ import { DotsUnique } from './checkers/dots-unique.ts'
 import { Collected } from './checkers/collected.ts'
 import { Copies } from './checkers/copies.ts'
 import { Durability } from './checkers/durability.ts'
-import { checkExpiry } from './checkers/expiry.ts'
+import { checkExpiry, noteExpiryTombstones } from './checkers/expiry.ts'
 import { checkFreshness, checkNothingToDelete, joinStrictWrite } from './checkers/freshness.ts'
+import { checkTimestamp, checkWritable, checkWriteOrder } from './checkers/write-order.ts'
 import { HintsKept } from './checkers/hints.ts'
 import { checkIntact } from './checkers/intact.ts'
 import { checkDrop, checkPlacements } from './checkers/placements.ts'
@@ -71,8 +72,9 @@ export class Observation {
         const isNew = version !== undefined && !key.byDot.has(formatDot(version.dot))
         const record = key.noteSent(view, outgoing.trace ?? null, cluster.time.now)
         if (record && isNew) checkSent(this.#world, key, record, view)
+        if (record && isNew) checkTimestamp(this.#world, key, record, view)
         for (const sent of view.versions) this.dots.note(key, sent)
-      }
+      } else if (intent === 'repair') noteExpiryTombstones(history.of(name.bucket, name.key), view)
       write(member, outgoing, hintFor, deadlineAt, done)
     }
   }
@@ -155,6 +157,7 @@ export class Observation {
     this.#copies.note(judged)
     this.#collected.note(judged)
     checkAnsweredContext(this.#world, judged)
+    checkWriteOrder(this.#world, judged)
     joinStrictWrite(judged)
   }
 
@@ -164,6 +167,7 @@ export class Observation {
     tally(this.#world.operations, `${kind} ${outcome.type}${certainty}`)
     if (write) settle(write, isCertain(outcome) ? 'void' : 'unknown', endedAt)
     checkAvailability(this.#world, this.stability, failure)
+    checkWritable(this.#world, this.stability, failure)
   }
 
   /** The connection to the coordinator broke: anything may have happened. */

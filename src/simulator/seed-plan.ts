@@ -71,9 +71,17 @@ const BUCKET_KINDS = ['settings'] as const
 /** In more seeds where somebody can stand in for a home: that he does is promised only where ways have long been clear. */
 const LONG_KINDS = ['long-split'] as const
 
-export type FaultKind = (typeof FAULT_KINDS | typeof MEMBER_KINDS | typeof BUCKET_KINDS)[number]
+/** Only in some seeds, because expiry cannot be judged by time after a clock step. */
+const CLOCK_KINDS = ['clock-step', 'all-clocks-step', 'all-clocks-step'] as const
 
-export const EVERY_FAULT_KIND: ReadonlySet<FaultKind> = new Set([...FAULT_KINDS, ...MEMBER_KINDS, ...BUCKET_KINDS])
+export type FaultKind = (typeof FAULT_KINDS | typeof MEMBER_KINDS | typeof BUCKET_KINDS | typeof CLOCK_KINDS)[number]
+
+export const EVERY_FAULT_KIND: ReadonlySet<FaultKind> = new Set([
+  ...FAULT_KINDS,
+  ...MEMBER_KINDS,
+  ...BUCKET_KINDS,
+  ...CLOCK_KINDS,
+])
 
 /** Those that destroy copies; at most W − 1 of them between two completed repairs. */
 const DESTRUCTIVE: ReadonlySet<FaultKind> = new Set([
@@ -158,6 +166,7 @@ export function planOf(seed: number): SeedPlan {
     ...(areSettled ? [] : MEMBER_KINDS),
     ...(hasStandIns && random.fork('long').chance(0.4) ? LONG_KINDS : []),
     ...(random.fork('buckets').chance(0.3) ? BUCKET_KINDS : []),
+    ...(random.fork('clock steps').chance(0.25) ? CLOCK_KINDS : []),
   ]
   return {
     seed,

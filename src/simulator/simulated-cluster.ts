@@ -80,6 +80,7 @@ const SIMULATED_TIMINGS: NodeTimings = {
   reachGraceMs: 300,
   healingBudgetMs: 1000,
   eraMsMin: 200,
+  clockStepHoldMs: 15_000,
 }
 
 export const SIMULATED_LIMITS: NodeLimits = {
@@ -108,6 +109,8 @@ export class SimulatedCluster {
   /** For the next starts: an operator may have changed them. */
   limits: Partial<NodeLimits>
   readonly #options: SimulatedClusterOptions
+  /** By how much all wall clocks have been stepped together. */
+  #clockStepMs = 0
 
   constructor(options: SimulatedClusterOptions) {
     this.#options = options
@@ -189,6 +192,7 @@ export class SimulatedCluster {
     host.starts++
     const label = `${host.name}#${host.starts}`
     const process = new SimulatedProcess(this.time, label, clockOf?.(host.name))
+    process.clock.jump(this.#clockStepMs)
     const node = new QuorateNode({
       name: host.runsAs,
       version: 'simulated',
@@ -233,6 +237,12 @@ export class SimulatedCluster {
       },
       (error: unknown) => end(String(error)),
     )
+  }
+
+  /** Steps the wall clock of every host, as a wrong time server does. Processes that start later have the stepped time too. */
+  stepAllClocks(byMs: number): void {
+    this.#clockStepMs += byMs
+    for (const { process } of this.#all.values()) process?.clock.jump(byMs)
   }
 
   startAll(): void {

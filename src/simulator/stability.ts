@@ -51,6 +51,9 @@ export class Stability {
   }
 }
 
+/** In trouble while any wall clock is stepped. */
+export const ALL_CLOCKS = 'all clocks'
+
 export function clockOf(host: string): string {
   return `clock of ${host}`
 }

@@ -1,7 +1,7 @@
 // Where checkers put what they find. Invariant: a violation names its guarantee, so that a report (and a mutant) says what caught it.
 
 /** What a violation can name: the guarantees, `listing`, and `crash` for an assertion or an exception inside a node. */
-export const GUARANTEES: readonly string[] = [...Array.from({ length: 15 }, (_, i) => `G${i + 1}`), 'listing', 'crash']
+export const GUARANTEES: readonly string[] = [...Array.from({ length: 16 }, (_, i) => `G${i + 1}`), 'listing', 'crash']
 
 export interface Violation {
   /** One of `GUARANTEES`. */

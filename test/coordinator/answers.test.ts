@@ -16,7 +16,7 @@ function named(...events: WriteEvent<RefusalReason>[]): unknown {
   // Of the plan only W is told, and the receipt is passed on.
   const failure = lost(
     { w: 2 } as Plan,
-    { verdict, written: [], hinted: [], newTo: [], tally, notAsked: new Set() },
+    { verdict, written: [], hinted: [], tally, notAsked: new Set() },
     { receipt: {} as Receipt },
   )
   return 'outcome' in failure ? `${failure.type} ${failure.outcome}` : failure.type

@@ -32,7 +32,7 @@ describe('the clock watch', () => {
     ['towards the peer is believed at once', 2000, 1990, { offsetMs: 10, isOff: false }],
     ['that is too short leaves it off', 2000, 1000, { offsetMs: 1000, isOff: true }],
     ['that is too long leaves it off', -2000, -3000, { offsetMs: 1000, isOff: true }],
-    ['away from the peer may be his, too', 5, 60_000, { offsetMs: 5, isOff: false }],
+    ['away from the peer counts at once', 5, 60_000, { offsetMs: 59_995, isOff: true }],
   ] as const)('a step of the own clock %s', ([, offsetMs, stepMs, expected]) => {
     let [now, wall] = [0, 1_000_000]
     const watch = new ClockWatch(BOUND_MS, { now: () => wall, monotonic: () => now })

@@ -26,7 +26,8 @@ class CollectingHome {
   readonly home: MemoryHome
   readonly reported = new ReportedClocks()
   readonly collection: Collection
-  nowMs = NOW_MS
+  // Later than the versions' timestamps by more than the two clock bounds for which a tombstone is kept.
+  nowMs = NOW_MS + 1001
   isClockOff = false
   #counter = 0
 
@@ -42,7 +43,13 @@ class CollectingHome {
     }
     const { storage, replica, indexes, directory } = home
     const parts = { storage, replica, indexes, directory: () => directory, reported: this.reported }
-    this.collection = new Collection({ ...parts, clock, clockBoundMs: 500, isClockOff: () => this.isClockOff })
+    this.collection = new Collection({
+      ...parts,
+      clock,
+      clockBoundMs: 500,
+      steadyNow: () => clock.now(),
+      isClockOff: () => this.isClockOff,
+    })
   }
 
   static async open(): Promise<CollectingHome> {

@@ -50,6 +50,11 @@ export function isSameKey(a: Used, b: Used): boolean {
   return a.id === b.id && Math.abs(a.stamp - b.stamp) <= WINDOW
 }
 
+/** Whether a request made now repeats an earlier use of its key. After a clock step that use may have a timestamp in the future. */
+export function isRetryOf(request: Used, used: Used): boolean {
+  return request.id === used.id && request.stamp <= endOfUse(used)
+}
+
 /** Whether both are attempts of one write. */
 function isSameWrite(a: Used, b: Used): boolean {
   return isSameKey(a, b) && a.fingerprint === b.fingerprint

@@ -3,7 +3,7 @@
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import { DotSet } from './dot-set.ts'
-import { hybridFromMs, type HybridTime } from './hybrid-clock.ts'
+import { hybridFromMs, type HybridTime, timestampAfter } from './hybrid-clock.ts'
 import {
   type DeadTag,
   decodeDeadTags,
@@ -110,7 +110,7 @@ function decode(reader: ByteReader): CausalContext | null {
   if (reader.u8() !== FORMAT) return null
   const stamp = reader.varint()
   // What is written under it gets a later stamp, which must be a number still.
-  if (stamp === Number.MAX_SAFE_INTEGER) return null
+  if (!Number.isSafeInteger(timestampAfter(stamp))) return null
   const seen = DotSet.decode(reader)
   const tags = decodeDeadTags(reader, seen.lives())
   if (reader.remaining > 2) return null

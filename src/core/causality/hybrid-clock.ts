@@ -18,27 +18,44 @@ export function msFromHybrid(time: HybridTime): number {
   return Math.floor(time / UNITS_PER_MS)
 }
 
+/** The earliest timestamp of a write that follows `time`. It leaves room for `expiryTimestampOf`. */
+export function timestampAfter(time: HybridTime): HybridTime {
+  return time + 2
+}
+
+/** The timestamp of the tombstone that records a version's expiry: it beats that version, and no write that followed it. */
+export function expiryTimestampOf(time: HybridTime): HybridTime {
+  return time + 1
+}
+
 export class HybridClock {
+  readonly #stepMs: number
   #last: HybridTime = 0
+  #latestWallMs = 0
+
+  /**
+   * When the wall clock goes back by more than `stepMs`, hybrid time restarts from it. Otherwise a clock that was far ahead for a
+   * moment would go on expiring values early and issuing timestamps that replicas refuse.
+   */
+  constructor(stepMs: number = Infinity) {
+    this.#stepMs = stepMs
+  }
 
   /**
    * The time of a new event: later than all before it, and than `after`, a time that a client's context names. One that is more than
-   * `boundMs` ahead of the wall clock orders this event alone (replicas refuse it): a client must not drag the clock along either.
+   * `boundMs` ahead of the wall clock orders this event alone: a client must not drag the clock along.
    */
   tick(wallMs: number, after: HybridTime = 0, boundMs: number = CLOCK_BOUND_MS): HybridTime {
-    const own = Math.max(hybridFromMs(wallMs), this.#last + 1)
-    const time = Math.max(own, after + 1)
+    this.#followStep(wallMs)
+    const own = Math.max(hybridFromMs(wallMs), timestampAfter(this.#last))
+    const time = Math.max(own, timestampAfter(after))
     this.#last = time <= hybridFromMs(wallMs + boundMs) ? time : own
     return time
   }
 
-  /** Forgets what it has told and heard, as a restart does. Whoever does that lets the bounds pass first within which others have taken it over. */
-  restart(wallMs: number): void {
-    this.#last = hybridFromMs(wallMs)
-  }
-
   /** The time now, without an event. */
   read(wallMs: number): HybridTime {
+    this.#followStep(wallMs)
     this.#last = Math.max(hybridFromMs(wallMs), this.#last)
     return this.#last
   }
@@ -49,7 +66,14 @@ export class HybridClock {
    */
   observe(time: HybridTime, wallMs: number, boundMs: number): boolean {
     if (time > hybridFromMs(wallMs + boundMs)) return false
+    this.#followStep(wallMs)
     if (time > this.#last) this.#last = time
     return true
+  }
+
+  #followStep(wallMs: number): void {
+    const isStepBack = wallMs < this.#latestWallMs - this.#stepMs
+    if (isStepBack) this.#last = hybridFromMs(wallMs)
+    if (isStepBack || wallMs > this.#latestWallMs) this.#latestWallMs = wallMs
   }
 }

@@ -149,11 +149,11 @@ export function mergeAny(
   let arriving = view.versions
   let standing = mine.versions
   if (record === undefined || conflict === 'lww') arriving = arriving.filter((version) => !isOld(version))
-  // In `lww` the stamp decides among what neither side is done with: that gave way to something greater, which may have been collected
-  // since, and then a smaller one that came later lives.
-  if (alsoSuperseded && conflict === 'lww')
-    standing = standing.filter(({ dot }) => !alsoSuperseded.has(dot) || holds(view.versions, dot))
   const isStale = conflict === 'lww' && arriving.length === 0 && view.versions.length > 0
+  // In `lww` the timestamp decides only among versions that neither side has dropped: a dropped one lost to a greater one, which may
+  // have been purged since. If each side has dropped what the other holds, both keep theirs until `Replica.settle` picks one.
+  if (alsoSuperseded && conflict === 'lww' && !isStale)
+    standing = standing.filter(({ dot }) => !alsoSuperseded.has(dot) || holds(view.versions, dot))
   const { versions, deadTags } = isStale
     ? {
         versions: standing,

@@ -50,6 +50,13 @@ export function compareByStamp(a: Version, b: Version): number {
   return a.stamp - b.stamp || compareDots(a.dot, b.dot)
 }
 
+/** 0 if there are no versions. */
+export function greatestTimestamp(versions: readonly Version[]): HybridTime {
+  let greatest = 0
+  for (const { stamp } of versions) if (stamp > greatest) greatest = stamp
+  return greatest
+}
+
 // One byte instead of a string for what most values are. Only ever appended to: the codes are on disks.
 const COMMON_CONTENT_TYPES = [
   'application/octet-stream',

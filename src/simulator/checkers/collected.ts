@@ -52,7 +52,8 @@ export class Collected {
       const hasFollower = key.writes.some(
         (other) => other !== write && (other.covers(write) || isLater(key, other, write)) && other.isIn(clock),
       )
-      if (hasFollower) continue
+      const isExpiryRecorded = write.ttlMs !== null && !key.expiryTombstones.intersect(clock).isEmpty
+      if (hasFollower || isExpiryRecorded) continue
       violations.add(
         'G4',
         `${name} has let go of ${describe(write)} of ${key.name}, which ${unaware.name} has never heard of`,

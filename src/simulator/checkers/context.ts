@@ -52,7 +52,9 @@ export function checkShownContext(world: World, read: ObservedRead): void {
 export function checkSent(world: World, key: KeyHistory, write: WriteRecord, view: View): void {
   const [version] = view.versions
   if (!version || write.context === null) return
-  const expected = write.context.union(DotSet.of(version.dot))
+  // A reissued write also supersedes its own earlier attempt.
+  const reissued = key.conflict === 'lww' ? write.dots.filter((dot) => view.seen.has(dot)) : []
+  const expected = write.context.union(DotSet.of(version.dot, ...reissued))
   if (!view.seen.equals(expected)) {
     world.violations.add(
       'G2',

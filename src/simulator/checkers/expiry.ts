@@ -1,5 +1,7 @@
 // G15: an expiry is at most the clock bound early or late, and never turns back between strict reads.
 
+import type { View } from '../../core/causality/view.ts'
+import type { KeyHistory, WriteRecord } from '../history.ts'
 import type { ObservedRead } from '../observed.ts'
 import type { World } from '../world.ts'
 import { describe } from './inclusion.ts'
@@ -29,20 +31,29 @@ export function checkExpiry(world: World, read: ObservedRead): void {
     if (outcome.receipt.guarantee !== 'strict' || key.suspended || key.suspendedAt >= read.startedAt) continue
     const expiredAt = key.expiredAt.get(write)
     const isBack = expiredAt !== undefined && expiredAt < read.startedAt && shown.has(write)
-    // A time beyond the bound is taken over by nobody whose own clock is right: it goes with the processes that knew it.
-    if (isBack && (world.clocksTrusted || !hasAnyEndedSince(world, expiredAt))) {
+    if (isBack) {
       world.violations.add(
         'G15',
         `${describe(write)} of ${key.name} is live again after a strict read at ${expiredAt.toFixed(0)} called it expired`,
       )
     }
-    if (shown.has(write) || key.conflict === 'lww' || key.expiredAt.has(write)) continue
+    if (shown.has(write) || key.expiredAt.has(write)) continue
+    if (key.conflict === 'lww' && mayHaveLost(key, write)) continue
     // Included, not shown, and nobody has superseded it: it was called expired.
     if (write.isIn(read.strictAtStart) && !key.writes.some((other) => other.covers(write)))
       key.expiredAt.set(write, read.endedAt)
   }
 }
 
-function hasAnyEndedSince({ cluster }: World, time: number): boolean {
-  return cluster.hosts.some(({ departed }) => departed.some(({ at }) => at >= time))
+/** In `lww`: another write may have taken its place, or it has several attempts, each with an expiry of its own. */
+function mayHaveLost(key: KeyHistory, write: WriteRecord): boolean {
+  return (
+    write.attempts.size > 1 || write.tagged || key.writes.some((other) => other !== write && other.stamp >= write.stamp)
+  )
+}
+
+/** A tombstone that no client asked for records an expiry. */
+export function noteExpiryTombstones(key: KeyHistory, { versions }: View): void {
+  for (const version of versions)
+    if (version.content === null && !key.writeOf(version)) key.expiryTombstones.add(version.dot)
 }

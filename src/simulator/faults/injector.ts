@@ -6,6 +6,7 @@ import type { Stability } from '../stability.ts'
 import { wait } from '../virtual-clock.ts'
 import type { World } from '../world.ts'
 import { BucketKinds } from './bucket-kinds.ts'
+import { ClockKinds } from './clock-kinds.ts'
 import { DestructiveKinds } from './destructive-kinds.ts'
 import { DiskKinds } from './disk-kinds.ts'
 import { LoadKinds } from './load-kinds.ts'
@@ -98,6 +99,7 @@ export class FaultInjector {
 
 function faultsWith(means: Means): Readonly<Record<FaultKind, Fault>> {
   const processes = new ProcessKinds(means)
+  const clocks = new ClockKinds(means)
   const network = new NetworkKinds(means)
   const disks = new DiskKinds(means)
   const destructive = new DestructiveKinds(means)
@@ -113,8 +115,11 @@ function faultsWith(means: Means): Readonly<Record<FaultKind, Fault>> {
     'restart-all': () => processes.restartAll(),
     pause: (ms) => processes.pause(ms),
     'slow-node': (ms) => processes.slow(ms),
-    'clock-jump': (ms) => processes.jumpClock(ms),
     'repair-now': () => processes.repairNow(),
+
+    'clock-jump': (ms) => clocks.jump(ms),
+    'clock-step': (ms) => clocks.stepOne(ms),
+    'all-clocks-step': (ms) => clocks.stepAll(ms),
 
     isolate: (ms) => network.cut('isolate', isolate, ms),
     split: (ms) => network.cut('split', split, ms),

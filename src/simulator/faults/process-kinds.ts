@@ -1,10 +1,9 @@
-// What befalls processes and their clocks: killed, without power, stopped, paused, slowed, at the wrong time; and a repair at a bad
+// What befalls processes: killed, without power, stopped, paused, slowed; and a repair at a bad
 // moment. Knows nothing of networks and disks. Invariant: a host that has gone down is brought back when its fault ends.
 
 import { QuorateError } from '../../errors.ts'
 import type { FaultKind } from '../seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
-import { clockOf } from '../stability.ts'
 import { wait } from '../virtual-clock.ts'
 import type { Means } from './means.ts'
 
@@ -74,23 +73,6 @@ export class ProcessKinds {
       await wait(time, 5 + random.exponential(30))
     }
     stability.end(host.name)
-  }
-
-  async jumpClock(durationMs: number): Promise<void> {
-    const { world, time, random, stability } = this.#means
-    const host = this.#means.victim()
-    const process = host?.process
-    if (!host || !process) return
-    const byMs = random.pick([-1, 1]) * random.integer(100, 3000)
-    this.#means.note('clock-jump', `${host.name} by ${byMs} for ${durationMs.toFixed(0)}`)
-    world.clocksTrusted = false
-    // Who is believed takes the others' hybrid clocks along.
-    stability.begin('everything')
-    stability.disturb(clockOf(host.name))
-    process.clock.jump(byMs)
-    await wait(time, durationMs)
-    process.clock.jump(-byMs)
-    stability.end('everything')
   }
 
   async repairNow(): Promise<void> {

@@ -32,7 +32,7 @@ const sealer: Sealer = {
 
 const anyContext: fc.Arbitrary<CausalContext> = fc.record({
   seen: anyDotSet,
-  stamp: fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER - 1 }),
+  stamp: fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER - 2 }),
   tags: anyDeadTags,
 })
 
@@ -89,8 +89,8 @@ describe('a context token', () => {
     expect(openContext(token(4, 7, [0, 0]), 'b', 'k', sealer)).toBeNull()
     for (const rest of [[], [0], [0, 1], [1, 0], [0, 0, 0, 0, 0]])
       expect(openContext(token(3, 7, rest), 'b', 'k', sealer), String(rest)).toBeNull()
-    expect(openContext(token(3, Number.MAX_SAFE_INTEGER - 1, [0]), 'b', 'k', sealer)).not.toBeNull()
-    expect(openContext(token(3, Number.MAX_SAFE_INTEGER, [0]), 'b', 'k', sealer)).toBeNull()
+    expect(openContext(token(3, Number.MAX_SAFE_INTEGER - 2, [0]), 'b', 'k', sealer)).not.toBeNull()
+    expect(openContext(token(3, Number.MAX_SAFE_INTEGER - 1, [0]), 'b', 'k', sealer)).toBeNull()
   })
 
   test('as many siblings as a bucket allows fit, each with the tag of its idempotent write', () => {

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { HybridClock, hybridFromMs, msFromHybrid } from '../../../src/core/causality/hybrid-clock.ts'
+import { HybridClock, hybridFromMs, msFromHybrid, timestampAfter } from '../../../src/core/causality/hybrid-clock.ts'
 
 const BOUND_MS = 500
 const wall = fc.integer({ min: 1_000_000, max: 1_002_000 })
@@ -30,21 +30,29 @@ describe('hybrid time', () => {
           }
           const now = clock.read(wallMs)
           expect(now).toBeGreaterThanOrEqual(Math.max(last, hybridFromMs(wallMs)))
-          // A tick may count on past the bound, one unit an event.
-          expect(now).toBeLessThanOrEqual(hybridFromMs(greatestWall + BOUND_MS) + events.length)
+          // A tick may count on past the bound, two units an event.
+          expect(now).toBeLessThanOrEqual(hybridFromMs(greatestWall + BOUND_MS) + 2 * events.length)
           last = now
         }
       }),
     )
   })
 
+  test('restarts from the wall clock after a step back, and only then', () => {
+    const clock = new HybridClock(BOUND_MS)
+    clock.tick(9000)
+    expect(msFromHybrid(clock.read(8600))).toBe(9000)
+    expect(msFromHybrid(clock.read(1000))).toBe(1000)
+    expect(msFromHybrid(clock.read(900))).toBe(1000)
+  })
+
   test('a stamp is later than the context it supersedes, but a runaway context does not take the clock along', () => {
     const clock = new HybridClock()
     const runaway = hybridFromMs(9e9)
-    expect(clock.tick(1000, runaway)).toBe(runaway + 1)
+    expect(clock.tick(1000, runaway)).toBe(timestampAfter(runaway))
     expect(msFromHybrid(clock.read(1000))).toBe(1000)
     const near = hybridFromMs(1400)
-    expect(clock.tick(1000, near)).toBe(near + 1)
-    expect(clock.read(1000)).toBe(near + 1)
+    expect(clock.tick(1000, near)).toBe(timestampAfter(near))
+    expect(clock.read(1000)).toBe(timestampAfter(near))
   })
 })

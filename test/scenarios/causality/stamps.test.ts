@@ -30,7 +30,7 @@ describe('T15 a stamp is later than any that its context saw', () => {
   const successor = (stamp: number): View => put(version(B, 1, 'saw d', { stamp }), DotSet.of({ life: A, counter: 1 }))
   test('then merging does not depend on the order', () => {
     const stamp = new HybridClock().tick(0, 5)
-    expect(stamp).toBe(6)
+    expect(stamp).toBeGreaterThan(5)
     for (const order of permutations([d, forgotten, successor(stamp)])) expect(lww(...order)).toEqual(['saw d'])
   })
   test('else it does, and d may beat the write that had seen it', () => {

@@ -27,10 +27,6 @@ async function twoAttempts(options: StoryOptions = {}): Promise<{ story: Story; 
 // Found by a review: where the third attempt's tag was remembered and the first one's was not, the second died, and took along what it
 // had replaced.
 describe('an attempt that outlives the first, for it knew what came later, lives on', () => {
-  function pass(story: Story, ms: number): void {
-    for (const { process } of story.cluster.hosts) process?.clock.jump(ms)
-  }
-
   /** The first at r0, superseded there; the second at r2, on top of a later write; the third at r1 dies when it hears of the first. */
   async function begin(chain: number, hoursToThird: number): Promise<{ story: Story; context: CausalContext }> {
     const first = await twoAttempts()
@@ -39,7 +35,7 @@ describe('an attempt that outlives the first, for it knew what came later, lives
     const { r0, r1, r2, cluster } = story
     for (let i = 0; i < chain; i++)
       context = await story.write(r0, `step ${i}`, { ...ONE, context, idempotencyKey: `step ${i}` })
-    pass(story, hoursToThird * HOUR_MS)
+    await story.stepClocks(hoursToThird * HOUR_MS)
     await cluster.time.runFor(1000)
     await story.write(r1, 'paid', ORDER)
     cluster.network.healAll()
@@ -67,7 +63,7 @@ describe('an attempt that outlives the first, for it knew what came later, lives
 
   test('beside a context that is a day later than the first', async () => {
     const { story, context } = await begin(0, 10)
-    pass(story, 15 * HOUR_MS)
+    await story.stepClocks(15 * HOUR_MS)
     await story.write(story.r0, 'shipped again', { ...ONE, w: 2, context })
     await goOnAt(story, story.r2)
   })
@@ -78,7 +74,7 @@ describe('an attempt that outlives the first, for it knew what came later, lives
     await story.reunite()
     await cluster.time.runFor(20_000)
     expect(await story.shows(r0, { r: 3 })).toEqual(['paid', 'shipped'])
-    pass(story, 15 * HOUR_MS)
+    await story.stepClocks(15 * HOUR_MS)
     await cluster.time.runFor(120_000)
     await story.write(r1, 'blind', { w: 3 })
     expect(await story.shows(r0, { r: 3 })).toEqual(['blind', 'paid', 'shipped'])

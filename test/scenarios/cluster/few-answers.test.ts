@@ -6,10 +6,6 @@ import { Story } from './story.ts'
 const HOUR_MS = 3600 * 1000
 const ONE = { sloppy: false, w: 1 }
 
-function pass(story: Story, ms: number): void {
-  for (const { process } of story.cluster.hosts) process?.clock.jump(ms)
-}
-
 // With R = 3 one home of the three is out of reach.
 test.for([2, 3])('another write under a key of the day before lives (r = %i)', async (r) => {
   const key = { sloppy: false, idempotencyKey: 'order 41' }
@@ -17,12 +13,12 @@ test.for([2, 3])('another write under a key of the day before lives (r = %i)', a
   const { r0, r2, cluster } = story
   await story.cutOff(r2)
   await story.write(r0, 'paid', { ...key, w: 2 })
-  pass(story, 20 * HOUR_MS)
+  await story.stepClocks(20 * HOUR_MS)
   await cluster.time.runFor(1000)
   // An attempt of the first, which a partition kept from hearing of it, and which dies within a day of the other write.
   const context = await story.write(r2, 'paid', { ...key, ...ONE })
   await story.write(r2, 'shipped', { ...ONE, context })
-  pass(story, 5 * HOUR_MS)
+  await story.stepClocks(5 * HOUR_MS)
   await cluster.time.runFor(1000)
   await story.write(r0, 'paid', { ...key, w: 2, r })
   await story.reunite()

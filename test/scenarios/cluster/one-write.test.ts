@@ -138,7 +138,7 @@ describe('one write', () => {
   // Found by a review: where a home's copy of an old tag had not been forgotten yet, it dropped the new write.
   test('a day later the key names another write, also where the first was superseded or is still there', async () => {
     const story = await Story.begin()
-    const { cluster, r0, r1, r2, f } = story
+    const { r0, r1, r2, f } = story
     const options = { idempotencyKey: 'order 21' }
     const context = await story.write(r0, 'monday', options)
     await story.write(r1, 'shipped', { context })
@@ -146,7 +146,7 @@ describe('one write', () => {
     await story.write(r0, 'monday', still, 'kettle 2')
     // Away, so that nobody can forget what its copy says.
     await story.cutOff(r2)
-    for (const { process } of cluster.hosts) process?.clock.jump(IDEMPOTENCY_WINDOW_MS + 1000)
+    await story.stepClocks(IDEMPOTENCY_WINDOW_MS + 1000)
     const found = await story.get(f)
     const seen = found.type === 'found' ? found.context : EMPTY_CONTEXT
     const outcome = await story.put(f, 'tuesday', { ...options, context: seen })
@@ -327,16 +327,13 @@ test('what is left of the day before does no harm to the next write under its ke
   const story = await Story.begin()
   const { cluster, r0, r1, r2, f, last } = story
   const options = { idempotencyKey: 'order 28' }
-  const jump = (hours: number): void => {
-    for (const { process } of cluster.hosts) process?.clock.jump(hours * 3600 * 1000)
-  }
   await story.kill(r2)
   const context = await story.write(r0, 'monday', { ...options, sloppy: false })
   await story.write(r1, 'shipped', { context, sloppy: false })
-  jump(20)
+  await story.stepClocks(20 * 3600 * 1000)
   await story.cutOff(f, last)
   await story.put(f, 'monday', options)
-  jump(5)
+  await story.stepClocks(5 * 3600 * 1000)
   await story.write(r0, 'tuesday', { ...options, context: 'latest' })
   await story.reunite()
   await cluster.time.runFor(10_000)

@@ -168,33 +168,23 @@ async function lateAtAFullHome(): Promise<Story> {
   return story
 }
 
-// Found by the simulator (seed 610521): such a node believes nobody's time, and has not noticed yet that it is alone with its own.
-test('a node whose clock is behind calls nothing strictly live that has expired elsewhere', async () => {
-  const answers: string[] = []
-  for (let beatMs = 0; beatMs < 100; beatMs += 12) {
-    const story = await Story.begin({ nodes: 3 })
-    const { r0, r1, cluster } = story
-    await cluster.time.runFor(beatMs)
-    await story.write(r0, 'session', { w: 3, ttlMs: 2000 })
-    await cluster.time.runFor(1990)
-    r1.process?.clock.jump(-10_000)
-    await cluster.time.runFor(12)
-    const { type, receipt } = await story.get(r1)
-    answers.push(`${type} ${receipt.guarantee}`)
-  }
-  // Sometimes it has been told by then.
-  expect(new Set(answers)).toEqual(new Set(['found eventual', 'not-serving eventual']))
+test('a node whose clock has stepped back does not call an expired value live', async () => {
+  const story = await Story.begin({ nodes: 3 })
+  const { r0, r1, cluster } = story
+  await story.write(r0, 'session', { w: 3, ttlMs: 2000 })
+  await cluster.time.runFor(1990)
+  r1.process?.clock.jump(-10_000)
+  await cluster.time.runFor(12)
+  expect((await story.get(r1)).type).toBe('not-serving')
 })
 
 // Found by a review. One clock that is wrong is noticed by the others; of all together nobody knows.
 test('clocks that were an hour ahead, all of them, and are put right: what is written then lives as long as it should', async () => {
   const story = await Story.begin({ nodes: 3 })
   const { r0, r1, cluster } = story
-  const jump = (ms: number): void => cluster.hosts.forEach(({ process }) => process?.clock.jump(ms))
-  jump(3_600_000)
+  await story.stepClocks(3_600_000)
   await story.write(r0, 'early')
-  jump(-3_600_000)
-  await cluster.time.runFor(3000)
+  await story.stepClocks(-3_600_000)
   const shown = (): Promise<string[] | null> => story.shows(r0, {}, 'another session')
   await story.write(r1, 'timely', { ttlMs: 60_000 }, 'another session')
   await cluster.time.runFor(50_000)

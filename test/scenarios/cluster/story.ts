@@ -138,6 +138,12 @@ export class Story {
     )
   }
 
+  /** Steps all wall clocks together, and waits until the nodes have compared them again. */
+  async stepClocks(byMs: number): Promise<void> {
+    this.cluster.stepAllClocks(byMs)
+    await this.until(() => this.cluster.serving.every(({ node }) => node?.life.clockWatch.isOff === false))
+  }
+
   /** Started again with a budget that what they hold has used up. Whoever is started after them has it as well. */
   async fill(...hosts: readonly Host[]): Promise<void> {
     for (const host of hosts) await this.kill(host)

@@ -72,8 +72,7 @@ test('G15: live again after a strict read called it expired, however little time
   expect(scene.guarantees).toEqual(['G15'])
 })
 
-// Found by seed 70103: two clocks of three were two seconds ahead, and one of their processes ended.
-test('a time that only wrong clocks have told goes with their processes', async () => {
+test('G15: an expiry is final whatever clocks and processes do afterwards', async () => {
   for (const trusted of [true, false]) {
     for (const ended of [true, false]) {
       const { scene, told, read } = await lifetime()
@@ -82,7 +81,7 @@ test('a time that only wrong clocks have told goes with their processes', async 
       const [host] = scene.homes
       if (ended) host?.departed.push({ storage: scene.rooms(host.name).storage, at: 1055, harms: 0 })
       read(1060, [told])
-      expect(scene.guarantees).toEqual(ended && !trusted ? [] : ['G15'])
+      expect(scene.guarantees).toEqual(['G15'])
     }
   }
 })

@@ -1,0 +1,111 @@
+// Turns a client's PUT or DELETE into a version and writes it: allocates the dot, chooses the timestamp and the expiry, and in `lww`
+// buckets reissues a write that lost to a greater timestamp (see `timestamps.ts`).
+
+import type { CausalContext } from '../core/causality/context-token.ts'
+import { type HybridTime, msFromHybrid, timestampAfter } from '../core/causality/hybrid-clock.ts'
+import { compareByStamp, type Content, greatestTimestamp, type Tag, type Version } from '../core/causality/version.ts'
+import { writeView } from '../core/causality/view.ts'
+import { answerContext, fits, isSmall } from './answers.ts'
+import type { Plan } from './plan.ts'
+import type { Attempt, Started } from './put-base.ts'
+import type { Reach } from './reach.ts'
+import type { ReadResult } from './reading.ts'
+import {
+  checkOrder,
+  followFutureContext,
+  isInFuture,
+  isProvenLatest,
+  replicateIfInFuture,
+  type TimestampDeps,
+} from './timestamps.ts'
+import { unknown, write, type WriteResult } from './writing.ts'
+
+export interface Draft {
+  /** Null for a tombstone. */
+  readonly content: Content | null
+  readonly context: CausalContext
+  readonly tag: Tag | null
+  /** When the request arrived. It orders the write among others, however long the read before it took. */
+  readonly arrivedAt: HybridTime
+  /** Null: the version never expires. */
+  readonly lifetimeMs: number | null
+  /** The read that preceded the write, if there was one. */
+  readonly read: ReadResult | null
+}
+
+export interface WrittenVersion extends WriteResult {
+  /** The last attempt that was sent, and the context that it was written under. */
+  readonly attempt: Attempt
+  readonly context: CausalContext
+  /** The write may be acknowledged, but it may also have lost to an earlier strict write, so it is not strict itself. */
+  readonly isOrderUnknown: boolean
+}
+
+/** The last instant that a `Date` can represent. */
+const EXPIRES_AT_MAX_MS = 8_640_000_000_000_000
+
+export async function writeNewVersion(
+  deps: TimestampDeps,
+  reach: Reach,
+  started: Started,
+  draft: Draft,
+): Promise<WrittenVersion | 'context-too-large'> {
+  const { plan } = started
+  const { read } = draft
+  const isLww = plan.settings.conflict === 'lww'
+  let { context } = draft
+  if (isLww && read) context = following(context, greatestTimestamp(read.view.versions))
+  const isFuture = isInFuture(deps, context.stamp)
+  if (isFuture) context = await followFutureContext(deps, reach, plan, context)
+  const attempt = allocate(deps, plan, draft, context)
+  if (!isSmall(context) && !fits(answerContext(context, attempt.version, null))) {
+    deps.mint.burn(plan.name.partition, attempt.version.dot)
+    return 'context-too-large'
+  }
+  const { result, judgedBy, heldLive } = await write(deps, reach, started, attempt)
+  const first = { result, judgedBy, heldLive, attempt, context, isOrderUnknown: false }
+  // A strict read has seen every earlier strict write, and the timestamp follows what it saw.
+  const followsAll = read?.guarantee === 'strict' && !isFuture
+  if (!isLww || followsAll || result.verdict.state === 'lost' || isProvenLatest(judgedBy, result)) return first
+  return reissueIfLost(deps, reach, { ...started, plan: judgedBy }, draft, first)
+}
+
+async function reissueIfLost(
+  deps: TimestampDeps,
+  reach: Reach,
+  started: Started,
+  draft: Draft,
+  first: WrittenVersion,
+): Promise<WrittenVersion> {
+  const { plan } = started
+  const { version, view: sent } = first.attempt
+  const { view, isConclusive } = await checkOrder(deps, plan, first.result)
+  const isOrderUnknown = !isConclusive
+  const isRejected = first.result.written.some(({ refused }) => refused.length > 0)
+  if (!isRejected && view.versions.every((other) => compareByStamp(other, version) <= 0))
+    return { ...first, isOrderUnknown }
+  await replicateIfInFuture(deps, reach, plan, view)
+  // The second attempt supersedes the first, wherever that was stored.
+  const context = following({ ...first.context, seen: sent.seen }, greatestTimestamp([version, ...view.versions]))
+  const attempt = allocate(deps, plan, draft, context)
+  const { result, judgedBy } = await write(deps, reach, started, attempt)
+  // The first attempt was stored, so a failure of the second does not mean that nothing was applied.
+  const verdict = result.verdict.state === 'lost' ? unknown(result.verdict) : result.verdict
+  return { result: { ...result, verdict }, judgedBy, heldLive: first.heldLive, attempt, context, isOrderUnknown }
+}
+
+function following(context: CausalContext, timestamp: HybridTime): CausalContext {
+  return timestamp > context.stamp ? { ...context, stamp: timestamp } : context
+}
+
+function allocate(deps: TimestampDeps, plan: Plan, draft: Draft, context: CausalContext): Attempt {
+  const { clock, clockBoundMs, hybrid, mint } = deps
+  const { content, tag, arrivedAt, lifetimeMs } = draft
+  const isLater = arrivedAt >= timestampAfter(Math.max(context.stamp, tag?.basis ?? 0))
+  const stamp = isLater ? arrivedAt : hybrid.tick(clock.now(), context.stamp, clockBoundMs)
+  // The lifetime counts from the clock, not from the timestamp, which may be far in the future.
+  const deadlineMs =
+    lifetimeMs === null ? null : Math.min(EXPIRES_AT_MAX_MS, Math.ceil(msFromHybrid(arrivedAt) + lifetimeMs))
+  const version: Version = { dot: mint.next(plan.name.partition), stamp, deadlineMs, tag, content }
+  return { version, view: writeView(version, context.seen, context.tags), intent: 'client' }
+}

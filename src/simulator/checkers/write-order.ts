@@ -1,0 +1,93 @@
+// G16: whatever wall clocks did before, a strict `lww` write is ordered after every strict write that ended before it began, and no
+// key becomes unwritable. That the greater timestamp is what reads return is checked in `freshness.ts` and `final-state.ts`.
+
+import { compareDots, formatDot } from '../../core/causality/dot.ts'
+import type { View } from '../../core/causality/view.ts'
+import { quorumInForce } from '../../core/quorum/level.ts'
+import type { KeyHistory, WriteRecord } from '../history.ts'
+import { homeKnows, homesOf, recordAt, storageOf } from '../holdings.ts'
+import type { ObservedFailure, ObservedWrite } from '../observed.ts'
+import { ALL_CLOCKS, type Stability } from '../stability.ts'
+import type { World } from '../world.ts'
+import { describe } from './inclusion.ts'
+
+/** How long the nodes get to notice that their clocks were corrected. */
+const REACTION_MS = 1500
+
+/** Compares an acknowledged write with the earlier strict writes that some primary still stores. */
+export function checkWriteOrder(world: World, { key, write, outcome, startedAt, endedAt }: ObservedWrite): void {
+  if (key.conflict !== 'lww' || !write || !outcome.version || outcome.receipt.guarantee !== 'strict') return
+  const attempt = write.attempts.get(formatDot(outcome.version))
+  // A retry reports an earlier attempt, which is ordered by when it was made.
+  if (!attempt || attempt.sentAt === null || (write.tagged && startedAt > write.startedAt)) return
+  write.strictAck ??= { at: endedAt, stamp: attempt.stamp, dot: attempt.dot }
+  const { n } = outcome.receipt
+  if (2 * quorumInForce(key.settings.w, n) <= n || !isJudged(world, key, startedAt)) return
+  for (const earlier of key.writes) {
+    const ack = earlier.strictAck
+    if (!ack || earlier.fate !== 'acknowledged' || ack.at >= startedAt) continue
+    if ((ack.stamp - attempt.stamp || compareDots(ack.dot, attempt.dot)) < 0) continue
+    if (!isNotPurged(world, key, earlier, ack.stamp)) continue
+    world.violations.add(
+      'G16',
+      `${describe(write)} of ${key.name} is acknowledged as strict and loses to ${describe(earlier)}, which ended before it began`,
+    )
+  }
+}
+
+/** In `lww` a version that leaves a coordinator must have a greater timestamp than the stored versions that its context has seen. */
+export function checkTimestamp(world: World, key: KeyHistory, write: WriteRecord, view: View): void {
+  const [version] = view.versions
+  if (!version || key.conflict !== 'lww' || !isJudged(world, key, write.startedAt)) return
+  for (const seen of key.writes) {
+    for (const { dot, stamp } of seen.attempts.values()) {
+      if (seen === write || stamp < version.stamp || !seen.names(view.seen, dot)) continue
+      if (seen.strictAck?.stamp !== stamp || !isNotPurged(world, key, seen, stamp)) continue
+      world.violations.add(
+        'G16',
+        `${describe(write)} of ${key.name} has no later timestamp than ${describe(seen)}, which it saw`,
+      )
+    }
+  }
+}
+
+/** Once the clocks are right and all primaries are reachable and complete, no write is refused for its timestamp. */
+export function checkWritable(world: World, stability: Stability, failure: ObservedFailure): void {
+  const { key, outcome, options, host, startedAt } = failure
+  const answers = outcome.type === 'quorum-not-met' ? outcome.replicas.map(({ answer }) => answer) : []
+  if (outcome.type !== 'clock-ahead' && !answers.includes('refused:clock-ahead')) return
+  if (options.timeoutMs < 1000 || failure.fillingAtStart.size > 0 || !isJudged(world, key, startedAt)) return
+  const since = startedAt - REACTION_MS
+  const homes = homesOf(world.cluster, key)
+  if (
+    !stability.isClearSince(ALL_CLOCKS, since) ||
+    !homes.every((home) => stability.isWayClearSince(host, home, since))
+  )
+    return
+  // A client may have seen a version that no primary has now: a hint still holds it, or a lost disk did.
+  const context = 'context' in options && typeof options.context === 'object' ? options.context : null
+  const storages = homes.flatMap((home) => storageOf(world.cluster.host(home)) ?? [])
+  const seenDots = key.writes.flatMap(({ dots }) => dots).filter((dot) => context?.seen.has(dot))
+  if (seenDots.some((dot) => !storages.some((storage) => homeKnows(storage, key, dot)))) return
+  world.violations.add(
+    'G16',
+    `a ${failure.kind} of ${key.name} through ${host} is refused for its timestamp: ${JSON.stringify(outcome)}`,
+  )
+}
+
+function isJudged({ disksTrusted }: World, key: KeyHistory, startedAt: number): boolean {
+  return disksTrusted && !key.suspended && key.suspendedAt < startedAt
+}
+
+/** False if the write is a tombstone or has a TTL, and a primary has purged it: a smaller timestamp then wins. */
+function isNotPurged(world: World, key: KeyHistory, write: WriteRecord, stamp: number): boolean {
+  const mayBePurged = key.writes.some(
+    (other) => other.stamp >= stamp && (other.kind === 'delete' || other.ttlMs !== null),
+  )
+  if (!mayBePurged) return true
+  return homesOf(world.cluster, key).every((home) => {
+    const storage = storageOf(world.cluster.host(home))
+    if (!storage || !write.isIn(storage.clockOf(key.partition))) return true
+    return recordAt(storage, key)?.versions.some((version) => version.stamp >= stamp) === true
+  })
+}
