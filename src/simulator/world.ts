@@ -24,6 +24,8 @@ export interface Load {
   readonly hot?: { readonly bucket: string; readonly key: string }
   /** Most of these are writes without a context. */
   readonly isBlind?: boolean
+  /** The network is split between these hosts: a write and a read of the hot key go to one side, then a read to the other. */
+  readonly sides?: readonly [readonly string[], readonly string[]]
   /** Some values are so large. */
   readonly valueBytes?: number
 }

@@ -12,7 +12,7 @@ import { type Habit, losesDisks, type PlannedBucket } from '../seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { valueFor } from '../values.ts'
 import { wait } from '../virtual-clock.ts'
-import { nameOfOperation, tally, type World } from '../world.ts'
+import { type Load, nameOfOperation, tally, type World } from '../world.ts'
 import { Memory } from './memory.ts'
 import { type PutRequest, Requests } from './requests.ts'
 
@@ -78,6 +78,8 @@ export class Client {
     const choice = this.#random.next()
     const { bucket, key } = this.#choose()
     if (this.#world.load?.isBlind && this.#random.chance(0.8)) return this.#putBlindly(bucket, key)
+    const { sides, hot } = this.#world.load ?? {}
+    if (sides && hot?.key === key && this.#random.chance(0.7)) return this.#acrossSplit(bucket, key, sides)
     if (choice < 0.38) return this.#put(bucket, key)
     if (choice < 0.74) return this.#get(bucket, key)
     if (choice < 0.83) return this.#delete(bucket, key)
@@ -138,6 +140,19 @@ export class Client {
     const others = this.#world.cluster.serving.filter((host) => host !== after)
     const through = this.#random.shuffle(others).slice(0, 3)
     await Promise.all(through.map((host) => this.#requests.get(key, { ...this.#options(key), r: 'quorum' }, host)))
+  }
+
+  /** A write that may reach only one side of a split. If a strict read on that side shows it, strict reads on the other must too. */
+  async #acrossSplit(bucket: PlannedBucket, name: string, [near, far]: NonNullable<Load['sides']>): Promise<void> {
+    const { cluster, history } = this.#world
+    const key = history.of(bucket.name, name)
+    const [writer, reader] = [near, far].map((side) => cluster.host(this.#random.pick(side))) as [Host, Host]
+    const read = async (host: Host): Promise<void> => {
+      if (host.serving) await this.#requests.get(key, { ...this.#options(key), r: 'quorum', timeoutMs: 400 }, host)
+    }
+    if (writer.serving) await this.#send(this.#newPut(key, { timeoutMs: 120 }), writer)
+    await read(writer)
+    await read(reader)
   }
 
   async #putBlindly(bucket: PlannedBucket, name: string): Promise<void> {

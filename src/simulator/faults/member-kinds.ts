@@ -133,7 +133,8 @@ export class MemberKinds {
       if (behind.length > 0 && behind.length < names.length) {
         const { never, keys } = this.#unknowing(behind)
         const others = names.filter((name) => !never.includes(name))
-        return this.#whileUsed(keys, () => this.#network.cut('split-minds', () => between(others, never), durationMs))
+        const cut = (): Promise<void> => this.#network.cut('split-minds', () => between(others, never), durationMs)
+        return this.#whileUsed(keys, [never, others], cut)
       }
       if (behind.length === 0) return
       await wait(this.#means.time, GLANCE_MS)
@@ -141,13 +142,17 @@ export class MemberKinds {
   }
 
   /** Clients are at one of these keys after the other meanwhile, on whatever side they are: what is not there is soon there for some. */
-  async #whileUsed(keys: readonly HotKey[], fault: () => Promise<void>): Promise<void> {
+  async #whileUsed(
+    keys: readonly HotKey[],
+    sides: NonNullable<Load['sides']>,
+    fault: () => Promise<void>,
+  ): Promise<void> {
     const { world, time } = this.#means
     if (keys.length === 0 || world.load !== null) return fault()
     let isOver = false
     const over = fault().then(() => void (isOver = true))
     for (const hot of keys) {
-      world.load = { hot, pace: 0.3 }
+      world.load = { hot, sides, pace: 0.3 }
       await Promise.race([over, wait(time, KEY_MS)])
       if (isOver) break
     }
