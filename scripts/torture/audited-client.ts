@@ -53,6 +53,8 @@ export class AuditedClient {
   avoids: (node: NodeProcess) => boolean = () => false
   /** Off while a storage may have forgotten what it acknowledged, and nobody can know: then strict answers are only counted. */
   judgesFreshness = true
+  /** Called for each write that was not acknowledged and each read without a result. */
+  onFailure: (node: NodeProcess, what: string) => void = () => {}
   /** Every version's name, as it was told, and the write that it is. */
   readonly #versions = new Map<string, string>()
 
@@ -88,6 +90,7 @@ export class AuditedClient {
     const isPlain = write.kind === 'put' && options.sloppy !== false && options.idempotencyKey === undefined
     if (isPlain && reach !== null && reach === this.reachOf(node))
       this.#countSloppy(done, node, performance.now() - startedAt)
+    if (done.outcome !== 'acknowledged') this.onFailure(node, `${write.kind} ${write.id}: ${done.why} ${done.detail}`)
     if (version !== null) this.#named(version, write)
     return this.#booked(write, done, strict, options)
   }
@@ -157,6 +160,7 @@ export class AuditedClient {
     if (answer === null || visible === null) {
       const why = answer === null ? 'no answer' : (problemCode(answer) ?? String(answer.status))
       verdict.count('reads failed')
+      this.onFailure(node, `get ${key}: ${why} ${answer?.body.toString() ?? ''}`)
       if (answer !== null && answer.status !== 503)
         verdict.violate(`${key}: a read through ${node.name} answered ${answer.status} ${why}`)
       return null

@@ -5,8 +5,8 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { HttpClient, type Answer } from './http-client.ts'
-import { NodeProcess } from './node-process.ts'
-import { freePorts } from './ports.ts'
+import { MAIN, NodeProcess } from './node-process.ts'
+import { freePorts, type PortPair } from './ports.ts'
 import { until } from './waiting.ts'
 
 export interface ClusterOptions {
@@ -21,6 +21,10 @@ export interface ClusterOptions {
   readonly runtimeFlags?: (name: string, folder: string) => readonly string[]
   /** Whoever starts later, or again, does it aside: see `NodePlan`. */
   readonly startsAside?: boolean
+  /** The entry point that the nodes run; by default that of this working tree. */
+  readonly main?: string
+  /** A fixed address for each node, instead of free ports on 127.0.0.1. */
+  readonly addressOf?: (index: number) => PortPair & { readonly host: string }
 }
 
 /** Each node has an address of its own there, and every port of it. */
@@ -58,6 +62,7 @@ export class Cluster {
   readonly folder: string
   readonly #runtimeFlags: (name: string, folder: string) => readonly string[]
   readonly #startsAside: boolean
+  readonly #main: string
   #guests = 0
 
   private constructor(folder: string, nodes: readonly NodeProcess[], options: ClusterOptions) {
@@ -65,15 +70,28 @@ export class Cluster {
     this.nodes = nodes
     this.#runtimeFlags = options.runtimeFlags ?? ((): readonly string[] => [])
     this.#startsAside = options.startsAside === true
+    this.#main = options.main ?? MAIN
   }
 
   /** Founds a cluster and waits until all of it serves. */
   static async start(options: ClusterOptions = {}): Promise<Cluster> {
-    const { nodes: count = 5, args: more = [], network } = options
+    const cluster = await Cluster.prepare(options)
+    try {
+      await cluster.startNodes(cluster.nodes)
+    } catch (error) {
+      await cluster.stop()
+      throw error
+    }
+    return cluster
+  }
+
+  /** Chooses directories and ports, but starts no node. */
+  static async prepare(options: ClusterOptions = {}): Promise<Cluster> {
+    const { nodes: count = 5, args: more = [], network, addressOf, main = MAIN } = options
     const folder = mkdtempSync(join(tmpdir(), 'quorate-torture-'))
     const places = network
       ? Array.from({ length: count }, (_, index) => ({ ...STANDARD_PORTS, host: network.hostOf(index) }))
-      : (await freePorts(count)).map((pair) => ({ ...pair, host: '127.0.0.1' }))
+      : (await freePorts(count)).map((pair, index) => addressOf?.(index) ?? { ...pair, host: '127.0.0.1' })
     const nodes = places.map(({ client, peer, host }, index) => {
       const name = `node-${index}`
       const dir = options.dirOf?.(index) ?? join(folder, name)
@@ -89,20 +107,19 @@ export class Cluster {
         args,
         logFile: join(folder, `${name}.log`),
         host,
+        main,
         ...(network && { startedBy: network.startedBy(index) }),
         ...(options.runtimeFlags && { runtimeFlags: options.runtimeFlags(name, folder) }),
         startsAside: options.startsAside === true,
       })
     })
-    const cluster = new Cluster(folder, nodes, options)
-    try {
-      for (const node of nodes) node.start()
-      await Promise.all(nodes.map((node) => node.ready()))
-    } catch (error) {
-      await cluster.stop()
-      throw error
-    }
-    return cluster
+    return new Cluster(folder, nodes, options)
+  }
+
+  /** Starts these nodes together and waits until all of them serve. */
+  async startNodes(nodes: readonly NodeProcess[], ...moreArgs: string[]): Promise<void> {
+    for (const node of nodes) node.start(...moreArgs)
+    await Promise.all(nodes.map((node) => node.ready()))
   }
 
   /** A process that is no member yet: sent to all members, under this name, with this directory. Whoever asks for it kills it. */
@@ -123,6 +140,7 @@ export class Cluster {
       logFile,
       runtimeFlags,
       startsAside: this.#startsAside,
+      main: this.#main,
     })
   }
 

@@ -11,11 +11,13 @@ import { fileURLToPath } from 'node:url'
 import { serverEnvironment, serverFlags } from '../../src/cli/runtime.ts'
 import { until } from './waiting.ts'
 
-const MAIN = fileURLToPath(new URL('../../src/main.ts', import.meta.url))
+/** The entry point of this working tree. */
+export const MAIN: string = fileURLToPath(new URL('../../src/main.ts', import.meta.url))
 const READY_WITHIN_MS = 60_000
+const EXIT_WITHIN_MS = 60_000
 const LOOK_MS = 20
 /** What this shell says of its own nodes is not for these. */
-const WITHOUT_SETTINGS = Object.fromEntries(
+export const WITHOUT_SETTINGS: NodeJS.ProcessEnv = Object.fromEntries(
   Object.entries(process.env).filter(([name]) => !name.startsWith('QUORATE_')),
 )
 
@@ -27,6 +29,8 @@ export interface NodePlan {
   /** Arguments after `start`. */
   readonly args: readonly string[]
   readonly logFile: string
+  /** The entry point to run; by default that of this working tree. */
+  readonly main?: string
   /** Where clients and nodes find it; without it the loopback. */
   readonly host?: string
   /** What the process is started by, where that is not this process itself (`ip netns exec …`). It must become the process. */
@@ -53,6 +57,8 @@ export class NodeProcess {
   readonly plan: NodePlan
   readonly url: string
   readonly host: string
+  /** The entry point that the next start runs. Changing it upgrades or rolls back the node. */
+  main: string
   #run: Run | null = null
   #eras = 0
   #eraBeganAt = 0
@@ -61,6 +67,7 @@ export class NodeProcess {
 
   constructor(plan: NodePlan) {
     this.plan = plan
+    this.main = plan.main ?? MAIN
     this.host = plan.host ?? '127.0.0.1'
     this.url = `http://${this.host}:${plan.clientPort}`
   }
@@ -123,7 +130,7 @@ export class NodeProcess {
       process.execPath,
       ...serverFlags(WITHOUT_SETTINGS),
       ...(this.plan.runtimeFlags ?? []),
-      MAIN,
+      this.main,
       'start',
       ...this.plan.args,
       ...moreArgs,
@@ -178,6 +185,18 @@ export class NodeProcess {
     if (signal === 'SIGSTOP' || signal === 'SIGCONT') this.#isPaused = signal === 'SIGSTOP'
     else this.#isEnding = true
     this.#run?.child.kill(signal)
+  }
+
+  /** Sends SIGTERM and waits for the process to exit. */
+  async terminate(): Promise<Exit> {
+    this.signal('SIGTERM')
+    await until(
+      () => `${this.name} exits after SIGTERM; its log ends:\n${this.logTail()}`,
+      () => !this.running,
+      EXIT_WITHIN_MS,
+      LOOK_MS,
+    )
+    return this.exited
   }
 
   #newEra(): void {

@@ -22,6 +22,7 @@ import { reachability } from './stories/reachability.ts'
 import { restart } from './stories/restart.ts'
 import { wipe } from './stories/wipe.ts'
 import { steps } from './stories/steps.ts'
+import { upgrade } from './stories/upgrade.ts'
 import type { Story } from './verdict.ts'
 
 interface Entry {
@@ -48,6 +49,7 @@ const STORIES: ReadonlyMap<string, Entry> = new Map([
   ['listing', { story: listing, seconds: 0, cycles: 0 }],
   ['hostile', { story: hostile, seconds: 0, cycles: 0 }],
   ['restart', { story: restart, seconds: 40, cycles: 0 }],
+  ['upgrade', { story: upgrade, seconds: 60, cycles: 0 }],
   ['power', { story: power, seconds: 0, cycles: 50 }],
 ])
 

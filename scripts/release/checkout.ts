@@ -1,0 +1,69 @@
+// Extracts a commit from git into a temporary folder, ready to run. The working tree and the repository are not changed.
+
+import { execFileSync, spawnSync } from 'node:child_process'
+import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+
+export const PROJECT_ROOT: string = resolve(import.meta.dirname, '../..')
+
+export interface Checkout extends Disposable {
+  readonly root: string
+  readonly main: string
+}
+
+/** Says why git cannot supply the commit and what to do about it; null if it can. */
+export function whyUnavailable(commit: string, repository: string = PROJECT_ROOT): string | null {
+  const git = (...args: string[]) => spawnSync('git', args, { cwd: repository, encoding: 'utf8' })
+  const found = git('cat-file', '-e', '--end-of-options', `${commit}^{commit}`)
+  if (found.status === 0) return null
+  const problem = `cannot take commit ${commit} from git`
+  if (found.error) return `${problem}: ${found.error.message}; install git`
+  const shallow = git('rev-parse', '--is-shallow-repository')
+  if (shallow.status !== 0) return `${problem}: ${shallow.stderr.trim()}; run this in a git clone of the project`
+  return shallow.stdout.trim() === 'true'
+    ? `${problem}: this is a shallow clone; run "git fetch --unshallow" and try again`
+    : `${problem}: this repository has no such commit; check its name, or run "git fetch --tags"`
+}
+
+/** The full hash of a commit, tag or branch. */
+export function resolveCommit(name: string): string {
+  const args = ['rev-parse', '--verify', '--end-of-options', `${name}^{commit}`]
+  return execFileSync('git', args, { cwd: PROJECT_ROOT, encoding: 'utf8' }).trim()
+}
+
+export function checkOut(commit: string): Checkout {
+  const why = whyUnavailable(commit)
+  if (why !== null) throw new Error(why)
+  const root = mkdtempSync(join(tmpdir(), 'quorate-release-'))
+  const remove = (): void => {
+    process.off('exit', remove)
+    rmSync(root, { recursive: true, force: true })
+  }
+  process.once('exit', remove)
+  try {
+    const archive = join(root, 'release.tar')
+    const paths = ['src', 'package.json', 'package-lock.json', '.npmrc']
+    execFileSync('git', ['archive', '--output', archive, resolveCommit(commit), ...paths], { cwd: PROJECT_ROOT })
+    execFileSync('tar', ['-xf', archive, '-C', root])
+    if (hasSameDependencies(root)) symlinkSync(join(PROJECT_ROOT, 'node_modules'), join(root, 'node_modules'))
+    else execFileSync('npm', ['ci', '--omit=dev', '--ignore-scripts', '--prefer-offline', '--no-audit'], { cwd: root })
+  } catch (error) {
+    remove()
+    throw error
+  }
+  return { root, main: join(root, 'src/main.ts'), [Symbol.dispose]: remove }
+}
+
+/** Whether this working tree has every runtime dependency of the release installed at the version that the release locked. */
+function hasSameDependencies(root: string): boolean {
+  const { packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8')) as {
+    readonly packages: Readonly<Record<string, { readonly version: string; readonly dependencies?: object }>>
+  }
+  return Object.keys(packages['']?.dependencies ?? {}).every((name) => {
+    const manifest = join(PROJECT_ROOT, 'node_modules', name, 'package.json')
+    if (!existsSync(manifest)) return false
+    const { version } = JSON.parse(readFileSync(manifest, 'utf8')) as { readonly version: string }
+    return version === packages[`node_modules/${name}`]?.version
+  })
+}

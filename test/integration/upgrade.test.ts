@@ -1,0 +1,22 @@
+// A rolling upgrade from the latest recorded release, with a rollback on the way.
+
+import { expect, test } from 'vitest'
+import { whyUnavailable } from '../../scripts/release/checkout.ts'
+import { latestRelease } from '../../scripts/release/releases.ts'
+import { upgrade } from '../../scripts/torture/stories/upgrade.ts'
+import { FEATURE_LEVEL } from '../../src/cluster/feature-levels.ts'
+import { atLeast, shortStory, STORY_WITHIN_MS } from './short-story.ts'
+
+test('a cluster of the release is upgraded node by node under load', { timeout: STORY_WITHIN_MS }, async ({ skip }) => {
+  const why = whyUnavailable(latestRelease())
+  if (why !== null) skip(why)
+  const verdict = await shortStory(upgrade, 0)
+  atLeast(verdict, {
+    upgrades: 4,
+    rollbacks: 1,
+    'crossings between versions': 8,
+    'acknowledged writes': 400,
+    'strict reads': 100,
+  })
+  expect(verdict.figures['feature level after']).toBe(FEATURE_LEVEL)
+})
