@@ -33,7 +33,7 @@ export class ChildNode {
   /** `verbose`: its log goes there as well, with its name before each line. */
   constructor(plan: ChildNodePlan, env: Readonly<Record<string, string | undefined>>, verbose: Writable | null) {
     this.plan = plan
-    const log = openSync(plan.logFile, 'a')
+    const log = openSync(plan.logFile, 'a', 0o600)
     const main = fileURLToPath(new URL(`../main${extname(import.meta.filename)}`, import.meta.url))
     this.#child = spawn(process.execPath, [...serverFlags(env), main, 'start', ...plan.args, '--with-parent'], {
       env: serverEnvironment(env),
@@ -55,7 +55,11 @@ export class ChildNode {
     if (verbose !== null && stderr !== null) {
       createInterface({ input: stderr }).on('line', (line) => {
         verbose.write(`${plan.name} ${line}\n`)
-        if (this.#running) writeSync(log, `${line}\n`)
+        try {
+          if (this.#running) writeSync(log, `${line}\n`)
+        } catch {
+          // The line was shown above; a full disk must not end the cluster.
+        }
       })
     }
   }

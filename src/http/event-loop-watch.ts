@@ -2,6 +2,7 @@
 // Invariant: costs one timer, keeps no process alive, and ends with `stop`.
 
 import { DELAY_SAMPLE_MS, delayRecorder, type ProcessFigures, processFigures } from '../telemetry/process-figures.ts'
+import { memoryUsage } from '../telemetry/process-memory.ts'
 
 export interface EventLoopWatch {
   figures(): ProcessFigures
@@ -18,5 +19,5 @@ export function watchEventLoop(): EventLoopWatch {
     last = now
   }, DELAY_SAMPLE_MS)
   timer.unref()
-  return { figures: () => processFigures(process.memoryUsage(), delays), stop: () => clearInterval(timer) }
+  return { figures: () => processFigures(memoryUsage(), delays), stop: () => clearInterval(timer) }
 }

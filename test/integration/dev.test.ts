@@ -1,7 +1,7 @@
 // `quorate dev` as users meet it: real processes, real sockets, real directories.
 
 import { spawn, type ChildProcess } from 'node:child_process'
-import { existsSync, mkdtempSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
@@ -113,6 +113,7 @@ describe('quorate dev', { timeout: 180_000 }, () => {
     expect(put.status).toBe(201)
     for (const { url } of first.nodes) expect(await (await fetch(`${url}${path}`)).text()).toBe('good day')
     for (const { name } of first.nodes) expect(existsSync(join(data, name))).toBe(true)
+    for (const path of readdirSync(data)) expect(statSync(join(data, path)).mode & 0o077).toBe(0)
 
     first.process.kill('SIGTERM')
     expect(await first.exited).toBe(0)

@@ -74,7 +74,7 @@ function cases(slow: 'headers' | 'all'): readonly Case[] {
     { what: 'R=many', send: get(KEY, { 'Quorate-R': 'many' }), status: 400, code: 'bad-header' },
     { what: 'a negative time-out', send: get(KEY, { 'Quorate-Timeout': '-1' }), status: 400, code: 'bad-header' },
     { what: 'too long a time-out', send: get(KEY, { 'Quorate-Timeout': '60001' }), status: 400, code: 'bad-header' },
-    { what: 'a boolean that is none', send: get(KEY, { 'Quorate-Sloppy': 'true' }), status: 400, code: 'bad-header' },
+    { what: 'a boolean that is none', send: get(KEY, { 'Quorate-Sloppy': 'maybe' }), status: 400, code: 'bad-header' },
     {
       what: 'a TTL in words',
       send: [http('PUT', KEY, { 'Quorate-TTL': 'soon' }, 'x')],

@@ -99,7 +99,7 @@ function peerHostOf(startOptions: readonly string[]): string {
 }
 
 function plans(folder: string, flags: DevFlags, startOptions: readonly string[]): ChildNodePlan[] {
-  mkdirSync(folder, { recursive: true })
+  mkdirSync(folder, { recursive: true, mode: 0o700 })
   const ports = Array.from({ length: flags.nodes }, (_, index) => flags.basePort + PORT_STEP * index)
   const peerHost = peerHostOf(startOptions)
   const isMemoryLimited =
