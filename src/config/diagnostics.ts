@@ -30,6 +30,8 @@ export function literalValueWarnings(candidate: Candidate): string[] {
     return [
       `${sourceOf(candidate)} seems to be UTF-16 but is read as UTF-8, so it differs from the same text elsewhere`,
     ]
+  if (!setting.secret && given.includes('\uFFFD'))
+    return [`${sourceOf(candidate)} contains bytes that are not UTF-8, which are read as U+FFFD; save it as UTF-8`]
   return []
 }
 

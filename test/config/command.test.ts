@@ -129,6 +129,11 @@ describe('spellings', () => {
       expect(stderr).toContain(warning)
   })
 
+  it('warns of a data directory that is written in a legacy code page', async () => {
+    const { stderr } = await runCli(['config', '--config', file(Buffer.from('{"data": "/größe"}', 'latin1'))])
+    expect(stderr).toContain('data contains bytes that are not UTF-8')
+  })
+
   it.each(['QUORATE', 'QUORATE_PEER', 'QUORATE_CLIENTS_2'])('ignores the variables of the Service %s', async (name) => {
     const links = {
       ...{ SERVICE_HOST: '10.0.0.1', SERVICE_PORT: '80', SERVICE_PORT_HTTP_API: '80', PORT: 'tcp://10.0.0.1:80' },

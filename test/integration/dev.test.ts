@@ -5,7 +5,7 @@ import { existsSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { afterEach, describe, expect, it } from 'vitest'
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { freeBasePort } from '../../scripts/torture/ports.ts'
 import { until } from '../../scripts/torture/waiting.ts'
 
@@ -126,6 +126,23 @@ describe('quorate dev', { timeout: 180_000 }, () => {
     expect(await second.exited).toBe(0)
     expect(second.nodes.filter(({ pid }) => alive(pid))).toEqual([])
   })
+
+  it("divides a container's memory among its nodes, and prints no secret", async () => {
+    vi.stubEnv('NODE_OPTIONS', `--import=data:text/javascript,process.constrainedMemory=()=>${2 ** 30}`)
+    onTestFinished(() => void vi.unstubAllEnvs())
+    const options = ['--memory=true', '--ready-within', '1m', '--', '--secret', 'Zq7xWv9Kj3Yp']
+    const cluster = await dev(2, await freeBasePort(2), ...options)
+    for (const { url } of cluster.nodes) {
+      const metrics = await (await fetch(`${url}/metrics`)).text()
+      expect(metrics).toMatch(new RegExp(`^quorate_storage_memory_bytes_max\\S* ${384 * 2 ** 20}$`, 'm'))
+    }
+    process.kill(cluster.nodes[1]?.pid ?? Number.NaN, 'SIGKILL')
+    await until('it prints the command', () => /comes back by: .*\n/.test(cluster.stderr()), 10_000)
+    expect(cluster.stderr()).toContain("--memory-shared-by 2 --secret '********'")
+    cluster.process.kill('SIGTERM')
+    await cluster.exited
+    await noneLeft(cluster)
+  }, 120_000)
 
   it('says which node ended and how it comes back, restarts none, and takes its nodes along when it is killed', async () => {
     const cluster = await dev(3, await freeBasePort(3), '--memory')
