@@ -3,7 +3,11 @@
 
 import { CommandError, EXIT } from './exit-status.ts'
 import { textAt, view, viewsAt, type View } from './json-view.ts'
-import type { Answer } from './node-client.ts'
+import type { Answer, NodeClient } from './node-client.ts'
+import { escapeText } from './terminal-text.ts'
+import { foreignAnswer, isFromNode } from './wrong-endpoint.ts'
+
+const LOOKUP_TIMEOUT_MS = 5_000
 
 export function jsonBody(answer: Answer): unknown {
   try {
@@ -13,28 +17,47 @@ export function jsonBody(answer: Answer): unknown {
   }
 }
 
+/** Returns the JSON object of a successful answer. `field` is one that a node always sends there, and another server would not. */
+export function expectJson(answer: Answer, field: string, json: boolean): View {
+  const body = view(jsonBody(answer))
+  if (answer.status !== 200 || !body.has(field)) throw failure(answer, json)
+  return body
+}
+
+/** Throws unless a node carried out the request on a key. */
+export function expectSuccess(answer: Answer, json: boolean): void {
+  if (answer.status >= 400 || !isFromNode(answer)) throw failure(answer, json)
+}
+
+/** Fetches what a command can do without, such as the facts for a warning. Returns null on any failure. */
+export async function lookUp(node: NodeClient, path: string, field: string): Promise<View | null> {
+  try {
+    return expectJson(await node.ask('GET', path, { timeoutMs: LOOKUP_TIMEOUT_MS }), field, false)
+  } catch (error) {
+    if (error instanceof CommandError) return null
+    throw error
+  }
+}
+
 /** The error that ends a command for an answer that it cannot use. */
 export function failure(answer: Answer, json: boolean): CommandError {
   const body = jsonBody(answer)
   const problem = view(body)
   const code = textAt(problem, 'code')
-  const said = json && body !== null ? body : undefined
-  return new CommandError(exitStatus(answer.status, code), describe(answer, problem), said)
+  if (code === null || !isFromNode(answer)) return new CommandError(EXIT.failed, foreignAnswer(answer))
+  return new CommandError(exitStatus(answer.status, code), describe(answer, problem, code), json ? body : undefined)
 }
 
-function exitStatus(status: number, code: string | null): number {
+function exitStatus(status: number, code: string): number {
   if (code === 'not-found' || code === 'unknown-member') return EXIT.notFound
   if (code === 'quorum-not-met' || code === 'context-not-reached') return EXIT.quorumNotMet
-  // What the node refuses so is what was typed; these commands send nothing else.
-  if (code !== null && (status === 400 || code === 'key-too-long')) return EXIT.usage
-  // A 404 without our code comes from something in between, or from a node that has no such route.
-  return status === 404 && code === null ? EXIT.notFound : EXIT.failed
+  // The node refuses only what the user typed with these.
+  return status === 400 || code === 'key-too-long' ? EXIT.usage : EXIT.failed
 }
 
-function describe(answer: Answer, problem: View): string {
-  const title = textAt(problem, 'title') ?? textAt(problem, 'code')
-  if (title === null) return `the node answered ${answer.status}: ${answer.body.toString('utf8').slice(0, 300)}`
-  const lines = [`${title} (${answer.status} ${textAt(problem, 'code') ?? ''})`.replace(' )', ')')]
+function describe(answer: Answer, problem: View, code: string): string {
+  const title = textAt(problem, 'title') ?? code
+  const lines = [`${title} (${answer.status} ${code})`]
   const detail = textAt(problem, 'detail')
   if (detail !== null && detail !== title) lines.push(`  ${detail}`)
   for (const replica of viewsAt(problem, 'replicas')) {
@@ -43,7 +66,7 @@ function describe(answer: Answer, problem: View): string {
   const outcome = textAt(problem, 'outcome')
   if (outcome === 'unknown')
     lines.push('  the write may or may not appear later; retry it with the same --idempotency-key')
-  return lines.join('\n')
+  return lines.map(escapeText).join('\n')
 }
 
 /** The flat dictionary of a receipt; what is not understood is left out. */

@@ -4,9 +4,12 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { Pool } from 'undici'
+import { encodeHeader, isHeaderText } from './header-text.ts'
 import type { ImportRecord } from './import-record.ts'
 import { textAt, view } from './json-view.ts'
-import { kvPath, noAnswer, originOf } from './node-client.ts'
+import { originOf } from './node-address.ts'
+import { headerMap, kvPath } from './node-client.ts'
+import { foreignAnswer, isFromNode, isLasting, noAnswer } from './wrong-endpoint.ts'
 
 export interface BulkOptions {
   readonly urls: readonly string[]
@@ -33,6 +36,10 @@ export class BulkPut {
   readonly #pools: readonly Pool[]
   readonly #origins: readonly string[]
   readonly #options: BulkOptions
+  /** The origins at which a node has answered at least once. */
+  readonly #answered = new Set<string>()
+  /** Why each other origin could not be used. */
+  readonly #unusable = new Map<string, string>()
 
   constructor(options: BulkOptions) {
     this.#options = options
@@ -42,15 +49,27 @@ export class BulkPut {
     this.#pools = this.#origins.map((origin) => new Pool(origin, { connections: share, connect: { timeout: 5_000 } }))
   }
 
+  /** The reason for each address that was tried and at which no node has ever answered. */
+  get unusable(): readonly string[] {
+    return [...this.#unusable.values()]
+  }
+
+  /** Whether that holds for every address. Retries are for a cluster that was there, so none are made then. */
+  get hasNoNode(): boolean {
+    return this.#origins.every((origin) => this.#unusable.has(origin))
+  }
+
   /** `worker` chooses the node that is asked first; each retry asks the next one. */
   async put(record: ImportRecord, idempotencyKey: string, worker: number): Promise<PutResult> {
+    const flaw = flawOf(record)
+    if (flaw !== null) return { type: 'failed', reason: flaw, retries: 0 }
     const giveUpAt = performance.now() + this.#options.retryMs
     for (let retries = 0; ; retries++) {
       const attempt = await this.#attempt(record, idempotencyKey, worker + retries, retries)
       if (attempt.type !== 'passing') return attempt
       const backOff = Math.min(RETRY_DELAY_MS_MAX, RETRY_DELAY_MS * 2 ** retries) * (0.5 + Math.random() / 2)
       const wait = Math.max(attempt.afterMs, backOff)
-      if (performance.now() + wait > giveUpAt) {
+      if (this.hasNoNode || performance.now() + wait > giveUpAt) {
         return { type: 'failed', reason: attempt.reason, retries }
       }
       await delay(wait)
@@ -65,15 +84,21 @@ export class BulkPut {
     const index = node % this.#pools.length
     const pool = this.#pools[index]
     if (pool === undefined) return { type: 'failed', reason: 'no node to ask', retries }
+    const origin = this.#origins[index] ?? ''
     try {
       const { statusCode, headers, body } = await pool.request({
         path: kvPath(this.#options.bucket, record.key),
         method: 'PUT',
-        headers: { ...this.#options.headers, 'content-type': record.contentType, 'idempotency-key': idempotencyKey },
+        headers: {
+          ...this.#options.headers,
+          'content-type': encodeHeader(record.contentType),
+          'idempotency-key': encodeHeader(idempotencyKey),
+        },
         body: record.body,
       })
-      if (statusCode === 201 || statusCode === 204 || statusCode === 200) {
+      if (statusCode < 300 && headers['quorate-receipt'] !== undefined) {
         await body.dump()
+        this.#markAnswered(origin)
         return {
           type: 'stored',
           created: statusCode === 201,
@@ -81,14 +106,42 @@ export class BulkPut {
           retries,
         }
       }
-      const reason = problemText(statusCode, await body.text())
+      const answer = {
+        origin,
+        status: statusCode,
+        headers: headerMap(headers),
+        body: Buffer.from(await body.arrayBuffer()),
+      }
+      const isNode = isFromNode(answer)
+      if (isNode) this.#markAnswered(origin)
+      const reason = isNode ? problemText(statusCode, answer.body.toString('utf8')) : foreignAnswer(answer)
+      // A proxy in front of a node may refuse one record for its size or key, or fail for a moment.
+      if (!isNode && !this.#answered.has(origin) && ![...PASSING, 413, 414].includes(statusCode))
+        return this.#markUnusable(origin, reason)
       if (!PASSING.includes(statusCode)) return { type: 'failed', reason, retries }
       const afterMs = Math.min(RETRY_DELAY_MS_MAX, Number(headers['retry-after'] ?? 0) * 1000)
       return { type: 'passing', reason, afterMs: Number.isFinite(afterMs) ? afterMs : 0 }
     } catch (error) {
-      return { type: 'passing', reason: noAnswer(this.#origins[index] ?? '', error), afterMs: 0 }
+      const reason = noAnswer(origin, error)
+      return isLasting(error) ? this.#markUnusable(origin, reason) : { type: 'passing', reason, afterMs: 0 }
     }
   }
+
+  #markAnswered(origin: string): void {
+    this.#answered.add(origin)
+    this.#unusable.delete(origin)
+  }
+
+  #markUnusable(origin: string, reason: string): Attempt {
+    if (!this.#answered.has(origin)) this.#unusable.set(origin, reason)
+    return { type: 'passing', reason, afterMs: 0 }
+  }
+}
+
+/** Why no request can carry the record, or null. */
+function flawOf({ key, contentType }: ImportRecord): string | null {
+  if (!key.isWellFormed()) return 'its key has an unpaired surrogate, so it is not valid Unicode'
+  return isHeaderText(contentType) ? null : 'its content type has a line break or control character'
 }
 
 function problemText(status: number, body: string): string {

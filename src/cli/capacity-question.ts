@@ -1,12 +1,12 @@
 // What `quorate plan-capacity` is asked: its options, and what carts, sessions and caches usually are where somebody did not say. Decides
 // those defaults alone; the sums are in core/capacity.
 
-import { InvalidArgumentError, Option, type Command } from 'commander'
+import { Option, type Command } from 'commander'
 import { MEASURED } from '../core/capacity/measured.ts'
 import { NODES_MAX, type Question } from '../core/capacity/plan.ts'
 import { REPLICAS_MAX } from '../core/ring/partition.ts'
 import { CommandError, EXIT } from './exit-status.ts'
-import { integer } from './key-flags.ts'
+import { integer, level, oneOf } from './flag-values.ts'
 import { bitRate, count, factor, percentage, rate, size, time } from './quantities.ts'
 
 export interface CapacityFlags {
@@ -68,6 +68,7 @@ const USE_CASES: Readonly<Record<UseCaseName, Usual>> = {
   },
 }
 
+const DURABILITIES = ['durable', 'memory']
 const VALUE_BYTES_MAX = 16 * 2 ** 20
 const KEY_BYTES_MAX = 1024
 
@@ -77,7 +78,10 @@ export function addCapacityFlags(command: Command): Command {
   }
   const usual = '(default: usual for the use case)'
   command.addOption(
-    new Option('--use-case <name>', 'what the items are').choices(Object.keys(USE_CASES)).default('carts'),
+    new Option('--use-case <name>', 'what the items are')
+      .choices(Object.keys(USE_CASES))
+      .argParser(oneOf(Object.keys(USE_CASES)))
+      .default('carts'),
   )
   option(
     '--items <count>',
@@ -106,7 +110,9 @@ export function addCapacityFlags(command: Command): Command {
   option('--r <count>', `copies that answer a read: a number, one, quorum or all ${usual}`, level)
   option('--w <count>', `copies that acknowledge a write ${usual}`, level)
   command.addOption(
-    new Option('--durability <kind>', `on disk as well, or in memory alone ${usual}`).choices(['durable', 'memory']),
+    new Option('--durability <kind>', `on disk as well, or in memory alone ${usual}`)
+      .choices(DURABILITIES)
+      .argParser(oneOf(DURABILITIES)),
   )
   option('--nodes <count>', 'do so many nodes do, and until when? (default: the fewest that do)', integer(1, NODES_MAX))
   return command
@@ -176,10 +182,4 @@ export function questionOf(flags: CapacityFlags): Question {
     awaySeconds: flags.away,
     figures: MEASURED,
   }
-}
-
-function level(text: string): Question['safety']['r'] {
-  if (text === 'one' || text === 'quorum' || text === 'all') return text
-  if (/^[1-9]\d?$/.test(text)) return Number(text)
-  throw new InvalidArgumentError('Not a count: a number, one, quorum or all.')
 }

@@ -6,7 +6,7 @@ import { processBudget } from '../core/capacity/machine.ts'
 import { type Plan, type Question, RESOURCES, type Resource, shareOf } from '../core/capacity/plan.ts'
 import { quorumInForce } from '../core/quorum/level.ts'
 import { type Alternative, sizeOption } from './capacity-alternatives.ts'
-import { print, styled, type CommandIo } from './command-io.ts'
+import { print, printRaw, styled, type CommandIo } from './command-io.ts'
 import { type Cell, formatAge, formatSize, printFacts, printTable } from './display.ts'
 
 type Fact = readonly [string, Cell]
@@ -118,7 +118,7 @@ function settingsOf({ machine, isDurable, safety }: Question, { fleet }: Plan): 
 }
 
 async function printHeading(io: CommandIo, text: string): Promise<void> {
-  await print(io, `\n${styled(io.stdout, 'bold', text)}\n`)
+  await printRaw(io, `\n${styled(io.stdout, 'bold', text)}\n`)
 }
 
 function monthsOf({ months }: Question): string {

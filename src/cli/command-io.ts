@@ -1,9 +1,11 @@
-// What a command may touch of the world: its streams and its environment. Handed in, so that tests see what users see.
-// Invariant: data goes to standard output, everything said about it to standard error.
+// The streams and environment of a command, passed in so that tests see what users see, and the functions that write to them.
+// Results go to stdout; progress and errors go to stderr. Text is escaped here on its way out, so commands need not do it.
 
+import { isUtf8 } from 'node:buffer'
 import { once } from 'node:events'
 import type { Readable, Writable } from 'node:stream'
-import { styleText } from 'node:util'
+import { stripVTControlCharacters, styleText } from 'node:util'
+import { escapeDocument, escapeText } from './terminal-text.ts'
 
 export interface CommandIo {
   readonly env: Readonly<Record<string, string | undefined>>
@@ -12,8 +14,10 @@ export interface CommandIo {
   readonly stderr: Writable & { readonly isTTY?: boolean }
 }
 
+export type Style = 'bold' | 'dim' | 'red' | 'yellow' | 'green'
+
 export function processIo(): CommandIo {
-  // A reader that went away (`quorate keys b | head`) is no failure.
+  // A reader that has closed the pipe (`quorate keys b | head`) is not a failure.
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code === 'EPIPE') process.exit(0)
     throw error
@@ -21,25 +25,48 @@ export function processIo(): CommandIo {
   return { env: process.env, stdin: process.stdin, stdout: process.stdout, stderr: process.stderr }
 }
 
-/** Writes data and waits where the reader is slow. */
-export async function print(io: CommandIo, data: string | Uint8Array): Promise<void> {
-  if (!io.stdout.write(data)) await once(io.stdout, 'drain')
+/** Writes a result: unchanged to a pipe or file, with control characters escaped to a terminal. */
+export async function print(io: CommandIo, text: string): Promise<void> {
+  await printRaw(io, io.stdout.isTTY ? escapeDocument(text) : text)
+}
+
+/** Writes a stored value: byte for byte to a pipe or file. A terminal gets escaped text and a final line end, and no binary data. */
+export async function printValue(io: CommandIo, bytes: Buffer): Promise<void> {
+  if (!io.stdout.isTTY) return printRaw(io, bytes)
+  if (!isUtf8(bytes))
+    return say(io, `the value is binary (${bytes.length} bytes) and is not shown; redirect it to a file, or use --json`)
+  const text = bytes.toString('utf8')
+  await print(io, text.endsWith('\n') ? text : `${text}\n`)
 }
 
 export async function printJson(io: CommandIo, value: unknown): Promise<void> {
   await print(io, `${JSON.stringify(value, null, io.stdout.isTTY ? 2 : 0)}\n`)
 }
 
-/** One line to the person, not to the pipe. */
-export function say(io: CommandIo, line: string): void {
-  io.stderr.write(`${line}\n`)
+/** Writes without escaping, and waits for a slow reader. For a layout whose parts are escaped already. */
+export async function printRaw(io: CommandIo, data: string | Uint8Array): Promise<void> {
+  if (!io.stdout.write(data)) await once(io.stdout, 'drain')
 }
 
-type Style = Parameters<typeof styleText>[0]
+/** Writes one line to stderr, escaped. A line that `styled` has made red or yellow as a whole keeps its colour. */
+export function say(io: CommandIo, line: string): void {
+  const plain = stripVTControlCharacters(line)
+  const isStyled = line === styled(io.stderr, 'red', plain) || line === styled(io.stderr, 'yellow', plain)
+  io.stderr.write(`${isStyled ? line : escapeText(line)}\n`)
+}
 
-/** Coloured where that stream is a terminal that shows colours (NO_COLOR is heeded). */
+export function warn(io: CommandIo, line: string): void {
+  say(io, styled(io.stderr, 'yellow', `warning: ${line}`))
+}
+
+/** Writes a dimmed label and its value to stderr. */
+export function sayLabelled(io: CommandIo, label: string, value: string): void {
+  io.stderr.write(`${styled(io.stderr, 'dim', label)} ${escapeText(value)}\n`)
+}
+
+/** Escapes `text` and styles it if the stream is a terminal that shows colours. Honours NO_COLOR. */
 export function styled(stream: Writable, style: Style, text: string): string {
-  return styleText(style, text, { stream })
+  return styleText(style, escapeText(text), { stream })
 }
 
 export async function readAll(stream: Readable): Promise<Buffer> {

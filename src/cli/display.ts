@@ -1,30 +1,34 @@
-// How rows, sizes and times look: a table on a terminal, aligned plain lines otherwise. Knows nothing of what they mean.
+// Formats rows, sizes and times: a table on a terminal, aligned plain lines otherwise. Every cell is escaped to one line.
 
-import { print, styled, type CommandIo } from './command-io.ts'
+import type { Writable } from 'node:stream'
+import { printRaw, styled, type CommandIo, type Style } from './command-io.ts'
+import { escapeText } from './terminal-text.ts'
 
-export type Cell = string | number | boolean | null | undefined
+export type Cell = string | number | boolean | null | undefined | { readonly text: string; readonly style: Style }
 
 export async function printTable(
   io: CommandIo,
   head: readonly string[],
   rows: readonly (readonly Cell[])[],
 ): Promise<void> {
-  const cells = rows.map((row) => row.map(cellText))
-  if (!io.stdout.isTTY) return print(io, alignedLines([head, ...cells]))
+  const cells = rows.map((row) => row.map((cell) => cellText(io.stdout, cell)))
+  if (!io.stdout.isTTY) return printRaw(io, alignedLines([head.map(escapeText), ...cells]))
   const { default: Table } = await import('cli-table3')
   const table = new Table({
     head: head.map((name) => styled(io.stdout, 'bold', name)),
     style: { head: [], border: io.env['NO_COLOR'] ? [] : ['gray'], compact: true },
   })
   for (const row of cells) table.push(row)
-  await print(io, `${table.toString()}\n`)
+  await printRaw(io, `${table.toString()}\n`)
 }
 
 /** Names to the left, values to the right. */
 export async function printFacts(io: CommandIo, facts: readonly (readonly [string, Cell])[]): Promise<void> {
   const width = Math.max(0, ...facts.map(([name]) => name.length))
-  const lines = facts.map(([name, value]) => `${styled(io.stdout, 'bold', name.padEnd(width))}  ${cellText(value)}\n`)
-  await print(io, lines.join(''))
+  const lines = facts.map(
+    ([name, value]) => `${styled(io.stdout, 'bold', name.padEnd(width))}  ${cellText(io.stdout, value)}\n`,
+  )
+  await printRaw(io, lines.join(''))
 }
 
 function alignedLines(rows: readonly (readonly string[])[]): string {
@@ -40,9 +44,10 @@ function alignedLines(rows: readonly (readonly string[])[]): string {
     .join('')
 }
 
-function cellText(value: Cell): string {
+function cellText(stream: Writable, value: Cell): string {
   if (value === null || value === undefined || value === '') return '-'
-  return typeof value === 'boolean' ? (value ? 'yes' : 'no') : String(value)
+  if (typeof value === 'object') return styled(stream, value.style, value.text)
+  return typeof value === 'boolean' ? (value ? 'yes' : 'no') : escapeText(String(value))
 }
 
 export function formatSize(bytes: number): string {

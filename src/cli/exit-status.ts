@@ -2,7 +2,10 @@
 
 export const EXIT = { done: 0, failed: 1, usage: 2, notFound: 3, quorumNotMet: 4 } as const
 
-/** Ends a command with a status. `message` goes to standard error (nothing when empty), `json` to standard output. */
+/**
+ * Ends a command with an exit status. `message` goes to stderr and `json` to stdout. The message may have several lines, so text from
+ * users and nodes enters it through `quote` or `escapeText`; any other control character is escaped when it is printed.
+ */
 export class CommandError extends Error {
   readonly status: number
   readonly json: unknown
@@ -11,5 +14,14 @@ export class CommandError extends Error {
     this.name = 'CommandError'
     this.status = status
     this.json = json
+  }
+}
+
+/** A request got no HTTP answer. */
+export class NoAnswerError extends CommandError {
+  readonly origin: string
+  constructor(origin: string, message: string) {
+    super(EXIT.failed, message)
+    this.origin = origin
   }
 }

@@ -2,7 +2,7 @@
 // stops waiting stops nothing: the change goes on.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { failure, jsonBody } from './answers.ts'
+import { expectJson } from './answers.ts'
 import { type CommandIo, say } from './command-io.ts'
 import { formatSize } from './display.ts'
 import { CommandError } from './exit-status.ts'
@@ -27,8 +27,7 @@ export async function followChange(node: NodeClient, io: CommandIo, isLeaving: b
       silent = 0
       // It says so itself until it ends.
       if (answer.status === 503) continue
-      if (answer.status !== 200) throw failure(answer, false)
-      const transfers = view(jsonBody(answer))
+      const transfers = expectJson(answer, 'nodes', false)
       const { fraction, text, isOver } = stateOf(transfers)
       if (isOver) break
       progress.update(fraction, text)

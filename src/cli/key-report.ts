@@ -1,7 +1,7 @@
 // Tells a person, or a script, what a node said about a key: context, version, receipt, each replica's part.
 
 import { receiptOf } from './answers.ts'
-import { say, styled, type CommandIo } from './command-io.ts'
+import { sayLabelled, type CommandIo } from './command-io.ts'
 import type { KeyFlags } from './key-flags.ts'
 import type { Answer } from './node-client.ts'
 
@@ -13,21 +13,23 @@ const TOLD = [
   ['receipt', 'quorate-receipt'],
 ] as const
 
-/** To standard error, one line a fact. */
+/** Writes one line per fact to stderr. `--explain` is honoured even with `--quiet`. */
 export function tellAnswer(io: CommandIo, answer: Answer, flags: KeyFlags): void {
-  if (flags.quiet) return
-  for (const [name, header] of TOLD) {
+  // The receipt of a malformed request is empty.
+  for (const [name, header] of flags.quiet || answer.status === 400 ? [] : TOLD) {
     const value = answer.headers.get(header)
-    // One sibling is no news.
     if (value === undefined || (name === 'siblings' && value === '1')) continue
-    say(io, `${styled(io.stderr, 'dim', name.padEnd(8))} ${value}`)
+    sayLabelled(io, name.padEnd(8), value)
   }
-  const explained = answer.headers.get('quorate-explain')
-  if (explained === undefined) return
-  for (const entry of splitList(explained)) say(io, `${styled(io.stderr, 'dim', 'replica ')} ${entry}`)
+  for (const entry of splitList(answer.headers.get('quorate-explain') ?? '')) sayLabelled(io, 'replica ', entry)
 }
 
-/** The same, for `--json`. */
+/** For a write. JSON output has these facts only on success, so a failure that was to be explained goes to stderr. */
+export function tellWrite(io: CommandIo, answer: Answer, flags: KeyFlags, json: boolean): void {
+  if (!json || (flags.explain === true && answer.status >= 400)) tellAnswer(io, answer, flags)
+}
+
+/** The same facts, for `--json`. */
 export function answerFacts(answer: Answer): Record<string, unknown> {
   const header = (name: string): string | undefined => answer.headers.get(name)
   const siblings = header('quorate-siblings')

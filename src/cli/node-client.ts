@@ -1,16 +1,21 @@
 // Speaks the public HTTP API to one node: a request in, a whole answer out. Knows nothing of what commands make of it.
 // Invariant: a path is sent as it was given (no URL normalization, so that every key means itself).
 
+import type { IncomingHttpHeaders } from 'node:http'
 import { Agent } from 'undici'
-import { CommandError, EXIT } from './exit-status.ts'
+import { NoAnswerError } from './exit-status.ts'
+import { decodeHeader, encodeHeader } from './header-text.ts'
+import { originOf } from './node-address.ts'
+import { noAnswer } from './wrong-endpoint.ts'
 
 /** Longer than any operation may take (Quorate-Timeout is at most 60 s). */
 const ANSWER_TIMEOUT_MS = 75_000
 const CONNECT_TIMEOUT_MS = 5_000
 
 export interface Answer {
+  readonly origin: string
   readonly status: number
-  /** By lower-case name; several of one name are joined as RFC 9110, 5.3 says. */
+  /** By lower-case name, decoded as UTF-8; several of one name are joined as RFC 9110, 5.3 says. */
   readonly headers: ReadonlyMap<string, string>
   readonly body: Buffer
 }
@@ -32,7 +37,7 @@ export class NodeClient {
     this.#agent = new Agent({ connect: { timeout: CONNECT_TIMEOUT_MS } })
   }
 
-  /** Throws a CommandError when no answer came. */
+  /** Throws a NoAnswerError when no answer came. */
   async ask(
     method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'PATCH' | 'DELETE',
     path: string,
@@ -49,13 +54,10 @@ export class NodeClient {
         headersTimeout: timeout,
         bodyTimeout: timeout,
       })
-      const headers = new Map<string, string>()
-      for (const [name, value] of Object.entries(response.headers)) {
-        if (value !== undefined) headers.set(name, Array.isArray(value) ? value.join(', ') : value)
-      }
-      return { status: response.statusCode, headers, body: Buffer.from(await response.body.arrayBuffer()) }
+      const body = Buffer.from(await response.body.arrayBuffer())
+      return { origin: this.origin, status: response.statusCode, headers: headerMap(response.headers), body }
     } catch (error) {
-      throw new CommandError(EXIT.failed, noAnswer(this.origin, error))
+      throw new NoAnswerError(this.origin, noAnswer(this.origin, error))
     }
   }
 
@@ -64,25 +66,12 @@ export class NodeClient {
   }
 }
 
-export function noAnswer(origin: string, error: unknown): string {
-  const code = error instanceof Error && 'code' in error ? String(error.code) : ''
-  if (code === 'ECONNREFUSED') {
-    return `no node serves at ${origin} (connection refused); is one running? "quorate dev" starts a cluster, --url names a node`
+export function headerMap(headers: IncomingHttpHeaders): Map<string, string> {
+  const map = new Map<string, string>()
+  for (const [name, value] of Object.entries(headers)) {
+    if (value !== undefined) map.set(name, decodeHeader(Array.isArray(value) ? value.join(', ') : value))
   }
-  return `no answer from ${origin}: ${error instanceof Error ? error.message : String(error)}${code ? ` (${code})` : ''}`
-}
-
-export function originOf(url: string): string {
-  const hasScheme = url.includes('://')
-  const parsed = URL.parse(hasScheme ? url : `http://${url}`)
-  // A word alone would be a host with port 80, where no node is.
-  if (parsed === null || (!hasScheme && !/:\d+(?:\/|$)/.test(url))) {
-    throw new CommandError(EXIT.usage, `"${url}" is not a URL; a node's looks like http://127.0.0.1:7480`)
-  }
-  if (parsed.protocol !== 'http:' && parsed.protocol !== 'https:') {
-    throw new CommandError(EXIT.usage, `"${url}" is not an http URL`)
-  }
-  return parsed.origin
+  return map
 }
 
 export function kvPath(bucket: string, key: string): string {
@@ -97,6 +86,6 @@ function queryText(query: Readonly<Record<string, string | number | undefined>>)
 
 function given(headers: Readonly<Record<string, string | undefined>>): Record<string, string> {
   const result: Record<string, string> = {}
-  for (const [name, value] of Object.entries(headers)) if (value !== undefined) result[name] = value
+  for (const [name, value] of Object.entries(headers)) if (value !== undefined) result[name] = encodeHeader(value)
   return result
 }

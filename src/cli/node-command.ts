@@ -1,7 +1,9 @@
 // What every command has in common that asks a node: --url, --json, one client, closed at the end.
 
 import type { Command } from 'commander'
-import type { CommandIo } from './command-io.ts'
+import { warn, type CommandIo } from './command-io.ts'
+import { CommandError, EXIT } from './exit-status.ts'
+import { originOf, splitAddresses, unusedParts } from './node-address.ts'
 import type { NodeClient } from './node-client.ts'
 
 export interface NodeFlags {
@@ -13,7 +15,7 @@ const URL_DEFAULT = 'http://127.0.0.1:7480'
 
 export function addNodeFlags(command: Command): Command {
   return command
-    .option('--url <url>', `the node to ask (default: QUORATE_URL, else ${URL_DEFAULT})`)
+    .option('--url <address>', `the node to ask: host, host:port or a URL (default: QUORATE_URL, else ${URL_DEFAULT})`)
     .option('--json', 'print JSON')
 }
 
@@ -26,10 +28,35 @@ export function urlOf(flags: NodeFlags, io: CommandIo): string {
   return flags.url ?? (io.env['QUORATE_URL'] || URL_DEFAULT)
 }
 
+/** The origins of the nodes that `--url` or QUORATE_URL lists. Warns about parts of a URL that are not used. */
+export function originsOf(flags: NodeFlags, io: CommandIo): string[] {
+  return splitAddresses(urlOf(flags, io)).map((address) => {
+    try {
+      const origin = originOf(address)
+      for (const part of unusedParts(address)) warn(io, `ignoring the ${part} in the URL of ${origin}`)
+      return origin
+    } catch (error) {
+      throw error instanceof CommandError
+        ? new CommandError(error.status, `${sourceOf(flags)}: ${error.message}`)
+        : error
+    }
+  })
+}
+
+function sourceOf(flags: NodeFlags): string {
+  return flags.url === undefined ? 'QUORATE_URL' : '--url'
+}
+
 export async function withNode<T>(flags: NodeFlags, io: CommandIo, use: (node: NodeClient) => Promise<T>): Promise<T> {
-  // The HTTP client takes longer to load than all the rest together, so only those wait for it who need it.
+  const [origin = '', ...others] = originsOf(flags, io)
+  if (others.length > 0)
+    throw new CommandError(
+      EXIT.usage,
+      `${sourceOf(flags)} lists ${others.length + 1} nodes, but this command asks one; give it one address`,
+    )
+  // The HTTP client takes longer to load than everything else, so it is loaded only when needed.
   const { NodeClient: Client } = await import('./node-client.ts')
-  const node = new Client(urlOf(flags, io))
+  const node = new Client(origin)
   try {
     return await use(node)
   } finally {

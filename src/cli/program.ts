@@ -2,16 +2,20 @@
 
 import { Command, CommanderError } from 'commander'
 import { COMMANDS, commandOf } from './catalogue.ts'
-import { printJson, processIo, say, styled, type CommandIo } from './command-io.ts'
+import { printJson, processIo, say, styled, warn, type CommandIo } from './command-io.ts'
+import { readCommandLine } from './command-line.ts'
 import { CommandError, EXIT } from './exit-status.ts'
 import { addNodeFlags } from './node-command.ts'
+import { escapeText } from './terminal-text.ts'
 import { packageVersion } from './version.ts'
 
 /** Runs one command line (without `node` and the script) to its end. Never throws; the result is the exit status. */
 export async function run(argv: readonly string[], io: CommandIo = processIo()): Promise<number> {
   try {
     const program = await assemble(argv, io)
-    await program.parseAsync([...argv], { from: 'user' })
+    const { words, warnings } = readCommandLine(program, argv)
+    for (const warning of warnings) warn(io, warning)
+    await program.parseAsync([...words], { from: 'user' })
     return EXIT.done
   } catch (error) {
     return await conclude(error, io)
@@ -30,16 +34,31 @@ async function assemble(argv: readonly string[], io: CommandIo): Promise<Command
       writeErr: (text) => void io.stderr.write(text),
       getOutHasColors: () => io.stdout.isTTY === true,
       getErrHasColors: () => io.stderr.isTTY === true,
-      outputError: (text, write) => write(styled(io.stderr, 'red', text)),
+      // Commander quotes the user's words as they are. Its own line breaks precede a suggestion and end the text.
+      outputError: (text) => sayError(io, text.trimEnd().split(/\n(?=\(Did you mean [^\n]*$)/)),
     })
   addNodeFlags(program)
   const chosen = commandOf(argv)
   for (const { name, summary, load } of COMMANDS) {
     const command = program.command(name).description(summary)
-    if (name === chosen) (await load()).register(command, io)
+    if (name !== chosen) continue
+    const { register } = await load()
+    register(command, io)
+    showUsageAfterError(command, 'quorate')
   }
   program.addHelpText('after', HELP_AFTER)
   return program
+}
+
+function showUsageAfterError(command: Command, parents: string): void {
+  const path = `${parents} ${command.name()}`
+  const node = command.options.some(({ long }) => long === '--url') ? '; --url host:port names the node' : ''
+  command.showHelpAfterError(`Usage: ${path} ${command.usage()}\n(add --help for the options${node})`)
+  for (const subcommand of command.commands) showUsageAfterError(subcommand, path)
+}
+
+function sayError(io: CommandIo, lines: readonly string[]): void {
+  for (const line of lines) say(io, styled(io.stderr, 'red', line))
 }
 
 const HELP_AFTER = `
@@ -58,17 +77,11 @@ async function conclude(error: unknown, io: CommandIo): Promise<number> {
   }
   if (error instanceof CommandError) {
     if (error.json !== undefined) await printJson(io, error.json)
-    if (error.message !== '') say(io, styled(io.stderr, 'red', error.message))
+    if (error.message !== '') sayError(io, error.message.split('\n'))
     return error.status
   }
-  say(
-    io,
-    styled(
-      io.stderr,
-      'red',
-      `quorate failed: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`,
-    ),
-  )
+  const { message, stack = message } = error instanceof Error ? error : new Error(String(error))
+  sayError(io, `quorate failed: ${stack.replace(message, () => escapeText(message))}`.split('\n'))
   return EXIT.failed
 }
 

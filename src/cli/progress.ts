@@ -1,6 +1,7 @@
 // Shows how far a long command has come: a bar on a terminal, a plain line every few seconds otherwise. Decides nothing.
 
-import type { CommandIo } from './command-io.ts'
+import { say, type CommandIo } from './command-io.ts'
+import { escapeText } from './terminal-text.ts'
 
 export interface Progress {
   /** `fraction` 0..1, or null when the end is not known; `text` is one short clause. */
@@ -27,7 +28,7 @@ export async function startProgress(io: CommandIo, quiet: boolean): Promise<Prog
   const due = every(BAR_INTERVAL_MS)
   return {
     update(fraction, text) {
-      if (due()) bar.update(fraction ?? 0, { text, percent: percentOf(fraction) })
+      if (due()) bar.update(fraction ?? 0, { text: escapeText(text), percent: percentOf(fraction) })
     },
     stop: () => bar.stop(),
   }
@@ -38,7 +39,7 @@ function plainLines(io: CommandIo): Progress {
   due()
   return {
     update(fraction, text) {
-      if (due()) io.stderr.write(`${percentOf(fraction)} ${text}\n`.trimStart())
+      if (due()) say(io, `${percentOf(fraction)} ${text}`.trimStart())
     },
     stop() {},
   }

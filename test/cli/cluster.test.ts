@@ -1,7 +1,7 @@
 // `quorate cluster` and its changes: what is asked of the node, and when waiting for a change ends.
 
 import { afterEach, expect, test } from 'vitest'
-import { type FakeNode, fakeNode, problem, type Reply, runCli } from './fake-node.ts'
+import { type FakeNode, fakeNode, problem, type Reply, runCli, saying } from './fake-node.ts'
 
 let node: FakeNode | null = null
 afterEach(async () => await node?.close())
@@ -13,7 +13,7 @@ const plan = {
   quorumsAtRisk: 0,
   away: [],
   needsForce: false,
-  members: [{ name: 'a', before: 8, after: 6 }],
+  members: ['a', 'b', 'c', 'd'].map((name) => ({ name, before: 8, after: 6 })),
 }
 const change = { step: 'gathering', joining: ['d'], leaving: [], waitingFor: ['d'] }
 const progress = (open: number, done: number): object => ({ open, done, keys: 10, bytes: 2048, leaving: 0 })
@@ -143,6 +143,91 @@ test('a plan names whom the quorums lack that it risks, and takes weights and zo
   ])
 })
 
+test('remove asks on a terminal before it drops a reachable member, and only warns elsewhere', async () => {
+  const members = [
+    { name: 'up', status: 'alive', reachableFrom: 'here' },
+    { name: 'far', status: 'unreachable', reachableFrom: 'others' },
+    { name: 'down', status: 'unreachable', reachableFrom: 'nowhere' },
+  ]
+  node = await fakeNode(({ method }) => ({ status: 200, body: method === 'GET' ? { members } : plan }))
+  for (const [words, terminal, stdin, expected] of [
+    [['up'], true, 'y\n', { status: 0, asked: true, warned: true, removed: true }],
+    [['up'], true, '\n', { status: 1, asked: true, warned: true, removed: false }],
+    [['up', '--force'], true, '', { status: 1, asked: true, warned: true, removed: false }],
+    [['far'], true, 'no\n', { status: 1, asked: true, warned: true, removed: false }],
+    [['up', '--yes'], true, '', { status: 0, asked: false, warned: true, removed: true }],
+    [['up'], false, '', { status: 0, asked: false, warned: true, removed: true }],
+    [['down'], true, '', { status: 0, asked: false, warned: false, removed: true }],
+  ] as const) {
+    const { status, stderr } = await runCli(['cluster', 'remove', ...words, '--url', node.url], { terminal, stdin })
+    const [asked, warned] = ['[y/N]', `quorate cluster leave ${words[0]}`].map((text) => stderr.includes(text))
+    expect({ status, asked, warned, removed: node.seen.at(-1)?.method === 'POST' }, words.join(' ')).toEqual(expected)
+  }
+})
+
+test('every change that leaves fewer members than the n of a bucket warns', async () => {
+  let left = 2
+  const buckets = [2, 5].map((n) => ({ name: `of-${n}`, n }))
+  node = await fakeNode(({ method, url }) => {
+    const members = Array.from({ length: 6 }, (_, i) => ({ name: `m${i}`, before: 8, after: i < left ? 8 : 0 }))
+    if (method !== 'GET') return { status: 200, body: { ...plan, replicationFactors: [2, 3, 5], members } }
+    return { status: 200, body: url === '/v1/buckets' ? { buckets } : { members: [] } }
+  })
+  const url = node.url
+  const stderrOf = async (line: string): Promise<string> =>
+    (await runCli(['cluster', ...line.split(' '), '--url', url])).stderr
+  for (const line of ['leave', 'remove m5', 'plan --leave m5', 'plan --remove m5 --json', 'set m0 --weight 2'])
+    expect(await stderrOf(line)).toContain(
+      'leaves 2 members, fewer than the n of bucket "of-5" (n=5), buckets with the default settings (n=3)',
+    )
+  left = 4
+  expect(await stderrOf('leave')).toContain('leaves 4 members, fewer than the n of bucket "of-5" (n=5): ')
+  left = 5
+  expect(await stderrOf('leave')).not.toContain('warning')
+})
+
+test('configuring a bucket with an n above the number of members warns', async () => {
+  const cluster = { members: [{ name: 'a' }, { name: 'b' }, { name: 'c' }], change: { leaving: ['c'] } }
+  node = await fakeNode(({ method, body }) => ({ status: 200, body: method === 'PUT' ? body : cluster }))
+  expect(await runCli(['bucket', 'b', 'n=3', '--url', node.url])).toMatchObject({
+    status: 0,
+    stderr: saying('2 members, fewer than the n of bucket "b" (n=3)'),
+  })
+  expect((await runCli(['bucket', 'b', 'n=2', '--url', node.url])).stderr).toBe('')
+})
+
+test('a member that is down cannot leave, and the error points to remove', async () => {
+  const gone = await fakeNode(() => ({ status: 200 }))
+  const members = [{ name: 'b', status: 'unreachable', clientAddress: gone.url.replace('http://', '') }]
+  node = await fakeNode(() => ({ status: 200, body: { members } }))
+  await gone.close()
+  const { status, stderr } = await runCli(['cluster', 'leave', 'b', '--url', node.url])
+  expect([status, stderr]).toEqual([1, expect.stringContaining('quorate cluster remove b')])
+})
+
+test('repair fails when no peer is reachable, and warns when some are not', async () => {
+  let statuses: readonly string[] = []
+  node = await fakeNode(({ url }) => ({
+    status: 200,
+    body:
+      url === '/v1/cluster'
+        ? { members: statuses.map((status, i) => ({ name: `m${i}`, status })) }
+        : { rounds: 1, failed: [] },
+  }))
+  for (const [given, status, message] of [
+    [['self', 'unreachable', 'unreachable'], 1, /no peer is reachable .*m1, m2/],
+    [['self', 'alive', 'unreachable'], 0, /warning: not compared with m2/],
+    [['self'], 0, /only member/],
+    [['self', 'alive'], 0, /^$/],
+  ] as const) {
+    statuses = given
+    expect(await runCli(['repair', '--url', node.url])).toMatchObject({
+      status,
+      stderr: saying(message),
+    })
+  }
+})
+
 test('a plan of nothing is a mistake, whoever is asked', async () => {
   const { status, stderr } = await runCli(['cluster', 'plan', '--json', '--url', 'http://127.0.0.1:1'])
   expect([status, stderr]).toEqual([2, expect.stringContaining('nothing to plan')])
@@ -157,6 +242,7 @@ test('a plan takes any number of newcomers, with their zones', async () => {
   const { stderr } = await runCli(['cluster', 'plan', '--join', 'd', '--url', node.url])
   await runCli(['cluster', 'plan', '--join', 'd=b', 'e', '--url', node.url])
   expect(stderr).toContain('needs --force')
+  expect(stderr).toContain('--join d has no effect: it is a member already')
   expect(seen).toMatchObject([
     { join: [{ name: 'd', zone: '' }] },
     {

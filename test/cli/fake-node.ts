@@ -1,7 +1,8 @@
-// A stand-in for a node's HTTP API, and a terminal that remembers: what the command line sends, prints and returns.
+// A fake of a node's HTTP API, and a way to run the command line that records what it prints and returns.
 
 import { createServer, type IncomingMessage } from 'node:http'
 import { PassThrough } from 'node:stream'
+import { expect } from 'vitest'
 import { run } from '../../src/cli/program.ts'
 
 export interface Seen {
@@ -23,7 +24,16 @@ export interface FakeNode {
   close(): Promise<void>
 }
 
-export async function fakeNode(answer: (request: Seen, count: number) => Reply): Promise<FakeNode> {
+/** Like a node, it adds a receipt to each successful answer on a key. */
+export function fakeNode(answer: (request: Seen, count: number) => Reply): Promise<FakeNode> {
+  return httpServer((request, count) => {
+    const reply = answer(request, count)
+    const hasReceipt = reply.status < 400 && /^\/v1\/kv\/[^/]+\//.test(request.url)
+    return hasReceipt ? { ...reply, headers: { 'quorate-receipt': 'n=3', ...reply.headers } } : reply
+  })
+}
+
+export async function httpServer(answer: (request: Seen, count: number) => Reply): Promise<FakeNode> {
   const seen: Seen[] = []
   const server = createServer((request, response) => {
     const chunks: Buffer[] = []
@@ -58,18 +68,34 @@ export interface Ran {
   readonly stderr: string
 }
 
+export interface RunOptions {
+  readonly env?: Readonly<Record<string, string>>
+  readonly stdin?: string
+  /** Whether the input stays open after `stdin`. */
+  readonly stdinStaysOpen?: boolean
+  /** Whether all three streams are terminals. */
+  readonly terminal?: boolean
+}
+
 export async function runCli(
   argv: readonly string[],
-  { env = {}, stdin = '' }: { env?: Readonly<Record<string, string>>; stdin?: string } = {},
+  { env = {}, stdin = '', stdinStaysOpen = false, terminal = false }: RunOptions = {},
 ): Promise<Ran> {
-  const output = { stdout: new PassThrough(), stderr: new PassThrough() }
-  const input = new PassThrough()
-  input.end(stdin)
+  const stream = (): PassThrough => Object.assign(new PassThrough(), { isTTY: terminal, getColorDepth: () => 1 })
+  const output = { stdout: stream(), stderr: stream() }
+  const input = stream()
+  if (stdinStaysOpen) input.write(stdin)
+  else input.end(stdin)
   const collected = { stdout: '', stderr: '' }
   output.stdout.on('data', (chunk: Buffer) => (collected.stdout += chunk.toString()))
   output.stderr.on('data', (chunk: Buffer) => (collected.stderr += chunk.toString()))
   const status = await run(argv, { env, stdin: input, ...output })
   return { status, ...collected }
+}
+
+/** A matcher for a field of `Ran`. */
+export function saying(text: string | RegExp): unknown {
+  return typeof text === 'string' ? expect.stringContaining(text) : expect.stringMatching(text)
 }
 
 export function problem(status: number, code: string, more: object = {}): Reply {

@@ -1,17 +1,24 @@
 // `quorate bucket`: lists buckets, shows one, or sets properties of one (`quorate bucket carts n=3 conflict=lww`).
 
 import type { Command } from 'commander'
+import { parseBoolean, parseDuration, unquote } from '../../config/units.ts'
 import { DEFAULT_BUCKET } from '../../core/membership/bucket-settings.ts'
-import { failure, jsonBody } from '../answers.ts'
-import { printJson, type CommandIo } from '../command-io.ts'
+import { expectJson, jsonBody } from '../answers.ts'
+import { printJson, say, warn, type CommandIo } from '../command-io.ts'
 import { printFacts, printTable, type Cell } from '../display.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
-import { textAt, view, viewsAt, type View } from '../json-view.ts'
+import { numberAt, textAt, viewsAt } from '../json-view.ts'
 import type { NodeClient } from '../node-client.ts'
 import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
+import { settingsOf, warnAboutBucket } from '../replica-shortage.ts'
+import { quote } from '../terminal-text.ts'
 
 const PROPERTIES = Object.keys(DEFAULT_BUCKET)
 const LISTED = ['n', 'r', 'w', 'sloppy', 'conflict', 'durability', 'ttlSeconds'] as const
+/** Subcommands in other tools. Here they are bucket names. */
+const VERBS = /^(list|ls|create|add|new|set|update|get|show|info|delete|del|rm|drop)$/
+const USAGE =
+  '"quorate bucket" lists buckets, "quorate bucket <bucket>" shows one, and "quorate bucket <bucket> n=3" creates or changes one'
 
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
@@ -19,7 +26,9 @@ export function register(command: Command, io: CommandIo): void {
     .argument('[property=value...]', `what to set: ${PROPERTIES.join(', ')}`)
     .action(async (bucket: string | undefined, pairs: readonly string[]) => {
       const { json = false } = nodeFlags(command)
-      const changes = parseChanges(pairs)
+      if (bucket !== undefined && VERBS.test(bucket) && pairs.some((pair) => !pair.includes('=')))
+        throw new CommandError(EXIT.usage, `"quorate bucket" has no command ${quote(bucket)}: ${USAGE}`)
+      const changes = parseChanges(pairs, io)
       await withNode(nodeFlags(command), io, async (node) => {
         if (bucket === undefined) return listBuckets(node, io, json)
         const path = `/v1/buckets/${encodeURIComponent(bucket)}`
@@ -30,33 +39,30 @@ export function register(command: Command, io: CommandIo): void {
                 headers: { 'content-type': 'application/json' },
                 body: JSON.stringify(changes),
               })
-        if (answer.status >= 400) throw failure(answer, json)
-        const body = jsonBody(answer)
-        if (json) return printJson(io, body)
-        await printFacts(
-          io,
-          [...view(body)].map(([name, value]) => [name, cell(value)]),
-        )
+        const settings = expectJson(answer, 'n', json)
+        if (json) await printJson(io, jsonBody(answer))
+        else
+          await printFacts(
+            io,
+            [...settings].map(([name, value]) => [name, cell(value)]),
+          )
+        if (pairs.length > 0) await warnAboutBucket(node, io, bucket, numberAt(settings, 'n') ?? 0)
+        if ((pairs.length === 0 && VERBS.test(bucket)) || PROPERTIES.some((name) => bucket.startsWith(`${name}=`)))
+          say(io, `these are the settings of a bucket named ${quote(bucket)}; ${USAGE}`)
       })
     })
 }
 
 async function listBuckets(node: NodeClient, io: CommandIo, json: boolean): Promise<void> {
   const answer = await node.ask('GET', '/v1/buckets')
-  if (answer.status !== 200) throw failure(answer, json)
-  const body = jsonBody(answer)
-  if (json) return printJson(io, body)
-  const buckets = Array.isArray(body) ? body.map(view) : viewsAt(view(body), 'buckets')
+  const buckets = viewsAt(expectJson(answer, 'buckets', json), 'buckets')
+  if (json) return printJson(io, jsonBody(answer))
   const rows = buckets.map((one) => {
     const settings = settingsOf(one)
     return [textAt(one, 'name') ?? textAt(one, 'bucket'), ...LISTED.map((name) => cell(settings.get(name)))]
   })
   await printTable(io, ['bucket', ...LISTED], rows)
-}
-
-/** Beside the name, or one level below. */
-function settingsOf(bucket: View): View {
-  return bucket.has('n') ? bucket : view(bucket.get('settings'))
+  if (rows.length === 0) say(io, 'no bucket is configured; buckets that use the default settings are not listed')
 }
 
 function cell(value: unknown): Cell {
@@ -66,17 +72,29 @@ function cell(value: unknown): Cell {
     : JSON.stringify(value)
 }
 
-/** Numbers, true, false and null mean themselves; everything else is text. The node judges the rest. */
-function parseChanges(pairs: readonly string[]): Record<string, unknown> {
+function parseChanges(pairs: readonly string[], io: CommandIo): Record<string, unknown> {
   const changes: Record<string, unknown> = {}
   for (const pair of pairs) {
-    const at = pair.indexOf('=')
-    const name = pair.slice(0, Math.max(at, 0))
-    if (!PROPERTIES.includes(name)) {
-      throw new CommandError(EXIT.usage, `"${pair}" is not property=value; properties are ${PROPERTIES.join(', ')}`)
+    const [, given = '', text = ''] = /^([^=]*)=(.*)$/s.exec(pair) ?? []
+    const plain = given.toLowerCase().replaceAll(/[-_ ]/g, '')
+    const name = plain === 'ttl' ? 'ttlSeconds' : PROPERTIES.find((known) => known.toLowerCase() === plain)
+    if (name === undefined) {
+      const problem = given === '' ? `${quote(pair)} is not property=value` : `there is no property ${quote(given)}`
+      throw new CommandError(EXIT.usage, `${problem}; the properties are ${PROPERTIES.join(', ')}`)
     }
-    const text = pair.slice(at + 1)
-    changes[name] = /^(true|false|null|-?\d+(\.\d+)?)$/.test(text) ? JSON.parse(text) : text
+    if (name in changes) warn(io, `${name} is given more than once; only the last value is used`)
+    changes[name] = parseProperty(name, unquote(text).toLowerCase())
   }
   return changes
+}
+
+/** Converts the spellings that it knows and passes on the rest, which the node then judges. */
+function parseProperty(name: string, text: string): unknown {
+  if (name === 'sloppy') return parseBoolean(text) ?? text
+  if (/^-?(\d+|\d*\.\d+)$/.test(text)) return Number(text)
+  if (name !== 'ttlSeconds') return text
+  if (text === 'none' || text === 'null') return null
+  const ms = parseDuration(text, 1000)
+  if (ms !== null) return ms / 1000
+  throw new CommandError(EXIT.usage, `ttlSeconds must be a duration such as 90s or 7d, or none (got ${quote(text)})`)
 }

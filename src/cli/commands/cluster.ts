@@ -1,27 +1,33 @@
 // `quorate cluster`: the members as one node sees them, and the changes of who is one: what they would come to, and making them.
 
 import type { Command } from 'commander'
-import { failure, jsonBody } from '../answers.ts'
-import { printJson, say, styled, type CommandIo } from '../command-io.ts'
-import { formatAge, printTable } from '../display.ts'
-import { CommandError, EXIT } from '../exit-status.ts'
+import { unquote } from '../../config/units.ts'
+import { expectJson, jsonBody } from '../answers.ts'
+import { printJson, say, warn, type CommandIo } from '../command-io.ts'
+import { confirm, isInteractive } from '../confirm.ts'
+import { formatAge, printTable, type Cell } from '../display.ts'
+import { CommandError, EXIT, NoAnswerError } from '../exit-status.ts'
 import { followChange } from '../follow-change.ts'
 import { numberAt, textAt, textsAt, view, type View, viewsAt } from '../json-view.ts'
+import { findMember, isReachable, unknownMember } from '../members.ts'
 import { addNodeFlags, nodeFlags, type NodeFlags, withNode } from '../node-command.ts'
+import type { NodeClient } from '../node-client.ts'
+import { warnAfterChange } from '../replica-shortage.ts'
+import { escapeText, quote } from '../terminal-text.ts'
 
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
   addNodeFlags(command.command('status', { isDefault: true }).description('show the members'))
     .option('--wait', WAIT)
     .action((_flags: unknown, status: Command) => showMembers(status, io))
-  addNodeFlags(command.command('plan').description('say what a change would move, and change nothing'))
-    .option('--join <name...>', 'nodes that would come; name=zone where one has a zone')
-    .option('--leave <name...>', 'members that would go')
-    .option('--remove <name...>', 'members that are gone for good')
-    .option('--replace <name=newcomer...>', 'members whose place a newcomer would take')
-    .option('--weigh <name=weight...>', 'members that would hold more, or less')
+  addNodeFlags(command.command('plan').description('show what a membership change would move, without making it'))
+    .option('--join <name...>', 'nodes that would join; write name=zone to give one a zone')
+    .option('--leave <name...>', 'members that would hand over their data and leave')
+    .option('--remove <name...>', 'dead members that would be removed')
+    .option('--replace <name=replacement...>', 'members that a new node would replace')
+    .option('--weigh <name=weight...>', 'members that would have another weight')
     .option('--zone <name=zone...>', 'members that would be in another zone')
-    .action((given: Partial<Record<Planned, readonly string[]>>, plan: Command) => {
+    .action(async (given: Partial<Record<Planned, readonly string[]>>, plan: Command) => {
       const { join = [], leave = [], remove = [], replace = [], weigh = [], zone = [] } = given
       if ([join, leave, remove, replace, weigh, zone].every((names) => names.length === 0))
         throw new CommandError(
@@ -32,7 +38,7 @@ export function register(command: Command, io: CommandIo): void {
       const zones = new Map(zone.map((pair) => halves('zone', pair)))
       const set = [...new Set([...weights.keys(), ...zones.keys()])].map((name) => ({
         name,
-        ...(weights.has(name) && { weight: Number(weights.get(name)) }),
+        ...(weights.has(name) && { weight: weightOf('weigh', weights.get(name) ?? '') }),
         ...(zones.has(name) && { zone: zones.get(name) }),
       }))
       const body = {
@@ -44,52 +50,67 @@ export function register(command: Command, io: CommandIo): void {
         replace: replace.map((pair) => halves('replace', pair)).map(([name, newcomer]) => ({ name, with: newcomer })),
         set,
       }
-      return change(plan, io, 'POST', '/v1/cluster/plan', body)
+      const members = viewsAt(await change(plan, io, 'POST', '/v1/cluster/plan', body), 'members')
+      for (const { name } of body.join) {
+        if (members.some((one) => textAt(one, 'name') === name && (numberAt(one, 'before') ?? 0) > 0))
+          warn(io, `--join ${name} has no effect: it is a member already`)
+      }
     })
   addNodeFlags(
-    command
-      .command('leave')
-      .description('the member, or else the node that is asked, hands over what it holds, and ends'),
+    command.command('leave').description('make a member (default: the node at --url) hand over its data and exit'),
   )
     .argument('[member]')
     .option('--wait', WAIT)
     .action(async (member: string | undefined, _flags: unknown, leave: Command) => {
       const flags = nodeFlags(leave)
       // Only a node itself can say that it leaves; any other one knows where it is.
-      if (member === undefined) return change(leave, io, 'POST', LEAVE, null)
-      const { url, isAsked } = await whereabouts(flags, io, member)
-      await change(leave, io, 'POST', LEAVE, { name: member }, { ...flags, url })
+      if (member === undefined) return void (await change(leave, io, 'POST', LEAVE, null))
+      const { url, isAsked, isDown } = await whereabouts(flags, io, member)
+      await change(leave, io, 'POST', LEAVE, { name: member }, { ...flags, url }).catch((error: unknown) => {
+        throw error instanceof NoAnswerError ? cannotLeave(member, isDown, error) : error
+      })
       // That it is silent says little: the others know whether it has left.
       if (isAwaited(leave)) await withNode(flags, io, (node) => followChange(node, io, isAsked))
     })
-  addNodeFlags(command.command('remove').description('give up a member that is gone for good'))
+  addNodeFlags(command.command('remove').description('drop a dead member, without a handover'))
     .argument('<member>')
-    .option('--force', 'also where most copies of something are gone with it')
+    .option('--force', 'even if a quorum of some partition is lost with it')
     .option('--wait', WAIT)
-    .action((member: string, { force = false }: { force?: boolean }, remove: Command) =>
-      change(remove, io, 'POST', `/v1/cluster/members/${encodeURIComponent(member)}/remove`, { force }),
-    )
-  addNodeFlags(command.command('replace').description('let a newcomer take over the place of a member, dead or alive'))
-    .argument('<member>')
-    .requiredOption('--with <name>', 'the newcomer; start it with --join, now or afterwards')
-    .option('--force', 'also where most copies of something are gone with the member')
-    .option('--wait', WAIT)
-    .action((member: string, given: { with: string; force?: boolean }, replace: Command) =>
-      change(replace, io, 'POST', `/v1/cluster/members/${encodeURIComponent(member)}/replace`, {
-        with: given.with,
-        force: given.force ?? false,
+    .option('-y, --yes', 'do not ask before removing a member that is still reachable')
+    .action((member: string, { force = false, yes = false }: { force?: boolean; yes?: boolean }, remove: Command) =>
+      withNode(nodeFlags(remove), io, async (node) => {
+        await confirmRemoval(node, io, member, yes, nodeFlags(remove).json ?? false)
+        await changeThrough(node, remove, io, 'POST', `/v1/cluster/members/${encodeURIComponent(member)}/remove`, {
+          force,
+        })
       }),
     )
+  addNodeFlags(
+    command.command('replace').description('let a new node take over the partitions of a member, dead or alive'),
+  )
+    .argument('<member>')
+    .requiredOption('--with <name>', 'the new node; start it with --join, before or after this command')
+    .option('--force', 'even if a quorum of some partition is lost with the member')
+    .option('--wait', WAIT)
+    .action(async (member: string, given: { with: string; force?: boolean }, replace: Command) => {
+      await change(replace, io, 'POST', `/v1/cluster/members/${encodeURIComponent(member)}/replace`, {
+        with: given.with,
+        force: given.force ?? false,
+      })
+    })
   addNodeFlags(command.command('set').description('change how much data a member holds, or its zone'))
     .argument('<member>')
     .option('--weight <number>', 'twice the weight, twice the data')
-    .option('--zone <name>', 'what fails together')
+    .option('--zone <name>', 'its failure domain, such as a rack; "" for none')
     .option('--wait', WAIT)
-    .action((member: string, { weight, zone }: { weight?: string; zone?: string }, set: Command) => {
+    .action(async (member: string, { weight, zone }: { weight?: string; zone?: string }, set: Command) => {
       if (weight === undefined && zone === undefined)
         throw new CommandError(EXIT.usage, 'nothing to set: --weight or --zone')
-      const body = { ...(weight !== undefined && { weight: Number(weight) }), ...(zone !== undefined && { zone }) }
-      return change(set, io, 'PATCH', `/v1/cluster/members/${encodeURIComponent(member)}`, body)
+      const body = {
+        ...(weight !== undefined && { weight: weightOf('weight', weight) }),
+        ...(zone !== undefined && { zone }),
+      }
+      await change(set, io, 'PATCH', `/v1/cluster/members/${encodeURIComponent(member)}`, body)
     })
 }
 
@@ -98,8 +119,33 @@ type Planned = 'join' | 'leave' | 'remove' | 'replace' | 'weigh' | 'zone'
 function halves(flag: string, pair: string): readonly [string, string] {
   const [name = '', value = '', more] = pair.split('=')
   if (name === '' || value === '' || more !== undefined)
-    throw new CommandError(EXIT.usage, `--${flag} ${pair}: not name=…`)
+    throw new CommandError(EXIT.usage, `--${flag} takes name=value (got ${quote(pair)})`)
   return [name, value]
+}
+
+/** The node checks the range. */
+function weightOf(flag: string, text: string): number {
+  const weight = Number(unquote(text) || Number.NaN)
+  if (Number.isFinite(weight)) return weight
+  throw new CommandError(EXIT.usage, `--${flag}: a weight is a number such as 2 or 0.5 (got ${quote(text)})`)
+}
+
+/** Removal skips the handover, so a member that still runs should leave instead. Throws if the user declines. */
+async function confirmRemoval(
+  node: NodeClient,
+  io: CommandIo,
+  name: string,
+  yes: boolean,
+  json: boolean,
+): Promise<void> {
+  const member = findMember(expectJson(await node.ask('GET', '/v1/cluster'), 'members', json), name)
+  if (member === undefined || !isReachable(member)) return
+  warn(
+    io,
+    `${name} is reachable, and "remove" drops its replicas without a handover; "quorate cluster leave ${name}" hands them over first`,
+  )
+  if (yes || !isInteractive(io) || (await confirm(io, `Remove ${name} anyway?`))) return
+  throw new CommandError(EXIT.failed, `${escapeText(name)} was not removed`)
 }
 
 async function showMembers(command: Command, io: CommandIo): Promise<void> {
@@ -107,18 +153,16 @@ async function showMembers(command: Command, io: CommandIo): Promise<void> {
   const json = flags.json ?? false
   await withNode(flags, io, async (node) => {
     const answer = await node.ask('GET', '/v1/cluster')
-    if (answer.status !== 200) throw failure(answer, json)
-    const body = jsonBody(answer)
+    const cluster = expectJson(answer, 'members', json)
     if (json) {
-      await printJson(io, body)
+      await printJson(io, jsonBody(answer))
       if (isAwaited(command)) await followChange(node, io, false)
       return
     }
-    const cluster = view(body)
     const members = viewsAt(cluster, 'members')
     const rows = members.map((member) => [
       textAt(member, 'name'),
-      coloured(io, textAt(member, 'status') ?? '?', textAt(member, 'reachableFrom') === 'others'),
+      coloured(textAt(member, 'status') ?? '?', textAt(member, 'reachableFrom') === 'others'),
       textAt(member, 'clientAddress'),
       textAt(member, 'peerAddress'),
       textAt(member, 'zone'),
@@ -156,34 +200,56 @@ async function whereabouts(
   flags: NodeFlags,
   io: CommandIo,
   name: string,
-): Promise<{ readonly url: string; readonly isAsked: boolean }> {
+): Promise<{ readonly url: string; readonly isAsked: boolean; readonly isDown: boolean }> {
   const answer = await withNode(flags, io, (node) => node.ask('GET', '/v1/cluster'))
-  if (answer.status !== 200) throw failure(answer, flags.json ?? false)
-  const member = viewsAt(view(jsonBody(answer)), 'members').find((one) => textAt(one, 'name') === name)
-  if (member === undefined) throw new CommandError(EXIT.notFound, `${name} is no member`)
+  const cluster = expectJson(answer, 'members', flags.json ?? false)
+  const member = findMember(cluster, name)
+  if (member === undefined) throw unknownMember(cluster, name)
   // Whoever is leaving already says that of itself; but nobody else was heard this very moment.
   const isAsked = textAt(member, 'status') === 'self' || numberAt(member, 'lastHeartbeatMs') === 0
-  return { url: `http://${textAt(member, 'clientAddress') ?? ''}`, isAsked }
+  return { url: `http://${textAt(member, 'clientAddress') ?? ''}`, isAsked, isDown: !isReachable(member) }
 }
 
-async function change(
+function cannotLeave(member: string, isDown: boolean, cause: NoAnswerError): CommandError {
+  const name = escapeText(member)
+  const advice = isDown
+    ? `the cluster cannot reach it either; start it again, or use "quorate cluster remove ${name}" if it is gone for good`
+    : 'run "quorate cluster leave" with a --url that reaches it from here'
+  return new CommandError(
+    EXIT.failed,
+    `${name} must hand over its data itself, but does not answer at ${cause.origin}: ${advice}`,
+  )
+}
+
+/** Makes or plans a change, prints what it moves, and returns that plan. */
+function change(
   command: Command,
   io: CommandIo,
   method: 'POST' | 'PATCH',
   path: string,
   body: unknown,
   flags: NodeFlags = nodeFlags(command),
-): Promise<void> {
-  const json = flags.json ?? false
-  await withNode(flags, io, async (node) => {
-    const sent = body === null ? {} : { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
-    const answer = await node.ask(method, path, sent)
-    if (answer.status !== 200) throw failure(answer, json)
-    const planned = jsonBody(answer)
-    if (json) await printJson(io, planned)
-    else await showPlan(io, view(planned))
-    if (isAwaited(command)) await followChange(node, io, path === LEAVE)
-  })
+): Promise<View> {
+  return withNode(flags, io, (node) => changeThrough(node, command, io, method, path, body))
+}
+
+async function changeThrough(
+  node: NodeClient,
+  command: Command,
+  io: CommandIo,
+  method: 'POST' | 'PATCH',
+  path: string,
+  body: unknown,
+): Promise<View> {
+  const { json = false } = nodeFlags(command)
+  const sent = body === null ? {} : { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
+  const answer = await node.ask(method, path, sent)
+  const plan = expectJson(answer, 'members', json)
+  if (json) await printJson(io, jsonBody(answer))
+  else await showPlan(io, plan)
+  await warnAfterChange(node, io, plan)
+  if (isAwaited(command)) await followChange(node, io, path === LEAVE)
+  return plan
 }
 
 async function showPlan(io: CommandIo, plan: View): Promise<void> {
@@ -206,7 +272,7 @@ function isAwaited(command: Command): boolean {
 }
 
 const LEAVE = '/v1/cluster/leave'
-const WAIT = 'until every member has what it is to hold, and show how far it is'
+const WAIT = 'wait until all data has moved, and show progress'
 
 const HEAD = ['name', 'status', 'clients', 'peers', 'zone', 'weight', 'partitions', 'heard', 'storage', 'version']
 
@@ -218,6 +284,6 @@ const COLOURS: Readonly<Record<string, 'red' | 'yellow'>> = {
 }
 
 /** `isElsewhere`: what keeps it away is the network between it and the node that was asked. */
-function coloured(io: CommandIo, status: string, isElsewhere: boolean): string {
-  return styled(io.stdout, COLOURS[status] ?? 'green', isElsewhere ? `${status} (others reach it)` : status)
+function coloured(status: string, isElsewhere: boolean): Cell {
+  return { text: isElsewhere ? `${status} (others reach it)` : status, style: COLOURS[status] ?? 'green' }
 }

@@ -1,14 +1,17 @@
 // `quorate get`: a value's bytes to standard output as they are stored; siblings as a list to choose from.
 
 import type { Command } from 'commander'
-import { failure, jsonBody } from '../answers.ts'
-import { print, printJson, say, type CommandIo } from '../command-io.ts'
+import { expectSuccess, jsonBody } from '../answers.ts'
+import { printJson, printValue, say, warn, type CommandIo } from '../command-io.ts'
 import { formatSize, printTable } from '../display.ts'
+import { context } from '../flag-values.ts'
+import { decodeHeader } from '../header-text.ts'
 import { listAt, textAt, view, viewsAt, type View } from '../json-view.ts'
 import { addKeyFlags, keyHeaders, keyQuery, type KeyFlags } from '../key-flags.ts'
 import { answerFacts, tellAnswer, valueFields } from '../key-report.ts'
 import { kvPath, type Answer } from '../node-client.ts'
 import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
+import { quote } from '../terminal-text.ts'
 
 interface GetFlags extends KeyFlags {
   readonly sibling?: string
@@ -18,28 +21,24 @@ export function register(command: Command, io: CommandIo): void {
   addKeyFlags(addNodeFlags(command))
     .argument('<bucket>')
     .argument('<key>')
-    .option('--context <context>', 'the answer must include this causal context')
+    .option('--context <context>', 'the answer must include this causal context', context)
     .option('--sibling <version>', 'one of several siblings')
     .action(async (bucket: string, key: string, flags: GetFlags) => {
       const { json = false } = nodeFlags(command)
+      if (flags.w !== undefined) warn(io, '--w has no effect on a read; --r sets the replicas that a read waits for')
       await withNode(nodeFlags(command), io, async (node) => {
         const query = { ...keyQuery(flags), sibling: flags.sibling }
         const answer = await node.ask('GET', kvPath(bucket, key), { query, headers: keyHeaders(flags) })
-        if (answer.status === 200) await showValue(io, answer, flags, json)
-        else if (answer.status === 300) await showSiblings(io, answer, flags, json)
-        else {
-          tellAnswer(io, answer, flags)
-          throw failure(answer, json)
-        }
+        if (answer.status >= 400) tellAnswer(io, answer, flags)
+        expectSuccess(answer, json)
+        await (answer.status === 300 ? showSiblings : showValue)(io, answer, flags, json)
       })
     })
 }
 
 async function showValue(io: CommandIo, answer: Answer, flags: GetFlags, json: boolean): Promise<void> {
   if (json) return printJson(io, { ...answerFacts(answer), ...valueFields(answer.body) })
-  await print(io, answer.body)
-  // The prompt, not the value, gets the line end that a terminal needs.
-  if (io.stdout.isTTY && answer.body.at(-1) !== 10) await print(io, '\n')
+  await printValue(io, answer.body)
   tellAnswer(io, answer, flags)
 }
 
@@ -49,7 +48,7 @@ async function showSiblings(io: CommandIo, answer: Answer, flags: GetFlags, json
   const siblings = viewsAt(body, 'siblings')
   const rows = siblings.map((one) => [
     textAt(one, 'version'),
-    textAt(one, 'contentType'),
+    decodeHeader(textAt(one, 'contentType') ?? ''),
     textAt(one, 'lastModified'),
     preview(one),
   ])
@@ -67,7 +66,7 @@ async function showSiblings(io: CommandIo, answer: Answer, flags: GetFlags, json
 function preview(sibling: View): string {
   const text = textAt(sibling, 'text')
   if (text !== null) {
-    const quoted = JSON.stringify(text)
+    const quoted = quote(text)
     return quoted.length > 60 ? `${quoted.slice(0, 59)}…` : quoted
   }
   const base64 = textAt(sibling, 'base64')

@@ -1,10 +1,10 @@
 // `quorate hints`: what a node keeps for others that were away.
 
 import type { Command } from 'commander'
-import { failure, jsonBody } from '../answers.ts'
+import { expectJson, jsonBody } from '../answers.ts'
 import { printJson, say, type CommandIo } from '../command-io.ts'
 import { formatAge, formatSize, printTable } from '../display.ts'
-import { flagAt, numberAt, textAt, view, viewsAt } from '../json-view.ts'
+import { flagAt, numberAt, textAt, viewsAt } from '../json-view.ts'
 import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
 
 export function register(command: Command, io: CommandIo): void {
@@ -12,10 +12,8 @@ export function register(command: Command, io: CommandIo): void {
     const { json = false } = nodeFlags(command)
     await withNode(nodeFlags(command), io, async (node) => {
       const answer = await node.ask('GET', '/v1/hints')
-      if (answer.status !== 200) throw failure(answer, json)
-      const body = jsonBody(answer)
-      if (json) return printJson(io, body)
-      const hints = view(body)
+      const hints = expectJson(answer, 'targets', json)
+      if (json) return printJson(io, jsonBody(answer))
       const rows = viewsAt(hints, 'targets').map((target) => [
         textAt(target, 'node'),
         numberAt(target, 'hints'),

@@ -2,23 +2,27 @@
 // Invariant: reads the file only as fast as the cluster takes it.
 
 import { randomBytes } from 'node:crypto'
-import { createReadStream, statSync } from 'node:fs'
-import type { Command } from 'commander'
+import { accessSync, constants, createReadStream, statSync } from 'node:fs'
+import type { Readable } from 'node:stream'
+import { InvalidArgumentError, type Command } from 'commander'
+import type { Level } from '../../core/membership/bucket-settings.ts'
 import type { BulkPut, PutResult } from '../bulk-put.ts'
-import { print, printJson, say, type CommandIo } from '../command-io.ts'
+import { print, printJson, say, warn, type CommandIo } from '../command-io.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
+import { unreadableFile } from '../file-errors.ts'
+import { integer, level, secondsUpTo, ttl } from '../flag-values.ts'
 import { toRecord, type ImportRecord, type KeyRule } from '../import-record.ts'
 import { type JsonItem, jsonItems } from '../json-items.ts'
-import { integer } from '../key-flags.ts'
-import { addNodeFlags, nodeFlags, urlOf } from '../node-command.ts'
+import { addNodeFlags, nodeFlags, originsOf } from '../node-command.ts'
 import { startProgress } from '../progress.ts'
+import { escapeText, quote } from '../terminal-text.ts'
 
 interface ImportFlags {
   readonly bucket: string
   readonly keyField?: string
   readonly keyTemplate?: string
   readonly concurrency: number
-  readonly w?: string
+  readonly w?: Level
   readonly ttl?: string
   readonly overwrite?: boolean
   readonly run?: string
@@ -30,18 +34,23 @@ interface ImportFlags {
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
     .argument('<file>', 'a JSON array, or JSON lines; "-": standard input')
-    .requiredOption('--bucket <bucket>', 'where to')
+    .requiredOption('--bucket <bucket>', 'the bucket to write to')
     .option(
       '--key-field <names>',
       'fields that make the key, joined by "/" (default: the item\'s "key", else its position)',
     )
     .option('--key-template <text>', 'the key with fields in braces, such as {country}/{name}')
     .option('--concurrency <count>', 'puts at a time', integer(1, 1024), 32)
-    .option('--w <count>', 'replicas that each put waits for')
-    .option('--ttl <seconds>', 'seconds until each value expires')
+    .option('-w, --w <count>', 'replicas that each put waits for: a number, one, quorum or all', level)
+    .option('--ttl <duration>', 'time until each value expires, such as 90s or 7d, or "none"; a number is seconds', ttl)
     .option('--overwrite', 'supersede what is stored (reads each key first)')
-    .option('--run <id>', 'go on with an interrupted run: what it stored is not written again')
-    .option('--retry-for <seconds>', 'how long a put is retried while its quorum is away', integer(0, 3600), 30)
+    .option('--run <id>', 'go on with an interrupted run: what it stored is not written again', runId)
+    .option(
+      '--retry-for <duration>',
+      'how long a put is retried while its quorum is away; a number is seconds',
+      secondsUpTo(3600),
+      30,
+    )
     .option('--failures-max <count>', 'stop after so many failed items', integer(1, 1_000_000_000), 100)
     .option('-q, --quiet', 'no progress')
     .addHelpText('after', '\n--url may name several nodes, separated by commas; the load is shared among them.')
@@ -49,19 +58,21 @@ export function register(command: Command, io: CommandIo): void {
       const { json = false } = nodeFlags(command)
       const { BulkPut } = await import('../bulk-put.ts')
       const headers: Record<string, string> = {}
-      if (flags.w !== undefined) headers['quorate-w'] = flags.w
+      if (flags.w !== undefined) headers['quorate-w'] = String(flags.w)
       if (flags.ttl !== undefined) headers['quorate-ttl'] = flags.ttl
       if (flags.overwrite) headers['quorate-context'] = 'latest'
+      const urls = originsOf(nodeFlags(command), io)
+      const rule = keyRule(flags, io)
       const source = open(file, io)
       const bulk = new BulkPut({
-        urls: urlOf(nodeFlags(command), io).split(','),
+        urls,
         bucket: flags.bucket,
         concurrency: flags.concurrency,
         headers,
         retryMs: flags.retryFor * 1000,
       })
       try {
-        const importing = new Import(source, bulk, keyRule(flags), flags, io)
+        const importing = new Import(source, bulk, rule, flags, io)
         await importing.run()
         await importing.conclude(json)
       } finally {
@@ -70,8 +81,14 @@ export function register(command: Command, io: CommandIo): void {
     })
 }
 
+/** A run id starts each item's idempotency key, which has at most 64 characters. */
+function runId(text: string): string {
+  if (/^[!-~]{0,62}$/.test(text.trimStart()) && !/[",\\]/.test(text)) return text
+  throw new InvalidArgumentError('Expected at most 62 ASCII characters, without spaces, quotes, commas or backslashes.')
+}
+
 interface Source {
-  readonly chunks: AsyncIterable<Uint8Array>
+  readonly chunks: Readable
   /** Null when the end is not known. */
   readonly bytes: number | null
 }
@@ -80,17 +97,20 @@ function open(file: string, io: CommandIo): Source {
   if (file === '-') return { chunks: io.stdin, bytes: null }
   try {
     const stat = statSync(file)
-    if (stat.isDirectory()) throw new Error(`${file} is a directory`)
+    if (stat.isDirectory()) throw new Error('it is a directory')
+    accessSync(file, constants.R_OK)
     return { chunks: createReadStream(file), bytes: stat.size }
   } catch (error) {
-    throw new CommandError(EXIT.usage, error instanceof Error ? error.message : String(error))
+    throw unreadableFile(file, error)
   }
 }
 
-function keyRule(flags: ImportFlags): KeyRule {
+function keyRule(flags: ImportFlags, io: CommandIo): KeyRule {
   if (flags.keyField !== undefined && flags.keyTemplate !== undefined) {
     throw new CommandError(EXIT.usage, 'give --key-field or --key-template, not both')
   }
+  if (flags.keyTemplate !== undefined && !/\{[^{}]+\}/.test(flags.keyTemplate))
+    warn(io, '--key-template has no {field}, so every item gets the same key')
   if (flags.keyTemplate !== undefined) return { type: 'template', template: flags.keyTemplate }
   return flags.keyField === undefined ? { type: 'own' } : { type: 'fields', fields: flags.keyField.split(',') }
 }
@@ -142,7 +162,9 @@ class Import {
         if (next === null || next.done === true || this.#counts.failed >= this.#flags.failuresMax) return
         const { item, index } = next.value
         const record = this.#read(item, index)
-        if (record !== null) this.#count(await this.#bulk.put(record, `${this.#run}-${index}`, worker), record.key)
+        if (record !== null) this.#count(await this.#bulk.put(record, `${this.#run}-${index}`, worker), record)
+        // Also ends the workers that wait for input.
+        if (this.#bulk.hasNoNode) return void this.#source.chunks.destroy()
         show()
       }
     }
@@ -173,14 +195,20 @@ class Import {
       perSecond,
     }
     if (json) await printJson(this.#io, { ...summary, failures: Object.fromEntries(this.#reasons) })
-    else {
+    if (this.#bulk.hasNoNode) throw new CommandError(EXIT.failed, this.#bulk.unusable.join('\n'))
+    for (const reason of this.#bulk.unusable) warn(this.#io, reason)
+    if (!json) {
       const rate = `in ${seconds.toFixed(1)} s (${perSecond}/s)`
       const detail = `${created} new, ${stored - created} known, ${withSiblings} with siblings, ${retries} retries, ${failed} failed`
-      await print(this.#io, `${stored} of ${items} items imported into ${this.#flags.bucket} ${rate}: ${detail}\n`)
+      await print(
+        this.#io,
+        `${stored} of ${items} items imported into ${escapeText(this.#flags.bucket)} ${rate}: ${detail}\n`,
+      )
     }
     if (failed === 0 && this.#broken === null) return
     for (const [reason, count] of [...this.#reasons].slice(0, 10)) say(this.#io, `  ${count} × ${reason}`)
     if (this.#broken !== null) say(this.#io, `  the input is broken: ${this.#broken}`)
+    if (failed >= this.#flags.failuresMax) say(this.#io, `  stopped at --failures-max ${this.#flags.failuresMax}`)
     throw new CommandError(
       EXIT.failed,
       `import incomplete; run it again with --run ${this.#run}: what is stored is not written twice`,
@@ -195,7 +223,7 @@ class Import {
   }
 
   async *#counted(): AsyncGenerator<Uint8Array> {
-    for await (const chunk of this.#source.chunks) {
+    for await (const chunk of this.#source.chunks as AsyncIterable<Uint8Array>) {
       yield chunk
       this.#bytesRead += chunk.byteLength
     }
@@ -212,7 +240,7 @@ class Import {
     }
   }
 
-  #count(result: PutResult, what: string): void {
+  #count(result: PutResult, what: string | ImportRecord): void {
     this.#counts.retries += result.retries
     if (result.type === 'stored') {
       this.#counts.stored++
@@ -224,6 +252,7 @@ class Import {
     const known = this.#reasons.get(result.reason)
     // Reasons that name a key would grow without end.
     if (known !== undefined || this.#reasons.size < 100) this.#reasons.set(result.reason, (known ?? 0) + 1)
-    if (this.#counts.failed <= 3) say(this.#io, `${what}: ${result.reason}`)
+    if (this.#counts.failed > 3 || this.#bulk.hasNoNode) return
+    say(this.#io, `${typeof what === 'string' ? what : `key ${quote(what.key)}`}: ${result.reason}`)
   }
 }

@@ -1,16 +1,19 @@
 // `quorate keys`: the keys of a bucket, page after page, one a line. Holds one page at a time.
 
 import type { Command } from 'commander'
-import { failure, jsonBody } from '../answers.ts'
-import { print, say, type CommandIo } from '../command-io.ts'
-import { flagAt, textAt, textsAt, view } from '../json-view.ts'
-import { integer } from '../key-flags.ts'
+import { expectJson } from '../answers.ts'
+import { print, say, warn, type CommandIo } from '../command-io.ts'
+import { CommandError, EXIT } from '../exit-status.ts'
+import { integer } from '../flag-values.ts'
+import { flagAt, textAt, textsAt } from '../json-view.ts'
 import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
+import { quote, quoteIfNeeded } from '../terminal-text.ts'
 
 interface KeysFlags {
   readonly prefix?: string
   readonly limit?: number
   readonly cursor?: string
+  readonly null?: boolean
   readonly quiet?: boolean
 }
 
@@ -22,28 +25,35 @@ export function register(command: Command, io: CommandIo): void {
     .option('--prefix <text>', 'only keys that begin with this')
     .option('--limit <count>', 'stop after so many keys', integer(1, Number.MAX_SAFE_INTEGER))
     .option('--cursor <cursor>', 'go on where an earlier listing stopped')
-    .option('-q, --quiet', 'say nothing about the listing on standard error')
+    .option('--null', 'end each key with a NUL byte instead of a line end, for xargs -0')
+    .option('-q, --quiet', 'do not print the count and cursor to stderr')
     .action(async (bucket: string, flags: KeysFlags) => {
       const { json = false } = nodeFlags(command)
+      if (json && flags.null) throw new CommandError(EXIT.usage, 'give --json or --null, not both')
+      const terminator = json || io.stdout.isTTY ? null : flags.null ? '\0' : '\n'
       const path = `/v1/kv/${encodeURIComponent(bucket)}`
       await withNode(nodeFlags(command), io, async (node) => {
         let cursor = flags.cursor
         let left = flags.limit ?? Number.POSITIVE_INFINITY
         let count = 0
+        let hasWarned = false
         for (;;) {
           const query = { prefix: flags.prefix, limit: Math.min(left, PAGE_KEYS_MAX), cursor }
           const answer = await node.ask('GET', path, { query })
-          if (answer.status !== 200) {
-            if (cursor !== undefined && !flags.quiet) say(io, `${count} keys so far; go on with --cursor ${cursor}`)
-            throw failure(answer, json)
-          }
-          const page = view(jsonBody(answer))
+          if (answer.status !== 200 && count > 0 && !flags.quiet)
+            say(io, `${count} keys so far; go on with --cursor ${cursor ?? ''}`)
+          const page = expectJson(answer, 'keys', json)
           const keys = textsAt(page, 'keys')
           const more = flagAt(page, 'more')
           cursor = textAt(page, 'cursor') ?? undefined
-          // JSON lists keys as JSON lines do, so that a listing of any length needs no more memory than a page.
-          if (keys.length > 0)
-            await print(io, keys.map((key) => (json ? `${JSON.stringify({ key })}\n` : `${key}\n`)).join(''))
+          if (!hasWarned && terminator !== null && keys.some((key) => key.includes(terminator))) {
+            warn(
+              io,
+              `keys that contain ${quote(terminator)} are printed as JSON strings; --json prints every key exactly`,
+            )
+            hasWarned = true
+          }
+          if (keys.length > 0) await print(io, keys.map((key) => formatKey(key, json, terminator)).join(''))
           count += keys.length
           left -= keys.length
           if (!more || left <= 0) {
@@ -54,4 +64,13 @@ export function register(command: Command, io: CommandIo): void {
         }
       })
     })
+}
+
+/**
+ * `terminator` ends each key for a program that reads a pipe; it is null for a terminal and for JSON. A key that contains the terminator
+ * is quoted, because the program would otherwise read it as two other keys. JSON is one line per key, so a listing can have any length.
+ */
+function formatKey(key: string, json: boolean, terminator: string | null): string {
+  if (terminator !== null) return (key.includes(terminator) ? quote(key) : key) + terminator
+  return `${json ? JSON.stringify({ key }) : quoteIfNeeded(key)}\n`
 }

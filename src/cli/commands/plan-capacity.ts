@@ -27,7 +27,7 @@ export function register(command: Command, io: CommandIo): void {
       if (json) await printJson(io, { question, plan, loss, alternatives })
       else {
         const usual = usualOptions(flags)
-        if (usual !== '') say(io, `Taken as usual for ${flags.useCase}: ${usual}\n`)
+        if (usual !== '') for (const line of [`Taken as usual for ${flags.useCase}: ${usual}`, '']) say(io, line)
         await printPlan(io, question, plan, loss, alternatives)
       }
       const shortcoming = shortcomingOf(question, plan)

@@ -2,14 +2,17 @@
 
 import { readFileSync } from 'node:fs'
 import { extname } from 'node:path'
-import type { Command } from 'commander'
-import { failure, jsonBody } from '../answers.ts'
-import { print, printJson, readAll, type CommandIo } from '../command-io.ts'
+import { InvalidArgumentError, type Command } from 'commander'
+import { expectSuccess, jsonBody } from '../answers.ts'
+import { printJson, printValue, readAll, warn, type CommandIo } from '../command-io.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
+import { unreadableFile } from '../file-errors.ts'
+import { context, entityTag, headerText, ttl } from '../flag-values.ts'
 import { addKeyFlags, keyHeaders, keyQuery, type KeyFlags } from '../key-flags.ts'
-import { answerFacts, tellAnswer, valueFields } from '../key-report.ts'
+import { answerFacts, tellWrite, valueFields } from '../key-report.ts'
 import { kvPath } from '../node-client.ts'
 import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
+import { quote } from '../terminal-text.ts'
 
 interface PutFlags extends KeyFlags {
   readonly file?: string
@@ -19,8 +22,10 @@ interface PutFlags extends KeyFlags {
   readonly ifMatch?: string
   readonly create?: boolean
   readonly return?: boolean
-  readonly meta?: Readonly<Record<string, string>>
+  readonly meta?: readonly MetaEntry[]
 }
+
+type MetaEntry = readonly [name: string, value: string]
 
 const TEXT = 'text/plain; charset=utf-8'
 const BINARY = 'application/octet-stream'
@@ -44,17 +49,17 @@ export function register(command: Command, io: CommandIo): void {
     .argument('<key>')
     .argument('[value]', 'the value as text; "-" or nothing: standard input')
     .option('--file <path>', 'take the value from a file')
-    .option('--content-type <type>', "the value's media type")
-    .option('--context <context>', 'the causal context that this write supersedes, or "latest"')
-    .option('--ttl <seconds>', 'seconds until it expires')
-    .option('--idempotency-key <key>', 'sent again under this key it is the same write')
-    .option('--if-match <etag>', 'write only if this is what is stored')
+    .option('--content-type <type>', "the value's media type", headerText)
+    .option('--context <context>', 'the causal context that this write supersedes, or "latest"', context)
+    .option('--ttl <duration>', 'time until it expires, such as 90s or 7d, or "none"; a number is seconds', ttl)
+    .option('--idempotency-key <key>', 'sent again under this key it is the same write', headerText)
+    .option('--if-match <etag>', 'write only if this is what is stored', entityTag)
     .option('--create', 'write only if nothing is stored')
     .option('--return', 'print what is stored afterwards')
     .option('--meta <name=value>', 'metadata to keep with the value (repeatable)', collectMeta)
     .action(async (bucket: string, key: string, argument: string | undefined, flags: PutFlags) => {
       const { json = false } = nodeFlags(command)
-      const { bytes, contentType } = await valueOf(argument, flags, io)
+      const { bytes, contentType } = await valueOf(bucket, key, argument, flags, io)
       await withNode(nodeFlags(command), io, async (node) => {
         const answer = await node.ask('PUT', kvPath(bucket, key), {
           query: keyQuery(flags),
@@ -66,15 +71,13 @@ export function register(command: Command, io: CommandIo): void {
             'if-match': flags.ifMatch,
             'if-none-match': flags.create ? '*' : undefined,
             prefer: flags.return ? 'return=representation' : undefined,
-            ...Object.fromEntries(
-              Object.entries(flags.meta ?? {}).map(([name, text]) => [`quorate-meta-${name}`, text]),
-            ),
+            ...metaHeaders(flags.meta ?? [], io),
           },
           body: bytes,
         })
-        if (!json) tellAnswer(io, answer, flags)
-        if (answer.status >= 400) throw failure(answer, json)
-        if (!json) return answer.body.length > 0 ? print(io, answer.body) : undefined
+        tellWrite(io, answer, flags, json)
+        expectSuccess(answer, json)
+        if (!json) return answer.body.length > 0 ? printValue(io, answer.body) : undefined
         const stored = answer.status === 300 ? jsonBody(answer) : valueFields(answer.body)
         await printJson(io, { ...answerFacts(answer), ...(answer.body.length > 0 ? { stored } : {}) })
       })
@@ -82,6 +85,8 @@ export function register(command: Command, io: CommandIo): void {
 }
 
 async function valueOf(
+  bucket: string,
+  key: string,
   argument: string | undefined,
   flags: PutFlags,
   io: CommandIo,
@@ -95,7 +100,10 @@ async function valueOf(
     return { bytes: Buffer.from(argument), contentType: flags.contentType ?? TEXT }
   }
   if (io.stdin.isTTY && argument === undefined) {
-    throw new CommandError(EXIT.usage, 'no value: give it as an argument, with --file, or on standard input')
+    throw new CommandError(
+      EXIT.usage,
+      `no value for key ${quote(key)} in bucket ${quote(bucket)}: use "quorate put <bucket> <key> <value>", --file, or standard input`,
+    )
   }
   return { bytes: await readAll(io.stdin), contentType: flags.contentType ?? BINARY }
 }
@@ -104,14 +112,24 @@ function readFile(path: string): Buffer {
   try {
     return readFileSync(path)
   } catch (error) {
-    throw new CommandError(EXIT.usage, `--file: ${error instanceof Error ? error.message : String(error)}`)
+    throw unreadableFile(path, error)
   }
 }
 
-function collectMeta(text: string, before: Record<string, string> | undefined): Record<string, string> {
-  const at = text.indexOf('=')
-  const name = text.slice(0, at)
-  if (at < 1 || !/^[A-Za-z0-9_-]+$/.test(name))
-    throw new CommandError(EXIT.usage, `--meta: "${text}" is not name=value`)
-  return { ...before, [name]: text.slice(at + 1) }
+function collectMeta(text: string, before: readonly MetaEntry[] = []): MetaEntry[] {
+  const [, name, value = ''] = /^([\w-]+)=(.*)$/s.exec(text) ?? []
+  if (name === undefined)
+    throw new InvalidArgumentError('Expected name=value, with a name of ASCII letters, digits, "-" and "_".')
+  return [...before, [name.toLowerCase(), headerText(value)]]
+}
+
+function metaHeaders(entries: readonly MetaEntry[], io: CommandIo): Record<string, string> {
+  const headers = new Map<string, string>()
+  for (const [name, value] of entries) {
+    const header = `quorate-meta-${name}`
+    if (headers.has(header)) warn(io, `--meta ${name} is given more than once; only the last value is stored`)
+    if (/^[ \t]|[ \t]$/.test(value)) warn(io, `--meta ${name}: HTTP drops the white space around the value`)
+    headers.set(header, value)
+  }
+  return Object.fromEntries(headers)
 }

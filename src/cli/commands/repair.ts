@@ -1,13 +1,15 @@
-// `quorate repair`: has a node compare its partitions with every reachable replica now; `--status` only looks. Fails when the round
-// that it asked for did, whatever went wrong before.
+// `quorate repair`: makes a node run anti-entropy with every reachable member now; `--status` only reports. Fails if that round
+// failed or no other member was reachable, but not because of earlier rounds.
 
 import type { Command } from 'commander'
-import { failure, jsonBody } from '../answers.ts'
-import { printJson, say, type CommandIo } from '../command-io.ts'
+import { expectJson, jsonBody, lookUp } from '../answers.ts'
+import { printJson, say, warn, type CommandIo } from '../command-io.ts'
 import { formatAge, formatSize, printFacts, printTable } from '../display.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
-import { flagAt, numberAt, textAt, textsAt, view, viewsAt, type View } from '../json-view.ts'
+import { flagAt, numberAt, textAt, textsAt, viewsAt, type View } from '../json-view.ts'
+import { isConnected } from '../members.ts'
 import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
+import { escapeText } from '../terminal-text.ts'
 
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
@@ -15,16 +17,32 @@ export function register(command: Command, io: CommandIo): void {
     .action(async (options: { readonly status?: boolean }) => {
       const { json = false } = nodeFlags(command)
       await withNode(nodeFlags(command), io, async (node) => {
+        // The answer to a repair does not list the members that the round skipped.
+        const cluster = options.status ? null : await lookUp(node, '/v1/cluster', 'members')
         const answer = await node.ask(options.status ? 'GET' : 'POST', '/v1/repair', { timeoutMs: 0 })
-        if (answer.status >= 400) throw failure(answer, json)
-        const body = jsonBody(answer)
-        if (json) await printJson(io, body)
-        else await showRepair(io, view(body))
-        // Only what was asked for now: older failures are told, and are no failure of this command.
-        const failed = textsAt(view(body), 'failed')
-        if (failed.length > 0) throw new CommandError(EXIT.failed, `this round failed with ${failed.join('; ')}`)
+        const repair = expectJson(answer, 'rounds', json)
+        if (json) await printJson(io, jsonBody(answer))
+        else await showRepair(io, repair)
+        if (cluster !== null) reportSkipped(io, node.origin, viewsAt(cluster, 'members'))
+        const failed = textsAt(repair, 'failed')
+        if (failed.length > 0)
+          throw new CommandError(EXIT.failed, `this round failed with ${escapeText(failed.join('; '))}`)
       })
     })
+}
+
+/** Throws if the node has peers and reaches none of them. */
+function reportSkipped(io: CommandIo, origin: string, members: readonly View[]): void {
+  if (members.length === 1) return say(io, 'this node is the only member, so it has no peer to compare replicas with')
+  const skipped = members.filter((member) => !isConnected(member)).map((member) => textAt(member, 'name') ?? '?')
+  if (skipped.length === 0) return
+  const names = escapeText(skipped.join(', '))
+  if (skipped.length < members.length - 1)
+    return warn(io, `not compared with ${names} (unreachable from this node); repair again once all members are back`)
+  throw new CommandError(
+    EXIT.failed,
+    `nothing was repaired: no peer is reachable from ${origin} (unreachable: ${names}); start them or check the network between the peer ports, then repair again`,
+  )
 }
 
 async function showRepair(io: CommandIo, repair: View): Promise<void> {

@@ -1,11 +1,11 @@
 // `quorate ring`: how the ring is shared among the members; with a key, which members hold it and in which order.
 
 import type { Command } from 'commander'
-import { failure, jsonBody } from '../answers.ts'
+import { expectJson, jsonBody } from '../answers.ts'
 import { printJson, say, type CommandIo } from '../command-io.ts'
 import { printFacts, printTable } from '../display.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
-import { numberAt, textAt, textsAt, view, viewsAt, type View } from '../json-view.ts'
+import { numberAt, textAt, textsAt, viewsAt, type View } from '../json-view.ts'
 import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
 
 export function register(command: Command, io: CommandIo): void {
@@ -17,10 +17,9 @@ export function register(command: Command, io: CommandIo): void {
       const path = first === undefined ? '/v1/ring' : keyPath(first, second)
       await withNode(nodeFlags(command), io, async (node) => {
         const answer = await node.ask('GET', path)
-        if (answer.status !== 200) throw failure(answer, json)
-        const body = jsonBody(answer)
-        if (json) return printJson(io, body)
-        await (first === undefined ? showRing(io, view(body)) : showKey(io, view(body)))
+        const body = expectJson(answer, first === undefined ? 'partitions' : 'preferenceList', json)
+        if (json) return printJson(io, jsonBody(answer))
+        await (first === undefined ? showRing(io, body) : showKey(io, body))
       })
     })
 }
@@ -29,7 +28,11 @@ function keyPath(first: string, second: string | undefined): string {
   const slash = first.indexOf('/')
   const bucket = second === undefined && slash > 0 ? first.slice(0, slash) : first
   const key = second ?? (slash > 0 ? first.slice(slash + 1) : '')
-  if (key === '') throw new CommandError(EXIT.usage, 'which key? quorate ring <bucket> <key>')
+  if (key === '')
+    throw new CommandError(
+      EXIT.usage,
+      'the key is missing: use "quorate ring <bucket> <key>", or "quorate ring" for the whole ring',
+    )
   return `/v1/ring/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`
 }
 

@@ -1,0 +1,19 @@
+// Converts between text and HTTP header values. A header value is bytes, which Node represents as Latin-1 characters; the command
+// line sends and reads those bytes as UTF-8, as curl does.
+
+import { isUtf8 } from 'node:buffer'
+
+/** Whether a header can carry `text`: it has no ASCII control character other than tab (RFC 9110, section 5.5). */
+export function isHeaderText(text: string): boolean {
+  return !/[^\t\x20-\x7e\x80-\uffff]/.test(text)
+}
+
+export function encodeHeader(text: string): string {
+  return Buffer.from(text, 'utf8').toString('latin1')
+}
+
+/** Bytes that are not valid UTF-8 are read as Latin-1. */
+export function decodeHeader(value: string): string {
+  const bytes = Buffer.from(value, 'latin1')
+  return isUtf8(bytes) ? bytes.toString('utf8') : value
+}

@@ -1,0 +1,72 @@
+// Explains why an address does not lead to the client port of a node: nothing answers there, or something else does.
+
+import { textAt, view } from './json-view.ts'
+import type { Answer } from './node-client.ts'
+import { escapeText, quote } from './terminal-text.ts'
+
+const EXCERPT_LENGTH_MAX = 100
+const CHECK_URL = 'check --url or QUORATE_URL'
+const GATEWAY_STATUSES = [502, 503, 504]
+
+/** For an error of the HTTP client. */
+export function noAnswer(origin: string, error: unknown): string {
+  const code = codeOf(error)
+  const { hostname, protocol } = new URL(origin)
+  if (code === 'ECONNREFUSED')
+    return `no node serves at ${origin} (connection refused); is one running? "quorate dev" starts a cluster, --url names a node`
+  if (code === 'ENOTFOUND' || code === 'EAI_AGAIN')
+    return `cannot reach ${origin}: the host name ${hostname} does not resolve (${code}); ${CHECK_URL}`
+  if (isNotHttp(error)) return `${origin} is not a Quorate node: it does not answer in HTTP; ${CHECK_URL}`
+  if (protocol === 'https:' && isNotTls(code))
+    return `${origin} does not speak TLS; a node serves plain HTTP, so use ${origin.replace('https:', 'http:')}`
+  const message = escapeText(error instanceof Error ? error.message : String(error))
+  const advice = isLasting(error) ? `; ${CHECK_URL}` : ''
+  return `no answer from ${origin}: ${message}${code === '' ? '' : ` (${code})`}${advice}`
+}
+
+/** Whether the error says that the address is wrong or its node is down, as opposed to one request having failed. */
+export function isLasting(error: unknown): boolean {
+  const code = codeOf(error)
+  const unreachable =
+    /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|EADDRNOTAVAIL|UND_ERR_CONNECT_TIMEOUT)$|CERT/
+  return unreachable.test(code) || isNotTls(code) || isNotHttp(error)
+}
+
+/** Whether a node made this answer to a request on a key: it has a Quorate header, or is one of a node's errors. */
+export function isFromNode(answer: Answer): boolean {
+  if ([...answer.headers.keys()].some((name) => name.startsWith('quorate-'))) return true
+  try {
+    return textAt(view(JSON.parse(answer.body.toString('utf8'))), 'type')?.startsWith('urn:quorate:error:') === true
+  } catch {
+    return false
+  }
+}
+
+/** For an HTTP answer that no node's client port made. */
+export function foreignAnswer({ origin, status, headers, body }: Answer): string {
+  if (status === 426 && headers.get('upgrade')?.toLowerCase() === 'quorate') {
+    const url = new URL(origin)
+    url.port = String(Number(url.port) - 1)
+    return `${origin} is the peer port of a Quorate node, which only other nodes use; give --url its client port (usually ${url.origin})`
+  }
+  const location = headers.get('location')
+  const text =
+    location === undefined ? body.toString('utf8', 0, 4 * EXCERPT_LENGTH_MAX).trim() : `Location: ${location}`
+  const excerpt = text.length > EXCERPT_LENGTH_MAX ? `${text.slice(0, EXCERPT_LENGTH_MAX)}…` : text
+  const answered = `answered ${status}${excerpt === '' ? '' : ` ${quote(excerpt)}`}`
+  return GATEWAY_STATUSES.includes(status)
+    ? `${origin} ${answered}, which is not a Quorate node's answer; if it is a proxy, check the nodes behind it`
+    : `${origin} is not a Quorate node: it ${answered}; ${CHECK_URL}`
+}
+
+function codeOf(error: unknown): string {
+  return error instanceof Error && 'code' in error && typeof error.code === 'string' ? error.code : ''
+}
+
+function isNotHttp(error: unknown): boolean {
+  return error instanceof Error && error.name === 'HTTPParserError'
+}
+
+function isNotTls(code: string): boolean {
+  return /^(EPROTO|ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG))$/.test(code)
+}
