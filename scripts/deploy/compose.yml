@@ -1,9 +1,9 @@
-# Three nodes on one machine, for trying things and for what one machine may hold: they share its disk and its fate.
+# Three nodes on one machine, for trying Quorate out. They share a disk and fail together.
 #
 #   docker compose -p quorate -f scripts/deploy/compose.yml up -d --build --wait
 #   curl -i -X PUT http://127.0.0.1:7480/v1/kv/greetings/hello -d 'good day'
 #
-# Stopped, or killed, each comes back with its volume. Prometheus and Grafana: monitoring/monitoring.yml.
+# A node that is stopped or killed keeps its data in its volume. Prometheus and Grafana: monitoring/monitoring.yml.
 
 x-node: &node
   image: ${QUORATE_IMAGE:-quorate:0.1.0}
@@ -11,7 +11,7 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
   restart: unless-stopped
-  # Longer than a node takes to finish what is under way.
+  # Longer than a node takes to drain.
   stop_grace_period: 30s
   networks:
     quorate:
@@ -22,19 +22,19 @@ x-node: &node
   deploy:
     resources:
       limits:
-        # Above QUORATE_MEMORY_BYTES_MAX: there a node refuses writes, here the kernel kills it.
+        # Above QUORATE_MEMORY_BYTES_MAX, so that a node refuses writes before the kernel kills it.
         memory: ${QUORATE_MEMORY_LIMIT:-1536M}
 
-x-settings: &settings # The name of all of them; asked for again and again.
+x-settings: &settings # tasks.quorate resolves to all nodes, and is looked up repeatedly.
   QUORATE_JOIN: tasks.quorate
   QUORATE_SECRET: ${QUORATE_SECRET:-}
   QUORATE_MEMORY_BYTES_MAX: ${QUORATE_MEMORY_BYTES_MAX:-1GiB}
 
-# These three found the cluster. Whoever is added later joins it, and must not have QUORATE_EXPECT: beside two like him he would found another.
+# These three form the cluster. A node that is added later must not have QUORATE_EXPECT: three such nodes could form a second cluster.
 services:
   node-0:
     <<: *node
-    # Once, for all of them.
+    # Builds the image for all three.
     build: ../..
     environment: { <<: *settings, QUORATE_NAME: node-0, QUORATE_EXPECT: 3 }
     volumes: [node-0:/data]

@@ -4,9 +4,9 @@
 #   docker stack deploy -c monitoring.yml monitoring            # Swarm, on a manager
 #   docker compose -p monitoring -f monitoring.yml up -d        # one machine
 #
-# Grafana: port 3000 of every host, as admin. Whoever is that can ask the nodes anything: without GRAFANA_PASSWORD it is whoever tries `admin`.
-# The password is that of the first start.
-# A config in Swarm never changes: after editing one of the files count QUORATE_MONITORING up.
+# Grafana listens on port 3000 of every host. Its user `admin` can send any request to the nodes, and the default password is `admin`.
+# Only the first start reads GRAFANA_PASSWORD.
+# Swarm configs are immutable: increase QUORATE_MONITORING after editing one of the files.
 
 services:
   prometheus:

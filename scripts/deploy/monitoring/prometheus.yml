@@ -1,4 +1,4 @@
-# Asks every node that the name stands for now; addresses change at every restart, so nodes are told apart by `node` of quorate_build_info.
+# Scrapes every node that tasks.quorate resolves to. Addresses change at a restart, so rules identify nodes by the `node` label of quorate_build_info.
 
 global:
   scrape_interval: 15s

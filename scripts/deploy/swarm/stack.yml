@@ -1,11 +1,11 @@
-# The nodes of one zone: one on each host whose label `quorate` names the zone. README.md, beside this, tells the rest.
+# The nodes of one zone: one on each host whose label `quorate` names the zone. See docs/swarm.md.
 #
-#   QUORATE_ZONE=a QUORATE_EXPECT=5 docker stack deploy -c stack.yml quorate-a
+#   QUORATE_ZONE=a QUORATE_EXPECT=5 docker stack deploy --with-registry-auth -c stack.yml quorate-a
 
 services:
   node:
     image: ${QUORATE_IMAGE:-quorate:0.1.0}
-    # A signal ends it also before it listens to signals.
+    # With an init, a signal stops the node even before it has installed its handlers.
     init: true
     read_only: true
     cap_drop: [ALL]
@@ -13,9 +13,9 @@ services:
       # The volume stays on its host, so the member is named after the host.
       QUORATE_NAME: '{{.Node.Hostname}}'
       QUORATE_ZONE: ${QUORATE_ZONE:-a}
-      # Every healthy node of every zone; asked for again and again.
+      # Resolves to the healthy nodes of all zones, and is looked up repeatedly.
       QUORATE_JOIN: tasks.quorate
-      # How many found the cluster. For the first start alone: without it a node only ever joins.
+      # The number of initial members, for the first start only. Without it a node can only join.
       QUORATE_EXPECT: ${QUORATE_EXPECT:-}
       QUORATE_SECRET_FILE: /run/secrets/quorate
       QUORATE_MEMORY_BYTES_MAX: ${QUORATE_MEMORY_BYTES_MAX:-4GiB}
@@ -25,33 +25,33 @@ services:
     networks:
       quorate:
         aliases: [quorate]
-    # Longer than the node takes to finish what is under way (QUORATE_DRAIN_MS, 10 s).
+    # Longer than the node takes to drain (QUORATE_DRAIN_MS, 10 s).
     stop_grace_period: 30s
     logging:
       driver: json-file
       options: { max-size: 20m, max-file: '5' }
     deploy:
-      # Not so many replicas but one a host: Swarm would choose which one to stop, and a deployment would put their number back.
+      # One task per host. With replicas, Swarm would choose which node to stop, and every deployment would reset their number.
       mode: global
-      # Names stand for the nodes themselves. A virtual address would drop idle connections.
+      # Names resolve to the nodes themselves. A virtual IP would drop idle connections.
       endpoint_mode: dnsrr
       placement:
         constraints:
           - node.labels.quorate == ${QUORATE_ZONE:-a}
-        # Two nodes on one volume must never be, whatever becomes of the mode.
+        # Two nodes must never share a volume, even if the mode is changed.
         max_replicas_per_node: 1
       resources:
         limits:
-          # Above QUORATE_MEMORY_BYTES_MAX: there the node refuses writes, here the kernel kills it. The rest is for health checks.
+          # Above QUORATE_MEMORY_BYTES_MAX, so that the node refuses writes before the kernel kills it. Health checks need memory too.
           memory: ${QUORATE_MEMORY_LIMIT:-5G}
       restart_policy:
-        # Also after an orderly end: a host that shuts down ends its nodes in order, too.
+        # Restart after a clean exit too: a host that shuts down stops its node cleanly.
         condition: any
         delay: 5s
       update_config: &one-at-a-time
         parallelism: 1
         order: stop-first
-        # After the health check has found it: to join the others again, and to get what it missed.
+        # Time for a node that has become healthy to rejoin and catch up.
         delay: 15s
         monitor: 15s
         failure_action: rollback

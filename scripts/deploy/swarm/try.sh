@@ -1,40 +1,58 @@
 #!/usr/bin/env bash
-# Follows README.md on a swarm of five hosts: three nodes, then five, an upgrade, then three again, with writes going on all the time; in the
-# end every acknowledged write must be there. The hosts are engines inside containers of the engine at hand (docker:dind, privileged), or
-# those that TRY_HOSTS names (`unix:///…` or `tcp://…`, five, in no swarm, with an image quorate:try). Leaves nothing behind. Without an engine it is skipped.
+# Follows docs/swarm.md on five hosts with the functions of quorate.sh: it forms a cluster of three nodes, grows it to five, upgrades it and
+# shrinks it to three, while a client keeps writing. It passes if every acknowledged write can be read at the end, and removes what it made.
+#
+# By default the hosts are privileged docker:dind containers on the local engine; without an engine the script is skipped.
+#
+#   TRY_HOSTS             five engines to use instead (`unix:///…` or `tcp://…`), in no swarm, each with an image quorate:try
+#   TRY_ADVERTISE         the address that the first host advertises to the swarm
+#   TRY_NETWORK_OPTIONS   options for the overlay network, such as `--opt encrypted`
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 
-if ! docker info >/dev/null 2>&1 && [ -z "${TRY_HOSTS:-}" ]; then
+read -ra engines <<<"${TRY_HOSTS:-}"
+read -ra network_options <<<"${TRY_NETWORK_OPTIONS:-}"
+if [ ${#engines[@]} -eq 0 ] && ! docker info >/dev/null 2>&1; then
   echo 'skipped: no Docker engine answers'
   exit 0
 fi
+[ ${#engines[@]} -eq 0 ] || [ ${#engines[@]} -eq 5 ] || { echo 'TRY_HOSTS must name five engines' >&2; exit 2; }
 
-read -ra engines <<<"${TRY_HOSTS:-}"
-[ ${#engines[@]} -eq 0 ] || [ ${#engines[@]} -eq 5 ] || { echo 'TRY_HOSTS must name five engines'; exit 2; }
-image=quorate:try
+export QUORATE_IMAGE=quorate:try QUORATE_MEMORY_BYTES_MAX=512MiB QUORATE_MEMORY_LIMIT=1G
+unset QUORATE_ZONES QUORATE_STACK_FILE
+source ./quorate.sh
 
-# The docker client of the n-th host.
+# on N ARGUMENT…: runs the docker client of host N.
 on() {
   local n=$1
   shift
-  if [ ${#engines[@]} -gt 0 ]; then docker -H "${engines[n - 1]}" "$@"; else docker exec -i "quorate-try-$n" docker "$@"; fi
+  if [ ${#engines[@]} -gt 0 ]; then
+    command docker -H "${engines[n - 1]}" "$@"
+  else
+    command docker exec -i -e QUORATE_ZONE -e QUORATE_EXPECT -e QUORATE_IMAGE -e QUORATE_MEMORY_BYTES_MAX -e QUORATE_MEMORY_LIMIT \
+      "quorate-try-$n" docker "$@"
+  fi
 }
-manager() { on 1 "$@"; }
-quorate() { manager run --rm --network quorate -e QUORATE_URL=http://quorate:7480 "$image" "$@"; }
+# From here on, and in quorate.sh, `docker` is the manager and `command docker` is the local engine.
+docker() { on 1 "$@"; }
+# Containers started with -i would wait on a terminal.
+exec </dev/null
+
 say() { printf '%(%T)T  %s\n' -1 "$*"; }
+
+fail() {
+  echo "failed: $*" >&2
+  quorate cluster || true
+  docker service ls || true
+  exit 1
+}
 
 # until_true SECONDS WHAT COMMAND…
 until_true() {
   local deadline=$((SECONDS + $1)) what=$2
   shift 2
   until "$@" >/dev/null 2>&1; do
-    if ((SECONDS > deadline)); then
-      echo "not in time: $what"
-      quorate cluster || true
-      manager service ls
-      exit 1
-    fi
+    ((SECONDS <= deadline)) || fail "timed out waiting until $what"
     sleep 1
   done
   say "$what"
@@ -44,77 +62,93 @@ clean_up() {
   say 'cleaning up'
   for n in 1 2 3 4 5; do
     if [ ${#engines[@]} -eq 0 ]; then
-      docker rm -fv "quorate-try-$n"
+      command docker rm -fv "quorate-try-$n"
     else
       on "$n" swarm leave --force
-      on "$n" ps -aq --filter "ancestor=$image" | xargs -r docker -H "${engines[n - 1]}" rm -f
-      on "$n" volume ls -q --filter name=quorate- | xargs -r docker -H "${engines[n - 1]}" volume rm -f
+      on "$n" ps -aq --filter ancestor=quorate:try | xargs -r docker -H "${engines[n - 1]}" rm -f
+      on "$n" volume rm -f quorate-data
+      on "$n" rmi quorate:next
     fi
   done >/dev/null 2>&1 || true
-  [ ${#engines[@]} -gt 0 ] || docker network rm quorate-try >/dev/null 2>&1 || true
+  [ ${#engines[@]} -gt 0 ] || command docker network rm quorate-try >/dev/null 2>&1 || true
 }
+
+# The clean-up dissolves the swarm and deletes the data volumes, so hosts that already have either are refused.
+for ((n = 1; n <= ${#engines[@]}; n++)); do
+  state=$(on "$n" info -f '{{.Swarm.LocalNodeState}}')
+  if [ "$state" != inactive ] || on "$n" volume inspect quorate-data >/dev/null 2>&1; then
+    echo "${engines[n - 1]} is in a swarm or has a volume quorate-data. TRY_HOSTS must name unused engines." >&2
+    exit 2
+  fi
+done
 trap clean_up EXIT
 
 # ── five hosts with the image ─────────────────────────────────────────────────────────────────────────────────────────
 if [ ${#engines[@]} -eq 0 ]; then
-  docker build -q -t "$image" ../../..
-  docker network create quorate-try >/dev/null
+  command docker build -q -t quorate:try ../../..
+  command docker network create quorate-try >/dev/null
   for n in 1 2 3 4 5; do
-    docker run -d --privileged --name "quorate-try-$n" --hostname "host-$n" --network quorate-try -e DOCKER_TLS_CERTDIR= \
+    command docker run -d --privileged --name "quorate-try-$n" --hostname "host-$n" --network quorate-try -e DOCKER_TLS_CERTDIR= \
       docker:dind >/dev/null
   done
   for n in 1 2 3 4 5; do until_true 60 "host-$n has an engine" on "$n" info; done
-  for n in 1 2 3 4 5; do docker save "$image" | on "$n" load -q >/dev/null; done
+  for n in 1 2 3 4 5; do command docker save quorate:try | on "$n" load -q >/dev/null; done
+  command docker cp stack.yml quorate-try-1:/stack.yml
+  QUORATE_STACK_FILE=/stack.yml
 fi
-for n in 1 2 3 4 5; do on "$n" tag "$image" quorate:next; done
+for n in 1 2 3 4 5; do on "$n" tag quorate:try quorate:next; done
 
-manager swarm init --dispatcher-heartbeat 20s ${TRY_ADVERTISE:+--advertise-addr "$TRY_ADVERTISE"} >/dev/null
-token=$(manager swarm join-token -q worker)
-address=$(manager info -f '{{(index .Swarm.RemoteManagers 0).Addr}}')
+docker swarm init --dispatcher-heartbeat 20s ${TRY_ADVERTISE:+--advertise-addr "$TRY_ADVERTISE"} >/dev/null
+token=$(docker swarm join-token -q worker)
+address=$(docker info -f '{{(index .Swarm.RemoteManagers 0).Addr}}')
 for n in 2 3 4 5; do on "$n" swarm join --token "$token" "$address" >/dev/null; done
 mapfile -t hosts < <(for n in 1 2 3 4 5; do on "$n" info -f '{{.Name}}'; done)
 zones=(a b c a b)
 
 # ── three nodes ───────────────────────────────────────────────────────────────────────────────────────────────────────
-manager network create --driver overlay --attachable quorate >/dev/null
-head -c 32 /dev/urandom | base64 | manager secret create quorate - >/dev/null
+docker network create --driver overlay --attachable "${network_options[@]}" quorate >/dev/null
+head -c 32 /dev/urandom | base64 | docker secret create quorate - >/dev/null
 
-label() { manager node update --label-add "quorate=${zones[$1 - 1]}" "${hosts[$1 - 1]}" >/dev/null; }
-deploy() {
-  # The client reads the file where it runs, so with engines in containers it comes by standard input, filled in.
-  QUORATE_ZONE=$1 QUORATE_EXPECT=3 QUORATE_IMAGE=$image QUORATE_MEMORY_BYTES_MAX=512MiB QUORATE_MEMORY_LIMIT=1G \
-    docker stack config -c stack.yml | manager stack deploy --resolve-image never -c - "quorate-$1" >/dev/null
-}
-members() {
-  local seen
-  seen=$(quorate cluster --json) || return 1
-  [ "$(grep -o '"storage"' <<<"$seen" | wc -l)" -eq "$1" ] && grep -Eq '"change": ?null' <<<"$seen" &&
-    ! grep -Eq '"status": ?"(unreachable|filling|joining|leaving)"' <<<"$seen"
+label() { retry docker node update --label-add "quorate=${zones[$1 - 1]}" "${hosts[$1 - 1]}" >/dev/null; }
+has_members() {
+  local cluster
+  cluster=$(quorate cluster --json) || return 1
+  [ "$(grep -o '"storage"' <<<"$cluster" | wc -l)" -eq "$1" ] && grep -Eq '"change": ?null' <<<"$cluster" &&
+    ! grep -Eq '"status": ?"(unreachable|filling|joining|leaving)"' <<<"$cluster"
 }
 
 for n in 1 2 3; do label "$n"; done
-for zone in a b c; do deploy "$zone"; done
-until_true 300 'three nodes are a cluster' members 3
+for zone in a b c; do QUORATE_EXPECT=3 deploy "$zone" --resolve-image never >/dev/null; done
+until_true 300 'three nodes form a cluster' has_members 3
 
-manager run -d --name quorate-load --no-healthcheck --network quorate --entrypoint node "$image" \
+docker run -d --name quorate-load --no-healthcheck --network quorate --entrypoint node quorate:try \
   --disable-warning=ExperimentalWarning --input-type=module-typescript -e "$(cat load.ts)" >/dev/null
 
-# ── five, an upgrade, three ───────────────────────────────────────────────────────────────────────────────────────────
-for n in 4 5; do label "$n"; done
-until_true 300 'five nodes are a cluster' members 5
+QUORATE_EXPECT='' redeploy --resolve-image never >/dev/null || fail 'removing QUORATE_EXPECT'
+until_true 300 'three nodes run without QUORATE_EXPECT' has_members 3
 
+# ── five nodes, an upgrade, three nodes ───────────────────────────────────────────────────────────────────────────────
+for n in 4 5; do label "$n"; done
+until_true 300 'the cluster has five nodes' has_members 5
+
+QUORATE_IMAGE=quorate:next
+upgrade --no-resolve-image >/dev/null || fail 'the upgrade'
+until_true 300 'five nodes are upgraded' has_members 5
+
+upgrade --no-resolve-image >/dev/null || fail 'repeating the upgrade'
 for zone in a b c; do
-  manager service update --quiet --no-resolve-image --image quorate:next "quorate-${zone}_node" >/dev/null
-  until_true 300 "zone $zone is upgraded, and all are there" members 5
+  images=$(docker service inspect -f '{{.PreviousSpec.TaskTemplate.ContainerSpec.Image}} {{.Spec.TaskTemplate.ContainerSpec.Image}}' "quorate-${zone}_node")
+  [ "$images" = 'quorate:try quorate:next' ] || fail "the previous and current images of zone $zone are $images"
 done
+say 'repeating the upgrade keeps the rollback target'
 
 for n in 5 4; do
   quorate cluster leave "${hosts[n - 1]}" --wait
-  manager node update --label-rm quorate "${hosts[n - 1]}" >/dev/null
+  retry docker node update --label-rm quorate "${hosts[n - 1]}" >/dev/null
 done
-until_true 300 'three nodes are a cluster again' members 3
+until_true 300 'the cluster has three nodes again' has_members 3
 
-manager stop -t 600 quorate-load >/dev/null
-manager logs quorate-load
-[ "$(manager inspect -f '{{.State.ExitCode}}' quorate-load)" -eq 0 ]
-say 'done: all is as it should be'
+docker stop -t 600 quorate-load >/dev/null
+docker logs quorate-load
+[ "$(docker inspect -f '{{.State.ExitCode}}' quorate-load)" -eq 0 ] || fail 'reading back the acknowledged writes'
+say 'passed'
