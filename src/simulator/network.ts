@@ -5,6 +5,7 @@
 
 import { QuorateError } from '../errors.ts'
 import type { Connection, Listener, Transport } from '../ports/transport.ts'
+import { IoHash } from './io-hash.ts'
 import type { SeededRandom } from './seeded-random.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
 import type { VirtualTime } from './virtual-clock.ts'
@@ -81,6 +82,8 @@ export class SimulatedNetwork {
     partitions: 0,
     crashes: 0,
   }
+  /** Covers every delivery. */
+  readonly ioHash: IoHash = new IoHash()
   faults: NetworkFaults = NO_NETWORK_FAULTS
   readonly #latency: Latency
   readonly #bound = new Map<string, BoundPort>()

@@ -1,7 +1,7 @@
 // What a run of seeds did, in totals by kind, and what it found, with the command that shows it again. Pure.
 
-import { createHash } from 'node:crypto'
 import { SIMULATE } from './describe.ts'
+import { combineHashes } from './io-hash.ts'
 import type { SeedResult } from './run.ts'
 import { EVERY_FAULT_KIND } from './seed-plan.ts'
 
@@ -33,17 +33,20 @@ export class Report {
       ),
       `${results.length} seeds, ${sum((r) => r.operationCount)} operations, ${sum((r) => r.faultCount)} faults, ${Math.round(sum((r) => r.simulatedMs) / 1000)} simulated seconds, ${sum((r) => r.events)} events`,
       `${Math.round(sum((r) => r.operationCount) / (sum((r) => r.simulatedMs) / 1000))} operations a simulated second; least in one seed: ${least(results.map((r) => r.operationCount))} operations, ${least(results.map((r) => r.faultCount))} faults`,
-      ...(results.length > 1 ? [this.#fingerprint()] : []),
+      ...(results.length > 1 ? this.#fingerprints() : []),
       ...this.#violations(),
     ]
     return `${lines.join('\n')}\n`
   }
 
   /** The same for the same sources and seeds: one line by which two days or two machines are compared. */
-  #fingerprint(): string {
+  #fingerprints(): string[] {
     const results = this.#results
-    const hash = createHash('sha256').update(results.map((result) => result.hash).join())
-    return `hash over the histories of seeds ${results[0]?.seed}..${results.at(-1)?.seed}: ${hash.digest('hex').slice(0, 32)}`
+    const seeds = `seeds ${results[0]?.seed}..${results.at(-1)?.seed}`
+    return [
+      `hash over the histories of ${seeds}: ${combineHashes(results.map(({ hash }) => hash))}`,
+      `hash over the network and disk I/O of ${seeds}: ${combineHashes(results.map(({ ioHash }) => ioHash))}`,
+    ]
   }
 
   #violations(): string[] {

@@ -13,6 +13,7 @@ import { effectsIn } from './effects.ts'
 import { Ending } from './ending.ts'
 import { FaultInjector } from './faults/injector.ts'
 import { History } from './history.ts'
+import { combineHashes } from './io-hash.ts'
 import { Observation } from './observation.ts'
 import { planOf, type SeedPlan } from './seed-plan.ts'
 import { SimulatedCluster } from './simulated-cluster.ts'
@@ -25,6 +26,8 @@ export interface SeedResult {
   readonly seed: number
   /** Over all events. */
   readonly hash: string
+  /** Over times and the bytes on network and disks only, so renames and reworded traces leave it unchanged. */
+  readonly ioHash: string
   readonly violations: readonly Violation[]
   readonly operations: Readonly<Record<string, number>>
   readonly operationCount: number
@@ -192,6 +195,7 @@ class SeedRun {
     return {
       seed: this.#plan.seed,
       hash: this.#hash.digest('hex').slice(0, 32),
+      ioHash: this.#ioHash(),
       violations: violations.found,
       operations: Object.fromEntries(operations),
       operationCount: this.#operationCount,
@@ -202,6 +206,12 @@ class SeedRun {
       simulatedMs: this.#world.cluster.time.now,
       activeMs: this.#activeMs,
     }
+  }
+
+  #ioHash(): string {
+    const { time, network, everyHost } = this.#world.cluster
+    const disks = [...everyHost].map(({ disk }) => disk.ioHash.value)
+    return combineHashes([time.now, time.events, network.ioHash.value, ...disks])
   }
 
   #hashHeard(): void {

@@ -3,6 +3,7 @@
 // Invariant: what was synced survives every crash, unless a fault was injected and counted.
 
 import type { Disk, DiskFile, OpenMode } from '../ports/disk.ts'
+import { IoHash } from './io-hash.ts'
 import type { SeededRandom } from './seeded-random.ts'
 import { type PendingSync, SimulatedFile, systemError } from './simulated-file.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
@@ -65,6 +66,8 @@ export class SimulatedDisk {
     wipes: 0,
     rollbacks: 0,
   }
+  /** Covers every append. */
+  readonly ioHash: IoHash = new IoHash()
   faults: DiskFaults = NO_DISK_FAULTS
   /** Called at every operation before it takes effect: the place to pull the plug. */
   beforeOperation: ((what: string) => void) | null = null
@@ -286,6 +289,7 @@ export class SimulatedDisk {
           })
         }
         file.append(chunks)
+        for (const chunk of chunks) this.ioHash.add(process.clock.monotonic(), name, chunk)
         if (!isLog) return guarded(`append ${length}`, 1, () => {})
         const promised = file.capture()
         return guarded(`append-synced ${length}`, 11, () => this.#sync(name, file, promised))

@@ -149,6 +149,7 @@ export class SimulatedConnection implements Connection {
       this.#inbox.shift()
       if (next.bytes === null) return this.#end(next.error)
       this.#network.trace(`net data ${this.peer.label} ${next.bytes.length} ${crc32(next.bytes)}`)
+      this.#network.ioHash.add(this.#network.time.now, this.peer.label, next.bytes)
       this.#network.counters.bytes += next.bytes.length
       this.peer.#drained(next.bytes.length)
       this.#network.onDelivered?.({
