@@ -1,4 +1,5 @@
 // What a running node offers to its own HTTP server (and to tests): the one surface above node/. Types only.
+// The status, plan and placement types are sent as JSON as they stand, so their field names and string values are public.
 
 import type { Sealer } from '../core/causality/context-token.ts'
 import type { Change } from '../core/membership/changes.ts'

@@ -26,6 +26,7 @@ import type {
 import { NodeLife } from './life.ts'
 import { planOf, unknownIn, whoStays } from './member-changes.ts'
 import type { NodeOptions } from './options.ts'
+import { publicStats } from './public-stats.ts'
 import { createSealer } from './sealer.ts'
 import { clusterStatus, hintStatus, keyPlacement, ringStatus } from './status.ts'
 import { progressOf, type SurveyParts, withFilling, withFillingReplicas } from './survey.ts'
@@ -192,16 +193,16 @@ export class QuorateNode implements NodeApi {
 
   stats(): Record<string, unknown> {
     const { storage, links, healer } = this.#opened()
-    return {
-      storage: { ...storage.stats, bytesMax: this.#options.limits.bytesMax, ...storage.room },
-      recovery: storage.recovery,
+    return publicStats({
+      storage,
+      dataBytesMax: this.#options.limits.bytesMax,
       links: links.status(),
-      traffic: links.counters.figures(),
-      writes: { toLastHomeSeconds: this.life.toLastHome },
+      linkCounters: links.counters,
+      replicationLatency: this.life.toLastHome,
       repair: healer.status(),
-      clock: { offsetMs: this.life.clockWatch.offsetMs },
+      clockOffsetMs: this.life.clockWatch.offsetMs,
       requestsInFlight: this.life.inFlight,
-    }
+    })
   }
 
   get devLinks(): ((given: DevLinks) => void) | null {

@@ -1,0 +1,121 @@
+// The JSON of `/v1/stats`. Its field names are public, and metrics are looked up by them, so each one is written out here: renaming
+// an internal property must not change the response. The other public JSON shapes are the types in `api.ts`.
+
+import type { LinkCounters, Traffic } from '../link/counters.ts'
+import type { LinkStatus } from '../link/links.ts'
+import type { RecoveryReport, Storage } from '../storage/storage.ts'
+import type { LatencyFigures } from '../telemetry/latency.ts'
+import type { RepairStatus } from './api.ts'
+
+type Json = Record<string, unknown>
+
+export interface StatsSources {
+  readonly storage: Storage
+  readonly dataBytesMax: number
+  readonly links: readonly LinkStatus[]
+  readonly linkCounters: LinkCounters
+  /** Seconds until a write has reached its last primary replica. */
+  readonly replicationLatency: LatencyFigures
+  readonly repair: RepairStatus
+  readonly clockOffsetMs: number | null
+  readonly requestsInFlight: number
+}
+
+export function publicStats(sources: StatsSources): Json {
+  const { bounds, counts, count, sum } = sources.replicationLatency
+  return {
+    storage: storageJson(sources.storage, sources.dataBytesMax),
+    recovery: recoveryJson(sources.storage.recovery),
+    links: sources.links.map(linkJson),
+    traffic: trafficJson(sources.linkCounters),
+    writes: { toLastHomeSeconds: { bounds, counts, count, sum } },
+    repair: sources.repair,
+    clock: { offsetMs: sources.clockOffsetMs },
+    requestsInFlight: sources.requestsInFlight,
+  }
+}
+
+function storageJson(storage: Storage, bytesMax: number): Json {
+  const { stats, room } = storage
+  const { lacks, memory, disk } = room
+  return {
+    batches: stats.batches,
+    entries: stats.entries,
+    batchEntriesMax: stats.batchEntriesMax,
+    bytesWritten: stats.bytesWritten,
+    syncMsTotal: stats.syncMsTotal,
+    syncMsMax: stats.syncMsMax,
+    keys: stats.keys,
+    bytes: stats.bytes,
+    addressesUsed: stats.addressesUsed,
+    hints: stats.hints,
+    hintBytes: stats.hintBytes,
+    logBytes: stats.logBytes,
+    segments: stats.segments,
+    pendingBytes: stats.pendingBytes,
+    checkpoints: stats.checkpoints,
+    checkpointBytes: stats.checkpointBytes,
+    bytesMax,
+    full: room.full,
+    fullReason: room.fullReason,
+    lacks: { memory: lacks.memory, disk: lacks.disk, log: lacks.log, checkpoint: lacks.checkpoint, pace: lacks.pace },
+    memory: {
+      bytesMax: memory.bytesMax,
+      residentBytes: memory.residentBytes,
+      dataBytes: memory.dataBytes,
+      overheadBytes: memory.overheadBytes,
+      keptBytes: memory.keptBytes,
+    },
+    disk: disk && {
+      bytesMax: disk.bytesMax,
+      usedBytes: disk.usedBytes,
+      reserveBytes: disk.reserveBytes,
+      freeBytes: disk.freeBytes,
+      totalBytes: disk.totalBytes,
+    },
+  }
+}
+
+function recoveryJson(recovery: RecoveryReport): Json {
+  return {
+    isNew: recovery.isNew,
+    wasClean: recovery.wasClean,
+    damaged: recovery.damaged.map(({ file, offset, bytes, what }) => ({ file, offset, bytes, what })),
+    tornBytes: recovery.tornBytes,
+    keys: recovery.keys,
+    hints: recovery.hints,
+    elapsedMs: recovery.elapsedMs,
+  }
+}
+
+function linkJson(link: LinkStatus): Json {
+  return {
+    member: link.member,
+    storage: link.storage,
+    remote: link.remote,
+    initiatedHere: link.initiatedHere,
+    heardAt: link.heardAt,
+    rttMs: link.rttMs,
+    offsetMs: link.offsetMs,
+    inFlight: link.inFlight,
+    inbound: link.inbound,
+    pendingBytes: link.pendingBytes,
+  }
+}
+
+function trafficJson(counters: LinkCounters): Json {
+  return {
+    opened: counters.opened,
+    dials: counters.dials,
+    timeouts: counters.timeouts,
+    overloads: counters.overloads,
+    handlerErrors: counters.handlerErrors,
+    closed: Object.fromEntries(counters.closed),
+    sent: framesJson(counters.sent),
+    received: framesJson(counters.received),
+  }
+}
+
+function framesJson(byType: ReadonlyMap<string, Traffic>): Json {
+  return Object.fromEntries([...byType].map(([type, { frames, bytes }]) => [type, { frames, bytes }]))
+}
