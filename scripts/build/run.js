@@ -9,6 +9,7 @@ import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
 const compiler = `${root}node_modules/typescript/bin/tsc`
+const isGlobal = process.env['npm_config_global'] === 'true'
 
 if (existsSync(compiler)) {
   // Otherwise the output of a deleted source would stay in the package.
@@ -16,7 +17,11 @@ if (existsSync(compiler)) {
   const args = [compiler, '-p', `${root}scripts/build/tsconfig.json`, ...process.argv.slice(2)]
   process.exitCode = spawnSync(process.execPath, args, { stdio: 'inherit' }).status ?? 1
 } else {
-  process.stderr.write('dist was not built because TypeScript is not installed; run "npm ci --include=dev" first\n')
+  // During a global install from a git URL, npm does not give the clone its development dependencies.
+  const advice = isGlobal
+    ? 'to install globally, run "npm pack <git URL>", then "npm install -g" with the file that it writes'
+    : 'run "npm ci --include=dev" first'
+  process.stderr.write(`dist was not built because TypeScript is not installed; ${advice}\n`)
   // `npm ci --omit=dev` in a clone must succeed, since the sources run without a build. A package without `dist` must not be made.
   const isInstallInClone = ['ci', 'install'].includes(process.env['npm_command'] ?? '') && isStartedIn(root)
   process.exitCode = isInstallInClone ? 0 : 1
@@ -24,5 +29,5 @@ if (existsSync(compiler)) {
 
 /** @param {string} folder */
 function isStartedIn(folder) {
-  return process.env['npm_config_global'] !== 'true' && `${process.env['INIT_CWD']}/`.startsWith(folder)
+  return !isGlobal && `${process.env['INIT_CWD']}/`.startsWith(folder)
 }

@@ -4,22 +4,20 @@ import { InvalidArgumentError, type Command } from 'commander'
 import { print, printJson, say, type CommandIo } from './command-io.ts'
 import { printTable } from './display.ts'
 import { CommandError, EXIT } from './exit-status.ts'
-import { keyHeaders } from './key-flags.ts'
+import { level } from './flag-values.ts'
+import { keyHeaders, type KeyFlags } from './key-flags.ts'
 import type { LoadGenerator, LoadPlan, LoadResult } from './load-generator.ts'
-import { addNodeFlags, nodeFlags, urlOf } from './node-command.ts'
+import { addNodeFlags, nodeFlags, originsOf } from './node-command.ts'
 import { startProgress } from './progress.ts'
 import { count, percentage, size, time } from './quantities.ts'
 
-interface LoadFlags {
+interface LoadFlags extends Pick<KeyFlags, 'r' | 'w' | 'quiet'> {
   readonly duration: number
   readonly concurrency: number
   readonly keys: number
   readonly valueSize: number
   readonly reads?: number
   readonly bucket: string
-  readonly r?: string
-  readonly w?: string
-  readonly quiet?: boolean
 }
 
 const READ_FRACTION_DEFAULT = 0.5
@@ -39,8 +37,8 @@ export function addLoadFlags(command: Command): Command {
     .option('--value-size <size>', 'size of each value, in bytes or as 4KiB', within(whole(size), 0, 16 * 2 ** 20), 100)
     .option('--reads <percent>', 'share of reads (default: 50%)', readFraction)
     .option('--bucket <bucket>', 'the bucket whose settings apply', 'quorate-bench')
-    .option('--r <count>', 'replicas that a read waits for: a number, one, quorum or all')
-    .option('--w <count>', 'replicas that a write waits for: a number, one, quorum or all')
+    .option('--r <count>', 'replicas that a read waits for: a number, one, quorum or all', level)
+    .option('--w <count>', 'replicas that a write waits for: a number, one, quorum or all', level)
     .option('-q, --quiet', 'show no progress')
     .addHelpText('after', HELP)
 }
@@ -50,8 +48,8 @@ export async function runLoad(command: Command, io: CommandIo): Promise<void> {
   const { NodeClient } = await import('./node-client.ts')
   const { LoadGenerator } = await import('./load-generator.ts')
   const flags = command.opts<LoadFlags>()
-  const urls = urlOf(nodeFlags(command), io).match(/[^\s,]+/g) ?? ['']
-  const nodes = urls.map((url) => new NodeClient(url))
+  const origins = originsOf(nodeFlags(command), io)
+  const nodes = origins.map((origin) => new NodeClient(origin))
   const concurrency = Math.max(flags.concurrency, nodes.length)
   const plan: LoadPlan = {
     bucket: flags.bucket,
@@ -68,7 +66,6 @@ export async function runLoad(command: Command, io: CommandIo): Promise<void> {
   process.once('SIGINT', stop).once('SIGTERM', stop)
   try {
     const result = await measure(load, plan, io, flags.quiet ?? false)
-    const origins = nodes.map(({ origin }) => origin)
     await report(result, plan, origins, io, nodeFlags(command).json ?? false)
   } finally {
     process.off('SIGINT', stop).off('SIGTERM', stop)

@@ -8,9 +8,9 @@ import { resolveConfig, type Configuration } from '../config/resolve.ts'
 import { SETTINGS, type Setting, type SettingKind, type SettingName } from '../config/settings.ts'
 import { decodeText } from '../config/text-file.ts'
 import { formatBytes } from '../config/units.ts'
-import { say, styled, type CommandIo } from './command-io.ts'
+import { warn, type CommandIo } from './command-io.ts'
 import { CommandError, EXIT } from './exit-status.ts'
-import { integer } from './key-flags.ts'
+import { integer } from './flag-values.ts'
 import { hideValuesInUsageErrors } from './usage-errors.ts'
 
 /** Of a config file or a `_FILE` value. It keeps a wrong path, such as a device's, from filling the memory. */
@@ -65,8 +65,7 @@ export function configurationOf(command: Command, io: CommandIo): Configuration 
     memoryLimit: { bytes: process.constrainedMemory(), nodes: memorySharedBy },
   })
   if (outcome.type === 'ok') {
-    for (const warning of [...warnings, ...outcome.warnings])
-      say(io, styled(io.stderr, 'yellow', `warning: ${warning}`))
+    for (const warning of [...warnings, ...outcome.warnings]) warn(io, warning)
     return outcome.configuration
   }
   const { violations } = outcome

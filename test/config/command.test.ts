@@ -229,6 +229,17 @@ describe('messages', () => {
     ['on the line of another variable', () => [], () => ({ QUORATE_ZONE: `a QUORATE_SECRET=${SECRET}` })],
   ])('hide a secret %s', async (_, args, env) => expectNoSecret(await refusal(args(), env?.())))
 
+  it("hide a secret that is given to dev, or before the command's name", async () => {
+    for (const argv of [
+      ['dev', `--secret=${SECRET}`],
+      [`--secret=${SECRET}`, 'start'],
+    ]) {
+      const { status, stderr } = await runCli(argv)
+      expect([status, stderr]).toEqual([2, expect.stringContaining("unknown option '--secret'")])
+      expectNoSecret(stderr)
+    }
+  })
+
   it('escape control characters in values, names and paths', async () => {
     const text = 'a\u001B[2J\u009B\u202E\nb'
     const outputs = [

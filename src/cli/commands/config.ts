@@ -2,7 +2,6 @@
 
 import type { Command } from 'commander'
 import { describeConfig } from '../../config/describe.ts'
-import { escapeText } from '../../config/messages.ts'
 import { printJson, type CommandIo } from '../command-io.ts'
 import { printTable } from '../display.ts'
 import { addSettingFlags, configurationOf } from '../setting-flags.ts'
@@ -21,7 +20,7 @@ export function register(command: Command, io: CommandIo): void {
       }
       const rows = described.map(({ name, value, from }) => [
         name,
-        escapeText(Array.isArray(value) ? value.join(', ') : String(value)),
+        Array.isArray(value) ? value.join(', ') : String(value),
         from,
       ])
       await printTable(io, ['setting', 'value', 'from'], rows)

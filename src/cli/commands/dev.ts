@@ -7,10 +7,10 @@ import { extname, join, relative, resolve } from 'node:path'
 import { InvalidArgumentError, type Command } from 'commander'
 import { formatAddress, parseAddress } from '../../config/address.ts'
 import { defaultMemoryBudget } from '../../config/memory-default.ts'
-import { escapeText, MASK } from '../../config/messages.ts'
+import { MASK } from '../../config/messages.ts'
 import { parseBoolean, parseDuration } from '../../config/units.ts'
 import { ChildNode, type ChildNodePlan, type Exit } from '../child-node.ts'
-import { print, say, styled, type CommandIo } from '../command-io.ts'
+import { print, say, styled, warn, type CommandIo } from '../command-io.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
 import { portsInUse } from '../free-ports.ts'
 import { integer } from '../key-flags.ts'
@@ -86,8 +86,8 @@ function seconds(text: string): number {
 function warnOfLittleMemory(nodes: number, io: CommandIo): void {
   const limit = process.constrainedMemory()
   if (limit <= 0 || limit >= nodes * NODE_OVERHEAD_BYTES) return
-  const warning = `warning: this container has ${Math.floor(limit / 2 ** 20)} MiB of memory and each node needs about ${NODE_OVERHEAD_BYTES / 2 ** 20} MiB; the system may kill a node, so raise the limit or lower --nodes`
-  say(io, styled(io.stderr, 'yellow', warning))
+  const warning = `this container has ${Math.floor(limit / 2 ** 20)} MiB of memory and each node needs about ${NODE_OVERHEAD_BYTES / 2 ** 20} MiB; the system may kill a node, so raise the limit or lower --nodes`
+  warn(io, warning)
 }
 
 /** The host at which the nodes reach one another: the `--peer-host` among the options for `start`, unless that is a wildcard. */
@@ -183,7 +183,7 @@ function tellExit(node: ChildNode, { code, signal }: Exit, io: CommandIo): void 
       `${node.plan.name} (pid ${node.pid}) ${how}; its log is ${shortPath(node.plan.logFile)}`,
     ),
   )
-  say(io, `  it comes back by: ${COMMAND} start ${escapeText(withoutSecrets(node.plan.args).map(quoted).join(' '))}`)
+  say(io, `  it comes back by: ${COMMAND} start ${withoutSecrets(node.plan.args).map(quoted).join(' ')}`)
 }
 
 function withoutSecrets(args: readonly string[]): string[] {
