@@ -119,7 +119,7 @@ export class Cluster {
   /** Starts these nodes together and waits until all of them serve. */
   async startNodes(nodes: readonly NodeProcess[], ...moreArgs: string[]): Promise<void> {
     for (const node of nodes) node.start(...moreArgs)
-    await Promise.all(nodes.map((node) => node.ready()))
+    await Promise.all(nodes.map((node) => node.ready(CHANGED_WITHIN_MS)))
   }
 
   /** A process that is no member yet: sent to all members, under this name, with this directory. Whoever asks for it kills it. */

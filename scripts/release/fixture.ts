@@ -1,0 +1,257 @@
+// Records data directories that a release wrote, with the answers that it gave for them. Uses only the HTTP API and the command line.
+// Every kind of record is written three times: into a checkpoint, into the WAL alone, and while one node is down.
+
+import { execFileSync } from 'node:child_process'
+import { readdirSync, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { Cluster } from '../torture/cluster.ts'
+import { type Answer, type CallOptions, kvPath } from '../torture/http-client.ts'
+import { until } from '../torture/waiting.ts'
+
+export interface FixtureKind {
+  readonly name: string
+  readonly nodes: number
+  readonly args: readonly string[]
+}
+
+/** Few partitions keep the files small. Without anti-entropy, tombstones stay and no peer can make up for a misread directory. */
+const ARGS = ['--partitions', '16', '--anti-entropy-interval-ms', '86400000', '--log-level', 'warn']
+
+export const FIXTURE_KINDS: readonly FixtureKind[] = [
+  { name: 'single', nodes: 1, args: ARGS },
+  { name: 'cluster', nodes: 4, args: [...ARGS, '--secret', 'a-secret-for-the-recorded-fixture-only'] },
+]
+
+/** What must be the same whenever the key is read. */
+export interface Content {
+  readonly status: number
+  readonly headers: Readonly<Record<string, string>>
+  /** Base64 of the value, the list of siblings, or null for a 404. */
+  readonly body: unknown
+}
+
+export interface RecordedKey {
+  readonly path: string
+  readonly content: Content
+  readonly context: string | null
+}
+
+export interface Page {
+  readonly keys: readonly string[]
+  readonly cursor: string | null
+  readonly more: boolean
+}
+
+interface Put {
+  readonly path: string
+  readonly headers: Readonly<Record<string, string>>
+  readonly body: string
+}
+
+export interface Fixture extends FixtureKind {
+  readonly recordedAtMs: number
+  readonly clusterId: string
+  readonly preferenceLists: unknown
+  readonly buckets: unknown
+  /** By node: the number of records in its directory, and the hints that it holds for the last node. */
+  readonly stored: readonly { readonly keys: number; readonly hints: number }[]
+  readonly keys: readonly RecordedKey[]
+  /** Contexts that have seen only the first of their key's two siblings. */
+  readonly partialContexts: readonly { readonly path: string; readonly context: string; readonly unseen: string }[]
+  readonly idempotentPuts: readonly (Put & { readonly version: string })[]
+  readonly listings: readonly { readonly path: string; readonly pages: readonly Page[] }[]
+}
+
+const BUCKETS: Readonly<Record<string, object>> = {
+  latest: { conflict: 'lww', w: 'quorum', r: 2 },
+  pairs: { n: 2, r: 'one', w: 1, sloppy: false },
+  leases: { ttlSeconds: 3_000_000_000, ttlJitter: 0.01 },
+  volatile: { durability: 'memory' },
+}
+const CONTENT_HEADER = /^(content-type|etag|last-modified|quorate-(version|siblings|expires|meta-.*))$/
+const WITHIN_MS = 60_000
+
+export function contentOf({ status, headers, body }: Answer): Content {
+  if (status === 404) return { status, headers: {}, body: null }
+  return {
+    status,
+    headers: Object.fromEntries(Object.entries(headers).filter(([name]) => CONTENT_HEADER.test(name))),
+    body: status === 300 ? (JSON.parse(body.toString()) as { siblings: unknown }).siblings : body.toString('base64'),
+  }
+}
+
+export function storageStats(
+  cluster: Cluster,
+  index: number,
+): Promise<Record<'keys' | 'hints' | 'checkpoints', number>> {
+  return cluster
+    .json<{ storage: Record<'keys' | 'hints' | 'checkpoints', number> }>(cluster.node(index), '/v1/stats')
+    .then(({ storage }) => storage)
+}
+
+/** Writes `<name>.tar.gz` and `<name>.json` into the folder. */
+export async function recordFixture(kind: FixtureKind, main: string, folder: string): Promise<void> {
+  // A reopened node dials the addresses in its directory, so they are ones that no other test or local cluster listens on.
+  const addressOf = (index: number) => ({ host: '127.81.0.1', client: 23_900 + 10 * index, peer: 23_901 + 10 * index })
+  await using cluster = await Cluster.prepare({ ...kind, main, addressOf })
+  const fixture = await new Recorder(cluster).record(kind)
+  const files = cluster.nodes.flatMap(({ name, plan }) =>
+    readdirSync(plan.dir)
+      .filter((file) => statSync(join(plan.dir, file)).isFile())
+      .map((file) => `${name}/${file}`),
+  )
+  execFileSync('tar', ['-czf', join(folder, `${kind.name}.tar.gz`), '-C', cluster.folder, ...files])
+  writeFileSync(join(folder, `${kind.name}.json`), `${JSON.stringify(fixture, null, 2)}\n`)
+}
+
+class Recorder {
+  readonly #cluster: Cluster
+  readonly #paths = new Set<string>()
+  readonly #partialContexts: Fixture['partialContexts'][number][] = []
+  readonly #idempotentPuts: Fixture['idempotentPuts'][number][] = []
+  #requests = 0
+
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster
+  }
+
+  /** Leaves all nodes stopped: the first and the last by SIGKILL, the others by SIGTERM. */
+  async record(kind: FixtureKind): Promise<Fixture> {
+    const cluster = this.#cluster
+    const { nodes } = cluster
+    const first = cluster.node(0)
+    await cluster.startNodes(nodes, '--checkpoint-bytes-min', '64KiB', '--segment-bytes-max', '64KiB')
+    await cluster.whole()
+    for (const [name, settings] of Object.entries(BUCKETS)) {
+      const headers = { 'content-type': 'application/json' }
+      const body = JSON.stringify(nodes.length === 1 ? { ...settings, r: 1 } : settings)
+      await this.#send('PUT', `/v1/buckets/${name}`, { headers, body })
+    }
+    await this.#writeSamples('checkpoint')
+    await this.#forceCheckpoints()
+    await Promise.all(nodes.map((node) => node.terminate()))
+    await cluster.startNodes(nodes)
+    await cluster.whole()
+    await this.#writeSamples('wal')
+    const changed = ['a', 'b', 'c', 'd'].map((key) => kvPath('samples', `changed/${key}`))
+    for (const path of changed) await this.#put(path, 'before', { 'quorate-w': 'all' })
+
+    const stored = [await storageStats(cluster, nodes.length - 1)]
+    if (nodes.length > 1) {
+      await cluster.node(nodes.length - 1).kill()
+      await this.#writeSamples('hinted')
+    }
+    for (const [index, path] of changed.entries()) {
+      if (index % 2 === 0) await this.#send('DELETE', path)
+      else await this.#put(path, 'after', { 'quorate-context': 'latest' })
+    }
+
+    const keys: RecordedKey[] = []
+    for (const path of this.#paths) {
+      const read = () => cluster.http.call(first.url, 'GET', path, { headers: { 'quorate-sloppy': '?0' } })
+      if (path.endsWith('expired')) await until(`${path} expires`, async () => (await read()).status === 404, WITHIN_MS)
+      const answer = await read()
+      if (![200, 300, 404].includes(answer.status)) throw new Error(`GET ${path}: ${answer.body.toString()}`)
+      keys.push({ path, content: contentOf(answer), context: answer.headers['quorate-context'] ?? null })
+    }
+    const listings = [await this.#list('/v1/kv/samples?limit=7'), await this.#list('/v1/kv/samples?limit=3&prefix=wal')]
+    const { id: clusterId } = await cluster.json<{ id: string }>(first, '/v1/cluster')
+    const { preferenceLists } = await cluster.json<{ preferenceLists: unknown }>(first, '/v1/ring')
+    const buckets = await cluster.json<unknown>(first, '/v1/buckets')
+    const running = await Promise.all(cluster.serving.map((_, index) => storageStats(cluster, index)))
+    await Promise.all(cluster.serving.slice(1).map((node) => node.terminate()))
+    await first.kill()
+    return {
+      ...kind,
+      recordedAtMs: Date.now(),
+      clusterId,
+      preferenceLists,
+      buckets,
+      stored: [...running, ...stored].slice(0, nodes.length).map(({ keys: count, hints }) => ({ keys: count, hints })),
+      keys,
+      partialContexts: this.#partialContexts,
+      idempotentPuts: this.#idempotentPuts,
+      listings,
+    }
+  }
+
+  async #writeSamples(prefix: string): Promise<void> {
+    const at = (key: string, bucket = 'samples'): string => kvPath(bucket, `${prefix}/${key}`)
+    const meta = { 'content-type': 'application/json', 'quorate-meta-owner': 'alice', 'quorate-meta-note': 'a, "b"' }
+    await this.#put(at('text'), 'good day')
+    await this.#put(at('empty'), '')
+    await this.#put(at('ключ 🔑'), 'значение')
+    await this.#put(at('binary'), Buffer.from([0, 255, 128, 10]), { 'content-type': 'application/octet-stream' })
+    await this.#put(at('metadata'), '{"a":1}', meta)
+    for (const value of ['one', 'two', 'three'])
+      await this.#put(at('overwritten'), value, { 'quorate-context': 'latest' })
+
+    const milk = await this.#put(at('siblings'), 'milk')
+    await this.#put(at('siblings'), '"bread"', meta)
+    this.#partialContexts.push({ path: at('siblings'), context: contextOf(milk), unseen: '"bread"' })
+
+    await this.#put(at('deleted'), 'gone')
+    await this.#send('DELETE', at('deleted'))
+    const seen = await this.#put(at('partly-deleted'), 'gone')
+    await this.#put(at('partly-deleted'), 'stays')
+    await this.#send('DELETE', at('partly-deleted'), { headers: { 'quorate-context': contextOf(seen) } })
+
+    await this.#put(at('expired'), 'gone', { 'quorate-ttl': '0.5' })
+    await this.#put(at('expires-in-a-week'), 'soon', { 'quorate-ttl': '604800' })
+    await this.#put(at('expires-in-a-century'), 'late', { 'quorate-ttl': '3155760000' })
+
+    for (const key of ['idempotent', 'idempotent-overwritten']) {
+      const put = { path: at(key), body: '"once"', headers: { ...meta, 'idempotency-key': `${prefix}-${key}` } }
+      const { headers } = await this.#put(put.path, put.body, put.headers)
+      this.#idempotentPuts.push({ ...put, version: headers['quorate-version'] ?? '' })
+    }
+    await this.#put(at('idempotent-overwritten'), 'later', { 'quorate-context': 'latest' })
+
+    for (const value of ['loses', 'wins']) await this.#put(at('lww', 'latest'), value)
+    await this.#put(at('lease', 'leases'), 'held')
+    if (prefix !== 'hinted') await this.#put(at('pair', 'pairs'), 'twice', { 'quorate-w': 'all' })
+  }
+
+  /** Overwrites filler keys until each node has replaced its early WAL segments by checkpoints. */
+  async #forceCheckpoints(): Promise<void> {
+    const { nodes } = this.#cluster
+    const headers = { 'quorate-context': 'latest', 'quorate-w': 'all' }
+    await until(
+      'every node has written checkpoints',
+      async () => {
+        for (const key of 'abcdef') await this.#send('PUT', kvPath('filler', key), { headers, body: 'x'.repeat(8000) })
+        const stats = await Promise.all(nodes.map((_, index) => storageStats(this.#cluster, index)))
+        return stats.every(({ checkpoints }) => checkpoints >= 3)
+      },
+      WITHIN_MS,
+    )
+  }
+
+  async #list(path: string): Promise<Fixture['listings'][number]> {
+    const pages: Page[] = []
+    do {
+      const cursor = pages.at(-1)?.cursor
+      pages.push(await this.#cluster.json<Page>(this.#cluster.node(0), cursor ? `${path}&cursor=${cursor}` : path))
+    } while (pages.at(-1)?.more)
+    return { path, pages }
+  }
+
+  #put(path: string, body: string | Buffer, headers: Readonly<Record<string, string>> = {}): Promise<Answer> {
+    this.#paths.add(path)
+    return this.#send('PUT', path, { body, headers: { 'content-type': 'text/plain', ...headers } })
+  }
+
+  /** Nodes take turns, so that records hold the dots of several actors. Writes wait for all copies, hints included. */
+  async #send(method: 'PUT' | 'DELETE', path: string, options: CallOptions = {}): Promise<Answer> {
+    const { serving, http } = this.#cluster
+    const url = serving[this.#requests++ % serving.length]?.url ?? ''
+    const headers = { ...(path.startsWith('/v1/kv/') && { 'quorate-w': 'all' }), ...options.headers }
+    const answer = await http.call(url, method, path, { ...options, headers })
+    if (answer.status >= 300) throw new Error(`${method} ${path}: ${answer.status} ${answer.body.toString()}`)
+    return answer
+  }
+}
+
+function contextOf({ headers }: Answer): string {
+  return headers['quorate-context'] ?? ''
+}

@@ -1,0 +1,160 @@
+// Opens copies of the data directories that each release wrote. The nodes' clocks are set relative to the time of the recording,
+// so the result does not depend on today's date.
+
+import { execFileSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { type Content, contentOf, type Fixture, FIXTURE_KINDS, type Page } from '../../scripts/release/fixture.ts'
+import { recordingOf, releases, shortName } from '../../scripts/release/releases.ts'
+import { Cluster } from '../../scripts/torture/cluster.ts'
+import type { Answer, CallOptions } from '../../scripts/torture/http-client.ts'
+import { until } from '../../scripts/torture/waiting.ts'
+
+const HOUR_MS = 3_600_000
+const YEAR_MS = 365 * 24 * HOUR_MS
+const WITHIN_MS = 180_000
+const NOT_FOUND: Content = { status: 404, headers: {}, body: null }
+const EVERY_PRIMARY = { 'quorate-r': 'all', 'quorate-sloppy': '?0', 'quorate-timeout': '15000' }
+
+const recordings = releases().flatMap((commit) =>
+  FIXTURE_KINDS.map(({ name }) => {
+    const base = join(recordingOf(commit), name)
+    const fixture = JSON.parse(readFileSync(`${base}.json`, 'utf8')) as Fixture
+    return [`${name} of ${shortName(commit)}`, fixture, `${base}.tar.gz`] as const
+  }),
+)
+
+/** Unpacks the directories for nodes on free ports. No node is started yet. */
+async function unpack(fixture: Fixture, archive: string, ageMs: number): Promise<Cluster> {
+  const offsetMs = fixture.recordedAtMs + ageMs - Date.now()
+  const shiftClock = `const now = Date.now; Date.now = () => now() + ${offsetMs}`
+  const runtimeFlags = () => [`--import=data:text/javascript,${encodeURIComponent(shiftClock)}`]
+  const cluster = await Cluster.prepare({ nodes: fixture.nodes, args: fixture.args, runtimeFlags })
+  execFileSync('tar', ['-xzf', archive, '--no-same-owner', '-C', cluster.folder])
+  return cluster
+}
+
+async function hintsDelivered(cluster: Cluster): Promise<void> {
+  await cluster.whole(WITHIN_MS)
+  for (const node of cluster.nodes) {
+    const isEmpty = async () => (await cluster.json<{ hints: number }>(node, '/v1/hints')).hints === 0
+    await until(`${node.name} has delivered its hints`, isEmpty, WITHIN_MS)
+  }
+}
+
+describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (_name, fixture, archive) => {
+  let cluster: Cluster
+  let requests = 0
+  const call = (method: 'GET' | 'PUT', path: string, headers: CallOptions['headers'], body?: string): Promise<Answer> =>
+    cluster.http.call(cluster.node(requests++ % fixture.nodes).url, method, path, {
+      headers: { ...(method === 'GET' ? EVERY_PRIMARY : { 'quorate-w': 'all' }), ...headers },
+      ...(body !== undefined && { body }),
+    })
+  const heldHints: number[] = []
+
+  beforeAll(async () => {
+    cluster = await unpack(fixture, archive, HOUR_MS)
+    // The last node is the target of the hints.
+    await cluster.startNodes(cluster.nodes.slice(0, -1))
+    for (const node of cluster.serving) heldHints.push((await cluster.json<{ hints: number }>(node, '/v1/hints')).hints)
+    await cluster.startNodes(cluster.nodes.slice(-1))
+    await hintsDelivered(cluster)
+  }, 2 * WITHIN_MS)
+  afterAll(() => cluster.stop())
+
+  test('each directory is read whole', async () => {
+    for (const [index, node] of cluster.nodes.entries()) {
+      const { recovery } = await cluster.json<{ recovery: object }>(node, '/v1/stats')
+      expect(recovery, node.name).toMatchObject({ isNew: false, damaged: [], ...fixture.stored[index] })
+      expect(await cluster.repair(node), node.name).toMatchObject({ filling: 0 })
+    }
+    expect(heldHints).toEqual(fixture.stored.slice(0, -1).map(({ hints }) => hints))
+    expect(heldHints.some((count) => count > 0)).toBe(fixture.nodes > 1)
+  })
+
+  test('the cluster keeps its identity, placement and bucket settings', async () => {
+    for (const node of cluster.nodes) {
+      expect(await cluster.json(node, '/v1/cluster')).toMatchObject({ id: fixture.clusterId, change: null })
+      expect(await cluster.json(node, '/v1/ring')).toMatchObject({ preferenceLists: fixture.preferenceLists })
+      expect(await cluster.json(node, '/v1/buckets')).toMatchObject(fixture.buckets as object)
+    }
+  })
+
+  test('every key reads as it did, and hints alone have brought the last node up to date', async () => {
+    for (const { path, content } of fixture.keys) {
+      const answer = await call('GET', `${path}?explain=1`, {})
+      expect(contentOf(answer), path).toMatchObject(content)
+      // Replicas purge tombstones and expired versions independently.
+      if (content.status === 404 || path.endsWith('partly-deleted')) continue
+      const versions = answer.headers['quorate-explain']?.match(/versions="[^"]*"/g) ?? []
+      expect(new Set(versions).size, `${path}: ${answer.headers['quorate-explain']}`).toBe(1)
+    }
+  })
+
+  test('its cursors continue the same listings', async () => {
+    for (const { path, pages } of fixture.listings) {
+      expect(pages.length).toBeGreaterThan(1)
+      for (const [index, { cursor }] of pages.slice(0, -1).entries()) {
+        const rest: string[] = []
+        for (let page: Page = { keys: [], cursor, more: true }; page.more; rest.push(...page.keys))
+          page = await cluster.json<Page>(cluster.node(index % fixture.nodes), `${path}&cursor=${page.cursor}`)
+        expect(rest).toEqual(pages.slice(index + 1).flatMap(({ keys }) => keys))
+      }
+    }
+  })
+
+  test('its ETags and contexts work in reads', async () => {
+    for (const { path, content, context } of fixture.keys) {
+      const { etag = '' } = content.headers
+      if (content.status === 200) expect((await call('GET', path, { 'if-none-match': etag })).status, path).toBe(304)
+      if (context !== null)
+        expect((await call('GET', path, { 'quorate-context': context })).status, path).toBe(content.status)
+    }
+  })
+
+  test('a retry with one of its idempotency keys is the same write', async () => {
+    for (const { path, headers, body, version } of fixture.idempotentPuts) {
+      expect((await call('PUT', path, headers, body)).headers['quorate-version'], path).toBe(version)
+      expect((await call('PUT', path, headers, '"another body"')).status, path).toBe(422)
+      const before = fixture.keys.find((key) => key.path === path)?.content
+      expect(contentOf(await call('GET', path, {})), path).toEqual(before)
+    }
+  })
+
+  test('a write with one of its contexts replaces exactly what that context had seen', async () => {
+    for (const { path, context, unseen } of fixture.partialContexts) {
+      await call('PUT', path, { 'quorate-context': context }, 'new')
+      const siblings = contentOf(await call('GET', path, {})).body as readonly { text: string }[]
+      expect(siblings.map(({ text }) => text).sort(), path).toEqual([unseen, 'new'].sort())
+    }
+    for (const { path, content, context } of fixture.keys) {
+      if (context === null || fixture.partialContexts.some((partial) => partial.path === path)) continue
+      const { etag } = content.headers
+      const written = await call('PUT', path, { 'quorate-context': context, ...(etag && { 'if-match': etag }) }, 'new')
+      expect(written.status, `${path}: ${written.body.toString()}`).toBeLessThan(300)
+      expect((await call('GET', path, {})).body.toString(), path).toBe('new')
+    }
+  })
+})
+
+test.each(recordings)(
+  '%s has lost only expired values after twenty years',
+  { timeout: 2 * WITHIN_MS },
+  async (_name, fixture, archive) => {
+    await using cluster = await unpack(fixture, archive, 20 * YEAR_MS)
+    await cluster.startNodes(cluster.nodes)
+    await hintsDelivered(cluster)
+    const { url } = cluster.node(fixture.nodes - 1)
+    for (const { path, content, context } of fixture.keys) {
+      const answer = await cluster.http.call(url, 'GET', path, { headers: EVERY_PRIMARY })
+      expect(contentOf(answer), path).toMatchObject(path.endsWith('expires-in-a-week') ? NOT_FOUND : content)
+      if (context === null) continue
+      await cluster.http.call(url, 'PUT', path, {
+        body: 'new',
+        headers: { 'quorate-context': context, 'quorate-w': 'all' },
+      })
+      expect((await cluster.http.call(url, 'GET', path, { headers: EVERY_PRIMARY })).body.toString(), path).toBe('new')
+    }
+  },
+)
