@@ -1,0 +1,70 @@
+// Records a release for the compatibility tests: data directories that it wrote, and snapshots of its public surface.
+
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { readArguments, refuse } from '../command-line.ts'
+import { checkOut, resolveCommit, whyUnavailable } from './checkout.ts'
+import { FIXTURE_KINDS, recordFixture } from './fixture.ts'
+import { addRelease, recordingOf } from './releases.ts'
+import { AREAS, Facts } from './surface/facts.ts'
+import { observeOffline } from './surface/offline.ts'
+import { observeCluster } from './surface/running.ts'
+
+/** What a cluster shows depends partly on timing. Only facts that every run shows are recorded. */
+const CLUSTER_RUNS = 2
+/** Brief states that a slow machine shows in every run and a fast one in none. The OpenAPI facts cover the fields' values. */
+const TRANSIENT = [
+  /\.(status|state|step|reachableFrom) = (filling|leaving|switching|unknown|others)$/,
+  /answer ?= ?"?(in-flight|failed)/,
+  /\.(lastError|error): string$/,
+  /\.failed\[\]/,
+  /traffic[._]closed[._](?!broken|closing)/,
+]
+
+const USAGE = `npx node scripts/release/record.ts <commit> [--surface-only]
+
+  commit          the release: a commit or tag
+  --surface-only  keep its recorded data directories, for example after adding a probe
+`
+
+const { values, positionals } = readArguments(
+  { allowPositionals: true, options: { 'surface-only': { type: 'boolean', default: false } } },
+  USAGE,
+)
+const [name, extra] = positionals
+if (name === undefined || extra !== undefined) refuse('name exactly one commit to record', USAGE)
+const why = whyUnavailable(name)
+if (why !== null) refuse(why, USAGE)
+if (!values['surface-only'] && process.platform !== 'linux')
+  refuse('recording data directories needs Linux, which serves all of 127.0.0.0/8 on the loopback interface', USAGE)
+
+const commit = resolveCommit(name)
+const folder = recordingOf(commit)
+using release = checkOut(commit)
+mkdirSync(folder, { recursive: true })
+
+for (const kind of values['surface-only'] ? [] : FIXTURE_KINDS) {
+  console.error(`recording the data directories of "${kind.name}"`)
+  await recordFixture(kind, release.main, folder)
+}
+
+const offline = new Facts()
+const runs = Array.from({ length: CLUSTER_RUNS }, () => new Facts())
+const observeRuns = async (): Promise<void> => {
+  for (const run of runs) await observeCluster(run, release.main)
+}
+console.error('observing commands, settings, the package and a running cluster')
+await Promise.all([observeRuns(), observeOffline(offline, release.main)])
+for (const area of AREAS) {
+  const steady = (runs[0]?.of(area) ?? [])
+    .filter((fact) => runs.every((run) => run.has(area, fact)))
+    .filter((fact) => area === 'openapi' || !TRANSIENT.some((pattern) => pattern.test(fact)))
+  const facts = [...new Set([...offline.of(area), ...steady])].sort()
+  // A field's type implies that the field exists.
+  const implied = new Set(facts.map((fact) => /^(.*): \w+$/.exec(fact)?.[1]))
+  const lines = facts.filter((fact) => !implied.has(fact))
+  writeFileSync(join(folder, `${area}.txt`), `${lines.join('\n')}\n`)
+  console.error(`${area}: ${lines.length} facts`)
+}
+addRelease(commit)
+console.error(`recorded in ${folder}; run "npm run format" and commit the result`)

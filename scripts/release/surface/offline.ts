@@ -1,0 +1,141 @@
+// Observes what needs no running node: commands and flags by their help texts, settings from each source, and the package manifest.
+
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import type { Facts } from './facts.ts'
+import { probeCommand, runCommand } from './probe.ts'
+
+/** A value other than the default for each setting, as it is written in a flag. They are only shown, never used by a node. */
+const SAMPLES: Readonly<Record<string, string | true>> = {
+  name: 'sample.1',
+  host: '::1',
+  port: '1234',
+  peerHost: 'localhost',
+  peerPort: '1235',
+  advertise: 'sample.invalid:1235',
+  data: '/sample',
+  join: 'a.invalid:1,b.invalid,[::1]:2',
+  expect: '3',
+  zone: 'a',
+  weight: '1.5',
+  cluster: 'sample',
+  secret: 'first,second',
+  partitions: '64',
+  valueBytesMax: '2MiB',
+  siblingsMax: '50',
+  siblingBytesMax: '8388608',
+  hintBytesMax: '512KiB',
+  memoryBytesMax: '1.5GiB',
+  diskBytesMax: '2GiB',
+  segmentBytesMax: '1MiB',
+  checkpointBytesMin: '2MiB',
+  heartbeatMs: '250ms',
+  failureTimeoutMs: '3s',
+  clockBoundMs: '750',
+  antiEntropyIntervalMs: '2min',
+  drainMs: '5s',
+  logLevel: 'debug',
+  dev: true,
+}
+/** Their defaults depend on the machine. */
+const LOCAL_DEFAULTS = new Set(['name', 'data', 'memoryBytesMax'])
+
+const COMMANDS = [
+  'version --json',
+  '--version',
+  'no-such-command',
+  'config --port none --json',
+  'plan-capacity --items 3M --value-size 8KB --writes 2000 --reads 10000 --growth 5% --lose-nodes 2 --lose-zones 1 --disk 500GiB --json',
+  'plan-capacity --use-case sessions --expire-after 30min --nodes 6 --json',
+  'plan-capacity --items 900M --nodes 3 --json',
+  'plan-capacity --items 1M --n 1 --lose-nodes 2 --json',
+]
+
+export async function observeOffline(facts: Facts, main: string): Promise<void> {
+  await observeHelp(facts, main, [])
+  for (const line of COMMANDS) await probeCommand(facts, main, line)
+  await observeSettings(facts, main)
+  await observePackage(facts, join(dirname(main), '..'))
+}
+
+async function observeHelp(facts: Facts, main: string, words: readonly string[]): Promise<void> {
+  const { stdout } = await runCommand(main, [...words, '--help'])
+  const command = ['quorate', ...words].join(' ')
+  const add = (fact: string): void => facts.add('commands', `${command} ${fact}`)
+  add('exists')
+  const usage = /^Usage: (.*)/.exec(stdout)?.[1] ?? ''
+  add(`needs ${usage.match(/<[^>]+>/g)?.length ?? 0} arguments`)
+  for (const [, short, long, value] of stdout.matchAll(/^ {2}(?:(-\w), )?(--[\w-]+)(?: (<[^>]+>))?/gm)) {
+    add(`${long}${value === undefined ? '' : value.endsWith('...>') ? ' <values>' : ' <value>'}`)
+    if (short !== undefined) add(`${short} is ${long}`)
+  }
+  const listed = stdout.split(/^Commands:\n/m)[1]?.split('\n\n')[0] ?? ''
+  for (const [, name = ''] of listed.matchAll(/^ {2}([\w-]+)/gm)) {
+    // `simulate` hands `--help` on to a script that exists only in a clone.
+    if (name === 'simulate') facts.add('commands', 'quorate simulate exists')
+    else if (name !== 'help') await observeHelp(facts, main, [...words, name])
+  }
+}
+
+async function observeSettings(facts: Facts, main: string): Promise<void> {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-settings-'))
+  const inFile = (name: string, text: string): string => {
+    writeFileSync(join(folder, name), text)
+    return join(folder, name)
+  }
+  const flagOf = (name: string): string => `--${name.replace(/[A-Z]/g, '-$&').toLowerCase()}`
+  const variableOf = (name: string): string => `QUORATE_${name.replace(/[A-Z]/g, '_$&').toUpperCase()}`
+  const show = async (how: (name: string) => string, args: readonly string[], env: Record<string, string> = {}) => {
+    const { stdout } = await runCommand(main, ['config', '--json', ...args], env)
+    const shown = JSON.parse(stdout) as Record<string, { readonly value: unknown; readonly source: string }>
+    const isDefault = args.length + Object.keys(env).length === 0
+    for (const [name, { value, source }] of Object.entries(shown)) {
+      if (isDefault ? LOCAL_DEFAULTS.has(name) : source === 'default') continue
+      facts.add('settings', `${name} = ${JSON.stringify(value)} from ${source} ${how(name)}`.trim())
+    }
+    if (isDefault) facts.addJson('settings', 'config --json', shown)
+    return shown
+  }
+  try {
+    await show(() => '', [])
+    // `memory` excludes `data`.
+    for (const samples of [Object.entries(SAMPLES), [['memory', true] as const]]) {
+      const flags = samples.flatMap(([name, value]) => (value === true ? [flagOf(name)] : [flagOf(name), value]))
+      const shown = await show(flagOf, flags)
+      await show(variableOf, [], Object.fromEntries(samples.map(([name, value]) => [variableOf(name), String(value)])))
+      const files = samples.map(([name, value]) => [`${variableOf(name)}_FILE`, inFile(name, `${value}\n`)] as const)
+      await show((name) => `${variableOf(name)}_FILE`, [], Object.fromEntries(files))
+      const config = inFile(
+        'config.json',
+        JSON.stringify(Object.fromEntries(samples.map(([name]) => [name, shown[name]?.value]))),
+      )
+      if (samples.length > 1) await show(() => '--config', ['--config', config])
+      else await show(() => 'QUORATE_CONFIG', [], { QUORATE_CONFIG: config })
+    }
+  } finally {
+    rmSync(folder, { recursive: true, force: true })
+  }
+}
+
+async function observePackage(facts: Facts, root: string): Promise<void> {
+  const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
+    readonly name: string
+    readonly type: string
+    readonly bin: Readonly<Record<string, string>>
+    readonly exports?: Readonly<Record<string, string | { readonly default?: string; readonly import?: string }>>
+  }
+  facts.add('package', `name ${manifest.name}`)
+  facts.add('package', `type ${manifest.type}`)
+  for (const [name, file] of Object.entries(manifest.bin)) facts.add('package', `bin ${name} ${join(file)}`)
+  for (const [path, target] of Object.entries(manifest.exports ?? {})) {
+    facts.add('package', `export ${path}`)
+    const file = typeof target === 'string' ? target : (target.import ?? target.default)
+    const source = /^\.\/dist\/([^*]+)\.js$/.exec(file ?? '')?.[1]
+    if (source === undefined) continue
+    const exported = (await import(pathToFileURL(join(root, 'src', `${source}.ts`)).href)) as object
+    for (const [name, value] of Object.entries(exported))
+      facts.add('package', `export ${path} ${name}: ${typeof value}`)
+  }
+}

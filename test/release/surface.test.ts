@@ -1,0 +1,39 @@
+// Everything public in a recorded release must still be there. A failure here is a breaking change: restore the name, and do not
+// edit the recording.
+
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { beforeAll, describe, expect, test } from 'vitest'
+import { recordingOf, releases, shortName } from '../../scripts/release/releases.ts'
+import { type Area, AREAS, Facts } from '../../scripts/release/surface/facts.ts'
+import { observeOffline } from '../../scripts/release/surface/offline.ts'
+import { observeCluster } from '../../scripts/release/surface/running.ts'
+import { MAIN } from '../../scripts/torture/node-process.ts'
+
+/** The metrics client reads these from /proc. */
+const LINUX_ONLY = /^process_(open_fds|max_fds|virtual_memory_bytes|heap_bytes) /
+
+const today = new Facts()
+
+function recorded(commit: string, area: Area): string[] {
+  const lines = readFileSync(join(recordingOf(commit), `${area}.txt`), 'utf8').split(/\r?\n/)
+  return lines.filter((fact) => fact !== '' && (process.platform === 'linux' || !LINUX_ONLY.test(fact)))
+}
+
+function missing(commit: string, area: Area): string[] {
+  return recorded(commit, area).filter((fact) => !today.has(area, fact))
+}
+
+beforeAll(async () => {
+  await Promise.all([observeOffline(today, MAIN), observeCluster(today, MAIN)])
+  // A few facts depend on timing, such as the counter of a rare peer message. What was removed is missing in a second run too.
+  if (releases().some((commit) => AREAS.some((area) => missing(commit, area).length > 0)))
+    await observeCluster(today, MAIN)
+}, 900_000)
+
+describe.each(releases().map((commit) => [shortName(commit), commit]))('release %s', (_name, commit) => {
+  test.each(AREAS)('every recorded fact about %s still holds', (area) => {
+    expect(recorded(commit, area)).not.toEqual([])
+    expect(missing(commit, area)).toEqual([])
+  })
+})
