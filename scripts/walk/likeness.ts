@@ -1,27 +1,27 @@
-// Whether a command printed what the transcript says. Decides which words may vary from run to run (process ids, versions, tags, dates,
-// contexts) and remembers what each of them stands for now, so that a later command that repeats one means the same thing.
-// Invariant: names that must be equal are equal on both sides: a version that two answers show is one version in this run too.
+// Compares a command's output with the transcript. Some tokens vary between runs (process ids, versions, entity tags, dates, contexts), so
+// each is mapped to its value in this run, and a later command that repeats it gets that value.
+// Invariant: the mapping of identifiers is one-to-one. If two responses show the same version in the transcript, they must in this run too.
 
 import { ELLIPSIS } from './transcript.ts'
 
 interface Kind {
   readonly pattern: RegExp
   /**
-   * `name`: one word of the transcript stands for one word of this run, both ways. `latest`: the last one seen is meant, since a
-   * context may grow between answers. `any`: of the same form, no more.
+   * `name`: tokens map one-to-one between the transcript and this run. `latest`: a token maps to the value seen last, because a
+   * context may grow between responses. `any`: only the form must match.
    */
   readonly rule: 'name' | 'latest' | 'any'
 }
 
 const KINDS: readonly Kind[] = [
   { pattern: /(?<=pid=|kill -9 )\d+/, rule: 'name' },
-  { pattern: /\b[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}\b/, rule: 'name' }, // a storage or a cluster
-  { pattern: /\b[0-9a-f]{16}\b/, rule: 'name' }, // a life, an entity tag, a hash
+  { pattern: /\b[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}\b/, rule: 'name' }, // a storage or cluster id
+  { pattern: /\b[0-9a-f]{16}\b/, rule: 'name' }, // an actor, an entity tag or a hash
   { pattern: /(?<=[Qq]uorate-[Cc]ontext: |"context":")[\w-]+/, rule: 'latest' },
   { pattern: /\b[A-Z][a-z]{2}, \d\d [A-Z][a-z]{2} \d{4} \d\d:\d\d:\d\d GMT\b/, rule: 'any' },
   { pattern: /\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z/, rule: 'any' },
   { pattern: /(?<="(?:oldestMs|bytes|lastHeartbeatMs)":)\d+/, rule: 'any' },
-  { pattern: /(?<=hinted=)[1-9]\d*/, rule: 'any' }, // how many stood in depends on who was first; that somebody did, does not
+  { pattern: /(?<=hinted=)[1-9]\d*/, rule: 'any' }, // the number of fallbacks depends on reply order, but is never 0
 ]
 
 const TOKEN = new RegExp(KINDS.map(({ pattern }) => `(${pattern.source})`).join('|'), 'g')
@@ -30,14 +30,14 @@ export class Likeness {
   readonly #meaning = new Map<string, string>()
   readonly #namedBy = new Map<string, string>()
 
-  /** A command of the transcript in the words of this run. */
+  /** Substitutes the values of this run into a command from the transcript. */
   inThisRun(command: string): string {
     if (this.#meaning.size === 0) return command
     const words = new RegExp(`(?<![\\w-])(?:${[...this.#meaning.keys()].join('|')})(?!\\w)`, 'g')
     return command.replaceAll(words, (word) => this.#meaning.get(word) ?? word)
   }
 
-  /** Takes over this run's names in the order in which they come, whatever else differs. */
+  /** Maps tokens by their order of appearance, even if the output differs otherwise. Used when rewriting a page. */
   adopt(expected: readonly string[], actual: readonly string[]): void {
     const ours = [...actual.join('\n').matchAll(TOKEN)]
     for (const match of expected.join('\n').matchAll(TOKEN)) {
@@ -48,7 +48,7 @@ export class Likeness {
     }
   }
 
-  /** Null when this is what was expected, else the first difference in words. Learns names only when all is equal. */
+  /** Describes the first difference, or returns null. Records new mappings only if the whole output matches. */
   difference(expected: readonly string[], actual: readonly string[]): string | null {
     const learned: [string, string, Kind][] = []
     const complaint = this.#compareLines(expected, actual, learned)
@@ -73,7 +73,7 @@ export class Likeness {
         const next = expected[index + 1]
         if (next === undefined) return null
         const found = actual.findIndex((line, i) => i >= at && this.#compareLine(next, line, [...learned]) === null)
-        if (found < 0) return `nowhere is\n  ${next}`
+        if (found < 0) return `this line is missing:\n  ${next}`
         at = found
         continue
       }
@@ -98,7 +98,7 @@ export class Likeness {
         const known = this.#meaning.get(word) ?? learned.find(([theirWord]) => theirWord === word)?.[1]
         const knownBy = this.#namedBy.get(other) ?? learned.find(([, ourWord]) => ourWord === other)?.[0]
         if ((known ?? other) !== other || (knownBy ?? word) !== word)
-          return `${said}\nbut ${word} was ${known ?? 'another'}`
+          return `${said}\nbut ${word} was ${known ?? 'a different value'}`
       }
       learned.push([word, other, kind])
     }
@@ -114,7 +114,7 @@ function kindMark(_match: string, ...groups: readonly unknown[]): string {
   return `<${groups.slice(0, KINDS.length).findIndex((group) => group !== undefined)}>`
 }
 
-/** Lists whose order follows random names are put in an order of their own; every other line stays as it is. */
+/** Sorts a sibling list by value, because its order depends on random actor ids. Other lines are unchanged. */
 function inOrder(line: string): string {
   if (!line.startsWith('{')) return line
   try {

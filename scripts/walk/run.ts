@@ -1,4 +1,5 @@
-// `node scripts/walk/run.ts [file] [--write]`: plays the walk of README.md, or writes what this run printed into it.
+// `node scripts/walk/run.ts [file] [--write]` runs the console blocks of a Markdown page (docs/tutorial.md by default) and compares
+// their output with the page. With `--write` it records the output in the page instead.
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
@@ -10,19 +11,19 @@ const { values, positionals } = readArguments(
   { options: { write: { type: 'boolean' } }, allowPositionals: true },
   'scripts/walk/run.ts [file] [--write]',
 )
-const file = resolve(positionals[0] ?? resolve(import.meta.dirname, '../../README.md'))
+const file = resolve(positionals[0] ?? resolve(import.meta.dirname, '../../docs/tutorial.md'))
 const markdown = readFileSync(file, 'utf8')
 const played = await play(markdown, values.write ?? false)
 if (values.write) {
   const steps = played.map(({ step, command, printed }) => ({
     command,
-    // What somebody left out on purpose stays left out.
+    // Keep a leading ellipsis, which stands for output that this script does not produce.
     expected: step.expected[0] === ELLIPSIS ? [ELLIPSIS, ...printed] : printed,
   }))
   writeFileSync(file, rewritten(markdown, steps))
 } else {
   for (const { step, difference } of played) {
-    console.log(`${difference === null ? 'as it says' : 'DIFFERS   '}  ${step.line}: ${step.command}`)
+    console.log(`${difference === null ? 'matches' : 'DIFFERS'}  ${step.line}: ${step.command}`)
     if (difference !== null) console.log(difference)
   }
   process.exitCode = played.every(({ difference }) => difference === null) ? 0 : 1

@@ -1,5 +1,5 @@
-// Where the walk takes place: a directory of its own, a cluster of real processes on free ports, and a shell. Decides how a command
-// that a reader types is carried out here; knows nothing of what it should print. Invariant: `clear` leaves no process and no file.
+// Runs a page's commands in a shell, in a temporary directory. The ports in the page are translated to free ones in each command, and back
+// in its output. Invariant: `clear` leaves no process and no file behind.
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -9,15 +9,15 @@ import { portsInUse } from '../../src/cli/free-ports.ts'
 
 const PROJECT = resolve(import.meta.dirname, '../..')
 const HOST = '127.0.0.1'
-/** And one that comes. */
-const NODES = 6
-/** As a reader has them: client port of node i, and one more for its peers. */
+/** The five nodes of `npm start` and the two that the tutorial adds. */
+const NODES = 7
+/** In the page, node i has the client port `READER_PORT + STEP * i`, and the next port for its peers. */
 const READER_PORT = 7480
 const STEP = 10
 const SPAN = STEP * (NODES - 1) + 1
 
 const NODE = `exec '${process.execPath}' --disable-warning=ExperimentalWarning '${join(PROJECT, 'src/main.ts')}'`
-const START = 'npm ci && npm start'
+export const START = 'npm ci && npm start'
 const COMMAND = 'npm run -s quorate --'
 const READY_WITHIN_MS = 60_000
 
@@ -49,10 +49,10 @@ export class Stage {
     throw new Error('no free ports for a cluster')
   }
 
-  /** Runs a command and returns the lines that it printed, in a reader's ports. What serves is left running. */
+  /** Runs a command and returns its stdout with the page's ports. A server is left running once it is ready. */
   async run(command: string): Promise<readonly string[]> {
     if (command === START) {
-      // The installation is there already; the cluster is the one that `npm start` starts, elsewhere.
+      // Dependencies are already installed, so only start the cluster, on the free ports.
       return this.#serve(`${NODE} dev --base-port ${this.#basePort}`, /^Ctrl-C /)
     }
     const here = this.#toHere(command).replaceAll(COMMAND, NODE)
@@ -65,7 +65,7 @@ export class Stage {
   }
 
   async clear(): Promise<void> {
-    // The last first: what was started by hand is no child of the cluster, and neither restarts anything.
+    // Nodes that the page started separately are not children of the cluster, so stop each process, newest first.
     for (const { child, ended } of this.#running.reverse()) {
       if (child.exitCode === null && child.signalCode === null) child.kill('SIGTERM')
       const timer = setTimeout(() => child.kill('SIGKILL'), 20_000)
@@ -79,20 +79,23 @@ export class Stage {
     const { child, ended } = this.#spawn(command)
     return new Promise((done, fail) => {
       let printed = ''
-      let talk = ''
-      const timer = setTimeout(() => fail(new Error(`not ready in time: ${command}\n${talk}`)), READY_WITHIN_MS)
-      child.stderr?.on('data', (chunk: Buffer) => (talk += chunk.toString()))
+      let stderr = ''
+      const timer = setTimeout(
+        () => fail(new Error(`the server was not ready in time: ${command}\n${stderr}`)),
+        READY_WITHIN_MS,
+      )
+      child.stderr?.on('data', (chunk: Buffer) => (stderr += chunk.toString()))
       child.stdout?.on('data', (chunk: Buffer) => {
         printed += chunk.toString()
         const lines = printed.split('\n')
-        // The last piece is no whole line yet.
+        // The last element is an incomplete line.
         if (!lines.slice(0, -1).some((line) => lastLine.test(line))) return
         clearTimeout(timer)
         done(this.#toReader(printed))
       })
       void ended.then(() => {
         clearTimeout(timer)
-        fail(new Error(`it ended before it was ready: ${command}\n${talk}`))
+        fail(new Error(`the server exited before it was ready: ${command}\n${stderr}`))
       })
     })
   }

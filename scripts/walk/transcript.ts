@@ -1,11 +1,11 @@
-// The walk as it stands in a Markdown file: every fenced block marked `console` is a piece of it, `$ ` begins a command, what follows
-// is what it printed, and a lone `…` stands for lines that are left out. Decides what is command and what is answer; runs nothing.
+// Parses and rewrites the transcript in a Markdown page. The transcript consists of the fenced blocks marked `console`: `$ ` begins a
+// command, the following lines are its output, and a line with only `…` stands for omitted output.
 
 export interface Step {
-  /** As a shell takes it; several lines where they end in a backslash. */
+  /** The shell command, including lines continued with a backslash. */
   readonly command: string
   readonly expected: readonly string[]
-  /** Of the command, from 1. */
+  /** The line number of the command, starting at 1. */
   readonly line: number
 }
 
@@ -23,7 +23,7 @@ export function stepsOf(markdown: string): readonly Step[] {
     if (!FENCE_OPEN.test(lines[i] ?? '')) continue
     for (i++; i < lines.length && !FENCE_CLOSE.test(lines[i] ?? '');) {
       const line = i + 1
-      if (!lines[i]?.startsWith(PROMPT)) throw new Error(`line ${line}: a console block begins with "${PROMPT}"`)
+      if (!lines[i]?.startsWith(PROMPT)) throw new Error(`line ${line}: a console block must begin with "${PROMPT}"`)
       let command = (lines[i++] ?? '').slice(PROMPT.length)
       while (command.endsWith('\\')) command += `\n${lines[i++] ?? ''}`
       const expected: string[] = []
@@ -36,11 +36,11 @@ export function stepsOf(markdown: string): readonly Step[] {
   return steps
 }
 
-/** The same Markdown with other commands and answers, in the order of `stepsOf`. */
+/** Replaces the commands and their output. `steps` is in the order of `stepsOf`. */
 export function rewritten(markdown: string, steps: readonly Pick<Step, 'command' | 'expected'>[]): string {
   const lines = markdown.split('\n')
   const before = stepsOf(markdown)
-  // From the end, so that the lines before keep their numbers.
+  // Work backwards, so that earlier line numbers stay valid.
   for (const [index, { command, expected, line }] of [...before.entries()].reverse()) {
     const next = steps[index]
     if (next === undefined) continue
@@ -53,7 +53,7 @@ export function rewritten(markdown: string, steps: readonly Pick<Step, 'command'
   return lines.join('\n')
 }
 
-/** Without empty lines at either end: the line end that a value lacks, and the space that a reader likes. */
+/** Drops empty lines at both ends: a page may space out its commands, and a value may lack a final newline. */
 export function trimmed(lines: readonly string[]): readonly string[] {
   const from = lines.findIndex((line) => line !== '')
   return from < 0 ? [] : lines.slice(from, lines.findLastIndex((line) => line !== '') + 1)

@@ -1,43 +1,47 @@
-// Plays the walk of a Markdown file against a fresh cluster and compares every answer with what the file says. Decides when an answer
-// may be late: after a `sleep` (which is slept only to rewrite the file) or a `kill`, the next command is repeated until it prints what it
-// should. Invariant: a command that writes is run once.
+// Runs the transcript of a Markdown page against a fresh cluster and compares each command's output with the page.
+//
+// Fixed sleeps would be slow and unreliable, so a `sleep` is skipped. Instead, the command after a `sleep` or `kill` is retried until its
+// output matches. Invariant: a command that writes runs only once.
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { Likeness } from './likeness.ts'
-import { Stage } from './stage.ts'
+import { Stage, START } from './stage.ts'
 import { type Step, stepsOf, trimmed } from './transcript.ts'
 
 export interface Played {
   readonly step: Step
-  /** In the words of this run. */
+  /** The command with the values of this run substituted. */
   readonly command: string
   readonly printed: readonly string[]
-  /** Null: as the file says. */
+  /** Null if the output matches the page. */
   readonly difference: string | null
 }
 
-const PATIENCE_MS = 20_000
+const RETRY_FOR_MS = 20_000
 const SLEEP = /^sleep (\d+)$/
 const WAITS = /^(?:sleep|kill) /
 const WRITES = /-X (?:PUT|POST|DELETE)/
 
-/** Stops at the first difference, unless `throughout`. */
-export async function play(markdown: string, throughout = false): Promise<readonly Played[]> {
+/** Stops at the first difference, unless the output is being recorded. */
+export async function play(markdown: string, isRecording = false): Promise<readonly Played[]> {
   const played: Played[] = []
   const likeness = new Likeness()
   const stage = await Stage.open()
   try {
-    let patient = false
-    for (const step of stepsOf(markdown)) {
+    const steps = stepsOf(markdown)
+    // A page may send requests to a cluster that it starts outside its transcript.
+    if (steps[0]?.command.startsWith('curl ')) await stage.run(START)
+    let mayRetry = false
+    for (const step of steps) {
       const sleep = SLEEP.exec(step.command)
-      // To be rewritten, a late answer has nothing to be compared with.
-      if (sleep && throughout) await pause(Number(sleep[1]) * 1000 + 500)
+      // When recording there is no expected output to wait for, so really sleep.
+      if (sleep && isRecording) await pause(Number(sleep[1]) * 1000 + 500)
       const outcome = sleep
         ? { step, command: step.command, printed: [], difference: null }
-        : await once(stage, likeness, step, patient && !WRITES.test(step.command), throughout)
+        : await once(stage, likeness, step, mayRetry && !WRITES.test(step.command), isRecording)
       played.push(outcome)
-      if (outcome.difference !== null && !throughout) break
-      patient = WAITS.test(step.command)
+      if (outcome.difference !== null && !isRecording) break
+      mayRetry = WAITS.test(step.command)
     }
     return played
   } finally {
@@ -45,16 +49,16 @@ export async function play(markdown: string, throughout = false): Promise<readon
   }
 }
 
-async function once(stage: Stage, likeness: Likeness, step: Step, patient: boolean, learn: boolean): Promise<Played> {
+async function once(stage: Stage, likeness: Likeness, step: Step, mayRetry: boolean, learn: boolean): Promise<Played> {
   const command = likeness.inThisRun(step.command)
-  // To be rewritten, it is given the time that a reader would take.
-  if (learn && patient) await pause(3000)
-  const giveUpAt = performance.now() + PATIENCE_MS
+  // When recording, wait about as long as a reader would take to type the command.
+  if (learn && mayRetry) await pause(3000)
+  const giveUpAt = performance.now() + RETRY_FOR_MS
   for (;;) {
     const printed = trimmed(await stage.run(command))
     const difference = likeness.difference(step.expected, printed)
     if (learn && difference !== null) likeness.adopt(step.expected, printed)
-    if (difference === null || learn || !patient || performance.now() > giveUpAt) {
+    if (difference === null || learn || !mayRetry || performance.now() > giveUpAt) {
       return { step, command, printed, difference }
     }
     await pause(100)

@@ -1,4 +1,4 @@
-// The README's walk, as it stands, against a cluster of real processes: the README can't say what is not so.
+// Runs the examples in the manual against real processes, so that their recorded output stays true.
 
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
@@ -7,26 +7,37 @@ import { Likeness } from '../../scripts/walk/likeness.ts'
 import { rewritten, stepsOf } from '../../scripts/walk/transcript.ts'
 import { play } from '../../scripts/walk/walk.ts'
 
-const README = readFileSync(resolve(import.meta.dirname, '../../README.md'), 'utf8')
+function page(path: string): string {
+  return readFileSync(resolve(import.meta.dirname, '../..', path), 'utf8')
+}
 
-describe('the walk in README.md', () => {
-  it('prints what it says', { timeout: 120_000 }, async () => {
-    const steps = stepsOf(README)
-    expect(steps.length).toBeGreaterThan(15)
-    const played = await play(README)
+describe('the examples in the manual', () => {
+  it.for([
+    ['README.md', 7],
+    ['docs/tutorial.md', 40],
+    ['docs/capacity.md', 1],
+  ] as const)('print what %s shows', { timeout: 240_000 }, async ([path, stepsMin]) => {
+    const markdown = page(path)
+    const steps = stepsOf(markdown)
+    expect(steps.length).toBeGreaterThanOrEqual(stepsMin)
+    const played = await play(markdown)
     const differing = played.filter(({ difference }) => difference !== null)
     expect(differing.map(({ step, difference }) => `line ${step.line}: ${step.command}\n${difference}`)).toEqual([])
     expect(played).toHaveLength(steps.length)
   })
 
-  // What it prints is recorded, so a cluster that did wrong would be recorded as well: this is what the text around it says.
-  it('tells the story that it is there for', () => {
-    const steps = stepsOf(README)
+  // `--write` would record wrong output too, so pin the results that the surrounding prose relies on.
+  it('show the results that the tutorial describes', () => {
+    const steps = stepsOf(page('docs/tutorial.md'))
     const statusOf = (command: RegExp): string[] =>
       steps.filter((step) => command.test(step.command)).map(({ expected: [line = ''] }) => line.split(' ')[1] ?? line)
     expect(statusOf(/-i.* -X PUT .*carts\/alice.*'(?:milk|bread)'/)).toEqual(['201', '204'])
     expect(statusOf(/-i http.*carts\/alice$/)).toEqual(['300', '200', '404'])
-    expect(statusOf(/Quorate-Context/)).toEqual(['204'])
+    expect(statusOf(/Quorate-Context: (?!latest)/)).toEqual(['204'])
+    const outputOf = (command: RegExp): string[] =>
+      steps.filter((step) => command.test(step.command)).flatMap((step) => step.expected)
+    expect(outputOf(/drafts\/letter/)).toEqual(['50', 'Dear Carol'])
+    expect(outputOf(/settings\/theme/)).toEqual(['dark'])
     expect(statusOf(/-X DELETE/)).toEqual(['204'])
     const afterSleep = steps[steps.findIndex(({ command }) => command.startsWith('sleep ')) + 1]
     expect(afterSleep?.expected.join('\n')).toContain('"status":404')
@@ -52,7 +63,7 @@ describe('a transcript', () => {
     '```',
   ].join('\n')
 
-  it('is commands and what follows them, in console blocks alone', () => {
+  it('consists of the commands and output in console blocks only', () => {
     expect(stepsOf(text)).toEqual([
       { command: 'one \\\n  more', expected: ['a', '', 'b'], line: 3 },
       { command: 'two', expected: [], line: 9 },
@@ -83,7 +94,7 @@ describe('a transcript', () => {
   })
 })
 
-describe('likeness', () => {
+describe('output comparison', () => {
   const [one, two, other] = ['76ccc7c0d29eee70', '24b42a52ec4e82e7', '00000000000000aa']
 
   it('lets names, dates and contexts vary, and nothing else', () => {
@@ -97,7 +108,7 @@ describe('likeness', () => {
     expect(likeness.difference(expected, [...actual, 'more'])).toContain('not in the transcript')
   })
 
-  it('holds a name to its meaning, both ways, and uses it in later commands', () => {
+  it('maps identifiers one-to-one and substitutes them into later commands', () => {
     const likeness = new Likeness()
     expect(likeness.difference([`v ${one}-1`, 'pid=27320'], [`v ${two}-1`, 'pid=11'])).toBeNull()
     expect(likeness.difference([`v ${one}-2`], [`v ${two}-2`])).toBeNull()
@@ -106,14 +117,14 @@ describe('likeness', () => {
     expect(likeness.inThisRun(`kill -9 27320; get ?sibling=${one}-1`)).toBe(`kill -9 11; get ?sibling=${two}-1`)
   })
 
-  it('tells a stand-in from none, however many there were', () => {
+  it('distinguishes some fallbacks from none, but ignores their number', () => {
     const likeness = new Likeness()
     expect(likeness.difference(['hinted=1, durable=2'], ['hinted=2, durable=2'])).toBeNull()
     expect(likeness.difference(['hinted=1, durable=2'], ['hinted=0, durable=2'])).not.toBeNull()
     expect(likeness.difference(['hinted=0, durable=2'], ['hinted=1, durable=2'])).not.toBeNull()
   })
 
-  it('takes siblings in any order', () => {
+  it('accepts siblings in any order', () => {
     const list = (...texts: string[]): string => JSON.stringify({ siblings: texts.map((text) => ({ text })) })
     expect(new Likeness().difference([list('bread', 'milk')], [list('milk', 'bread')])).toBeNull()
     expect(new Likeness().difference([list('bread', 'milk')], [list('milk', 'milk')])).not.toBeNull()

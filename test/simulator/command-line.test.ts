@@ -1,4 +1,4 @@
-// The simulator's command line refuses what it cannot run, before it runs anything; a trace can be read.
+// Tests the simulator's command line: usage errors, trace output, and replaying a violation.
 
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
@@ -40,7 +40,7 @@ test.for([
   expect(stderr).not.toContain('    at ')
 })
 
-test('a trace has what nodes say to each other, where and when it came, and no bytes', { timeout: 60_000 }, () => {
+test('a trace shows peer messages with their route and timing, but no raw frames', { timeout: 60_000 }, () => {
   const { stdout } = simulate('--seed', '7', '--trace')
   expect(stdout).toMatch(/^ +\d+\.\d\d node-\d → node-\d write \S+ c\d+-\d+ .*\(sent \d+\.\d ms ago\)$/m)
   expect(stdout).toMatch(/^ +\d+\.\d\d node-\d → node-\d read \S+ \(sent/m)
@@ -57,7 +57,7 @@ test.for([
   ['node-4 warn the storage is full {"why":"the disk has no room for the log"}', false],
 ] as const)('"%s" is left out of a trace: %s', ([event, isLeftOut]) => expect(isDetail(event)).toBe(isLeftOut))
 
-test('what a mutant violates is shown again by the very line that is printed', { timeout: 120_000 }, () => {
+test("the printed replay command reproduces a mutant's violation", { timeout: 120_000 }, () => {
   const found = simulate('--mutant', 'last-write-wins', '--seeds', '1..20', '--stop-first', '--jobs', '1')
   const [, again = ''] = /replay: npm run simulate -- (.+) --trace$/m.exec(found.stdout) ?? []
   const { status, stdout } = simulate(...again.split(' '))
@@ -65,9 +65,9 @@ test('what a mutant violates is shown again by the very line that is printed', {
   expect(stdout).toContain(`${again} --trace`)
 })
 
-test("the seed of the README's story has its violation, whatever has become of histories", { timeout: 120_000 }, () => {
+test("the seed in the manual's shrink example violates the guarantee that it names", { timeout: 120_000 }, () => {
   const line = /^npm run simulate -- (--mutant .+) --shrink --guarantee (\w+)/m
-  const [, args = '', guarantee = ''] = line.exec(readFileSync('README.md', 'utf8')) ?? []
+  const [, args = '', guarantee = ''] = line.exec(readFileSync('docs/testing.md', 'utf8')) ?? []
   const { status, stdout } = simulate(...args.split(' '))
   expect([stdout, status]).toEqual([expect.stringContaining(guarantee), 1])
 })
