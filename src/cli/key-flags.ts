@@ -3,8 +3,6 @@
 import type { Command } from 'commander'
 import { level, timeout } from './flag-values.ts'
 
-export { integer } from './flag-values.ts'
-
 export interface KeyFlags {
   readonly r?: string | number
   readonly w?: string | number

@@ -4,7 +4,7 @@
 import { randomBytes } from 'node:crypto'
 import { createHistogram } from 'node:perf_hooks'
 import { setTimeout as delay } from 'node:timers/promises'
-import { failure, receiptOf } from './answers.ts'
+import { expectSuccess, receiptOf } from './answers.ts'
 import { CommandError } from './exit-status.ts'
 import { kvPath, type Answer, type NodeClient } from './node-client.ts'
 
@@ -148,7 +148,7 @@ export class LoadGenerator {
   async #read(node: NodeClient, key: Key): Promise<Answer> {
     const answer = await node.ask('GET', key.path, { headers: this.#plan.headers })
     // 300 lists siblings, which a write with an unknown outcome can leave.
-    if (answer.status !== 200 && answer.status !== 300) throw failure(answer, false)
+    expectSuccess(answer, false)
     return answer
   }
 
@@ -157,7 +157,7 @@ export class LoadGenerator {
     // A failed write may still have been stored, so the next one must supersede whatever is there.
     key.context = 'latest'
     const answer = await node.ask('PUT', key.path, { headers, body: this.#value })
-    if (answer.status >= 300) throw failure(answer, false)
+    expectSuccess(answer, false)
     key.context = answer.headers.get('quorate-context') ?? key.context
     return answer
   }

@@ -13,7 +13,7 @@ import { ChildNode, type ChildNodePlan, type Exit } from '../child-node.ts'
 import { print, say, styled, warn, type CommandIo } from '../command-io.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
 import { portsInUse } from '../free-ports.ts'
-import { integer } from '../key-flags.ts'
+import { integer } from '../flag-values.ts'
 import { onNpmGone } from '../npm-parent.ts'
 import { hideValuesInUsageErrors } from '../usage-errors.ts'
 
