@@ -1,26 +1,25 @@
-// Assembles the fastify server: its limits, its routes, and what happens to requests that no route can take. Decides how errors
-// become problems; knows no sockets. Invariant: every error body is a problem, and 500 is only for a defect.
+// Builds the fastify application: its options, hooks and routes, and the mapping of errors to problem responses. Every error body is
+// a problem, and 500 always means a bug.
 
-import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
+import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
-import { pipeline } from 'node:stream'
 import swagger from '@fastify/swagger'
 import { fastify, type FastifyBaseLogger, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { NodeApi } from '../node/api.ts'
+import { KvService } from '../service/kv-service.ts'
 import { createMetrics } from '../telemetry/metrics.ts'
 import type { RouteLatency } from '../telemetry/latency.ts'
 import { AllowTable } from './allow-table.ts'
 import { BodyBudget } from './body-budget.ts'
 import { BrowserGuard } from './browser-guard.ts'
-import { Coalesced } from './coalesced.ts'
 import { endUnread } from './connections.ts'
 import { watchEventLoop } from './event-loop-watch.ts'
-import { noRoom, problemOfError } from './failures.ts'
+import { problemOfError } from './failures.ts'
+import { IncomingRequest, refusalOnArrival } from './incoming-request.ts'
 import { takeJsonBody } from './json-body.ts'
-import { KeyExchange, noStore } from './key-exchange.ts'
-import { KeyFront } from './key-front.ts'
 import { isKeyTarget, KEY_ROUTE, namesOfTarget, normalTarget } from './key-target.ts'
 import { HTTP_LIMITS, type HttpLimits } from './limits.ts'
+import { answerHalfClosed, keepsAlive } from './node-internals.ts'
 import { emptyReceipt, problemOfFastifyError, refusalReceipt } from './refused-requests.ts'
 import { type Problem, PROBLEMS, Refusal, sendProblem } from './problems.ts'
 import { answerConnect, answerParserError } from './raw-errors.ts'
@@ -29,133 +28,110 @@ import { readTrace } from './request-headers.ts'
 import { bucketRoutes, listingRoute } from './routes/buckets.ts'
 import { clusterRoutes } from './routes/cluster.ts'
 import { memberRoutes } from './routes/members.ts'
-import { keyOperations, keyRoutes } from './routes/keys.ts'
+import { keyRoutes } from './routes/keys.ts'
 import { processRoutes } from './routes/process.ts'
 import { ProblemJson } from './schemas.ts'
 import { compileValidator } from './validation.ts'
-import { ValueRequest } from './value-request.ts'
 import { quoted } from './wording.ts'
 
 export interface HttpAppOptions {
   readonly node: NodeApi
-  /** Null: silent. */
+  /** Null turns logging off. */
   readonly logger: FastifyBaseLogger | null
   readonly limits?: Partial<HttpLimits>
   /** See `BrowserGuard`. Null or absent: Host is not checked. */
   readonly allowedHosts?: readonly string[] | null
 }
 
+declare module 'fastify' {
+  interface FastifyRequest {
+    /** `performance.now()` when the request was routed, or 0 if an earlier hook answered it. */
+    routedAtMs: number
+  }
+}
+
 export interface HttpApp {
   readonly app: FastifyInstance
-  readonly front: KeyFront
   readonly bodies: BodyBudget
-  /** Why a request is refused before its body is read, if it is. */
+  /** Why a request will be refused before its body is read, or null. */
   readonly refusalOf: (request: IncomingMessage) => Refusal | null
-  /** Answers a request that Node hands over before there is a route for it. */
-  readonly refuse: (request: IncomingMessage, response: ServerResponse, problem: Problem) => void
 }
 
-/** For `inject`: everything as fastify serves it. */
+/** The application without the connection handling of `createHttpServer`, for fastify's `inject`. */
 export async function buildHttpApp(options: HttpAppOptions): Promise<FastifyInstance> {
-  return (await buildFrontedApp(options)).app
+  return (await assembleHttpApp(options)).app
 }
 
-/** For `createHttpServer`, which puts the front before fastify. */
-export async function buildFrontedApp(options: HttpAppOptions): Promise<HttpApp> {
+export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp> {
   const { node, logger } = options
   const limits: HttpLimits = { ...HTTP_LIMITS, ...options.limits }
+  const service = new KvService(node, limits)
   const watch = watchEventLoop()
   const metrics = createMetrics(node, watch.figures)
   const allow = new AllowTable()
   const unmatched = metrics.route('*', 'none')
   const bodies = new BodyBudget(limits.bodyBytesMax, limits.smallBodyBytesMax)
   const guard = new BrowserGuard(options.allowedHosts ?? null)
-  const refusalOf = (request: IncomingMessage): Refusal | null => refusalOfHead(request) ?? guard.refusalOf(request)
+  const refusalOf = (request: IncomingMessage): Refusal | null =>
+    refusalOnArrival(request) ?? refusalOfHead(request) ?? guard.refusalOf(request)
 
-  const problemOf = (error: unknown, id: () => string, headers: IncomingHttpHeaders): Problem => {
-    const problem =
-      error instanceof Refusal ? error : (problemOfFastifyError(error, limits.valueBytesMax) ?? problemOfError(error))
-    if (problem === null || problem.code === 'internal') {
-      logger?.error({ err: error, reqId: id(), trace: readTrace(headers) }, 'request failed: a defect')
-    }
-    if (problem?.code === 'overloaded') metrics.countOverloaded()
-    return problem ?? INTERNAL
-  }
   const answerError = (error: unknown, request: FastifyRequest, reply: FastifyReply): FastifyReply => {
-    const problem = problemOf(request.isShed ? noRoom() : error, () => request.id, request.headers)
-    // After a body that was too large the connection is drained, not cut: a reset would take the answer with it.
-    // And said otherwise rather than not at all: with a header that was removed Node forgets that its client has said all.
-    if (!reply.raw.shouldKeepAlive) reply.header('connection', 'close')
-    else if (reply.hasHeader('connection')) reply.header('connection', 'keep-alive')
+    const problem =
+      error instanceof Refusal ? error : (problemOfFastifyError(error) ?? problemOfError(error) ?? INTERNAL)
+    if (problem.code === 'internal')
+      logger?.error({ err: error, reqId: idOf(request), trace: readTrace(request.headers) }, 'request failed: a defect')
+    if (problem.code === 'overloaded') metrics.countOverloaded()
+    // Fastify closes the connection after a body error, but the reset could destroy the response, so the body is drained instead.
+    // The header is replaced, not removed: after a removal Node would not close the connection of a client that has half-closed it.
+    if (reply.hasHeader('connection')) reply.header('connection', keepsAlive(reply.raw) ? 'keep-alive' : 'close')
     return answerProblem(request, reply, problem)
   }
-  const answerProblem = (
-    { raw: { url = '/' } }: FastifyRequest,
-    reply: FastifyReply,
-    problem: Problem,
-  ): FastifyReply => {
+  const answerProblem = (request: FastifyRequest, reply: FastifyReply, problem: Problem): FastifyReply => {
+    const { url } = request
     if (isKeyTarget(url)) reply.header('quorate-receipt', refusalReceipt(node, namesOfTarget(url), problem.code))
     return sendProblem(reply, problem)
   }
-  const refuse = (exchange: KeyExchange, error: unknown): void => {
-    try {
-      const problem = problemOf(error, nextRequestId, exchange.headers)
-      sendRefusal(exchange, problem, refusalReceipt(node, exchange, problem.code))
-    } catch (err) {
-      // Nobody is above to hear of it. What fails when the head was written, too, can only be cut off.
-      logger?.error({ err }, 'a refusal failed: a defect')
-      exchange.response.destroy()
-    }
-  }
-  const sendRefusal = (exchange: KeyExchange, problem: Problem, receipt: string | null): void => {
-    const headers = noStore()
-    if (receipt !== null) headers.push('quorate-receipt', receipt)
-    exchange.sendProblem(headers, problem)
-  }
   const countUnmatched = (status: number): void => unmatched.observe(status, 0)
-  const operations = keyOperations(node, limits, refuse)
 
   const app: FastifyInstance = fastify({
-    // A child logger for each request costs more than a read: the few lines below carry the request's id and trace themselves.
+    // A child logger per request costs more than a read. The few log lines add the request id and trace themselves.
     logger: false,
-    genReqId: nextRequestId,
-    bodyLimit: limits.valueBytesMax,
+    genReqId: () => '',
     requestTimeout: limits.requestTimeoutMs,
     keepAliveTimeout: limits.keepAliveMs,
     forceCloseConnections: 'idle',
-    // While draining, readiness says so in a problem of its own.
+    // A draining node answers with its own `not-ready` problem.
     return503OnClosing: false,
     exposeHeadRoutes: true,
     routerOptions: { maxParamLength: limits.headerBytesMax },
     rewriteUrl: (request) => normalTarget(request.url ?? '/'),
     frameworkErrors: (error, request, reply) => {
-      answerError(error, request, reply)
+      answerError(refusalOnArrival(request.raw) ?? error, request, reply)
     },
     clientErrorHandler: (error, socket) => {
-      // What cannot be read may be about a key.
+      // A request whose target could not be parsed may have been for a key.
       const receiptOf = (url: string | null): string | null =>
         url === null || isKeyTarget(normalTarget(url)) ? emptyReceipt(node) : null
       const status = answerParserError(error, socket, limits, receiptOf)
       if (status !== null) countUnmatched(status)
     },
     http: {
-      IncomingMessage: ValueRequest,
+      IncomingMessage: IncomingRequest,
       maxHeaderSize: limits.headerBytesMax,
       headersTimeout: limits.headersTimeoutMs,
       connectionsCheckingInterval: Math.min(1000, limits.headersTimeoutMs),
-      // Checked below, so that the answer is a problem.
+      // `refusalOfHead` checks this, so that the response is a problem.
       requireHostHeader: false,
-      // Of two Host lines none is dropped: together they are no host.
+      // Two Host lines are joined into an invalid host instead of one being dropped.
       joinDuplicateHeaders: true,
-      // Requests without a body, as reads are, get no stream to be drained: a tenth of a GET.
+      // Skips the stream events of requests without a body, which saves a tenth of a GET.
       optimizeEmptyRequests: true,
     },
   })
-  // Bounded by their bytes; Node would drop the headers beyond a count silently.
+  // Headers are limited by size. Node would silently drop those beyond a count.
   app.server.maxHeadersCount = 0
-  // Who has said all and closes that side is answered. (Node’s types do not know it.)
-  Object.assign(app.server, { httpAllowHalfOpen: true })
-  // Node's own way would cut off routes that are silent for longer: a round of repair has no bound in time.
+  answerHalfClosed(app.server)
+  // Node's default handler would also cut off slow routes, and a repair round has no time limit.
   app.server.setTimeout(limits.unreadMs, endUnread)
   app.server.on('connect', (_request: IncomingMessage, socket: Socket) => {
     if (answerConnect(socket)) countUnmatched(PROBLEMS['method-not-allowed'].status)
@@ -164,25 +140,31 @@ export async function buildFrontedApp(options: HttpAppOptions): Promise<HttpApp>
   app.setValidatorCompiler(compileValidator)
   app.setSerializerCompiler(() => JSON.stringify)
   app.setErrorHandler(answerError)
-  const latencies = new Map<string, RouteLatency>()
-  app.addHook('onRoute', (route) => {
-    const method = [route.method].flat().join(',')
-    allow.add(route.url, route.method)
-    const latency = metrics.route(method, route.url)
-    latencies.set(`${method} ${route.url}`, latency)
-    route.onResponse = (request, reply, done) => {
-      latency.observe(reply.statusCode, reply.elapsedTime)
-      note(() => request.id, request.raw, route.url, reply.statusCode, reply.elapsedTime)
-      done()
-    }
+  app.decorateRequest('routedAtMs', 0)
+  /** By route, then by method. */
+  const latencies = new Map<string, Map<string, RouteLatency>>()
+  app.addHook('onRoute', ({ url, method }) => {
+    allow.add(url, method)
+    const byMethod = latencies.get(url) ?? new Map<string, RouteLatency>()
+    for (const one of [method].flat()) byMethod.set(one, metrics.route(one, url))
+    latencies.set(url, byMethod)
   })
-  // Asked once: the level does not change, and with every request it would be a getter's work.
-  const isTelling = logger !== null && (logger.level === 'debug' || logger.level === 'trace')
-  const note = (id: () => string, request: IncomingMessage, route: string, status: number, ms: number): void => {
-    if (!isTelling) return
-    const { method, headers } = request
-    logger.debug({ reqId: id(), trace: readTrace(headers), method, route, status, ms }, 'request')
+  const logsRequests = logger !== null && (logger.level === 'debug' || logger.level === 'trace')
+  /** Runs when the response is handed to Node, so it also counts responses whose client has left. */
+  const record = (request: FastifyRequest, route: string, status: number): void => {
+    const { method, routedAtMs } = request
+    const ms = routedAtMs === 0 ? 0 : performance.now() - routedAtMs
+    latencies.get(route)?.get(method)?.observe(status, ms)
+    if (logsRequests)
+      logger.debug({ reqId: idOf(request), trace: readTrace(request.headers), method, route, status, ms }, 'request')
   }
+  app.addHook('onSend', (request, reply, _payload, done) => {
+    const route = request.routeOptions.url
+    // A refusal by the listening server says nothing about the route.
+    if (route === undefined || refusalOnArrival(request.raw) !== null) countUnmatched(reply.statusCode)
+    else record(request, route, reply.statusCode)
+    done()
+  })
   const answerUnmatched = (request: FastifyRequest, reply: FastifyReply): FastifyReply => {
     const methods = allow.methodsOf(pathOf(request))
     const problem: Problem =
@@ -196,27 +178,18 @@ export async function buildFrontedApp(options: HttpAppOptions): Promise<HttpApp>
             detail: `${request.method} is not allowed on this route; use one of: ${methods.join(', ')}`,
             headers: { allow: methods.join(', ') },
           }
-    countUnmatched(PROBLEMS[problem.code].status)
     return answerProblem(request, reply, problem)
   }
   app.setNotFoundHandler(answerUnmatched)
-  app.addHook('preParsing', ({ headers }, reply, payload, done) => {
-    if (headers['transfer-encoding'] === undefined) return done(null, payload)
-    const body = pipeline(payload, new Coalesced(), () => {})
-    // What no route has read would stand before the next request for ever.
-    reply.raw.once('finish', () => body.resume())
-    done(null, body)
-  })
   app.addHook('onClose', (_app, done) => {
     watch.stop()
     done()
   })
   app.addHook('onRequest', (request, reply, done) => {
+    request.routedAtMs = performance.now()
     const refusal = refusalOf(request.raw)
-    if (refusal !== null) {
-      if (request.is404) countUnmatched(PROBLEMS[refusal.code].status)
-      done(refusal)
-    } else if (request.is404) answerUnmatched(request, reply)
+    if (refusal !== null) done(refusal)
+    else if (request.is404) answerUnmatched(request, reply)
     else done()
   })
 
@@ -241,56 +214,28 @@ export async function buildFrontedApp(options: HttpAppOptions): Promise<HttpApp>
   })
   app.addSchema(ProblemJson)
   await app.register((scope, _options, done) => {
-    takeAnyBody(scope)
-    keyRoutes(scope, operations, bodies)
+    const onSent = (request: FastifyRequest, status: number): void => record(request, KEY_ROUTE, status)
+    keyRoutes(scope, { node, service, bodies, valueBytesMax: limits.valueBytesMax, onSent })
     done()
   })
   await app.register((scope, _options, done) => {
-    takeJsonBody(scope)
-    listingRoute(scope, node)
-    bucketRoutes(scope, node)
+    takeJsonBody(scope, limits.valueBytesMax)
+    listingRoute(scope, service)
+    bucketRoutes(scope, node, service)
     clusterRoutes(scope, node, watch.figures)
     memberRoutes(scope, node)
     processRoutes(scope, node, metrics)
     done()
   })
   await app.ready()
-
-  const getLatency = latencies.get(`GET ${KEY_ROUTE}`)
-  const putLatency = latencies.get(`PUT ${KEY_ROUTE}`)
-  const front = new KeyFront({
-    limits,
-    bodies,
-    guard,
-    get: operations.get,
-    put: operations.put,
-    onAnswer: ({ request, arrivedAt }, status) => {
-      const ms = performance.now() - arrivedAt
-      const latency = request.method === 'GET' ? getLatency : putLatency
-      latency?.observe(status, ms)
-      note(nextRequestId, request, KEY_ROUTE, status, ms)
-    },
-  })
-  return {
-    app,
-    front,
-    bodies,
-    refusalOf,
-    refuse: (request, response, problem) => {
-      const target = normalTarget(request.url ?? '/')
-      const names = namesOfTarget(target)
-      const receipt = isKeyTarget(target) ? refusalReceipt(node, names, problem.code) : null
-      sendRefusal(new KeyExchange(request, response, names?.bucket ?? '', names?.key ?? ''), problem, receipt)
-      countUnmatched(PROBLEMS[problem.code].status)
-    },
-  }
+  return { app, bodies, refusalOf }
 }
 
-let requests = 0
+let requestIds = 0
 
-/** Unique within this process's life. */
-function nextRequestId(): string {
-  return `req-${(++requests).toString(36)}`
+/** An id is unique within the process. Only requests that are logged get one. */
+function idOf(request: FastifyRequest): string {
+  return (request.id ||= `req-${(++requestIds).toString(36)}`)
 }
 
 const INTERNAL: Problem = { code: 'internal', detail: 'see this node’s log' }
@@ -299,10 +244,4 @@ function pathOf(request: FastifyRequest): string {
   const url = request.raw.url ?? '/'
   const query = url.indexOf('?')
   return query < 0 ? url : url.slice(0, query)
-}
-
-/** Values: every type, as bytes, complete. */
-function takeAnyBody(app: FastifyInstance): void {
-  app.removeAllContentTypeParsers()
-  app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, done) => done(null, body))
 }

@@ -1,40 +1,39 @@
-// How many bytes of values may be under way at once, from all clients together. Decides whether there is room for more; knows nothing of
-// how they come or what becomes of them. Invariant: what a request has taken is given back once, when its answer is out or its
-// connection gone, whichever way that came about.
+// Bounds the bytes of values that all clients together have in flight. A request's bytes are released exactly once, when its response
+// is sent or its connection closes.
 
 import type { ServerResponse } from 'node:http'
 import { SMALL_BODY_BYTES } from './limits.ts'
 
 export class BodyBudget {
   readonly #bytesMax: number
-  readonly #reserve: number
+  readonly #smallBytesMax: number
   #bytes = 0
 
-  /** `reserve`: so many more for small bodies. */
-  constructor(bytesMax: number, reserve: number) {
+  /** Small bodies may exceed `bytesMax` by `smallBytesMax`. */
+  constructor(bytesMax: number, smallBytesMax: number) {
     this.#bytesMax = bytesMax
-    this.#reserve = reserve
+    this.#smallBytesMax = smallBytesMax
   }
 
-  /** `before`: what the same body has taken already. */
-  hasRoom(bytes: number, before = 0): boolean {
-    const reserve = before + bytes <= SMALL_BODY_BYTES ? this.#reserve : 0
-    return this.#bytes + bytes <= this.#bytesMax + reserve
+  /** `reserved` is what the same body has reserved already. */
+  fits(bytes: number, reserved = 0): boolean {
+    const extra = reserved + bytes <= SMALL_BODY_BYTES ? this.#smallBytesMax : 0
+    return this.#bytes + bytes <= this.#bytesMax + extra
   }
 
-  /** For the request that `response` answers. The result takes so many bytes more, or says false and takes none. */
+  /** Returns a function that reserves bytes for the request of `response`, or returns false and reserves none. */
   openFor(response: ServerResponse): (bytes: number) => boolean {
-    let taken = 0
-    let isOver = false
+    let reserved = 0
+    // The client may have left while an asynchronous hook ran.
+    let isClosed = response.destroyed
     response.on('close', () => {
-      this.#bytes -= taken
-      isOver = true
+      this.#bytes -= reserved
+      isClosed = true
     })
     return (bytes) => {
-      // What comes behind a refusal is read, but not kept.
-      if (isOver || !this.hasRoom(bytes, taken)) return false
+      if (isClosed || !this.fits(bytes, reserved)) return false
       this.#bytes += bytes
-      taken += bytes
+      reserved += bytes
       return true
     }
   }

@@ -1,49 +1,60 @@
-// Puts a body of announced length together from its chunks. Decides when memory is taken for it: never for more than a few times what has
-// come, and a large body is copied as it comes, not in one go when it is there. Invariant: the result is a buffer of its own.
+// Reads a request body into one buffer. Fastify's own reader keeps every chunk until the end, so a body sent one byte at a time would
+// take a hundred times its size, and it cannot stop when the body budget runs out.
 
-/** Room is made for so many times what has come: an announcement alone costs nothing, and what is copied on the way is a third of it all. */
-const AHEAD = 4
-/** Less is put together when it is there. */
-const GATHERED_BYTES_MAX = 64 << 10
+import type { IncomingMessage } from 'node:http'
+import { bodyTooLarge, bodyBudgetExhausted } from './failures.ts'
+import { Refusal } from './problems.ts'
 
-const NOTHING = Buffer.alloc(0)
+/** The buffer is at most this many times what has arrived, so announcing a length allocates nothing. */
+const GROWTH_FACTOR = 4
 
-export class Body {
-  readonly #length: number
-  /** Of `#room`. */
-  #filled = 0
-  #room: Buffer = NOTHING
-  /** What has come since. */
-  #chunks: Buffer[] = []
-  #chunkBytes = 0
+export const EMPTY_BODY: Buffer = Buffer.alloc(0)
 
-  /** Bytes, at least 1; no more may be added. */
-  constructor(length: number) {
-    this.#length = length
+/**
+ * Calls `done` at most once: not at all if the connection fails first, because nobody is left to answer. After a refusal the rest of
+ * the body is discarded. `reserve` takes bytes from the body budget, and returns false if they are not available.
+ */
+export function readBody(
+  request: IncomingMessage,
+  bytesMax: number,
+  reserve: ((bytes: number) => boolean) | null,
+  done: (refusal: Refusal | null, body?: Buffer) => void,
+): void {
+  const { headers } = request
+  const isChunked = headers['transfer-encoding'] !== undefined
+  const capacity = isChunked ? bytesMax : Number(headers['content-length'] ?? 0)
+  if (!isChunked) {
+    // A request without a body emits no 'end' (see `optimizeEmptyRequests`).
+    if (capacity === 0) return done(null, EMPTY_BODY)
+    if (capacity > bytesMax) return done(bodyTooLarge(bytesMax))
+    if (reserve?.(capacity) === false) return done(bodyBudgetExhausted())
   }
-
-  /** The body once it is complete, else null. */
-  add(chunk: Buffer): Buffer | null {
-    const length = this.#length
-    // One chunk is copied too: small values then share a page instead of having one each.
-    if (chunk.length === length) return Buffer.from(chunk)
-    this.#chunks.push(chunk)
-    const filled = this.#filled + this.#chunkBytes + chunk.length
-    this.#chunkBytes += chunk.length
-    if (filled < length && this.#chunkBytes < GATHERED_BYTES_MAX) return null
-    if (filled > this.#room.length) this.#grow(Math.min(length, AHEAD * filled))
-    for (const one of this.#chunks) {
-      this.#room.set(one, this.#filled)
-      this.#filled += one.length
+  let buffer = EMPTY_BODY
+  let length = 0
+  const refuse = (refusal: Refusal): void => {
+    request.off('data', onData).off('end', onEnd)
+    done(refusal)
+  }
+  const onData = (chunk: Buffer): void => {
+    const needed = length + chunk.length
+    if (needed > capacity) return refuse(isChunked ? bodyTooLarge(bytesMax) : wrongLength())
+    if (isChunked && reserve?.(chunk.length) === false) return refuse(bodyBudgetExhausted())
+    if (needed > buffer.length) {
+      const larger = Buffer.allocUnsafe(Math.min(capacity, GROWTH_FACTOR * needed))
+      if (length > 0) buffer.copy(larger, 0, 0, length)
+      buffer = larger
     }
-    this.#chunks = []
-    this.#chunkBytes = 0
-    return filled === length ? this.#room : null
+    buffer.set(chunk, length)
+    length = needed
   }
+  const onEnd = (): void => {
+    if (!isChunked && length < capacity) return done(wrongLength())
+    // The copy keeps a stored value from holding on to spare capacity.
+    done(null, length === buffer.length ? buffer : Buffer.from(buffer.subarray(0, length)))
+  }
+  request.on('data', onData).on('end', onEnd)
+}
 
-  #grow(bytes: number): void {
-    const larger = bytes < GATHERED_BYTES_MAX ? Buffer.allocUnsafe(bytes) : Buffer.allocUnsafeSlow(bytes)
-    larger.set(this.#room.subarray(0, this.#filled))
-    this.#room = larger
-  }
+function wrongLength(): Refusal {
+  return new Refusal('bad-body', 'the body is not as long as Content-Length says')
 }

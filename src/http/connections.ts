@@ -1,12 +1,12 @@
-// The connections of a server that is about to close: which ones are open, and how they come to an end without a request on them being
-// lost. Knows nothing of requests' meaning. Invariant: before `cut` none ends with an answer that is half sent, or with a request
-// half received.
+// Tracks the open connections and drains them at shutdown. Until `cut`, no connection is closed with a request half received or a
+// response half sent.
 
-import { type Server, ServerResponse } from 'node:http'
+import type { Server } from 'node:http'
 import type { Socket } from 'node:net'
+import { closeAfter, closeIdleConnections, currentResponse, latestRequest } from './node-internals.ts'
 
-/** How often idle connections are ended. The first time after so long, too: whoever asks all the time hears of the end in an answer. */
-const LOOK_MS = 100
+/** How often idle connections are closed. The first sweep waits as long, so that a busy client gets `Connection: close` instead. */
+const SWEEP_INTERVAL_MS = 100
 
 export class Connections {
   readonly #server: Server
@@ -21,8 +21,8 @@ export class Connections {
   }
 
   /**
-   * Ends those that are idle, lets each of the others end with the answer to what it has begun, and resolves when all that are open now
-   * have ended, or with false after `withinMs`: then some are left. What comes later must be told by its answers to end.
+   * Closes idle connections, and each of the others after its current response. Resolves with true when all that are open now have
+   * closed, or with false after `withinMs`. The caller must close later connections through their responses.
    */
   async end(withinMs: number): Promise<boolean> {
     const ending = new Set(this.#open)
@@ -37,11 +37,11 @@ export class Connections {
       else socket.once('close', () => ended(socket))
     }
     if (ending.size === 0) return true
-    const looking = setInterval(() => this.#endIdle(ending), LOOK_MS)
-    const tooLate = setTimeout(() => resolve(false), withinMs)
+    const sweep = setInterval(() => this.#closeIdle(ending), SWEEP_INTERVAL_MS)
+    const deadline = setTimeout(() => resolve(false), withinMs)
     const haveEnded = await promise
-    clearInterval(looking)
-    clearTimeout(tooLate)
+    clearInterval(sweep)
+    clearTimeout(deadline)
     return haveEnded
   }
 
@@ -49,49 +49,29 @@ export class Connections {
     for (const socket of this.#open) socket.destroy()
   }
 
-  #endIdle(ending: ReadonlySet<Socket>): void {
-    // Node counts a connection that has never said anything among the busy ones.
+  #closeIdle(ending: ReadonlySet<Socket>): void {
+    // Node counts a connection that has never sent a byte as busy.
     for (const socket of ending) if (socket.bytesRead === 0) socket.destroy()
-    // And among the idle ones one whose answer is written but not sent yet, which would be cut off. It spares those not `finished`.
-    const unsent: ServerResponse[] = []
-    for (const socket of this.#open) {
-      const current = currentOf(socket)
-      if (current !== null && current.writableEnded && !current.writableFinished) unsent.push(current)
-    }
-    for (const answer of unsent) answer.finished = false
-    this.#server.closeIdleConnections()
-    for (const answer of unsent) answer.finished = true
+    closeIdleConnections(this.#server, this.#open)
   }
 }
 
-/** For a connection on which nothing has moved for long. An answer that is still being made is waited for. */
+/** Handles a socket timeout: closes the connection unless its response is still being computed. */
 export function endUnread(socket: Socket): void {
-  if (currentOf(socket) === null || socket.writableLength > 0) socket.destroy()
+  if (currentResponse(socket) === null || socket.writableLength > 0) socket.destroy()
 }
 
 /**
- * The answer under way says that it is the last one, so that its client sends nothing more here; where that cannot be said any more, the
- * connection ends with it all the same. Not where a further request has arrived behind it: that one would never be answered.
+ * Ends the connection after its current response, which says `Connection: close` if its headers are not sent yet. A connection with a
+ * further request waiting stays open, because that request would never be answered.
  */
 function announceEnd(socket: Socket): void {
-  const current = currentOf(socket)
-  if (current === null || current.req !== latestOf(socket)) return
-  if (!current.headersSent) current.shouldKeepAlive = false
+  const current = currentResponse(socket)
+  if (current === null || current.req !== latestRequest(socket)) return
+  if (!current.headersSent) closeAfter(current)
   else {
     current.once('close', () => {
-      if ((latestOf(socket) ?? current.req) === current.req) socket.destroySoon()
+      if ((latestRequest(socket) ?? current.req) === current.req) socket.destroySoon()
     })
   }
-}
-
-/** The answer that a connection is occupied with, if any. Node keeps it there; it has no public name. */
-export function currentOf(socket: Socket): ServerResponse | null {
-  const current: unknown = Reflect.get(socket, '_httpMessage')
-  return current instanceof ServerResponse ? current : null
-}
-
-/** The request that arrived last and is not done with. It has no public name either; without it connections end when they are idle. */
-export function latestOf(socket: Socket): unknown {
-  const parser: unknown = Reflect.get(socket, 'parser')
-  return typeof parser === 'object' && parser !== null ? Reflect.get(parser, 'incoming') : undefined
 }

@@ -1,15 +1,41 @@
-// The one place where outcomes and coded errors of the rooms below become problems. Decides codes, fields and Retry-After; knows
-// nothing of requests. Invariant: Retry-After is given only where nothing was applied.
+// Maps outcomes and coded errors of the lower modules to problems. Retry-After is set only if nothing was applied.
 
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Failure, ListOutcome } from '../coordinator/operations.ts'
 import type { BucketOutcome, MembersOutcome } from '../node/api.ts'
 import { type ErrorCode, QuorateError } from '../errors.ts'
+import type { Rejected, RejectReason } from '../service/requests.ts'
 import { whyPreconditionFailed } from './conditions.ts'
 import { type Problem, type ProblemCode, Refusal } from './problems.ts'
 import { quoted } from './wording.ts'
 
 const RETRY: Readonly<Record<string, string>> = { 'retry-after': '1' }
+
+const REJECTIONS: Readonly<Record<RejectReason, ProblemCode>> = {
+  'bad-name': 'bad-key',
+  'name-too-long': 'key-too-long',
+  'not-ready': 'not-ready',
+  'bad-option': 'bad-request',
+  'bad-context': 'bad-context',
+  'bad-metadata': 'bad-header',
+  'metadata-too-large': 'meta-too-large',
+  'value-too-large': 'value-too-large',
+}
+
+export function refusalOfRejected({ reason, detail }: Rejected): Refusal {
+  const code = REJECTIONS[reason]
+  if (reason === 'not-ready') return new Refusal(code, detail, notReady(detail))
+  if (reason === 'metadata-too-large') return new Refusal(code, `Quorate-Meta-*: ${detail}`)
+  if (reason !== 'bad-context') return new Refusal(code, detail)
+  return new Refusal(
+    code,
+    'Quorate-Context is altered, or belongs to another key or cluster; send the one from a response for this key unchanged (`latest` works on PUT and DELETE only)',
+  )
+}
+
+export function throwIfRejected(rejected: Rejected | null): void {
+  if (rejected !== null) throw refusalOfRejected(rejected)
+}
 
 export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders): Problem {
   switch (failure.type) {
@@ -19,7 +45,7 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
       const { operation, required, acknowledged, replicas, outcome } = failure
       const wanted = operation === 'read' ? 'answers' : 'acknowledgements'
       const inReach = replicas.filter(({ answer }) => answer === 'not-asked').length
-      // Where nobody was left to ask the failure is told at once: nothing was late.
+      // If no replica was left to ask, the operation failed at once and did not time out.
       const isLate = replicas.some(({ answer }) => answer === 'in-flight' || answer === 'failed')
       const came = isLate ? 'came in time' : 'could be had; no other replica can be asked'
       const fate =
@@ -161,13 +187,16 @@ export function notReady(reason: string): Problem {
   return { code: 'not-ready', detail: reason, fields: { reason }, headers: RETRY }
 }
 
-export function tooManyConnections(connectionsMax: number): Problem {
+export function tooManyConnections(connectionsMax: number): Refusal {
   const detail = `this node already serves its limit of ${connectionsMax} client connections, so the request was not carried out; retry, use another node, or close idle connections`
-  return { code: 'too-many-connections', detail, fields: { outcome: 'not-applied' }, headers: RETRY }
+  return new Refusal('too-many-connections', detail, { fields: { outcome: 'not-applied' }, headers: RETRY })
 }
 
-/** For a value, while others take all the room that there is. */
-export function noRoom(): Refusal {
+export function bodyTooLarge(bytesMax: number): Refusal {
+  return new Refusal('value-too-large', `the body is longer than ${bytesMax} bytes, this node's --value-bytes-max`)
+}
+
+export function bodyBudgetExhausted(): Refusal {
   const detail =
     'this node is already receiving as many bytes of values as it can buffer; nothing was written, so retry'
   return new Refusal('overloaded', detail, { headers: RETRY })
@@ -188,7 +217,7 @@ const CODED: Readonly<Record<ErrorCode, ProblemCode>> = {
   cluster: 'not-ready',
 }
 
-/** Null: not an operating failure, so a defect. Whether something was applied is not known here. */
+/** Null if the error is not an operational failure, which makes it a bug. Whether anything was applied is unknown here. */
 export function problemOfError(error: unknown): Problem | null {
   if (!(error instanceof QuorateError)) return null
   const code = CODED[error.code]

@@ -1,8 +1,12 @@
-// The request headers of a key, each as the one schema that both validates it and stands in the OpenAPI document. Knows nothing of
-// what they cause. Invariant: a header whose text does not match its schema's pattern is refused, never guessed at.
+// The request headers of the key routes. Each schema both validates its header and describes it in the OpenAPI document.
 
 import { Type, type TOptional, type TString } from 'typebox'
-import { IDEMPOTENCY_KEY_MAX, OPERATION_TIMEOUT_MS, OPERATION_TIMEOUT_MS_MAX, TTL_SECONDS_MAX } from './limits.ts'
+import {
+  IDEMPOTENCY_KEY_MAX,
+  OPERATION_TIMEOUT_MS,
+  OPERATION_TIMEOUT_MS_MAX,
+  TTL_SECONDS_MAX,
+} from '../service/limits.ts'
 
 export type HeaderName =
   | 'quorate-r'

@@ -1,20 +1,15 @@
 // Reads the body of every route that takes JSON. `curl -d` labels whatever it sends as a form, so a body with that type, or with none,
 // is read as JSON too. Invariant: no parsed body has a `__proto__` or `constructor.prototype` key.
 
-import { Readable } from 'node:stream'
 import type { FastifyBodyParser, FastifyInstance } from 'fastify'
+import { readBody } from './body.ts'
 import { Refusal } from './problems.ts'
 import { printable, quoted } from './wording.ts'
 
 const JSON_TYPE = /^application\/(?:[\w.-]+\+)?json\s*(?:;|$)/i
 const UNDECLARED_TYPE = /^(?:application\/x-www-form-urlencoded\s*(?:;|$)|$)/i
 
-export function takeJsonBody(app: FastifyInstance): void {
-  // A request without a body has no stream that would end (see `optimizeEmptyRequests`), and fastify waits for one if there is a type.
-  app.addHook('preParsing', ({ headers }, _reply, payload, done) => {
-    const isEmpty = headers['content-length'] === undefined && headers['transfer-encoding'] === undefined
-    done(null, isEmpty && headers['content-type'] !== undefined ? Readable.from([]) : payload)
-  })
+export function takeJsonBody(app: FastifyInstance, bytesMax: number): void {
   const parseJson = app.getDefaultJsonParser('error', 'error')
   const parse: FastifyBodyParser<Buffer> = (request, body, done) => {
     // An empty body may have any type. A route that needs a body says so in its schema.
@@ -26,7 +21,12 @@ export function takeJsonBody(app: FastifyInstance): void {
     void parseJson(request, text, (error, value) => done(error === null ? null : malformedJson(text), value))
   }
   app.removeAllContentTypeParsers()
-  app.addContentTypeParser('*', { parseAs: 'buffer' }, parse)
+  app.addContentTypeParser('*', (request, _payload, done) => {
+    readBody(request.raw, bytesMax, null, (refusal, body) => {
+      if (body === undefined) done(refusal)
+      else parse(request, body, done)
+    })
+  })
 }
 
 function notJson(type: string, text: string): Refusal {

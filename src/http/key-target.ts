@@ -1,10 +1,10 @@
-// Which bucket and key a path names. Decides what can be a name and how it is spelled in a path; knows nothing of values.
-// Invariant: `keyPath` of what `keyTarget` accepts leads back to the same bucket and key.
+// Converts between request targets and the names of buckets and keys. `namesOfTarget(keyPath(bucket, key))` returns the same names.
 
-import { BUCKET_BYTES_MAX, KEY_BYTES_MAX } from './limits.ts'
-import { Refusal } from './problems.ts'
+import type { FastifyRequest } from 'fastify'
+import { checkNames } from '../service/checks.ts'
+import type { OptionQuery } from './request-headers.ts'
 
-/** As fastify writes it; also the label of its metrics. */
+/** The fastify route, which is also the label of its metrics. */
 export const KEY_ROUTE = '/v1/kv/:bucket/:key'
 
 export interface KeyParams {
@@ -12,62 +12,31 @@ export interface KeyParams {
   readonly key: string
 }
 
-/** Names as the router decoded them. */
-export function checkBucket(bucket: string): string {
-  return checkName('bucket', bucket, BUCKET_BYTES_MAX)
+export interface KeyRoute {
+  Params: KeyParams
+  Querystring: OptionQuery & { readonly explain?: string; readonly sibling?: string }
 }
 
-export function checkKey(key: string): string {
-  return checkName('key', key, KEY_BYTES_MAX)
-}
+export type HttpKeyRequest = FastifyRequest<KeyRoute>
 
-/** The beginning of keys, of a listing: as long as a key at most, and anything else. */
-export function checkPrefix(prefix: string): string {
-  return checkLength('prefix', prefix, KEY_BYTES_MAX)
-}
-
-function checkName(what: string, name: string, bytesMax: number): string {
-  if (name === '') throw new Refusal('bad-key', `the ${what} is empty`)
-  if (name === '.' || name === '..')
-    throw new Refusal('bad-key', `"." and ".." cannot be a ${what}: URL libraries remove them`)
-  return checkLength(what, name, bytesMax)
-}
-
-function checkLength(what: string, name: string, bytesMax: number): string {
-  // A character is three bytes of UTF-8 at most (a surrogate pair: four), so most names need no counting.
-  if (name.length * 3 > bytesMax && Buffer.byteLength(name) > bytesMax) {
-    throw new Refusal(
-      'key-too-long',
-      `a ${what} has at most ${bytesMax} bytes of UTF-8 (got ${Buffer.byteLength(name)})`,
-    )
-  }
-  return name
-}
-
-/** Whether both could be named by a request that is carried out. */
+/** Whether the service accepts both names. */
 export function areNames({ bucket, key }: KeyParams): boolean {
-  try {
-    checkBucket(bucket)
-    checkKey(key)
-    return true
-  } catch {
-    return false
-  }
+  return checkNames(bucket, key) === null
 }
 
-/** Whether a request target is a key's, be it one that cannot be. */
+/** Whether the target has the form of a key's path, even if its names are invalid. */
 export function isKeyTarget(url: string): boolean {
   return keyParts(url) !== null
 }
 
-/** Bucket and key, decoded; null where they cannot be. */
+/** The decoded bucket and key, each null if it cannot be decoded. Null for any other path. */
 function keyParts(url: string): readonly (string | null)[] | null {
   const query = url.indexOf('?')
   const [before, v1, kv, ...names] = (query < 0 ? url : url.slice(0, query)).split('/').map(decodePart)
   return before === '' && v1 === 'v1' && kv === 'kv' && names.length === 2 ? names : null
 }
 
-/** What is between two slashes, as the router reads it, fixed parts too; null: not percent-encoded UTF-8. */
+/** Decodes a path segment as the router does. Null if it is not percent-encoded UTF-8. */
 export function decodePart(part: string): string | null {
   if (!part.includes('%')) return part
   try {
@@ -77,7 +46,7 @@ export function decodePart(part: string): string | null {
   }
 }
 
-/** The bucket and key of a request target that no route took: another method's; null where it names none. */
+/** The bucket and key in a request target, or null. It works without the router, so also for requests that match no route. */
 export function namesOfTarget(url: string): KeyParams | null {
   const [bucket = null, key = null] = keyParts(url) ?? []
   return bucket === null || key === null ? null : { bucket, key }
@@ -88,8 +57,8 @@ export function keyPath(bucket: string, key: string): string {
 }
 
 /**
- * The request target as the router shall see it: without scheme and authority (absolute form, RFC 9112 section 3.2.2), and with a
- * stray "#" as part of the path: the router would cut the key there. (Bytes outside ASCII do not pass Node's parser.)
+ * Prepares a request target for the router. It removes scheme and authority (absolute form, RFC 9112, section 3.2.2) and encodes a
+ * stray "#", at which the router would cut the key. Node's parser has already refused bytes outside ASCII.
  */
 export function normalTarget(url: string): string {
   const target = url.charCodeAt(0) === 0x2f ? url : url.replace(/^https?:\/\/[^/?#]*/i, '') || '/'

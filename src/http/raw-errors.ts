@@ -1,11 +1,12 @@
-// What is answered by hand, on the socket: when Node's parser gives up before there is a whole request (400, 408, 413, 431), and to
-// CONNECT, after which Node parses no more. Knows no routes. Invariant: such an answer is never written where it would be read as the answer
-// to an earlier request whose body was complete, because that request may have been carried out; and none that is on its way is cut off.
+// Responses that are written straight to the socket, because there is no request to route: Node's parser has failed (400, 408, 413,
+// 431), or has stopped at a CONNECT. Such a response is never written where the client would take it for the response to an earlier,
+// complete request, which may have been applied. It never cuts off a response that is being sent.
 
-import { IncomingMessage, type ServerResponse } from 'node:http'
+import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import { currentOf, endUnread, latestOf } from './connections.ts'
+import { endUnread } from './connections.ts'
 import type { HttpLimits } from './limits.ts'
+import { closeAfter, currentResponse, latestRequest, lingerOnClose } from './node-internals.ts'
 import { problemBody, PROBLEM_TYPE, PROBLEMS, type Problem } from './problems.ts'
 
 function problemOfParserError(error: Error, limits: HttpLimits): Problem {
@@ -33,7 +34,7 @@ function problemOfParserError(error: Error, limits: HttpLimits): Problem {
   }
 }
 
-/** The status that was answered, or null: nothing was, by this. `receiptOf`: what stands for a request that came in part; null: not even its target. */
+/** Returns the status that it sent, or null. `receiptOf` gets the target of the incomplete request, or null if that is unknown. */
 export function answerParserError(
   error: Error,
   socket: Socket,
@@ -47,14 +48,18 @@ export function answerParserError(
     socket.destroy()
     return null
   }
-  if (isOfParser) lingerAtEnd(socket)
-  const current = currentOf(socket)
-  if (current !== null && (current.headersSent || isComplete(current.req))) {
+  if (isOfParser) {
+    // Lingering reads further input, so it is safe only when the parser can no longer find a request in it.
+    lingering.add(socket)
+    lingerOnClose(socket, LINGER_MS)
+  }
+  const current = currentResponse(socket)
+  if (current !== null && (current.headersSent || current.req.complete)) {
     endWith(current, socket)
     return null
   }
-  if (current === null && isIncomplete(latestOf(socket))) {
-    // It was answered before its body had come to its end: a second answer would be taken for that to the next request.
+  if (current === null && latestRequest(socket)?.complete === false) {
+    // The request was answered before its body ended. The client would take a second response for that of its next request.
     socket.destroySoon()
     return null
   }
@@ -64,12 +69,12 @@ export function answerParserError(
   return PROBLEMS[problem.code].status
 }
 
-/** Refuses to be a proxy. False: an answer is under way on the connection, and with it that ends. */
+/** Refuses to be a proxy. Returns false if an earlier response is in progress; the connection then closes after that one. */
 export function answerConnect(socket: Socket): boolean {
-  // Node has let go of the connection, its errors and its time limit with it.
+  // Node has removed its own error and timeout listeners.
   socket.on('error', () => {})
   socket.on('timeout', () => endUnread(socket))
-  const current = currentOf(socket)
+  const current = currentResponse(socket)
   if (current !== null) {
     endWith(current, socket)
     return false
@@ -82,37 +87,17 @@ export function answerConnect(socket: Socket): boolean {
   return true
 }
 
-/** Every further piece of what cannot be parsed is told anew. */
+/** Connections whose parser has failed. Node reports the error again for each further read. */
 const lingering = new WeakSet<Socket>()
 const LINGER_MS = 1000
-
-/**
- * To close with bytes unread resets the connection, and takes along what the client has not read yet (RFC 9112, section 9.6). So whoever ends
- * this one, Node too, ends its own side, and what comes is dropped for a moment. Only once the parser has given up: it must find no request.
- */
-function lingerAtEnd(socket: Socket): void {
-  lingering.add(socket)
-  socket.destroySoon = (): void => {
-    socket.end(() => setTimeout(() => socket.destroy(), LINGER_MS).unref())
-    socket.resume()
-  }
-}
 
 const last = new WeakSet<ServerResponse>()
 
 function endWith(current: ServerResponse, socket: Socket): void {
-  current.shouldKeepAlive = false
+  closeAfter(current)
   if (current.writableFinished) socket.destroySoon()
   else if (!last.has(current)) current.once('close', () => socket.destroySoon())
   last.add(current)
-}
-
-function isComplete(request: unknown): boolean {
-  return request instanceof IncomingMessage && request.complete
-}
-
-function isIncomplete(request: unknown): boolean {
-  return request instanceof IncomingMessage && !request.complete
 }
 
 function rawProblem(problem: Problem, more: readonly string[]): Buffer {

@@ -1,16 +1,16 @@
-// What no request may say in its head, whatever its route: a Host that names no host, codings that this node cannot undo, a part of a
-// value. Decides that before a body is read; knows no routes. Invariant: what is refused here was neither stored nor carried out.
+// Refuses a request by its head alone, whatever its route: an invalid Host, a coding that the node cannot decode, a partial PUT.
+// The check runs before the body is read.
 
 import type { IncomingMessage } from 'node:http'
 import { refusalOfUnknownHeader, unknownHeader } from './misspellings.ts'
 import { Refusal } from './problems.ts'
 import { quoted } from './wording.ts'
 
-// uri-host [ ":" port ] of RFC 9110, section 7.2; empty where the target has no authority. Two Host lines reach us as one, joined by
-// ", ": the blank in it is in no host.
+// uri-host [ ":" port ] of RFC 9110, section 7.2; empty if the target has no authority. Node joins two Host lines with ", ", which
+// does not match.
 const HOST = /^(?:\[[0-9A-Za-z:.%_~-]+\]|(?:[\w.~!$&'()*+,;=-]|%[0-9A-Fa-f]{2})*)(?::\d*)?$/
 
-/** Nearly always that of the request before. */
+/** Nearly every request has the Host of the one before. */
 let lastHost = ''
 
 function isHost(text: string): boolean {
@@ -29,7 +29,7 @@ export function refusalOfHead({ headers, httpVersionMinor, method, url }: Incomi
   } else if (!isHost(host))
     return new Refusal('bad-request', `Host must be one host, with or without a port (got ${quoted(host)})`)
   const transferCoding = headers['transfer-encoding']
-  // Node has taken the chunks apart, and nothing else. What the sender means by the rest cannot be known, so nothing more is read.
+  // Node decodes only chunks. With any other coding the framing is uncertain, so the connection is closed.
   if (transferCoding !== undefined && transferCoding.trim().toLowerCase() !== 'chunked') {
     const close = { headers: { connection: 'close' } }
     return new Refusal(
@@ -44,7 +44,7 @@ export function refusalOfHead({ headers, httpVersionMinor, method, url }: Incomi
   if (unknown !== null) return refusalOfUnknownHeader(unknown)
   if (method !== 'PUT' && method !== 'POST' && method !== 'PATCH') return null
   const coding = headers['content-encoding']
-  // A value is given back without it: what was stored would be another value.
+  // The coding is not stored, so a read would return the encoded bytes as if they were the value.
   if (coding !== undefined && !IDENTITY.test(coding)) {
     const wanted = { headers: { 'accept-encoding': 'identity' } }
     return new Refusal(
@@ -68,13 +68,4 @@ function isDecodable(url: string): boolean {
   } catch {
     return false
   }
-}
-
-/** Whether the front may take it: none of what is refused above, at the price of reading a few properties. */
-export function isPlainHead({ headers }: IncomingMessage, isPut: boolean): boolean {
-  const { host } = headers
-  if (host === undefined || !isHost(host) || headers['transfer-encoding'] !== undefined) return false
-  if (unknownHeader(headers) !== null) return false
-  if (!isPut) return true
-  return headers['content-encoding'] === undefined && headers['content-range'] === undefined
 }

@@ -4,9 +4,9 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Precondition } from '../coordinator/operations.ts'
 import type { Level } from '../core/membership/bucket-settings.ts'
+import { IDEMPOTENCY_KEY_MAX, OPERATION_TIMEOUT_MS_MAX, TTL_SECONDS_MAX } from '../service/limits.ts'
 import { ENTITY_TAGS_WANTED, parseEntityTags } from './conditions.ts'
 import { type HeaderName, matchesSchema, type OptionName } from './header-schemas.ts'
-import { IDEMPOTENCY_KEY_MAX, OPERATION_TIMEOUT_MS, OPERATION_TIMEOUT_MS_MAX, TTL_SECONDS_MAX } from './limits.ts'
 import { BOOLEAN_SPELLINGS, parseBoolean, parseDurationMs, parseLevel } from './option-values.ts'
 import { Refusal } from './problems.ts'
 import { parseSfString } from './structured-fields.ts'
@@ -76,8 +76,8 @@ const TIMEOUT: Option<number> = {
   parse: (text) => durationUpTo(text, 1, OPERATION_TIMEOUT_MS_MAX),
 }
 
-export function readTimeoutMs(headers: IncomingHttpHeaders, query: OptionQuery = NO_QUERY): number {
-  return readOption(TIMEOUT, headers, query) ?? OPERATION_TIMEOUT_MS
+export function readTimeoutMs(headers: IncomingHttpHeaders, query: OptionQuery = NO_QUERY): number | undefined {
+  return readOption(TIMEOUT, headers, query)
 }
 
 const SLOPPY: Option<boolean> = {
@@ -111,10 +111,9 @@ export function readFlag(name: string, text: unknown, code: 'bad-header' | 'bad-
   return value
 }
 
-/** The header as it came: a token to be opened, or `latest`. Malformed is bad-context, like anything that does not open. */
+/** A token or `latest`. The service rejects a malformed token, because the seal covers every character. */
 export function readContextToken(headers: IncomingHttpHeaders): string | undefined {
   const text = headers['quorate-context']
-  // Its seal covers every character of it: what does not match the schema cannot open.
   return text === undefined ? undefined : String(text)
 }
 
@@ -143,17 +142,17 @@ export function readPrecondition(headers: IncomingHttpHeaders): Precondition | u
   if (match === undefined) return noneMatch === undefined ? undefined : { type: 'none' }
   const tags = parseEntityTags(match)
   if (tags === null) throw badHeader('if-match', ENTITY_TAGS_WANTED, match)
-  // Something must be there and nothing may: no tag allows that.
+  // A value cannot both exist and not exist, so no tag matches.
   if (noneMatch !== undefined) return { type: 'match', etags: [] }
   return { type: 'match', etags: tags === '*' ? '*' : tags.filter((t) => !t.weak).map((t) => t.tag) }
 }
 
-/** RFC 7240; other preferences are ignored, as it wants. */
+/** Other preferences are ignored, as RFC 7240 requires. */
 export function prefersRepresentation(headers: IncomingHttpHeaders): boolean {
   const { prefer } = headers
   if (prefer === undefined) return false
-  // What is quoted is one word, whatever stands in it; only one that could stand bare keeps its text. A quote that does not end is taken
-  // up to the end, once: each within it would else be tried as a beginning.
+  // Replace each quoted string by one word, keeping its text only if that is a plain token. An unterminated quote matches to the end
+  // of the header, which keeps the scan linear.
   const bare = String(prefer).replace(/"((?:[^"\\]|\\.)*)("|\\?$)/g, (_, inner: string, end: string) =>
     end !== '"' ? '"' : /^\w+$/.test(inner) ? inner : '?',
   )
@@ -166,20 +165,15 @@ export function prefersRepresentation(headers: IncomingHttpHeaders): boolean {
   return false
 }
 
-/** (name without prefix, value); `bytesMax` bounds names and values together. */
-export function readMeta(headers: IncomingHttpHeaders, bytesMax: number): readonly (readonly [string, string])[] {
+/** Pairs of name, without the prefix, and value. The service checks their characters and size. */
+export function readMeta(headers: IncomingHttpHeaders): readonly (readonly [string, string])[] {
   let meta: [string, string][] | null = null
-  let bytes = 0
   for (const name in headers) {
     // Few other headers begin with a q.
     if (name.charCodeAt(0) !== 0x71 || !name.startsWith(META_PREFIX)) continue
     const short = name.slice(META_PREFIX.length)
     const value = String(headers[name])
     if (short === '') throw new Refusal('bad-header', 'the header quorate-meta- lacks a name; send Quorate-Meta-<name>')
-    if (!isFieldValue(value)) throw new Refusal('bad-header', `${name} must not contain control characters`)
-    bytes += short.length + value.length
-    if (bytes > bytesMax)
-      throw new Refusal('meta-too-large', `Quorate-Meta-* names and values exceed ${bytesMax} bytes`)
     meta ??= []
     meta.push([short, value])
   }
@@ -188,23 +182,10 @@ export function readMeta(headers: IncomingHttpHeaders, bytesMax: number): readon
 
 const NO_META: readonly (readonly [string, string])[] = []
 
-/** What Node can send again: field content of RFC 9110, section 5.5, as Latin-1 characters. */
-export function isFieldValue(text: string): boolean {
-  if (text === lastFieldValue) return true
-  if (!/^[\t\x20-\x7e\x80-\xff]*$/.test(text)) return false
-  lastFieldValue = text
-  return true
-}
-
-/** Nearly always the content type of nearly all values. */
-let lastFieldValue = ''
-
 const TRACEPARENT = /^(?!ff)[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}(?:-.{0,64})?$/
 
-/** W3C Trace Context; a malformed one is as good as none. */
+/** W3C Trace Context; a malformed header is ignored. */
 export function readTrace(headers: IncomingHttpHeaders): string | null {
   const text = headers['traceparent']
   return typeof text === 'string' && TRACEPARENT.test(text) ? text : null
 }
-
-export type Mutable<T> = { -readonly [K in keyof T]: T[K] }

@@ -1,11 +1,18 @@
-// The shapes of JSON bodies, queries and paths, as TypeBox: what validates requests is what the OpenAPI document shows. Decides
-// shapes only. Invariant: request objects allow no unknown property.
+// TypeBox schemas of JSON bodies, queries and paths. They validate requests and make up the OpenAPI document. No request body allows
+// unknown properties.
 
 import { type Static, type TSchema, Type } from 'typebox'
 import type { BucketSettings } from '../core/membership/bucket-settings.ts'
+import {
+  BUCKET_BYTES_MAX,
+  CURSOR_CHARS_MAX,
+  KEY_BYTES_MAX,
+  LIST_LIMIT_DEFAULT,
+  LIST_LIMIT_MAX,
+  TTL_SECONDS_MAX,
+} from '../service/limits.ts'
 import { OPTIONS } from './header-schemas.ts'
 import type { OptionQuery } from './request-headers.ts'
-import { BUCKET_BYTES_MAX, KEY_BYTES_MAX, TTL_SECONDS_MAX } from './limits.ts'
 import { PROBLEM_CODES } from './problems.ts'
 
 const LevelJson = Type.Union([
@@ -38,7 +45,7 @@ const bucketChanges = Type.Partial(bucketJson, { additionalProperties: false })
 export const BucketJson: TSchema = bucketJson
 export const BucketChangesJson: TSchema = bucketChanges
 
-// Compiles only while the schema says what the settings' own type says.
+// Fails to compile if the schema and the `BucketSettings` type disagree.
 void ((changes: Static<typeof bucketChanges>): Partial<BucketSettings> => changes)
 
 export const BucketsJson: TSchema = Type.Object({
@@ -72,17 +79,20 @@ export const GetQuery: TSchema = Type.Object({
   sibling: Type.Optional(Type.String({ description: 'One of several siblings, by its version.' })),
 })
 
-export const LIST_LIMIT_DEFAULT = 100
-
 export const ListQuery: TSchema = Type.Object({
   prefix: Type.Optional(
     Type.String({ description: `Only keys that begin with this: at most ${KEY_BYTES_MAX} bytes of UTF-8.` }),
   ),
   limit: Type.Optional(
-    Type.Integer({ minimum: 1, maximum: 1000, default: LIST_LIMIT_DEFAULT, description: 'Keys of one page at most.' }),
+    Type.Integer({
+      minimum: 1,
+      maximum: LIST_LIMIT_MAX,
+      default: LIST_LIMIT_DEFAULT,
+      description: 'Keys of one page at most.',
+    }),
   ),
   cursor: Type.Optional(
-    Type.String({ maxLength: 8192, description: 'Of the page before, of the same bucket and prefix.' }),
+    Type.String({ maxLength: CURSOR_CHARS_MAX, description: 'Of the page before, of the same bucket and prefix.' }),
   ),
   r,
   sloppy,

@@ -1,26 +1,29 @@
-// Listens on the client port. Decides what a listening server needs beyond its routes: Expect, address, an orderly end. Knows
-// nothing of routes. Invariant: what had begun when it was told to end is answered if it is complete in time; all else is told to go.
+// The listening server: binds the client port, limits connections, orders pipelined requests and drains at shutdown. It answers no
+// request itself; it passes each one to fastify.
 
-import type { IncomingMessage, Server, ServerResponse } from 'node:http'
+import assert from 'node:assert'
+import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { FastifyBaseLogger } from 'fastify'
 import type { NodeApi } from '../node/api.ts'
-import { buildFrontedApp } from './app.ts'
+import { assembleHttpApp } from './app.ts'
 import { ConnectionLimit } from './connection-limit.ts'
 import { Connections } from './connections.ts'
 import { tooManyConnections } from './failures.ts'
+import { IncomingRequest } from './incoming-request.ts'
 import { isKeyTarget, normalTarget } from './key-target.ts'
 import { HTTP_LIMITS, type HttpLimits } from './limits.ts'
 import { listen, resolveListenAddresses } from './listeners.ts'
+import { closeAfter } from './node-internals.ts'
+import { Refusal } from './problems.ts'
 import { mustWait, serveInTurn } from './turns.ts'
-import { ValueRequest } from './value-request.ts'
 import { quoted } from './wording.ts'
 
 export interface HttpServerOptions {
   readonly node: NodeApi
   readonly host: string
-  /** 0: any free one. */
+  /** 0 picks a free port. */
   readonly port: number
-  /** Null: silent. */
+  /** Null turns logging off. */
   readonly logger: FastifyBaseLogger | null
   readonly limits?: Partial<HttpLimits>
   /**
@@ -31,15 +34,15 @@ export interface HttpServerOptions {
 }
 
 export interface HttpServer {
-  /** Where it listens: `http://host:port`. */
+  /** `http://host:port`. */
   readonly address: string
   readonly port: number
   /**
-   * From now on each answer ends its connection, and requests that come count as late. Resolves when all connections that were open
-   * have ended, or with false after `withinMs`. Whoever connects anew is still answered: it may want to hear that this node is not ready.
+   * Starts to drain: every further response closes its connection. Resolves with true when the connections that were open have
+   * closed, or with false after `withinMs`. New connections are still accepted, so that clients learn that the node is not ready.
    */
   finish(withinMs: number): Promise<boolean>
-  /** Listens no longer; lets what has begun finish for at most `withinMs`, then cuts it off. */
+  /** Drains for at most `withinMs`, then stops listening and closes the remaining connections. */
   close(withinMs?: number): Promise<void>
 }
 
@@ -47,7 +50,7 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
   const { node, host, port, logger, allowedHosts = [] } = options
   const limits: HttpLimits = { ...HTTP_LIMITS, ...options.limits }
   const addresses = await resolveListenAddresses(host)
-  const { app, front, bodies, refusalOf, refuse } = await buildFrontedApp({
+  const { app, bodies, refusalOf } = await assembleHttpApp({
     node,
     logger,
     limits,
@@ -58,46 +61,47 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
     warnOfSurplus({ connectionsMax: limits.connectionsMax }),
   )
   const connections = new Connections(app.server)
-  let isEnding = false
-  /** Whether a request is late is settled when it comes, not when its turn has come. */
-  const inTurn =
+  let isDraining = false
+  const accept =
     (serve: Serve): Serve =>
     (request, response) => {
+      assert(request instanceof IncomingRequest)
       if (limit.isSurplus(request.socket)) {
-        response.shouldKeepAlive = false
+        closeAfter(response)
         // An orchestrator restarts a node that fails its liveness probe.
-        if (request.url !== '/healthz') return refuse(request, response, tooManyConnections(limits.connectionsMax))
+        if (request.url !== '/healthz') request.refusal = tooManyConnections(limits.connectionsMax)
       }
-      if (isEnding) {
-        response.shouldKeepAlive = false
-        if (request instanceof ValueRequest) request.isLate = true
+      // A pipelined request is late if it arrives during the drain, not if its turn comes then.
+      if (isDraining) {
+        closeAfter(response)
+        request.isLate = true
       }
+      // Node would discard an unread body inside the parser, where `IncomingRequest` cannot pace its chunks.
+      if (request.headers['transfer-encoding'] !== undefined) response.prependListener('finish', () => request.resume())
       if (mustWait(request, response)) serveInTurn(request, response, () => serve(request, response))
       else serve(request, response)
     }
-  const serve = takeRequests(app.server)
-  const serveFronted: Serve = (request, response) => {
-    if (!front.take(request, response)) serve(request, response)
-  }
-  app.server.on('request', inTurn(serveFronted))
-  const serveExpecting: Serve = (request, response) => {
-    // A client that waits to be asked for a body that is refused is answered without having sent it; nothing may follow then.
+  const route: Serve = (request, response) => app.routing(request, response)
+  const continueAndRoute: Serve = (request, response) => {
+    // A client whose body would be refused is not asked to send it. Node then closes the connection after the response.
     const length = Number(request.headers['content-length'] ?? 0)
-    const isTooMuch = !bodies.hasRoom(length) && isKeyTarget(normalTarget(request.url ?? '/'))
-    if (length > limits.valueBytesMax || isTooMuch || refusalOf(request) !== null) response.shouldKeepAlive = false
+    const exceedsBudget = !bodies.fits(length) && isKeyTarget(normalTarget(request.url ?? '/'))
+    if (length > limits.valueBytesMax || exceedsBudget || refusalOf(request) !== null) closeAfter(response)
     else response.writeContinue()
-    serveFronted(request, response)
+    route(request, response)
   }
-  app.server.on('checkContinue', inTurn(serveExpecting))
-  const refuseExpecting: Serve = (request, response) =>
-    refuse(request, response, {
-      code: 'expectation-failed',
-      detail: `Expect must be 100-continue (got ${quoted(request.headers.expect)})`,
-    })
-  app.server.on('checkExpectation', inTurn(refuseExpecting))
+  const refuseExpectation: Serve = (request, response) => {
+    assert(request instanceof IncomingRequest)
+    const detail = `Expect must be 100-continue (got ${quoted(request.headers.expect)})`
+    request.refusal ??= new Refusal('expectation-failed', detail)
+    route(request, response)
+  }
+  app.server.removeAllListeners('request')
+  app.server.on('request', accept(route))
+  app.server.on('checkContinue', accept(continueAndRoute))
+  app.server.on('checkExpectation', accept(refuseExpectation))
   const finish = (withinMs: number): Promise<boolean> => {
-    isEnding = true
-    front.close()
+    isDraining = true
     return connections.end(withinMs)
   }
   const warnOfListener = rateLimitedWarning(logger, 'the client port could not accept connections')
@@ -132,12 +136,3 @@ function rateLimitedWarning(logger: FastifyBaseLogger | null, message: string): 
 }
 
 type Serve = (request: IncomingMessage, response: ServerResponse) => void
-
-/** From whoever listened for requests until now; the result hands them back. */
-function takeRequests(server: Server): Serve {
-  const listeners = server.listeners('request')
-  server.removeAllListeners('request')
-  return (request, response) => {
-    for (const listener of listeners) listener.call(server, request, response)
-  }
-}

@@ -1,47 +1,42 @@
-// Requests that come before the answer to the one before on their connection (RFC 9112, section 9.3.2): each is served after that, so
-// that what it asks for is what the one before has left, and in a turn of the event loop of its own, so that hundreds sent in one piece
-// hold up nobody else. Knows nothing of what they ask. Invariant: while one waits no more is read from its connection than what has been
-// already, and one whose connection has gone is never served.
+// Serves pipelined requests (RFC 9112, section 9.3.2) one after the other, so that each sees the effect of the one before. Each also
+// gets its own turn of the event loop, so that hundreds in one packet do not delay other clients. While a request waits, its
+// connection is not read. A request whose connection has closed is never served.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import { holdBack } from './backpressure.ts'
-import { ValueRequest } from './value-request.ts'
+import { stopReading } from './node-internals.ts'
 
-/** Of the connections on which any wait: who came last. */
-const waiting = new WeakMap<Socket, { readonly last: ServerResponse; readonly letGo: () => void }>()
+/** The connections with waiting requests, each with the response to the last of them. */
+const waiting = new WeakMap<Socket, { readonly last: ServerResponse; readonly release: () => void }>()
 
-/** How much had been read from each connection when its last request came. */
-const readOf = new WeakMap<Socket, number>()
+/** How many bytes had been read from each connection when its last request arrived. */
+const bytesReadAtRequest = new WeakMap<Socket, number>()
 
 /**
- * To be asked once of every request: whether an answer before it is not out yet, or it came in one piece with the request before. That one
- * may have been answered while the parser was still at its body.
+ * Call once for every request. True if an earlier response is not sent yet, or if the request arrived in the same read as the one
+ * before, which may have been answered while the parser was still running.
  */
 export function mustWait({ socket }: IncomingMessage, response: ServerResponse): boolean {
   const { bytesRead } = socket
-  if (readOf.get(socket) === bytesRead) return true
-  readOf.set(socket, bytesRead)
+  if (bytesReadAtRequest.get(socket) === bytesRead) return true
+  bytesReadAtRequest.set(socket, bytesRead)
   return response.socket === null
 }
 
-export function serveInTurn(request: IncomingMessage, response: ServerResponse, serve: () => void): void {
-  const { socket } = request
-  const letGo = waiting.get(socket)?.letGo ?? holdBack(socket)
-  waiting.set(socket, { last: response, letGo })
-  if (request instanceof ValueRequest) request.hold()
+export function serveInTurn({ socket }: IncomingMessage, response: ServerResponse, serve: () => void): void {
+  const release = waiting.get(socket)?.release ?? stopReading(socket)
+  waiting.set(socket, { last: response, release })
   const begin = (): void => {
     if (!socket.writable) return
-    // Where others wait behind it nothing more is needed from there.
+    // Only the last waiting request can have a body that is still to be read.
     if (waiting.get(socket)?.last === response) {
       waiting.delete(socket)
-      letGo()
+      release()
       socket.resume()
     }
     serve()
-    if (request instanceof ValueRequest) request.release()
   }
-  // Node gives a response its socket when all before it are out.
+  // Node gives a response its socket once all earlier responses are sent.
   if (response.socket === null) response.once('socket', () => setImmediate(begin))
   else setImmediate(begin)
 }

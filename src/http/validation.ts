@@ -1,5 +1,5 @@
-// Turns the routes' schemas into validators for JSON bodies and queries. Headers and key names are checked by `request-headers.ts`
-// and `key-target.ts`, which give them their own codes. Invariant: every validation error is a Refusal that names its field.
+// Compiles the routes' schemas into validators for JSON bodies and queries. Headers and names are checked by `request-headers.ts` and
+// the service, which have their own error codes. Every validation error is a `Refusal` that names its field.
 
 import type { FastifySchemaCompiler } from 'fastify'
 import { Compile } from 'typebox/compile'
@@ -7,7 +7,7 @@ import { refusalOfNearMiss } from './misspellings.ts'
 import { Refusal } from './problems.ts'
 import { explainMismatch, type RequestSchema } from './schema-mismatch.ts'
 
-type Validate = (value: unknown) => { readonly value: unknown } | { readonly error: Refusal }
+type Validate = (value: unknown) => true | { readonly value: unknown } | { readonly error: Refusal }
 
 export const compileValidator: FastifySchemaCompiler<RequestSchema> = ({ schema, httpPart }) => {
   if (httpPart === 'body') return bodyValidator(schema)
@@ -28,7 +28,9 @@ function queryValidator(schema: RequestSchema): Validate {
   const validator = Compile(schema)
   const { properties = {} } = schema
   const known = Object.keys(properties)
+  const acceptsEmpty = validator.Check({})
   return (query) => {
+    if (acceptsEmpty && isEmpty(query)) return true
     const value: Record<string, unknown> = typeof query === 'object' ? { ...query } : {}
     const nearMiss = refusalOfNearMiss(Object.keys(value), known)
     if (nearMiss !== null) return { error: nearMiss }
@@ -44,4 +46,10 @@ function queryValidator(schema: RequestSchema): Validate {
       ? { value }
       : { error: new Refusal('bad-query', explainMismatch(schema, value).detail) }
   }
+}
+
+/** Most requests have no query, so this allocates nothing. */
+function isEmpty(query: unknown): boolean {
+  if (typeof query === 'object') for (const _ in query) return false
+  return true
 }

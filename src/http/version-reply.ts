@@ -1,17 +1,17 @@
-// How versions are shown: one as its bytes with headers, several as a JSON list of siblings. Decides headers and body; knows
-// nothing of how they were found. Invariant: a value leaves byte for byte as it came.
+// Represents stored versions in HTTP: one version as headers and its exact bytes, several as a JSON list of siblings.
 
 import { isUtf8 } from 'node:buffer'
 import { formatDot } from '../core/causality/dot.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import type { Content, Version } from '../core/causality/version.ts'
-import type { HeaderList } from './answer.ts'
-import type { KeyExchange } from './key-exchange.ts'
+import { isMetadataName, isMetadataValue } from '../service/checks.ts'
 import { keyPath } from './key-target.ts'
 import { SIBLING_LISTING_BYTES_MAX } from './limits.ts'
-import { isFieldValue } from './request-headers.ts'
 
-/** A version that a client can be shown. */
+/** Name, value, name, value, …, as `writeHead` takes them. Names are in lower case. */
+export type HeaderList = string[]
+
+/** A version that is not a tombstone. */
 export interface LiveVersion extends Version {
   readonly content: Content
 }
@@ -24,7 +24,7 @@ function isShown(version: Version): version is LiveVersion {
   return version.content !== null
 }
 
-/** Of the greatest stamp, but never after now (RFC 9110, section 8.8.2.1). */
+/** The greatest timestamp, but never later than now (RFC 9110, section 8.8.2.1). */
 export function lastModifiedMs(versions: readonly Version[], nowMs: number): number {
   let stamp = 0
   for (const version of versions) if (version.stamp > stamp) stamp = version.stamp
@@ -40,23 +40,21 @@ export function addSandbox(headers: HeaderList): void {
   headers.push('content-security-policy', "sandbox; default-src 'none'; style-src 'unsafe-inline'")
 }
 
-/** Sends one version as the body, with these headers besides its own; throws where what is stored cannot be told in a header. */
-export function sendVersion(exchange: KeyExchange, version: LiveVersion, headers: HeaderList): void {
-  const { content, deadlineMs, dot } = version
+/** Throws if the stored metadata is not valid in a header, which the service prevents when it accepts a write. */
+export function addVersionHeaders(headers: HeaderList, { content, deadlineMs, dot }: LiveVersion): void {
   headers.push('quorate-version', formatDot(dot))
   if (deadlineMs !== null) headers.push('quorate-expires', new Date(deadlineMs).toISOString())
   for (const [name, value] of content.meta) {
-    if (!isToken(name) || !isFieldValue(value)) throw new TypeError('stored metadata cannot be told in a header')
+    if (!isMetadataName(name) || !isMetadataValue(value))
+      throw new TypeError('stored metadata is not valid in a header')
     headers.push(`quorate-meta-${name}`, value)
   }
-  if (!isFieldValue(content.contentType)) throw new TypeError('a stored content type cannot be told in a header')
+  if (!isMetadataValue(content.contentType)) throw new TypeError('a stored content type is not valid in a header')
   headers.push('content-type', content.contentType)
-  exchange.send(200, headers, content.bytes)
 }
 
-/** Part of a header's name (RFC 9110, section 5.6.2). */
-function isToken(text: string): boolean {
-  return /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/.test(text)
+export function asBuffer(bytes: Uint8Array): Buffer {
+  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }
 
 interface SiblingJson {
@@ -70,7 +68,7 @@ interface SiblingJson {
   readonly base64?: string
 }
 
-/** `{"context", "siblings"}`; a value that would take the values beyond 1 MiB in all is left out: its `href` leads to it. */
+/** `{"context", "siblings"}`; values beyond a total of 1 MiB are left out, and the client follows their `href`. */
 export function siblingListing(
   bucket: string,
   key: string,
@@ -97,7 +95,7 @@ export function siblingListing(
   return Buffer.from(`${JSON.stringify({ context, siblings })}\n`)
 }
 
-/** Of a header's value, whose characters are its bytes. */
+/** Each character of a header value is one byte. Valid UTF-8 is decoded. */
 function textOf(value: string): string {
   const bytes = Buffer.from(value, 'latin1')
   return isUtf8(bytes) ? bytes.toString('utf8') : value
@@ -105,6 +103,6 @@ function textOf(value: string): string {
 
 /** `text` where the bytes are valid UTF-8, else `base64`. */
 function textOrBase64(bytes: Uint8Array): { readonly text: string } | { readonly base64: string } {
-  const buffer = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+  const buffer = asBuffer(bytes)
   return isUtf8(buffer) ? { text: buffer.toString('utf8') } : { base64: buffer.toString('base64') }
 }

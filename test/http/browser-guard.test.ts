@@ -30,7 +30,6 @@ async function send(request: string, ...headers: readonly string[]): Promise<str
 }
 
 describe('Origin', () => {
-  // The first takes the fast path.
   const CHANGES = [
     'PUT /v1/kv/b/k',
     'PUT /v1/kv/b/%6b',

@@ -124,7 +124,7 @@ describe('misspelled names', () => {
       expect(await outcome('GET', url, { [name]: '1' })).toMatchObject({ code: 'bad-header', detail })
   })
 
-  test('the fast path refuses an unknown header too', async () => {
+  test('an unknown header is refused over a real connection too', async () => {
     const server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null })
     const put = `PUT ${KEY} HTTP/1.1\r\nHost: x\r\nQuorate-TLL: 5\r\nContent-Length: 0\r\n\r\n`
     const answer = await exchange(server.port, put, isWhole)

@@ -58,10 +58,9 @@ const aTurnLater = async (): Promise<void> => {
   await exchange(server.port, get('other'), isWhole)
 }
 
-describe.each([
-  ['before fastify', 'k'],
-  ['by fastify', '%6B'],
-])('served %s', (_, key) => {
+describe('requests on a key', () => {
+  const key = 'k'
+
   test('each request sees what the one before did', async () => {
     const { text } = await client(put(key, 'a') + get(key) + remove(key) + get(key))
     await expect.poll(() => statuses(text())).toEqual([201, 200, 204, 404])

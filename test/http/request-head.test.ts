@@ -1,5 +1,5 @@
 // Heads that are refused before anything is read of the body or tried, over a real socket: what a client is told, and that nothing is
-// stored. Each is sent to the front and, spelled otherwise, to fastify: both must say the same.
+// stored.
 
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { createHttpServer, type HttpServer } from '../../src/http/server.ts'

@@ -80,10 +80,9 @@ test('by default there is room for a few of the largest values', () => {
   expect(HTTP_LIMITS.bodyBytesMax).toBeGreaterThanOrEqual(16 * (16 << 20))
 })
 
-describe.each([
-  ['before fastify', 'k'],
-  ['by fastify', '%6B'],
-])('served %s', (_, key) => {
+describe('requests on a key', () => {
+  const key = 'k'
+
   test('what does not fit is refused, and what does goes on', async () => {
     const { socket, text } = await stalled(ROOM - 1000)
     const refused = await ask(put(key, 1001))

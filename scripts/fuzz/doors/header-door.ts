@@ -45,7 +45,7 @@ const READERS: readonly (readonly [string, (text: string) => unknown])[] = [
   ['if-match', (text) => readPrecondition({ 'if-match': text })],
   ['if-none-match', (text) => readPrecondition({ 'if-none-match': text })],
   ['prefer', (text) => prefersRepresentation({ prefer: text })],
-  ['quorate-meta-a', (text) => readMeta({ 'quorate-meta-a': text }, 8192)],
+  ['quorate-meta-a', (text) => readMeta({ 'quorate-meta-a': text })],
   ['host', (text) => headOf('host', text, 'GET')],
   ['content-encoding', (text) => headOf('content-encoding', text, 'PUT')],
   ['transfer-encoding', (text) => headOf('transfer-encoding', text, 'PUT')],

@@ -1,18 +1,18 @@
-// The routes of buckets: their settings, and the listing of their keys. Decides what a change may say; whether it can be made is
-// the node's business. Invariant: an unknown property changes nothing.
+// The routes for bucket settings and for listing a bucket's keys. A request with an unknown setting changes nothing.
 
 import type {} from '@fastify/swagger'
 import type { FastifyInstance } from 'fastify'
-import type { ListOptions, Precondition } from '../../coordinator/operations.ts'
+import type { Precondition } from '../../coordinator/operations.ts'
 import { hash64, hexOf } from '../../core/hash64.ts'
 import type { BucketSettings, Level } from '../../core/membership/bucket-settings.ts'
 import type { BucketState, NodeApi } from '../../node/api.ts'
+import { checkNames } from '../../service/checks.ts'
+import type { KvService } from '../../service/kv-service.ts'
 import { whyPreconditionFailed } from '../conditions.ts'
 import { COMMON_PROBLEMS, headerDocs, jsonDoc, problemDocs } from '../docs.ts'
-import { problemOfBucket, problemOfListing } from '../failures.ts'
+import { problemOfBucket, problemOfListing, refusalOfRejected, throwIfRejected } from '../failures.ts'
 import { HEADERS } from '../header-schemas.ts'
 import { sendJson } from '../json-reply.ts'
-import { checkBucket, checkPrefix } from '../key-target.ts'
 import { parseDurationMs, parseLevel } from '../option-values.ts'
 import { Refusal, sendProblem } from '../problems.ts'
 import { readLevel, readPrecondition, readSloppy, readTimeoutMs } from '../request-headers.ts'
@@ -21,19 +21,17 @@ import {
   BucketJson,
   BucketPath,
   BucketsJson,
-  LIST_LIMIT_DEFAULT,
   ListQuery,
   type ListQueryShape,
   PageJson,
 } from '../schemas.ts'
 import { Type } from 'typebox'
-import { requireReady } from './key-options.ts'
 
 interface BucketRoute {
   Params: { readonly bucket: string }
 }
 
-export function listingRoute(app: FastifyInstance, node: NodeApi): void {
+export function listingRoute(app: FastifyInstance, service: KvService): void {
   app.get<BucketRoute & { Querystring: ListQueryShape }>(
     '/v1/kv/:bucket',
     {
@@ -65,28 +63,23 @@ export function listingRoute(app: FastifyInstance, node: NodeApi): void {
       },
     },
     async (request, reply) => {
-      const bucket = checkBucket(request.params.bucket)
-      const { prefix, limit, cursor } = request.query
-      requireReady(node)
-      const r = readLevel(request.headers, 'quorate-r', request.query)
-      // No fallback stands in here; but what is malformed is refused, as on a key.
-      readSloppy(request.headers, request.query)
-      const options: ListOptions = {
-        bucket,
-        prefix: checkPrefix(prefix ?? ''),
-        limit: limit ?? LIST_LIMIT_DEFAULT,
-        cursor: cursor === undefined || cursor === '' ? null : cursor,
-        timeoutMs: readTimeoutMs(request.headers, request.query),
-        ...(r !== undefined && { r }),
-      }
-      const outcome = await node.coordinator.list(options)
+      const { headers, params, query } = request
+      const { bucket } = params
+      // A bad name, or a node that is not ready, is reported before a bad header.
+      throwIfRejected(service.admit(bucket))
+      const r = readLevel(headers, 'quorate-r', query)
+      // A listing never uses fallbacks, but a malformed option is refused as it is on a key.
+      readSloppy(headers, query)
+      const { prefix, limit, cursor } = query
+      const outcome = await service.list({ bucket, prefix, limit, cursor, r, timeoutMs: readTimeoutMs(headers, query) })
+      if (outcome.type === 'rejected') throw refusalOfRejected(outcome)
       if (outcome.type !== 'page') return sendProblem(reply, problemOfListing(outcome))
       return sendJson(reply, { keys: outcome.keys, cursor: outcome.cursor, more: outcome.more })
     },
   )
 }
 
-export function bucketRoutes(app: FastifyInstance, node: NodeApi): void {
+export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvService): void {
   app.get(
     '/v1/buckets',
     {
@@ -104,7 +97,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi): void {
       },
     },
     (_request, reply) => {
-      requireReady(node)
+      throwIfRejected(service.checkReady())
       return sendJson(reply, { buckets: node.listBuckets() })
     },
   )
@@ -124,8 +117,8 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi): void {
       },
     },
     (request, reply) => {
-      const bucket = checkBucket(request.params.bucket)
-      requireReady(node)
+      const { bucket } = request.params
+      throwIfRejected(service.admit(bucket))
       const state = node.getBucket(bucket)
       return sendJson(reply.header('etag', `"${entityTag(state)}"`), state.settings)
     },
@@ -170,10 +163,11 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi): void {
       },
     },
     async (request, reply) => {
-      const bucket = checkBucket(request.params.bucket)
+      const { bucket } = request.params
+      throwIfRejected(checkNames(bucket))
       const changes = request.body
       const precondition = readPrecondition(request.headers)
-      requireReady(node)
+      throwIfRejected(service.checkReady())
       const { n, r, w } = { ...node.getBucket(bucket).settings, ...changes }
       requireLevel('r', r, n)
       requireLevel('w', w, n)

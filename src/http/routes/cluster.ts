@@ -5,10 +5,12 @@ import type {} from '@fastify/swagger'
 import type { FastifyInstance, FastifySchema } from 'fastify'
 import { Type } from 'typebox'
 import type { NodeApi } from '../../node/api.ts'
+import { checkNames } from '../../service/checks.ts'
 import type { ProcessFigures } from '../../telemetry/process-figures.ts'
 import { COMMON_PROBLEMS, jsonDoc, problemDocs, type ResponseDoc } from '../docs.ts'
+import { throwIfRejected } from '../failures.ts'
 import { sendJson } from '../json-reply.ts'
-import { checkBucket, checkKey, type KeyParams } from '../key-target.ts'
+import type { KeyParams } from '../key-target.ts'
 import { checkPairs, FORWARDED, tellMembers } from '../member-links.ts'
 import type { ProblemCode } from '../problems.ts'
 import { readFlag } from '../request-headers.ts'
@@ -81,7 +83,8 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
     },
     async (request, reply) => {
       const { bucket, key } = request.params
-      return sendJson(reply, await node.surveyPlace(checkBucket(bucket), checkKey(key)))
+      throwIfRejected(checkNames(bucket, key))
+      return sendJson(reply, await node.surveyPlace(bucket, key))
     },
   )
   app.get(

@@ -1,0 +1,45 @@
+// The class of the requests that Node's parser creates. It carries what the listening server knew when the request arrived, and it
+// keeps a body of tiny chunks from monopolizing the event loop.
+
+import { IncomingMessage } from 'node:http'
+import { stopReading } from './node-internals.ts'
+import type { Refusal } from './problems.ts'
+
+/** A chunk costs microseconds even if it has one byte, and Node would parse 300,000 of those in one turn of the event loop. */
+const CHUNKS_PER_TURN = 1024
+
+export class IncomingRequest extends IncomingMessage {
+  /** Whether its headers arrived after the server began to drain. */
+  isLate = false
+  /** Set if the server has decided against it. The `onRequest` hook sends the response. */
+  refusal: Refusal | null = null
+  #chunks = 0
+  #isYielding = false
+
+  /** Node's parser calls this with each chunk of the body, and with null at the end. */
+  override push(chunk: Buffer | null, encoding?: BufferEncoding): boolean {
+    if (++this.#chunks % CHUNKS_PER_TURN === 0) this.#yieldTurn()
+    return super.push(chunk, encoding)
+  }
+
+  #yieldTurn(): void {
+    if (this.#isYielding || this.complete) return
+    const { socket } = this
+    this.#isYielding = true
+    const release = stopReading(socket)
+    setImmediate(() => {
+      this.#isYielding = false
+      release()
+      if (this.complete || this.readableLength < this.readableHighWaterMark) socket.resume()
+    })
+  }
+}
+
+/** A request made by fastify's `inject` has another class and is never late. */
+export function arrivedBeforeDrain(request: IncomingMessage): boolean {
+  return !(request instanceof IncomingRequest && request.isLate)
+}
+
+export function refusalOnArrival(request: IncomingMessage): Refusal | null {
+  return request instanceof IncomingRequest ? request.refusal : null
+}

@@ -1,0 +1,169 @@
+// Formats the outcome of an operation on a key as an HTTP response. Every response carries the coordinator's receipt.
+
+import type { Failure } from '../coordinator/operations.ts'
+import { formatDot } from '../core/causality/dot.ts'
+import type { NodeApi } from '../node/api.ts'
+import type { DeletedResult, FoundResult, NotFoundResult, StoredResult } from '../service/requests.ts'
+import { formatHttpDate, judgeConditions, whyMalformed, whyPreconditionFailed } from './conditions.ts'
+import { problemOfFailure } from './failures.ts'
+import type { HttpKeyRequest } from './key-target.ts'
+import { type Problem, PROBLEM_TYPE, problemBody, PROBLEMS } from './problems.ts'
+import { explained, formatExplain, formatReceipt } from './receipt.ts'
+import { prefersRepresentation } from './request-headers.ts'
+import {
+  addSandbox,
+  addVersionHeaders,
+  asBuffer,
+  type HeaderList,
+  lastModifiedMs,
+  type LiveVersion,
+  onlyLive,
+  siblingListing,
+} from './version-reply.ts'
+import { quoted } from './wording.ts'
+
+export interface KeyResponse {
+  readonly status: number
+  /** Without Content-Length. */
+  readonly headers: HeaderList
+  readonly body: Buffer | null
+}
+
+export function getResponse(
+  node: NodeApi,
+  request: HttpKeyRequest,
+  outcome: FoundResult | NotFoundResult | Failure,
+): KeyResponse {
+  const headers = commonHeaders(node, request, outcome)
+  switch (outcome.type) {
+    case 'found':
+      return foundResponse(node, request, outcome, headers)
+    case 'not-found':
+      if (outcome.context !== null) headers.push('quorate-context', outcome.context)
+      return problemResponse(headers, { code: 'not-found', detail: 'the key has no live value' })
+    case 'context-too-large':
+      return problemResponse(headers, { code: outcome.type, detail: 'the key’s causal context does not fit in 4 KiB' })
+    default:
+      return problemResponse(headers, problemOfFailure(outcome, request.headers))
+  }
+}
+
+function foundResponse(node: NodeApi, request: HttpKeyRequest, found: FoundResult, headers: HeaderList): KeyResponse {
+  const { sibling } = request.query
+  const { context, etag, twins } = found
+  const versions = onlyLive(found.versions)
+  const modifiedMs = lastModifiedMs(versions, node.nowMs())
+  if (sibling === undefined && versions.length !== 1) {
+    addStateHeaders(headers, context, versions.length, etag, modifiedMs)
+    return siblingsResponse(300, request, headers, context, versions)
+  }
+  const version =
+    sibling === undefined
+      ? versions[0]
+      : versions.find(({ dot }) => formatDot(dot) === (twins?.get(sibling) ?? sibling))
+  if (version === undefined) {
+    const detail = `the key has no live sibling ${quoted(sibling)}; read it without ?sibling= to see the current ones`
+    return problemResponse(headers, { code: 'not-found', detail })
+  }
+  // Conditions count only where the response would be a 200 (RFC 9110, section 13.2.1).
+  switch (judgeConditions(request.headers, { etag, twins, lastModifiedMs: modifiedMs })) {
+    case 'send':
+      addStateHeaders(headers, context, versions.length, etag, modifiedMs)
+      return versionResponse(headers, version)
+    case 'not-modified':
+      addStateHeaders(headers, context, versions.length, etag, modifiedMs)
+      return { status: 304, headers, body: null }
+    case 'not-modified-since':
+      // A client that names no entity tag may hold an earlier version from the same second. With the context it could overwrite
+      // the current version without having seen it.
+      addStateHeaders(headers, null, versions.length, etag, modifiedMs)
+      return { status: 304, headers, body: null }
+    case 'precondition-failed':
+      headers.push('etag', `"${etag}"`)
+      return problemResponse(headers, {
+        code: 'precondition-failed',
+        detail: whyPreconditionFailed(request.headers, 'key', etag, false),
+      })
+    case 'malformed':
+      return problemResponse(headers, { code: 'bad-header', detail: whyMalformed(request.headers) })
+  }
+}
+
+export function putResponse(node: NodeApi, request: HttpKeyRequest, outcome: StoredResult | Failure): KeyResponse {
+  const headers = commonHeaders(node, request, outcome)
+  if (outcome.type !== 'stored') return problemResponse(headers, problemOfFailure(outcome, request.headers))
+  const { context, representation, siblings, etag } = outcome
+  if (context !== null) headers.push('quorate-context', context)
+  const shown =
+    representation !== undefined && prefersRepresentation(request.headers) ? onlyLive(representation) : NO_VERSIONS
+  // A single version in the body brings its own Quorate-Version.
+  if (shown.length !== 1) headers.push('quorate-version', formatDot(outcome.version))
+  headers.push('quorate-siblings', String(siblings))
+  if (etag !== null && siblings === 1) headers.push('etag', `"${etag}"`)
+  const first = shown[0]
+  if (first === undefined) return { status: outcome.created ? 201 : 204, headers, body: null }
+  headers.push('preference-applied', 'return=representation')
+  headers.push('last-modified', formatHttpDate(lastModifiedMs(shown, node.nowMs())))
+  addSandbox(headers)
+  return shown.length === 1 ? versionResponse(headers, first) : siblingsResponse(200, request, headers, context, shown)
+}
+
+const NO_VERSIONS: readonly LiveVersion[] = []
+
+export function deleteResponse(node: NodeApi, request: HttpKeyRequest, outcome: DeletedResult | Failure): KeyResponse {
+  const headers = commonHeaders(node, request, outcome)
+  if (outcome.type !== 'deleted') return problemResponse(headers, problemOfFailure(outcome, request.headers))
+  if (outcome.context !== null) headers.push('quorate-context', outcome.context)
+  if (outcome.version !== null) headers.push('quorate-version', formatDot(outcome.version))
+  return { status: 204, headers, body: null }
+}
+
+function commonHeaders(
+  node: NodeApi,
+  { params }: HttpKeyRequest,
+  outcome: FoundResult | NotFoundResult | StoredResult | DeletedResult | Failure,
+): HeaderList {
+  const headers = ['cache-control', 'no-store', 'quorate-receipt', formatReceipt(outcome.receipt)]
+  if (outcome.explain !== undefined) {
+    const fallbacks = (): readonly string[] => node.place(params.bucket, params.key).fallbacks
+    const list = formatExplain(explained(outcome.explain, outcome, fallbacks))
+    // An empty list is sent as no header (RFC 9651, section 3.1).
+    if (list !== '') headers.push('quorate-explain', list)
+  }
+  return headers
+}
+
+/** Adds the headers that describe the key's live versions as a whole. */
+function addStateHeaders(
+  headers: HeaderList,
+  context: string | null,
+  siblings: number,
+  etag: string,
+  modifiedMs: number,
+): void {
+  if (context !== null) headers.push('quorate-context', context)
+  headers.push('quorate-siblings', String(siblings), 'etag', `"${etag}"`, 'last-modified', formatHttpDate(modifiedMs))
+  addSandbox(headers)
+}
+
+function versionResponse(headers: HeaderList, version: LiveVersion): KeyResponse {
+  addVersionHeaders(headers, version)
+  return { status: 200, headers, body: asBuffer(version.content.bytes) }
+}
+
+function siblingsResponse(
+  status: number,
+  { params }: HttpKeyRequest,
+  headers: HeaderList,
+  context: string | null,
+  versions: readonly LiveVersion[],
+): KeyResponse {
+  headers.push('content-type', 'application/json')
+  return { status, headers, body: siblingListing(params.bucket, params.key, context, versions) }
+}
+
+function problemResponse(headers: HeaderList, problem: Problem): KeyResponse {
+  if (problem.headers !== undefined) headers.push(...Object.entries(problem.headers).flat())
+  headers.push('content-type', PROBLEM_TYPE)
+  return { status: PROBLEMS[problem.code].status, headers, body: problemBody(problem) }
+}

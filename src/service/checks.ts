@@ -1,0 +1,79 @@
+// Validates the parts of a request. Each check returns the rejection, or null if the part is valid.
+
+import type { Content } from '../core/causality/version.ts'
+import { BUCKET_BYTES_MAX, IDEMPOTENCY_KEY_MAX, KEY_BYTES_MAX, type ServiceLimits, TTL_SECONDS_MAX } from './limits.ts'
+import { type Rejected, rejected } from './requests.ts'
+
+/** Without `key`, only the bucket is checked. */
+export function checkNames(bucket: string, key?: string): Rejected | null {
+  return (
+    checkName('bucket', bucket, BUCKET_BYTES_MAX) ?? (key === undefined ? null : checkName('key', key, KEY_BYTES_MAX))
+  )
+}
+
+/** Unlike a key, a prefix may be empty, `.` or `..`. */
+export function checkPrefix(prefix: string): Rejected | null {
+  return checkText('prefix', prefix, KEY_BYTES_MAX)
+}
+
+function checkName(what: string, name: string, bytesMax: number): Rejected | null {
+  if (name === '') return rejected('bad-name', `the ${what} is empty`)
+  if (name === '.' || name === '..')
+    return rejected('bad-name', `"." and ".." cannot be a ${what}: URL libraries remove them`)
+  return checkText(what, name, bytesMax)
+}
+
+function checkText(what: string, text: string, bytesMax: number): Rejected | null {
+  // UTF-8 encodes every lone surrogate as U+FFFD, so different names would share one key.
+  if (!text.isWellFormed()) return rejected('bad-name', `the ${what} is not valid Unicode`)
+  // A UTF-16 code unit takes at most three bytes of UTF-8, so most names need no counting.
+  if (text.length * 3 <= bytesMax) return null
+  const bytes = Buffer.byteLength(text)
+  if (bytes <= bytesMax) return null
+  return rejected('name-too-long', `a ${what} has at most ${bytesMax} bytes of UTF-8 (got ${bytes})`)
+}
+
+export function checkContent({ bytes, contentType, meta }: Content, limits: ServiceLimits): Rejected | null {
+  if (bytes.length > limits.valueBytesMax)
+    return rejected('value-too-large', `a value has at most ${limits.valueBytesMax} bytes (got ${bytes.length})`)
+  if (!isMetadataValue(contentType))
+    return rejected('bad-metadata', 'the content type must be Latin-1 text without control characters')
+  let metaBytes = 0
+  for (const [name, value] of meta) {
+    if (!isMetadataName(name))
+      return rejected('bad-metadata', "a metadata name must consist of letters, digits and !#$%&'*+-.^_`|~")
+    if (!isMetadataValue(value))
+      return rejected('bad-metadata', 'a metadata value must be Latin-1 text without control characters')
+    metaBytes += name.length + value.length
+  }
+  if (metaBytes <= limits.metaBytesMax) return null
+  return rejected('metadata-too-large', `metadata names and values exceed ${limits.metaBytesMax} bytes`)
+}
+
+// Every front end must be able to return what another has stored, so metadata is limited to what the strictest can carry: a token
+// and a field value of RFC 9110, sections 5.6.2 and 5.5.
+const METADATA_NAME = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/
+const METADATA_VALUE = /^[\t\x20-\x7e\x80-\xff]*$/
+
+export function isMetadataName(text: string): boolean {
+  return METADATA_NAME.test(text)
+}
+
+/** Also applies to the content type. Each character stands for one byte. */
+export function isMetadataValue(text: string): boolean {
+  return METADATA_VALUE.test(text)
+}
+
+export function checkRange(what: string, value: number, max: number): Rejected | null {
+  if (Number.isInteger(value) && value >= 1 && value <= max) return null
+  return rejected('bad-option', `${what} must be a whole number from 1 to ${max} (got ${value})`)
+}
+
+export function checkTtl(ttlMs: number | null | undefined): Rejected | null {
+  return typeof ttlMs === 'number' ? checkRange('the TTL in milliseconds', ttlMs, TTL_SECONDS_MAX * 1000) : null
+}
+
+export function checkIdempotencyKey(key: string | undefined): Rejected | null {
+  if (key === undefined || (key.length <= IDEMPOTENCY_KEY_MAX && /^[\x20-\x7e]+$/.test(key))) return null
+  return rejected('bad-option', `an idempotency key must be 1 to ${IDEMPOTENCY_KEY_MAX} printable ASCII characters`)
+}

@@ -1,0 +1,157 @@
+// The one way from a protocol front end to the coordinator. It validates a request, checks that the node is ready, opens the client's
+// context token and seals the one that goes back. A front end only parses and formats, so no check can be missing from one of them.
+//
+// Expected outcomes are values. A call rejects its promise only if the coordinator throws.
+
+import type { DeleteOptions, GetOptions, KeyOptions, ListOptions, PutOptions } from '../coordinator/operations.ts'
+import { type CausalContext, openContext, sealContext } from '../core/causality/context-token.ts'
+import type { NodeApi } from '../node/api.ts'
+import { checkContent, checkIdempotencyKey, checkNames, checkPrefix, checkRange, checkTtl } from './checks.ts'
+import {
+  CURSOR_CHARS_MAX,
+  LIST_LIMIT_DEFAULT,
+  LIST_LIMIT_MAX,
+  OPERATION_TIMEOUT_MS,
+  OPERATION_TIMEOUT_MS_MAX,
+  SERVICE_LIMITS,
+  type ServiceLimits,
+} from './limits.ts'
+import {
+  type DeleteRequest,
+  type DeleteResult,
+  type GetResult,
+  type KeyRequest,
+  type ListRequest,
+  type ListResult,
+  type PutRequest,
+  type PutResult,
+  type Rejected,
+  rejected,
+} from './requests.ts'
+
+export type ServiceDeps = Pick<NodeApi, 'coordinator' | 'clusterId' | 'sealer' | 'readiness'>
+
+type Mutable<T> = { -readonly [K in keyof T]: T[K] }
+
+const BAD_CONTEXT = rejected('bad-context', 'the context is altered, or belongs to another key or cluster')
+
+export class KvService {
+  readonly #node: ServiceDeps
+  readonly #limits: ServiceLimits
+
+  constructor(node: ServiceDeps, limits: ServiceLimits = SERVICE_LIMITS) {
+    this.#node = node
+    this.#limits = limits
+  }
+
+  /** Null if the node serves requests now. */
+  checkReady(arrivedBeforeDrain = false): Rejected | null {
+    const readiness = this.#node.readiness()
+    if (!readiness.ready && !(arrivedBeforeDrain && readiness.finishes)) return rejected('not-ready', readiness.reason)
+    // The key that seals contexts is derived from the cluster id.
+    return this.#node.clusterId === null ? rejected('not-ready', 'the cluster is not formed yet') : null
+  }
+
+  /** The checks that every operation starts with: the names, then readiness. Null if both pass. */
+  admit(bucket: string, key?: string, arrivedBeforeDrain = false): Rejected | null {
+    return checkNames(bucket, key) ?? this.checkReady(arrivedBeforeDrain)
+  }
+
+  async get(request: KeyRequest): Promise<GetResult> {
+    const { bucket, key } = request
+    const options: Mutable<GetOptions> = { bucket, key, timeoutMs: 0, trace: null }
+    const rejection = this.#prepare(request, options) ?? this.#openContext(request, options)
+    if (rejection !== null) return rejection
+    const outcome = await this.#node.coordinator.get(options)
+    if (outcome.type !== 'found' && outcome.type !== 'not-found') return outcome
+    const context = this.#seal(request, outcome.context)
+    if (context !== null) return { ...outcome, context }
+    if (outcome.type === 'not-found' && outcome.context === null) return { ...outcome, context }
+    // A client that got the values without their context could never supersede them.
+    const { receipt, explain } = outcome
+    return { type: 'context-too-large', receipt, ...(explain !== undefined && { explain }) }
+  }
+
+  async put(request: PutRequest): Promise<PutResult> {
+    const { bucket, key, content, ttlMs, idempotencyKey } = request
+    const options: Mutable<PutOptions> = { bucket, key, timeoutMs: 0, trace: null, content }
+    const rejection =
+      this.#prepare(request, options) ??
+      checkContent(content, this.#limits) ??
+      this.#prepareWrite(request, options) ??
+      checkTtl(ttlMs) ??
+      checkIdempotencyKey(idempotencyKey)
+    if (rejection !== null) return rejection
+    if (ttlMs !== undefined) options.ttlMs = ttlMs
+    if (idempotencyKey !== undefined) options.idempotencyKey = idempotencyKey
+    if (request.returnRepresentation === true) options.returnRepresentation = true
+    const outcome = await this.#node.coordinator.put(options)
+    return outcome.type === 'stored' ? { ...outcome, context: this.#seal(request, outcome.context) } : outcome
+  }
+
+  async delete(request: DeleteRequest): Promise<DeleteResult> {
+    const options: Mutable<DeleteOptions> = { bucket: request.bucket, key: request.key, timeoutMs: 0, trace: null }
+    const rejection = this.#prepare(request, options) ?? this.#prepareWrite(request, options)
+    if (rejection !== null) return rejection
+    const outcome = await this.#node.coordinator.delete(options)
+    return outcome.type === 'deleted' ? { ...outcome, context: this.#seal(request, outcome.context) } : outcome
+  }
+
+  async list(request: ListRequest): Promise<ListResult> {
+    const {
+      bucket,
+      prefix = '',
+      limit = LIST_LIMIT_DEFAULT,
+      cursor = '',
+      timeoutMs = OPERATION_TIMEOUT_MS,
+      r,
+    } = request
+    const rejection =
+      this.admit(bucket) ??
+      checkPrefix(prefix) ??
+      checkRange('the limit', limit, LIST_LIMIT_MAX) ??
+      checkTimeout(timeoutMs)
+    if (rejection !== null) return rejection
+    if (cursor.length > CURSOR_CHARS_MAX) return { type: 'bad-cursor' }
+    // The coordinator decodes the cursor, which is a position in its hash space.
+    const options: Mutable<ListOptions> = { bucket, prefix, limit, cursor: cursor === '' ? null : cursor, timeoutMs }
+    if (r !== undefined) options.r = r
+    return await this.#node.coordinator.list(options)
+  }
+
+  /** Admits the request and copies the common options. An undefined option stays absent, so that the bucket's setting applies. */
+  #prepare(request: KeyRequest, options: Mutable<KeyOptions>): Rejected | null {
+    const { r, w, sloppy, timeoutMs = OPERATION_TIMEOUT_MS } = request
+    options.timeoutMs = timeoutMs
+    options.trace = request.trace ?? null
+    if (r !== undefined) options.r = r
+    if (w !== undefined) options.w = w
+    if (sloppy !== undefined) options.sloppy = sloppy
+    if (request.explain === true) options.explain = true
+    return this.admit(request.bucket, request.key, request.arrivedBeforeDrain) ?? checkTimeout(timeoutMs)
+  }
+
+  #prepareWrite(request: DeleteRequest, options: Mutable<DeleteOptions>): Rejected | null {
+    if (request.precondition !== undefined) options.precondition = request.precondition
+    if (request.context !== 'latest') return this.#openContext(request, options)
+    options.context = 'latest'
+    return null
+  }
+
+  #openContext({ bucket, key, context: token }: KeyRequest, options: Mutable<DeleteOptions>): Rejected | null {
+    if (token === undefined) return null
+    const context = openContext(token, bucket, key, this.#node.sealer)
+    if (context === null) return BAD_CONTEXT
+    options.context = context
+    return null
+  }
+
+  /** Null if there is no context, or if its token would exceed 4 KiB. */
+  #seal({ bucket, key }: KeyRequest, context: CausalContext | null): string | null {
+    return context === null ? null : sealContext(context, bucket, key, this.#node.sealer)
+  }
+}
+
+function checkTimeout(timeoutMs: number): Rejected | null {
+  return checkRange('the timeout in milliseconds', timeoutMs, OPERATION_TIMEOUT_MS_MAX)
+}

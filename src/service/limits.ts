@@ -1,0 +1,27 @@
+// Limits on what a client may store and ask for, whichever protocol it speaks.
+
+export interface ServiceLimits {
+  /** Size of one value, in bytes. */
+  readonly valueBytesMax: number
+  /** Combined size of the metadata names and values of one value, in bytes. */
+  readonly metaBytesMax: number
+}
+
+export const SERVICE_LIMITS: ServiceLimits = { valueBytesMax: 1024 * 1024, metaBytesMax: 8 * 1024 }
+
+/** Taken from the peer protocol, so that no client can use a name that a peer cannot decode. */
+export { BUCKET_BYTES_MAX, KEY_BYTES_MAX } from '../protocol/fields.ts'
+
+/** The timeout of a request that does not set one. */
+export const OPERATION_TIMEOUT_MS = 5000
+export const OPERATION_TIMEOUT_MS_MAX = 60_000
+
+/** A hundred years, which keeps every expiry date within four-digit years. */
+export const TTL_SECONDS_MAX = 3_155_760_000
+
+export const IDEMPOTENCY_KEY_MAX = 64
+
+/** Keys in one page of a listing. */
+export const LIST_LIMIT_DEFAULT = 100
+export const LIST_LIMIT_MAX = 1000
+export const CURSOR_CHARS_MAX = 8192

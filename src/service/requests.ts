@@ -1,0 +1,84 @@
+// The requests that `KvService` takes and the outcomes that it returns. They mirror the coordinator's, except that a causal context
+// is the sealed token that a client holds, and that a request can be rejected before it reaches the coordinator.
+
+import type { Deleted, Failure, Found, ListOutcome, NotFound, Precondition, Stored } from '../coordinator/operations.ts'
+import type { Content } from '../core/causality/version.ts'
+import type { Level } from '../core/membership/bucket-settings.ts'
+
+/** An option that is undefined takes the bucket's setting or the service's default. */
+export interface KeyRequest {
+  readonly bucket: string
+  readonly key: string
+  readonly r?: Level | undefined
+  readonly w?: Level | undefined
+  readonly sloppy?: boolean | undefined
+  readonly timeoutMs?: number | undefined
+  /** A W3C `traceparent`, passed on to logs and peers. */
+  readonly trace?: string | null | undefined
+  /** Whether the outcome lists each replica's answer. */
+  readonly explain?: boolean | undefined
+  /** The token from an earlier outcome for this key. A write also accepts `latest`. */
+  readonly context?: string | undefined
+  /** True if the request began to arrive before the front end started to drain. A draining node still serves such a request. */
+  readonly arrivedBeforeDrain?: boolean | undefined
+}
+
+export interface DeleteRequest extends KeyRequest {
+  readonly precondition?: Precondition | undefined
+}
+
+export interface PutRequest extends DeleteRequest {
+  readonly content: Content
+  /** Null means no expiry, whatever the bucket's default. */
+  readonly ttlMs?: number | null | undefined
+  readonly idempotencyKey?: string | undefined
+  /** Whether the outcome includes the versions that are live after the write. */
+  readonly returnRepresentation?: boolean | undefined
+}
+
+export interface ListRequest {
+  readonly bucket: string
+  readonly prefix?: string | undefined
+  readonly limit?: number | undefined
+  /** From the previous page. Undefined or empty starts at the beginning. */
+  readonly cursor?: string | undefined
+  readonly r?: Level | undefined
+  readonly timeoutMs?: number | undefined
+}
+
+export type RejectReason =
+  | 'bad-name'
+  | 'name-too-long'
+  | 'not-ready'
+  | 'bad-option'
+  | 'bad-context'
+  | 'bad-metadata'
+  | 'metadata-too-large'
+  | 'value-too-large'
+
+/** The request was not passed to the coordinator, so nothing was applied. */
+export interface Rejected {
+  readonly type: 'rejected'
+  readonly reason: RejectReason
+  /** For people. It names no header or command and does not repeat the client's text. */
+  readonly detail: string
+}
+
+export function rejected(reason: RejectReason, detail: string): Rejected {
+  return { type: 'rejected', reason, detail }
+}
+
+type WithToken<Outcome, Token> = Omit<Outcome, 'context'> & { readonly context: Token }
+
+export type FoundResult = WithToken<Found, string>
+/** `context` is null if no tombstone or expired version is known. */
+export type NotFoundResult = WithToken<NotFound, string | null>
+/** `context` is null if it is too large to seal. The write stands all the same. */
+export type StoredResult = WithToken<Stored, string | null>
+/** `context` is null if nothing is known of the key, or if it is too large to seal. */
+export type DeletedResult = WithToken<Deleted, string | null>
+
+export type GetResult = FoundResult | NotFoundResult | Failure | Rejected
+export type PutResult = StoredResult | Failure | Rejected
+export type DeleteResult = DeletedResult | Failure | Rejected
+export type ListResult = ListOutcome | Rejected
