@@ -330,7 +330,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G3',
     edits: [
       edit(
-        'node/rooms.ts',
+        'node/data-plane.ts',
         'new DotMint(random,',
         'new DotMint({ bytes: ((n) => (count) => (n++ ? random.bytes(count) : Buffer.from(options.name.padEnd(8).slice(-8))))(0), next: () => 0 },',
       ),
@@ -359,7 +359,7 @@ export const MUTANTS: readonly Mutant[] = [
     // Seen where anti-entropy is off: then reads are all that heals.
     name: 'read-repair-off',
     guarantee: 'G5',
-    edits: [edit('node/rooms.ts', 'readRepair: options.healing.readRepair,', 'readRepair: false,')],
+    edits: [edit('node/data-plane.ts', 'readRepair: options.healing.readRepair,', 'readRepair: false,')],
   },
   {
     name: 'expiry-by-local-receive-time',

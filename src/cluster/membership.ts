@@ -22,8 +22,6 @@ import { decodeTable, encodeTable, type Table } from './tables.ts'
 
 export interface MembershipParts extends Hearing, EntryParts, Pick<Known, 'isOutdated'> {
   readonly logger: Logger
-  /** The table or the view changed: tell the others. `before`: the table, where there was one and it has changed. */
-  readonly onChange: (before: MemberTable | null) => void
   /** Nothing of a client's is under way here, and nothing is kept for others: this node may leave. */
   readonly isFree: () => boolean
   /** This node forms a cluster, or joins one under a new name. */
@@ -54,6 +52,7 @@ export class Membership {
   readonly #nameTaken: LastingRefusal
   /** To be proposed as soon as this node holds data. */
   #traits: Change | null = null
+  readonly #listeners: ((before: MemberTable | null) => void)[] = []
 
   constructor(parts: MembershipParts) {
     // As it is told and written.
@@ -64,9 +63,18 @@ export class Membership {
     this.#placements = new KeptPlacements(parts.storage)
     this.#entry = new Entry(this.#parts, {
       nameTaken: this.#nameTaken,
-      onView: () => parts.onChange(null),
+      onView: () => this.#notify(null),
       enter: (table, before) => this.#enter(table, before),
     })
+  }
+
+  /** Calls back when the table or the formation view has changed, with the previous table if there was one. */
+  onChange(listener: (before: MemberTable | null) => void): void {
+    this.#listeners.push(listener)
+  }
+
+  #notify(before: MemberTable | null): void {
+    for (const listener of this.#listeners) listener(before)
   }
 
   /** What this storage kept from before: its table, or the view that it froze. Throws `cluster` or `config`. */
@@ -321,7 +329,7 @@ export class Membership {
   }
 
   #keep(given: MemberTable): void {
-    const { storage, logger, onChange, onFatal } = this.#parts
+    const { storage, logger, onFatal } = this.#parts
     const before = this.#table
     const current = given.storageOf(this.#self.name)
     // After an older disk was put back others have later addresses of this node than it has ever had, by its own count.
@@ -347,7 +355,7 @@ export class Membership {
       return this.#failedDisk(error)
     }
     if (!before) logger.info({ cluster: table.clusterId, members: table.names }, 'cluster known')
-    onChange(before)
+    this.#notify(before)
     this.goOn()
   }
 

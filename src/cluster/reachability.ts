@@ -27,8 +27,6 @@ export interface ReachabilityParts {
   readonly background: (work: Promise<void>) => void
   /** Ends this node's link to a member. */
   readonly giveUp: (member: string) => void
-  /** The detector may have news. */
-  readonly onNews: () => void
 }
 
 /** Who looks for a member on this node's behalf: SWIM's k. */
@@ -45,11 +43,17 @@ export class Reachability {
   readonly #sought = new Set<string>()
   /** Members whom others reached, when, and with which storage. */
   readonly #vouched = new Map<string, { readonly storage: string; readonly at: number }>()
+  readonly #listeners: (() => void)[] = []
 
   constructor(parts: ReachabilityParts) {
     this.#parts = parts
     this.#rota = new Rota(parts.random)
     this.#witnesses = new Rota(parts.random)
+  }
+
+  /** Calls back when the failure detector may have something new to spread. */
+  onNews(listener: () => void): void {
+    this.#listeners.push(listener)
   }
 
   from(member: string): ReachableFrom {
@@ -84,10 +88,10 @@ export class Reachability {
 
   /** At every heartbeat: who is away may be reached by others again, or no more. */
   goOn(): void {
-    const { detector, clock, members, onNews } = this.#parts
+    const { detector, clock, members } = this.#parts
     const names = members()
     detector.expire(clock.monotonic())
-    onNews()
+    for (const listener of this.#listeners) listener()
     for (const name of this.#vouched.keys()) if (!names.includes(name)) this.#vouched.delete(name)
     const away = names.filter((name) => this.from(name) !== 'here' && detector.standingOf(name) !== 'unreachable')
     for (const member of this.#rota.next(new Set(away), SOUGHT_AT_ONCE)) this.miss(member)
@@ -100,7 +104,7 @@ export class Reachability {
   }
 
   async #seek(member: string): Promise<void> {
-    const { self, peers, detector, clock, members, heartbeatMs, onNews } = this.#parts
+    const { self, peers, detector, clock, members, heartbeatMs } = this.#parts
     const since = clock.monotonic()
     this.#sought.add(member)
     const others = members().filter((name) => name !== self && name !== member)
@@ -122,7 +126,7 @@ export class Reachability {
     if (isHeard || (denials === 0 && others.length > 0) || !members().includes(member)) return
     this.#vouched.delete(member)
     detector.accuse(member, clock.monotonic())
-    onNews()
+    for (const listener of this.#listeners) listener()
   }
 
   /** What is said there of the member; undefined: no word came. */

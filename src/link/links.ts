@@ -2,7 +2,7 @@
 // Who belongs to the cluster is decided by cluster, through hooks; where to connect is `dialing.ts`.
 // Invariant: at most one link a member carries new requests, and both ends choose the same one.
 
-import { QuorateError } from '../errors.ts'
+import { invariant, QuorateError } from '../errors.ts'
 import type { Connection, Listener, Transport } from '../ports/transport.ts'
 import type { Clock, Timer } from '../ports/clock.ts'
 import type { Random } from '../ports/random.ts'
@@ -40,7 +40,6 @@ export interface PeerLinksOptions {
   readonly seeds: readonly string[]
   /** Proven on every link; the first is ours, any is accepted. Empty: none is asked for. */
   readonly secrets: readonly string[]
-  readonly hooks: LinkHooks
   readonly settings?: Partial<LinkSettings>
   /** How frames of one turn are gathered; by default without timers. */
   readonly schedule?: Schedule
@@ -67,7 +66,8 @@ export class PeerLinks implements Peers {
   readonly counters: LinkCounters = new LinkCounters()
   readonly #transport: Transport
   readonly #listenAddress: string
-  readonly #environment: LinkEnvironment
+  readonly #unattached: Omit<LinkEnvironment, 'hooks'>
+  #attached: LinkEnvironment | null = null
   readonly #incarnation: Uint8Array
   readonly #dialing: Dialing
   /** Who is refused comes again, for ever. */
@@ -90,17 +90,16 @@ export class PeerLinks implements Peers {
   #closed = false
 
   constructor(options: PeerLinksOptions) {
-    const { clock, random, logger, hooks } = options
+    const { clock, random, logger } = options
     const settings = { ...DEFAULT_LINK_SETTINGS, ...options.settings }
     this.#transport = options.transport
     this.#listenAddress = options.listenAddress
     this.#incarnation = newIncarnation(clock.now(), random.bytes(2))
     this.#refusals = new Seldom(() => clock.monotonic())
-    this.#environment = {
+    this.#unattached = {
       clock,
       random,
       logger,
-      hooks: { ...hooks, admit: (hello) => this.#refusalOfTwin(hello) ?? hooks.admit(hello) },
       settings,
       secrets: options.secrets,
       counters: this.counters,
@@ -116,16 +115,28 @@ export class PeerLinks implements Peers {
       settings,
       seeds: options.seeds,
       resolve: (hostPort) => options.transport.resolve(hostPort),
-      self: () => hooks.localHello().name,
-      members: hooks.members,
+      self: () => this.#environment.hooks.localHello().name,
+      members: () => this.#environment.hooks.members(),
       linked: (member) => this.#links.has(member),
       dial: (address, expected) => this.#dial(address, expected),
       onLastingProblem: (problem, { isMisconfigured }) => {
         // To a member, a seed that is down is routine.
-        const matters = isMisconfigured || hooks.localHello().clusterId === null
+        const matters = isMisconfigured || this.#environment.hooks.localHello().clusterId === null
         if (matters && this.#refusals.isDue(problem)) logger.warn({}, problem)
       },
     })
+  }
+
+  /** Call once, before anything else. The hooks come after construction because the components behind them send over these links. */
+  attach(hooks: LinkHooks): void {
+    invariant(this.#attached === null, 'link hooks are attached once')
+    const admit = (hello: HelloFrame): Admission => this.#refusalOfTwin(hello) ?? hooks.admit(hello)
+    this.#attached = { ...this.#unattached, hooks: { ...hooks, admit } }
+  }
+
+  get #environment(): LinkEnvironment {
+    invariant(this.#attached !== null, 'link hooks are attached before links are used')
+    return this.#attached
   }
 
   /** The address that is listened on, once started. */

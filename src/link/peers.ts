@@ -3,6 +3,7 @@
 
 import type { QuorateError } from '../errors.ts'
 import type { Reply, ReplyOf, Request } from '../protocol/messages.ts'
+import type { Sender } from '../protocol/peer-requests.ts'
 
 /** An answer together with who really gave it: the storage that stood behind the name when the reply came. */
 export interface Answer<T extends Reply> {
@@ -54,7 +55,7 @@ export interface Peers {
  * budget or soon after it, if need be by rejecting with `timeout`: until then it takes one of the link's places.
  */
 export type RequestHandler = (
-  from: { readonly name: string; readonly storage: string; /** Of the protocol. */ readonly version: number },
+  from: Sender,
   request: Request,
   context: { readonly budgetMs: number; readonly time: number; readonly trace: string | null },
 ) => Promise<Reply> | Reply

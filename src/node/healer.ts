@@ -21,6 +21,7 @@ import type { NodeOptions } from './options.ts'
 
 export interface HealerParts {
   readonly options: NodeOptions
+  readonly background: Background
   readonly directory: () => Directory
   readonly storage: Storage
   readonly links: PeerLinks
@@ -32,6 +33,7 @@ export interface HealerParts {
   readonly movingOut: MovingOut
   readonly closingLives: ClosingLives
   readonly indexes: PartitionIndexes
+  readonly readRepairs: () => number
 }
 
 interface PeerRounds {
@@ -74,7 +76,6 @@ export class Healer {
   #rounds = 0
   #comparisons = 0
   #keysRepaired = 0
-  #readRepairs = 0
   #failures = 0
   /** Since when members that were never compared are overdue. */
   #begunAt: number | null = null
@@ -86,8 +87,8 @@ export class Healer {
     this.#parts = parts
   }
 
-  begin(background: Background): void {
-    const { options, links, collection, filling, movingOut, closingLives, directory } = this.#parts
+  begin(): void {
+    const { options, background, links, collection, filling, movingOut, closingLives, directory } = this.#parts
     const { timings, healing } = options
     this.#begunAt = options.clock.monotonic()
     if (healing.handoff) {
@@ -116,8 +117,9 @@ export class Healer {
     }
   }
 
-  noteReadRepair(): void {
-    this.#readRepairs++
+  /** Until replicas have retired the same actors they send each other whole key states instead of digests, so this must not wait. */
+  onMembersChanged(): void {
+    this.#parts.background.wake('closing lives')
   }
 
   /** A round with every reachable peer, trees made anew from the data, then a pass of collection. Resolves with what failed. */
@@ -235,7 +237,7 @@ export class Healer {
       keysRepaired: this.#keysRepaired,
       bytesSent: healingBytes(links.counters.sent),
       bytesReceived: healingBytes(links.counters.received),
-      readRepairs: this.#readRepairs,
+      readRepairs: this.#parts.readRepairs(),
       collected: collection.collected,
       oldestComparisonMs: oldestAt === null ? null : Math.round(now - oldestAt),
       roundFailures: this.#failures,

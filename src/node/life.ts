@@ -2,18 +2,20 @@
 // same code runs over sockets and disks and in the simulator. Invariant: nothing is served before the storage is recovered, the cluster is known,
 // and the time that an earlier life of this node may have told has passed.
 
+import { ClockWatch } from '../cluster/clock-watch.ts'
+import { TIME_AHEAD_BOUNDS } from '../cluster/peer-clocks.ts'
 import { MalformedBytes } from '../core/bytes.ts'
 import { HybridClock } from '../core/causality/hybrid-clock.ts'
 import { rememberPlacement } from '../core/ring/placement.ts'
 import { QuorateError } from '../errors.ts'
 import { sleep } from '../ports/clock.ts'
+import { SteadyTime } from '../repair/steady-time.ts'
 import { LatencyRecorder } from '../telemetry/latency.ts'
 import type { Readiness } from './api.ts'
 import { Background } from './background.ts'
-import { ClockWatch } from './clock-watch.ts'
+import type { Lifecycle } from './lifecycle-hooks.ts'
 import type { NodeOptions } from './options.ts'
-import { type Lifecycle, openRooms, type Rooms, TIME_AHEAD_BOUNDS } from './rooms.ts'
-import { SteadyTime } from './steady-time.ts'
+import { openRooms, type Rooms } from './rooms.ts'
 
 const SHUTTING_DOWN = 'this node is shutting down'
 const JOIN_PROBLEMS_SHOWN_MAX = 3
@@ -99,7 +101,7 @@ export class NodeLife {
     for (; rooms.lostCluster.reason !== null; this.#mustGoOn()) await sleep(clock, timings.heartbeatMs)
     this.#mustGoOn()
     this.#state = 'serving'
-    rooms.healer.begin(this.background)
+    rooms.healer.begin()
     this.background.every('members', timings.heartbeatMs, () => {
       membership.keepPlacements(rooms.buckets.replicationFactors)
       membership.goOn()
@@ -179,6 +181,7 @@ export class NodeLife {
         this.#state !== 'stopped' && this.#failure === null && (this.#state !== 'starting' || this.#isNewHome),
       notServing: () => this.whyNotServing(),
       fail: (error) => this.#fail(error),
+      onStorageFailed: (error) => this.#fail(diskFailure(error)),
       inFlight: () => this.#inFlight,
       counted: (work) => {
         this.#inFlight++
@@ -277,4 +280,15 @@ export class NodeLife {
       throw error
     }
   }
+}
+
+/** Tells the operator what to do. The operating system's error is the cause of `error`. */
+function diskFailure(error: Error): QuorateError {
+  const { cause } = error
+  const isFull = cause instanceof Error && 'code' in cause && cause.code === 'ENOSPC'
+  const what = isFull
+    ? 'the disk is full; this node stops, free space and start it again'
+    : 'the disk failed; this node stops'
+  const why = cause instanceof Error ? cause.message : error.message
+  return new QuorateError('storage-failed', `${what} (${why})`, { cause: error })
 }

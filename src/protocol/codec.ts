@@ -22,8 +22,7 @@ import {
   reject,
 } from './fields.ts'
 import type { Fields } from './fields.ts'
-import { packReply, parseReply } from './reply-codec.ts'
-import { packRequest, parseRequest } from './request-codec.ts'
+import { REPLIES, REQUESTS } from './message-table.ts'
 
 const HELLO = 1
 const PROOF = 2
@@ -98,9 +97,9 @@ export function frameTypeOf(bytes: Uint8Array): Frame['type'] | undefined {
 function frameFields(frame: Frame): readonly unknown[] {
   switch (frame.type) {
     case 'request':
-      return packRequest([REQUEST, frame.id, frame.budgetMs, frame.time, frame.trace], frame.request)
+      return REQUESTS.pack([REQUEST, frame.id, frame.budgetMs, frame.time, frame.trace], frame.request)
     case 'reply':
-      return packReply([REPLY, frame.id, frame.time], frame.reply)
+      return REPLIES.pack([REPLY, frame.id, frame.time], frame.reply)
     case 'heartbeat':
       return [
         HEARTBEAT,
@@ -146,10 +145,10 @@ function parseFrame(fields: Fields): Frame {
         budgetMs: amount(fields, 2),
         time: amount(fields, 3),
         trace: textOrNull(fields, 4, TRACE_BYTES_MAX),
-        request: parseRequest(fields, 5),
+        request: REQUESTS.parse(fields, 5),
       }
     case REPLY:
-      return { type: 'reply', id: integer(fields, 1), time: amount(fields, 2), reply: parseReply(fields, 3) }
+      return { type: 'reply', id: integer(fields, 1), time: amount(fields, 2), reply: REPLIES.parse(fields, 3) }
     case HEARTBEAT:
       if (fields.length !== 9) exactly(fields, 8)
       return {

@@ -8,8 +8,7 @@ import type { ReplyFrame, RequestFrame, Frame, ReadRequest, Reply, Request, Writ
 import { BUCKET_BYTES_MAX, KEY_BYTES_MAX, LABEL_BYTES_MAX, NAME_BYTES_MAX, TRACE_BYTES_MAX } from './fields.ts'
 import { PackReader } from './pack-reader.ts'
 import type { PackWriter } from './pack-writer.ts'
-import { OUTCOMES } from './reply-codec.ts'
-import { INTENTS } from './request-codec.ts'
+import { INTENTS, OUTCOMES } from './message-table.ts'
 
 export const REQUEST = 3
 export const REPLY = 4

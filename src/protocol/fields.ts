@@ -69,31 +69,12 @@ export function binary(fields: Fields, at: number): Uint8Array {
   return value instanceof Uint8Array ? value : reject(at, 'binary')
 }
 
-export function binaries(fields: Fields, at: number): readonly Uint8Array[] {
-  const list = arrayOf(fields, at)
-  return list.map((_, i) => binary(list, i))
-}
-
-export function binaryOrNull(fields: Fields, at: number): Uint8Array | null {
-  return fields[at] === null ? null : binary(fields, at)
-}
-
 const HASH = /^[0-9a-f]{16}$/
 
 /** A 64-bit hash as 16 hex digits. */
 export function hash(fields: Fields, at: number): string {
   const value = fields[at]
   return typeof value === 'string' && HASH.test(value) ? value : reject(at, 'a hash')
-}
-
-export function integers(fields: Fields, at: number): readonly number[] {
-  const list = arrayOf(fields, at)
-  return list.map((_, i) => integer(list, i))
-}
-
-export function texts(fields: Fields, at: number, bytesMax: number): readonly string[] {
-  const list = arrayOf(fields, at)
-  return list.map((_, i) => text(list, i, bytesMax))
 }
 
 /** One word of a closed list, sent as its position there. */

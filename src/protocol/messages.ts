@@ -1,5 +1,5 @@
 // Everything one node can say to another: requests with their replies, and the frames that carry them. Types only.
-// Binary fields are formats of core (views, dot sets, clocks), opaque here. The codec is in `codec.ts`.
+// Binary fields are formats of core (views, dot sets, clocks), opaque here. The wire layout is in `message-table.ts`.
 // Invariant: a member of these unions is never changed in meaning; a new meaning is a new type and a new protocol version.
 
 import type { Split } from '../core/bytes.ts'
@@ -304,21 +304,9 @@ export type Reply =
   | ProbeReply
   | Refusal
 
-/** The reply that belongs to each request (besides `Refusal`). */
-export interface ReplyOf {
-  readonly write: WriteReply
-  readonly read: ReadReply
-  readonly list: ListReply
-  readonly members: MembersReply
-  readonly settings: SettingsReply
-  readonly compare: CompareReply
-  readonly exchange: ExchangeReply
-  readonly tree: TreeReply
-  readonly handoff: HandoffReply
-  readonly progress: ProgressReply
-  readonly placements: PlacementsReply
-  readonly probe: ProbeReply
-}
+/** Requests and replies by their type. A request is answered by the reply of its own type, or by a `Refusal`. */
+export type RequestOf = { readonly [Message in Request as Message['type']]: Message }
+export type ReplyOf = { readonly [Message in Reply as Message['type']]: Message }
 
 // ── frames ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 

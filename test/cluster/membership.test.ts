@@ -32,7 +32,6 @@ function membershipOf(self: Identity, storage: Storage, parts: Partial<Membershi
     heard: () => null,
     heardElsewhere: () => null,
     isOutdated: () => false,
-    onChange: () => {},
     isFree: () => true,
     onFirstEntry: () => {},
     onForeignTable: () => {},

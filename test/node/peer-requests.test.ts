@@ -4,12 +4,12 @@ import { expect, test } from 'vitest'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
 import { encodeDotSet } from '../../src/core/causality/dot-set-bytes.ts'
 import { encodeView } from '../../src/core/causality/view.ts'
-import type { BucketRegistry } from '../../src/cluster/bucket-registry.ts'
-import { DEFAULT_BUCKET } from '../../src/core/membership/bucket-settings.ts'
 import { QuorateError } from '../../src/errors.ts'
-import { PeerRequests, type PeerRequestParts } from '../../src/node/peer-requests.ts'
-import { PROTOCOL_VERSION, type ListReply, type Request, type WriteRequest } from '../../src/protocol/messages.ts'
+import { PROTOCOL_VERSION, type Request, type WriteRequest } from '../../src/protocol/messages.ts'
+import { PeerRequests } from '../../src/protocol/peer-requests.ts'
 import type { ExchangeService } from '../../src/repair/exchange-service.ts'
+import { registerRepairHandlers, type RepairHandlerDeps } from '../../src/repair/peer-handlers.ts'
+import { registerReplicaHandlers } from '../../src/replica/peer-handlers.ts'
 import type { ReplicaService } from '../../src/replica/replica-service.ts'
 import { A, version, write } from '../replica/memory-home.ts'
 
@@ -32,19 +32,34 @@ function requestFor(hintFor: string | null): WriteRequest {
   }
 }
 
-function handlerOver(service: Partial<ReplicaService>): PeerRequests['handle'] {
-  return new PeerRequests({ service: service as ReplicaService } as PeerRequestParts).handle
+function routerOver(service: Partial<ReplicaService>, repair: Partial<RepairHandlerDeps> = {}): PeerRequests {
+  const requests = new PeerRequests({
+    serving: () => true,
+    membership: { table: null, encoded: Buffer.from('members') },
+    buckets: { encode: () => Buffer.from('table') },
+  })
+  registerReplicaHandlers(requests, {
+    service: service as ReplicaService,
+    settingsVersionOf: () => 0,
+    listHere: (_question, budgetMs) => late(budgetMs),
+  })
+  registerRepairHandlers(requests, repair as RepairHandlerDeps)
+  return requests
+}
+
+function late(budgetMs?: number): Promise<never> {
+  return Promise.reject(new QuorateError('timeout', `not within ${budgetMs} ms`))
 }
 
 test('a write that was merged and cannot be synced is not refused: it may be there after a restart', async () => {
-  const handle = handlerOver({ write: () => Promise.reject(FAILED), hint: () => Promise.reject(FAILED) })
+  const { handle } = routerOver({ write: () => Promise.reject(FAILED), hint: () => Promise.reject(FAILED) })
   for (const hintFor of [null, 'y'])
     await expect(Promise.resolve(handle(FROM, requestFor(hintFor), CONTEXT))).rejects.toBe(FAILED)
 })
 
 test('a hint may say what was merged away in it, and only of what it has seen', () => {
   const told: (DotSet | undefined)[] = []
-  const handle = handlerOver({
+  const { handle } = routerOver({
     write: (_asker, _name, _view, _basis, { mergedAway }) => {
       told.push(mergedAway)
       return { type: 'refused', reason: 'not-home' }
@@ -64,7 +79,7 @@ test('a hint may say what was merged away in it, and only of what it has seen', 
 })
 
 test('one that was not merged is refused', () => {
-  const handle = handlerOver({
+  const { handle } = routerOver({
     write: () => {
       throw FAILED
     },
@@ -73,26 +88,17 @@ test('one that was not merged is refused', () => {
 })
 
 test('what the disk had no room for within the budget is not told at all, and not refused', async () => {
-  const late = (budgetMs?: number): Promise<never> =>
-    Promise.reject(new QuorateError('timeout', `not within ${budgetMs} ms`))
-  const handle = new PeerRequests({
-    service: {
-      write: (_asker, _name, _view, _basis, { budgetMs }) => late(budgetMs),
-      hint: (_name, _view, _basis, _target, { budgetMs }) => late(budgetMs),
-      look: (_name, _basis, _mustInclude, budgetMs) => late(budgetMs),
-      lookAtHints: (_name, _basis, _mustInclude, budgetMs) => late(budgetMs),
-      synced: (_found, budgetMs) => late(budgetMs),
-    } as Partial<ReplicaService> as ReplicaService,
-    serving: () => true,
-    buckets: {
-      settingsOf: () => ({ settings: DEFAULT_BUCKET, version: 0 }),
-    } as Partial<BucketRegistry> as BucketRegistry,
-    list: () => ({ type: 'list' }) as ListReply,
-    exchange: {
-      compare: (_from, _request, budgetMs) => late(budgetMs),
-      exchange: (_from, _request, budgetMs) => late(budgetMs),
-    } as Partial<ExchangeService> as ExchangeService,
-  } as Partial<PeerRequestParts> as PeerRequestParts).handle
+  const service: Partial<ReplicaService> = {
+    write: (_asker, _name, _view, _basis, { budgetMs }) => late(budgetMs),
+    hint: (_name, _view, _basis, _target, { budgetMs }) => late(budgetMs),
+    look: (_name, _basis, _mustInclude, budgetMs) => late(budgetMs),
+    lookAtHints: (_name, _basis, _mustInclude, budgetMs) => late(budgetMs),
+  }
+  const exchange: Partial<ExchangeService> = {
+    compare: (_from, _request, budgetMs) => late(budgetMs),
+    exchange: (_from, _request, budgetMs) => late(budgetMs),
+  }
+  const { handle } = routerOver(service, { exchange: exchange as ExchangeService })
   const key = { bucket: 'b', key: 'k', partition: 3, membersDigest: 'members', settingsVersion: 0 }
   const read = { type: 'read', ...key, expectDigest: null, mustInclude: null } as const
   const requests: Request[] = [
@@ -109,18 +115,34 @@ test('what the disk had no room for within the budget is not told at all, and no
 })
 
 test('a listing by other settings of the bucket is refused: its keys would be looked for where none are', async () => {
-  const buckets = { settingsOf: () => ({ settings: DEFAULT_BUCKET, version: 7 }), encode: () => Buffer.from('table') }
-  const parts: Partial<PeerRequestParts> = { buckets: buckets as unknown as BucketRegistry, serving: () => true }
-  const request = { type: 'list', bucket: 'b', settingsVersion: 0 } as Request
-  const answer = await new PeerRequests(parts as PeerRequestParts).handle(FROM, request, CONTEXT)
+  const request = { type: 'list', bucket: 'b', settingsVersion: 7 } as Request
+  const answer = await routerOver({}).handle(FROM, request, CONTEXT)
   expect(answer).toEqual({ type: 'refused', reason: 'stale-settings', correction: Buffer.from('table') })
 })
 
 test('a node of the version before is told no slot that it would close the link for', () => {
   const found = { type: 'look', view: null, filling: false, predatesMove: true, missing: DotSet.empty() } as const
-  const service = { look: () => found } as Partial<ReplicaService> as ReplicaService
-  const { handle } = new PeerRequests({ service } as Partial<PeerRequestParts> as PeerRequestParts)
+  const { handle } = routerOver({ look: () => found })
   const request = { type: 'read', mustInclude: null, fallback: false } as Request
   expect(handle(FROM, request, CONTEXT)).toMatchObject({ predatesMove: true })
   expect(handle({ ...FROM, version: 8 }, request, CONTEXT)).toMatchObject({ predatesMove: false })
+})
+
+test('a second handler for a request type, or none, is a bug', () => {
+  const requests = routerOver({})
+  expect(() => requests.register('read', () => requests.refuse('not-home'))).toThrow('read requests have one handler')
+  expect(() => requests.assertComplete()).toThrow('members requests have a handler')
+})
+
+test('a full node grants a sixteenth of the usual handoff', async () => {
+  for (const [isFull, bytesGranted] of [
+    [false, 1600],
+    [true, 100],
+  ] as const) {
+    const { handle } = routerOver({}, { storage: { isFull } as RepairHandlerDeps['storage'], handoffBytesMax: 1600 })
+    expect(await handle(FROM, { type: 'handoff', pendingBytes: 5000 }, CONTEXT)).toEqual({
+      type: 'handoff',
+      bytesGranted,
+    })
+  }
 })

@@ -59,7 +59,6 @@ function keep(storage: Storage, self: Identity, table: MemberTable): void {
     heard: nobody,
     heardElsewhere: nobody,
     isOutdated: () => false,
-    onChange: () => {},
     isFree: () => true,
     onFatal: (error) => {
       throw error

@@ -1,7 +1,7 @@
 // One clock that is wrong must not be blamed on all the others, neither by readiness nor by the figure that alerts look at.
 
 import { describe, expect, it } from 'vitest'
-import { ClockWatch } from '../../src/node/clock-watch.ts'
+import { ClockWatch } from '../../src/cluster/clock-watch.ts'
 
 const BOUND_MS = 500
 

@@ -1,7 +1,7 @@
 // The node's clock for work that sets timers with every request and nearly always cancels them: they are grouped into ticks.
 // Decides nothing. Invariant: nothing runs before its time, nor later than one tick after it; time itself is the given clock's.
 
-import { Deadlines } from '../link/deadlines.ts'
+import { Deadlines } from './deadlines.ts'
 import type { Clock, Timer } from '../ports/clock.ts'
 
 export class CoarseClock implements Clock {

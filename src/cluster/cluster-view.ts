@@ -1,0 +1,67 @@
+// The latest member table, and the view of the cluster that the data path derives from it. This class depends on no other component,
+// so those that are built before membership can read it; `MembershipChanges` is its only writer.
+
+import { type BucketSettings, DEFAULT_BUCKET } from '../core/membership/bucket-settings.ts'
+import type { Directory } from '../core/membership/directory.ts'
+import { agesIn } from '../core/membership/eras.ts'
+import type { MemberTable } from '../core/membership/member-table.ts'
+import type { Ring } from '../core/ring/ring.ts'
+import { QuorateError } from '../errors.ts'
+
+interface Source {
+  readonly table: MemberTable
+  readonly ring: Ring
+  readonly buckets: Pick<Directory, 'settingsOf'>
+}
+
+export class ClusterViewCache {
+  readonly #self: string
+  #source: Source | null = null
+  /** Derived on first use: during a burst of changes most tables are replaced before a request needs their digests. */
+  #view: Directory | null = null
+
+  constructor(self: string) {
+    this.#self = self
+  }
+
+  update(source: Source): void {
+    this.#source = source
+    this.#view = null
+  }
+
+  /** Null until the cluster is known. */
+  get table(): MemberTable | null {
+    return this.#source?.table ?? null
+  }
+
+  /** Null until the cluster is known. */
+  readonly current = (): Directory | null => (this.#view ??= this.#source && derive(this.#self, this.#source))
+
+  /** Throws `cluster` until the cluster is known. */
+  readonly required = (): Directory => {
+    const view = this.current()
+    if (!view) throw new QuorateError('cluster', 'not part of a cluster yet')
+    return view
+  }
+}
+
+function derive(self: string, { table, ring, buckets }: Source): Directory {
+  return {
+    self,
+    clusterId: table.clusterId,
+    ring,
+    membersDigest: table.digest,
+    exchangeDigest: table.exchangeDigest,
+    ages: agesIn(table.eras.current),
+    gathering: table.transitions.step === 'gathering' && !table.transitions.hasAll(self),
+    parties: table.transitions.parties,
+    storageOf: (member) => table.storageOf(member),
+    settingsOf: (bucket) => buckets.settingsOf(bucket),
+  }
+}
+
+/** The settings of buckets that nobody has configured, as fixed at cluster formation. */
+export function bucketDefaults({ table }: { readonly table: MemberTable | null }): BucketSettings {
+  const text = table?.terms.defaults
+  return text === undefined ? DEFAULT_BUCKET : { ...DEFAULT_BUCKET, ...(JSON.parse(text) as Partial<BucketSettings>) }
+}

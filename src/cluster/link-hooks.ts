@@ -1,0 +1,88 @@
+// The cluster's side of the link layer: what this node sends in hellos and heartbeats, and which component handles each link event.
+
+import type { PeerLinks } from '../link/links.ts'
+import type { RequestHandler } from '../link/peers.ts'
+import { Seldom } from '../link/seldom.ts'
+import type { LocalHello } from '../link/settings.ts'
+import type { Clock } from '../ports/clock.ts'
+import { PROTOCOL_VERSION } from '../protocol/messages.ts'
+import type { Storage } from '../storage/storage.ts'
+import type { Logger } from '../telemetry/log.ts'
+import type { BucketRegistry } from './bucket-registry.ts'
+import type { Corrector } from './corrector.ts'
+import type { DiskAges } from './disk-ages.ts'
+import type { FeatureLevels } from './feature-levels.ts'
+import type { Gossip } from './gossip.ts'
+import type { LostCluster } from './lost-cluster.ts'
+import type { Membership } from './membership.ts'
+import type { PeerClocks } from './peer-clocks.ts'
+import type { Reachability } from './reachability.ts'
+
+export interface LinkHookDeps {
+  /** The fields of the hello that are constant for this process. */
+  readonly hello: Omit<LocalHello, 'version' | 'peerAddress' | 'clusterId' | 'table'>
+  /** Null: the address that is listened on. */
+  readonly advertisedPeerAddress: string | null
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly storage: Storage
+  readonly membership: Membership
+  readonly featureLevels: FeatureLevels
+  readonly lostCluster: LostCluster
+  readonly diskAges: DiskAges
+  readonly buckets: BucketRegistry
+  readonly corrector: Corrector
+  readonly gossip: Gossip
+  readonly reachability: Reachability
+  readonly peerClocks: PeerClocks
+  readonly handler: RequestHandler
+  readonly serving: () => boolean
+}
+
+export function attachToLinks(links: PeerLinks, deps: LinkHookDeps): void {
+  const { clock, logger, storage, membership, featureLevels, diskAges, buckets } = deps
+  const { corrector, gossip, reachability, peerClocks } = deps
+  const logLimiter = new Seldom(() => clock.monotonic())
+  links.attach({
+    localHello: () => ({
+      ...deps.hello,
+      version: PROTOCOL_VERSION,
+      peerAddress: deps.advertisedPeerAddress ?? links.address,
+      clusterId: membership.table?.clusterId ?? null,
+      table: membership.encoded,
+    }),
+    admit: (hello) => membership.admit(hello),
+    onHello: (hello) => {
+      diskAges.meet(hello)
+      featureLevels.observe(hello)
+      membership.onHello(hello)
+    },
+    foreignPeers: deps.lostCluster,
+    onGoodbye: (peer, reason, detail) => {
+      // A node on a clone of this data directory takes this node for the clone. One that serves and is linked to members ignores it.
+      if (reason === 'name-taken' && peer === deps.hello.name && links.members.length > 0 && deps.serving()) return
+      if ((reason === 'wrong-cluster' || reason === 'bad-secret') && logLimiter.isDue(peer, reason))
+        logger.error({ peer, reason, detail }, 'a peer refuses this node')
+      membership.onGoodbye(peer, reason, detail)
+    },
+    handler: deps.handler,
+    onClockSample: peerClocks.sample,
+    hybridTime: peerClocks.hybridNow,
+    observeTime: peerClocks.observe,
+    digests: () => ({ members: membership.revision, settings: buckets.digest }),
+    synced: () => storage.syncedLsn,
+    onSynced: (hello, synced) => diskAges.note(hello, synced),
+    onHeartbeatDigests: (member, members, settings) => {
+      corrector.noteDigests(member, members, settings)
+      gossip.hearRevision(member, members)
+    },
+    gossipFor: (member, isAnswer) => gossip.bytesFor(member, isAnswer),
+    onGossip: (member, bytes) => gossip.hear(member, bytes),
+    onDoubt: (member) => reachability.doubt(member),
+    members: () => membership.peers,
+  })
+  links.onChange((member, reachable) => {
+    if (reachable) membership.onLinked(member)
+    else reachability.miss(member)
+  })
+}

@@ -1,0 +1,67 @@
+// What follows from a change of the member table or the formation view, in order: local state is updated, listeners run, peers are
+// told, and links to replaced storages are closed.
+// Invariant: listeners run before any link is closed. Closing one fails its requests, whose callbacks may write under the new table.
+
+import type { FailureDetector } from '../core/membership/failure-detector.ts'
+import type { MemberTable } from '../core/membership/member-table.ts'
+import type { PeerLinks } from '../link/links.ts'
+import type { BucketRegistry } from './bucket-registry.ts'
+import type { ClusterViewCache } from './cluster-view.ts'
+import type { Corrector } from './corrector.ts'
+import type { FeatureLevels } from './feature-levels.ts'
+import type { Gossip } from './gossip.ts'
+import type { Membership } from './membership.ts'
+
+export interface MembershipChangesDeps {
+  readonly membership: Membership
+  readonly clusterView: ClusterViewCache
+  readonly buckets: BucketRegistry
+  readonly links: PeerLinks
+  readonly featureLevels: FeatureLevels
+  readonly corrector: Corrector
+  readonly detector: FailureDetector
+  readonly gossip: Gossip
+}
+
+type Listener = (change: { readonly beginsTransition: boolean }) => void
+
+export class MembershipChanges {
+  readonly #deps: MembershipChangesDeps
+  readonly #listeners: Listener[] = []
+  #isFormed = false
+
+  constructor(deps: MembershipChangesDeps) {
+    this.#deps = deps
+    deps.membership.onChange((before) => this.#apply(before))
+  }
+
+  subscribe(listener: Listener): void {
+    this.#listeners.push(listener)
+  }
+
+  #apply(before: MemberTable | null): void {
+    const { membership, clusterView, buckets, links, featureLevels, corrector, detector, gossip } = this.#deps
+    const { table, ring } = membership
+    if (table && ring) clusterView.update({ table, ring, buckets })
+    links.membersChanged()
+    featureLevels.persist()
+    const beginsTransition = before !== null && table?.transitions.isBegunSince(before.transitions) === true
+    for (const listener of this.#listeners) listener({ beginsTransition })
+    // Gossip starts with the first table. Until then each initial member must hear every other one directly.
+    if (table === null || !this.#isFormed) corrector.push(links.members)
+    this.#isFormed = table !== null
+    detector.setMembers(table?.names ?? [])
+    gossip.spreadTable()
+    if (before !== null) this.#dismissReplaced(before)
+  }
+
+  #dismissReplaced(before: MemberTable): void {
+    const { membership, links } = this.#deps
+    for (const { member, storage: linked } of links.status()) {
+      const current = membership.table?.storageOf(member)
+      // A replacement that is still asking for its place is linked with a storage that no table has yet, and must stay linked.
+      const isReplaced = current !== undefined && current !== before.storageOf(member)
+      if (isReplaced && current !== linked) links.dismiss(member, linked, `${member} has storage ${current} now`)
+    }
+  }
+}

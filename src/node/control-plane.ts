@@ -1,0 +1,154 @@
+// Builds the second layer of a node: peer links, membership, failure detection and bucket settings. Components are built in dependency
+// order; the calls that go the other way are registered at the end.
+
+import { BucketRegistry } from '../cluster/bucket-registry.ts'
+import { bucketDefaults } from '../cluster/cluster-view.ts'
+import { Corrector } from '../cluster/corrector.ts'
+import { DiskAges } from '../cluster/disk-ages.ts'
+import { FEATURE_LEVEL, FeatureLevels } from '../cluster/feature-levels.ts'
+import { Gossip } from '../cluster/gossip.ts'
+import { attachToLinks } from '../cluster/link-hooks.ts'
+import { LostCluster } from '../cluster/lost-cluster.ts'
+import { Membership } from '../cluster/membership.ts'
+import { MembershipChanges } from '../cluster/membership-changes.ts'
+import { PeerClocks } from '../cluster/peer-clocks.ts'
+import { registerClusterHandlers } from '../cluster/peer-handlers.ts'
+import { Reachability } from '../cluster/reachability.ts'
+import { newIdentity, rebuildIdOf } from '../cluster/storage-identity.ts'
+import { type BucketSettings, DEFAULT_BUCKET } from '../core/membership/bucket-settings.ts'
+import { FailureDetector } from '../core/membership/failure-detector.ts'
+import type { MemberTable } from '../core/membership/member-table.ts'
+import { PeerLinks } from '../link/links.ts'
+import { frameBounds } from '../link/settings.ts'
+import { PeerRequests } from '../protocol/peer-requests.ts'
+import type { Lifecycle } from './lifecycle-hooks.ts'
+import type { NodeOptions } from './options.ts'
+import type { StorageLayer } from './storage-layer.ts'
+
+export interface ControlPlane {
+  readonly links: PeerLinks
+  readonly peerClocks: PeerClocks
+  readonly reachability: Reachability
+  readonly featureLevels: FeatureLevels
+  readonly lostCluster: LostCluster
+  readonly membership: Membership
+  readonly buckets: BucketRegistry
+  readonly corrector: Corrector
+  readonly gossip: Gossip
+  /** Later layers subscribe to these. */
+  readonly membershipChanges: MembershipChanges
+  /** Later layers register their handlers here. */
+  readonly requests: PeerRequests
+}
+
+export function buildControlPlane(options: NodeOptions, life: Lifecycle, below: StorageLayer): ControlPlane {
+  const { clock, random, logger, limits, name: self, clusterName, clientAddress, advertisedPeerAddress } = options
+  const { heartbeatMs, failureTimeoutMs, clockBoundMs, healingBudgetMs: budgetMs } = options.timings
+  const { storage, identity, clusterView, filling, writes } = below
+  const { hybrid, clockWatch, serving, fail: onFatal } = life
+  const background = (work: Promise<void>): void => life.background.own(work)
+  const table = (): MemberTable | null => clusterView.table
+  const members = (): readonly string[] => clusterView.table?.names ?? []
+  const ownLevel = options.featureLevel ?? FEATURE_LEVEL
+
+  const links = new PeerLinks({
+    clock,
+    transport: options.transport,
+    random,
+    logger,
+    listenAddress: options.peerAddress,
+    seeds: options.join,
+    secrets: options.secrets,
+    settings: { heartbeatMs, failureTimeoutMs, ...frameBounds(limits.siblingBytesMax), partBytes: limits.partBytes },
+    ...(options.schedule && { schedule: options.schedule }),
+  })
+  const peerClocks = new PeerClocks({ self, clock, hybrid, clockWatch, clockBoundMs, table })
+  const detector = new FailureDetector(self, { leastMs: heartbeatMs, mostMs: failureTimeoutMs })
+  const reachability = new Reachability({
+    self,
+    storage: identity,
+    clock,
+    random,
+    peers: links,
+    detector,
+    members,
+    heartbeatMs,
+    wordHoldsMs: failureTimeoutMs,
+    background,
+    giveUp: (member) => links.giveUp(member),
+  })
+  const diskAges = new DiskAges()
+  const featureLevels = new FeatureLevels({ storage, self, ownLevel, table })
+  const lostCluster = new LostCluster({
+    storage,
+    logger,
+    self,
+    clusterName,
+    table,
+    nowMs: () => clock.now(),
+    closeLinks: () => background(links.close()),
+    onFatal,
+  })
+  const membership = new Membership({
+    storage,
+    logger,
+    self: {
+      name: self,
+      storage: identity,
+      peerAddress: advertisedPeerAddress ?? options.peerAddress,
+      clientAddress,
+      weight: options.weight,
+      zone: options.zone ?? '',
+    },
+    terms: { clusterName, partitions: options.partitions, defaults: JSON.stringify(DEFAULT_BUCKET) },
+    expect: options.expect,
+    monotonic: () => clock.monotonic(),
+    silenceMs: 2 * failureTimeoutMs,
+    gatherMs: heartbeatMs / 2,
+    heard: (member) => (links.reachable(member) ? links.storageOf(member) : null),
+    heardElsewhere: (member) => reachability.storageElsewhere(member),
+    isOutdated: (hello) => diskAges.isOutdated(hello),
+    isFree: () => life.inFlight() + writes.count + storage.hints.count === 0,
+    onFatal,
+    onFirstEntry: () => lostCluster.noteEntry(),
+    onForeignTable: (peer, theirs) => lostCluster.consider(peer, theirs),
+    onNewStorage: () => filling.begin(rebuildIdOf(identity)),
+    becomeAnother: async () => void (await newIdentity(storage, random)),
+  })
+  const defaults = (): BucketSettings => bucketDefaults(membership)
+  const buckets = new BucketRegistry({ storage, peers: links, clock, members, self, defaults, budgetMs })
+  const corrector = new Corrector({ peers: links, membership, buckets, background, budgetMs })
+  const gossip = new Gossip({
+    clock,
+    random,
+    detector,
+    linked: () => links.members,
+    beat: (member) => links.probe(member),
+    table,
+    receive: (from, news) => membership.receive(from, { type: 'formed', table: news }),
+    exchange: (member) => background(corrector.exchange(member, 'members', null)),
+    gatherMs: heartbeatMs / 50,
+    holdMs: heartbeatMs * 10,
+  })
+  const requests = new PeerRequests({ serving, membership, buckets })
+  const built = { links, peerClocks, reachability, featureLevels, lostCluster, membership, buckets, corrector, gossip }
+
+  const membershipChanges = new MembershipChanges({ ...built, clusterView, detector })
+  membershipChanges.subscribe(({ beginsTransition }) => {
+    if (beginsTransition) filling.noteTransition()
+  })
+  reachability.onNews(() => gossip.spreadRumours())
+  registerClusterHandlers(requests, { ...built, isRebuilding: () => filling.isOfStorage })
+  const hello = {
+    name: self,
+    storage: identity,
+    clientAddress,
+    clusterName,
+    software: options.version,
+    recovered: below.recoveredLsn,
+    featureLevel: ownLevel,
+  }
+  const handler = requests.handle
+  attachToLinks(links, { ...built, hello, advertisedPeerAddress, clock, logger, storage, diskAges, handler, serving })
+  return { ...built, membershipChanges, requests }
+}

@@ -1,0 +1,28 @@
+// What the components of a node need from its lifecycle. Types only.
+
+import type { ClockWatch } from '../cluster/clock-watch.ts'
+import type { HybridClock } from '../core/causality/hybrid-clock.ts'
+import type { QuorateError } from '../errors.ts'
+import type { SteadyTime } from '../repair/steady-time.ts'
+import type { LatencyRecorder } from '../telemetry/latency.ts'
+import type { Background } from './background.ts'
+
+export interface Lifecycle {
+  readonly hybrid: HybridClock
+  readonly clockWatch: ClockWatch
+  readonly steadyTime: SteadyTime
+  readonly background: Background
+  /** The time from a write's acknowledgement until its last primary replica has it, hints included. */
+  readonly toLastHome: LatencyRecorder
+  /** Whether peers may be answered. */
+  readonly serving: () => boolean
+  /** Why clients may not be answered; null if they may. */
+  readonly notServing: () => string | null
+  /** Stops the node. */
+  readonly fail: (error: QuorateError) => void
+  readonly onStorageFailed: (error: Error) => void
+  /** The number of client requests in flight. */
+  readonly inFlight: () => number
+  /** Counts a client request as in flight until it completes. */
+  readonly counted: <T>(work: Promise<T>) => Promise<T>
+}

@@ -1,0 +1,97 @@
+// The field types from which `message-table.ts` describes messages, and the two loops that map an object to a positional array and
+// back. All checks are those of `fields.ts`.
+
+import { type Split, whole } from '../core/bytes.ts'
+import { amount, arrayOf, binary, boolean, exactly, type Fields, hash, integer, text, word } from './fields.ts'
+
+/** How a value is written to one slot of an array, and how it is checked and read back. */
+export interface Field<T> {
+  readonly parse: (fields: Fields, at: number) => T
+  /** Absent: the value is written as it is. */
+  readonly pack?: (value: T) => unknown
+  /** Only for a last field: it is left off unless its value is truthy, so peers that predate it can read the usual case. */
+  readonly optional?: { readonly isPresent: (fields: Fields, at: number) => boolean; readonly otherwise?: T }
+}
+
+/** One field for every property of `T` except its `type`. The order of the keys is the order on the wire. */
+export type Layout<T> = { readonly [Key in keyof Required<Omit<T, 'type'>>]: Field<T[Key]> }
+
+/** A layout as an ordered list. */
+export type Slots = readonly (readonly [name: string, field: Field<unknown>])[]
+
+export const BOOLEAN: Field<boolean> = { parse: boolean }
+export const INTEGER: Field<number> = { parse: integer }
+export const AMOUNT: Field<number> = { parse: amount }
+export const HASH: Field<string> = { parse: hash }
+export const BINARY: Field<Uint8Array> = { parse: binary }
+/** May be sent from several buffers; always arrives as one. */
+export const SPLIT_BINARY: Field<Uint8Array | Split> = { parse: binary, pack: whole }
+export const OPTIONAL_BINARY: Field<Uint8Array | undefined> = {
+  parse: binary,
+  optional: { isPresent: (fields, at) => fields.length === at + 1 },
+}
+export const OPTIONAL_FLAG: Field<boolean> = {
+  parse: boolean,
+  optional: { isPresent: (fields, at) => fields[at] === true, otherwise: false },
+}
+
+export function textOf(bytesMax: number, bytesMin: number = 0): Field<string> {
+  return { parse: (fields, at) => text(fields, at, bytesMax, bytesMin) }
+}
+
+export function oneOf<Name extends string>(names: readonly Name[]): Field<Name> {
+  return { parse: (fields, at) => word(fields, at, names), pack: (name) => names.indexOf(name) }
+}
+
+export function nullable<T>(field: Field<T>): Field<T | null> {
+  return {
+    parse: (fields, at) => (fields[at] === null ? null : field.parse(fields, at)),
+    pack: (value) => (value === null ? null : packed(field, value)),
+  }
+}
+
+export function listOf<T>(field: Field<T>): Field<readonly T[]> {
+  return {
+    parse: (fields, at) => arrayOf(fields, at).map((_, i, list) => field.parse(list, i)),
+    pack: (list) => list.map((value) => packed(field, value)),
+  }
+}
+
+/** An object as a nested positional array. */
+export function tuple<T extends object>(layout: Layout<T>): Field<T> {
+  const slots = slotsOf(layout)
+  return {
+    parse: (fields, at) => parseFields(slots, arrayOf(fields, at), 0, {}) as T,
+    pack: (value) => packFields(slots, value, []),
+  }
+}
+
+export function slotsOf(layout: object): Slots {
+  return Object.entries(layout)
+}
+
+/** Appends the fields of `source` to `target`. */
+export function packFields(slots: Slots, source: object, target: unknown[]): readonly unknown[] {
+  for (const [name, field] of slots) {
+    const value = (source as Record<string, unknown>)[name]
+    if (value || !field.optional) target.push(packed(field, value))
+  }
+  return target
+}
+
+/** Reads the fields from `first` to the end of the array into `target`. */
+export function parseFields(slots: Slots, fields: Fields, first: number, target: Record<string, unknown>): object {
+  const end = first + slots.length
+  const isShort = slots.at(-1)?.[1].optional?.isPresent(fields, end - 1) === false
+  exactly(fields, isShort ? end - 1 : end)
+  let at = first
+  for (const [name, { parse, optional }] of slots) {
+    const value = at < fields.length ? parse(fields, at++) : optional?.otherwise
+    if (value !== undefined) target[name] = value
+  }
+  return target
+}
+
+function packed<T>({ pack }: Field<T>, value: T): unknown {
+  return pack ? pack(value) : value
+}

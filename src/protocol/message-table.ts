@@ -1,0 +1,206 @@
+// The wire layout of every peer request and reply: its code, then its fields in order, each with its bounds. Packing and parsing both
+// follow from this table, and the compiler checks it against the types in `messages.ts`.
+// Invariants: a code is never reused and fields are never reordered; parse(pack(m)) equals m; parsing yields only well-formed messages.
+
+import {
+  BUCKET_BYTES_MAX,
+  type Fields,
+  integer,
+  KEY_BYTES_MAX,
+  LABEL_BYTES_MAX,
+  NAME_BYTES_MAX,
+  reject,
+} from './fields.ts'
+import {
+  AMOUNT,
+  BINARY,
+  BOOLEAN,
+  HASH,
+  INTEGER,
+  type Layout,
+  listOf,
+  nullable,
+  oneOf,
+  OPTIONAL_BINARY,
+  OPTIONAL_FLAG,
+  packFields,
+  parseFields,
+  slotsOf,
+  SPLIT_BINARY,
+  textOf,
+  tuple,
+} from './layout.ts'
+import type { RefusalReason, Reply, ReplyOf, Request, RequestOf, WriteReply, WriteRequest } from './messages.ts'
+
+// Enumerations travel as their position in these lists: append only.
+export const INTENTS: readonly WriteRequest['intent'][] = ['client', 'repair', 'handoff']
+export const OUTCOMES: readonly WriteReply['outcome'][] = ['stored', 'already', 'hinted']
+const REASONS: readonly RefusalReason[] = [
+  'stale-members',
+  'stale-settings',
+  'not-home',
+  'too-many-siblings',
+  'idempotency-mismatch',
+  'clock-ahead',
+  'hints-full',
+  'storage-full',
+  'not-serving',
+  'too-late',
+]
+
+const BUCKET = textOf(BUCKET_BYTES_MAX, 1)
+const KEY = textOf(KEY_BYTES_MAX, 1)
+const KEY_OR_EMPTY = textOf(KEY_BYTES_MAX)
+const LABEL = textOf(LABEL_BYTES_MAX)
+
+type Table = {
+  readonly [Type in keyof ReplyOf]: {
+    readonly code: number
+    readonly request?: Layout<RequestOf[Type & keyof RequestOf]>
+    readonly reply: Layout<ReplyOf[Type]>
+  } & (Type extends keyof RequestOf ? { readonly request: unknown } : unknown)
+}
+
+const MESSAGES: Table = {
+  write: {
+    code: 1,
+    request: {
+      bucket: BUCKET,
+      key: KEY,
+      partition: INTEGER,
+      intent: oneOf(INTENTS),
+      view: SPLIT_BINARY,
+      hintFor: nullable(textOf(NAME_BYTES_MAX)),
+      durable: BOOLEAN,
+      membersDigest: LABEL,
+      settingsVersion: AMOUNT,
+      mergedAway: OPTIONAL_BINARY,
+    },
+    reply: {
+      outcome: oneOf(OUTCOMES),
+      durable: BOOLEAN,
+      heldLive: BOOLEAN,
+      siblings: INTEGER,
+      context: nullable(BINARY),
+      refusedDots: nullable(BINARY),
+      filling: BOOLEAN,
+    },
+  },
+  read: {
+    code: 2,
+    request: {
+      bucket: BUCKET,
+      key: KEY,
+      partition: INTEGER,
+      expectDigest: nullable(LABEL),
+      mustInclude: nullable(BINARY),
+      fallback: BOOLEAN,
+      membersDigest: LABEL,
+      settingsVersion: AMOUNT,
+    },
+    reply: {
+      digest: LABEL,
+      view: nullable(SPLIT_BINARY),
+      missing: nullable(BINARY),
+      filling: BOOLEAN,
+      predatesMove: OPTIONAL_FLAG,
+    },
+  },
+  list: {
+    code: 3,
+    request: {
+      bucket: BUCKET,
+      partition: INTEGER,
+      prefix: KEY_OR_EMPTY,
+      after: nullable(tuple<ListPosition>({ hash: HASH, key: KEY_OR_EMPTY })),
+      limit: INTEGER,
+      membersDigest: LABEL,
+      settingsVersion: AMOUNT,
+    },
+    reply: {
+      filling: BOOLEAN,
+      keys: listOf(tuple<ListedKey>({ hash: HASH, key: KEY, digest: LABEL, live: BOOLEAN })),
+      more: BOOLEAN,
+    },
+  },
+  members: { code: 4, request: { table: BINARY }, reply: { table: BINARY } },
+  settings: { code: 5, request: { settings: BINARY }, reply: { settings: BINARY } },
+  compare: {
+    code: 6,
+    request: { digest: LABEL, entries: nullable(BINARY), exchangeDigest: LABEL },
+    reply: { equal: BOOLEAN, differing: nullable(BINARY) },
+  },
+  exchange: {
+    code: 7,
+    request: {
+      partition: INTEGER,
+      clock: BINARY,
+      filling: BOOLEAN,
+      epoch: LABEL,
+      cursor: nullable(BINARY),
+      bytesMax: INTEGER,
+      leaves: nullable(listOf(INTEGER)),
+      exchangeDigest: LABEL,
+    },
+    reply: {
+      epoch: LABEL,
+      records: listOf(tuple<SyncedRecord>({ bucket: BUCKET, key: KEY, view: BINARY })),
+      next: nullable(BINARY),
+      clock: nullable(BINARY),
+      root: nullable(LABEL),
+      filling: BOOLEAN,
+    },
+  },
+  tree: {
+    code: 8,
+    request: { partition: INTEGER, level: INTEGER, nodes: listOf(INTEGER) },
+    reply: { digests: listOf(LABEL) },
+  },
+  handoff: { code: 9, request: { pendingBytes: AMOUNT }, reply: { bytesGranted: AMOUNT } },
+  refused: { code: 10, reply: { reason: oneOf(REASONS), correction: nullable(BINARY) } },
+  progress: {
+    code: 11,
+    request: {},
+    reply: { open: INTEGER, done: INTEGER, keys: AMOUNT, bytes: AMOUNT, leaving: INTEGER },
+  },
+  probe: {
+    code: 12,
+    request: { member: textOf(NAME_BYTES_MAX, 1) },
+    reply: { storage: nullable(LABEL), filling: BOOLEAN },
+  },
+  placements: { code: 13, request: {}, reply: { placements: listOf(BINARY) } },
+}
+
+type ListPosition = NonNullable<RequestOf['list']['after']>
+type ListedKey = ReplyOf['list']['keys'][number]
+type SyncedRecord = ReplyOf['exchange']['records'][number]
+
+/** Packs and parses the messages of one direction. They follow a frame's own slots in the same flat array. */
+export interface MessageCodec<Message> {
+  readonly types: readonly string[]
+  pack(head: readonly unknown[], message: Message): readonly unknown[]
+  /** Reads the message whose code is at `at`; the array must end with it. */
+  parse(fields: Fields, at: number): Message
+}
+
+function codecOf<Message extends Request | Reply>(direction: 'request' | 'reply'): MessageCodec<Message> {
+  const rows = Object.entries(MESSAGES).flatMap(([type, { code, [direction]: layout }]) =>
+    layout ? [{ type, code, slots: slotsOf(layout) }] : [],
+  )
+  const byType = new Map(rows.map((row) => [row.type, row]))
+  const byCode = new Map(rows.map((row) => [row.code, row]))
+  return {
+    types: [...byType.keys()],
+    pack(head, message) {
+      const { code, slots } = byType.get(message.type) ?? reject(head.length, `a known ${direction}`)
+      return packFields(slots, message, [...head, code])
+    },
+    parse(fields, at) {
+      const { type, slots } = byCode.get(integer(fields, at)) ?? reject(at, `a known ${direction}`)
+      return parseFields(slots, fields, at + 1, { type }) as Message
+    },
+  }
+}
+
+export const REQUESTS: MessageCodec<Request> = codecOf('request')
+export const REPLIES: MessageCodec<Reply> = codecOf('reply')

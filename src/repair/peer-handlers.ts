@@ -1,0 +1,29 @@
+// Answers the anti-entropy, hinted handoff and progress requests of peers.
+
+import type { ProgressReply } from '../protocol/messages.ts'
+import type { PeerRequests } from '../protocol/peer-requests.ts'
+import type { Storage } from '../storage/storage.ts'
+import type { ExchangeService } from './exchange-service.ts'
+
+export interface RepairHandlerDeps {
+  readonly exchange: ExchangeService
+  readonly storage: Storage
+  /** The most that one handoff request is granted. */
+  readonly handoffBytesMax: number
+  readonly progress: () => Omit<ProgressReply, 'type'>
+}
+
+/** A full node still accepts tombstones, so it grants a fraction: a sender of values finds out cheaply that they are refused. */
+const FULL_GRANT_DIVISOR = 16
+
+export function registerRepairHandlers(requests: PeerRequests, deps: RepairHandlerDeps): void {
+  const { exchange, storage, handoffBytesMax, progress } = deps
+  requests.registerGuarded('compare', (from, request, budgetMs) => exchange.compare(from, request, budgetMs))
+  requests.registerGuarded('exchange', (from, request, budgetMs) => exchange.exchange(from, request, budgetMs))
+  requests.registerGuarded('tree', (from, request) => exchange.tree(from, request))
+  requests.registerGuarded('handoff', (_from, { pendingBytes }) => {
+    const bytesMax = storage.isFull ? Math.ceil(handoffBytesMax / FULL_GRANT_DIVISOR) : handoffBytesMax
+    return { type: 'handoff', bytesGranted: Math.min(pendingBytes, bytesMax) }
+  })
+  requests.register('progress', () => ({ type: 'progress', ...progress() }))
+}

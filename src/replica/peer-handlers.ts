@@ -1,0 +1,114 @@
+// Answers the write, read and list requests of peers: decodes their binary fields, calls the replica service and encodes its result.
+
+import { MalformedBytes } from '../core/bytes.ts'
+import { DotSet } from '../core/causality/dot-set.ts'
+import { decodeDotSet, encodeDotSet } from '../core/causality/dot-set-bytes.ts'
+import { decodeView, splitView, type View } from '../core/causality/view.ts'
+import { viewDigest } from '../core/causality/view-digest.ts'
+import {
+  type ListReply,
+  PREDATES_MOVE_SINCE,
+  type ReadReply,
+  type ReadRequest,
+  type Refusal,
+  type WriteReply,
+  type WriteRequest,
+} from '../protocol/messages.ts'
+import { type PeerRequests, refusalFor } from '../protocol/peer-requests.ts'
+import type { ListQuestion } from './list.ts'
+import type { WriteResult } from './replica.ts'
+import type { HintResult, LookResult, ReplicaService } from './replica-service.ts'
+
+export interface ReplicaHandlerDeps {
+  readonly service: ReplicaService
+  readonly settingsVersionOf: (bucket: string) => number
+  /** Resolves once the listed state is durable. */
+  readonly listHere: (question: ListQuestion, budgetMs: number) => Promise<ListReply>
+}
+
+export function registerReplicaHandlers(requests: PeerRequests, deps: ReplicaHandlerDeps): void {
+  const { service, settingsVersionOf, listHere } = deps
+
+  requests.registerDirect('write', (from, request, budgetMs) => {
+    const { intent, durable, hintFor } = request
+    const view = decodeView(request.view)
+    const options = { intent, durable, budgetMs, mergedAway: mergedAwayOf(request, view) }
+    // A rejection comes after the merge, so it must not become a refusal. The link then sends no reply.
+    if (hintFor !== null)
+      return service.hint(request, view, request, hintFor, options).then((held) => hintReply(requests, held))
+    const result = service.write(from.name, request, view, request, options)
+    return result instanceof Promise ? result.then((done) => writeReply(requests, done)) : writeReply(requests, result)
+  })
+
+  requests.registerDirect('read', ({ version }, request, budgetMs) => {
+    const mustInclude = request.mustInclude === null ? null : decodeDotSet(request.mustInclude)
+    const look = request.fallback
+      ? service.lookAtHints(request, request, mustInclude, budgetMs)
+      : service.look(request, request, mustInclude, budgetMs)
+    if (!(look instanceof Promise)) return readReply(requests, version, request, look)
+    return look.then((seen) => readReply(requests, version, request, seen)).catch(refusalFor)
+  })
+
+  // Under other settings the bucket's keys are in other partitions, and this one would be reported as empty.
+  requests.registerGuarded('list', (_from, request, budgetMs) =>
+    request.settingsVersion === settingsVersionOf(request.bucket)
+      ? listHere(request, budgetMs)
+      : requests.refuse('stale-settings'),
+  )
+}
+
+function hintReply(requests: PeerRequests, held: HintResult): WriteReply | Refusal {
+  if (held.type === 'refused') return requests.refuse(held.reason)
+  return {
+    type: 'write',
+    outcome: 'hinted',
+    durable: held.durable,
+    heldLive: held.heldLive,
+    siblings: held.siblings,
+    context: null,
+    refusedDots: null,
+    filling: false,
+  }
+}
+
+function writeReply(requests: PeerRequests, result: WriteResult): WriteReply | Refusal {
+  if (result.type === 'refused') return requests.refuse(result.reason)
+  return {
+    type: 'write',
+    outcome: result.stored ? 'stored' : 'already',
+    durable: result.durable,
+    heldLive: result.heldLive,
+    siblings: result.siblings,
+    context: result.context && encodeDotSet(result.context),
+    refusedDots: result.refused.length > 0 ? encodeDotSet(DotSet.of(...result.refused)) : null,
+    filling: result.filling,
+  }
+}
+
+/** `version` is the protocol version of the requester. */
+function readReply(
+  requests: PeerRequests,
+  version: number,
+  request: ReadRequest,
+  look: LookResult,
+): ReadReply | Refusal {
+  if (look.type === 'refused') return requests.refuse(look.reason)
+  const { view, missing } = look
+  const digest = viewDigest(view)
+  return {
+    type: 'read',
+    digest,
+    view: view === null || digest === request.expectDigest ? null : splitView(view),
+    missing: missing.isEmpty ? null : encodeDotSet(missing),
+    filling: look.filling,
+    predatesMove: look.predatesMove && version >= PREDATES_MOVE_SINCE,
+  }
+}
+
+/** Only a primary replica accepts these dots, and only those the key state has seen: a clock must not claim dots that nothing replaced. */
+function mergedAwayOf({ mergedAway, hintFor }: WriteRequest, { seen }: View): DotSet | undefined {
+  if (mergedAway === undefined) return undefined
+  const dots = decodeDotSet(mergedAway)
+  if (hintFor !== null || !dots.isSubsetOf(seen)) throw new MalformedBytes('dots that cannot have been merged away')
+  return dots
+}
