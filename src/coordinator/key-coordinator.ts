@@ -40,11 +40,11 @@ import type {
   Receipt,
 } from './operations.ts'
 import { asBase, byHomes, type Plan, planFor } from './plan.ts'
-import { type Attempt, type Base, readBase, type Started } from './put-base.ts'
+import { type Base, readBase } from './put-base.ts'
 import { Reach } from './reach.ts'
 import { read, readInForce } from './reading.ts'
 import type { TimestampDeps } from './timestamps.ts'
-import { heard, unknown, write } from './writing.ts'
+import { type Attempt, type Started, heard, unknown, write } from './writing.ts'
 
 export interface KeyCoordinatorParts extends TimestampDeps {
   /** How long to wait for links to come up before a quorum is called unreachable. Milliseconds. */

@@ -7,7 +7,6 @@ import { compareByStamp, type Content, greatestTimestamp, type Tag, type Version
 import { writeView } from '../core/causality/view.ts'
 import { answerContext, fits, isSmall } from './answers.ts'
 import type { Plan } from './plan.ts'
-import type { Attempt, Started } from './put-base.ts'
 import type { Reach } from './reach.ts'
 import type { ReadResult } from './reading.ts'
 import {
@@ -18,7 +17,7 @@ import {
   replicateIfInFuture,
   type TimestampDeps,
 } from './timestamps.ts'
-import { unknown, write, type WriteResult } from './writing.ts'
+import { type Attempt, type Started, unknown, write, type WriteResult } from './writing.ts'
 
 export interface Draft {
   /** Null for a tombstone. */

@@ -15,18 +15,7 @@ import type { Failure, Precondition } from './operations.ts'
 import { asBase, byHomes, type Plan } from './plan.ts'
 import type { Reach } from './reach.ts'
 import { type InForce, readInForce, type ReadingParts, type ReadResult } from './reading.ts'
-
-export interface Started {
-  readonly plan: Plan
-  readonly explanation: Explanation | null
-}
-
-/** One version on its way to the replicas. */
-export interface Attempt {
-  readonly version: Version
-  readonly view: View
-  readonly intent: 'client' | 'repair'
-}
+import type { Attempt, Started } from './writing.ts'
 
 export interface Base {
   /** With the plan by which the base was read: the write is judged by it too. */

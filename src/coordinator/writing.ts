@@ -3,16 +3,29 @@
 // "not applied" only when its first and only round says so, and then its dot is never used.
 
 import type { Dot } from '../core/causality/dot.ts'
-import { EMPTY_VIEW } from '../core/causality/view.ts'
+import type { Version } from '../core/causality/version.ts'
+import { EMPTY_VIEW, type View } from '../core/causality/view.ts'
 import type { Directory } from '../core/membership/directory.ts'
 import type { Found } from '../replica/written.ts'
 import type { DotMint } from './dot-mint.ts'
+import type { Explanation } from './explanation.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import { type Plan, planAgain } from './plan.ts'
-import type { Attempt, Started } from './put-base.ts'
 import type { Reach } from './reach.ts'
 import type { OutgoingWrite } from './replica-answers.ts'
 import { type RoundParts, writeRound, type WriteRoundResult } from './write-round.ts'
+
+export interface Started {
+  readonly plan: Plan
+  readonly explanation: Explanation | null
+}
+
+/** One version on its way to the replicas. */
+export interface Attempt {
+  readonly version: Version
+  readonly view: View
+  readonly intent: 'client' | 'repair'
+}
 
 export interface WritingParts extends RoundParts {
   readonly directory: () => Directory | null

@@ -41,12 +41,12 @@ export interface ControlPlane {
   readonly requests: PeerRequests
 }
 
-export function buildControlPlane(options: NodeOptions, life: Lifecycle, below: StorageLayer): ControlPlane {
+export function buildControlPlane(options: NodeOptions, lifecycle: Lifecycle, below: StorageLayer): ControlPlane {
   const { clock, random, logger, limits, name: self, clusterName, clientAddress, advertisedPeerAddress } = options
   const { heartbeatMs, failureTimeoutMs, clockBoundMs, healingBudgetMs: budgetMs } = options.timings
   const { storage, identity, clusterView, filling, writes } = below
-  const { hybrid, clockWatch, serving, fail: onFatal } = life
-  const background = (work: Promise<void>): void => life.background.own(work)
+  const { hybrid, clockWatch, serving, fail: onFatal } = lifecycle
+  const background = (work: Promise<void>): void => lifecycle.background.own(work)
   const table = (): MemberTable | null => clusterView.table
   const members = (): readonly string[] => clusterView.table?.names ?? []
   const ownLevel = options.featureLevel ?? FEATURE_LEVEL
@@ -108,7 +108,7 @@ export function buildControlPlane(options: NodeOptions, life: Lifecycle, below: 
     heard: (member) => (links.reachable(member) ? links.storageOf(member) : null),
     heardElsewhere: (member) => reachability.storageElsewhere(member),
     isOutdated: (hello) => diskAges.isOutdated(hello),
-    isFree: () => life.inFlight() + writes.count + storage.hints.count === 0,
+    isFree: () => lifecycle.inFlight() + writes.count + storage.hints.count === 0,
     onFatal,
     onFirstEntry: () => lostCluster.noteEntry(),
     onForeignTable: (peer, theirs) => lostCluster.consider(peer, theirs),

@@ -26,14 +26,18 @@ export interface DataPlane {
   readonly readRepairs: () => number
 }
 
-export function buildDataPlane(options: NodeOptions, life: Lifecycle, below: StorageLayer & ControlPlane): DataPlane {
+export function buildDataPlane(
+  options: NodeOptions,
+  lifecycle: Lifecycle,
+  below: StorageLayer & ControlPlane,
+): DataPlane {
   const { clock, random, timings } = options
   const { storage, clusterView, filling, replica, writes, links, buckets, corrector } = below
-  const { hybrid, counted } = life
+  const { hybrid, counted } = lifecycle
   const directory = clusterView.required
   const monotonic = (): number => clock.monotonic()
 
-  const service = new ReplicaService({ directory: clusterView.current, replica, storage, serving: life.serving })
+  const service = new ReplicaService({ directory: clusterView.current, replica, storage, serving: lifecycle.serving })
   const listHere = (question: ListQuestion, budgetMs: number): Promise<ListReply> =>
     service.synced(listKeys({ storage, filling, hybrid, clock }, question), budgetMs)
   const settingsVersionOf = (bucket: string): number => buckets.settingsOf(bucket).version
@@ -45,7 +49,7 @@ export function buildDataPlane(options: NodeOptions, life: Lifecycle, below: Sto
   let readRepairs = 0
   const parts: KeyCoordinatorParts = {
     directory: clusterView.current,
-    notServing: life.notServing,
+    notServing: lifecycle.notServing,
     replicas,
     clock: new CoarseClock(clock),
     hybrid,
@@ -60,9 +64,9 @@ export function buildDataPlane(options: NodeOptions, life: Lifecycle, below: Sto
     keepHint: (write, target) => {
       if (options.healing.handoff) keepHint(hintWrites, write, target)
     },
-    onEverywhere: (elapsedMs) => life.toLastHome.observe(elapsedMs / 1000),
+    onEverywhere: (elapsedMs) => lifecycle.toLastHome.observe(elapsedMs / 1000),
     underWay: (dot) => {
-      const end = life.background.begin()
+      const end = lifecycle.background.begin()
       writes.begin(dot)
       return () => {
         writes.end(dot)

@@ -24,7 +24,7 @@ export interface RepairLayer {
 
 export function buildRepairLayer(
   options: NodeOptions,
-  life: Lifecycle,
+  lifecycle: Lifecycle,
   below: StorageLayer & ControlPlane & DataPlane,
 ): RepairLayer {
   const { clock, logger, limits, timings } = options
@@ -56,7 +56,7 @@ export function buildRepairLayer(
     budgetMs,
     concurrency: 16,
     now: () => clock.now(),
-    onDelivered: (ageMs) => life.toLastHome.observe(ageMs / 1000),
+    onDelivered: (ageMs) => lifecycle.toLastHome.observe(ageMs / 1000),
     onPassedOver: ({ target, bucket, key }) => {
       if (logLimiter.isDue(target))
         logger.warn({ target, bucket, key }, 'a hint was not taken by its home; tried again')
@@ -66,8 +66,8 @@ export function buildRepairLayer(
   const collection = new Collection({
     ...repair,
     clockBoundMs: timings.clockBoundMs,
-    isClockOff: () => life.clockWatch.isOff,
-    steadyNow: () => life.steadyTime.now(),
+    isClockOff: () => lifecycle.clockWatch.isOff,
+    steadyNow: () => lifecycle.steadyTime.now(),
   })
   const closingLives = new ClosingLives({
     ...repair,
@@ -80,7 +80,7 @@ export function buildRepairLayer(
   })
   const healer = new Healer({
     options,
-    background: life.background,
+    background: lifecycle.background,
     directory: clusterView.required,
     storage,
     links,

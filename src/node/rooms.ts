@@ -17,11 +17,11 @@ export interface Rooms extends StorageLayer, ControlPlane, DataPlane, RepairLaye
   readonly directory: () => Directory
 }
 
-export async function openRooms(options: NodeOptions, life: Lifecycle): Promise<Rooms> {
-  const storage = await openStorageLayer(options, life)
-  const control = buildControlPlane(options, life, storage)
-  const data = buildDataPlane(options, life, { ...storage, ...control })
-  const repair = buildRepairLayer(options, life, { ...storage, ...control, ...data })
+export async function openRooms(options: NodeOptions, lifecycle: Lifecycle): Promise<Rooms> {
+  const storage = await openStorageLayer(options, lifecycle)
+  const control = buildControlPlane(options, lifecycle, storage)
+  const data = buildDataPlane(options, lifecycle, { ...storage, ...control })
+  const repair = buildRepairLayer(options, lifecycle, { ...storage, ...control, ...data })
   control.requests.assertComplete()
   return { ...storage, ...control, ...data, ...repair, directory: storage.clusterView.required }
 }

@@ -25,11 +25,11 @@ export interface StorageLayer {
   readonly writes: WritesUnderWay
 }
 
-export async function openStorageLayer(options: NodeOptions, life: Lifecycle): Promise<StorageLayer> {
+export async function openStorageLayer(options: NodeOptions, lifecycle: Lifecycle): Promise<StorageLayer> {
   const { clock, random, logger, disk, limits, timings, processMemory, collectGarbage } = options
   const storage = await Storage.open({ disk, clock, random, logger, processMemory, collectGarbage, ...limits })
   const recoveredLsn = storage.lastLsn
-  storage.onFailed(life.onStorageFailed)
+  storage.onFailed(lifecycle.onStorageFailed)
   const identity = await identityOf(storage, random)
   const clusterView = new ClusterViewCache(options.name)
   // The cluster's partition count overrides the configured one. Merkle trees are only built once it is known.
@@ -42,10 +42,10 @@ export async function openStorageLayer(options: NodeOptions, life: Lifecycle): P
     storage,
     indexes,
     filling,
-    hybrid: life.hybrid,
+    hybrid: lifecycle.hybrid,
     clock,
     limits: { ...limits, clockBoundMs: timings.clockBoundMs },
-    peakTimeMs: () => life.steadyTime.peakMs,
+    peakTimeMs: () => lifecycle.steadyTime.peakMs,
   })
   const { damaged } = storage.recovery
   if (damaged.length > 0) {
