@@ -1,6 +1,7 @@
 // One node as HTTP, tests and the simulator see it: its answers are its rooms' (`rooms.ts`), as long as it lives (`life.ts`). Decides nothing that
 // a room could. Invariant: before the cluster is known whoever asks for it hears what is being waited for.
 
+import { bucketDefaults } from '../cluster/cluster-view.ts'
 import type { Sealer } from '../core/causality/context-token.ts'
 import type { BucketSettings } from '../core/membership/bucket-settings.ts'
 import { type Change, isChange } from '../core/membership/changes.ts'
@@ -30,7 +31,7 @@ import { publicStats } from './public-stats.ts'
 import { createSealer } from './sealer.ts'
 import { clusterStatus, hintStatus, keyPlacement, ringStatus } from './status.ts'
 import { progressOf, type SurveyParts, withFilling, withFillingReplicas } from './survey.ts'
-import { bucketDefaults, type Rooms } from './rooms.ts'
+import type { Rooms } from './rooms.ts'
 
 /** For somebody who waits for the answer. */
 const SAY_WITHIN_MS = 5000

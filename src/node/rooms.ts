@@ -9,8 +9,6 @@ import type { NodeOptions } from './options.ts'
 import { buildRepairLayer, type RepairLayer } from './repair-layer.ts'
 import { openStorageLayer, type StorageLayer } from './storage-layer.ts'
 
-export { bucketDefaults } from '../cluster/cluster-view.ts'
-
 /** Everything that exists once the storage is open. */
 export interface Rooms extends StorageLayer, ControlPlane, DataPlane, RepairLayer {
   /** Throws `cluster` before the cluster is known. */

@@ -10,24 +10,8 @@ import type { SeededRandom } from './seeded-random.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
 import type { VirtualTime } from './virtual-clock.ts'
 import { type Latency, Way } from './way.ts'
-import { SimulatedConnection } from './wire.ts'
+import { type NetworkCounters, type NetworkFaults, type WireNetwork, SimulatedConnection } from './wire.ts'
 import type { Delivery } from './wiretap.ts'
-
-/** All rates are probabilities from 0 to 1: of a frame for the first four, of a write for `reset`, of an attempt for `refuse`. */
-export interface NetworkFaults {
-  readonly dropFrame: number
-  readonly duplicateFrame: number
-  /** The frame is delayed up to `delayMsMax` and overtaken by others. */
-  readonly reorderFrame: number
-  /** The connection breaks in the middle of what is being written. */
-  readonly reset: number
-  readonly refuse: number
-  /** What was written at once arrives in pieces, as TCP may cut it. */
-  readonly fragment?: number
-  /** One bit of what was written at once arrives as another, and TCP does not notice. */
-  readonly damage?: number
-  readonly delayMsMax: number
-}
 
 export const NO_NETWORK_FAULTS: NetworkFaults = {
   dropFrame: 0,
@@ -37,18 +21,6 @@ export const NO_NETWORK_FAULTS: NetworkFaults = {
   refuse: 0,
   fragment: 0,
   delayMsMax: 0,
-}
-
-export interface NetworkCounters {
-  connections: number
-  bytes: number
-  framesDropped: number
-  framesDuplicated: number
-  framesReordered: number
-  resets: number
-  refused: number
-  partitions: number
-  crashes: number
 }
 
 export interface NetworkOptions {
@@ -64,7 +36,7 @@ interface BoundPort {
   readonly accept: (connection: Connection) => void
 }
 
-export class SimulatedNetwork {
+export class SimulatedNetwork implements WireNetwork {
   readonly time: VirtualTime
   readonly #random: SeededRandom
   readonly #ways = new Map<string, Way>()

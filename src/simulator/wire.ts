@@ -5,12 +5,53 @@ import { crc32 } from 'node:zlib'
 import { CHECK_BYTES, LENGTH_BYTES, PART } from '../protocol/messages.ts'
 import { frameTypeOf } from '../protocol/codec.ts'
 import type { Connection } from '../ports/transport.ts'
-import type { SimulatedNetwork } from './network.ts'
+import type { IoHash } from './io-hash.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
+import type { VirtualTime } from './virtual-clock.ts'
 import type { Way } from './way.ts'
+import type { Delivery } from './wiretap.ts'
 
 const HIGH_WATER_BYTES = 1 << 20
 const FRAME_BYTES_MAX = 1 << 28
+
+/** All rates are probabilities from 0 to 1: of a frame for the first four, of a write for `reset`, of an attempt for `refuse`. */
+export interface NetworkFaults {
+  readonly dropFrame: number
+  readonly duplicateFrame: number
+  /** The frame is delayed up to `delayMsMax` and overtaken by others. */
+  readonly reorderFrame: number
+  /** The connection breaks in the middle of what is being written. */
+  readonly reset: number
+  readonly refuse: number
+  /** What was written at once arrives in pieces, as TCP may cut it. */
+  readonly fragment?: number
+  /** One bit of what was written at once arrives as another, and TCP does not notice. */
+  readonly damage?: number
+  readonly delayMsMax: number
+}
+
+export interface NetworkCounters {
+  connections: number
+  bytes: number
+  framesDropped: number
+  framesDuplicated: number
+  framesReordered: number
+  resets: number
+  refused: number
+  partitions: number
+  crashes: number
+}
+
+/** What a connection needs from the network that owns it. */
+export interface WireNetwork {
+  readonly time: VirtualTime
+  readonly faults: NetworkFaults
+  readonly counters: NetworkCounters
+  readonly ioHash: IoHash
+  readonly trace: (event: string) => void
+  readonly onDelivered: ((delivery: Delivery) => void) | null
+  forget(connection: SimulatedConnection): void
+}
 
 /** On its way to this end; `null` bytes are the other side's close. */
 interface InFlight {
@@ -30,7 +71,7 @@ export class SimulatedConnection implements Connection {
   onData: (bytes: Uint8Array) => void = () => {}
   onDrain: () => void = () => {}
   onClose: (error?: Error) => void = () => {}
-  readonly #network: SimulatedNetwork
+  readonly #network: WireNetwork
   readonly #process: SimulatedProcess
   readonly label: string
   readonly #inbox: InFlight[] = []
@@ -45,7 +86,7 @@ export class SimulatedConnection implements Connection {
   #prefix = 0
   #prefixBytes = 0
 
-  constructor(network: SimulatedNetwork, process: SimulatedProcess, id: number, way: Way, remote: string) {
+  constructor(network: WireNetwork, process: SimulatedProcess, id: number, way: Way, remote: string) {
     this.#network = network
     this.#process = process
     this.remote = remote

@@ -2,7 +2,8 @@
 // Knows nothing of what is sent. Invariant: a way is healed when the last fault that holds it cut lets go, and never before.
 
 import { homesOf } from '../holdings.ts'
-import { type NetworkFaults, NO_NETWORK_FAULTS } from '../network.ts'
+import { NO_NETWORK_FAULTS } from '../network.ts'
+import type { NetworkFaults } from '../wire.ts'
 import type { FaultKind } from '../seed-plan.ts'
 import { wayOf } from '../stability.ts'
 import type { SeededRandom } from '../seeded-random.ts'
