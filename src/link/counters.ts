@@ -94,15 +94,6 @@ export class LinkCounters {
     return this.#received.byLabel()
   }
 
-  /** Plain values, for statistics. */
-  figures(): Record<string, unknown> {
-    const { opened, dials, timeouts, overloads, handlerErrors } = this
-    const [sent, received, closed] = [this.sent, this.received, this.closed].map((map) =>
-      Object.fromEntries<unknown>(map),
-    )
-    return { opened, dials, timeouts, overloads, handlerErrors, closed, sent, received }
-  }
-
   countSent(frame: Frame, bytes: number): void {
     this.#sent.count(frame, bytes)
   }

@@ -23,8 +23,7 @@ export async function progressOf(
   if (member === self) return progress()
   const reply = await unlessFailed(links.request(member, { type: 'progress' }, { budgetMs }))
   if (reply === null || reply.type === 'refused') return null
-  const { type: _, ...told } = reply
-  return told
+  return { open: reply.open, done: reply.done, keys: reply.keys, bytes: reply.bytes, leaving: reply.leaving }
 }
 
 /** Besides being there, a member may lack what it is to hold. */

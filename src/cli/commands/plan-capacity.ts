@@ -5,6 +5,7 @@ import type { Command } from 'commander'
 import { lossOfOne } from '../../core/capacity/loss.ts'
 import { NODES_MAX, type Plan, planFor, type Question, shareOf } from '../../core/capacity/plan.ts'
 import { alternativesTo } from '../capacity-alternatives.ts'
+import { lossJson, planJson, questionJson } from '../capacity-json.ts'
 import { addCapacityFlags, type CapacityFlags, questionOf, usualOptions } from '../capacity-question.ts'
 import { lossesOf, percent, printPlan, RESOURCE_NAMES } from '../capacity-report.ts'
 import { printJson, say, type CommandIo } from '../command-io.ts'
@@ -19,13 +20,26 @@ export function register(command: Command, io: CommandIo): void {
       const answer = planFor(question)
       if (answer.type !== 'plan') {
         const why = answer.type === 'no-copies' ? whyNoCopies(question) : WHY_NO_NODES
-        throw new CommandError(EXIT.failed, why, json ? { question, plan: null, why: answer.type } : undefined)
+        throw new CommandError(
+          EXIT.failed,
+          why,
+          json ? { question: questionJson(question), plan: null, why: answer.type } : undefined,
+        )
       }
       const { plan } = answer
       const loss = lossOfOne(plan, question)
       const alternatives = alternativesTo(question)
-      if (json) await printJson(io, { question, plan, loss, alternatives })
-      else {
+      if (json) {
+        await printJson(io, {
+          question: questionJson(question),
+          plan: planJson(plan),
+          loss: loss && lossJson(loss),
+          alternatives: alternatives.map((other) => ({
+            options: other.options,
+            plan: other.plan && planJson(other.plan),
+          })),
+        })
+      } else {
         const usual = usualOptions(flags)
         if (usual !== '') for (const line of [`Taken as usual for ${flags.useCase}: ${usual}`, '']) say(io, line)
         await printPlan(io, question, plan, loss, alternatives)

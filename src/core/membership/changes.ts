@@ -31,9 +31,11 @@ const ORDER: readonly Change['type'][] = ['join', 'set', 'remove', 'leave']
 
 /** What a change is, as text: changes with equal texts are one. */
 export const textOf: (change: Change) => string = memoByIdentity((change: Change) => {
-  const { type, name, ...traits } = change
-  const values: [string, unknown][] = Object.entries(traits)
-  return JSON.stringify([type, name, ...values.sort(([a], [b]) => compareText(a, b)).map(([, value]) => value)])
+  // This order is on disk and on the wire.
+  const { type, name } = change
+  if (change.type === 'join' || change.type === 'set') return JSON.stringify([type, name, change.weight, change.zone])
+  const heir = change.heir === undefined ? [] : [change.heir]
+  return JSON.stringify([type, name, ...heir, ...(change.type === 'remove' ? [change.isForced] : [])])
 })
 
 /** The same changes in the same order. */

@@ -22,8 +22,11 @@ export class Lineage {
   }
 
   /** A node is of one cluster. */
-  static readonly #founded = memoByText(1, (text) => new Lineage(JSON.parse(text) as Roster, [], 0n))
-  static readonly #textOf = memoByIdentity(({ holders }: Roster) => JSON.stringify({ holders }))
+  static readonly #founded = memoByText(
+    1,
+    (text) => new Lineage({ holders: JSON.parse(text) as Roster['holders'] }, [], 0n),
+  )
+  static readonly #textOf = memoByIdentity(({ holders }: Roster) => JSON.stringify(holders))
 
   static of(founders: Roster): Lineage {
     return Lineage.#founded(Lineage.#textOf(founders))
