@@ -62,11 +62,11 @@ export function crashPointNamed(name: string): CrashPoint | null {
 
 export async function crashOnePoint(point: CrashPoint): Promise<number> {
   const judge = new Judge()
-  const { operations, figures } = await judge.survey(point.workload)
+  const { operations, metrics } = await judge.baseline(point.workload)
   const failure = await judge.judge(point)
   const failures = failure === null ? [] : [failure]
   process.stdout.write(`${point.moment} operation ${point.operation}: ${operations[point.operation - 1] ?? 'none'}\n`)
-  const result = { workload: point.workload, figures, operations: operations.length, variants: 1, points: 1, failures }
+  const result = { workload: point.workload, metrics, operations: operations.length, variants: 1, points: 1, failures }
   process.stdout.write(tableOf([result], SIMULATE_THESE))
   return failures.length > 0 ? 1 : 0
 }
@@ -75,13 +75,14 @@ export async function crashEverywhere(options: CrashPointsOptions): Promise<numb
   const judge = new Judge()
   const results: WorkloadResult[] = []
   for (const workload of options.workloads.length > 0 ? options.workloads : CRASH_WORKLOADS) {
-    const { operations, figures } = await judge.survey(workload)
+    const { operations, metrics } = await judge.baseline(workload)
     const points = await judge.points(workload, options.most, options.variantsMax)
     const failures = await judged(workload, points.map(nameOf), options)
     const variants = new Set(points.map(({ variant }) => variant)).size
-    const result = { workload, figures, operations: operations.length, variants, points: points.length, failures }
+    const result = { workload, metrics, operations: operations.length, variants, points: points.length, failures }
     results.push(result)
-    if (options.json) process.stdout.write(`${JSON.stringify(result)}\n`)
+    // The JSON field is named `figures`.
+    if (options.json) process.stdout.write(`${JSON.stringify({ ...result, metrics: undefined, figures: metrics })}\n`)
   }
   if (!options.json) process.stdout.write(tableOf(results, SIMULATE_THESE))
   return results.some(({ failures }) => failures.length > 0) ? 1 : 0
@@ -96,7 +97,7 @@ async function judged(
   const { isTTY } = process.stderr
   let next = 0
   let done = 0
-  let told = 0
+  let reported = 0
   const take = (part: Judged): void => {
     done += part.count
     failures.push(...part.failures)
@@ -104,7 +105,7 @@ async function judged(
     // What went wrong is told at the end; who watches may stop earlier.
     for (const { point } of part.failures) process.stdout.write(`FAILED ${replayOf(point, SIMULATE_THESE)}\n`)
     if (isTTY) process.stderr.write(`\r${workload} ${done}/${names.length} crashes `)
-    else if (done - told >= 1000) process.stderr.write(`${workload} ${(told = done)}/${names.length} crashes\n`)
+    else if (done - reported >= 1000) process.stderr.write(`${workload} ${(reported = done)}/${names.length} crashes\n`)
   }
   const more = (): readonly string[] => names.slice(next, (next += AT_ONCE))
   await Promise.all(Array.from({ length: options.jobs }, () => worker(more, take)))

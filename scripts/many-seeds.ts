@@ -28,7 +28,7 @@ interface Task {
   readonly isUnwatched: boolean
 }
 
-interface Told {
+interface Reported {
   readonly task: Task
   readonly result: SeedResult
   /** User and system time that it took, all threads of the worker. */
@@ -43,8 +43,8 @@ export function work(): void {
     const before = process.cpuUsage()
     void runSeed(task.seed, task).then((result) => {
       const { user, system } = process.cpuUsage(before)
-      const told: Told = { task, result, cpuMs: (user + system) / 1000 }
-      process.send?.(told)
+      const reported: Reported = { task, result, cpuMs: (user + system) / 1000 }
+      process.send?.(reported)
     })
   })
   process.on('disconnect', () => process.exit(0))
@@ -67,7 +67,7 @@ class SeedRuns {
   #bad = 0
   #unlike = 0
   #isStopped = false
-  #saidAt = 0
+  #reportedAt = 0
 
   constructor(range: SeedRange, options: ManyOptions) {
     this.#range = range
@@ -90,7 +90,7 @@ class SeedRuns {
     return { seed: this.#next++, isUnwatched: false }
   }
 
-  take({ task, result, cpuMs }: Told): void {
+  take({ task, result, cpuMs }: Reported): void {
     this.#cpuMs += cpuMs
     this.#events += result.events
     if (this.#options.verify) this.#compare(result)
@@ -124,8 +124,8 @@ class SeedRuns {
   #progress(): void {
     if (this.#options.json) return
     const now = performance.now()
-    if (!process.stderr.isTTY && now - this.#saidAt < PROGRESS_EVERY_MS) return
-    this.#saidAt = now
+    if (!process.stderr.isTTY && now - this.#reportedAt < PROGRESS_EVERY_MS) return
+    this.#reportedAt = now
     const line = `${this.#results.size} seeds, ${hours(this.#simulatedMs)}, ${whole(this.#operations)} operations, ${whole(this.#faults)} faults, ${this.#bad === 0 ? 'no violation' : `${this.#bad} with violations`}, ${((now - this.#begun) / 60_000).toFixed(1)} min`
     process.stderr.write(process.stderr.isTTY ? `\r\x1b[K${line}` : `${line}\n`)
   }
@@ -174,8 +174,8 @@ function worker(runs: SeedRuns): Promise<void> {
       if (task === undefined) child.disconnect()
       else child.send(task)
     }
-    child.on('message', (told: Told) => {
-      runs.take(told)
+    child.on('message', (reported: Reported) => {
+      runs.take(reported)
       more()
     })
     child.on('exit', (status) => (status === 0 ? resolve() : reject(new Error(`a worker ended with status ${status}`))))

@@ -32,7 +32,7 @@ and may export, where values are no lists:
   change(value, edit, random) a client's edit: the changed value (default: the list and edit.id)
   lost(edits, value)          ids of the edits that the value does not show (default: those whose id is nowhere in it)`
 
-export interface MergeTerms {
+export interface MergeParams {
   readonly from: number
   readonly count: number
 }
@@ -88,7 +88,7 @@ function isTimeout(error: unknown): boolean {
 }
 
 /** The exit status. */
-export async function simulateMerge(file: string, { from, count }: MergeTerms): Promise<number> {
+export async function simulateMerge(file: string, { from, count }: MergeParams): Promise<number> {
   const module = await loadMerge(file)
   if (module === null) return 2
   const merging = new MergeFunction(module, limitOf(TIME_LIMIT_MS))

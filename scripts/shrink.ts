@@ -5,17 +5,18 @@ import { writeFileSync } from 'node:fs'
 import { drawPicture, type HistoryEvent } from '../src/simulator/picture.ts'
 import { planOf, type SeedPlan } from '../src/simulator/seed-plan.ts'
 import { type RunOptions, runSeed, type SeedResult } from '../src/simulator/run.ts'
-import { type Ending, Shrinker, type Story } from '../src/simulator/shrink.ts'
+import { type Ending, Shrinker, type Scenario } from '../src/simulator/shrink.ts'
 import { type Message, Wiretap } from '../src/simulator/wiretap.ts'
-import type { Doings, World } from '../src/simulator/world.ts'
+import type { Actions, World } from '../src/simulator/world.ts'
 
 /** Of a line. */
 const WIDTH = 160
 
 /** What clients asked and got, faults, who is down until when, and what was found; nodes' own words where they warn. */
-const TOLD = /^(c\d+|fault|VIOLATION|everything|enlarge|crash|fatal|start|serving|net cut|net heal|\S+ warn|\S+ error) /
+const REPORTED =
+  /^(c\d+|fault|VIOLATION|everything|enlarge|crash|fatal|start|serving|net cut|net heal|\S+ warn|\S+ error) /
 
-export interface ShrinkTerms {
+export interface ShrinkParams {
   /** Null: the first that is violated. */
   readonly guarantee: string | null
   readonly triesMax: number
@@ -24,7 +25,7 @@ export interface ShrinkTerms {
 }
 
 /** Resolves with the exit status: 1, since something was violated; 0 where nothing was. */
-export async function shrinkSeed(seed: number, { guarantee, triesMax, html }: ShrinkTerms): Promise<number> {
+export async function shrinkSeed(seed: number, { guarantee, triesMax, html }: ShrinkParams): Promise<number> {
   const plan = planOf(seed)
   const whole = await runSeed(seed, { plan })
   const first = whole.violations.find((violation) => guarantee === null || violation.guarantee === guarantee)
@@ -34,14 +35,18 @@ export async function shrinkSeed(seed: number, { guarantee, triesMax, html }: Sh
   }
   const name = first.guarantee
   process.stdout.write(`seed ${seed}: ${name} violated at ${first.at.toFixed(1)} ms: ${first.what}\n`)
-  const story: Story = { plan, leftOut: { faults: new Set(), operations: new Set() }, activeUntilMs: whole.activeMs }
-  const ending = await endingOf(story, name)
+  const scenario: Scenario = {
+    plan,
+    leftOut: { faults: new Set(), operations: new Set() },
+    activeUntilMs: whole.activeMs,
+  }
+  const ending = await endingOf(scenario, name)
   if (ending.violation === null) {
     process.stdout.write('it does not happen when the run is cut at the same time: not shrunk\n')
     return 1
   }
-  const shrinker = new Shrinker(story, ending, {
-    tell: (shorter) => endingOf(shorter, name),
+  const shrinker = new Shrinker(scenario, ending, {
+    play: (shorter) => endingOf(shorter, name),
     triesMax,
     onProgress: (tries, { faults, operations }) => {
       if (!process.stderr.isTTY) return
@@ -51,65 +56,65 @@ export async function shrinkSeed(seed: number, { guarantee, triesMax, html }: Sh
   const shortest = await shrinker.shrink()
   if (process.stderr.isTTY) process.stderr.write('\r\x1b[K')
   const { plan: left, leftOut, activeUntilMs } = shortest
-  const told = await tell(seed, { plan: left, leftOut, activeUntilMs, stopAt: name })
-  const { faults, operations } = told.done
-  const violation = told.result.violations.find((one) => one.guarantee === name)
+  const reported = await report(seed, { plan: left, leftOut, activeUntilMs, stopAt: name })
+  const { faults, operations } = reported.done
+  const violation = reported.result.violations.find((one) => one.guarantee === name)
   const summary = [
     `after ${shrinker.tries} stories: ${left.nodes} nodes, ${left.partitions} partitions, ${faults.size} faults, ${operations.size} operations`,
     ...settingsOf(left),
   ]
   const end = `${violation?.guarantee ?? 'nothing'}: ${violation?.what ?? ''}`
-  process.stdout.write(`${[...summary, '', ...told.events.map(lineOf), '', end].join('\n')}\n`)
-  if (html !== null) draw(html, `Seed ${seed}: ${end}`, summary, told)
+  process.stdout.write(`${[...summary, '', ...reported.events.map(lineOf), '', end].join('\n')}\n`)
+  if (html !== null) draw(html, `Seed ${seed}: ${end}`, summary, reported)
   return 1
 }
 
 /** The whole seed. Resolves with the exit status. */
 export async function drawSeed(seed: number, html: string): Promise<number> {
   const plan = planOf(seed)
-  const told = await tell(seed, { plan })
-  const { violations, hash } = told.result
+  const reported = await report(seed, { plan })
+  const { violations, hash } = reported.result
   const found = violations.map(({ guarantee, at, what }) => `${guarantee} violated at ${at.toFixed(1)} ms: ${what}`)
   process.stdout.write(`seed ${seed}: ${hash}\n${found.length === 0 ? 'no violation' : found.join('\n')}\n`)
-  draw(html, `Seed ${seed}`, [...settingsOf(plan), ...found], told)
+  draw(html, `Seed ${seed}`, [...settingsOf(plan), ...found], reported)
   return found.length > 0 ? 1 : 0
 }
 
-export interface Told {
+export interface Reported {
   readonly result: SeedResult
-  readonly done: Doings
+  readonly done: Actions
   /** In the order in which they came; also those that joined, and copies of others. */
   readonly nodes: readonly string[]
   readonly events: readonly HistoryEvent[]
   readonly messages: readonly Message[]
 }
 
-export async function tell(seed: number, options: RunOptions): Promise<Told> {
+export async function report(seed: number, options: RunOptions): Promise<Reported> {
   const nodes: string[] = []
   const events: HistoryEvent[] = []
   const messages: Message[] = []
   const wiretap = new Wiretap((message) => messages.push(message))
   /** So begins every story. */
-  const founding = new Set<string>()
+  const formation = new Set<string>()
   const worlds: World[] = []
   const result = await runSeed(seed, {
     ...options,
     onEvent: (at, text) => {
-      const [, newcomer] = /^start (\S+)#1$/.exec(text) ?? []
-      if (newcomer !== undefined) nodes.push(newcomer)
-      if (TOLD.test(text) && !founding.has(text)) events.push({ at, text })
+      const [, joiningNode] = /^start (\S+)#1$/.exec(text) ?? []
+      if (joiningNode !== undefined) nodes.push(joiningNode)
+      if (REPORTED.test(text) && !formation.has(text)) events.push({ at, text })
     },
     onWorld: (world) => {
       const { hosts, network } = world.cluster
-      for (const { name } of hosts) founding.add(`start ${name}#1`).add(`serving ${name}#1`)
-      network.onDelivered = (delivery) => wiretap.hear(delivery)
+      for (const { name } of hosts) formation.add(`start ${name}#1`).add(`serving ${name}#1`)
+      network.onDelivered = (delivery) => wiretap.capture(delivery)
       worlds.push(world)
     },
   })
   return { result, done: (worlds[0] as World).begun, nodes, events, messages }
 }
 
-async function endingOf({ plan, leftOut, activeUntilMs }: Story, guarantee: string): Promise<Ending> {
+async function endingOf({ plan, leftOut, activeUntilMs }: Scenario, guarantee: string): Promise<Ending> {
   const worlds: World[] = []
   const onWorld = (world: World): void => void worlds.push(world)
   const result = await runSeed(plan.seed, { plan, leftOut, activeUntilMs, stopAt: guarantee, onWorld })
@@ -134,7 +139,7 @@ function lineOf({ at, text }: HistoryEvent): string {
   return line.length > WIDTH ? `${line.slice(0, WIDTH - 1)}…` : line
 }
 
-function draw(file: string, title: string, summary: readonly string[], { nodes, events, messages }: Told): void {
+function draw(file: string, title: string, summary: readonly string[], { nodes, events, messages }: Reported): void {
   writeFileSync(file, drawPicture({ title, summary, nodes, events, messages }))
   process.stdout.write(`drawn: ${file}\n`)
 }

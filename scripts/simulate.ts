@@ -135,12 +135,12 @@ async function main(args: readonly string[]): Promise<number> {
     refuse(`--html: there is no ${dirname(resolve(html))}`, USAGE)
   if (values.shrink) {
     if (seed === null) refuse('--shrink needs --seed', USAGE)
-    const terms = {
+    const params = {
       guarantee: values.guarantee ?? null,
       triesMax: wholeNumber('tries', values.tries ?? '400', 1, USAGE),
       html,
     }
-    return shrinkSeed(seed, terms)
+    return shrinkSeed(seed, params)
   }
   if (html !== null) {
     if (seed === null) refuse('--html needs --seed', USAGE)
@@ -202,17 +202,18 @@ function mutated(name: string, args: readonly string[]): Promise<number> {
 }
 
 async function one(seed: number, trace: boolean, all: boolean): Promise<number> {
-  const say = (at: number, what: string): void => void process.stdout.write(`${at.toFixed(2).padStart(10)} ${what}\n`)
+  const report = (at: number, what: string): void =>
+    void process.stdout.write(`${at.toFixed(2).padStart(10)} ${what}\n`)
   const wiretap = new Wiretap(({ from, to, sentAt, cameAt, kind, text }) => {
-    if (kind !== 'other') say(cameAt, `${from} → ${to} ${text} (sent ${(cameAt - sentAt).toFixed(1)} ms ago)`)
+    if (kind !== 'other') report(cameAt, `${from} → ${to} ${text} (sent ${(cameAt - sentAt).toFixed(1)} ms ago)`)
   })
-  const told: RunOptions = {
+  const reported: RunOptions = {
     onEvent: (at, event) => {
-      if (all || !isDetail(event)) say(at, event)
+      if (all || !isDetail(event)) report(at, event)
     },
-    onWorld: ({ cluster }) => (cluster.network.onDelivered = (delivery) => wiretap.hear(delivery)),
+    onWorld: ({ cluster }) => (cluster.network.onDelivered = (delivery) => wiretap.capture(delivery)),
   }
-  const result = await runSeed(seed, trace || all ? told : {})
+  const result = await runSeed(seed, trace || all ? reported : {})
   process.stdout.write(new Report([result], SIMULATE_THESE).text)
   process.stdout.write(`seed ${seed}: ${result.hash}\n`)
   return result.violations.length > 0 ? 1 : 0

@@ -8,10 +8,10 @@ import { readArguments, refuse, wholeNumber } from '../command-line.ts'
 import { type Mix, type Steady, steadyDelay } from './capacity/steady.ts'
 import { QuorateDialect } from './parts/dialects.ts'
 import { checked, Driver } from './parts/driver.ts'
-import { delaysOf, lineThrough, median } from './parts/figures.ts'
+import { delaysOf, lineThrough, median } from './parts/metrics.ts'
 import { KEY_BYTES, VALUE_BYTES } from './parts/key-space.ts'
 import { atRest } from './parts/proc.ts'
-import { machineLine, megabytes, say, tableOf, verdict, whole } from './parts/report.ts'
+import { machineLine, megabytes, printStatus, tableOf, verdict, whole } from './parts/report.ts'
 import { BUCKET, QuorateServer } from './parts/servers.ts'
 import { inSession, type Session } from './parts/session.ts'
 import { loading, spotChecks } from './parts/tasks.ts'
@@ -84,14 +84,16 @@ await inSession(async (session) => {
     for (let round = 0; round < rounds; round++) {
       const bare = await controlDelay(session)
       const quorate = await steadyDelay('the steady mix', slow, versions, loaded, mix, () => node.delays())
-      say(`${whole(loaded)} keys: p99.9 ${quorate.p999Ms.toFixed(1)} ms; bare fastify ${bare.p999Ms.toFixed(1)} ms`)
+      printStatus(
+        `${whole(loaded)} keys: p99.9 ${quorate.p999Ms.toFixed(1)} ms; bare fastify ${bare.p999Ms.toFixed(1)} ms`,
+      )
       delays.push({ keys: loaded, bare, quorate: quorate })
     }
   }
 
   checked('warm-up', await driver.run(loading(keys, keys + 32, null)))
   const empty = await memoryOf(node)
-  say(`empty: ${megabytes(empty.rss)} MB, of it heap ${megabytes(empty.heapUsed)} MB`)
+  printStatus(`empty: ${megabytes(empty.rss)} MB, of it heap ${megabytes(empty.heapUsed)} MB`)
   const points: Point[] = []
   const counts = Array.from({ length: POINTS }, (_, index) => Math.round(((index + 1) * keys) / POINTS))
   let loaded = 0
@@ -104,7 +106,7 @@ await inSession(async (session) => {
         ...{ keys: count, rss: now.rss - empty.rss, heapUsed: now.heapUsed - empty.heapUsed },
         ...{ offHeap: now.offHeap - empty.offHeap, loadedPerSecond: perSecond, isQuiet: now.isQuiet },
       }
-      say(
+      printStatus(
         `${whole(count)} keys: +${megabytes(point.rss)} MB, heap +${megabytes(point.heapUsed)} MB, ${whole(perSecond)}/s`,
       )
       points.push(point)
@@ -131,9 +133,9 @@ async function memoryOf(node: QuorateServer): Promise<Memory> {
   let heapUsed = Number.POSITIVE_INFINITY
   let offHeap = Number.NaN
   const rest = await atRest(node.pid, REST_SECONDS_MAX, async () => {
-    const figure = await node.stats()
-    heapUsed = Math.min(heapUsed, figure('process.heapUsedBytes'))
-    offHeap = figure('process.externalBytes')
+    const metric = await node.stats()
+    heapUsed = Math.min(heapUsed, metric('process.heapUsedBytes'))
+    offHeap = metric('process.externalBytes')
   })
   return { rss: rest.rss, heapUsed, offHeap, isQuiet: rest.isQuiet }
 }

@@ -3,9 +3,9 @@
 
 import type { Host, SimulatedCluster } from '../../src/simulator/simulated-cluster.ts'
 import { readArguments, wholeNumber } from '../command-line.ts'
-import { foundedCluster } from './gossip/founded-cluster.ts'
+import { formedCluster } from './gossip/formed-cluster.ts'
 import { bytesOf, spread } from './gossip/spreading.ts'
-import { say, tableOf, whole } from './parts/report.ts'
+import { printStatus, tableOf, whole } from './parts/report.ts'
 
 const USAGE = 'npm run bench -- gossip [--nodes 10,30,100] [--seconds 60] [--changes 10] [--seed 1] [--json]'
 const { values: flags } = readArguments(
@@ -29,7 +29,7 @@ const seed = wholeNumber('seed', flags.seed, 0, USAGE)
 /** Links that have just come up have more to say. */
 const SETTLE_MS = 10_000
 
-interface Figures {
+interface Metrics {
   readonly nodes: number
   readonly bytesPerNodeAndSecond: number
   readonly bytesPerNodeAndChange: number
@@ -43,10 +43,10 @@ interface Figures {
   readonly silenceAgreedMs: number
 }
 
-async function measure(nodes: number): Promise<Figures> {
-  const cluster = await foundedCluster(nodes, seed)
+async function measure(nodes: number): Promise<Metrics> {
+  const cluster = await formedCluster(nodes, seed)
   const { time, hosts } = cluster
-  say(`${nodes} nodes are linked`)
+  printStatus(`${nodes} nodes are linked`)
   await time.runFor(SETTLE_MS)
   const before = bytesOf(cluster)
   await time.runFor(seconds * 1000)
@@ -58,14 +58,14 @@ async function measure(nodes: number): Promise<Figures> {
   const spreadings = []
   const others = hosts.filter((host) => host !== killed)
   for (let i = 0; i < changes; i++) spreadings.push(await spread(cluster, others[i % others.length] as Host, killed, i))
-  say(`${changes} changes are known to all`)
-  const told = spreadings.reduce((sum, { bytes }) => sum + bytes, 0) / nodes / changes
+  printStatus(`${changes} changes are known to all`)
+  const reported = spreadings.reduce((sum, { bytes }) => sum + bytes, 0) / nodes / changes
   cluster.crash(silent, 'silent', false)
   const silenceMissedMs = await missed(cluster, silent, ['unreachable'])
   return {
     nodes,
     bytesPerNodeAndSecond,
-    bytesPerNodeAndChange: told - 5 * bytesPerNodeAndSecond,
+    bytesPerNodeAndChange: reported - 5 * bytesPerNodeAndSecond,
     rounds: spreadings.map(({ rounds }) => rounds),
     knownMs: spreadings.map(({ ms }) => ms),
     killMissedMs,
@@ -77,20 +77,20 @@ async function measure(nodes: number): Promise<Figures> {
 /** Until all others say so of it: as a status, or from where it is reachable. */
 async function missed({ time, hosts }: SimulatedCluster, gone: Host, words: readonly string[]): Promise<number> {
   const from = time.now
-  const says = ({ node }: Host): boolean => {
+  const reports = ({ node }: Host): boolean => {
     const member = node?.cluster().members.find(({ name }) => name === gone.name)
     return (
       node === null ||
       (member !== undefined && words.some((word) => word === member.status || word === member.reachableFrom))
     )
   }
-  while (!hosts.every(says)) await time.runFor(10)
+  while (!hosts.every(reports)) await time.runFor(10)
   return time.now - from
 }
 
 const middle = (values: readonly number[]): number => values.toSorted((a, b) => a - b)[values.length >> 1] ?? NaN
 
-const all: Figures[] = []
+const all: Metrics[] = []
 for (const size of sizes) all.push(await measure(size))
 if (flags.json) process.stdout.write(`${JSON.stringify(all)}\n`)
 else {

@@ -3,8 +3,8 @@
 
 import { readArguments, wholeNumber } from '../command-line.ts'
 import { Cluster } from '../torture/cluster.ts'
-import { type Figures, type Phase, PHASES, Work } from './large/work.ts'
-import { machineLine, say, tableOf } from './parts/report.ts'
+import { type Metrics, type Phase, PHASES, Work } from './large/work.ts'
+import { machineLine, printStatus, tableOf } from './parts/report.ts'
 import { inSession } from './parts/session.ts'
 
 const USAGE = 'npm run bench -- large [--mib 16] [--seconds 10] [--rounds 3] [--json]'
@@ -27,7 +27,7 @@ const bytes = wholeNumber('mib', flags.mib, 1, USAGE) << 20
 const seconds = wholeNumber('seconds', flags.seconds, 1, USAGE)
 const rounds = wholeNumber('rounds', flags.rounds, 1, USAGE)
 
-interface Row extends Figures {
+interface Row extends Metrics {
   readonly durability: string
   readonly phase: Phase
 }
@@ -49,7 +49,7 @@ await inSession(async (session) => {
       for (const phase of PHASES) {
         const row = { durability, phase, ...(await work.run(phase)) }
         rows.push(row)
-        say(`${durability}, ${phase}: event loop at most ${row.loop.max.toFixed(1)} ms late`)
+        printStatus(`${durability}, ${phase}: event loop at most ${row.loop.max.toFixed(1)} ms late`)
       }
     }
   }

@@ -7,7 +7,7 @@ import { parseSize } from '../../src/config/units.ts'
 import { readArguments, refuse, wholeNumber } from '../command-line.ts'
 import { type Outcome, play, type Scenario } from './limits/scenario.ts'
 import { VALUE_BYTES } from './parts/key-space.ts'
-import { machineLine, megabytes, say, tableOf, verdict, whole } from './parts/report.ts'
+import { machineLine, megabytes, printStatus, tableOf, verdict, whole } from './parts/report.ts'
 import { inSession, type Session } from './parts/session.ts'
 
 const USAGE = `npm run bench -- limits [--memory 512MiB] [--disk 512MiB] [--tmpfs 256MiB] [--only memory,disk,tmpfs] [--value 1000]
@@ -79,7 +79,7 @@ function mounted(session: Session, place: string, bytes: number): boolean {
   const { status } = spawnSync('mount', ['-t', 'tmpfs', '-o', `size=${bytes}`, 'tmpfs', place], { stdio: 'ignore' })
   if (status !== 0) return false
   session.onEnd(() => {
-    if (spawnSync('umount', [place], { stdio: 'ignore' }).status !== 0) say(`${place} could not be unmounted`)
+    if (spawnSync('umount', [place], { stdio: 'ignore' }).status !== 0) printStatus(`${place} could not be unmounted`)
   })
   return true
 }

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { readArguments, refuse, wholeNumber } from '../command-line.ts'
 import { type Growth, measureGrowth, type Measured, WARM_UP_KEYS } from './memory/measure.ts'
 import { KEY_BYTES, VALUE_BYTES } from './parts/key-space.ts'
-import { machineLine, megabytes, say, tableOf, verdict, whole } from './parts/report.ts'
+import { machineLine, megabytes, printStatus, tableOf, verdict, whole } from './parts/report.ts'
 import { QuorateServer, RedisServer } from './parts/servers.ts'
 import { inSession } from './parts/session.ts'
 
@@ -43,12 +43,12 @@ interface Pair {
 await inSession(async (session) => {
   const pairs: Pair[] = []
   for (const keys of counts) {
-    const terms = { keys, ttlSeconds, say: (line: string) => say(`${whole(keys)} keys, ${line}`) }
+    const params = { keys, ttlSeconds, printStatus: (line: string) => printStatus(`${whole(keys)} keys, ${line}`) }
     const redis = await RedisServer.start(session)
-    const ofRedis = await measureGrowth(redis, redis.dialect(), terms)
+    const ofRedis = await measureGrowth(redis, redis.dialect(), params)
     await redis.stop()
     const node = await QuorateServer.start(session, { place: flags.durable ? flags.dir : null })
-    const ofQuorate = await measureGrowth(node, node.dialect('latest'), terms)
+    const ofQuorate = await measureGrowth(node, node.dialect('latest'), params)
     await node.stop()
     pairs.push({ keys, quorate: ofQuorate, redis: ofRedis })
   }

@@ -6,13 +6,13 @@ import { writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { readArguments, refuse, wholeNumber } from '../command-line.ts'
-import type { Told } from './overwrite/bare-sync.ts'
+import type { Reported } from './overwrite/bare-sync.ts'
 import { atEvenSpeed, type Second, spanOf, unevenness, WINDOW_SECONDS, windowsOf } from './overwrite/seconds.ts'
 import { KeptContexts } from './parts/contexts.ts'
 import { diskUsage } from './parts/disk.ts'
 import { checked, Driver, type RunResult } from './parts/driver.ts'
 import { KEY_BYTES, VALUE_BYTES } from './parts/key-space.ts'
-import { machineLine, megabytes, say, tableOf, verdict, whole } from './parts/report.ts'
+import { machineLine, megabytes, printStatus, tableOf, verdict, whole } from './parts/report.ts'
 import { QuorateServer } from './parts/servers.ts'
 import { inSession, type Session } from './parts/session.ts'
 import { loading, spotChecks } from './parts/tasks.ts'
@@ -55,7 +55,7 @@ await inSession(async (session) => {
   const replacing = writes === 'carried' ? new KeptContexts(keys) : writes === 'lww' ? 'blindly' : 'latest'
   const driver = new Driver(node.port, node.dialect(replacing), node.pace)
   const load = checked('load', await driver.run(loading(0, keys, null)))
-  say(`${whole(keys)} keys loaded, ${whole(load.perSecond)}/s, disk ${megabytes(diskUsage(node.dataDir))} MB`)
+  printStatus(`${whole(keys)} keys loaded, ${whole(load.perSecond)}/s, disk ${megabytes(diskUsage(node.dataDir))} MB`)
 
   const versions = new Versions(keys)
   const overwrite = async (seconds: number): Promise<RunResult> => {
@@ -80,7 +80,7 @@ await inSession(async (session) => {
 })
 
 /** Gives the slowest since it was asked last, and the computing that was told last. */
-function bareSync(session: Session, folder: string): () => Told {
+function bareSync(session: Session, folder: string): () => Reported {
   const child = fork(join(import.meta.dirname, 'overwrite', 'bare-sync.ts'), [join(folder, 'bare')])
   const ended = new Promise<void>((resolve) => child.once('exit', () => resolve()))
   session.onEnd(async () => {
@@ -90,19 +90,19 @@ function bareSync(session: Session, folder: string): () => Told {
   let slowestMs = 0
   let last = { appendMs: Number.NaN, workMs: Number.NaN }
   // Our own process.
-  child.on('message', (told: Told) => {
-    slowestMs = Math.max(slowestMs, told.slowestMs)
-    last = told
+  child.on('message', (reported: Reported) => {
+    slowestMs = Math.max(slowestMs, reported.slowestMs)
+    last = reported
   })
   return () => {
     if (child.exitCode !== null) throw new Error('the bare loop ended')
-    const told = { ...last, slowestMs }
+    const reported = { ...last, slowestMs }
     slowestMs = 0
-    return told
+    return reported
   }
 }
 
-function sampleEachSecond(driver: Driver, dataDir: string, bare: () => Told, into: Second[]): NodeJS.Timeout {
+function sampleEachSecond(driver: Driver, dataDir: string, bare: () => Reported, into: Second[]): NodeJS.Timeout {
   let [before, at] = [driver.judged, performance.now()]
   driver.takeSlowestMs()
   bare()
@@ -121,7 +121,7 @@ function sampleEachSecond(driver: Driver, dataDir: string, bare: () => Told, int
     if (into.length === minutes * 60) clearInterval(timer)
     if (into.length % WINDOW_SECONDS !== 0) return
     const { perSecond, amplification, slowestMs } = spanOf(into.slice(-WINDOW_SECONDS))
-    say(
+    printStatus(
       `${into.length} s: ${whole(perSecond)}/s, disk ${amplification.toFixed(2)} x, slowest ${slowestMs.toFixed(0)} ms`,
     )
   }, 1000)

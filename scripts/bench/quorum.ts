@@ -93,7 +93,7 @@ async function measure(nodes: number, storage: string): Promise<Measured> {
   // A load process of its own: it remembers the contexts that this cluster gave.
   const load = new Load()
   running.add(load)
-  say(`${nodes} nodes, ${storage}: filling ${KEYS} keys`)
+  printStatus(`${nodes} nodes, ${storage}: filling ${KEYS} keys`)
   await fill(load, cluster)
   const answers = await answersOf(cluster)
   const bareOnes = (count: number): Promise<Servers> =>
@@ -103,7 +103,7 @@ async function measure(nodes: number, storage: string): Promise<Measured> {
   const comparisons = flags['no-ratio']
     ? []
     : await compare(load, bare, cluster, operations, { rounds, seconds, warmUp }, (operation, bareRate, rate) =>
-        say(
+        printStatus(
           `  ${operation}: ${whole(rate.perCpuSecond)} / ${whole(bareRate.perCpuSecond)} per CPU-second = ` +
             (rate.perCpuSecond / bareRate.perCpuSecond).toFixed(3),
         ),
@@ -115,7 +115,9 @@ async function measure(nodes: number, storage: string): Promise<Measured> {
       for (const level of LEVELS) {
         const latency = await latencyAtHalfLoad(load, cluster, operation, level, seconds)
         const { p50Ms, p99Ms } = latency.result
-        say(`  ${operation} ${level}: ${latency.ratePerSecond}/s, p50 ${p50Ms.toFixed(2)}, p99 ${p99Ms.toFixed(2)} ms`)
+        printStatus(
+          `  ${operation} ${level}: ${latency.ratePerSecond}/s, p50 ${p50Ms.toFixed(2)}, p99 ${p99Ms.toFixed(2)} ms`,
+        )
         latencies.push(latency)
       }
     }
@@ -235,6 +237,6 @@ function whole(value: number): string {
   return Math.round(value).toLocaleString('en')
 }
 
-function say(line: string): void {
+function printStatus(line: string): void {
   process.stderr.write(`${line}\n`)
 }

@@ -6,11 +6,11 @@ import { readArguments, wholeNumber } from '../command-line.ts'
 import { checked, Driver } from './parts/driver.ts'
 import { diskUsage } from './parts/disk.ts'
 import { KEY_BYTES, VALUE_BYTES } from './parts/key-space.ts'
-import { machineLine, megabytes, say, tableOf, verdict, whole } from './parts/report.ts'
+import { machineLine, megabytes, printStatus, tableOf, verdict, whole } from './parts/report.ts'
 import { QuorateServer } from './parts/servers.ts'
 import { inSession } from './parts/session.ts'
 import { loading, spotChecks } from './parts/tasks.ts'
-import { median } from './parts/figures.ts'
+import { median } from './parts/metrics.ts'
 
 const USAGE = 'npm run bench -- recovery [--keys 5000000] [--rounds 3] [--dir DIRECTORY] [--json]'
 const { values: flags } = readArguments(
@@ -48,7 +48,7 @@ await inSession(async (session) => {
   const node = await QuorateServer.start(session, { place: flags.dir })
   const driver = new Driver(node.port, node.dialect('latest'), node.pace)
   const { perSecond } = checked('load', await driver.run(loading(0, keys, null)))
-  say(`${whole(keys)} keys loaded, ${whole(perSecond)}/s`)
+  printStatus(`${whole(keys)} keys loaded, ${whole(perSecond)}/s`)
   const recoveries: Recovery[] = []
   for (let round = 0; round < rounds; round++) {
     for (const ending of ENDINGS) {
@@ -56,12 +56,14 @@ await inSession(async (session) => {
       await (ending === 'killed' ? node.kill() : node.stop())
       const diskBytes = diskUsage(node.dataDir)
       const readySeconds = (await node.start()) / 1000
-      const figure = await node.stats()
-      const [found, reportedSeconds] = [figure('recovery.keys'), figure('recovery.elapsedMs') / 1000]
-      if (found !== keys || figure('storage.keys') !== keys)
+      const metric = await node.stats()
+      const [found, reportedSeconds] = [metric('recovery.keys'), metric('recovery.elapsedMs') / 1000]
+      if (found !== keys || metric('storage.keys') !== keys)
         throw new Error(`${ending}: the node found ${found} keys, not ${keys}`)
       checked(`reads after it was ${ending}`, await driver.run(spotChecks(SPOT_CHECKS, keys, () => 1)))
-      say(`${ending}: ready after ${readySeconds.toFixed(2)} s, by its own report ${reportedSeconds.toFixed(2)} s`)
+      printStatus(
+        `${ending}: ready after ${readySeconds.toFixed(2)} s, by its own report ${reportedSeconds.toFixed(2)} s`,
+      )
       recoveries.push({ ending, readySeconds, reportedSeconds, diskBytes })
     }
   }
@@ -81,8 +83,8 @@ await inSession(async (session) => {
 
 function report(recoveries: readonly Recovery[], loadedPerSecond: number, emptySeconds: number): void {
   if (flags.json) {
-    const figures = { machine: machineLine(), keys, loadedPerSecond, emptySeconds, recoveries }
-    process.stdout.write(`${JSON.stringify(figures, null, 2)}\n`)
+    const metrics = { machine: machineLine(), keys, loadedPerSecond, emptySeconds, recoveries }
+    process.stdout.write(`${JSON.stringify(metrics, null, 2)}\n`)
     return
   }
   const rows = ENDINGS.map((ending) => {

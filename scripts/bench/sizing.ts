@@ -2,18 +2,18 @@
 // the sizes of values, and what measures which figure; the parts measure. CPU time is counted, not time, so that others may use the machine.
 
 import { tmpdir } from 'node:os'
-import { type Figures, MEASURED, type RequestCost } from '../../src/core/capacity/measured.ts'
+import { type CostModel, MEASURED, type RequestCost } from '../../src/capacity/measured.ts'
 import { readArguments, wholeNumber } from '../command-line.ts'
 import { Cluster } from '../torture/cluster.ts'
-import { median } from './parts/figures.ts'
-import { machineLine, megabytes, say, tableOf } from './parts/report.ts'
+import { median } from './parts/metrics.ts'
+import { machineLine, megabytes, printStatus, tableOf } from './parts/report.ts'
 import { inSession, type Session } from './parts/session.ts'
 import type { Operation } from './quorum/measure.ts'
 import { Load } from './quorum/processes.ts'
 import { costOf, requestCostOf, type Total } from './sizing/costs.ts'
 import { headBytes } from './sizing/heads.ts'
 import { keptOf, memoryOf } from './sizing/holding.ts'
-import { reckonedFor, type Refill, refillOf } from './sizing/refill.ts'
+import { reckonedFor, type Rebuild, rebuildOf } from './sizing/rebuild.ts'
 import { PATIENT, processBytesOf, requestsOf } from './sizing/requests.ts'
 
 const PARTS = 'holding,requests,refill'
@@ -46,46 +46,46 @@ const parts = flags.only.split(',')
 await inSession(async (session) => {
   const load = new Load()
   session.onEnd(() => load.stop())
-  const figures = {
+  const costModel = {
     ...(parts.includes('holding') && (await holding(session))),
     ...(parts.includes('requests') && (await requests(session, load))),
   }
-  if (!parts.includes('refill')) return report(figures, null)
+  if (!parts.includes('refill')) return report(costModel, null)
   const sizes = SIZES.map(({ onDisk, valueBytes }) => ({ keys: onDisk * scale, valueBytes }))
-  const refill = await refillOf(session, load, sizes)
-  const [small, large] = refill.totals as [Total, Total]
-  report({ ...figures, refill: costOf(small, large) }, refill)
+  const rebuild = await rebuildOf(session, load, sizes)
+  const [small, large] = rebuild.totals as [Total, Total]
+  report({ ...costModel, rebuild: costOf(small, large) }, rebuild)
 })
 
 async function holding(
   session: Session,
-): Promise<Pick<Figures, 'memory' | 'diskFactor' | 'diskWriteFactor' | 'restart'>> {
+): Promise<Pick<CostModel, 'memory' | 'diskFactor' | 'diskWriteFactor' | 'restart'>> {
   const memory = costOf(
     await memoryOf(SMALL.inMemory * scale, SMALL.valueBytes),
     await memoryOf(LARGE.inMemory * scale, LARGE.valueBytes),
   )
   const small = await keptOf(session.folder(flags.dir), SMALL.onDisk * scale, SMALL.valueBytes)
   const large = await keptOf(session.folder(flags.dir), LARGE.onDisk * scale, LARGE.valueBytes)
-  say(`on disk: ${JSON.stringify([small, large])}`)
+  printStatus(`on disk: ${JSON.stringify([small, large])}`)
   // Of few small values the log holds more than the data: what they show is no part of anything.
   const { diskFactor, diskWriteFactor } = large
   return { memory, diskFactor, diskWriteFactor, restart: costOf(small.restart, large.restart) }
 }
 
-type RequestFigures = 'writeCpu' | 'readCpu' | 'frameBytes' | 'clientBytes' | 'processBytes'
+type RequestMetrics = 'writeCpu' | 'readCpu' | 'frameBytes' | 'clientBytes' | 'processBytes'
 
-async function requests(session: Session, load: Load): Promise<Pick<Figures, RequestFigures>> {
+async function requests(session: Session, load: Load): Promise<Pick<CostModel, RequestMetrics>> {
   const cluster = await Cluster.start({ nodes: NODES, args: PATIENT })
   session.onEnd(() => cluster.stop())
   const sizes = SIZES.map(({ valueBytes }) => valueBytes)
   const runs = await requestsOf(cluster, load, sizes, { ...REQUESTS, operations: REQUESTS.operations * scale, rounds })
-  const figuresOf = (operation: Operation): { cpu: RequestCost; frameBytes: number } => {
+  const metricsOf = (operation: Operation): { cpu: RequestCost; frameBytes: number } => {
     const those = runs.filter((run) => run.operation === operation)
-    for (const run of those) say(JSON.stringify(run))
+    for (const run of those) printStatus(JSON.stringify(run))
     const [small = [], large = []] = sizes.map((size) => those.filter(({ valueBytes }) => valueBytes === size))
     return { cpu: requestCostOf(small, large), frameBytes: median(those.map((run) => run.frameBytes)) }
   }
-  const [write, read] = [figuresOf('put'), figuresOf('get')]
+  const [write, read] = [metricsOf('put'), metricsOf('get')]
   return {
     ...{ writeCpu: write.cpu, readCpu: read.cpu, frameBytes: { write: write.frameBytes, read: read.frameBytes } },
     clientBytes: await headBytes(cluster.node(0).plan.clientPort),
@@ -93,28 +93,28 @@ async function requests(session: Session, load: Load): Promise<Pick<Figures, Req
   }
 }
 
-function report(now: Partial<Figures>, refill: Refill | null): void {
+function report(now: Partial<CostModel>, rebuild: Rebuild | null): void {
   if (flags.json) {
-    process.stdout.write(`${JSON.stringify({ machine: machineLine(), figures: now, refill }, null, 2)}\n`)
+    process.stdout.write(`${JSON.stringify({ machine: machineLine(), figures: now, refill: rebuild }, null, 2)}\n`)
     return
   }
   const before = flat(MEASURED)
   const rows = [...flat(now)].map(([name, value]) => {
-    const said = before.get(name) ?? Number.NaN
-    return [name, said.toPrecision(3), value.toPrecision(3), (value / said).toFixed(2)]
+    const reported = before.get(name) ?? Number.NaN
+    return [name, reported.toPrecision(3), value.toPrecision(3), (value / reported).toFixed(2)]
   })
   const lines = [
     machineLine(),
     `Values of ${SMALL.valueBytes} and ${LARGE.valueBytes} bytes. Bytes, and seconds of CPU time: for each record or request, and for each byte of it.`,
     tableOf(['figure', 'in the code', 'measured', 'ratio'], rows),
-    ...(refill ? refillLines(refill) : []),
+    ...(rebuild ? rebuildLines(rebuild) : []),
   ]
   process.stdout.write(`${lines.join('\n')}\n`)
 }
 
-function refillLines(refill: Refill): readonly string[] {
-  const { bytes, seconds, writesPerSecond } = refill
-  const { calm, busy } = reckonedFor(refill, MEASURED)
+function rebuildLines(rebuild: Rebuild): readonly string[] {
+  const { bytes, seconds, writesPerSecond } = rebuild
+  const { calm, busy } = reckonedFor(rebuild, MEASURED)
   return [
     `A node that came back empty had its ${megabytes(bytes)} MB after ${seconds.toFixed(0)} s, beside ${writesPerSecond} writes a second;`,
     `by the code after ${calm.toFixed(0)} s, on busy machines up to ${busy.toFixed(0)} s.`,

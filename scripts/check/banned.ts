@@ -2,7 +2,7 @@
 // and Disk from whoever constructs them. Works on syntax, so that names in strings, comments and properties are free.
 
 import { resolve } from 'node:path'
-import { roomOf } from './arrows.ts'
+import { moduleOf } from './imports.ts'
 import {
   isSyntaxNode,
   literalText,
@@ -16,20 +16,20 @@ import {
   type Violation,
 } from './source.ts'
 
-type Kind = 'time' | 'chance' | 'timer' | 'device'
+type Kind = 'time' | 'randomness' | 'timer' | 'device'
 
 const INSTEAD: Readonly<Record<Kind, string>> = {
   time: 'take the time from Clock',
-  chance: 'take chance from Random',
+  randomness: 'take chance from Random',
   timer: 'wait through Clock',
   device: 'reach devices through Disk and Transport',
 }
 
 /** What each room is exempt from. The simulator drives itself with real timers, yet its histories come from the seed alone. */
 const EXEMPT: Readonly<Record<string, readonly Kind[]>> = {
-  io: ['time', 'chance', 'timer', 'device'],
-  http: ['time', 'chance', 'timer', 'device'],
-  cli: ['time', 'chance', 'timer', 'device'],
+  io: ['time', 'randomness', 'timer', 'device'],
+  http: ['time', 'randomness', 'timer', 'device'],
+  cli: ['time', 'randomness', 'timer', 'device'],
   simulator: ['timer', 'device'],
 }
 
@@ -48,11 +48,11 @@ const MEMBERS: ReadonlyMap<string, Kind> = new Map([
   ['process.hrtime', 'time'],
   ['process.uptime', 'time'],
   ['Temporal.Now', 'time'],
-  ['Math.random', 'chance'],
-  ['crypto.getRandomValues', 'chance'],
-  ['crypto.randomUUID', 'chance'],
-  ['crypto.randomBytes', 'chance'],
-  ['crypto.randomInt', 'chance'],
+  ['Math.random', 'randomness'],
+  ['crypto.getRandomValues', 'randomness'],
+  ['crypto.randomUUID', 'randomness'],
+  ['crypto.randomBytes', 'randomness'],
+  ['crypto.randomInt', 'randomness'],
   ['process.nextTick', 'timer'],
   ['AbortSignal.timeout', 'timer'],
   ['Atomics.waitAsync', 'timer'],
@@ -80,13 +80,13 @@ const NAMES: ReadonlyMap<string, ReadonlyMap<string, Kind>> = new Map([
   [
     'crypto',
     new Map<string, Kind>([
-      ['randomBytes', 'chance'],
-      ['randomUUID', 'chance'],
-      ['randomInt', 'chance'],
-      ['randomFill', 'chance'],
-      ['randomFillSync', 'chance'],
-      ['getRandomValues', 'chance'],
-      ['webcrypto', 'chance'],
+      ['randomBytes', 'randomness'],
+      ['randomUUID', 'randomness'],
+      ['randomInt', 'randomness'],
+      ['randomFill', 'randomness'],
+      ['randomFillSync', 'randomness'],
+      ['getRandomValues', 'randomness'],
+      ['webcrypto', 'randomness'],
     ]),
   ],
   [
@@ -109,7 +109,7 @@ const NAMES: ReadonlyMap<string, ReadonlyMap<string, Kind>> = new Map([
 
 export function bannedViolations(sources: readonly Source[]): Violation[] {
   return sources.flatMap((source) => {
-    const exempt = EXEMPT[roomOf(source.path) ?? ''] ?? []
+    const exempt = EXEMPT[moduleOf(source.path) ?? ''] ?? []
     const found: Violation[] = []
     const add = (start: number, what: string, kind: Kind | undefined): void => {
       if (kind !== undefined && !exempt.includes(kind)) {

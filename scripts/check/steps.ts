@@ -9,7 +9,7 @@ export interface Step {
 
 export const STEPS: readonly Step[] = [
   { name: 'format', command: ['oxfmt', '--check'] },
-  { name: 'arrows', command: ['node', 'scripts/check/arrows.ts'] },
+  { name: 'imports', command: ['node', 'scripts/check/imports.ts'] },
   { name: 'banned', command: ['node', 'scripts/check/banned.ts'] },
   { name: 'types', command: ['tsc', '-p', 'tsconfig.json'] },
   { name: 'lint', command: ['oxlint', '--type-aware', '--deny-warnings', 'src', 'test', 'scripts'], needs: 'types' },

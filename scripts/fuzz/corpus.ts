@@ -23,16 +23,16 @@ export function corpusOf(target: string, folder: string = CORPUS): KeptSample[] 
   }
   return names
     .filter((name) => name.endsWith('.bin'))
-    .map((name) => ({ file: name, door: name.split(BETWEEN)[0] as string, bytes: readFileSync(join(dir, name)) }))
+    .map((name) => ({ file: name, harness: name.split(BETWEEN)[0] as string, bytes: readFileSync(join(dir, name)) }))
 }
 
 /** Returns the file's path. */
-export function keep(target: string, { door, bytes, signature }: Failure, folder: string = CORPUS): string {
+export function keep(target: string, { harness, bytes, signature }: Failure, folder: string = CORPUS): string {
   const dir = join(folder, target)
   mkdirSync(dir, { recursive: true })
-  const words = signature.slice(door.length).replace(/[^a-z0-9]+/gi, '-')
+  const words = signature.slice(harness.length).replace(/[^a-z0-9]+/gi, '-')
   const what = `found${words.slice(0, 60)}-${crc32(bytes).toString(16).padStart(8, '0')}`
-  const file = join(dir, `${door}${BETWEEN}${what}.bin`)
+  const file = join(dir, `${harness}${BETWEEN}${what}.bin`)
   writeFileSync(file, bytes)
   return file
 }

@@ -4,9 +4,9 @@
 
 import { getHeapStatistics } from 'node:v8'
 import fc from 'fast-check'
-import { Dice } from './dice.ts'
-import { type Door, LawBroken, type Target } from './door.ts'
-import { Ink } from './ink.ts'
+import { Rng } from './rng.ts'
+import { type Harness, PropertyViolation, type Target } from './harness.ts'
+import { InputBuilder } from './input-builder.ts'
 import { minimised } from './minimise.ts'
 import { mutated } from './mutate.ts'
 
@@ -18,7 +18,7 @@ export const BYTES_PER_BYTE_MAX = 512
 export const BYTES_FREE: number = 160 << 10
 
 export interface Sample {
-  readonly door: string
+  readonly harness: string
   readonly bytes: Buffer
 }
 
@@ -52,7 +52,7 @@ export interface EngineOptions {
   /** Spent on making one failure small (default 15 s). */
   readonly minimiseMs?: number
   /** Told of each execution before it begins, so that somebody can say which one never ended. */
-  readonly before?: (door: string, bytes: Buffer) => void
+  readonly before?: (harness: string, bytes: Buffer) => void
 }
 
 interface Outcome {
@@ -66,9 +66,9 @@ interface Outcome {
 /** Of all executions: at the door that the target is named after, its first one. */
 export const FIRST_SHARE: number = 2 / 3
 const DRAFTS = 8
-const LIES_PER_DRAFT = 12
+const MALFORMATIONS_PER_DRAFT = 12
 const MUTATIONS_PER_DRAFT = 30
-const ROUND = DRAFTS * (1 + LIES_PER_DRAFT + MUTATIONS_PER_DRAFT)
+const ROUND = DRAFTS * (1 + MALFORMATIONS_PER_DRAFT + MUTATIONS_PER_DRAFT)
 const POOL_MAX = 2000
 /** Larger ones cost as much as hundreds of small ones. */
 const POOLED_BYTES_MAX = 8192
@@ -90,15 +90,15 @@ export function emptyTally(): Tally {
 }
 
 /** One execution, judged. */
-export async function judge(door: Door, bytes: Buffer): Promise<Outcome> {
-  const first = await measured(door, bytes)
+export async function judge(harness: Harness, bytes: Buffer): Promise<Outcome> {
+  const first = await measured(harness, bytes)
   let { ms, allocated } = first
-  const allowed = allowedBytes(door, bytes)
+  const allowed = allowedBytes(harness, bytes)
   const isSuspect = (): boolean => ms > CPU_MS_MAX / 2 || allocated > allowed
   if (isSuspect()) {
     // The heap tells what it holds by whole pages, and a busy machine takes its time: what is so every time is the reader's.
     for (let again = 0; again < AGAIN_MAX && isSuspect(); again++) {
-      const next = await measured(door, bytes)
+      const next = await measured(harness, bytes)
       ms = Math.min(ms, next.ms)
       allocated = Math.min(allocated, next.allocated)
     }
@@ -113,11 +113,11 @@ export async function judge(door: Door, bytes: Buffer): Promise<Outcome> {
   return { ...first, ms, allocated, failure: failure ?? spent }
 }
 
-function allowedBytes(door: Door, bytes: Buffer): number {
-  return BYTES_FREE + (door.reservedBytes ?? 0) + BYTES_PER_BYTE_MAX * bytes.length
+function allowedBytes(harness: Harness, bytes: Buffer): number {
+  return BYTES_FREE + (harness.reservedBytes ?? 0) + BYTES_PER_BYTE_MAX * bytes.length
 }
 
-async function measured(door: Door, bytes: Buffer): Promise<Outcome> {
+async function measured(harness: Harness, bytes: Buffer): Promise<Outcome> {
   // A copy: what is read may be views, and a reader that writes into its input would spoil the pool.
   const input = Buffer.from(bytes)
   let value: unknown
@@ -126,7 +126,7 @@ async function measured(door: Door, bytes: Buffer): Promise<Outcome> {
   const held = heldBytes()
   const spent = process.threadCpuUsage()
   try {
-    value = door.read(input)
+    value = harness.read(input)
     if (value instanceof Promise) value = await value
   } catch (thrown) {
     error = thrown
@@ -138,15 +138,15 @@ async function measured(door: Door, bytes: Buffer): Promise<Outcome> {
   const allocated = heldBytes() - held
   const done = { ms, allocated, accepted: !threw }
   if (threw) {
-    if (!door.isDeclared(error)) return { ...done, kind: 'undeclared', failure: failureOf(error) }
+    if (!harness.isDeclared(error)) return { ...done, kind: 'undeclared', failure: failureOf(error) }
     return { ...done, kind: `refused: ${shapeOf(error)}`, failure: null }
   }
   try {
-    door.check?.(value, input)
+    harness.check?.(value, input)
   } catch (thrown) {
     return { ...done, kind: 'unlawful', failure: failureOf(thrown) }
   }
-  return { ...done, kind: door.kindOf(value), failure: null }
+  return { ...done, kind: harness.kindOf(value), failure: null }
 }
 
 function heldBytes(): number {
@@ -160,7 +160,7 @@ function shapeOf(error: unknown): string {
 }
 
 function failureOf(error: unknown): { signature: string; detail: string } {
-  if (error instanceof LawBroken) return { signature: `law: ${shapeOf(error)}`, detail: error.message }
+  if (error instanceof PropertyViolation) return { signature: `law: ${shapeOf(error)}`, detail: error.message }
   if (!(error instanceof Error)) return { signature: 'no error at all', detail: String(error) }
   const place = /\/(src\/[^:]+:\d+)/.exec(error.stack ?? '')?.[1] ?? ''
   return { signature: `${error.name}: ${shapeOf(error)} ${place}`, detail: error.stack ?? error.message }
@@ -169,87 +169,90 @@ function failureOf(error: unknown): { signature: string; detail: string } {
 export async function fuzz(options: EngineOptions): Promise<Tally> {
   const { target, seed, executions, seconds, before } = options
   const tally = emptyTally()
-  const dice = new Dice(seed)
+  const rng = new Rng(seed)
   const began = performance.now()
   const signatures = new Set<string>()
-  const pools = new Map<Door, Buffer[]>()
-  const kinds = new Map<Door, Map<string, number>>()
-  for (const door of target.doors) {
-    const given = options.corpus.filter((sample) => sample.door === door.name).map(({ bytes }) => bytes)
-    pools.set(door, [...(await door.samples()), ...given])
-    kinds.set(door, new Map())
+  const pools = new Map<Harness, Buffer[]>()
+  const kinds = new Map<Harness, Map<string, number>>()
+  for (const harness of target.harnesses) {
+    const given = options.corpus.filter((sample) => sample.harness === harness.name).map(({ bytes }) => bytes)
+    pools.set(harness, [...(await harness.samples()), ...given])
+    kinds.set(harness, new Map())
   }
-  const [first] = target.doors
+  const [first] = target.harnesses
   let atFirst = 0
   const isOver = (): boolean => tally.executions >= executions || performance.now() - began > seconds * 1000
 
-  const execute = async (door: Door, bytes: Buffer): Promise<void> => {
-    before?.(door.name, bytes)
-    const outcome = await judge(door, bytes)
+  const execute = async (harness: Harness, bytes: Buffer): Promise<void> => {
+    before?.(harness.name, bytes)
+    const outcome = await judge(harness, bytes)
     tally.executions++
-    if (door === first) atFirst++
+    if (harness === first) atFirst++
     tally.bytesFed += bytes.length
     if (outcome.accepted) tally.accepted++
     if (outcome.ms > tally.worstMs) {
       tally.worstMs = outcome.ms
       tally.worstBytes = bytes.length
     }
-    const beyond = outcome.allocated - BYTES_FREE - (door.reservedBytes ?? 0)
+    const beyond = outcome.allocated - BYTES_FREE - (harness.reservedBytes ?? 0)
     tally.worstRatio = Math.max(tally.worstRatio, beyond / Math.max(1, bytes.length))
-    const known = kinds.get(door) as Map<string, number>
+    const known = kinds.get(harness) as Map<string, number>
     const times = known.get(outcome.kind) ?? 0
     known.set(outcome.kind, times + 1)
-    const pool = pools.get(door) as Buffer[]
+    const pool = pools.get(harness) as Buffer[]
     // The first few of each kind: what is rare stays in the pool, where half of all mutations begin.
-    if (times < 8 && (bytes.length <= POOLED_BYTES_MAX || dice.chance(0.05))) {
+    if (times < 8 && (bytes.length <= POOLED_BYTES_MAX || rng.chance(0.05))) {
       if (pool.length < POOL_MAX) pool.push(bytes)
-      else pool[dice.below(POOL_MAX)] = bytes
+      else pool[rng.below(POOL_MAX)] = bytes
     }
     const { failure } = outcome
     if (failure === null || signatures.size >= DISTINCT_FAILURES_MAX) return
-    const signature = `${door.name} ${failure.signature}`
+    const signature = `${harness.name} ${failure.signature}`
     if (signatures.has(signature)) return
     signatures.add(signature)
     const fails = async (smaller: Buffer): Promise<boolean> => {
-      before?.(door.name, smaller)
-      return (await judge(door, smaller)).failure?.signature === failure.signature
+      before?.(harness.name, smaller)
+      return (await judge(harness, smaller)).failure?.signature === failure.signature
     }
     const smallest = await minimised(bytes, fails, options.minimiseMs)
-    const { detail } = (await judge(door, smallest)).failure ?? failure
-    tally.failures.push({ door: door.name, bytes: smallest, signature, detail })
+    const { detail } = (await judge(harness, smallest)).failure ?? failure
+    tally.failures.push({ harness: harness.name, bytes: smallest, signature, detail })
   }
 
-  for (const door of target.doors) for (const bytes of pools.get(door)?.slice() ?? []) await execute(door, bytes)
-  const weights = target.doors.flatMap((door) => Array.from({ length: Math.round(door.weight * 4) }, () => door))
+  for (const harness of target.harnesses)
+    for (const bytes of pools.get(harness)?.slice() ?? []) await execute(harness, bytes)
+  const weights = target.harnesses.flatMap((harness) =>
+    Array.from({ length: Math.round(harness.weight * 4) }, () => harness),
+  )
   while (!isOver()) {
     // Never behind its share, so that so many in all are surely so many there.
     const isBehind = atFirst < (tally.executions + ROUND) * FIRST_SHARE
-    const drawn = dice.pick(weights)
-    const door = isBehind ? (first ?? drawn) : drawn
-    const pool = pools.get(door) as Buffer[]
-    const drafts = fc.sample(door.grammar, { numRuns: DRAFTS, seed: dice.next() | 0 })
+    const drawn = rng.pick(weights)
+    const harness = isBehind ? (first ?? drawn) : drawn
+    const pool = pools.get(harness) as Buffer[]
+    const drafts = fc.sample(harness.grammar, { numRuns: DRAFTS, seed: rng.next() | 0 })
     for (const draft of drafts) {
       if (isOver()) break
-      const { bytes: honest, fields } = Ink.render(draft, [])
-      await execute(door, honest)
-      for (let left = LIES_PER_DRAFT; left > 0; left--) {
-        const lies = Array.from({ length: 1 + (dice.chance(0.3) ? dice.below(3) : 0) }, () => ({
-          at: dice.below(fields),
-          form: dice.next(),
+      const { bytes: honest, fields } = InputBuilder.render(draft, [])
+      await execute(harness, honest)
+      for (let left = MALFORMATIONS_PER_DRAFT; left > 0; left--) {
+        const malformations = Array.from({ length: 1 + (rng.chance(0.3) ? rng.below(3) : 0) }, () => ({
+          at: rng.below(fields),
+          form: rng.next(),
         }))
-        await execute(door, Ink.render(draft, lies).bytes)
+        await execute(harness, InputBuilder.render(draft, malformations).bytes)
       }
       for (let left = MUTATIONS_PER_DRAFT; left > 0; left--) {
-        const base = pool.length === 0 || dice.chance(0.5) ? honest : dice.pick(pool)
-        const other = pool.length === 0 ? honest : dice.pick(pool)
-        const changed = mutated(base, other, dice)
-        const isSealed = door.reseal !== undefined && dice.chance(0.8)
-        await execute(door, isSealed && door.reseal ? door.reseal(changed, dice) : changed)
+        const base = pool.length === 0 || rng.chance(0.5) ? honest : rng.pick(pool)
+        const other = pool.length === 0 ? honest : rng.pick(pool)
+        const changed = mutated(base, other, rng)
+        const isSealed = harness.reseal !== undefined && rng.chance(0.8)
+        await execute(harness, isSealed && harness.reseal ? harness.reseal(changed, rng) : changed)
       }
     }
   }
-  for (const [door, counts] of kinds)
-    for (const [kind, times] of counts) tally.kinds.set(`${door.name} | ${kind}`, times)
+  for (const [harness, counts] of kinds)
+    for (const [kind, times] of counts) tally.kinds.set(`${harness.name} | ${kind}`, times)
   tally.seconds = (performance.now() - began) / 1000
   return tally
 }

@@ -4,13 +4,13 @@
 
 import { fileURLToPath } from 'node:url'
 import { Worker } from 'node:worker_threads'
-import type { Target } from './door.ts'
+import type { Target } from './harness.ts'
 import { emptyTally, FIRST_SHARE, type Tally } from './engine.ts'
 import { SHARED_BYTES, SHARED_HEAD_BYTES, type Work, type WorkDone } from './worker.ts'
 
 /** Far more than an execution may take, and than minimising a slow one does between two. */
 const HANG_MS = 20_000
-const LOOK_MS = 1000
+const CHECK_MS = 1000
 const HANGS = 'hangs'
 
 export interface PoolOptions {
@@ -60,8 +60,8 @@ async function throughStalls(work: Task, progress: (executions: number) => void)
   }
 }
 
-async function hangs(work: Task, { door, bytes }: Tally['failures'][number]): Promise<boolean> {
-  const { tally } = await inThread({ ...work, again: { door, bytes } }, () => {})
+async function hangs(work: Task, { harness, bytes }: Tally['failures'][number]): Promise<boolean> {
+  const { tally } = await inThread({ ...work, again: { harness, bytes } }, () => {})
   return tally.failures.length > 0
 }
 
@@ -83,7 +83,7 @@ function inThread(work: Task, progress: (executions: number) => void): Promise<W
       if (count !== last || count === 0) at = performance.now()
       else if (performance.now() - at > HANG_MS) end(lost(shared, `${HANGS}: no end after ${HANG_MS} ms`))
       last = count
-    }, LOOK_MS)
+    }, CHECK_MS)
     const end = (result: WorkDone): void => {
       clearInterval(watch)
       result.tally.seconds = (performance.now() - began) / 1000
@@ -104,16 +104,16 @@ function asBuffers(failure: Tally['failures'][number]): Tally['failures'][number
 
 function lost(shared: SharedArrayBuffer, why: string): WorkDone {
   const head = new Int32Array(shared, 0, SHARED_HEAD_BYTES / 4)
-  const [count = 0, doorBytes = 0, length = 0] = head
+  const [count = 0, harnessBytes = 0, length = 0] = head
   const place = Buffer.from(shared, SHARED_HEAD_BYTES)
-  const door = place.toString('latin1', 0, doorBytes)
-  const bytes = Buffer.from(place.subarray(doorBytes, doorBytes + length))
+  const harness = place.toString('latin1', 0, harnessBytes)
+  const bytes = Buffer.from(place.subarray(harnessBytes, harnessBytes + length))
   const tally = emptyTally()
   tally.executions = count
   tally.failures.push({
-    door,
+    harness,
     bytes,
-    signature: `${door} ${why}`,
+    signature: `${harness} ${why}`,
     detail: `${why}, in the thread's execution ${count}`,
   })
   return { tally, coverage: [] }

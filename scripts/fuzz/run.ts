@@ -63,83 +63,83 @@ async function main(args: readonly string[]): Promise<number> {
   for (const name of names) {
     const executions = asked ?? EXECUTIONS[name]
     if (name === 'http') {
-      failures += await fuzzHttp({ executions, seconds, seed, say })
+      failures += await fuzzHttp({ executions, seconds, seed, printStatus })
       continue
     }
-    say(`${name}: seed ${seed}, ${executions} executions, and half as many more through its other doors`)
+    printStatus(`${name}: seed ${seed}, ${executions} executions, and half as many more through its other doors`)
     const done = await fuzzInThreads({
       ...{ target: name, executions, seconds, seed, coverage: values.coverage },
       jobs: number('jobs', 1),
       onProgress: progressOf(name),
     })
-    tell(name, done, number('kinds', 0))
+    report(name, done, number('kinds', 0))
     failures += done.tally.failures.length
   }
   return verdict(failures)
 }
 
 function verdict(failures: number): number {
-  say(failures === 0 ? 'nothing found' : `${failures} failures`)
+  printStatus(failures === 0 ? 'nothing found' : `${failures} failures`)
   return failures === 0 ? 0 : 1
 }
 
-function say(line: string): void {
+function printStatus(line: string): void {
   console.log(line)
 }
 
 function progressOf(name: string): (done: number) => void {
-  let told = performance.now()
+  let reported = performance.now()
   return (done) => {
-    if (performance.now() - told < 30_000) return
-    told = performance.now()
-    say(`${name}: ${done} so far`)
+    if (performance.now() - reported < 30_000) return
+    reported = performance.now()
+    printStatus(`${name}: ${done} so far`)
   }
 }
 
-function tell(name: keyof typeof TARGETS, { tally, coverage }: WorkDone, kindsMax: number): void {
+function report(name: keyof typeof TARGETS, { tally, coverage }: WorkDone, kindsMax: number): void {
   const { executions, accepted, kinds, seconds, worstMs, worstBytes, worstRatio, bytesFed } = tally
   const share = (count: number): string => `${((100 * count) / Math.max(1, executions)).toFixed(1)} %`
   const rate = Math.round(executions / seconds)
-  say(`${name}: ${executions} executions in ${seconds.toFixed(0)} s (${rate} a second), ${bytesFed} bytes fed`)
-  say(`  ${share(accepted)} accepted; ${kinds.size} kinds of outcome; by door:`)
-  for (const [door, { all, taken }] of byDoor(tally))
-    say(`    ${door.padEnd(10)} ${String(all).padStart(9)}, ${((100 * taken) / all).toFixed(1)} % accepted`)
+  printStatus(`${name}: ${executions} executions in ${seconds.toFixed(0)} s (${rate} a second), ${bytesFed} bytes fed`)
+  printStatus(`  ${share(accepted)} accepted; ${kinds.size} kinds of outcome; by door:`)
+  for (const [harness, { all, taken }] of byHarness(tally))
+    printStatus(`    ${harness.padEnd(10)} ${String(all).padStart(9)}, ${((100 * taken) / all).toFixed(1)} % accepted`)
   const ordered = [...kinds].sort((a, b) => b[1] - a[1])
-  for (const [kind, times] of ordered.slice(0, kindsMax)) say(`    ${share(times).padStart(7)}  ${kind}`)
-  say(
+  for (const [kind, times] of ordered.slice(0, kindsMax)) printStatus(`    ${share(times).padStart(7)}  ${kind}`)
+  printStatus(
     `  worst: ${worstMs.toFixed(1)} ms of CPU time (${worstBytes} bytes), ${worstRatio.toFixed(0)} bytes allocated a byte`,
   )
-  say(`  resident at the end: ${Math.round(process.memoryUsage().rss / 2 ** 20)} MiB`)
-  for (const { file, reached, lines } of coverage) say(`  ${file}: ${reached} of ${lines} lines reached`)
+  printStatus(`  resident at the end: ${Math.round(process.memoryUsage().rss / 2 ** 20)} MiB`)
+  for (const { file, reached, lines } of coverage) printStatus(`  ${file}: ${reached} of ${lines} lines reached`)
   for (const failure of tally.failures) {
     const file = relative(process.cwd(), keep(name, failure))
-    say(`FAILED ${name} ${failure.signature}\n  ${failure.detail.split('\n').slice(0, 6).join('\n  ')}`)
-    say(`  again: npm run fuzz -- --replay ${file}`)
+    printStatus(`FAILED ${name} ${failure.signature}\n  ${failure.detail.split('\n').slice(0, 6).join('\n  ')}`)
+    printStatus(`  again: npm run fuzz -- --replay ${file}`)
   }
 }
 
-function byDoor({ kinds }: Tally): Map<string, { all: number; taken: number }> {
-  const doors = new Map<string, { all: number; taken: number }>()
+function byHarness({ kinds }: Tally): Map<string, { all: number; taken: number }> {
+  const harnesses = new Map<string, { all: number; taken: number }>()
   for (const [kind, times] of kinds) {
     const [name = '', outcome = ''] = kind.split(' | ')
-    const door = doors.get(name) ?? { all: 0, taken: 0 }
-    door.all += times
-    if (!/^(?:refused: |undeclared|unlawful)/.test(outcome)) door.taken += times
-    doors.set(name, door)
+    const harness = harnesses.get(name) ?? { all: 0, taken: 0 }
+    harness.all += times
+    if (!/^(?:refused: |undeclared|unlawful)/.test(outcome)) harness.taken += times
+    harnesses.set(name, harness)
   }
-  return doors
+  return harnesses
 }
 
 async function replay(file: string): Promise<number> {
-  const [, target = '', door = ''] = /([a-z]+)\/([a-z]+)--[^/]*$/.exec(file) ?? []
-  if (target === 'http') return verdict(await replayHttp(readFileSync(file), say))
+  const [, target = '', harness = ''] = /([a-z]+)\/([a-z]+)--[^/]*$/.exec(file) ?? []
+  if (target === 'http') return verdict(await replayHttp(readFileSync(file), printStatus))
   const found = Object.values(TARGETS)
     .find(({ name }) => name === target)
-    ?.doors.find(({ name }) => name === door)
+    ?.harnesses.find(({ name }) => name === harness)
   if (found === undefined)
     refuse(`${file}: not .../<target>/<door>--<what>.bin of a target and door that there are`, USAGE)
   const { kind, failure, ms, allocated } = await judge(found, readFileSync(file))
-  say(`${target}, ${door}: ${kind}; ${ms.toFixed(2)} ms of CPU time, ${allocated} bytes allocated`)
-  if (failure !== null) say(`FAILED ${failure.signature}\n${failure.detail}`)
+  printStatus(`${target}, ${harness}: ${kind}; ${ms.toFixed(2)} ms of CPU time, ${allocated} bytes allocated`)
+  if (failure !== null) printStatus(`FAILED ${failure.signature}\n${failure.detail}`)
   return failure === null ? 0 : 1
 }

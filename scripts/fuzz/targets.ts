@@ -1,12 +1,12 @@
 // The targets by name, with their doors and the files of src/ that these lead to. A table; decides nothing.
 
-import type { Target } from './door.ts'
-import { CONTEXT_DOORS } from './doors/context-doors.ts'
-import { directoryDoor } from './doors/directory-door.ts'
-import { FRAME_DOORS } from './doors/frame-doors.ts'
-import { headerDoor } from './doors/header-door.ts'
-import { LINK_DOORS } from './doors/link-doors.ts'
-import { RECORD_DOORS } from './doors/record-doors.ts'
+import type { Target } from './harness.ts'
+import { CONTEXT_HARNESSES } from './harnesses/context-harnesses.ts'
+import { directoryHarness } from './harnesses/directory-harness.ts'
+import { FRAME_HARNESSES } from './harnesses/frame-harnesses.ts'
+import { headerHarness } from './harnesses/header-harness.ts'
+import { LINK_HARNESSES } from './harnesses/link-harnesses.ts'
+import { RECORD_HARNESSES } from './harnesses/record-harnesses.ts'
 
 export const TARGETS: Readonly<Record<Target['name'], Target>> = {
   frames: {
@@ -21,11 +21,11 @@ export const TARGETS: Readonly<Record<Target['name'], Target>> = {
       'src/protocol/pack-reader.ts',
       'src/protocol/layout.ts',
       'src/protocol/message-table.ts',
-      'src/core/causality/view.ts',
+      'src/core/causality/key-state.ts',
       'src/core/membership/member-table.ts',
       'src/core/membership/bucket-settings.ts',
     ],
-    doors: [...FRAME_DOORS, ...LINK_DOORS],
+    harnesses: [...FRAME_HARNESSES, ...LINK_HARNESSES],
   },
   records: {
     name: 'records',
@@ -36,12 +36,12 @@ export const TARGETS: Readonly<Record<Target['name'], Target>> = {
       'src/core/causality/version.ts',
       'src/storage/entry-reader.ts',
       'src/storage/frame-reader.ts',
-      'src/storage/log-reader.ts',
+      'src/storage/wal-reader.ts',
       'src/storage/checkpoint-reader.ts',
       'src/storage/recovery.ts',
       'src/storage/file-header.ts',
     ],
-    doors: [...RECORD_DOORS, directoryDoor],
+    harnesses: [...RECORD_HARNESSES, directoryHarness],
   },
   contexts: {
     name: 'contexts',
@@ -54,6 +54,6 @@ export const TARGETS: Readonly<Record<Target['name'], Target>> = {
       'src/http/request-head.ts',
       'src/http/key-target.ts',
     ],
-    doors: [...CONTEXT_DOORS, headerDoor],
+    harnesses: [...CONTEXT_HARNESSES, headerHarness],
   },
 }

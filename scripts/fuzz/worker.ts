@@ -4,7 +4,7 @@
 import { Session } from 'node:inspector/promises'
 import { parentPort, workerData } from 'node:worker_threads'
 import { corpusOf } from './corpus.ts'
-import type { Target } from './door.ts'
+import type { Target } from './harness.ts'
 import { emptyTally, fuzz, judge, type Tally } from './engine.ts'
 import { TARGETS } from './targets.ts'
 
@@ -15,7 +15,7 @@ export interface Work {
   readonly seconds: number
   readonly coverage: boolean
   /** This alone, once. */
-  readonly again: { readonly door: string; readonly bytes: Uint8Array } | null
+  readonly again: { readonly harness: string; readonly bytes: Uint8Array } | null
   /** How many executions were begun, the length of the present one's door and bytes, then both. */
   readonly shared: SharedArrayBuffer
 }
@@ -36,9 +36,9 @@ async function work({ target: name, seed, executions, seconds, coverage, again, 
   const place = Buffer.from(shared, SHARED_HEAD_BYTES)
   const target = TARGETS[name]
   if (again !== null) {
-    const door = target.doors.find((one) => one.name === again.door)
+    const harness = target.harnesses.find((one) => one.name === again.harness)
     Atomics.add(head, 0, 1)
-    if (door) await judge(door, Buffer.from(again.bytes))
+    if (harness) await judge(harness, Buffer.from(again.bytes))
     return { tally: emptyTally(), coverage: [] }
   }
   const session = coverage ? await startCoverage() : null
@@ -48,8 +48,8 @@ async function work({ target: name, seed, executions, seconds, coverage, again, 
     executions,
     seconds,
     corpus: corpusOf(name),
-    before: (door, bytes) => {
-      const length = place.write(door, 0, 'latin1')
+    before: (harness, bytes) => {
+      const length = place.write(harness, 0, 'latin1')
       head[1] = length
       head[2] = Math.min(bytes.length, place.length - length)
       bytes.copy(place, length)

@@ -22,12 +22,18 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'last-write-wins',
     guarantee: 'G1, G2',
-    edits: [edit('core/causality/view.ts', "if (conflict === 'lww') return meetLast", 'if (conflict) return meetLast')],
+    edits: [
+      edit(
+        'core/causality/key-state.ts',
+        "if (conflict === 'lww') return mergeLastWriterWins",
+        'if (conflict) return mergeLastWriterWins',
+      ),
+    ],
   },
   {
     name: 'all-reads-left-to-the-transfer',
     guarantee: 'G9, G12',
-    edits: [edit('replica/filling.ts', 'lsn <= this.#lastBeforeMove && ', '')],
+    edits: [edit('replica/bootstrap-state.ts', 'lsn <= this.#lastBeforeMove && ', '')],
   },
   {
     name: 'pending-homes-ignored',
@@ -35,13 +41,13 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'coordinator/plan.ts',
-        'holders: ring.homes(partition),',
-        'holders: ring.hasNewcomers && !ring.ahead?.isRead ? homes : ring.homes(partition),',
+        'writeTargets: ring.primaries(partition),',
+        'writeTargets: ring.hasJoiningNodes && !ring.pending?.isRead ? primaries : ring.primaries(partition),',
       ),
       edit(
         'coordinator/plan.ts',
-        'others: others && otherHomes(others, options, settings),',
-        'others: ring.hasNewcomers && !ring.ahead?.isRead ? null : others && otherHomes(others, options, settings),',
+        'others: others && otherPrimaries(others, options, settings),',
+        'others: ring.hasJoiningNodes && !ring.pending?.isRead ? null : others && otherPrimaries(others, options, settings),',
       ),
     ],
   },
@@ -50,9 +56,9 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G1, G9, G12',
     edits: [
       edit(
-        'repair/moving-out.ts',
-        '!ring.isHome(partition, self)',
-        '!ring.isHome(partition, self) || ring.isGoing(self)',
+        'repair/partition-handoff.ts',
+        '!ring.isPrimary(partition, self)',
+        '!ring.isPrimary(partition, self) || ring.isGoing(self)',
       ),
     ],
   },
@@ -62,7 +68,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'core/membership/transitions.ts',
-        "this.step === 'switching' && all('has-heard')",
+        "this.step === 'switching' && all('saw-cutover')",
         "this.step === 'switching'",
       ),
     ],
@@ -85,8 +91,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'coordinator/new-version.ts',
-        'writeView(version, context.seen, context.tags)',
-        'writeView(version, content ? context.seen.subtract(context.seen) : context.seen, content ? [] : context.tags)',
+        'writeKeyState(version, context.seen, context.tokenTombstones)',
+        'writeKeyState(version, content ? context.seen.subtract(context.seen) : context.seen, content ? [] : context.tokenTombstones)',
       ),
     ],
   },
@@ -96,8 +102,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'coordinator/key-coordinator.ts',
-        'const context = given ?? contextOf(found.view)',
-        'const context = contextOf(found.view)',
+        'const context = given ?? contextOf(found.keyState)',
+        'const context = contextOf(found.keyState)',
       ),
     ],
   },
@@ -118,8 +124,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'core/quorum/read-tally.ts',
-        'if (standIns > 0 && tally.terms.sloppy && live) {',
-        'if (standIns > 0 && tally.terms.sloppy) {',
+        'if (fallbackCount > 0 && tally.params.sloppy && live) {',
+        'if (fallbackCount > 0 && tally.params.sloppy) {',
       ),
     ],
   },
@@ -129,8 +135,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'coordinator/write-round.ts',
-        'if (!sloppy || this.#standIns?.has(home)',
-        'if (true || this.#standIns?.has(home)',
+        'if (!sloppy || this.#fallbackByPrimary?.has(primary)',
+        'if (true || this.#fallbackByPrimary?.has(primary)',
       ),
     ],
   },
@@ -141,7 +147,7 @@ export const MUTANTS: readonly Mutant[] = [
       edit(
         'repair/hint-delivery.ts',
         '    if (!(await send(hint, budgetMs))) return this.#passOver(hint)\n',
-        '    this.#parts.storage.hints.remove(hint)\n    if (!(await send(hint, budgetMs))) return this.#passOver(hint)\n',
+        '    this.#deps.storage.hints.remove(hint)\n    if (!(await send(hint, budgetMs))) return this.#passOver(hint)\n',
       ),
     ],
   },
@@ -172,7 +178,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G1',
     edits: [
       edit(
-        'core/causality/view.ts',
+        'core/causality/key-state.ts',
         'if (survivors.length > 1) survivors.sort(',
         'if (survivors.length > 2) survivors.pop()\n  if (survivors.length > 1) survivors.sort(',
       ),
@@ -184,8 +190,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'core/quorum/write-tally.ts',
-        'if (counts.acknowledged >= tally.terms.required) return',
-        'if (counts.acknowledged >= Math.max(1, tally.terms.required - 1)) return',
+        'if (counts.acknowledged >= tally.params.required) return',
+        'if (counts.acknowledged >= Math.max(1, tally.params.required - 1)) return',
       ),
     ],
   },
@@ -203,18 +209,22 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'core/quorum/guarantee.ts',
-        "  if (facts.standIns > 0) return 'sloppy'\n  const overlaps = facts.requestW",
-        '  facts = { ...facts, homesHolding: facts.homesHolding + facts.standIns }\n  const overlaps = facts.requestW',
+        "  if (facts.fallbackCount > 0) return 'sloppy'\n  const overlaps = facts.requestW",
+        '  facts = { ...facts, primariesHolding: facts.primariesHolding + facts.fallbackCount }\n  const overlaps = facts.requestW',
       ),
-      edit('coordinator/answers.ts', 'replied: counts.homes, hinted: 0', 'replied: counts.acknowledged, hinted: 0'),
+      edit(
+        'coordinator/answers.ts',
+        'replied: counts.primaries,\n      hinted: 0',
+        'replied: counts.acknowledged, hinted: 0',
+      ),
     ],
   },
   {
     name: 'filling-replica-counts',
     guarantee: 'G7, G9',
     edits: [
-      edit('core/quorum/read-tally.ts', "return event.filling ? 'filling' : 'complete'", "return 'complete'"),
-      edit('coordinator/read-round.ts', '    if (answer.filling) return\n', ''),
+      edit('core/quorum/read-tally.ts', "return event.bootstrapping ? 'filling' : 'complete'", "return 'complete'"),
+      edit('coordinator/read-round.ts', '    if (answer.bootstrapping) return\n', ''),
     ],
   },
   {
@@ -237,7 +247,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'read-error-becomes-not-found',
     guarantee: 'G13, G1',
-    edits: [edit('storage/log-reader.ts', 'of reader.unreadable)', 'of [])')],
+    edits: [edit('storage/wal-reader.ts', 'of reader.unreadable)', 'of [])')],
   },
   {
     name: 'failed-answer-becomes-not-found',
@@ -246,7 +256,7 @@ export const MUTANTS: readonly Mutant[] = [
       edit(
         'coordinator/read-round.ts',
         "    if (answer.type !== 'answered') {\n",
-        "    if (answer.type === 'failed') answer = { type: 'answered', view: null, same: false, missing: DotSet.empty(), filling: false, predatesMove: false, time: 0 }\n    if (answer.type !== 'answered') {\n",
+        "    if (answer.type === 'failed') answer = { type: 'answered', keyState: null, same: false, missing: DotSet.empty(), bootstrapping: false, predatesMove: false, time: 0 }\n    if (answer.type !== 'answered') {\n",
       ),
     ],
   },
@@ -255,11 +265,11 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G13, G1',
     edits: [
       edit(
-        'storage/log-reader.ts',
+        'storage/wal-reader.ts',
         '      const first = isFirst\n',
         '      if (gap >= 0) return\n      const first = isFirst\n',
       ),
-      edit('storage/log-reader.ts', '      gap = part.offset\n', '      if (gap < 0) gap = part.offset\n'),
+      edit('storage/wal-reader.ts', '      gap = part.offset\n', '      if (gap < 0) gap = part.offset\n'),
     ],
   },
   {
@@ -267,7 +277,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G13, G1',
     edits: [
       edit(
-        'storage/log-reader.ts',
+        'storage/wal-reader.ts',
         'const isGap = this.#expected > 0 && sequence > this.#expected',
         'const isGap = this.#expected > 0 && sequence < 0',
       ),
@@ -279,7 +289,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'coordinator/read-round.ts',
-        'this.#missing = terms.mustInclude ?? DotSet.empty()',
+        'this.#missing = params.mustInclude ?? DotSet.empty()',
         'this.#missing = DotSet.empty()',
       ),
     ],
@@ -287,7 +297,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'put-answers-with-the-replicas-context',
     guarantee: 'G2',
-    edits: [edit('replica/written.ts', 'tellContext && only && !filling', 'tellContext && !filling')],
+    edits: [edit('replica/written.ts', 'returnContext && only && !bootstrapping', 'returnContext && !bootstrapping')],
   },
   {
     name: 'time-out-reported-as-not-applied',
@@ -304,9 +314,9 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'lives-closed-without-an-exchange',
     guarantee: 'G1',
     edits: [
-      edit('repair/closing-lives.ts', 'if (!antiEntropy.hasExchangedWithAll(exchangeDigest))', 'if (false)'),
-      edit('core/membership/eras.ts', 'closed: lastLifeOf(era - 4)', 'closed: lastLifeOf(era - 1)'),
-      edit('core/membership/eras.ts', 'return lastLifeOf(era - 3)', 'return lastLifeOf(era)'),
+      edit('repair/actor-retirement.ts', 'if (!antiEntropy.hasSyncedWithAll(syncDigest))', 'if (false)'),
+      edit('core/membership/actor-epochs.ts', 'retired: lastActorOf(epoch - 4)', 'retired: lastActorOf(epoch - 1)'),
+      edit('core/membership/actor-epochs.ts', 'return lastActorOf(epoch - 3)', 'return lastActorOf(epoch)'),
     ],
   },
   {
@@ -316,7 +326,7 @@ export const MUTANTS: readonly Mutant[] = [
       edit(
         'core/causality/record.ts',
         '    received.push(dot)\n',
-        '    for (let counter = 1; counter <= dot.counter; counter++) received.push({ life: dot.life, counter })\n',
+        '    for (let counter = 1; counter <= dot.counter; counter++) received.push({ actor: dot.actor, counter })\n',
       ),
       edit(
         'core/causality/record.ts',
@@ -331,8 +341,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'node/data-plane.ts',
-        'new DotMint(random,',
-        'new DotMint({ bytes: ((n) => (count) => (n++ ? random.bytes(count) : Buffer.from(options.name.padEnd(8).slice(-8))))(0), next: () => 0 },',
+        'new DotAllocator(random,',
+        'new DotAllocator({ bytes: ((n) => (count) => (n++ ? random.bytes(count) : Buffer.from(options.name.padEnd(8).slice(-8))))(0), next: () => 0 },',
       ),
     ],
   },
@@ -340,7 +350,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'twin-not-refused',
     guarantee: 'G3',
     edits: [
-      edit('link/handshake.ts', 'return isLater(hello, mine) ? twin(hello) :', 'return'),
+      edit('link/handshake.ts', 'return isLater(hello, mine) ? refuseDuplicate(hello) :', 'return'),
       edit('link/links.ts', 'if (!isEstablished && !isLater(hello, before)) return null', 'return null'),
     ],
   },
@@ -349,7 +359,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G5',
     edits: [
       edit(
-        'node/healer.ts',
+        'node/repair-scheduler.ts',
         "background.every('anti-entropy', timings.antiEntropyIntervalMs, async () => void (await this.#roundWithAll()))",
         '',
       ),
@@ -359,7 +369,7 @@ export const MUTANTS: readonly Mutant[] = [
     // Seen where anti-entropy is off: then reads are all that heals.
     name: 'read-repair-off',
     guarantee: 'G5',
-    edits: [edit('node/data-plane.ts', 'readRepair: options.healing.readRepair,', 'readRepair: false,')],
+    edits: [edit('node/data-plane.ts', 'readRepair: options.repairOptions.readRepair,', 'readRepair: false,')],
   },
   {
     name: 'expiry-by-local-receive-time',
@@ -367,8 +377,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'replica/replica.ts',
-        '    const merged = mergeIntoRecord(before, clock, this.#withoutOldTags(view), options.conflict)\n',
-        "    if (options.intent === 'client') view = { ...view, versions: view.versions.map((v) => (v.deadlineMs === null ? v : { ...v, deadlineMs: Math.floor(this.#clock.now()) + v.deadlineMs - msFromHybrid(v.stamp) })) }\n    const merged = mergeIntoRecord(before, clock, this.#withoutOldTags(view), options.conflict)\n",
+        '    const merged = mergeIntoRecord(before, clock, this.#withoutOldTokens(keyState), options.conflict)\n',
+        "    if (options.intent === 'client') keyState = { ...keyState, versions: keyState.versions.map((v) => (v.expiresAtMs === null ? v : { ...v, expiresAtMs: Math.floor(this.#clock.now()) + v.expiresAtMs - msFromHybrid(v.timestamp) })) }\n    const merged = mergeIntoRecord(before, clock, this.#withoutOldTokens(keyState), options.conflict)\n",
       ),
     ],
   },
@@ -378,7 +388,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'coordinator/new-version.ts',
-        'isLater ? arrivedAt : hybrid.tick(clock.now(), context.stamp, clockBoundMs)',
+        'isLater ? arrivedAt : hybrid.tick(clock.now(), context.timestamp, clockBoundMs)',
         'arrivedAt',
       ),
     ],
@@ -416,8 +426,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'node/hint-writes.ts',
-        "view, intent: 'handoff', durable, mergedAway } as const",
-        "view, intent: 'handoff', durable } as const",
+        "keyState, intent: 'handoff', durable, mergedAway } as const",
+        "keyState, intent: 'handoff', durable } as const",
       ),
     ],
   },
@@ -454,8 +464,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'core/causality/record.ts',
-        'deadTags: uniteDeadTags(record.deadTags, deadTagsOf(spent, true)),',
-        'deadTags: record.deadTags,',
+        'tokenTombstones: uniteTokenTombstones(record.tokenTombstones, tokenTombstonesOf(spent, true)),',
+        'tokenTombstones: record.tokenTombstones,',
       ),
     ],
   },

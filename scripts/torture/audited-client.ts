@@ -32,7 +32,7 @@ export interface WriteOptions {
 
 /** Sloppy puts that must be acknowledged while W nodes are in reach, by which a story holds the cluster to its word. */
 export const SLOPPY_LEAST = 0.999
-const PATIENCE_MS = 20_000
+const TIMEOUT_MS = 20_000
 const FILLER = 'abcdefghijklmnopqrstuvwxyz012345'
 
 export class AuditedClient {
@@ -46,9 +46,9 @@ export class AuditedClient {
    * Names the stretch of time in which this node has been reaching W nodes; null while it does not. A sloppy put that begins and ends in
    * one stretch must succeed.
    */
-  reachOf: (node: NodeProcess) => string | null = (node) => (node.isWell ? node.era : null)
+  reachOf: (node: NodeProcess) => string | null = (node) => (node.isWell ? node.incarnation : null)
   /** How long a request's answer is waited for. */
-  patienceMs: () => number = () => PATIENCE_MS
+  timeoutMs: () => number = () => TIMEOUT_MS
   /** Nodes that a client that looks for one passes over. */
   avoids: (node: NodeProcess) => boolean = () => false
   /** Off while a storage may have forgotten what it acknowledged, and nobody can know: then strict answers are only counted. */
@@ -78,7 +78,7 @@ export class AuditedClient {
     if (options.idempotencyKey !== undefined) headers['idempotency-key'] = options.idempotencyKey
     if (options.sloppy === false) headers['quorate-sloppy'] = '?0'
     const path = kvPath(this.bucket, write.key)
-    const timeoutMs = this.patienceMs()
+    const timeoutMs = this.timeoutMs()
     const reach = this.reachOf(node)
     const startedAt = performance.now()
     const { strict, version, ...done } = await this.#attempt(() =>
@@ -108,11 +108,11 @@ export class AuditedClient {
     if (done.outcome === 'acknowledged') sloppy.acknowledged++
     else {
       this.verdict.count(`  sloppy, though ${node.name} reached W nodes: ${done.outcome}, ${done.why}`)
-      const since = `${node.name} begun or signalled ${Math.round(node.eraMs)} ms ago`
+      const since = `${node.name} begun or signalled ${Math.round(node.incarnationMs)} ms ago`
       const others = this.cluster.nodes.filter(({ isWell }) => !isWell).map(({ name }) => name)
-      const said = `${done.outcome}, ${done.detail}; after ${Math.round(tookMs)} ms; ${since}; not well: ${others.join()}`
+      const reported = `${done.outcome}, ${done.detail}; after ${Math.round(tookMs)} ms; ${since}; not well: ${others.join()}`
       if (sloppy.sent - sloppy.acknowledged <= 5)
-        this.verdict.figures[`sloppy put that failed (${sloppy.sent - sloppy.acknowledged})`] = said
+        this.verdict.metrics[`sloppy put that failed (${sloppy.sent - sloppy.acknowledged})`] = reported
     }
   }
 
@@ -133,8 +133,8 @@ export class AuditedClient {
   /** An idempotent write is one write: what one attempt has settled no later one unsettles. */
   #booked(write: Write, done: Done, strict: boolean, options: WriteOptions): Done {
     const before = write.outcome
-    const settled = before === 'acknowledged' || (before === 'unknown' && done.outcome === 'not-applied')
-    const outcome = options.idempotencyKey !== undefined && settled ? before : done.outcome
+    const stable = before === 'acknowledged' || (before === 'unknown' && done.outcome === 'not-applied')
+    const outcome = options.idempotencyKey !== undefined && stable ? before : done.outcome
     this.audit.end(write, outcome, strict)
     this.verdict.count(`${write.kind}s ${done.outcome}`)
     if (done.outcome !== 'acknowledged')
@@ -154,7 +154,7 @@ export class AuditedClient {
     if (options.strictly !== false) headers['quorate-sloppy'] = '?0'
     const wanted = audit.freshNow(key)
     const { judgesFreshness } = this
-    const request = { headers, timeoutMs: this.patienceMs() }
+    const request = { headers, timeoutMs: this.timeoutMs() }
     const answer = await cluster.http.tryCall(node.url, 'GET', kvPath(this.bucket, key), request)
     const visible = answer === null ? null : visibleOf(answer)
     if (answer === null || visible === null) {

@@ -37,10 +37,10 @@ export interface Network {
 /** Far beyond what a change of members takes: a busy machine needs half a minute to start a process. */
 export const CHANGED_WITHIN_MS = 180_000
 /** Whoever is asked is to have time for its clients. */
-const LOOK_MS = 500
+const POLL_MS = 500
 const STANDARD_PORTS = { client: 7480, peer: 7481 }
 
-export interface RepairFigures {
+export interface RepairJson {
   readonly filling: number
   readonly running: boolean
   readonly bytesSent: number
@@ -51,7 +51,7 @@ export interface RepairFigures {
   readonly peers: readonly { readonly node: string; readonly differing: number; readonly lastRoundMs: number | null }[]
 }
 
-export interface MembersFigures {
+export interface MembersJson {
   readonly change: { readonly step: string; readonly waitingFor: readonly string[] } | null
   readonly members: readonly { readonly name: string; readonly status: string; readonly weight: number }[]
 }
@@ -182,27 +182,27 @@ export class Cluster {
   }
 
   /** The members as this node sees them; null while it does not say. */
-  async members(node: NodeProcess): Promise<MembersFigures | null> {
+  async members(node: NodeProcess): Promise<MembersJson | null> {
     const answer = await this.http.tryCall(node.url, 'GET', '/v1/cluster')
-    return answer?.status === 200 ? (JSON.parse(answer.body.toString()) as MembersFigures) : null
+    return answer?.status === 200 ? (JSON.parse(answer.body.toString()) as MembersJson) : null
   }
 
   /** Waits until nobody comes or goes any more, and all know it. */
-  async settled(withinMs: number = CHANGED_WITHIN_MS): Promise<void> {
+  async untilStable(withinMs: number = CHANGED_WITHIN_MS): Promise<void> {
     let seen = ''
     await until(
       () => `members are settled: ${seen}`,
       async () => {
         // The next one only when those before say so: all at once, again and again, they would keep their clients waiting for it.
         for (const node of this.nodes) {
-          const view = await this.members(node)
-          seen = `${node.name} says ${JSON.stringify(view && [view.change, view.members.length])}`
-          if (view?.change !== null || view.members.length !== this.nodes.length) return false
+          const keyState = await this.members(node)
+          seen = `${node.name} says ${JSON.stringify(keyState && [keyState.change, keyState.members.length])}`
+          if (keyState?.change !== null || keyState.members.length !== this.nodes.length) return false
         }
         return true
       },
       withinMs,
-      LOOK_MS,
+      POLL_MS,
     )
   }
 
@@ -233,7 +233,7 @@ export class Cluster {
 
   /** Those that serve, as far as is known without asking. */
   get serving(): readonly NodeProcess[] {
-    return this.nodes.filter((node) => node.running && node.saidReady)
+    return this.nodes.filter((node) => node.running && node.reportedReady)
   }
 
   async readyz(node: NodeProcess): Promise<boolean> {
@@ -247,11 +247,11 @@ export class Cluster {
     return JSON.parse(answer.body.toString()) as T // the public contract's shapes; a missing property fails the story
   }
 
-  repair(node: NodeProcess): Promise<RepairFigures> {
-    return this.json<RepairFigures>(node, '/v1/repair')
+  repair(node: NodeProcess): Promise<RepairJson> {
+    return this.json<RepairJson>(node, '/v1/repair')
   }
 
-  async homesOf(bucket: string, key: string): Promise<readonly string[]> {
+  async primariesOf(bucket: string, key: string): Promise<readonly string[]> {
     const [node] = this.serving
     if (node === undefined) throw new Error('no node serves')
     const path = `/v1/ring/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`
@@ -286,7 +286,7 @@ export class Cluster {
       () => `every node sees every other one: ${seen}`,
       async () => {
         for (const node of this.nodes) {
-          const { members } = await this.json<MembersFigures>(node, '/v1/cluster')
+          const { members } = await this.json<MembersJson>(node, '/v1/cluster')
           const away = members.filter((member) => member.status === 'unreachable')
           seen = `not by ${node.name}: ${away.map((member) => member.name).join()}`
           if (away.length > 0) return false
@@ -294,7 +294,7 @@ export class Cluster {
         return true
       },
       withinMs,
-      LOOK_MS,
+      POLL_MS,
     )
   }
 
@@ -311,10 +311,10 @@ export class Cluster {
         const filling = await Promise.all(this.nodes.map((node) => this.repair(node)))
         left = `hints ${hints.map((each) => each.hints).join()}, filling ${filling.map((each) => each.filling).join()}`
         if (hints.some((each) => each.hints > 0) || filling.some((each) => each.filling > 0)) return false
-        const rounds: RepairFigures[] = []
+        const rounds: RepairJson[] = []
         for (const node of this.nodes) {
           const answer = await this.http.call(node.url, 'POST', '/v1/repair', { timeoutMs: withinMs })
-          rounds.push(JSON.parse(answer.body.toString()) as RepairFigures)
+          rounds.push(JSON.parse(answer.body.toString()) as RepairJson)
         }
         const differing = rounds.map(({ peers }) => peers.reduce((sum, peer) => sum + peer.differing, 0))
         left = `partitions that differ: ${differing.join()}; ${rounds.map(({ lastError }) => lastError).join()}`

@@ -9,10 +9,10 @@ import { until } from './waiting.ts'
 const SECONDS_FOR = 30
 const KEYS = 100_000
 /** Waits far beyond the bound, so that a slow healing is told from none. */
-const PATIENCE = 6
-const LOOK_MS = 250
+const TIMEOUT = 6
+const POLL_MS = 250
 
-export interface ConvergenceTerms {
+export interface ConvergenceParams {
   /** Repair is asked for: the nodes' own rounds are ten seconds apart. */
   readonly short: boolean
   /** At least so many keys were missed, each with one hint. Then only hints count: a comparison may bring the same key first. */
@@ -20,9 +20,9 @@ export interface ConvergenceTerms {
 }
 
 /** Of all nodes together. */
-interface Look {
+interface Sample {
   readonly hints: number
-  readonly filling: number
+  readonly bootstrapping: number
   /** Keys that comparisons and reads have repaired so far. */
   readonly repaired: number
   /** Since when each node has compared with each other one and found nothing, by `performance.now()`. */
@@ -30,21 +30,21 @@ interface Look {
 }
 
 /** From now, the end of the faults, until the last thing that was to heal. All nodes run. */
-export async function converge(cluster: Cluster, verdict: Verdict, terms: ConvergenceTerms): Promise<void> {
+export async function converge(cluster: Cluster, verdict: Verdict, params: ConvergenceParams): Promise<void> {
   const startedAt = performance.now()
-  const first = await lookAt(cluster)
-  const patienceMs = PATIENCE * boundMs(first.hints)
-  const unaided = terms.short ? null : await healsByItself(cluster, patienceMs)
-  await cluster.quiet(patienceMs)
-  const { repaired } = await lookAt(cluster)
+  const first = await sampleCluster(cluster)
+  const timeoutMs = TIMEOUT * boundMs(first.hints)
+  const unaided = params.short ? null : await repairsByItself(cluster, timeoutMs)
+  await cluster.quiet(timeoutMs)
+  const { repaired } = await sampleCluster(cluster)
   const isDone = unaided?.repaired === repaired
-  const seconds = ((isDone ? unaided.healedAt : performance.now()) - startedAt) / 1000
-  const keys = first.hints + (terms.hintsMin === undefined ? repaired - first.repaired : 0)
+  const seconds = ((isDone ? unaided.repairedAt : performance.now()) - startedAt) / 1000
+  const keys = first.hints + (params.hintsMin === undefined ? repaired - first.repaired : 0)
   verdict.convergences.push({ keys, seconds })
-  verdict.figures[`keys that differed, and seconds until healed (${verdict.convergences.length})`] =
+  verdict.metrics[`keys that differed, and seconds until healed (${verdict.convergences.length})`] =
     `${keys}, ${seconds.toFixed(1)}`
   verdict.hold(unaided === null || isDone, `${repaired - (unaided?.repaired ?? 0)} keys were healed only when asked`)
-  verdict.hold(keys >= (terms.hintsMin ?? 0), `${keys} keys differed; it was to be tried with ${terms.hintsMin}`)
+  verdict.hold(keys >= (params.hintsMin ?? 0), `${keys} keys differed; it was to be tried with ${params.hintsMin}`)
   verdict.hold(
     seconds * 1000 <= boundMs(keys),
     `${keys} keys that differed took ${seconds.toFixed(1)} s to heal; ${(boundMs(keys) / 1000).toFixed(0)} are allowed`,
@@ -55,36 +55,38 @@ function boundMs(keys: number): number {
   return SECONDS_FOR * 1000 * Math.max(1, keys / KEYS)
 }
 
-/** Until a comparison of every pair has confirmed it. `healedAt`: the first look after which there was no healing any more. */
-async function healsByItself(cluster: Cluster, withinMs: number): Promise<{ healedAt: number; repaired: number }> {
-  let last = await lookAt(cluster)
-  let healedAt = performance.now()
+/** Until a comparison of every pair has confirmed it. `repairedAt`: the first look after which there was no healing any more. */
+async function repairsByItself(cluster: Cluster, withinMs: number): Promise<{ repairedAt: number; repaired: number }> {
+  let last = await sampleCluster(cluster)
+  let repairedAt = performance.now()
   await until(
     () => `healed by itself: ${JSON.stringify(last)}`,
     async () => {
       const before = last
-      last = await lookAt(cluster)
-      const isHealing = [before, last].some(({ hints, filling }) => hints + filling > 0)
-      if (isHealing || last.repaired !== before.repaired) healedAt = performance.now()
-      return last.alikeSince > healedAt
+      last = await sampleCluster(cluster)
+      const isRepairing = [before, last].some(({ hints, bootstrapping }) => hints + bootstrapping > 0)
+      if (isRepairing || last.repaired !== before.repaired) repairedAt = performance.now()
+      return last.alikeSince > repairedAt
     },
     withinMs,
-    LOOK_MS,
+    POLL_MS,
   )
-  return { healedAt, repaired: last.repaired }
+  return { repairedAt, repaired: last.repaired }
 }
 
-async function lookAt(cluster: Cluster): Promise<Look> {
+async function sampleCluster(cluster: Cluster): Promise<Sample> {
   const { nodes } = cluster
   const askedAt = performance.now()
   const hints = await Promise.all(nodes.map((node) => cluster.json<{ readonly hints: number }>(node, '/v1/hints')))
   const repairs = await Promise.all(nodes.map((node) => cluster.repair(node)))
   const rounds = repairs.flatMap(({ peers }) => peers)
-  const ages = rounds.map(({ differing, lastRoundMs }) => (differing === 0 ? (lastRoundMs ?? Infinity) : Infinity))
+  const epochBounds = rounds.map(({ differing, lastRoundMs }) =>
+    differing === 0 ? (lastRoundMs ?? Infinity) : Infinity,
+  )
   return {
     hints: hints.reduce((sum, each) => sum + each.hints, 0),
-    filling: repairs.reduce((sum, each) => sum + each.filling, 0),
+    bootstrapping: repairs.reduce((sum, each) => sum + each.filling, 0),
     repaired: repairs.reduce((sum, each) => sum + each.keysRepaired + each.readRepairs, 0),
-    alikeSince: rounds.length < nodes.length * (nodes.length - 1) ? -Infinity : askedAt - Math.max(...ages),
+    alikeSince: rounds.length < nodes.length * (nodes.length - 1) ? -Infinity : askedAt - Math.max(...epochBounds),
   }
 }

@@ -7,7 +7,7 @@ import { type Answer, kvPath } from './http-client.ts'
 
 /** The figure of what must never be counted. */
 export const MISSING = 'acknowledged writes that were missing'
-const PATIENCE_MS = 30_000
+const TIMEOUT_MS = 30_000
 const RETRY_MS = 200
 const AT_A_TIME = 16
 const COMPARED_THROUGH_EACH_NODE = 200
@@ -29,10 +29,10 @@ export async function checkKeys(client: AuditedClient, keys: readonly string[]):
     verdict.hold(replicas.size <= 1, `${key}: replicas differ: ${answer.headers['quorate-explain']}`)
     if (index % step !== 0) return
     verdict.count('keys compared through each node')
-    const tags = (await cluster.fromEach(kvPath(client.bucket, key))).map(
+    const tokens = (await cluster.fromEach(kvPath(client.bucket, key))).map(
       ({ status, headers }) => `${status} ${headers['etag'] ?? ''}`,
     )
-    verdict.hold(new Set(tags).size === 1, `${key}: nodes answer differently: ${tags.join(', ')}`)
+    verdict.hold(new Set(tokens).size === 1, `${key}: nodes answer differently: ${tokens.join(', ')}`)
   })
 }
 
@@ -43,7 +43,7 @@ export async function judgeKeys(
   more: (key: string, index: number, answer: Answer) => Promise<void> = async () => {},
 ): Promise<void> {
   const { cluster, audit, verdict } = client
-  const giveUpAt = performance.now() + PATIENCE_MS
+  const giveUpAt = performance.now() + TIMEOUT_MS
   await inParallel(keys, async (key, index) => {
     const node = cluster.node(index % cluster.nodes.length)
     const path = `${kvPath(client.bucket, key)}?explain=1`

@@ -71,10 +71,10 @@ export async function importFile(cluster: Cluster, file: string, bucket: string,
   const child = spawn(process.execPath, ['--disable-warning=ExperimentalWarning', main, ...args], {
     stdio: ['ignore', 'pipe', 'pipe'],
   })
-  let said = ''
-  child.stdout.on('data', (chunk: Buffer) => (said += chunk.toString()))
-  child.stderr.on('data', (chunk: Buffer) => (said += chunk.toString()))
+  let reported = ''
+  child.stdout.on('data', (chunk: Buffer) => (reported += chunk.toString()))
+  child.stderr.on('data', (chunk: Buffer) => (reported += chunk.toString()))
   await once(child, 'close')
-  if (child.exitCode !== 0) throw new Error(`import ended with ${child.exitCode}: ${said}`)
-  return said.trim()
+  if (child.exitCode !== 0) throw new Error(`import ended with ${child.exitCode}: ${reported}`)
+  return reported.trim()
 }

@@ -15,7 +15,7 @@ import { until } from './waiting.ts'
 export const MAIN: string = fileURLToPath(new URL('../../src/main.ts', import.meta.url))
 const READY_WITHIN_MS = 60_000
 const EXIT_WITHIN_MS = 60_000
-const LOOK_MS = 20
+const POLL_MS = 20
 /** What this shell says of its own nodes is not for these. */
 export const WITHOUT_SETTINGS: NodeJS.ProcessEnv = Object.fromEntries(
   Object.entries(process.env).filter(([name]) => !name.startsWith('QUORATE_')),
@@ -60,8 +60,8 @@ export class NodeProcess {
   /** The entry point that the next start runs. Changing it upgrades or rolls back the node. */
   main: string
   #run: Run | null = null
-  #eras = 0
-  #eraBeganAt = 0
+  #incarnations = 0
+  #incarnationBeganAt = 0
   #isPaused = false
   #isEnding = false
 
@@ -86,7 +86,7 @@ export class NodeProcess {
 
   /** Serves as far as is known: ready, and nothing was done to it that stops or ends it. */
   get isWell(): boolean {
-    return this.running && this.saidReady && !this.#isPaused && !this.#isEnding
+    return this.running && this.reportedReady && !this.#isPaused && !this.#isEnding
   }
 
   /** It is asked to go: from now on it may turn requests away. */
@@ -95,12 +95,12 @@ export class NodeProcess {
   }
 
   /** Names the stretch of time since the last start or signal. */
-  get era(): string {
-    return String(this.#eras)
+  get incarnation(): string {
+    return String(this.#incarnations)
   }
 
-  get eraMs(): number {
-    return performance.now() - this.#eraBeganAt
+  get incarnationMs(): number {
+    return performance.now() - this.#incarnationBeganAt
   }
 
   get pid(): number | undefined {
@@ -108,7 +108,7 @@ export class NodeProcess {
   }
 
   /** Has printed its ready line since it was last started. */
-  get saidReady(): boolean {
+  get reportedReady(): boolean {
     return this.#run?.stdout.includes(`ready ${this.name} `) ?? false
   }
 
@@ -158,30 +158,30 @@ export class NodeProcess {
     })
     if (isAside) void this.#comesForward(run)
     this.#run = run
-    this.#newEra()
+    this.#newIncarnation()
     this.#isPaused = false
     this.#isEnding = false
   }
 
   /** It has loaded what it needs, and turns to the others: from now on they wait for its answers. */
   async #comesForward(run: Run): Promise<void> {
-    while (run.exit === null && !(await accepts(this.host, this.plan.clientPort))) await delay(LOOK_MS)
+    while (run.exit === null && !(await accepts(this.host, this.plan.clientPort))) await delay(POLL_MS)
     if (run.exit === null) setPriorityOf(run.child.pid, constants.priority.PRIORITY_NORMAL)
   }
 
   async ready(withinMs: number = READY_WITHIN_MS): Promise<void> {
     await until(
       () => `${this.name} is ready; its log ends:\n${this.logTail()}`,
-      () => this.saidReady || !this.running,
+      () => this.reportedReady || !this.running,
       withinMs,
       20,
     )
-    if (!this.saidReady) throw new Error(`${this.name} ended before it was ready; its log ends:\n${this.logTail()}`)
+    if (!this.reportedReady) throw new Error(`${this.name} ended before it was ready; its log ends:\n${this.logTail()}`)
   }
 
   signal(signal: NodeJS.Signals): void {
     if (!this.running) return
-    this.#newEra()
+    this.#newIncarnation()
     if (signal === 'SIGSTOP' || signal === 'SIGCONT') this.#isPaused = signal === 'SIGSTOP'
     else this.#isEnding = true
     this.#run?.child.kill(signal)
@@ -194,14 +194,14 @@ export class NodeProcess {
       () => `${this.name} exits after SIGTERM; its log ends:\n${this.logTail()}`,
       () => !this.running,
       EXIT_WITHIN_MS,
-      LOOK_MS,
+      POLL_MS,
     )
     return this.exited
   }
 
-  #newEra(): void {
-    this.#eras++
-    this.#eraBeganAt = performance.now()
+  #newIncarnation(): void {
+    this.#incarnations++
+    this.#incarnationBeganAt = performance.now()
   }
 
   /** SIGKILL, and gone. */

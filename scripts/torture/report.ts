@@ -31,12 +31,12 @@ function cellsOf(verdict: Verdict): string[] {
     faults.join('\n'),
     `${writes.acknowledged}\n${writes.failed}\n${writes.unknown}`,
     sloppyRate(verdict),
-    healed(convergences),
+    repaired(convergences),
     [violated === 0 ? 'nothing' : `${violated} violations`, ...skips].join('\n'),
   ]
 }
 
-function healed(all: readonly Convergence[]): string {
+function repaired(all: readonly Convergence[]): string {
   const most = (of: (each: Convergence) => number): number => Math.max(...all.map(of))
   return all.length > 3
     ? `${all.length} times, at most ${most(({ keys }) => keys)} keys, ${most(({ seconds }) => seconds).toFixed(1)} s`

@@ -43,7 +43,7 @@ export class SmallDisk {
     }
   }
 
-  makeRoom(): void {
+  makeSpace(): void {
     rmSync(this.#ballast, { force: true })
   }
 

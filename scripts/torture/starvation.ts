@@ -19,7 +19,7 @@ export class Starvation {
   readonly #starvedAt = new Map<number, number>()
 
   /** To be called several times a second. */
-  look(pid: number): void {
+  poll(pid: number): void {
     const now = performance.now()
     const samples = (this.#samples.get(pid) ?? []).filter(({ at }) => now - at <= WINDOW_MS)
     samples.push({ at: now, waitedMs: waitedMsOf(pid) })
@@ -28,7 +28,7 @@ export class Starvation {
     if (first && last && last.waitedMs - first.waitedMs >= WAITED_MS) this.#starvedAt.set(pid, now)
   }
 
-  wasLately(pid: number): boolean {
+  wasRecent(pid: number): boolean {
     return performance.now() - (this.#starvedAt.get(pid) ?? -Infinity) <= FOLLOWS_MS
   }
 }

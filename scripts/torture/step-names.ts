@@ -25,11 +25,11 @@ export function tableStep(before: MemberTable | null, after: MemberTable, self: 
   if (before === null) return 'the members are known'
   if (before.revision === after.revision) return null
   const [was, is] = [before.transitions, after.transitions]
-  const isSettled = is.rosters.length > was.rosters.length
-  const turn = isSettled ? 'all is settled' : is.step === was.step ? '' : TURNS[is.step]
+  const isStable = is.layouts.length > was.layouts.length
+  const turn = isStable ? 'all is settled' : is.step === was.step ? '' : TURNS[is.step]
   const isWaitedFor = was.waitingFor.includes(self)
-  const hasSaid = isWaitedFor && (isSettled || is.step !== was.step || !is.waitingFor.includes(self))
-  const word = hasSaid ? (was.step === 'gathering' ? 'says that it has all' : 'says that it has heard') : ''
+  const hasReported = isWaitedFor && (isStable || is.step !== was.step || !is.waitingFor.includes(self))
+  const word = hasReported ? (was.step === 'gathering' ? 'says that it has all' : 'says that it has heard') : ''
   if (word !== '' || turn !== '') return [word, turn].filter((part) => part !== '').join(', and ')
   if (is.digest !== was.digest || is.names.size !== was.names.size) return 'one more change is heard of'
   return 'a word or an address of another is heard'

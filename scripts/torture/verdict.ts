@@ -3,7 +3,7 @@
 
 import type { SeededRandom } from '../../src/simulator/seeded-random.ts'
 
-export interface StoryOptions {
+export interface ScenarioOptions {
   /** How long the story's load and faults last, where it is not counted in cycles. */
   readonly seconds: number
   /** How many faults of each kind; 0: as many as the time allows. */
@@ -12,10 +12,10 @@ export interface StoryOptions {
   readonly short: boolean
   /** All that is left to chance, one fork for each who chooses. The same seed chooses alike; processes still race as they like. */
   readonly random: SeededRandom
-  readonly say: (line: string) => void
+  readonly printStatus: (line: string) => void
 }
 
-export type Story = (options: StoryOptions) => Promise<Verdict>
+export type Scenario = (options: ScenarioOptions) => Promise<Verdict>
 
 /** How the healing of what differed went. */
 export interface Convergence {
@@ -28,7 +28,7 @@ const WORDS_MAX = 50
 export class Verdict {
   readonly #words: string[] = []
   #violations = 0
-  readonly figures: Record<string, number | string> = {}
+  readonly metrics: Record<string, number | string> = {}
   /** Faults by kind. */
   readonly injected: Record<string, number> = {}
   /** What could not be done on this system, and why. */
@@ -50,9 +50,9 @@ export class Verdict {
     return holds
   }
 
-  count(figure: string, by: number = 1): void {
-    const before = this.figures[figure]
-    this.figures[figure] = (typeof before === 'number' ? before : 0) + by
+  count(metric: string, by: number = 1): void {
+    const before = this.metrics[metric]
+    this.metrics[metric] = (typeof before === 'number' ? before : 0) + by
   }
 
   /** A fault was injected. */

@@ -68,8 +68,8 @@ export class Workload {
       let context: string | null = null
       let saw = new Set<string>()
       for (let i = 0; i < WRITES_PER_CHAIN && !this.#stopping; i++) {
-        const isDeletion = i % 10 === 9
-        const write = audit.begin(key, isDeletion ? 'delete' : 'put', saw)
+        const isTombstone = i % 10 === 9
+        const write = audit.begin(key, isTombstone ? 'delete' : 'put', saw)
         const done: Done = await this.#client.write(write, { context, sloppy: i % 3 !== 0 })
         // From here on nobody knows whether it is a chain still.
         if (done.outcome !== 'acknowledged') break
@@ -80,7 +80,7 @@ export class Workload {
         const read = await this.#client.read(key, { context, strictly: i % 2 === 0 })
         if (read === null) continue
         verdict.count('chain reads')
-        const wanted = isDeletion ? '' : write.id
+        const wanted = isTombstone ? '' : write.id
         verdict.hold(
           read.visible.join() === wanted,
           `${key}: a chain that had written ${wanted || 'a deletion'} reads ${read.visible.join() || 'nothing'}`,

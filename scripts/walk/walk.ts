@@ -4,7 +4,7 @@
 // output matches. Invariant: a command that writes runs only once.
 
 import { setTimeout as pause } from 'node:timers/promises'
-import { Likeness } from './likeness.ts'
+import { OutputMatcher } from './output-matcher.ts'
 import { Stage, START } from './stage.ts'
 import { type Step, stepsOf, trimmed } from './transcript.ts'
 
@@ -25,7 +25,7 @@ const WRITES = /-X (?:PUT|POST|DELETE)/
 /** Stops at the first difference, unless the output is being recorded. */
 export async function play(markdown: string, isRecording = false): Promise<readonly Played[]> {
   const played: Played[] = []
-  const likeness = new Likeness()
+  const matcher = new OutputMatcher()
   const stage = await Stage.open()
   try {
     const steps = stepsOf(markdown)
@@ -38,7 +38,7 @@ export async function play(markdown: string, isRecording = false): Promise<reado
       if (sleep && isRecording) await pause(Number(sleep[1]) * 1000 + 500)
       const outcome = sleep
         ? { step, command: step.command, printed: [], difference: null }
-        : await once(stage, likeness, step, mayRetry && !WRITES.test(step.command), isRecording)
+        : await once(stage, matcher, step, mayRetry && !WRITES.test(step.command), isRecording)
       played.push(outcome)
       if (outcome.difference !== null && !isRecording) break
       mayRetry = WAITS.test(step.command)
@@ -49,15 +49,21 @@ export async function play(markdown: string, isRecording = false): Promise<reado
   }
 }
 
-async function once(stage: Stage, likeness: Likeness, step: Step, mayRetry: boolean, learn: boolean): Promise<Played> {
-  const command = likeness.inThisRun(step.command)
+async function once(
+  stage: Stage,
+  matcher: OutputMatcher,
+  step: Step,
+  mayRetry: boolean,
+  learn: boolean,
+): Promise<Played> {
+  const command = matcher.inThisRun(step.command)
   // When recording, wait about as long as a reader would take to type the command.
   if (learn && mayRetry) await pause(3000)
   const giveUpAt = performance.now() + RETRY_FOR_MS
   for (;;) {
     const printed = trimmed(await stage.run(command))
-    const difference = likeness.difference(step.expected, printed)
-    if (learn && difference !== null) likeness.adopt(step.expected, printed)
+    const difference = matcher.difference(step.expected, printed)
+    if (learn && difference !== null) matcher.adopt(step.expected, printed)
     if (difference === null || learn || !mayRetry || performance.now() > giveUpAt) {
       return { step, command, printed, difference }
     }

@@ -2,7 +2,7 @@
 // exit status a failure means.
 
 import { CommandError, EXIT } from './exit-status.ts'
-import { textAt, view, viewsAt, type View } from './json-view.ts'
+import { textAt, jsonObject, objectsAt, type JsonObject } from './json-object.ts'
 import type { Answer, NodeClient } from './node-client.ts'
 import { escapeText } from './terminal-text.ts'
 import { foreignAnswer, isFromNode } from './wrong-endpoint.ts'
@@ -18,8 +18,8 @@ export function jsonBody(answer: Answer): unknown {
 }
 
 /** Returns the JSON object of a successful answer. `field` is one that a node always sends there, and another server would not. */
-export function expectJson(answer: Answer, field: string, json: boolean): View {
-  const body = view(jsonBody(answer))
+export function expectJson(answer: Answer, field: string, json: boolean): JsonObject {
+  const body = jsonObject(jsonBody(answer))
   if (answer.status !== 200 || !body.has(field)) throw failure(answer, json)
   return body
 }
@@ -30,7 +30,7 @@ export function expectSuccess(answer: Answer, json: boolean): void {
 }
 
 /** Fetches what a command can do without, such as the facts for a warning. Returns null on any failure. */
-export async function lookUp(node: NodeClient, path: string, field: string): Promise<View | null> {
+export async function lookUp(node: NodeClient, path: string, field: string): Promise<JsonObject | null> {
   try {
     return expectJson(await node.ask('GET', path, { timeoutMs: LOOKUP_TIMEOUT_MS }), field, false)
   } catch (error) {
@@ -42,7 +42,7 @@ export async function lookUp(node: NodeClient, path: string, field: string): Pro
 /** The error that ends a command for an answer that it cannot use. */
 export function failure(answer: Answer, json: boolean): CommandError {
   const body = jsonBody(answer)
-  const problem = view(body)
+  const problem = jsonObject(body)
   const code = textAt(problem, 'code')
   if (code === null || !isFromNode(answer)) return new CommandError(EXIT.failed, foreignAnswer(answer))
   return new CommandError(exitStatus(answer.status, code), describe(answer, problem, code), json ? body : undefined)
@@ -55,12 +55,12 @@ function exitStatus(status: number, code: string): number {
   return status === 400 || code === 'key-too-long' ? EXIT.usage : EXIT.failed
 }
 
-function describe(answer: Answer, problem: View, code: string): string {
+function describe(answer: Answer, problem: JsonObject, code: string): string {
   const title = textAt(problem, 'title') ?? code
   const lines = [`${title} (${answer.status} ${code})`]
   const detail = textAt(problem, 'detail')
   if (detail !== null && detail !== title) lines.push(`  ${detail}`)
-  for (const replica of viewsAt(problem, 'replicas')) {
+  for (const replica of objectsAt(problem, 'replicas')) {
     lines.push(`  ${textAt(replica, 'node') ?? '?'}: ${textAt(replica, 'answer') ?? '?'}`)
   }
   const outcome = textAt(problem, 'outcome')

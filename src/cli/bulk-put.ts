@@ -6,7 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { Pool } from 'undici'
 import { encodeHeader, isHeaderText } from './header-text.ts'
 import type { ImportRecord } from './import-record.ts'
-import { textAt, view } from './json-view.ts'
+import { textAt, jsonObject } from './json-object.ts'
 import { originOf } from './node-address.ts'
 import { headerMap, kvPath } from './node-client.ts'
 import { foreignAnswer, isFromNode, isLasting, noAnswer } from './wrong-endpoint.ts'
@@ -28,7 +28,7 @@ export type PutResult =
 const RETRY_DELAY_MS = 50
 const RETRY_DELAY_MS_MAX = 2_000
 /** Nothing was decided about the write, or it was put off: worth another attempt. */
-const PASSING = [408, 429, 502, 503, 504]
+const TRANSIENT = [408, 429, 502, 503, 504]
 
 type Attempt = PutResult | { readonly type: 'passing'; readonly reason: string; readonly afterMs: number }
 
@@ -116,9 +116,9 @@ export class BulkPut {
       if (isNode) this.#markAnswered(origin)
       const reason = isNode ? problemText(statusCode, answer.body.toString('utf8')) : foreignAnswer(answer)
       // A proxy in front of a node may refuse one record for its size or key, or fail for a moment.
-      if (!isNode && !this.#answered.has(origin) && ![...PASSING, 413, 414].includes(statusCode))
+      if (!isNode && !this.#answered.has(origin) && ![...TRANSIENT, 413, 414].includes(statusCode))
         return this.#markUnusable(origin, reason)
-      if (!PASSING.includes(statusCode)) return { type: 'failed', reason, retries }
+      if (!TRANSIENT.includes(statusCode)) return { type: 'failed', reason, retries }
       const afterMs = Math.min(RETRY_DELAY_MS_MAX, Number(headers['retry-after'] ?? 0) * 1000)
       return { type: 'passing', reason, afterMs: Number.isFinite(afterMs) ? afterMs : 0 }
     } catch (error) {
@@ -146,7 +146,7 @@ function flawOf({ key, contentType }: ImportRecord): string | null {
 
 function problemText(status: number, body: string): string {
   try {
-    const problem = view(JSON.parse(body))
+    const problem = jsonObject(JSON.parse(body))
     return `${textAt(problem, 'code') ?? status}: ${textAt(problem, 'detail') ?? textAt(problem, 'title') ?? ''}`
   } catch {
     return `status ${status}`

@@ -1,7 +1,7 @@
 // What would change the answer of `quorate plan-capacity`: the same question with one option otherwise, in the words of that option. Decides
 // which are worth asking; those that change nothing are told too, since that is an answer as well.
 
-import { type Plan, planFor, type Question } from '../core/capacity/plan.ts'
+import { type Plan, planFor, type CapacityQuery } from '../capacity/plan.ts'
 
 export interface Alternative {
   /** As it would be typed. */
@@ -10,9 +10,9 @@ export interface Alternative {
   readonly plan: Plan | null
 }
 
-export function alternativesTo(question: Question): readonly Alternative[] {
-  const { useCase, machine, safety, months } = question
-  const changes: (readonly [string, Partial<Question>])[] = []
+export function alternativesTo(query: CapacityQuery): readonly Alternative[] {
+  const { useCase, machine, safety, months } = query
+  const changes: (readonly [string, Partial<CapacityQuery>])[] = []
   if (months > 0 && useCase.monthlyGrowth > 0) changes.push(['--months 0', { months: 0 }])
   if (safety.loseZones > 0) changes.push(['--lose-zones 0', { safety: { ...safety, loseZones: 0 } }])
   if (safety.loseNodes > 0) {
@@ -38,7 +38,7 @@ export function alternativesTo(question: Question): readonly Alternative[] {
     changes.push([`--expire-after ${lifetimeSeconds / 60}min`, { useCase: { ...useCase, lifetimeSeconds } }])
   }
   return changes.map(([options, otherwise]) => {
-    const answer = planFor({ ...question, nodes: null, ...otherwise })
+    const answer = planFor({ ...query, nodes: null, ...otherwise })
     return { options, plan: answer.type === 'plan' ? answer.plan : null }
   })
 }

@@ -1,15 +1,15 @@
 // The JSON that `quorate plan-capacity --json` prints. Its field names are public, so each one is written out here: renaming a property
 // of the planner must not change the output.
 
-import type { Loss, Span } from '../core/capacity/loss.ts'
-import type { NodeLoad } from '../core/capacity/machine.ts'
-import type { Cost, Figures, RequestCost } from '../core/capacity/measured.ts'
-import type { Plan, Question } from '../core/capacity/plan.ts'
+import type { Loss, Span } from '../capacity/loss.ts'
+import type { NodeLoad } from '../capacity/machine.ts'
+import type { Cost, CostModel, RequestCost } from '../capacity/measured.ts'
+import type { Plan, CapacityQuery } from '../capacity/plan.ts'
 
 type Json = Record<string, unknown>
 
-export function questionJson(question: Question): Json {
-  const { useCase, machine, safety } = question
+export function questionJson(query: CapacityQuery): Json {
+  const { useCase, machine, safety } = query
   return {
     useCase: {
       items: useCase.items,
@@ -27,14 +27,14 @@ export function questionJson(question: Question): Json {
       diskBytes: machine.diskBytes,
       networkBytesPerSecond: machine.networkBytesPerSecond,
     },
-    months: question.months,
-    zones: question.zones,
-    copies: question.copies,
-    nodes: question.nodes,
+    months: query.months,
+    zones: query.zones,
+    copies: query.copies,
+    nodes: query.nodes,
     safety: { loseNodes: safety.loseNodes, loseZones: safety.loseZones, r: safety.r, w: safety.w },
-    isDurable: question.isDurable,
-    awaySeconds: question.awaySeconds,
-    figures: costModelJson(question.figures),
+    isDurable: query.isDurable,
+    awaySeconds: query.awaySeconds,
+    figures: costModelJson(query.costModel),
   }
 }
 
@@ -63,8 +63,8 @@ export function lossJson(loss: Loss): Json {
   return {
     hintSeconds: loss.hintSeconds,
     restartSeconds: loss.restartSeconds,
-    refillBytes: loss.refillBytes,
-    refillSeconds: span(loss.refillSeconds),
+    refillBytes: loss.rebuildBytes,
+    refillSeconds: span(loss.rebuildSeconds),
     spareNodes: loss.spareNodes,
     removedShare: loss.removedShare,
     removedSeconds: span(loss.removedSeconds),
@@ -76,7 +76,7 @@ function loadJson({ memoryBytes, diskBytes, diskWritesPerSecond, cores, networkB
   return { memoryBytes, diskBytes, diskWritesPerSecond, cores, networkBytesPerSecond }
 }
 
-function costModelJson(costs: Figures): Json {
+function costModelJson(costs: CostModel): Json {
   const cost = ({ each, perByte }: Cost): Json => ({ each, perByte })
   const requestCost = ({ once, copy }: RequestCost): Json => ({ once: cost(once), copy: cost(copy) })
   return {
@@ -88,7 +88,7 @@ function costModelJson(costs: Figures): Json {
     frameBytes: { write: costs.frameBytes.write, read: costs.frameBytes.read },
     clientBytes: { write: costs.clientBytes.write, read: costs.clientBytes.read },
     restart: cost(costs.restart),
-    refill: cost(costs.refill),
+    refill: cost(costs.rebuild),
     processBytes: costs.processBytes,
   }
 }

@@ -1,10 +1,10 @@
 // How a plan reads: the answer first, then what each node bears, what a loss does, what would change the answer, and how to start it. Decides
-// words and order; every figure comes from core/capacity.
+// words and order; every figure comes from capacity.
 
-import type { Loss } from '../core/capacity/loss.ts'
-import { processBudget } from '../core/capacity/machine.ts'
-import { type Plan, type Question, RESOURCES, type Resource, shareOf } from '../core/capacity/plan.ts'
-import { quorumInForce } from '../core/quorum/level.ts'
+import type { Loss } from '../capacity/loss.ts'
+import { processBudget } from '../capacity/machine.ts'
+import { type Plan, type CapacityQuery, RESOURCES, type Resource, shareOf } from '../capacity/plan.ts'
+import { effectiveQuorum } from '../core/quorum/level.ts'
 import { type Alternative, sizeOption } from './capacity-alternatives.ts'
 import { print, printRaw, styled, type CommandIo } from './command-io.ts'
 import { type Cell, formatAge, formatSize, printFacts, printTable } from './display.ts'
@@ -21,14 +21,14 @@ export const RESOURCE_NAMES: Readonly<Record<Resource, string>> = {
 
 export async function printPlan(
   io: CommandIo,
-  question: Question,
+  query: CapacityQuery,
   plan: Plan,
   loss: Loss,
   alternatives: readonly Alternative[],
 ): Promise<void> {
   const { load, limits, fleet } = plan
-  await printFacts(io, answerOf(question, plan))
-  await printHeading(io, `Each node, at the busiest time${monthsOf(question)}${lossesOf(question)}`)
+  await printFacts(io, answerOf(query, plan))
+  await printHeading(io, `Each node, at the busiest time${monthsOf(query)}${lossesOf(query)}`)
   const rows = RESOURCES.filter((resource) => load[resource] > 0).map((resource) => {
     const isLimited = limits[resource] !== Infinity
     return [
@@ -49,13 +49,13 @@ export async function printPlan(
   )
   await printTable(io, ['with', 'nodes', 'copies', 'decided by'], others)
   await printHeading(io, 'How to start it')
-  await print(io, settingsOf(question, plan))
+  await print(io, settingsOf(query, plan))
 }
 
-function answerOf({ useCase, safety }: Question, plan: Plan): readonly Fact[] {
+function answerOf({ useCase, safety }: CapacityQuery, plan: Plan): readonly Fact[] {
   const { fleet, demand, monthsLeft, tightest } = plan
   const { nodes, zones, copies } = fleet
-  const [r, w] = [safety.r, safety.w].map((level) => quorumInForce(level, Math.min(copies, nodes)))
+  const [r, w] = [safety.r, safety.w].map((level) => effectiveQuorum(level, Math.min(copies, nodes)))
   const peak = useCase.peakFactor === 1 ? '' : `, ${useCase.peakFactor} times the average`
   const inZones = nodes % zones === 0 ? `${nodes / zones} in each of ${zones} zones` : `in ${zones} zones`
   const growth = useCase.monthlyGrowth === 0 ? 'while nothing grows' : `${monthsLeft ?? 'more than 120'} months`
@@ -70,7 +70,7 @@ function answerOf({ useCase, safety }: Question, plan: Plan): readonly Fact[] {
 }
 
 function lossFacts({ fleet }: Plan, loss: Loss): readonly Fact[] {
-  const { hintSeconds, restartSeconds, refillBytes, refillSeconds, spareNodes } = loss
+  const { hintSeconds, restartSeconds, rebuildBytes, rebuildSeconds, spareNodes } = loss
   const { removedShare, removedSeconds, expiredSeconds } = loss
   const facts: Fact[] = [
     [
@@ -85,11 +85,11 @@ function lossFacts({ fleet }: Plan, loss: Loss): readonly Fact[] {
     ],
   ]
   if (fleet.copies === 1) return [...facts, ['back empty, or removed', 'what it held is lost']]
-  const { calm, busy } = refillSeconds
+  const { calm, busy } = rebuildSeconds
   facts.push(
     [
       'back empty, or replaced',
-      `has its ${formatSize(refillBytes)} again after ${age(calm)}, on busy machines up to ${age(busy)}`,
+      `has its ${formatSize(rebuildBytes)} again after ${age(calm)}, on busy machines up to ${age(busy)}`,
     ],
     ['until then', spareNodes < 0 ? 'some items have no quorum' : `${others(spareNodes)} may be lost`],
     [
@@ -107,7 +107,7 @@ function lossFacts({ fleet }: Plan, loss: Loss): readonly Fact[] {
   return facts
 }
 
-function settingsOf({ machine, isDurable, safety }: Question, { fleet }: Plan): string {
+function settingsOf({ machine, isDurable, safety }: CapacityQuery, { fleet }: Plan): string {
   const zone = fleet.zones === 1 ? '' : ' --zone ZONE'
   const settings = [`n=${fleet.copies}`, `r=${safety.r}`, `w=${safety.w}`, ...(isDurable ? [] : ['durability=memory'])]
   const lines = [
@@ -121,12 +121,12 @@ async function printHeading(io: CommandIo, text: string): Promise<void> {
   await printRaw(io, `\n${styled(io.stdout, 'bold', text)}\n`)
 }
 
-function monthsOf({ months }: Question): string {
+function monthsOf({ months }: CapacityQuery): string {
   return months === 0 ? '' : ` in ${months} months`
 }
 
 /** `, with 2 nodes or 1 zone lost` */
-export function lossesOf({ safety: { loseNodes, loseZones } }: Question): string {
+export function lossesOf({ safety: { loseNodes, loseZones } }: CapacityQuery): string {
   const losses = [count(loseNodes, 'node'), count(loseZones, 'zone')].filter((text) => text !== '')
   return losses.length === 0 ? '' : `, with ${losses.join(' or ')} lost`
 }

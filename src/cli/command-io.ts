@@ -34,7 +34,10 @@ export async function print(io: CommandIo, text: string): Promise<void> {
 export async function printValue(io: CommandIo, bytes: Buffer): Promise<void> {
   if (!io.stdout.isTTY) return printRaw(io, bytes)
   if (!isUtf8(bytes))
-    return say(io, `the value is binary (${bytes.length} bytes) and is not shown; redirect it to a file, or use --json`)
+    return printStatus(
+      io,
+      `the value is binary (${bytes.length} bytes) and is not shown; redirect it to a file, or use --json`,
+    )
   const text = bytes.toString('utf8')
   await print(io, text.endsWith('\n') ? text : `${text}\n`)
 }
@@ -49,18 +52,18 @@ export async function printRaw(io: CommandIo, data: string | Uint8Array): Promis
 }
 
 /** Writes one line to stderr, escaped. A line that `styled` has made red or yellow as a whole keeps its colour. */
-export function say(io: CommandIo, line: string): void {
+export function printStatus(io: CommandIo, line: string): void {
   const plain = stripVTControlCharacters(line)
   const isStyled = line === styled(io.stderr, 'red', plain) || line === styled(io.stderr, 'yellow', plain)
   io.stderr.write(`${isStyled ? line : escapeText(line)}\n`)
 }
 
 export function warn(io: CommandIo, line: string): void {
-  say(io, styled(io.stderr, 'yellow', `warning: ${line}`))
+  printStatus(io, styled(io.stderr, 'yellow', `warning: ${line}`))
 }
 
 /** Writes a dimmed label and its value to stderr. */
-export function sayLabelled(io: CommandIo, label: string, value: string): void {
+export function printLabelled(io: CommandIo, label: string, value: string): void {
   io.stderr.write(`${styled(io.stderr, 'dim', label)} ${escapeText(value)}\n`)
 }
 

@@ -13,7 +13,7 @@ import { OsRandom } from '../io/os-random.ts'
 import { SocketTransport } from '../io/socket-transport.ts'
 import { endOfTurn, SystemClock } from '../io/system-clock.ts'
 import { QuorateNode } from '../node/node.ts'
-import { DEFAULT_HEALING, DEFAULT_LIMITS, DEFAULT_TIMINGS, type NodeOptions } from '../node/options.ts'
+import { DEFAULT_REPAIR_OPTIONS, DEFAULT_LIMITS, DEFAULT_TIMINGS, type NodeOptions } from '../node/options.ts'
 import { createLogger } from '../telemetry/logger.ts'
 import { memoryUsage } from '../telemetry/process-memory.ts'
 import { collectGarbage } from './engine-flags.ts'
@@ -84,7 +84,7 @@ export async function composeNode(
       schedule: endOfTurn,
       processMemory: memoryOfProcess,
       collectGarbage,
-      healing: DEFAULT_HEALING,
+      repairOptions: DEFAULT_REPAIR_OPTIONS,
     })
     // Liveness is served before the node has joined: readiness tells the two apart.
     const { host, port } = clients
@@ -97,29 +97,29 @@ export async function composeNode(
     const closeHttp = (withinMs: number): Promise<void> => (closed ??= http.close(withinMs))
     return {
       clientAddress: http.address.replace(/^http:\/\//, ''),
-      start: () => explainingListen(peers, node.life.start()),
+      start: () => explainingListen(peers, node.lifecycle.start()),
       async drain(deadlineMs, why) {
         logger.info({ why, withinMs: deadlineMs }, 'draining')
         const closingMs = Math.min(CLOSING_MS, deadlineMs / 2)
         const requestsEndAt = performance.now() + deadlineMs - closingMs
-        node.life.finish()
+        node.lifecycle.finish()
         const isFinished = await http.finish(deadlineMs - closingMs)
         // Clients may have left while their writes go on. Rounds that have no more time are settled by this: then they have an answer.
-        await node.life.drain(Math.max(0, requestsEndAt - performance.now()))
+        await node.lifecycle.drain(Math.max(0, requestsEndAt - performance.now()))
         await closeHttp(closingMs / 2)
         return isFinished
       },
-      isWaitingForSpace: () => node.life.rooms?.storage.room.lacks.log === true,
+      isWaitingForSpace: () => node.lifecycle.components?.storage.capacity.exceeded.log === true,
       async stop() {
         await closeHttp(LAST_ANSWERS_MS)
         try {
-          await node.life.stop()
+          await node.lifecycle.stop()
         } finally {
           await disk?.close()
         }
         logger.info({}, 'stopped')
       },
-      onFatal: (listener) => node.life.onFatal(listener),
+      onFatal: (listener) => node.lifecycle.onFatal(listener),
     }
   } catch (error) {
     await disk?.close()

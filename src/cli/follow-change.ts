@@ -3,26 +3,26 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { expectJson } from './answers.ts'
-import { type CommandIo, say } from './command-io.ts'
+import { type CommandIo, printStatus } from './command-io.ts'
 import { formatSize } from './display.ts'
 import { CommandError } from './exit-status.ts'
-import { numberAt, textAt, textsAt, view, type View, viewsAt } from './json-view.ts'
+import { numberAt, textAt, textsAt, jsonObject, type JsonObject, objectsAt } from './json-object.ts'
 import type { NodeClient } from './node-client.ts'
 import { startProgress } from './progress.ts'
 
-const LOOK_MS = 500
+const POLL_MS = 500
 const SILENT_MAX = 3
 
 /** `isLeaving`: the node that is asked is the one that goes, and ends with the change. */
 export async function followChange(node: NodeClient, io: CommandIo, isLeaving: boolean): Promise<void> {
   const progress = await startProgress(io, false)
   try {
-    for (let silent = 0; ; await delay(LOOK_MS)) {
+    for (let silent = 0; ; await delay(POLL_MS)) {
       const answer = await node.ask('GET', '/v1/transfers').catch((error: unknown) => {
         if (!(error instanceof CommandError) || (++silent === SILENT_MAX && !isLeaving)) throw error
         return null
       })
-      if (silent === SILENT_MAX) return say(io, 'the node has ended')
+      if (silent === SILENT_MAX) return printStatus(io, 'the node has ended')
       if (answer === null) continue
       silent = 0
       // It says so itself until it ends.
@@ -35,43 +35,43 @@ export async function followChange(node: NodeClient, io: CommandIo, isLeaving: b
   } finally {
     progress.stop()
   }
-  say(io, 'done: every member has what it is to hold')
+  printStatus(io, 'done: every member has what it is to hold')
 }
 
-function stateOf(transfers: View): {
+function stateOf(transfers: JsonObject): {
   readonly fraction: number | null
   readonly text: string
   readonly isOver: boolean
 } {
   const change = transfers.get('change')
-  const awaited = viewsAt(transfers, 'replacements').map((one) => textAt(one, 'with'))
+  const awaited = objectsAt(transfers, 'replacements').map((one) => textAt(one, 'with'))
   let [open, done, leaving] = [0, 0, 0]
-  const filling: string[] = []
+  const bootstrapping: string[] = []
   const silent: string[] = []
-  for (const one of viewsAt(transfers, 'nodes')) {
+  for (const one of objectsAt(transfers, 'nodes')) {
     const progress = one.get('progress')
     if (progress === null || progress === undefined) {
       silent.push(textAt(one, 'node') ?? '?')
       continue
     }
-    const of = (name: string): number => numberAt(view(progress), name) ?? 0
+    const of = (name: string): number => numberAt(jsonObject(progress), name) ?? 0
     open += of('open')
     done += of('done')
     leaving += of('leaving')
     if (of('open') > 0)
-      filling.push(
+      bootstrapping.push(
         `${textAt(one, 'node')} ${of('done')}/${of('done') + of('open')} partitions, ${formatSize(of('bytes'))}`,
       )
   }
-  const isUnderWay = change !== null && change !== undefined
+  const isInProgress = change !== null && change !== undefined
   const text =
-    filling.length > 0
-      ? filling.join('; ')
-      : isUnderWay
-        ? `waiting for ${textsAt(view(change), 'waitingFor').join(', ')}`
+    bootstrapping.length > 0
+      ? bootstrapping.join('; ')
+      : isInProgress
+        ? `waiting for ${textsAt(jsonObject(change), 'waitingFor').join(', ')}`
         : awaited.length > 0
           ? `waiting for ${awaited.join(', ')} to be started`
           : `waiting for ${silent.join(', ')} to answer`
   const fraction = open + done === 0 ? null : done / (open + done)
-  return { fraction, text, isOver: !isUnderWay && awaited.length + silent.length + open + leaving === 0 }
+  return { fraction, text, isOver: !isInProgress && awaited.length + silent.length + open + leaving === 0 }
 }

@@ -1,7 +1,7 @@
 // Decides what one item of an import becomes: its key and the bytes stored under it. Pure.
 
 import { valueIn } from './json-items.ts'
-import { textAt, view, type View } from './json-view.ts'
+import { textAt, jsonObject, type JsonObject } from './json-object.ts'
 
 export interface ImportRecord {
   readonly key: string
@@ -20,7 +20,7 @@ const JSON_TYPE = 'application/json'
 /** Throws an Error that says what is wrong with the item. */
 export function toRecord(item: Buffer, index: number, rule: KeyRule): ImportRecord {
   const parsed: unknown = JSON.parse(item.toString('utf8'))
-  const fields = view(parsed)
+  const fields = jsonObject(parsed)
   switch (rule.type) {
     case 'fields':
       return { key: rule.fields.map((name) => fieldText(fields, name)).join('/'), body: item, contentType: JSON_TYPE }
@@ -38,7 +38,7 @@ export function toRecord(item: Buffer, index: number, rule: KeyRule): ImportReco
 }
 
 /** `{key, text | base64 | value, contentType}`: what the API's own JSON looks like; without a value the whole item is it. */
-function keyed(key: string, fields: View, item: Buffer): ImportRecord {
+function keyed(key: string, fields: JsonObject, item: Buffer): ImportRecord {
   const contentType = textAt(fields, 'contentType')
   const text = textAt(fields, 'text')
   if (text !== null) {
@@ -56,13 +56,13 @@ function keyed(key: string, fields: View, item: Buffer): ImportRecord {
 }
 
 /** Where one field is the value, what others say would be lost without a word. */
-function refuseOthers(fields: View, value: string): void {
+function refuseOthers(fields: JsonObject, value: string): void {
   const other = [...fields.keys()].find((name) => name !== 'key' && name !== 'contentType' && name !== value)
   if (other !== undefined)
     throw new Error(`its field "${other}" would be lost beside "${value}": --key-field key stores whole items`)
 }
 
-function fieldText(fields: View, name: string): string {
+function fieldText(fields: JsonObject, name: string): string {
   const value = fields.get(name)
   if (typeof value === 'string') return value
   // Read as a number it is another one: two keys could become one.

@@ -1,11 +1,11 @@
 // Tells a person, or a script, what a node said about a key: context, version, receipt, each replica's part.
 
 import { receiptOf } from './answers.ts'
-import { sayLabelled, type CommandIo } from './command-io.ts'
+import { printLabelled, type CommandIo } from './command-io.ts'
 import type { KeyFlags } from './key-flags.ts'
 import type { Answer } from './node-client.ts'
 
-const TOLD = [
+const PRINTED_HEADERS = [
   ['version', 'quorate-version'],
   ['context', 'quorate-context'],
   ['siblings', 'quorate-siblings'],
@@ -14,19 +14,19 @@ const TOLD = [
 ] as const
 
 /** Writes one line per fact to stderr. `--explain` is honoured even with `--quiet`. */
-export function tellAnswer(io: CommandIo, answer: Answer, flags: KeyFlags): void {
+export function printAnswer(io: CommandIo, answer: Answer, flags: KeyFlags): void {
   // The receipt of a malformed request is empty.
-  for (const [name, header] of flags.quiet || answer.status === 400 ? [] : TOLD) {
+  for (const [name, header] of flags.quiet || answer.status === 400 ? [] : PRINTED_HEADERS) {
     const value = answer.headers.get(header)
     if (value === undefined || (name === 'siblings' && value === '1')) continue
-    sayLabelled(io, name.padEnd(8), value)
+    printLabelled(io, name.padEnd(8), value)
   }
-  for (const entry of splitList(answer.headers.get('quorate-explain') ?? '')) sayLabelled(io, 'replica ', entry)
+  for (const entry of splitList(answer.headers.get('quorate-explain') ?? '')) printLabelled(io, 'replica ', entry)
 }
 
 /** For a write. JSON output has these facts only on success, so a failure that was to be explained goes to stderr. */
-export function tellWrite(io: CommandIo, answer: Answer, flags: KeyFlags, json: boolean): void {
-  if (!json || (flags.explain === true && answer.status >= 400)) tellAnswer(io, answer, flags)
+export function reportWrite(io: CommandIo, answer: Answer, flags: KeyFlags, json: boolean): void {
+  if (!json || (flags.explain === true && answer.status >= 400)) printAnswer(io, answer, flags)
 }
 
 /** The same facts, for `--json`. */

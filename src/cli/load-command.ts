@@ -1,7 +1,7 @@
 // The part of `quorate bench` that loads a running cluster: its options, its phases and its report.
 
 import { InvalidArgumentError, type Command } from 'commander'
-import { print, printJson, say, type CommandIo } from './command-io.ts'
+import { print, printJson, printStatus, type CommandIo } from './command-io.ts'
 import { printTable } from './display.ts'
 import { CommandError, EXIT } from './exit-status.ts'
 import { level } from './flag-values.ts'
@@ -74,14 +74,14 @@ export async function runLoad(command: Command, io: CommandIo): Promise<void> {
 }
 
 async function measure(load: LoadGenerator, plan: LoadPlan, io: CommandIo, quiet: boolean): Promise<LoadResult> {
-  if (!quiet) say(io, `writing ${plan.keys} keys, then measuring for ${plan.durationMs / 1000} s`)
+  if (!quiet) printStatus(io, `writing ${plan.keys} keys, then measuring for ${plan.durationMs / 1000} s`)
   await load.populate().catch(async (error: unknown) => {
     await load.cleanUp()
     throw error
   })
   const progress = await startProgress(io, quiet)
   const result = await load.measure((fraction) => progress.update(fraction, 'measured')).finally(() => progress.stop())
-  if (!(await load.cleanUp())) say(io, `some of the keys ${load.keyPrefix}… were not deleted; they will expire`)
+  if (!(await load.cleanUp())) printStatus(io, `some of the keys ${load.keyPrefix}… were not deleted; they will expire`)
   return result
 }
 

@@ -2,7 +2,7 @@
 
 import { Command, CommanderError } from 'commander'
 import { COMMANDS, commandOf } from './catalogue.ts'
-import { printJson, processIo, say, styled, warn, type CommandIo } from './command-io.ts'
+import { printJson, processIo, printStatus, styled, warn, type CommandIo } from './command-io.ts'
 import { readCommandLine } from './command-line.ts'
 import { CommandError, EXIT } from './exit-status.ts'
 import { addNodeFlags } from './node-command.ts'
@@ -35,7 +35,7 @@ async function assemble(argv: readonly string[], io: CommandIo): Promise<Command
       getOutHasColors: () => io.stdout.isTTY === true,
       getErrHasColors: () => io.stderr.isTTY === true,
       // Commander quotes the user's words as they are. Its own line breaks precede a suggestion and end the text.
-      outputError: (text) => sayError(io, text.trimEnd().split(/\n(?=\(Did you mean [^\n]*$)/)),
+      outputError: (text) => printError(io, text.trimEnd().split(/\n(?=\(Did you mean [^\n]*$)/)),
     })
   addNodeFlags(program)
   const chosen = commandOf(argv)
@@ -57,8 +57,8 @@ function showUsageAfterError(command: Command, parents: string): void {
   for (const subcommand of command.commands) showUsageAfterError(subcommand, path)
 }
 
-function sayError(io: CommandIo, lines: readonly string[]): void {
-  for (const line of lines) say(io, styled(io.stderr, 'red', line))
+function printError(io: CommandIo, lines: readonly string[]): void {
+  for (const line of lines) printStatus(io, styled(io.stderr, 'red', line))
 }
 
 const HELP_AFTER = `
@@ -77,11 +77,11 @@ async function conclude(error: unknown, io: CommandIo): Promise<number> {
   }
   if (error instanceof CommandError) {
     if (error.json !== undefined) await printJson(io, error.json)
-    if (error.message !== '') sayError(io, error.message.split('\n'))
+    if (error.message !== '') printError(io, error.message.split('\n'))
     return error.status
   }
   const { message, stack = message } = error instanceof Error ? error : new Error(String(error))
-  sayError(io, `quorate failed: ${stack.replace(message, () => escapeText(message))}`.split('\n'))
+  printError(io, `quorate failed: ${stack.replace(message, () => escapeText(message))}`.split('\n'))
   return EXIT.failed
 }
 

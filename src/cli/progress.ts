@@ -1,6 +1,6 @@
 // Shows how far a long command has come: a bar on a terminal, a plain line every few seconds otherwise. Decides nothing.
 
-import { say, type CommandIo } from './command-io.ts'
+import { printStatus, type CommandIo } from './command-io.ts'
 import { escapeText } from './terminal-text.ts'
 
 export interface Progress {
@@ -39,7 +39,7 @@ function plainLines(io: CommandIo): Progress {
   due()
   return {
     update(fraction, text) {
-      if (due()) say(io, `${percentOf(fraction)} ${text}`.trimStart())
+      if (due()) printStatus(io, `${percentOf(fraction)} ${text}`.trimStart())
     },
     stop() {},
   }

@@ -4,22 +4,22 @@
 import { DEFAULT_BUCKET } from '../core/membership/bucket-settings.ts'
 import { lookUp } from './answers.ts'
 import { warn, type CommandIo } from './command-io.ts'
-import { listAt, numberAt, textAt, textsAt, view, viewsAt, type View } from './json-view.ts'
+import { listAt, numberAt, textAt, textsAt, jsonObject, objectsAt, type JsonObject } from './json-object.ts'
 import type { NodeClient } from './node-client.ts'
 import { quote } from './terminal-text.ts'
 
 const BUCKETS_NAMED_MAX = 10
 
 /** `plan` is a node's answer to a membership change, or to the plan of one. */
-export async function warnAfterChange(node: NodeClient, io: CommandIo, plan: View): Promise<void> {
+export async function warnAfterChange(node: NodeClient, io: CommandIo, plan: JsonObject): Promise<void> {
   // With fewer members than n, every member holds every partition, so this count is exact whenever it matters.
-  const members = viewsAt(plan, 'members').filter((member) => (numberAt(member, 'after') ?? 0) > 0).length
+  const members = objectsAt(plan, 'members').filter((member) => (numberAt(member, 'after') ?? 0) > 0).length
   const factors = listAt(plan, 'replicationFactors').filter((n) => typeof n === 'number')
   const largest = Math.max(DEFAULT_BUCKET.n, ...factors)
   if (members >= largest) return
 
   const listing = await lookUp(node, '/v1/buckets', 'buckets')
-  const configured = viewsAt(listing ?? view(null), 'buckets').flatMap((bucket) => {
+  const configured = objectsAt(listing ?? jsonObject(null), 'buckets').flatMap((bucket) => {
     const n = numberAt(settingsOf(bucket), 'n') ?? 0
     return n > members ? [`bucket ${quote(textAt(bucket, 'name') ?? '?')} (n=${n})`] : []
   })
@@ -33,14 +33,14 @@ export async function warnAfterChange(node: NodeClient, io: CommandIo, plan: Vie
 export async function warnAboutBucket(node: NodeClient, io: CommandIo, bucket: string, n: number): Promise<void> {
   const cluster = await lookUp(node, '/v1/cluster', 'members')
   if (cluster === null) return
-  const leaving = textsAt(view(cluster.get('change')), 'leaving')
-  const members = viewsAt(cluster, 'members').filter((one) => !leaving.includes(textAt(one, 'name') ?? '')).length
+  const leaving = textsAt(jsonObject(cluster.get('change')), 'leaving')
+  const members = objectsAt(cluster, 'members').filter((one) => !leaving.includes(textAt(one, 'name') ?? '')).length
   if (members < n) warn(io, `the cluster has ${shortage(members, `bucket ${quote(bucket)} (n=${n})`)}`)
 }
 
 /** The settings of an entry in the bucket listing, which are beside its name or one level below. */
-export function settingsOf(bucket: View): View {
-  return bucket.has('n') ? bucket : view(bucket.get('settings'))
+export function settingsOf(bucket: JsonObject): JsonObject {
+  return bucket.has('n') ? bucket : jsonObject(bucket.get('settings'))
 }
 
 function shortage(members: number, buckets: string): string {

@@ -1,6 +1,6 @@
 // Explains why an address does not lead to the client port of a node: nothing answers there, or something else does.
 
-import { textAt, view } from './json-view.ts'
+import { textAt, jsonObject } from './json-object.ts'
 import type { Answer } from './node-client.ts'
 import { escapeText, quote } from './terminal-text.ts'
 
@@ -36,7 +36,9 @@ export function isLasting(error: unknown): boolean {
 export function isFromNode(answer: Answer): boolean {
   if ([...answer.headers.keys()].some((name) => name.startsWith('quorate-'))) return true
   try {
-    return textAt(view(JSON.parse(answer.body.toString('utf8'))), 'type')?.startsWith('urn:quorate:error:') === true
+    return (
+      textAt(jsonObject(JSON.parse(answer.body.toString('utf8'))), 'type')?.startsWith('urn:quorate:error:') === true
+    )
   } catch {
     return false
   }

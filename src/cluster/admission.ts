@@ -9,14 +9,14 @@ import type { Admission } from '../link/settings.ts'
 import type { HelloFrame } from '../protocol/messages.ts'
 import { decodeTable, type Table } from './tables.ts'
 
-export interface Hearing {
+export interface PeerPresence {
   /** Whether the member's link is up and fresh, and with which storage. */
   readonly heard: (member: string) => string | null
   /** The storage that other members reach under this name, though this node does not; null: none that is known. */
   readonly heardElsewhere: (member: string) => string | null
 }
 
-export interface Known extends Hearing {
+export interface Known extends PeerPresence {
   readonly self: Identity
   /** Whether the member's disk was further when it was last heard. */
   readonly isOutdated: (hello: HelloFrame) => boolean
@@ -36,21 +36,21 @@ export function admission(hello: HelloFrame, known: Known): Admission {
     if (error instanceof MalformedBytes) return refused('protocol', error.message)
     throw error
   }
-  if (!known.table) return amongFounders(hello, theirs, known.self)
+  if (!known.table) return amongInitialMembers(hello, theirs, known.self)
   const member = known.table.member(hello.name)
-  if (!member) return ofStranger(hello, theirs, known.table)
+  if (!member) return ofNonMember(hello, theirs, known.table)
   if (member.storage !== hello.storage) return ofNewStorage(hello, theirs, member, known.table, known)
   return known.isOutdated(hello) ? refused('outdated', `the disk of ${hello.name} was further`) : ACCEPTED
 }
 
 /** Founders wait for different names. Which of two with one name has to go is settled by no more than that both say the same. */
-function amongFounders(hello: HelloFrame, theirs: Table, self: Identity): Admission {
-  const mustGo = theirs.type === 'founding' && hello.name === self.name && self.storage < hello.storage
+function amongInitialMembers(hello: HelloFrame, theirs: Table, self: Identity): Admission {
+  const mustGo = theirs.type === 'formation' && hello.name === self.name && self.storage < hello.storage
   return mustGo ? refused('name-taken', `another node that founds this cluster is called ${self.name} too`) : ACCEPTED
 }
 
 /** Without an id it has never been a member, and asks to become one. With one, others may have taken it in. */
-function ofStranger(hello: HelloFrame, theirs: Table, table: MemberTable): Admission {
+function ofNonMember(hello: HelloFrame, theirs: Table, table: MemberTable): Admission {
   const merged = theirs.type === 'formed' ? table.merge(theirs.table) : table
   if (merged === 'foreign-cluster') return refused('wrong-cluster', 'the member tables are of different clusters')
   if (hello.clusterId === null || merged.member(hello.name)) return ACCEPTED

@@ -18,13 +18,13 @@ export const OTHERWISE = 4
 /** Nothing came of a proposal: its bucket need not be kept open. */
 export const RELEASE = 5
 /** By another member, now: what comes of that is known soon. */
-export const BEING_SETTLED = 6
-/** What has become of a proposal? `BEING_SETTLED`, or the table, in which it is if anything came of it. */
+export const BEING_FINALIZED = 6
+/** What has become of a proposal? `BEING_FINALIZED`, or the table, in which it is if anything came of it. */
 export const QUESTION = 7
 /** All have given their word: write it down. The table, or `OTHERWISE`. */
 export const DECISION = 8
 /** He who settles it is gone: what is known of it? The same as to a question, and whatever he says of it comes too late from now on. */
-export const INQUEST = 9
+export const STATUS_QUERY = 9
 
 /** A bucket is kept open for the member who is settling it. */
 export interface OpenFor extends Attempt {

@@ -16,14 +16,14 @@ import {
   FREE_SETTINGS,
   mergeBucketTables,
 } from '../core/membership/bucket-settings.ts'
-import { UNSETTLED } from '../core/membership/directory.ts'
+import { NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import type { Peers } from '../link/peers.ts'
 import { type Clock, sleep } from '../ports/clock.ts'
 import type { Storage } from '../storage/storage.ts'
 import {
   type Asker,
   type Attempt,
-  BEING_SETTLED,
+  BEING_FINALIZED,
   DECISION,
   decodePromises,
   decodeProposal,
@@ -31,7 +31,7 @@ import {
   encodeProposal,
   GRANTED,
   HOLDS_KEYS,
-  INQUEST,
+  STATUS_QUERY,
   NOTHING_PROPOSED,
   type OpenFor,
   OTHERWISE,
@@ -54,14 +54,14 @@ export type BucketChange =
   | { readonly type: 'bucket-fixed'; readonly property: string }
   | { readonly type: 'members-unreachable'; readonly members: readonly string[] }
 
-interface BeingSettled {
-  readonly type: 'being-settled'
+interface BeingFinalized {
+  readonly type: 'being-finalized'
   readonly by: readonly string[]
 }
 
-type Refusal = Exclude<BucketChange, { readonly type: 'ok' }> | BeingSettled
+type Refusal = Exclude<BucketChange, { readonly type: 'ok' }> | BeingFinalized
 
-export interface BucketRegistryParts {
+export interface BucketRegistryDeps {
   readonly storage: Storage
   readonly peers: Peers
   readonly clock: Clock
@@ -74,14 +74,14 @@ export interface BucketRegistryParts {
 const CATALOG = 'buckets'
 const PROMISES = 'bucket-promises'
 
-const SETTLING_BUDGET_MS = 5000
+const FINALIZING_BUDGET_MS = 5000
 const RELEASE_BUDGET_MS = 500
 
 const ATTEMPTS_MAX = 8
 const PAUSE_MS_MAX = 400
 
 export class BucketRegistry {
-  readonly #parts: BucketRegistryParts
+  readonly #deps: BucketRegistryDeps
   #table: BucketTable
   #digest: string
   readonly #versions = new Map<string, { readonly settings: BucketSettings; readonly version: number }>()
@@ -89,22 +89,22 @@ export class BucketRegistry {
   /** By storage the last attempt that was given up here: it, and those before, come too late. */
   readonly #givenUp: Map<string, number>
   /** By this node, now. */
-  readonly #settling = new Set<string>()
+  readonly #finalizing = new Set<string>()
   #lastAttempt = 0
-  #hasHeard = false
+  #hasReceivedTable = false
 
-  constructor(parts: BucketRegistryParts) {
-    this.#parts = parts
-    const table = parts.storage.catalog(CATALOG)
+  constructor(deps: BucketRegistryDeps) {
+    this.#deps = deps
+    const table = deps.storage.catalog(CATALOG)
     this.#table = table ? decodeBucketTable(table) : new Map()
     this.#digest = digestOf(this.#table)
-    const promises = parts.storage.catalog(PROMISES)
+    const promises = deps.storage.catalog(PROMISES)
     const kept = promises ? decodePromises(promises) : null
     this.#promises = kept?.open ?? new Map<string, OpenFor>()
     this.#givenUp = kept?.givenUp ?? new Map<string, number>()
     // What this node had told nobody when it ended has come to nothing.
     for (const [bucket, { by, isDecided }] of this.#promises)
-      if (by === parts.self && !isDecided) this.#promises.delete(bucket)
+      if (by === deps.self && !isDecided) this.#promises.delete(bucket)
     // Damage may have taken the end of a promise, and left what came of it.
     for (const bucket of this.#table.keys()) this.#promises.delete(bucket)
   }
@@ -120,26 +120,26 @@ export class BucketRegistry {
   /** The n of any bucket, each once. */
   get replicationFactors(): readonly number[] {
     const configured = [...this.#table.values()].map(({ settings }) => settings.n)
-    return [...new Set([this.#parts.defaults().n, ...configured])]
+    return [...new Set([this.#deps.defaults().n, ...configured])]
   }
 
   /** Whether some peer has told its table since the start: what a new storage says of buckets before that are the defaults alone. */
-  get hasHeard(): boolean {
-    return this.#hasHeard
+  get hasReceivedTable(): boolean {
+    return this.#hasReceivedTable
   }
 
   /** The settings in force, with a version that is equal on two nodes iff the settings are. */
   settingsOf(bucket: string): { readonly settings: BucketSettings; readonly version: number } {
-    const settled = this.#settledOf(bucket)
-    return this.isSettled(bucket) ? settled : { ...settled, version: UNSETTLED }
+    const finalized = this.#finalizedOf(bucket)
+    return this.isFinalized(bucket) ? finalized : { ...finalized, version: NOT_FINALIZED }
   }
 
   /** Nobody is settling it, as far as this node has given its word. */
-  isSettled(bucket: string): boolean {
+  isFinalized(bucket: string): boolean {
     return !this.#promises.has(bucket)
   }
 
-  #settledOf(bucket: string): { readonly settings: BucketSettings; readonly version: number } {
+  #finalizedOf(bucket: string): { readonly settings: BucketSettings; readonly version: number } {
     const known = this.#versions.get(bucket)
     if (known) return known
     const configured = this.#table.get(bucket)
@@ -148,7 +148,7 @@ export class BucketRegistry {
           settings: configured.settings,
           version: hash64(encodeBucketTable(new Map([[bucket, configured]])).toString('latin1')).hi,
         }
-      : { settings: this.#parts.defaults(), version: 0 }
+      : { settings: this.#deps.defaults(), version: 0 }
     // A name is remembered only while it costs little: buckets can be named by anybody.
     if (this.#versions.size < 10_000) this.#versions.set(bucket, entry)
     return entry
@@ -160,44 +160,44 @@ export class BucketRegistry {
 
   /** Answers a peer: an exchange of tables, or a proposal. Throws `MalformedBytes`. */
   async answer(from: { readonly name: string } & Asker, bytes: Uint8Array): Promise<Buffer> {
-    const { storage, self } = this.#parts
+    const { storage, self } = this.#deps
     // What others act on must not be forgotten.
-    const told = async (answer: Buffer): Promise<Buffer> => {
+    const reported = async (answer: Buffer): Promise<Buffer> => {
       await storage.synced(storage.lastLsn)
       return answer
     }
     const body = bytes.subarray(1)
     if (bytes[0] === TABLE) {
       this.#merge(decodeBucketTable(body))
-      return told(this.encode())
+      return reported(this.encode())
     }
     const { attempt, bucket, configured } = decodeProposal(body)
     const his = { storage: attempt.storage || from.storage, attempt: attempt.attempt }
     switch (bytes[0]) {
       case PROPOSAL:
-        return told(Buffer.of(this.#consider({ by: from.name, ...his }, bucket, configured)))
+        return reported(Buffer.of(this.#consider({ by: from.name, ...his }, bucket, configured)))
       case DECISION:
         if (this.#isGivenUp(his) || this.#promiseTo(from.name, bucket)?.attempt !== his.attempt)
           return Buffer.of(OTHERWISE)
         this.#merge(new Map([[bucket, configured]]))
-        return told(this.encode())
-      case INQUEST:
-        if (this.#promiseTo(self, bucket)) return Buffer.of(BEING_SETTLED)
+        return reported(this.encode())
+      case STATUS_QUERY:
+        if (this.#promiseTo(self, bucket)) return Buffer.of(BEING_FINALIZED)
         this.#giveUp(his)
-        return told(this.encode())
+        return reported(this.encode())
       case RELEASE:
         this.#release(bucket, this.#promiseTo(from.name, bucket))
         return Buffer.of(RELEASE)
       case QUESTION:
-        return this.#promiseTo(self, bucket) ? Buffer.of(BEING_SETTLED) : told(this.encode())
+        return this.#promiseTo(self, bucket) ? Buffer.of(BEING_FINALIZED) : reported(this.encode())
       default:
         throw new MalformedBytes('unknown settings message')
     }
   }
 
   /** Asks what has become of proposals that nobody came back to. Never rejects. */
-  async goOn(): Promise<void> {
-    const open = [...this.#promises].filter(([bucket]) => !this.#settling.has(bucket))
+  async tick(): Promise<void> {
+    const open = [...this.#promises].filter(([bucket]) => !this.#finalizing.has(bucket))
     const asked = open.map(async ([bucket, promise]) => {
       if (await this.#isKnown(bucket, promise)) this.#release(bucket, promise)
     })
@@ -206,21 +206,23 @@ export class BucketRegistry {
 
   /** He says it; or, where he is gone or has lost his storage, all others, for he may have told one of them. */
   async #isKnown(bucket: string, promise: OpenFor): Promise<boolean> {
-    const { members, peers, self } = this.#parts
+    const { members, peers, self } = this.#deps
     const { by, storage } = promise
     if (by !== self && members().includes(by) && peers.reachable(by)) {
-      const his = await this.#hear(by, QUESTION, bucket, promise)
+      const his = await this.#askForStatus(by, QUESTION, bucket, promise)
       if (his === null || his === storage) return his !== null
     }
     this.#giveUp(promise)
     const witnesses = this.#others().filter((member) => member !== by)
-    const answers = await Promise.all(witnesses.map((member) => this.#hear(member, INQUEST, bucket, promise)))
+    const answers = await Promise.all(
+      witnesses.map((member) => this.#askForStatus(member, STATUS_QUERY, bucket, promise)),
+    )
     return !answers.includes(null)
   }
 
   /** The storage of who told his table; null: he does not, now. */
-  async #hear(member: string, type: number, bucket: string, attempt: Attempt): Promise<string | null> {
-    const { peers, budgetMs } = this.#parts
+  async #askForStatus(member: string, type: number, bucket: string, attempt: Attempt): Promise<string | null> {
+    const { peers, budgetMs } = this.#deps
     if (!peers.reachable(member)) return null
     const answer = await this.#answerOf(member, encodeProposal(type, attempt, bucket, NOTHING_PROPOSED), budgetMs)
     if (answer?.settings[0] !== TABLE) return null
@@ -246,48 +248,48 @@ export class BucketRegistry {
 
   /** Where several settle one bucket at once each steps back, and comes again at a moment of its own. */
   async change(bucket: string, changes: Partial<BucketSettings>, precondition?: Precondition): Promise<BucketChange> {
-    const { clock, self } = this.#parts
+    const { clock, self } = this.#deps
     for (let attempt = 1; ; attempt++) {
       // Checked before every attempt: a change that lost to a concurrent one must not be made again on top of it.
-      const current = { settings: this.#settledOf(bucket).settings, configured: this.#table.has(bucket) }
+      const current = { settings: this.#finalizedOf(bucket).settings, configured: this.#table.has(bucket) }
       if (precondition?.(current) === false) return { type: 'precondition-failed', current }
       const outcome = await this.#change(bucket, changes)
-      if (outcome.type !== 'being-settled') return outcome
+      if (outcome.type !== 'being-finalized') return outcome
       if (attempt === ATTEMPTS_MAX) return { type: 'members-unreachable', members: outcome.by }
       await sleep(clock, 1 + (hash64(self, BigInt(attempt)).lo % PAUSE_MS_MAX))
     }
   }
 
-  async #change(bucket: string, changes: Partial<BucketSettings>): Promise<BucketChange | BeingSettled> {
-    const { settings: before } = this.#settledOf(bucket)
+  async #change(bucket: string, changes: Partial<BucketSettings>): Promise<BucketChange | BeingFinalized> {
+    const { settings: before } = this.#finalizedOf(bucket)
     const settings: BucketSettings = { ...before, ...changes }
     const configured = this.#table.get(bucket)
     const next: ConfiguredBucket = { settings, revision: (configured?.revision ?? 0) + 1 }
     const fixed = FIXED_SETTINGS.find((property) => settings[property] !== before[property])
     if (fixed !== undefined && configured) return { type: 'bucket-fixed', property: fixed }
-    const settler = this.#promises.get(bucket)?.by
-    if (settler !== undefined) return { type: 'being-settled', by: [settler] }
+    const finalizer = this.#promises.get(bucket)?.by
+    if (finalizer !== undefined) return { type: 'being-finalized', by: [finalizer] }
     if (fixed !== undefined) {
-      this.#settling.add(bucket)
-      const refusal = await this.#settle(bucket, next, fixed).finally(() => this.#settling.delete(bucket))
+      this.#finalizing.add(bucket)
+      const refusal = await this.#finalize(bucket, next, fixed).finally(() => this.#finalizing.delete(bucket))
       if (refusal) return refusal
     }
     this.#merge(new Map([[bucket, next]]))
-    this.#release(bucket, this.#promiseTo(this.#parts.self, bucket))
-    await this.#parts.storage.synced(this.#parts.storage.lastLsn)
+    this.#release(bucket, this.#promiseTo(this.#deps.self, bucket))
+    await this.#deps.storage.synced(this.#deps.storage.lastLsn)
     const others = this.#others()
-    await Promise.all(others.map((member) => this.#ask(member, this.encode(), this.#parts.budgetMs)))
-    const { settings: after } = this.#settledOf(bucket)
+    await Promise.all(others.map((member) => this.#ask(member, this.encode(), this.#deps.budgetMs)))
+    const { settings: after } = this.#finalizedOf(bucket)
     // Of two changes at once one is in force, as a whole: the other is made again on top of it.
     const isLost = FREE_SETTINGS.some((property) => property in changes && after[property] !== settings[property])
-    return isLost ? { type: 'being-settled', by: others } : { type: 'ok', settings: after }
+    return isLost ? { type: 'being-finalized', by: others } : { type: 'ok', settings: after }
   }
 
   /** Null: it stands, whatever becomes of this node. */
-  async #settle(bucket: string, next: ConfiguredBucket, property: string): Promise<Refusal | null> {
+  async #finalize(bucket: string, next: ConfiguredBucket, property: string): Promise<Refusal | null> {
     const refusal = await this.#propose(bucket, next, property)
     if (refusal) {
-      this.#release(bucket, this.#promiseTo(this.#parts.self, bucket))
+      this.#release(bucket, this.#promiseTo(this.#deps.self, bucket))
       // As far as they can be reached: the others will ask.
       const release = encodeProposal(RELEASE, this.#ownAttempt, bucket, next)
       await Promise.all(this.#others().map((member) => this.#ask(member, release, RELEASE_BUDGET_MS)))
@@ -299,7 +301,7 @@ export class BucketRegistry {
 
   /** Everybody has given his word. True: somebody has it written down, or there is nobody else. */
   async #decide(bucket: string, next: ConfiguredBucket): Promise<boolean> {
-    const { storage, budgetMs } = this.#parts
+    const { storage, budgetMs } = this.#deps
     const others = this.#others()
     const promise = this.#promises.get(bucket)
     if (others.length === 0 || promise === undefined) return true
@@ -318,20 +320,20 @@ export class BucketRegistry {
   async #propose(bucket: string, next: ConfiguredBucket, property: string): Promise<Refusal | null> {
     const others = this.#others()
     // Each writes down a promise of its own first: so it grows with every one, also after a restart.
-    this.#lastAttempt = Math.max(this.#lastAttempt + 1, this.#parts.storage.lastLsn)
+    this.#lastAttempt = Math.max(this.#lastAttempt + 1, this.#deps.storage.lastLsn)
     const attempt = this.#ownAttempt
     // First: where it holds keys nobody needs to be there to say so.
-    if (this.#consider({ by: this.#parts.self, ...attempt }, bucket, next) !== GRANTED)
+    if (this.#consider({ by: this.#deps.self, ...attempt }, bucket, next) !== GRANTED)
       return { type: 'bucket-fixed', property }
-    const away = others.filter((member) => !this.#parts.peers.reachable(member))
+    const away = others.filter((member) => !this.#deps.peers.reachable(member))
     if (away.length > 0) return { type: 'members-unreachable', members: away }
     const proposal = encodeProposal(PROPOSAL, attempt, bucket, next)
-    const budgetMs = Math.min(this.#parts.budgetMs, SETTLING_BUDGET_MS)
+    const budgetMs = Math.min(this.#deps.budgetMs, FINALIZING_BUDGET_MS)
     const answers = await Promise.all(others.map((member) => this.#ask(member, proposal, budgetMs)))
     if (answers.some((answer) => answer?.[0] === HOLDS_KEYS)) return { type: 'bucket-fixed', property }
     // Settled otherwise, or about to be: perhaps just so. Next time this node has heard of it.
     const busy = others.filter((_, i) => answers[i] !== null && answers[i]?.[0] !== GRANTED)
-    if (busy.length > 0) return { type: 'being-settled', by: busy }
+    if (busy.length > 0) return { type: 'being-finalized', by: busy }
     const silent = others.filter((_, i) => answers[i] === null)
     return silent.length > 0 ? { type: 'members-unreachable', members: silent } : null
   }
@@ -341,11 +343,11 @@ export class BucketRegistry {
   }
 
   #consider(his: Attempt & { readonly by: string }, bucket: string, proposed: ConfiguredBucket): number {
-    const { storage } = this.#parts
+    const { storage } = this.#deps
     const configured = this.#table.get(bucket)
     if (configured && configured.revision >= proposed.revision) return OTHERWISE
     const promise = this.#promises.get(bucket)
-    if ((promise && promise.by !== his.by) || this.#isGivenUp(his)) return BEING_SETTLED
+    if ((promise && promise.by !== his.by) || this.#isGivenUp(his)) return BEING_FINALIZED
     if (storage.memtable.usageOf(bucket).keys > 0 || storage.hints.holdsBucket(bucket)) return HOLDS_KEYS
     this.#promises.set(bucket, { ...his, isDecided: false })
     this.#keepPromises()
@@ -365,7 +367,7 @@ export class BucketRegistry {
   }
 
   #keepPromises(): void {
-    this.#parts.storage.setCatalog(PROMISES, encodePromises({ open: this.#promises, givenUp: this.#givenUp }))
+    this.#deps.storage.setCatalog(PROMISES, encodePromises({ open: this.#promises, givenUp: this.#givenUp }))
   }
 
   async #ask(member: string, settings: Uint8Array, budgetMs: number): Promise<Uint8Array | null> {
@@ -380,7 +382,7 @@ export class BucketRegistry {
     budgetMs: number,
   ): Promise<({ readonly settings: Uint8Array } & Asker) | null> {
     try {
-      const { reply, storage } = await this.#parts.peers.request(member, { type: 'settings', settings }, { budgetMs })
+      const { reply, storage } = await this.#deps.peers.request(member, { type: 'settings', settings }, { budgetMs })
       return reply.type === 'refused' ? null : { settings: reply.settings, storage }
     } catch {
       return null
@@ -388,17 +390,17 @@ export class BucketRegistry {
   }
 
   #others(): readonly string[] {
-    return this.#parts.members().filter((member) => member !== this.#parts.self)
+    return this.#deps.members().filter((member) => member !== this.#deps.self)
   }
 
   #merge(theirs: BucketTable): void {
-    this.#hasHeard = true
+    this.#hasReceivedTable = true
     const merged = mergeBucketTables(this.#table, theirs)
     const digest = digestOf(merged)
     if (digest === this.#digest) return
     this.#table = merged
     this.#digest = digest
-    this.#parts.storage.setCatalog(CATALOG, encodeBucketTable(merged))
+    this.#deps.storage.setCatalog(CATALOG, encodeBucketTable(merged))
     for (const bucket of theirs.keys()) {
       this.#versions.delete(bucket)
       this.#release(bucket, this.#promises.get(bucket))

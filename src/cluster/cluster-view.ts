@@ -2,8 +2,8 @@
 // so those that are built before membership can read it; `MembershipChanges` is its only writer.
 
 import { type BucketSettings, DEFAULT_BUCKET } from '../core/membership/bucket-settings.ts'
-import type { Directory } from '../core/membership/directory.ts'
-import { agesIn } from '../core/membership/eras.ts'
+import type { ClusterView } from '../core/membership/cluster-view.ts'
+import { epochBoundsIn } from '../core/membership/actor-epochs.ts'
 import type { MemberTable } from '../core/membership/member-table.ts'
 import type { Ring } from '../core/ring/ring.ts'
 import { QuorateError } from '../errors.ts'
@@ -11,14 +11,14 @@ import { QuorateError } from '../errors.ts'
 interface Source {
   readonly table: MemberTable
   readonly ring: Ring
-  readonly buckets: Pick<Directory, 'settingsOf'>
+  readonly buckets: Pick<ClusterView, 'settingsOf'>
 }
 
 export class ClusterViewCache {
   readonly #self: string
   #source: Source | null = null
   /** Derived on first use: during a burst of changes most tables are replaced before a request needs their digests. */
-  #view: Directory | null = null
+  #view: ClusterView | null = null
 
   constructor(self: string) {
     this.#self = self
@@ -35,26 +35,26 @@ export class ClusterViewCache {
   }
 
   /** Null until the cluster is known. */
-  readonly current = (): Directory | null => (this.#view ??= this.#source && derive(this.#self, this.#source))
+  readonly current = (): ClusterView | null => (this.#view ??= this.#source && derive(this.#self, this.#source))
 
   /** Throws `cluster` until the cluster is known. */
-  readonly required = (): Directory => {
+  readonly required = (): ClusterView => {
     const view = this.current()
     if (!view) throw new QuorateError('cluster', 'not part of a cluster yet')
     return view
   }
 }
 
-function derive(self: string, { table, ring, buckets }: Source): Directory {
+function derive(self: string, { table, ring, buckets }: Source): ClusterView {
   return {
     self,
     clusterId: table.clusterId,
     ring,
     membersDigest: table.digest,
-    exchangeDigest: table.exchangeDigest,
-    ages: agesIn(table.eras.current),
-    gathering: table.transitions.step === 'gathering' && !table.transitions.hasAll(self),
-    parties: table.transitions.parties,
+    syncDigest: table.syncDigest,
+    epochBounds: epochBoundsIn(table.epochs.current),
+    isStreaming: table.transitions.step === 'gathering' && !table.transitions.hasAllData(self),
+    participants: table.transitions.participants,
     storageOf: (member) => table.storageOf(member),
     settingsOf: (bucket) => buckets.settingsOf(bucket),
   }
@@ -62,6 +62,6 @@ function derive(self: string, { table, ring, buckets }: Source): Directory {
 
 /** The settings of buckets that nobody has configured, as fixed at cluster formation. */
 export function bucketDefaults({ table }: { readonly table: MemberTable | null }): BucketSettings {
-  const text = table?.terms.defaults
+  const text = table?.params.defaults
   return text === undefined ? DEFAULT_BUCKET : { ...DEFAULT_BUCKET, ...(JSON.parse(text) as Partial<BucketSettings>) }
 }

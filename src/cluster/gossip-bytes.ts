@@ -2,13 +2,13 @@
 
 import { deflateRawSync, inflateRawSync } from 'node:zlib'
 import { ByteReader, ByteWriter, MalformedBytes } from '../core/bytes.ts'
-import type { Rumour, Standing } from '../core/membership/failure-detector.ts'
+import type { Rumor, Liveness } from '../core/membership/failure-detector.ts'
 import { isMemberName } from '../core/membership/identity.ts'
 import { MemberTable } from '../core/membership/member-table.ts'
 import { memoByBytes } from '../core/memo.ts'
 
-const STANDINGS: readonly Standing[] = ['alive', 'suspected', 'unreachable']
-const ACCUSERS_MAX = 8
+const LIVENESS_STATES: readonly Liveness[] = ['alive', 'suspected', 'unreachable']
+const CONFIRMERS_MAX = 8
 /** Numbers beyond it can still be counted up. */
 const INCARNATION_MAX = 2 ** 48
 /** Far more than a table of the most members takes; a few bytes could otherwise become any number. */
@@ -25,15 +25,15 @@ export function packNews(news: MemberTable): Uint8Array {
 }
 
 /** `news`: packed, or nothing. */
-export function encodeGossip(rumours: readonly Rumour[], news: Uint8Array): Buffer {
+export function encodeGossip(rumors: readonly Rumor[], news: Uint8Array): Buffer {
   const writer = new ByteWriter(64 + news.length)
-  writer.varint(rumours.length)
-  for (const { member, standing, incarnation, accusers } of rumours) {
+  writer.varint(rumors.length)
+  for (const { member, liveness, incarnation, confirmers } of rumors) {
     writer.text(member)
-    writer.u8(STANDINGS.indexOf(standing))
+    writer.u8(LIVENESS_STATES.indexOf(liveness))
     writer.varint(Math.min(incarnation, INCARNATION_MAX))
-    writer.varint(accusers.length)
-    for (const accuser of accusers) writer.text(accuser)
+    writer.varint(confirmers.length)
+    for (const accuser of confirmers) writer.text(accuser)
   }
   writer.raw(news)
   return writer.finish()
@@ -41,12 +41,12 @@ export function encodeGossip(rumours: readonly Rumour[], news: Uint8Array): Buff
 
 /** `news`: still packed, or nothing. Throws `MalformedBytes`. */
 export function decodeGossip(bytes: Uint8Array): {
-  readonly rumours: readonly Rumour[]
+  readonly rumors: readonly Rumor[]
   readonly news: Uint8Array
 } {
   const reader = new ByteReader(bytes)
-  const rumours = Array.from({ length: reader.count(4) }, () => readRumour(reader))
-  return { rumours, news: reader.raw(reader.remaining) }
+  const rumors = Array.from({ length: reader.count(4) }, () => readRumor(reader))
+  return { rumors, news: reader.raw(reader.remaining) }
 }
 
 /** While all say their words, the same few come in turns. Throws `MalformedBytes`. */
@@ -56,14 +56,14 @@ export const unpackNews: (packed: Uint8Array) => MemberTable = memoByBytes(
   (news) => news.encode().length <= REMEMBERED_BYTES_MAX,
 )
 
-function readRumour(reader: ByteReader): Rumour {
+function readRumor(reader: ByteReader): Rumor {
   const member = readName(reader)
-  const standing = STANDINGS[reader.u8()]
+  const liveness = LIVENESS_STATES[reader.u8()]
   const incarnation = reader.varint()
-  const accusers = Array.from({ length: reader.count(2) }, () => readName(reader))
-  if (standing === undefined || incarnation > INCARNATION_MAX || accusers.length > ACCUSERS_MAX)
+  const confirmers = Array.from({ length: reader.count(2) }, () => readName(reader))
+  if (liveness === undefined || incarnation > INCARNATION_MAX || confirmers.length > CONFIRMERS_MAX)
     throw new MalformedBytes('not a rumour')
-  return { member, standing, incarnation, accusers }
+  return { member, liveness, incarnation, confirmers }
 }
 
 function readName(reader: ByteReader): string {

@@ -2,15 +2,15 @@
 
 import type { PeerLinks } from '../link/links.ts'
 import type { RequestHandler } from '../link/peers.ts'
-import { Seldom } from '../link/seldom.ts'
+import { LogRateLimiter } from '../link/log-rate-limiter.ts'
 import type { LocalHello } from '../link/settings.ts'
 import type { Clock } from '../ports/clock.ts'
 import { PROTOCOL_VERSION } from '../protocol/messages.ts'
 import type { Storage } from '../storage/storage.ts'
 import type { Logger } from '../telemetry/log.ts'
 import type { BucketRegistry } from './bucket-registry.ts'
-import type { Corrector } from './corrector.ts'
-import type { DiskAges } from './disk-ages.ts'
+import type { PushPullSync } from './push-pull-sync.ts'
+import type { DiskWatermarks } from './disk-watermarks.ts'
 import type { FeatureLevels } from './feature-levels.ts'
 import type { Gossip } from './gossip.ts'
 import type { LostCluster } from './lost-cluster.ts'
@@ -29,9 +29,9 @@ export interface LinkHookDeps {
   readonly membership: Membership
   readonly featureLevels: FeatureLevels
   readonly lostCluster: LostCluster
-  readonly diskAges: DiskAges
+  readonly diskWatermarks: DiskWatermarks
   readonly buckets: BucketRegistry
-  readonly corrector: Corrector
+  readonly pushPull: PushPullSync
   readonly gossip: Gossip
   readonly reachability: Reachability
   readonly peerClocks: PeerClocks
@@ -40,9 +40,9 @@ export interface LinkHookDeps {
 }
 
 export function attachToLinks(links: PeerLinks, deps: LinkHookDeps): void {
-  const { clock, logger, storage, membership, featureLevels, diskAges, buckets } = deps
-  const { corrector, gossip, reachability, peerClocks } = deps
-  const logLimiter = new Seldom(() => clock.monotonic())
+  const { clock, logger, storage, membership, featureLevels, diskWatermarks, buckets } = deps
+  const { pushPull, gossip, reachability, peerClocks } = deps
+  const logLimiter = new LogRateLimiter(() => clock.monotonic())
   links.attach({
     localHello: () => ({
       ...deps.hello,
@@ -53,7 +53,7 @@ export function attachToLinks(links: PeerLinks, deps: LinkHookDeps): void {
     }),
     admit: (hello) => membership.admit(hello),
     onHello: (hello) => {
-      diskAges.meet(hello)
+      diskWatermarks.meet(hello)
       featureLevels.observe(hello)
       membership.onHello(hello)
     },
@@ -71,14 +71,14 @@ export function attachToLinks(links: PeerLinks, deps: LinkHookDeps): void {
     observeTime: peerClocks.observe,
     digests: () => ({ members: membership.revision, settings: buckets.digest }),
     synced: () => storage.syncedLsn,
-    onSynced: (hello, synced) => diskAges.note(hello, synced),
+    onSynced: (hello, synced) => diskWatermarks.note(hello, synced),
     onHeartbeatDigests: (member, members, settings) => {
-      corrector.noteDigests(member, members, settings)
-      gossip.hearRevision(member, members)
+      pushPull.noteDigests(member, members, settings)
+      gossip.receiveRevision(member, members)
     },
     gossipFor: (member, isAnswer) => gossip.bytesFor(member, isAnswer),
-    onGossip: (member, bytes) => gossip.hear(member, bytes),
-    onDoubt: (member) => reachability.doubt(member),
+    onGossip: (member, bytes) => gossip.receiveGossip(member, bytes),
+    onSuspect: (member) => reachability.doubt(member),
     members: () => membership.peers,
   })
   links.onChange((member, reachable) => {

@@ -72,7 +72,7 @@ export class LostCluster implements ForeignPeers {
     const { storage, nowMs, self } = this.#deps
     const table = this.#deps.table()
     if (table === null) return false
-    const everyMember = [...table.members, ...table.transitions.rosters.flatMap(({ holders }) => holders)]
+    const everyMember = [...table.members, ...table.transitions.layouts.flatMap(({ ringMembers }) => ringMembers)]
     if (everyMember.every(({ name }) => name === self)) return true
     const enteredAt = storage.catalog(ENTERED_AT)
     if (!enteredAt) return false

@@ -7,18 +7,18 @@ import type { MemberTable } from '../core/membership/member-table.ts'
 import type { PeerLinks } from '../link/links.ts'
 import type { BucketRegistry } from './bucket-registry.ts'
 import type { ClusterViewCache } from './cluster-view.ts'
-import type { Corrector } from './corrector.ts'
+import type { PushPullSync } from './push-pull-sync.ts'
 import type { FeatureLevels } from './feature-levels.ts'
 import type { Gossip } from './gossip.ts'
 import type { Membership } from './membership.ts'
 
 export interface MembershipChangesDeps {
   readonly membership: Membership
-  readonly clusterView: ClusterViewCache
+  readonly clusterViewCache: ClusterViewCache
   readonly buckets: BucketRegistry
   readonly links: PeerLinks
   readonly featureLevels: FeatureLevels
-  readonly corrector: Corrector
+  readonly pushPull: PushPullSync
   readonly detector: FailureDetector
   readonly gossip: Gossip
 }
@@ -40,15 +40,15 @@ export class MembershipChanges {
   }
 
   #apply(before: MemberTable | null): void {
-    const { membership, clusterView, buckets, links, featureLevels, corrector, detector, gossip } = this.#deps
+    const { membership, clusterViewCache, buckets, links, featureLevels, pushPull, detector, gossip } = this.#deps
     const { table, ring } = membership
-    if (table && ring) clusterView.update({ table, ring, buckets })
+    if (table && ring) clusterViewCache.update({ table, ring, buckets })
     links.membersChanged()
     featureLevels.persist()
     const beginsTransition = before !== null && table?.transitions.isBegunSince(before.transitions) === true
     for (const listener of this.#listeners) listener({ beginsTransition })
     // Gossip starts with the first table. Until then each initial member must hear every other one directly.
-    if (table === null || !this.#isFormed) corrector.push(links.members)
+    if (table === null || !this.#isFormed) pushPull.push(links.members)
     this.#isFormed = table !== null
     detector.setMembers(table?.names ?? [])
     gossip.spreadTable()

@@ -31,6 +31,6 @@ export function registerClusterHandlers(requests: PeerRequests, deps: ClusterHan
   requests.register('probe', async (_from, { member }, budgetMs) => ({
     type: 'probe',
     storage: await reachability.answer(member, budgetMs),
-    filling: isRebuilding(),
+    bootstrapping: isRebuilding(),
   }))
 }

@@ -8,7 +8,7 @@ const STORAGE_ID = 'storage-id'
 
 /** A corrupted storage gets a new identity, because it may have lost what it reported or acknowledged under the old one. */
 export function identityOf(storage: Storage, random: Random): string | Promise<string> {
-  if (storage.recovery.damaged.length > 0) return newIdentity(storage, random)
+  if (storage.recovery.corrupted.length > 0) return newIdentity(storage, random)
   const kept = storage.catalog(STORAGE_ID)
   return kept ? Buffer.from(kept).toString('latin1') : storage.identity
 }

@@ -1,20 +1,20 @@
 // The one byte that tells what a table on the wire is: a founding view, or a formed cluster's member table. Nothing else.
 
 import { MalformedBytes } from '../core/bytes.ts'
-import { decodeFoundingView, encodeFoundingView, type FoundingView } from '../core/membership/founding-view.ts'
+import { decodeFormationView, encodeFormationView, type FormationView } from '../core/membership/formation-view.ts'
 import { MemberTable } from '../core/membership/member-table.ts'
 import { memoByBytes } from '../core/memo.ts'
 
 export type Table =
-  | { readonly type: 'founding'; readonly view: FoundingView }
+  | { readonly type: 'formation'; readonly view: FormationView }
   | { readonly type: 'formed'; readonly table: MemberTable }
 
-const FOUNDING = 0
+const FORMATION = 0
 const FORMED = 1
 
 export function encodeTable(table: Table): Buffer {
-  const body = table.type === 'founding' ? encodeFoundingView(table.view) : table.table.encode()
-  return Buffer.concat([Buffer.of(table.type === 'founding' ? FOUNDING : FORMED), body])
+  const body = table.type === 'formation' ? encodeFormationView(table.view) : table.table.encode()
+  return Buffer.concat([Buffer.of(table.type === 'formation' ? FORMATION : FORMED), body])
 }
 
 /** A hundred members that link up say one and the same. Throws `MalformedBytes`. */
@@ -22,7 +22,7 @@ export const decodeTable: (bytes: Uint8Array) => Table = memoByBytes(1, decoded)
 
 function decoded(bytes: Uint8Array): Table {
   const body = bytes.subarray(1)
-  if (bytes[0] === FOUNDING) return { type: 'founding', view: decodeFoundingView(body) }
+  if (bytes[0] === FORMATION) return { type: 'formation', view: decodeFormationView(body) }
   if (bytes[0] === FORMED) return { type: 'formed', table: MemberTable.decode(body) }
   throw new MalformedBytes('neither a founding view nor a member table')
 }

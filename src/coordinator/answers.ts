@@ -3,31 +3,37 @@
 
 import {
   type CausalContext,
-  CONTEXT_TAGS_MAX,
+  CONTEXT_TOMBSTONES_MAX,
   CONTEXT_TOKEN_MAX,
   contextTokenLength,
   EMPTY_CONTEXT,
-  tagsToCarry,
+  tombstonesToCarry,
 } from '../core/causality/context-token.ts'
-import { type DeadTag, deadTagsOf, liveOf, uniteDeadTags, writesOf } from '../core/causality/attempts.ts'
+import {
+  type TokenTombstone,
+  tokenTombstonesOf,
+  liveOf,
+  uniteTokenTombstones,
+  writesOf,
+} from '../core/causality/attempts.ts'
 import { formatDot } from '../core/causality/dot.ts'
 import type { HybridTime } from '../core/causality/hybrid-clock.ts'
 import type { Version } from '../core/causality/version.ts'
-import type { View } from '../core/causality/view.ts'
-import { entityTag } from '../core/causality/view-digest.ts'
+import type { KeyState } from '../core/causality/key-state.ts'
+import { entityTag } from '../core/causality/key-state-digest.ts'
 import { writeGuarantee } from '../core/quorum/guarantee.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import type { Failure, Found, Precondition, Receipt } from './operations.ts'
-import { type OtherHomes, type Plan, receiptOf } from './plan.ts'
+import { type OtherPrimaries, type Plan, receiptOf } from './plan.ts'
 import type { ReadResult } from './reading.ts'
 import type { WriteRoundResult } from './write-round.ts'
 
 export function shown(result: ReadResult): readonly Version[] {
-  return liveOf(result.view.versions, result.judgedAtMs)
+  return liveOf(result.keyState.versions, result.judgedAtMs)
 }
 
 /** Those of `Found`. Undefined, nearly always and at no cost: nothing that is held is shown by another's name. */
-export function twinsOf(versions: readonly Version[], held: readonly Version[]): Found['twins'] {
+export function aliasesOf(versions: readonly Version[], held: readonly Version[]): Found['aliases'] {
   if (held.length < 2 || held.length === versions.length) return undefined
   const names = writesOf(held).flatMap(({ write, attempts }) =>
     attempts.slice(1).map(({ dot }) => [formatDot(dot), formatDot(write.dot)] as const),
@@ -36,18 +42,22 @@ export function twinsOf(versions: readonly Version[], held: readonly Version[]):
 }
 
 /** Everything that the view has seen, and its client before. */
-export function contextOf(view: View, before: CausalContext = EMPTY_CONTEXT): CausalContext {
-  let greatest = before.stamp
-  for (const { stamp } of view.versions) if (stamp > greatest) greatest = stamp
-  const dead = uniteDeadTags(view.deadTags, before.tags)
-  const seen = before.seen.isEmpty ? view.seen : view.seen.union(before.seen)
-  return { seen, stamp: greatest, tags: tagsWith(dead, view.versions, greatest) }
+export function contextOf(keyState: KeyState, before: CausalContext = EMPTY_CONTEXT): CausalContext {
+  let greatest = before.timestamp
+  for (const { timestamp } of keyState.versions) if (timestamp > greatest) greatest = timestamp
+  const dead = uniteTokenTombstones(keyState.tokenTombstones, before.tokenTombstones)
+  const seen = before.seen.isEmpty ? keyState.seen : keyState.seen.union(before.seen)
+  return { seen, timestamp: greatest, tokenTombstones: tokenTombstonesWith(dead, keyState.versions, greatest) }
 }
 
 /** Those of the versions as they will be when these are superseded. */
-function tagsWith(dead: readonly DeadTag[], versions: readonly Version[], stamp: HybridTime): readonly DeadTag[] {
-  const seen = deadTagsOf(versions, true)
-  return uniteDeadTags(tagsToCarry(dead, stamp, CONTEXT_TAGS_MAX - seen.length), seen)
+function tokenTombstonesWith(
+  dead: readonly TokenTombstone[],
+  versions: readonly Version[],
+  timestamp: HybridTime,
+): readonly TokenTombstone[] {
+  const seen = tokenTombstonesOf(versions, true)
+  return uniteTokenTombstones(tombstonesToCarry(dead, timestamp, CONTEXT_TOMBSTONES_MAX - seen.length), seen)
 }
 
 /**
@@ -62,8 +72,8 @@ export function answerContext(
   const seen = context.seen.clone()
   seen.add(version.dot)
   for (const answer of result?.written ?? []) if (answer.context) seen.addAll(answer.context)
-  const stamp = Math.max(context.stamp, version.stamp)
-  return { seen, stamp, tags: tagsWith(context.tags, [version], stamp) }
+  const timestamp = Math.max(context.timestamp, version.timestamp)
+  return { seen, timestamp, tokenTombstones: tokenTombstonesWith(context.tokenTombstones, [version], timestamp) }
 }
 
 // An interval with its life takes 26 bytes at most: so many fit in a token whatever their counters, with a dot more.
@@ -91,8 +101,8 @@ export function preconditionFails(
   if (precondition.type === 'none') return versions.length > 0
   if (precondition.etags === '*') return versions.length === 0
   if (versions.length === 0) return true
-  const [shown, twins] = [entityTag(versions), twinsOf(versions, held)]
-  return !precondition.etags.some((etag) => etag === shown || twins?.get(etag) === shown)
+  const [shown, duplicates] = [entityTag(versions), aliasesOf(versions, held)]
+  return !precondition.etags.some((etag) => etag === shown || duplicates?.get(etag) === shown)
 }
 
 export function nothingDone(plan: Plan, required: number): { readonly receipt: Receipt } {
@@ -115,43 +125,51 @@ export function writeReceipt(plan: Plan, { verdict, tally }: WriteRoundResult): 
     requestW: plan.w,
     bucketR: plan.bucketR,
     bucketW: plan.bucketW,
-    homesHolding: counts.homes,
-    standIns: counts.standIns,
+    primariesHolding: counts.primaries,
+    fallbackCount: counts.fallbackCount,
   }
   const isStrictThere = isStrictAmong(plan.others, tally)
   const claimed = verdict.state === 'met' ? writeGuarantee(facts) : 'eventual'
   const guarantee = claimed === 'strict' && !isStrictThere ? 'eventual' : claimed
   // A hint that came besides does not count: strict is on the word of homes alone.
   if (guarantee === 'strict')
-    return receiptOf(plan, plan.w, { replied: counts.homes, hinted: 0, durable: counts.durableHomes, guarantee })
+    return receiptOf(plan, plan.w, {
+      replied: counts.primaries,
+      hinted: 0,
+      durable: counts.durablePrimaries,
+      guarantee,
+    })
   return receiptOf(plan, plan.w, { replied: counts.replied, hinted: counts.hinted, durable: counts.durable, guarantee })
 }
 
 /** Where homes move, whoever reads from the others relies on them as much. */
-function isStrictAmong(others: OtherHomes | null, { replicas }: WriteRoundResult['tally']): boolean {
+function isStrictAmong(others: OtherPrimaries | null, { replicas }: WriteRoundResult['tally']): boolean {
   if (others === null) return true
-  const { homes, w: requestW, bucketR, bucketW } = others
-  const held = replicas.filter(({ replica, state }) => state === 'acknowledged' && homes.includes(replica)).length
-  return writeGuarantee({ n: homes.length, requestW, bucketR, bucketW, homesHolding: held, standIns: 0 }) === 'strict'
+  const { primaries, w: requestW, bucketR, bucketW } = others
+  const held = replicas.filter(({ replica, state }) => state === 'acknowledged' && primaries.includes(replica)).length
+  return (
+    writeGuarantee({ n: primaries.length, requestW, bucketR, bucketW, primariesHolding: held, fallbackCount: 0 }) ===
+    'strict'
+  )
 }
 
 /** Homes that are full and stand-ins that are full are one cause to a client, whoever else has taken it. */
-function isForRoom({ replicas }: WriteRoundResult['tally'], reasons: readonly RefusalReason[]): boolean {
-  const isRoom = reasons.every((reason) => reason === 'storage-full' || reason === 'hints-full')
+function isForLackOfSpace({ replicas }: WriteRoundResult['tally'], reasons: readonly RefusalReason[]): boolean {
+  const isSpace = reasons.every((reason) => reason === 'storage-full' || reason === 'hints-full')
   const isHeard = replicas.every(({ state }) => state !== 'failed' && state !== 'in-flight')
-  return isRoom && isHeard && reasons.includes('storage-full')
+  return isSpace && isHeard && reasons.includes('storage-full')
 }
 
-export function lost(plan: Plan, result: WriteRoundResult, told: { readonly receipt: Receipt }): Failure {
+export function lost(plan: Plan, result: WriteRoundResult, reported: { readonly receipt: Receipt }): Failure {
   const { verdict, tally, notAsked } = result
-  if (verdict.state === 'lost' && isForRoom(tally, verdict.reasons))
-    return { type: 'storage-full', outcome: verdict.outcome, ...told }
+  if (verdict.state === 'lost' && isForLackOfSpace(tally, verdict.reasons))
+    return { type: 'storage-full', outcome: verdict.outcome, ...reported }
   if (verdict.state === 'lost' && verdict.outcome === 'not-applied') {
     switch (verdict.reason) {
       case 'too-many-siblings':
       case 'idempotency-mismatch':
       case 'clock-ahead':
-        return { type: verdict.reason, ...told }
+        return { type: verdict.reason, ...reported }
       default:
     }
   }
@@ -169,6 +187,6 @@ export function lost(plan: Plan, result: WriteRoundResult, told: { readonly rece
           : entry.state,
     })),
     outcome: verdict.state === 'lost' ? verdict.outcome : 'unknown',
-    ...told,
+    ...reported,
   }
 }

@@ -2,26 +2,26 @@
 // first strict read that finds an expired version replaces it with a tombstone on a write quorum. Values that nobody reads after they
 // expire cost nothing: tombstone GC purges them directly.
 
-import { deadTagsOf, uniteDeadTags, writesOf } from '../core/causality/attempts.ts'
+import { tokenTombstonesOf, uniteTokenTombstones, writesOf } from '../core/causality/attempts.ts'
 import { compareDots, formatDot } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { expiryTimestampOf } from '../core/causality/hybrid-clock.ts'
 import { greatestTimestamp, isLive, type Version } from '../core/causality/version.ts'
-import type { View } from '../core/causality/view.ts'
-import { viewDigest } from '../core/causality/view-digest.ts'
+import type { KeyState } from '../core/causality/key-state.ts'
+import { keyStateDigest } from '../core/causality/key-state-digest.ts'
 import { writeReceipt } from './answers.ts'
 import { atBucketW, type Plan } from './plan.ts'
-import type { Reach } from './reach.ts'
+import type { QuorumReachability } from './quorum-reachability.ts'
 import type { ReadResult } from './reading.ts'
-import { write, type WritingParts } from './writing.ts'
+import { write, type WritingDeps } from './writing.ts'
 
 export class ExpiryRecorder {
-  readonly #deps: WritingParts
-  readonly #reach: Reach
+  readonly #deps: WritingDeps
+  readonly #reach: QuorumReachability
   /** Concurrent reads that found the same state share one tombstone. */
-  readonly #inFlight = new Map<string, Promise<View | null>>()
+  readonly #inFlight = new Map<string, Promise<KeyState | null>>()
 
-  constructor(deps: WritingParts, reach: Reach) {
+  constructor(deps: WritingDeps, reach: QuorumReachability) {
     this.#deps = deps
     this.#reach = reach
   }
@@ -34,46 +34,46 @@ export class ExpiryRecorder {
   }
 
   async #record(plan: Plan, read: ReadResult, expired: readonly Version[]): Promise<ReadResult> {
-    const id = `${plan.name.partition} ${viewDigest(read.view)} ${expired.map(({ dot }) => formatDot(dot)).join()}`
+    const id = `${plan.name.partition} ${keyStateDigest(read.keyState)} ${expired.map(({ dot }) => formatDot(dot)).join()}`
     let writing = this.#inFlight.get(id)
     if (!writing) {
-      writing = this.#writeTombstone(plan, read.view, expired).finally(() => this.#inFlight.delete(id))
+      writing = this.#writeTombstone(plan, read.keyState, expired).finally(() => this.#inFlight.delete(id))
       this.#inFlight.set(id, writing)
     }
     // A shared write runs to the deadline of the read that began it.
     const { clock } = this.#deps
     const late = Promise.withResolvers<null>()
     const timer = clock.after(Math.max(0, plan.deadlineAt - clock.monotonic()), () => late.resolve(null))
-    const view = await Promise.race([writing, late.promise])
+    const keyState = await Promise.race([writing, late.promise])
     timer.cancel()
-    return view ? { ...read, view } : { ...read, guarantee: 'eventual' }
+    return keyState ? { ...read, keyState } : { ...read, guarantee: 'eventual' }
   }
 
   /** Returns the key's state with the tombstone in place of the expired versions, or null if the write was not strict. */
-  async #writeTombstone(plan: Plan, before: View, expired: readonly Version[]): Promise<View | null> {
+  async #writeTombstone(plan: Plan, before: KeyState, expired: readonly Version[]): Promise<KeyState | null> {
     const version: Version = {
-      dot: this.#deps.mint.next(plan.name.partition),
-      stamp: expiryTimestampOf(greatestTimestamp(expired)),
-      deadlineMs: null,
-      tag: null,
+      dot: this.#deps.dotAllocator.next(plan.name.partition),
+      timestamp: expiryTimestampOf(greatestTimestamp(expired)),
+      expiresAtMs: null,
+      token: null,
       content: null,
     }
     const kept = before.versions.filter((other) => !expired.includes(other))
-    const view: View = {
+    const keyState: KeyState = {
       versions: [...kept, version].sort((a, b) => compareDots(a.dot, b.dot)),
       seen: before.seen.union(DotSet.of(version.dot)),
-      deadTags: uniteDeadTags(before.deadTags, deadTagsOf(expired, true)),
+      tokenTombstones: uniteTokenTombstones(before.tokenTombstones, tokenTombstonesOf(expired, true)),
     }
     // Sent as a repair, because the limits on client writes must not make a read fail.
     const started = { plan: atBucketW(plan), explanation: null }
-    const { result, judgedBy } = await write(this.#deps, this.#reach, started, { version, view, intent: 'repair' })
-    return writeReceipt(judgedBy, result).guarantee === 'strict' ? view : null
+    const { result, judgedBy } = await write(this.#deps, this.#reach, started, { version, keyState, intent: 'repair' })
+    return writeReceipt(judgedBy, result).guarantee === 'strict' ? keyState : null
   }
 }
 
 /** All attempts of an idempotent write expire together, with the earliest. */
-function expiredIn({ view, judgedAtMs }: ReadResult): readonly Version[] {
+function expiredIn({ keyState, judgedAtMs }: ReadResult): readonly Version[] {
   const isExpired = (version: Version): boolean => version.content !== null && !isLive(version, judgedAtMs)
-  if (!view.versions.some(isExpired)) return []
-  return writesOf(view.versions).flatMap(({ write, attempts }) => (isExpired(write) ? attempts : []))
+  if (!keyState.versions.some(isExpired)) return []
+  return writesOf(keyState.versions).flatMap(({ write, attempts }) => (isExpired(write) ? attempts : []))
 }

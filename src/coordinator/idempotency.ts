@@ -1,9 +1,14 @@
 // The mark of an idempotent write: every attempt, through whatever node, carries the same. Pure.
 
 import { hashOfFields, hashOfLongBytes, hexOf } from '../core/hash64.ts'
-import type { Content, Mark } from '../core/causality/version.ts'
+import type { Content, IdempotencyToken } from '../core/causality/version.ts'
 
-export function markOf(bucket: string, key: string, idempotencyKey: string, content: Content): Mark {
+export function idempotencyTokenOf(
+  bucket: string,
+  key: string,
+  idempotencyKey: string,
+  content: Content,
+): IdempotencyToken {
   // As headers they may come in any order.
   const meta = [...content.meta].sort(([a], [b]) => (a < b ? -1 : 1)).flat()
   const bytes = hexOf(hashOfLongBytes(content.bytes))

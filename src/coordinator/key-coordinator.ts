@@ -2,14 +2,14 @@
 // Decides what a write supersedes and what its answer may claim to have seen; knows nothing of HTTP, links or disks.
 // Invariant: the dot is taken before anything is sent, and the answer's context never includes what its client was not shown.
 
-import { areTwins } from '../core/causality/attempts.ts'
+import { areDuplicateAttempts } from '../core/causality/attempts.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../core/causality/context-token.ts'
 import { sameDot } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { type HybridTime, msFromHybrid } from '../core/causality/hybrid-clock.ts'
-import { isLive, type Mark, type Version } from '../core/causality/version.ts'
-import { holds } from '../core/causality/view.ts'
-import { entityTag } from '../core/causality/view-digest.ts'
+import { isLive, type IdempotencyToken, type Version } from '../core/causality/version.ts'
+import { holds } from '../core/causality/key-state.ts'
+import { entityTag } from '../core/causality/key-state-digest.ts'
 import type { Written } from '../replica/written.ts'
 import {
   answerContext,
@@ -20,12 +20,12 @@ import {
   preconditionFails,
   readReceipt,
   shown,
-  twinsOf,
+  aliasesOf,
   writeReceipt,
 } from './answers.ts'
 import { ExpiryRecorder } from './expiry-recorder.ts'
 import { Explanation } from './explanation.ts'
-import { markOf } from './idempotency.ts'
+import { idempotencyTokenOf } from './idempotency.ts'
 import { writeNewVersion, type WrittenVersion } from './new-version.ts'
 import type {
   DeleteOptions,
@@ -39,27 +39,27 @@ import type {
   PutOutcome,
   Receipt,
 } from './operations.ts'
-import { asBase, byHomes, type Plan, planFor } from './plan.ts'
+import { asBase, byPrimaries, type Plan, planFor } from './plan.ts'
 import { type Base, readBase } from './put-base.ts'
-import { Reach } from './reach.ts'
-import { read, readInForce } from './reading.ts'
+import { QuorumReachability } from './quorum-reachability.ts'
+import { read, readUnderCurrentSettings } from './reading.ts'
 import type { TimestampDeps } from './timestamps.ts'
-import { type Attempt, type Started, heard, unknown, write } from './writing.ts'
+import { type Attempt, type Started, priorState, unknown, write } from './writing.ts'
 
-export interface KeyCoordinatorParts extends TimestampDeps {
+export interface KeyCoordinatorDeps extends TimestampDeps {
   /** How long to wait for links to come up before a quorum is called unreachable. Milliseconds. */
   readonly reachGraceMs: number
 }
 
 export class KeyCoordinator {
-  readonly #parts: KeyCoordinatorParts
-  readonly #reach: Reach
+  readonly #deps: KeyCoordinatorDeps
+  readonly #reach: QuorumReachability
   readonly #expiries: ExpiryRecorder
 
-  constructor(parts: KeyCoordinatorParts) {
-    this.#parts = parts
-    this.#reach = new Reach(parts.replicas, parts.clock, parts.reachGraceMs)
-    this.#expiries = new ExpiryRecorder(parts, this.#reach)
+  constructor(deps: KeyCoordinatorDeps) {
+    this.#deps = deps
+    this.#reach = new QuorumReachability(deps.replicas, deps.clock, deps.reachGraceMs)
+    this.#expiries = new ExpiryRecorder(deps, this.#reach)
   }
 
   async get(options: GetOptions): Promise<GetOutcome> {
@@ -67,20 +67,27 @@ export class KeyCoordinator {
     if ('type' in started) return started
     const { explanation } = started
     const mustInclude = options.context?.seen ?? null
-    const inForce = await readInForce(this.#parts, this.#reach, started.plan, asItIs, mustInclude, explanation)
-    if (inForce.found.type !== 'read') return inForce.found
-    const { plan } = inForce
-    const recorded = this.#expiries.record(plan, inForce.found)
+    const effective = await readUnderCurrentSettings(
+      this.#deps,
+      this.#reach,
+      started.plan,
+      unchanged,
+      mustInclude,
+      explanation,
+    )
+    if (effective.found.type !== 'read') return effective.found
+    const { plan } = effective
+    const recorded = this.#expiries.record(plan, effective.found)
     const found = recorded instanceof Promise ? await recorded : recorded
     const receipt = readReceipt(plan, found)
     const versions = shown(found)
     // What the client brought and what the answer includes: it has seen both.
-    const context = contextOf(found.view, options.context)
-    const twins = twinsOf(versions, found.view.versions)
+    const context = contextOf(found.keyState, options.context)
+    const duplicates = aliasesOf(versions, found.keyState.versions)
     const outcome: GetOutcome =
       versions.length === 0
         ? { type: 'not-found', context: context.seen.isEmpty ? null : context, receipt }
-        : { type: 'found', versions, context, etag: entityTag(versions), twins, receipt }
+        : { type: 'found', versions, context, etag: entityTag(versions), aliases: duplicates, receipt }
     return explanation ? { ...outcome, explain: explanation.entries } : outcome
   }
 
@@ -88,11 +95,11 @@ export class KeyCoordinator {
     const started = this.#start(options)
     if ('type' in started) return Promise.resolve(started)
     const arrivedAt = this.#arrival()
-    const mark =
+    const idempotencyToken =
       options.idempotencyKey === undefined
         ? null
-        : markOf(options.bucket, options.key, options.idempotencyKey, options.content)
-    const base = this.#base(started, options.context, options.precondition, mark)
+        : idempotencyTokenOf(options.bucket, options.key, options.idempotencyKey, options.content)
+    const base = this.#base(started, options.context, options.precondition, idempotencyToken)
     return base instanceof Promise
       ? base.then((found) => this.#putOver(options, found, arrivedAt))
       : this.#putOver(options, base, arrivedAt)
@@ -100,15 +107,15 @@ export class KeyCoordinator {
 
   async #putOver(options: PutOptions, base: Base | Failure, arrivedAt: HybridTime): Promise<PutOutcome> {
     if ('type' in base) return base
-    const { started, attempt, context, tag } = base
+    const { started, attempt, context, token } = base
     const { plan } = started
     if (attempt) {
-      const again = await write(this.#parts, this.#reach, started, attempt)
+      const again = await write(this.#deps, this.#reach, started, attempt)
       return this.#stored(started, options, { ...again, attempt, context, isOrderUnknown: false })
     }
     const lifetimeMs = options.ttlMs === undefined ? this.#defaultLifetimeMs(plan) : options.ttlMs
-    const draft = { content: options.content, context, tag, arrivedAt, lifetimeMs, read: base.read }
-    const written = await writeNewVersion(this.#parts, this.#reach, started, draft)
+    const draft = { content: options.content, context, token, arrivedAt, lifetimeMs, read: base.read }
+    const written = await writeNewVersion(this.#deps, this.#reach, started, draft)
     if (written === 'context-too-large') return { type: written, ...nothingDone(plan, plan.w) }
     return this.#stored(started, options, written)
   }
@@ -120,11 +127,18 @@ export class KeyCoordinator {
     const { explanation } = started
     const given =
       options.context === undefined || options.context === 'latest' || options.precondition ? null : options.context
-    const question = (plan: Plan): Plan => asBase(given ? plan : byHomes(plan), this.#parts.clock.monotonic())
-    const { plan, found } = await readInForce(this.#parts, this.#reach, started.plan, question, null, explanation)
+    const question = (plan: Plan): Plan => asBase(given ? plan : byPrimaries(plan), this.#deps.clock.monotonic())
+    const { plan, found } = await readUnderCurrentSettings(
+      this.#deps,
+      this.#reach,
+      started.plan,
+      question,
+      null,
+      explanation,
+    )
     if (found.type !== 'read') return found
     const versions = shown(found)
-    const failed = preconditionFails(options.precondition, versions, found.view.versions)
+    const failed = preconditionFails(options.precondition, versions, found.keyState.versions)
     if (failed)
       return {
         type: 'precondition-failed',
@@ -132,22 +146,27 @@ export class KeyCoordinator {
         receipt: readReceipt(plan, await this.#expiries.record(plan, found)),
         ...(explanation && { explain: explanation.entries }),
       }
-    const context = given ?? contextOf(found.view)
+    const context = given ?? contextOf(found.keyState)
     // One shown version stands for its twins, and the client may have been told of any of them.
-    const gone = found.view.versions.filter(({ dot }) => context.seen.has(dot))
-    const superseded = versions.filter((shown) => gone.some((v) => v === shown || areTwins(v, shown))).length
+    const gone = found.keyState.versions.filter(({ dot }) => context.seen.has(dot))
+    const superseded = versions.filter((shown) =>
+      gone.some((v) => v === shown || areDuplicateAttempts(v, shown)),
+    ).length
     // Nothing there to supersede, and nothing in the context that this read does not know: nothing to write.
-    if (superseded === 0 && context.seen.isSubsetOf(found.view.seen)) {
+    if (superseded === 0 && context.seen.isSubsetOf(found.keyState.seen)) {
       const recorded = await this.#expiries.record(plan, found)
-      const nowMs = msFromHybrid(this.#parts.hybrid.read(this.#parts.clock.now()))
-      const made = recorded.view.versions.find((version) => !isLive(version, nowMs))
+      const nowMs = msFromHybrid(this.#deps.hybrid.read(this.#deps.clock.now()))
+      const made = recorded.keyState.versions.find((version) => !isLive(version, nowMs))
       if (made && (recorded.guarantee !== 'strict' || plan.w > plan.bucketW)) {
         // Perhaps by an attempt that has not reached W: it is on as many homes as any write before it is told.
-        const again: Attempt = { version: made, view: recorded.view, intent: 'repair' }
-        const { result, judgedBy } = await write(this.#parts, this.#reach, { plan, explanation }, again)
+        const again: Attempt = { version: made, keyState: recorded.keyState, intent: 'repair' }
+        const { result, judgedBy } = await write(this.#deps, this.#reach, { plan, explanation }, again)
         if (result.verdict.state === 'lost') {
-          const told = { receipt: writeReceipt(judgedBy, result), ...(explanation && { explain: explanation.entries }) }
-          return lost(judgedBy, { ...result, verdict: unknown(result.verdict) }, told)
+          const reported = {
+            receipt: writeReceipt(judgedBy, result),
+            ...(explanation && { explain: explanation.entries }),
+          }
+          return lost(judgedBy, { ...result, verdict: unknown(result.verdict) }, reported)
         }
       }
       const receipt = { ...readReceipt(plan, recorded), superseded: 0 }
@@ -159,8 +178,8 @@ export class KeyCoordinator {
         ...(explanation && { explain: explanation.entries }),
       }
     }
-    const draft = { content: null, context, tag: null, arrivedAt, lifetimeMs: null, read: found }
-    const written = await writeNewVersion(this.#parts, this.#reach, { plan, explanation }, draft)
+    const draft = { content: null, context, token: null, arrivedAt, lifetimeMs: null, read: found }
+    const written = await writeNewVersion(this.#deps, this.#reach, { plan, explanation }, draft)
     if (written === 'context-too-large') return { type: written, ...nothingDone(plan, plan.w) }
     const { result, judgedBy } = written
     const { version } = written.attempt
@@ -179,10 +198,10 @@ export class KeyCoordinator {
   // ── steps ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   #start(options: KeyOptions): Started | Failure {
-    const { directory: directoryOf, notServing, clock } = this.#parts
-    const directory = directoryOf()
+    const { clusterView: clusterViewOf, notServing, clock } = this.#deps
+    const clusterView = clusterViewOf()
     const why = notServing()
-    if (!directory || why !== null) {
+    if (!clusterView || why !== null) {
       const receipt: Receipt = {
         n: 0,
         required: 0,
@@ -190,12 +209,12 @@ export class KeyCoordinator {
         hinted: 0,
         durable: 0,
         guarantee: 'eventual',
-        node: directory?.self ?? '',
+        node: clusterView?.self ?? '',
         ring: 0,
       }
       return { type: 'not-serving', detail: why ?? 'this node is not part of a cluster yet', receipt }
     }
-    const plan = planFor(directory, options, clock.monotonic())
+    const plan = planFor(clusterView, options, clock.monotonic())
     if ('badQuorum' in plan) return { type: 'bad-quorum', detail: plan.badQuorum, receipt: plan.receipt }
     return { plan, explanation: options.explain ? new Explanation(clock) : null }
   }
@@ -205,43 +224,43 @@ export class KeyCoordinator {
     started: Started,
     given: CausalContext | 'latest' | undefined,
     precondition: Precondition | undefined,
-    mark: Mark | null,
+    idempotencyToken: IdempotencyToken | null,
   ): Base | Promise<Base | Failure> {
-    if (given !== 'latest' && precondition === undefined && mark === null)
-      return { started, context: given ?? EMPTY_CONTEXT, attempt: null, tag: null, read: null }
-    return readBase(this.#parts, started, { given, precondition, mark }, this.#reach, this.#expiries)
+    if (given !== 'latest' && precondition === undefined && idempotencyToken === null)
+      return { started, context: given ?? EMPTY_CONTEXT, attempt: null, token: null, read: null }
+    return readBase(this.#deps, started, { given, precondition, idempotencyToken }, this.#reach, this.#expiries)
   }
 
   /** By this a write is earlier or later than others, however long it takes to find out what it stands on. */
   #arrival(): HybridTime {
-    const { clock, clockBoundMs, hybrid } = this.#parts
+    const { clock, clockBoundMs, hybrid } = this.#deps
     return hybrid.tick(clock.now(), 0, clockBoundMs)
   }
 
   #defaultLifetimeMs({ settings: { ttlSeconds, ttlJitter } }: Plan): number | null {
     if (ttlSeconds === null) return null
-    return ttlSeconds * 1000 * (1 - ttlJitter * (ttlJitter > 0 ? this.#parts.random.next() : 0))
+    return ttlSeconds * 1000 * (1 - ttlJitter * (ttlJitter > 0 ? this.#deps.random.next() : 0))
   }
 
   async #stored({ explanation }: Started, options: PutOptions, sent: WrittenVersion): Promise<PutOutcome> {
     const { attempt, context, result, judgedBy: plan, heldLive } = sent
     const { version } = attempt
     const receipt = receiptOfVersion(sent)
-    const told = explanation ? { receipt, explain: explanation.entries } : { receipt }
+    const reported = explanation ? { receipt, explain: explanation.entries } : { receipt }
     // Of a retry the first attempt is somewhere, whoever refuses it now.
     const isFirst = attempt.intent === 'client'
     if (result.verdict.state === 'lost')
-      return lost(plan, isFirst ? result : { ...result, verdict: unknown(result.verdict) }, told)
+      return lost(plan, isFirst ? result : { ...result, verdict: unknown(result.verdict) }, reported)
     const { written } = result
-    const { clock, hybrid } = this.#parts
+    const { clock, hybrid } = this.#deps
     // A retry may be of a write that was superseded since, or has expired; a write may meet one that is greater (in `lww`).
-    const isGone = !holds(attempt.view.versions, version.dot)
-    const nowMs = version.deadlineMs === null ? 0 : msFromHybrid(hybrid.read(clock.now()))
+    const isGone = !holds(attempt.keyState.versions, version.dot)
+    const nowMs = version.expiresAtMs === null ? 0 : msFromHybrid(hybrid.read(clock.now()))
     const isShown = !isGone && isLive(version, nowMs) && !isRefused(written, version)
     let siblings = isShown ? 1 : 0
-    for (const answer of heard(result)) if (answer.siblings > siblings) siblings = answer.siblings
+    for (const answer of priorState(result)) if (answer.siblings > siblings) siblings = answer.siblings
     // A retry has the outcome of the first attempt, whatever lives here by now: of a tagged write the tag decides.
-    const created = version.tag ? !version.tag.replaces : !(heldLive ?? !context.seen.isEmpty)
+    const created = version.token ? !version.token.replaces : !(heldLive ?? !context.seen.isEmpty)
     const stored: PutOutcome & { readonly type: 'stored' } = {
       type: 'stored',
       created,
@@ -253,14 +272,14 @@ export class KeyCoordinator {
       etag: siblings === 1 ? entityTag([version]) : null,
       receipt,
     }
-    if (!options.returnRepresentation) return explanation ? { ...stored, ...told } : stored
-    const now = await read(this.#parts, plan, DotSet.of(version.dot), explanation)
-    if (now.type !== 'read') return { ...stored, ...told, representation: isShown ? [version] : [] }
+    if (!options.returnRepresentation) return explanation ? { ...stored, ...reported } : stored
+    const now = await read(this.#deps, plan, DotSet.of(version.dot), explanation)
+    if (now.type !== 'read') return { ...stored, ...reported, representation: isShown ? [version] : [] }
     const versions = shown(now)
-    const seen = contextOf(now.view, stored.context)
+    const seen = contextOf(now.keyState, stored.context)
     return {
       ...stored,
-      ...told,
+      ...reported,
       context: seen,
       siblings: versions.length,
       etag: versions.length === 1 ? entityTag(versions) : null,
@@ -289,6 +308,6 @@ function contextAfter(
   return fits(full) ? full : answerContext(context, version, null)
 }
 
-function asItIs(plan: Plan): Plan {
+function unchanged(plan: Plan): Plan {
   return plan
 }

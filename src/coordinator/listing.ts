@@ -3,22 +3,22 @@
 // lives throughout is listed exactly once: the cursor is a place in hash space, which no change of owners moves.
 
 import { type Hash64, hash64FromHex, hexOf } from '../core/hash64.ts'
-import { type Directory, UNSETTLED } from '../core/membership/directory.ts'
-import { quorumInForce, resolveQuorum } from '../core/quorum/level.ts'
+import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
+import { effectiveQuorum, resolveQuorum } from '../core/quorum/level.ts'
 import { partitionOfHash } from '../core/ring/key-hash.ts'
 import { partitionId } from '../core/ring/partition.ts'
 import { sleep } from '../ports/clock.ts'
 import type { ListReply, ListRequest } from '../protocol/messages.ts'
-import type { KeyCoordinatorParts } from './key-coordinator.ts'
+import type { KeyCoordinatorDeps } from './key-coordinator.ts'
 import { ListingCursors, type Position } from './listing-cursor.ts'
 import type { ListOptions, ListOutcome } from './operations.ts'
 import { planFor } from './plan.ts'
 import { shown } from './answers.ts'
 import { read } from './reading.ts'
 
-export interface ListingParts extends KeyCoordinatorParts {
+export interface ListingDeps extends KeyCoordinatorDeps {
   /** One home's part of a page; null: no answer, or a refusal. */
-  readonly askHome: (member: string, ask: Omit<ListRequest, 'type'>, deadlineAt: number) => Promise<ListReply | null>
+  readonly askPrimary: (member: string, ask: Omit<ListRequest, 'type'>, deadlineAt: number) => Promise<ListReply | null>
 }
 
 type PartitionPage =
@@ -38,50 +38,50 @@ const TURN_MS = 10
 const ATTEMPTS_MAX = 4
 
 /** Once more where members came or went meanwhile, or the bucket changed: nobody answers by a ring or settings that are not his. */
-export async function list(parts: ListingParts, options: ListOptions): Promise<ListOutcome> {
-  const { clock, directory } = parts
+export async function list(deps: ListingDeps, options: ListOptions): Promise<ListOutcome> {
+  const { clock, clusterView } = deps
   const deadlineAt = clock.monotonic() + options.timeoutMs
   for (let attempt = 1; ; attempt++) {
-    const basis = basisOf(directory(), options.bucket)
-    const outcome = await listOnce(parts, { ...options, timeoutMs: deadlineAt - clock.monotonic() })
-    const isCurrent = basis === basisOf(directory(), options.bucket)
+    const basis = basisOf(clusterView(), options.bucket)
+    const outcome = await listOnce(deps, { ...options, timeoutMs: deadlineAt - clock.monotonic() })
+    const isCurrent = basis === basisOf(clusterView(), options.bucket)
     const isLast = attempt === ATTEMPTS_MAX || clock.monotonic() >= deadlineAt
     if (outcome.type !== 'quorum-not-met' || isCurrent || isLast) return outcome
   }
 }
 
-function basisOf(directory: Directory | null, bucket: string): string {
-  return `${directory?.membersDigest} ${directory?.settingsOf(bucket).version}`
+function basisOf(clusterView: ClusterView | null, bucket: string): string {
+  return `${clusterView?.membersDigest} ${clusterView?.settingsOf(bucket).version}`
 }
 
-async function listOnce(parts: ListingParts, options: ListOptions): Promise<ListOutcome> {
-  const directory = parts.directory()
-  const why = parts.notServing()
-  if (!directory || why !== null)
+async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOutcome> {
+  const clusterView = deps.clusterView()
+  const why = deps.notServing()
+  if (!clusterView || why !== null)
     return { type: 'not-serving', detail: why ?? 'this node is not part of a cluster yet' }
   const cursors = new ListingCursors(options.bucket, options.prefix)
   const after = options.cursor === null ? null : cursors.decode(options.cursor)
   if (after === undefined) return { type: 'bad-cursor' }
-  const { settings, version } = directory.settingsOf(options.bucket)
-  const n = directory.ring.nInForce(settings.n)
-  const required = options.r === undefined ? quorumInForce(settings.r, n) : resolveQuorum(options.r, n)
+  const { settings, version } = clusterView.settingsOf(options.bucket)
+  const n = clusterView.ring.effectiveN(settings.n)
+  const required = options.r === undefined ? effectiveQuorum(settings.r, n) : resolveQuorum(options.r, n)
   if (required === 'bad-quorum')
     return { type: 'bad-quorum', detail: `R=${options.r} was asked for, and ${n} replicas are in force` }
   // Where it is being settled nobody can say where its keys lie.
-  if (version === UNSETTLED)
+  if (version === NOT_FINALIZED)
     return {
       type: 'quorum-not-met',
-      partition: after ? partitionOfHash(after.hash, directory.ring.partitions) : 0,
+      partition: after ? partitionOfHash(after.hash, clusterView.ring.partitions) : 0,
       required,
       acknowledged: 0,
-      cursor: options.cursor ?? cursors.encode(startOf(0, directory.ring.partitions)),
+      cursor: options.cursor ?? cursors.encode(startOf(0, clusterView.ring.partitions)),
     }
-  return new Listing(parts, directory, options, cursors, required, { n: settings.n, version }).run(after)
+  return new Listing(deps, clusterView, options, cursors, required, { n: settings.n, version }).run(after)
 }
 
 class Listing {
-  readonly #parts: ListingParts
-  readonly #directory: Directory
+  readonly #deps: ListingDeps
+  readonly #clusterView: ClusterView
   readonly #options: ListOptions
   readonly #cursors: ListingCursors
   readonly #required: number
@@ -89,24 +89,24 @@ class Listing {
   readonly #deadlineAt: number
 
   constructor(
-    parts: ListingParts,
-    directory: Directory,
+    deps: ListingDeps,
+    clusterView: ClusterView,
     options: ListOptions,
     cursors: ListingCursors,
     required: number,
     settings: { readonly n: number; readonly version: number },
   ) {
-    this.#parts = parts
-    this.#directory = directory
+    this.#deps = deps
+    this.#clusterView = clusterView
     this.#options = options
     this.#cursors = cursors
     this.#required = required
     this.#settings = settings
-    this.#deadlineAt = parts.clock.monotonic() + options.timeoutMs
+    this.#deadlineAt = deps.clock.monotonic() + options.timeoutMs
   }
 
   async run(after: Position | null): Promise<ListOutcome> {
-    const { partitions } = this.#directory.ring
+    const { partitions } = this.#clusterView.ring
     const keys: string[] = []
     const first = after ? partitionOfHash(after.hash, partitions) : 0
     // In order, with the next few under way.
@@ -119,7 +119,7 @@ class Listing {
       asked.catch(() => {})
       return asked
     }
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     let turnBegan = clock.monotonic()
     let cursor = after
     for (let partition = first; partition < partitions; partition++) {
@@ -167,7 +167,7 @@ class Listing {
         next < partitions &&
         (keys.length === this.#options.limit ||
           // Also without any key: over a slow network a whole empty bucket would take longer than there is time, again and again.
-          this.#parts.clock.monotonic() > this.#deadlineAt - this.#options.timeoutMs / 2)
+          this.#deps.clock.monotonic() > this.#deadlineAt - this.#options.timeoutMs / 2)
       ) {
         return { type: 'page', keys, cursor: this.#cursors.encode(cursor as Position), more: true }
       }
@@ -181,11 +181,13 @@ class Listing {
     after: { readonly hash: string; readonly key: string } | null,
     limit: number,
   ): Promise<PartitionPage> {
-    const { replicas, askHome } = this.#parts
-    const { self } = this.#directory
+    const { replicas, askPrimary } = this.#deps
+    const { self } = this.#clusterView
     const id = partitionId(partition, this.#settings.n)
-    const homes = this.#directory.ring.quorumsOf(id).readers.toSorted((a, b) => Number(b === self) - Number(a === self))
-    const askable = homes.filter((home) => replicas.reachable(home))
+    const primaries = this.#clusterView.ring
+      .quorumsOf(id)
+      .readers.toSorted((a, b) => Number(b === self) - Number(a === self))
+    const askable = primaries.filter((primary) => replicas.reachable(primary))
     const replies: ListReply[] = []
     const ask = {
       bucket: this.#options.bucket,
@@ -193,13 +195,13 @@ class Listing {
       prefix: this.#options.prefix,
       after,
       limit: Math.max(limit, 1),
-      membersDigest: this.#directory.membersDigest,
+      membersDigest: this.#clusterView.membersDigest,
       settingsVersion: this.#settings.version,
     }
     while (replies.length < this.#required && askable.length > 0) {
       const batch = askable.splice(0, this.#required - replies.length)
-      for (const reply of await Promise.all(batch.map((home) => askHome(home, ask, this.#deadlineAt)))) {
-        if (reply && !reply.filling && isOrderly(reply, after)) replies.push(reply)
+      for (const reply of await Promise.all(batch.map((primary) => askPrimary(primary, ask, this.#deadlineAt)))) {
+        if (reply && !reply.bootstrapping && isOrderly(reply, after)) replies.push(reply)
       }
     }
     if (replies.length < this.#required) return { type: 'lost', acknowledged: replies.length }
@@ -217,18 +219,18 @@ class Listing {
     for (const reply of replies) {
       for (const entry of reply.keys) {
         if (end && comparePlaces(entry, end) > 0) continue
-        const said = byKey.get(entry.key)
-        if (said) said.push(entry)
+        const answer = byKey.get(entry.key)
+        if (answer) answer.push(entry)
         else byKey.set(entry.key, [entry])
       }
     }
     const doubtful: ListReply['keys'][number][] = []
     const live: { readonly hash: string; readonly key: string }[] = []
-    for (const said of byKey.values()) {
-      const [entry] = said as [ListReply['keys'][number]]
+    for (const answer of byKey.values()) {
+      const [entry] = answer as [ListReply['keys'][number]]
       const agreed =
-        said.length === replies.length &&
-        said.every(({ digest, live: alive }) => digest === entry.digest && alive === entry.live)
+        answer.length === replies.length &&
+        answer.every(({ digest, live: alive }) => digest === entry.digest && alive === entry.live)
       if (!agreed) doubtful.push(entry)
       else if (entry.live) live.push(entry)
     }
@@ -242,14 +244,14 @@ class Listing {
   /** Null: R homes did not answer. */
   async #isLive(key: string): Promise<boolean | null> {
     const { bucket } = this.#options
-    const timeoutMs = Math.max(1, this.#deadlineAt - this.#parts.clock.monotonic())
+    const timeoutMs = Math.max(1, this.#deadlineAt - this.#deps.clock.monotonic())
     const plan = planFor(
-      this.#directory,
+      this.#clusterView,
       { bucket, key, r: this.#required, sloppy: false, timeoutMs },
-      this.#parts.clock.monotonic(),
+      this.#deps.clock.monotonic(),
     )
     if ('badQuorum' in plan) return null
-    const result = await read(this.#parts, plan, null, null)
+    const result = await read(this.#deps, plan, null, null)
     if (result.type !== 'read') return null
     return shown(result).length > 0
   }

@@ -3,11 +3,17 @@
 
 import type { CausalContext } from '../core/causality/context-token.ts'
 import { type HybridTime, msFromHybrid, timestampAfter } from '../core/causality/hybrid-clock.ts'
-import { compareByStamp, type Content, greatestTimestamp, type Tag, type Version } from '../core/causality/version.ts'
-import { writeView } from '../core/causality/view.ts'
+import {
+  compareByTimestamp,
+  type Content,
+  greatestTimestamp,
+  type AttemptToken,
+  type Version,
+} from '../core/causality/version.ts'
+import { writeKeyState } from '../core/causality/key-state.ts'
 import { answerContext, fits, isSmall } from './answers.ts'
 import type { Plan } from './plan.ts'
-import type { Reach } from './reach.ts'
+import type { QuorumReachability } from './quorum-reachability.ts'
 import type { ReadResult } from './reading.ts'
 import {
   checkOrder,
@@ -23,7 +29,7 @@ export interface Draft {
   /** Null for a tombstone. */
   readonly content: Content | null
   readonly context: CausalContext
-  readonly tag: Tag | null
+  readonly token: AttemptToken | null
   /** When the request arrived. It orders the write among others, however long the read before it took. */
   readonly arrivedAt: HybridTime
   /** Null: the version never expires. */
@@ -45,7 +51,7 @@ const EXPIRES_AT_MAX_MS = 8_640_000_000_000_000
 
 export async function writeNewVersion(
   deps: TimestampDeps,
-  reach: Reach,
+  reach: QuorumReachability,
   started: Started,
   draft: Draft,
 ): Promise<WrittenVersion | 'context-too-large'> {
@@ -53,12 +59,12 @@ export async function writeNewVersion(
   const { read } = draft
   const isLww = plan.settings.conflict === 'lww'
   let { context } = draft
-  if (isLww && read) context = following(context, greatestTimestamp(read.view.versions))
-  const isFuture = isInFuture(deps, context.stamp)
+  if (isLww && read) context = following(context, greatestTimestamp(read.keyState.versions))
+  const isFuture = isInFuture(deps, context.timestamp)
   if (isFuture) context = await followFutureContext(deps, reach, plan, context)
   const attempt = allocate(deps, plan, draft, context)
   if (!isSmall(context) && !fits(answerContext(context, attempt.version, null))) {
-    deps.mint.burn(plan.name.partition, attempt.version.dot)
+    deps.dotAllocator.abandon(plan.name.partition, attempt.version.dot)
     return 'context-too-large'
   }
   const { result, judgedBy, heldLive } = await write(deps, reach, started, attempt)
@@ -71,21 +77,21 @@ export async function writeNewVersion(
 
 async function reissueIfLost(
   deps: TimestampDeps,
-  reach: Reach,
+  reach: QuorumReachability,
   started: Started,
   draft: Draft,
   first: WrittenVersion,
 ): Promise<WrittenVersion> {
   const { plan } = started
-  const { version, view: sent } = first.attempt
-  const { view, isConclusive } = await checkOrder(deps, plan, first.result)
+  const { version, keyState: sent } = first.attempt
+  const { keyState, isConclusive } = await checkOrder(deps, plan, first.result)
   const isOrderUnknown = !isConclusive
   const isRejected = first.result.written.some(({ refused }) => refused.length > 0)
-  if (!isRejected && view.versions.every((other) => compareByStamp(other, version) <= 0))
+  if (!isRejected && keyState.versions.every((other) => compareByTimestamp(other, version) <= 0))
     return { ...first, isOrderUnknown }
-  await replicateIfInFuture(deps, reach, plan, view)
+  await replicateIfInFuture(deps, reach, plan, keyState)
   // The second attempt supersedes the first, wherever that was stored.
-  const context = following({ ...first.context, seen: sent.seen }, greatestTimestamp([version, ...view.versions]))
+  const context = following({ ...first.context, seen: sent.seen }, greatestTimestamp([version, ...keyState.versions]))
   const attempt = allocate(deps, plan, draft, context)
   const { result, judgedBy } = await write(deps, reach, started, attempt)
   // The first attempt was stored, so a failure of the second does not mean that nothing was applied.
@@ -94,17 +100,17 @@ async function reissueIfLost(
 }
 
 function following(context: CausalContext, timestamp: HybridTime): CausalContext {
-  return timestamp > context.stamp ? { ...context, stamp: timestamp } : context
+  return timestamp > context.timestamp ? { ...context, timestamp } : context
 }
 
 function allocate(deps: TimestampDeps, plan: Plan, draft: Draft, context: CausalContext): Attempt {
-  const { clock, clockBoundMs, hybrid, mint } = deps
-  const { content, tag, arrivedAt, lifetimeMs } = draft
-  const isLater = arrivedAt >= timestampAfter(Math.max(context.stamp, tag?.basis ?? 0))
-  const stamp = isLater ? arrivedAt : hybrid.tick(clock.now(), context.stamp, clockBoundMs)
+  const { clock, clockBoundMs, hybrid, dotAllocator } = deps
+  const { content, token, arrivedAt, lifetimeMs } = draft
+  const isLater = arrivedAt >= timestampAfter(Math.max(context.timestamp, token?.basis ?? 0))
+  const timestamp = isLater ? arrivedAt : hybrid.tick(clock.now(), context.timestamp, clockBoundMs)
   // The lifetime counts from the clock, not from the timestamp, which may be far in the future.
-  const deadlineMs =
+  const expiresAtMs =
     lifetimeMs === null ? null : Math.min(EXPIRES_AT_MAX_MS, Math.ceil(msFromHybrid(arrivedAt) + lifetimeMs))
-  const version: Version = { dot: mint.next(plan.name.partition), stamp, deadlineMs, tag, content }
-  return { version, view: writeView(version, context.seen, context.tags), intent: 'client' }
+  const version: Version = { dot: dotAllocator.next(plan.name.partition), timestamp, expiresAtMs, token, content }
+  return { version, keyState: writeKeyState(version, context.seen, context.tokenTombstones), intent: 'client' }
 }

@@ -79,14 +79,14 @@ export interface ExplainEntry {
   readonly elapsedMs: number
 }
 
-interface Told {
+interface WithReceipt {
   readonly receipt: Receipt
   readonly explain?: readonly ExplainEntry[]
 }
 
 export type GetOutcome = Found | NotFound | Failure
 
-export interface Found extends Told {
+export interface Found extends WithReceipt {
   readonly type: 'found'
   /** Live versions without twins, in the order that all nodes list them; at least one. */
   readonly versions: readonly Version[]
@@ -94,10 +94,10 @@ export interface Found extends Told {
   /** Names the set of live versions; equal on all nodes. Unquoted. */
   readonly etag: string
   /** Other attempts of what is shown as one write, by name, each with the name that is shown: its client may have been told of any. */
-  readonly twins?: ReadonlyMap<string, string> | undefined
+  readonly aliases?: ReadonlyMap<string, string> | undefined
 }
 
-export interface NotFound extends Told {
+export interface NotFound extends WithReceipt {
   readonly type: 'not-found'
   /** Where a deletion or expiry is known. */
   readonly context: CausalContext | null
@@ -105,7 +105,7 @@ export interface NotFound extends Told {
 
 export type PutOutcome = Stored | Failure
 
-export interface Stored extends Told {
+export interface Stored extends WithReceipt {
   readonly type: 'stored'
   /** No counted replica held a live value before: 201. */
   readonly created: boolean
@@ -121,7 +121,7 @@ export interface Stored extends Told {
 
 export type DeleteOutcome = Deleted | Failure
 
-export interface Deleted extends Told {
+export interface Deleted extends WithReceipt {
   readonly type: 'deleted'
   /** Null where nothing was found, so nothing was written. */
   readonly version: Dot | null
@@ -130,8 +130,8 @@ export interface Deleted extends Told {
 
 /** The closed list of ways in which an operation can fail; HTTP maps each to one status. */
 export type Failure =
-  | (Told & { readonly type: 'bad-quorum'; readonly detail: string })
-  | (Told & {
+  | (WithReceipt & { readonly type: 'bad-quorum'; readonly detail: string })
+  | (WithReceipt & {
       readonly type: 'quorum-not-met'
       readonly operation: 'read' | 'write'
       readonly required: number
@@ -140,15 +140,15 @@ export type Failure =
       /** Writes: whether some replica may hold it. Reads: always `not-applied`. */
       readonly outcome: 'unknown' | 'not-applied'
     })
-  | (Told & { readonly type: 'context-not-reached' })
-  | (Told & { readonly type: 'precondition-failed'; readonly etag: string | null })
-  | (Told & { readonly type: 'too-many-siblings' })
-  | (Told & { readonly type: 'idempotency-mismatch' })
-  | (Told & { readonly type: 'context-too-large' })
+  | (WithReceipt & { readonly type: 'context-not-reached' })
+  | (WithReceipt & { readonly type: 'precondition-failed'; readonly etag: string | null })
+  | (WithReceipt & { readonly type: 'too-many-siblings' })
+  | (WithReceipt & { readonly type: 'idempotency-mismatch' })
+  | (WithReceipt & { readonly type: 'context-too-large' })
   /** `unknown`: some replica may hold it, and the others have no room. */
-  | (Told & { readonly type: 'storage-full'; readonly outcome: 'unknown' | 'not-applied' })
-  | (Told & { readonly type: 'clock-ahead' })
-  | (Told & { readonly type: 'not-serving'; readonly detail: string })
+  | (WithReceipt & { readonly type: 'storage-full'; readonly outcome: 'unknown' | 'not-applied' })
+  | (WithReceipt & { readonly type: 'clock-ahead' })
+  | (WithReceipt & { readonly type: 'not-serving'; readonly detail: string })
 
 // ── listing ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 

@@ -2,8 +2,8 @@
 // Computed once, at the start, from the directory; pure but for the deadline's "now", which is passed in.
 
 import type { Level, BucketSettings } from '../core/membership/bucket-settings.ts'
-import { type Directory, UNSETTLED } from '../core/membership/directory.ts'
-import { quorumInForce, resolveQuorum } from '../core/quorum/level.ts'
+import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
+import { effectiveQuorum, resolveQuorum } from '../core/quorum/level.ts'
 import type { Ring } from '../core/ring/ring.ts'
 import type { KeyName } from '../replica/replica.ts'
 import type { KeyOptions, Receipt } from './operations.ts'
@@ -18,12 +18,12 @@ export interface Plan {
   /** N in force. */
   readonly n: number
   /** Who answers reads. */
-  readonly homes: readonly string[]
+  readonly primaries: readonly string[]
   /** Who takes writes: the homes, and where homes move, the others-to-be (or that were). */
-  readonly holders: readonly string[]
+  readonly writeTargets: readonly string[]
   readonly fallbacks: readonly string[]
   /** Null: homes do not move. */
-  readonly others: OtherHomes | null
+  readonly others: OtherPrimaries | null
   /** The request's. */
   readonly r: number
   readonly w: number
@@ -40,8 +40,8 @@ export interface Plan {
 }
 
 /** The homes of the other placement while members come or go, by the same levels. */
-export interface OtherHomes {
-  readonly homes: readonly string[]
+export interface OtherPrimaries {
+  readonly primaries: readonly string[]
   readonly r: number
   readonly w: number
   readonly bucketR: number
@@ -50,17 +50,17 @@ export interface OtherHomes {
 
 /** A string says which level cannot be. */
 export function planFor(
-  directory: Directory,
+  clusterView: ClusterView,
   options: KeyOptions,
   monotonicNow: number,
 ): Plan | { readonly badQuorum: string; readonly receipt: Receipt } {
-  const { ring, self } = directory
-  const { settings, version: settingsVersion } = directory.settingsOf(options.bucket)
+  const { ring, self } = clusterView
+  const { settings, version: settingsVersion } = clusterView.settingsOf(options.bucket)
   const partition = ring.partitionIdOf(options.bucket, options.key, settings.n)
-  const { readers: homes, others } = ring.quorumsOf(partition)
-  const n = homes.length
-  const bucketR = quorumInForce(settings.r, n)
-  const bucketW = quorumInForce(settings.w, n)
+  const { readers: primaries, others } = ring.quorumsOf(partition)
+  const n = primaries.length
+  const bucketR = effectiveQuorum(settings.r, n)
+  const bucketW = effectiveQuorum(settings.w, n)
   const level = (asked: Level | undefined, byDefault: number): number | 'bad-quorum' =>
     asked === undefined ? byDefault : resolveQuorum(asked, n)
   const r = level(options.r, bucketR)
@@ -88,9 +88,9 @@ export function planFor(
     self,
     ring,
     n,
-    homes,
-    holders: ring.homes(partition),
-    others: others && otherHomes(others, options, settings),
+    primaries,
+    writeTargets: ring.primaries(partition),
+    others: others && otherPrimaries(others, options, settings),
     fallbacks: ring.fallbacks(partition),
     r,
     w,
@@ -104,16 +104,16 @@ export function planFor(
 }
 
 /** A level that these cannot give is all of them: whoever asked was answered by the number of those who answer reads. */
-function otherHomes(homes: readonly string[], { r, w }: KeyOptions, settings: BucketSettings): OtherHomes {
-  const n = homes.length
-  const bucketR = quorumInForce(settings.r, n)
-  const bucketW = quorumInForce(settings.w, n)
+function otherPrimaries(primaries: readonly string[], { r, w }: KeyOptions, settings: BucketSettings): OtherPrimaries {
+  const n = primaries.length
+  const bucketR = effectiveQuorum(settings.r, n)
+  const bucketW = effectiveQuorum(settings.w, n)
   return {
-    homes,
+    primaries,
     bucketR,
     bucketW,
-    r: r === undefined ? bucketR : quorumInForce(r, n),
-    w: w === undefined ? bucketW : quorumInForce(w, n),
+    r: r === undefined ? bucketR : effectiveQuorum(r, n),
+    w: w === undefined ? bucketW : effectiveQuorum(w, n),
   }
 }
 
@@ -130,7 +130,7 @@ export function atBucketW(plan: Plan): Plan {
 }
 
 /** On the word of R homes: a stand-in knows little of a key. */
-export function byHomes(plan: Plan): Plan {
+export function byPrimaries(plan: Plan): Plan {
   return plan.sloppy ? { ...plan, sloppy: false } : plan
 }
 
@@ -138,11 +138,11 @@ export function byHomes(plan: Plan): Plan {
  * The same request under the settings and the ring of now; the same plan while they are the same. This node may have heard of a change only
  * when others refused what it asked on the old ones: what was then asked anew must be judged anew.
  */
-export function planAgain(plan: Plan, directory: Directory | null): Plan {
-  const version = directory?.settingsOf(plan.name.bucket).version ?? UNSETTLED
-  if (!directory || version === UNSETTLED) return plan
-  if (version === plan.settingsVersion && directory.ring === plan.ring) return plan
-  const again = planFor(directory, plan.options, plan.deadlineAt - plan.options.timeoutMs)
+export function planAgain(plan: Plan, clusterView: ClusterView | null): Plan {
+  const version = clusterView?.settingsOf(plan.name.bucket).version ?? NOT_FINALIZED
+  if (!clusterView || version === NOT_FINALIZED) return plan
+  if (version === plan.settingsVersion && clusterView.ring === plan.ring) return plan
+  const again = planFor(clusterView, plan.options, plan.deadlineAt - plan.options.timeoutMs)
   return 'badQuorum' in again ? plan : again
 }
 

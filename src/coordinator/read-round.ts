@@ -4,7 +4,7 @@
 
 import { DotSet } from '../core/causality/dot-set.ts'
 import type { HybridTime } from '../core/causality/hybrid-clock.ts'
-import { type Conflict, EMPTY_VIEW, mergeViews, type View } from '../core/causality/view.ts'
+import { type Conflict, EMPTY_KEY_STATE, mergeKeyStates, type KeyState } from '../core/causality/key-state.ts'
 import {
   beginRead,
   type ReadEvent,
@@ -18,14 +18,14 @@ import type { Clock, Timer } from '../ports/clock.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import type { KeyName } from '../replica/replica.ts'
 import type { Explanation } from './explanation.ts'
-import { expectation, type ReadAnswer, type ReadQuestion } from './replica-answers.ts'
+import { expectation, type ReadAnswer, type ReplicaRead } from './replica-answers.ts'
 import type { Replicas } from './replicas.ts'
 
-export interface ReadRoundTerms {
+export interface ReadRoundParams {
   readonly self: string
   readonly name: KeyName
   readonly conflict: Conflict
-  readonly homes: readonly string[]
+  readonly primaries: readonly string[]
   readonly fallbacks: readonly string[]
   readonly required: number
   readonly sloppy: boolean
@@ -35,7 +35,7 @@ export interface ReadRoundTerms {
   /** The client's `traceparent`: goes with every question. */
   readonly trace: string | null
   /** Whether a view shows a client anything. */
-  readonly isLive: (view: View) => boolean
+  readonly isLive: (keyState: KeyState) => boolean
   /** Monotonic. */
   readonly deadlineAt: number
   /** After this long, everybody else is asked too. Milliseconds. */
@@ -45,21 +45,21 @@ export interface ReadRoundTerms {
 type Answered = Extract<ReadAnswer, { type: 'answered' }>
 
 /** What a complete home said. */
-export interface HomeAnswer {
+export interface PrimaryAnswer {
   readonly member: string
   readonly answer: Answered
 }
 
 /** A home's answer after the end, and the view that the round ended with. */
-type OnLate = (member: string, answer: Answered, view: View) => void
+type OnLate = (member: string, answer: Answered, keyState: KeyState) => void
 
 export interface ReadRoundResult {
   readonly verdict: Exclude<ReadVerdict<RefusalReason>, { state: 'pending' }>
-  readonly view: View
+  readonly keyState: KeyState
   /** Whether the union of what the replies know includes `mustInclude`. */
   readonly contextReached: boolean
   /** Complete homes whose answers were merged. */
-  readonly homes: readonly HomeAnswer[]
+  readonly primaries: readonly PrimaryAnswer[]
   /** A hybrid time that every one of these homes knows. */
   readonly knownTime: HybridTime
   /** The latest that one of them knew: beyond the reader's own only where it was too far ahead to be believed. */
@@ -68,69 +68,69 @@ export interface ReadRoundResult {
 }
 
 export function readRound(
-  parts: { readonly replicas: Replicas; readonly clock: Clock },
-  terms: ReadRoundTerms,
+  deps: { readonly replicas: Replicas; readonly clock: Clock },
+  params: ReadRoundParams,
   explanation: Explanation | null,
   onLate: OnLate,
 ): Promise<ReadRoundResult> {
-  return new Promise((resolve) => new ReadRound(parts, terms, explanation, onLate, resolve).run())
+  return new Promise((resolve) => new ReadRound(deps, params, explanation, onLate, resolve).run())
 }
 
 class ReadRound {
   readonly #replicas: Replicas
   readonly #clock: Clock
-  readonly #terms: ReadRoundTerms
+  readonly #params: ReadRoundParams
   readonly #explanation: Explanation | null
   readonly #onLate: OnLate
-  readonly #homes: HomeAnswer[] = []
+  readonly #primaries: PrimaryAnswer[] = []
   /** Whether this node is a home: then it is asked first, and not in its turn. */
-  readonly #isHome: boolean
+  readonly #isPrimary: boolean
   /** How many of the homes and of the fallbacks have had their turn. */
-  #homesAsked = 0
+  #primariesAsked = 0
   #fallbacksAsked = 0
   #tally: ReadTally<RefusalReason>
-  #view: View = EMPTY_VIEW
+  #keyState: KeyState = EMPTY_KEY_STATE
   #missing: DotSet
   /** What the first complete home holds; null before. Those who are asked later need not send it again. */
-  #first: { readonly view: View | null } | null = null
-  #expect: ReadQuestion['expect'] = null
-  #underWay = 0
-  #stoodIn = false
+  #first: { readonly keyState: KeyState | null } | null = null
+  #expect: ReplicaRead['expect'] = null
+  #inProgress = 0
+  #fallbackAnswered = false
   #timer: Timer | null = null
   /** Null: the round has ended. */
   #end: ((result: ReadRoundResult) => void) | null
 
   constructor(
-    parts: { readonly replicas: Replicas; readonly clock: Clock },
-    terms: ReadRoundTerms,
+    deps: { readonly replicas: Replicas; readonly clock: Clock },
+    params: ReadRoundParams,
     explanation: Explanation | null,
     onLate: OnLate,
     end: (result: ReadRoundResult) => void,
   ) {
-    this.#replicas = parts.replicas
-    this.#clock = parts.clock
-    this.#terms = terms
+    this.#replicas = deps.replicas
+    this.#clock = deps.clock
+    this.#params = params
     this.#explanation = explanation
     this.#onLate = onLate
     this.#end = end
-    this.#missing = terms.mustInclude ?? DotSet.empty()
-    this.#isHome = terms.homes.includes(terms.self)
-    this.#tally = beginRead(terms)
+    this.#missing = params.mustInclude ?? DotSet.empty()
+    this.#isPrimary = params.primaries.includes(params.self)
+    this.#tally = beginRead(params)
   }
 
   run(): void {
-    const { self, hedgeMs, deadlineAt } = this.#terms
+    const { self, hedgeMs, deadlineAt } = this.#params
     const leftMs = Math.max(0, deadlineAt - this.#clock.monotonic())
     // However little time there is, a home that hangs leaves half of it to the others.
     this.#timer = this.#clock.after(Math.min(hedgeMs, leftMs / 2), () => this.#hedge())
     // The own copy first: it costs nothing, and its digest spares the others from sending the same value again. Its disk may be slow,
     // though: the timer runs already.
-    if (this.#isHome) this.#askOne(self, false, () => this.#askFirst())
+    if (this.#isPrimary) this.#askOne(self, false, () => this.#askFirst())
     else this.#askFirst()
   }
 
   #hedge(): void {
-    const leftMs = Math.max(0, this.#terms.deadlineAt - this.#clock.monotonic())
+    const leftMs = Math.max(0, this.#params.deadlineAt - this.#clock.monotonic())
     this.#timer = this.#clock.after(leftMs, () => this.#giveUp())
     this.#askEveryone()
   }
@@ -141,16 +141,16 @@ class ReadRound {
   }
 
   #askFirst(): void {
-    if (this.#terms.askAll) this.#askEveryHome()
+    if (this.#params.askAll) this.#askEveryPrimary()
     this.#askMore()
     this.#conclude()
   }
 
   /** Keeps as many answers under way as could still be needed. */
   #askMore(): void {
-    while (this.#wanted() > this.#underWay) {
-      const home = this.#nextHome()
-      if (home !== undefined) this.#ask(home, false)
+    while (this.#wanted() > this.#inProgress) {
+      const primary = this.#nextPrimary()
+      if (primary !== undefined) this.#ask(primary, false)
       else {
         const fallback = this.#nextFallback()
         if (fallback === undefined) return
@@ -164,29 +164,30 @@ class ReadRound {
     return missing === 0 && !this.#missing.isEmpty ? 1 : missing
   }
 
-  #nextHome(): string | undefined {
-    const { homes, self } = this.#terms
-    while (this.#homesAsked < homes.length) {
-      const home = homes[this.#homesAsked++]
-      if (!this.#isHome || home !== self) return home
+  #nextPrimary(): string | undefined {
+    const { primaries, self } = this.#params
+    while (this.#primariesAsked < primaries.length) {
+      const primary = primaries[this.#primariesAsked++]
+      if (!this.#isPrimary || primary !== self) return primary
     }
     return undefined
   }
 
   #nextFallback(): string | undefined {
-    const { sloppy, fallbacks } = this.#terms
+    const { sloppy, fallbacks } = this.#params
     return sloppy ? fallbacks[this.#fallbacksAsked++] : undefined
   }
 
-  #askEveryHome(): void {
-    for (let home = this.#nextHome(); home !== undefined; home = this.#nextHome()) this.#ask(home, false)
+  #askEveryPrimary(): void {
+    for (let primary = this.#nextPrimary(); primary !== undefined; primary = this.#nextPrimary())
+      this.#ask(primary, false)
   }
 
   #askEveryone(): void {
-    this.#askEveryHome()
-    if (this.#underWay > 0) {
+    this.#askEveryPrimary()
+    if (this.#inProgress > 0) {
       // A home is slow or gone: ask as many fallbacks as there are answers missing.
-      for (let missing = this.#terms.homes.length - this.#homes.length; missing > 0; missing--) {
+      for (let missing = this.#params.primaries.length - this.#primaries.length; missing > 0; missing--) {
         const fallback = this.#nextFallback()
         if (fallback === undefined) break
         this.#ask(fallback, true)
@@ -207,25 +208,25 @@ class ReadRound {
     })
   }
 
-  /** `goOn` runs after the answer was taken, unless the round has ended. */
-  #askOne(member: string, fallback: boolean, goOn: () => void): void {
+  /** `resume` runs after the answer was taken, unless the round has ended. */
+  #askOne(member: string, fallback: boolean, resume: () => void): void {
     const explanation = this.#explanation
     const startedAt = explanation === null ? 0 : this.#clock.monotonic()
-    this.#underWay++
+    this.#inProgress++
     this.#note({ type: 'sent', replica: member })
-    const { name, mustInclude, deadlineAt, trace } = this.#terms
+    const { name, mustInclude, deadlineAt, trace } = this.#params
     const question = { name, fallback, expect: fallback ? null : this.#expected(), mustInclude, trace }
-    this.#replicas.read(member, question, deadlineAt, (said) => {
-      const view = said.type === 'answered' ? said.view : null
-      explanation?.note(member, fallback ? 'home' : null, explain(said), startedAt, view)
-      this.#take(member, fallback, said)
-      this.#underWay--
-      if (this.#end) goOn()
+    this.#replicas.read(member, question, deadlineAt, (answer) => {
+      const keyState = answer.type === 'answered' ? answer.keyState : null
+      explanation?.note(member, fallback ? 'home' : null, explain(answer), startedAt, keyState)
+      this.#take(member, fallback, answer)
+      this.#inProgress--
+      if (this.#end) resume()
     })
   }
 
-  #expected(): ReadQuestion['expect'] {
-    return this.#first === null ? null : (this.#expect ??= expectation(this.#first.view))
+  #expected(): ReplicaRead['expect'] {
+    return this.#first === null ? null : (this.#expect ??= expectation(this.#first.keyState))
   }
 
   #take(member: string, fallback: boolean, answer: ReadAnswer): void {
@@ -234,23 +235,23 @@ class ReadRound {
       return
     }
     if (this.#tally.closed) {
-      if (!fallback && !answer.filling) this.#onLate(member, answer, this.#view)
+      if (!fallback && !answer.bootstrapping) this.#onLate(member, answer, this.#keyState)
       return
     }
     if (fallback) {
-      this.#stoodIn = true
+      this.#fallbackAnswered = true
       this.#note({ type: 'stood-in', replica: member })
-    } else this.#note({ type: 'answered', replica: member, filling: answer.filling })
-    if (answer.filling) return
-    if (!fallback) this.#homes.push({ member, answer })
-    if (answer.view && !answer.same) this.#view = union(this.#view, answer.view, this.#terms.conflict)
+    } else this.#note({ type: 'answered', replica: member, bootstrapping: answer.bootstrapping })
+    if (answer.bootstrapping) return
+    if (!fallback) this.#primaries.push({ member, answer })
+    if (answer.keyState && !answer.same) this.#keyState = union(this.#keyState, answer.keyState, this.#params.conflict)
     if (!this.#missing.isEmpty) this.#missing = this.#missing.intersect(answer.missing)
     if (!fallback) this.#first ??= answer
   }
 
   /** Only fallbacks depend on it. */
   #isLive(): boolean {
-    return this.#stoodIn && this.#terms.isLive(this.#view)
+    return this.#fallbackAnswered && this.#params.isLive(this.#keyState)
   }
 
   #note(event: ReadEvent<RefusalReason>): void {
@@ -261,7 +262,7 @@ class ReadRound {
     if (!this.#end) return
     const live = this.#isLive()
     let verdict = readVerdict(this.#tally, live)
-    const exhausted = this.#underWay === 0
+    const exhausted = this.#inProgress === 0
     const reached = this.#missing.isEmpty
     if (verdict.state === 'pending' && exhausted) {
       this.#note({ type: 'deadline' })
@@ -274,12 +275,12 @@ class ReadRound {
     const end = this.#end
     this.#end = null
     this.#timer?.cancel()
-    const times = this.#homes.map(({ answer }) => answer.time)
+    const times = this.#primaries.map(({ answer }) => answer.time)
     end({
       verdict,
-      view: this.#view,
+      keyState: this.#keyState,
       contextReached: reached,
-      homes: this.#homes,
+      primaries: this.#primaries,
       knownTime: times.length > 0 ? Math.min(...times) : 0,
       latestTime: Math.max(0, ...times),
       tally: this.#tally,
@@ -288,13 +289,13 @@ class ReadRound {
 }
 
 /** Nothing and a view is that view; only where tags died it may hold what a merge would drop. */
-function union(a: View, b: View, conflict: Conflict): View {
-  return a === EMPTY_VIEW && b.deadTags.length === 0 ? b : mergeViews(a, b, conflict)
+function union(a: KeyState, b: KeyState, conflict: Conflict): KeyState {
+  return a === EMPTY_KEY_STATE && b.tokenTombstones.length === 0 ? b : mergeKeyStates(a, b, conflict)
 }
 
 function explain(answer: ReadAnswer): string {
   if (answer.type === 'refused') return `refused:${answer.reason}`
   if (answer.type !== 'answered') return answer.type
-  if (answer.filling) return 'filling'
-  return answer.view === null ? 'empty' : answer.same ? 'same' : 'answered'
+  if (answer.bootstrapping) return 'filling'
+  return answer.keyState === null ? 'empty' : answer.same ? 'same' : 'answered'
 }

@@ -7,23 +7,23 @@ import { DotSet } from '../core/causality/dot-set.ts'
 import { type HybridClock, msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import { sameDot } from '../core/causality/dot.ts'
 import { isLive, type Version } from '../core/causality/version.ts'
-import { EMPTY_VIEW, holds, type View } from '../core/causality/view.ts'
-import { sameVersions } from '../core/causality/view-digest.ts'
-import type { Directory } from '../core/membership/directory.ts'
-import { readGuarantee, strictHomesNeeded } from '../core/quorum/guarantee.ts'
+import { EMPTY_KEY_STATE, holds, type KeyState } from '../core/causality/key-state.ts'
+import { sameVersions } from '../core/causality/key-state-digest.ts'
+import type { ClusterView } from '../core/membership/cluster-view.ts'
+import { readGuarantee, strictPrimariesNeeded } from '../core/quorum/guarantee.ts'
 import { readVerdict } from '../core/quorum/read-tally.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Random } from '../ports/random.ts'
 import type { Explanation } from './explanation.ts'
 import type { Failure, Guarantee } from './operations.ts'
-import { type OtherHomes, type Plan, planAgain, receiptOf } from './plan.ts'
+import { type OtherPrimaries, type Plan, planAgain, receiptOf } from './plan.ts'
 import { readRound, type ReadRoundResult } from './read-round.ts'
-import type { Reach } from './reach.ts'
+import type { QuorumReachability } from './quorum-reachability.ts'
 import type { WriteAnswer } from './replica-answers.ts'
 import type { Replicas } from './replicas.ts'
 
-export interface ReadingParts {
-  readonly directory: () => Directory | null
+export interface ReadingDeps {
+  readonly clusterView: () => ClusterView | null
   readonly replicas: Replicas
   readonly clock: Clock
   readonly hybrid: HybridClock
@@ -38,7 +38,7 @@ export interface ReadingParts {
 
 export interface ReadResult {
   readonly type: 'read'
-  readonly view: View
+  readonly keyState: KeyState
   /** The moment at which expiry was judged, milliseconds since the epoch. */
   readonly judgedAtMs: number
   readonly guarantee: Guarantee
@@ -50,38 +50,38 @@ export interface ReadResult {
 const ROUNDS_MAX = 4
 
 export async function read(
-  parts: ReadingParts,
+  deps: ReadingDeps,
   plan: Plan,
   mustInclude: DotSet | null,
   explanation: Explanation | null,
 ): Promise<ReadResult | Failure> {
   for (let round = 1; ; round++) {
-    const digest = parts.directory()?.membersDigest
-    const result = await oneRound(parts, plan, mustInclude, explanation, round > 1)
+    const digest = deps.clusterView()?.membersDigest
+    const result = await oneRound(deps, plan, mustInclude, explanation, round > 1)
     const failure = failureOf(plan, result, explanation)
     if (failure) return failure
-    const isLast = (): boolean => round === ROUNDS_MAX || parts.clock.monotonic() >= plan.deadlineAt
-    const nowMs = msFromHybrid(parts.hybrid.read(parts.clock.now()))
+    const isLast = (): boolean => round === ROUNDS_MAX || deps.clock.monotonic() >= plan.deadlineAt
+    const nowMs = msFromHybrid(deps.hybrid.read(deps.clock.now()))
     // A version that some home may still take for live must not be called expired in a strict answer: ask again, the question
     // itself tells every home the time. Nor live what has expired at a home whose time this node does not believe: its own may be wrong.
     const known = msFromHybrid(result.knownTime)
     const latest = msFromHybrid(result.latestTime)
-    const unclear = result.view.versions.some(
-      ({ deadlineMs }) => deadlineMs !== null && (deadlineMs <= nowMs ? deadlineMs > known : deadlineMs <= latest),
+    const unclear = result.keyState.versions.some(
+      ({ expiresAtMs }) => expiresAtMs !== null && (expiresAtMs <= nowMs ? expiresAtMs > known : expiresAtMs <= latest),
     )
     if (unclear && !isLast()) continue
     const wanted = wantsStrict(plan, result)
-    const back = writeBack(parts, plan, result, wanted)
+    const back = writeBack(deps, plan, result, wanted)
     const { holding, refused, hasMovedOn } = back instanceof Promise ? await back : back
     let { counts } = result.verdict
     // With only homes among the answers, or where a home itself has moved on since, there is a newer one to be had; of a stand-in's old
     // hint nothing else would come.
-    const isOvertaken = refused.length > 0 && (counts.standIns === 0 || hasMovedOn)
+    const isOvertaken = refused.length > 0 && (counts.fallbackCount === 0 || hasMovedOn)
     if (isOvertaken && !isLast()) continue
     // A key that is overwritten again and again always has a value: at the last, the one that was there when the homes were asked.
     const isOld = refused.length > 0 && !isOvertaken
-    const view = isOld ? without(result.view, DotSet.of(...refused)) : result.view
-    if (isOld && !shows(view, nowMs)) {
+    const keyState = isOld ? without(result.keyState, DotSet.of(...refused)) : result.keyState
+    if (isOld && !shows(keyState, nowMs)) {
       // "Not found" is said on the word of homes alone.
       const verdict = readVerdict(result.tally, false)
       const short = verdict.state === 'pending' ? null : failureOf(plan, { ...result, verdict }, explanation)
@@ -91,29 +91,36 @@ export async function read(
       counts = verdict.counts
     }
     // A storage was replaced meanwhile: what its predecessor held, or acknowledged, is gone with it.
-    const now = parts.directory()
+    const now = deps.clusterView()
     const isReplaced = digest !== now?.membersDigest || plan.ring !== now?.ring
     const isStrictHere = wanted && !unclear && !isOvertaken && !isReplaced
     const isHeldThere =
       !isStrictHere ||
       plan.others === null ||
-      (plan.isBinding && (await holdThere(parts, plan, plan.others, result, view, nowMs)))
+      (plan.isBinding && (await writeBackTo(deps, plan, plan.others, result, keyState, nowMs)))
     const guarantee = readGuarantee({
       n: plan.n,
       requestR: plan.r,
       bucketW: plan.bucketW,
-      homesCounted: counts.homes,
-      standIns: counts.standIns,
-      homesHolding: isStrictHere && isHeldThere ? holding : 0,
+      primariesCounted: counts.primaries,
+      fallbackCount: counts.fallbackCount,
+      primariesHolding: isStrictHere && isHeldThere ? holding : 0,
     })
-    return { type: 'read', view, judgedAtMs: nowMs, guarantee, replied: counts.counted.length, hinted: counts.standIns }
+    return {
+      type: 'read',
+      keyState,
+      judgedAtMs: nowMs,
+      guarantee,
+      replied: counts.counted.length,
+      hinted: counts.fallbackCount,
+    }
   }
 }
 
 // Each further round needs one more change of settings right during the one before.
 const CHANGES_MAX = 3
 
-export interface InForce {
+export interface ReadUnderSettings {
   readonly plan: Plan
   readonly found: ReadResult | Failure
 }
@@ -123,52 +130,53 @@ export interface InForce {
  * hears of a change only from the refusals of others would judge by an R that is no longer in force. `reach`: wait for the links of those
  * whom the question is for; null where the write can do without an answer.
  */
-export async function readInForce(
-  parts: ReadingParts,
-  reach: Reach | null,
+export async function readUnderCurrentSettings(
+  deps: ReadingDeps,
+  reach: QuorumReachability | null,
   first: Plan,
   question: (plan: Plan) => Plan,
   mustInclude: DotSet | null,
   explanation: Explanation | null,
-): Promise<InForce> {
+): Promise<ReadUnderSettings> {
   let plan = first
   for (let round = 1; ; round++) {
     const reached = reach?.enough(question(plan), plan.r)
     if (reached) await reached
-    const found = await read(parts, question(plan), mustInclude, explanation)
-    const again = planAgain(plan, parts.directory())
+    const found = await read(deps, question(plan), mustInclude, explanation)
+    const again = planAgain(plan, deps.clusterView())
     if (again === plan || round === CHANGES_MAX) return { plan, found }
     plan = again
   }
 }
 
 function oneRound(
-  parts: ReadingParts,
+  deps: ReadingDeps,
   plan: Plan,
   mustInclude: DotSet | null,
   explanation: Explanation | null,
   again: boolean,
 ): Promise<ReadRoundResult> {
   return readRound(
-    parts,
+    deps,
     {
       self: plan.self,
       name: plan.name,
       conflict: plan.settings.conflict,
-      homes: plan.homes,
+      primaries: plan.primaries,
       fallbacks: plan.fallbacks,
       required: plan.r,
       sloppy: plan.sloppy,
-      askAll: again || (plan.r < plan.n && parts.random.next() < parts.readAllRate),
+      askAll: again || (plan.r < plan.n && deps.random.next() < deps.readAllRate),
       mustInclude,
       trace: plan.options.trace ?? null,
-      isLive: (view) => shows(view, msFromHybrid(parts.hybrid.read(parts.clock.now()))),
+      isLive: (keyState) => shows(keyState, msFromHybrid(deps.hybrid.read(deps.clock.now()))),
       deadlineAt: plan.deadlineAt,
-      hedgeMs: parts.hedgeMs,
+      hedgeMs: deps.hedgeMs,
     },
     explanation,
-    (member, late, view) => {
-      if (parts.readRepair && !sameVersions(late.view ?? EMPTY_VIEW, view)) repair(parts, plan, member, view)
+    (member, late, keyState) => {
+      if (deps.readRepair && !sameVersions(late.keyState ?? EMPTY_KEY_STATE, keyState))
+        repair(deps, plan, member, keyState)
     },
   )
 }
@@ -176,16 +184,16 @@ function oneRound(
 function failureOf(plan: Plan, result: ReadRoundResult, explanation: Explanation | null): Failure | null {
   const { verdict } = result
   if (verdict.state === 'met' && result.contextReached) return null
-  const told = {
+  const reported = {
     receipt: receiptOf(plan, plan.r, {
       replied: verdict.counts.counted.length,
-      hinted: verdict.counts.standIns,
+      hinted: verdict.counts.fallbackCount,
       durable: 0,
       guarantee: 'eventual',
     }),
     ...(explanation && { explain: explanation.entries }),
   } as const
-  if (verdict.state === 'met') return { type: 'context-not-reached', ...told }
+  if (verdict.state === 'met') return { type: 'context-not-reached', ...reported }
   return {
     type: 'quorum-not-met',
     operation: 'read',
@@ -196,13 +204,13 @@ function failureOf(plan: Plan, result: ReadRoundResult, explanation: Explanation
       answer: reason ? `refused:${reason}` : state,
     })),
     outcome: 'not-applied',
-    ...told,
+    ...reported,
   }
 }
 
 function wantsStrict(plan: Plan, result: ReadRoundResult): boolean {
   const { counts } = result.verdict
-  return counts.standIns === 0 && counts.homes >= plan.r && plan.r + plan.bucketW > plan.n
+  return counts.fallbackCount === 0 && counts.primaries >= plan.r && plan.r + plan.bucketW > plan.n
 }
 
 interface WrittenBack {
@@ -219,35 +227,35 @@ interface WrittenBack {
  * repaired behind it.
  */
 function writeBack(
-  parts: ReadingParts,
+  deps: ReadingDeps,
   plan: Plan,
   result: ReadRoundResult,
   wanted: boolean,
 ): WrittenBack | Promise<WrittenBack> {
-  const { view } = result
+  const { keyState } = result
   // Nearly always: every home holds the very same.
-  if (result.homes.every(({ answer }) => answer.view === view))
-    return { holding: result.homes.length, refused: [], hasMovedOn: false }
-  const differing = result.homes.filter(
-    ({ answer }) => answer.view !== view && !sameVersions(answer.view ?? EMPTY_VIEW, view),
+  if (result.primaries.every(({ answer }) => answer.keyState === keyState))
+    return { holding: result.primaries.length, refused: [], hasMovedOn: false }
+  const differing = result.primaries.filter(
+    ({ answer }) => answer.keyState !== keyState && !sameVersions(answer.keyState ?? EMPTY_KEY_STATE, keyState),
   )
-  const agreeing = result.homes.length - differing.length
-  const needed = strictHomesNeeded(plan.n, plan.r, plan.bucketW)
+  const agreeing = result.primaries.length - differing.length
+  const needed = strictPrimariesNeeded(plan.n, plan.r, plan.bucketW)
   // What only a stand-in's hint brought may long be superseded at homes whose stripped records no longer say so: they are asked.
-  const doubtful = differing.length > 0 && view.versions.some(({ dot }) => !isHeldByHome(result, dot))
+  const doubtful = differing.length > 0 && keyState.versions.some(({ dot }) => !isHeldByPrimary(result, dot))
   if ((!wanted && !doubtful) || (agreeing >= needed && differing.length === 0)) {
-    if (parts.readRepair) for (const { member } of differing) repair(parts, plan, member, view)
+    if (deps.readRepair) for (const { member } of differing) repair(deps, plan, member, keyState)
     return { holding: agreeing, refused: [], hasMovedOn: false }
   }
   // A single reader at a high R relies on fewer homes; beyond the ones that answered, nobody is asked just for the word.
   if (agreeing + differing.length < needed && !doubtful) return { holding: agreeing, refused: [], hasMovedOn: false }
   if (agreeing >= needed) {
-    if (parts.readRepair) for (const { member } of differing) repair(parts, plan, member, view)
+    if (deps.readRepair) for (const { member } of differing) repair(deps, plan, member, keyState)
     return { holding: agreeing, refused: [], hasMovedOn: false }
   }
-  const nowMs = msFromHybrid(parts.hybrid.read(parts.clock.now()))
+  const nowMs = msFromHybrid(deps.hybrid.read(deps.clock.now()))
   const isOver = (dot: Version['dot']): boolean =>
-    !view.versions.some((version) => sameDot(version.dot, dot) && isLive(version, nowMs))
+    !keyState.versions.some((version) => sameDot(version.dot, dot) && isLive(version, nowMs))
   return new Promise((resolve) => {
     let holding = agreeing
     let open = differing.length
@@ -258,16 +266,16 @@ function writeBack(
       resolve({ holding, refused, hasMovedOn })
     }
     // A disk may have no room, and then it takes nothing, and says nothing, until it has.
-    const timer = parts.clock.after(Math.max(0, plan.writeBackUntil - parts.clock.monotonic()), end)
-    for (const { member, answer: said } of differing) {
-      repair(parts, plan, member, view, (answer) => {
+    const timer = deps.clock.after(Math.max(0, plan.writeBackUntil - deps.clock.monotonic()), end)
+    for (const { member, answer: reply } of differing) {
+      repair(deps, plan, member, keyState, (answer) => {
         open--
         if (answer.type === 'written') {
           // Who has collected a deletion, or what has expired, and holds nothing else, says the same by that.
-          const isCollected = !answer.heldLive && answer.refused.every((dot) => isOver(dot))
-          const gone = isCollected ? [] : answer.refused
+          const isPurged = !answer.heldLive && answer.refused.every((dot) => isOver(dot))
+          const gone = isPurged ? [] : answer.refused
           refused.push(...gone)
-          hasMovedOn ||= gone.some((dot) => said.missing.has(dot) || isIn(said.view, dot))
+          hasMovedOn ||= gone.some((dot) => reply.missing.has(dot) || isIn(reply.keyState, dot))
           if (gone.length === 0) holding++
         }
         // Where one has moved on there is another answer to be had.
@@ -282,26 +290,29 @@ function writeBack(
  * asked than are needed, this node first; the others where one of these fails or is slow. Most reads ask nobody: what was there before the
  * move, the move itself brings.
  */
-function holdThere(
-  parts: ReadingParts,
+function writeBackTo(
+  deps: ReadingDeps,
   plan: Plan,
-  { homes, r, bucketW }: OtherHomes,
+  { primaries, r, bucketW }: OtherPrimaries,
   result: ReadRoundResult,
-  view: View,
+  keyState: KeyState,
   nowMs: number,
 ): Promise<boolean> {
-  const needed = strictHomesNeeded(homes.length, r, bucketW)
-  const isTheSame = (seen: View | null): boolean => seen === view || sameVersions(seen ?? EMPTY_VIEW, view)
-  const agreeing = new Set(result.homes.filter(({ answer }) => isTheSame(answer.view)).map(({ member }) => member))
+  const needed = strictPrimariesNeeded(primaries.length, r, bucketW)
+  const isTheSame = (seen: KeyState | null): boolean =>
+    seen === keyState || sameVersions(seen ?? EMPTY_KEY_STATE, keyState)
+  const agreeing = new Set(
+    result.primaries.filter(({ answer }) => isTheSame(answer.keyState)).map(({ member }) => member),
+  )
   // That a deadline has passed no transfer tells.
-  const hasExpired = view.versions.some(({ deadlineMs }) => deadlineMs !== null && deadlineMs <= nowMs)
-  if (!hasExpired && result.homes.every(({ member, answer }) => answer.predatesMove && agreeing.has(member)))
-    for (const home of homes) if (!plan.homes.includes(home)) agreeing.add(home)
-  let holding = homes.filter((home) => agreeing.has(home)).length
-  if (holding >= needed || view.versions.length === 0) return Promise.resolve(true)
-  const { clock, hedgeMs } = parts
-  const left = homes
-    .filter((home) => !agreeing.has(home))
+  const hasExpired = keyState.versions.some(({ expiresAtMs }) => expiresAtMs !== null && expiresAtMs <= nowMs)
+  if (!hasExpired && result.primaries.every(({ member, answer }) => answer.predatesMove && agreeing.has(member)))
+    for (const primary of primaries) if (!plan.primaries.includes(primary)) agreeing.add(primary)
+  let holding = primaries.filter((primary) => agreeing.has(primary)).length
+  if (holding >= needed || keyState.versions.length === 0) return Promise.resolve(true)
+  const { clock, hedgeMs } = deps
+  const left = primaries
+    .filter((primary) => !agreeing.has(primary))
     .sort((a, b) => Number(b === plan.self) - Number(a === plan.self))
   return new Promise((resolve) => {
     let open = 0
@@ -315,8 +326,8 @@ function holdThere(
       const next = left.splice(0, count)
       // All of them first: some answer at once.
       open += next.length
-      for (const home of next) {
-        repair(parts, plan, home, view, (answer) => {
+      for (const primary of next) {
+        repair(deps, plan, primary, keyState, (answer) => {
           open--
           if (answer.type === 'written' && answer.refused.length === 0) holding++
           else ask(1)
@@ -332,31 +343,31 @@ function holdThere(
   })
 }
 
-function isHeldByHome(result: ReadRoundResult, dot: Version['dot']): boolean {
-  return result.homes.some(({ answer }) => isIn(answer.view, dot))
+function isHeldByPrimary(result: ReadRoundResult, dot: Version['dot']): boolean {
+  return result.primaries.some(({ answer }) => isIn(answer.keyState, dot))
 }
 
-function isIn(view: View | null, dot: Version['dot']): boolean {
-  return view !== null && holds(view.versions, dot)
+function isIn(keyState: KeyState | null, dot: Version['dot']): boolean {
+  return keyState !== null && holds(keyState.versions, dot)
 }
 
 function repair(
-  parts: ReadingParts,
+  deps: ReadingDeps,
   plan: Plan,
   member: string,
-  view: View,
+  keyState: KeyState,
   done: (answer: WriteAnswer) => void = () => {},
 ): void {
-  parts.onReadRepair()
+  deps.onReadRepair()
   const durable = plan.settings.durability === 'durable'
-  const write = { name: plan.name, view, intent: 'repair', durable, trace: plan.options.trace ?? null } as const
-  parts.replicas.write(member, write, null, plan.deadlineAt, done)
+  const write = { name: plan.name, keyState, intent: 'repair', durable, trace: plan.options.trace ?? null } as const
+  deps.replicas.write(member, write, null, plan.deadlineAt, done)
 }
 
-function without(view: View, dots: DotSet): View {
-  return { ...view, versions: view.versions.filter((version) => !dots.has(version.dot)) }
+function without(keyState: KeyState, dots: DotSet): KeyState {
+  return { ...keyState, versions: keyState.versions.filter((version) => !dots.has(version.dot)) }
 }
 
-function shows(view: View, nowMs: number): boolean {
-  return liveOf(view.versions, nowMs).length > 0
+function shows(keyState: KeyState, nowMs: number): boolean {
+  return liveOf(keyState.versions, nowMs).length > 0
 }

@@ -6,8 +6,8 @@ import type { Dot } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { decodeDotSet } from '../core/causality/dot-set-bytes.ts'
 import type { HybridTime } from '../core/causality/hybrid-clock.ts'
-import { decodeView, type View } from '../core/causality/view.ts'
-import { viewDigest } from '../core/causality/view-digest.ts'
+import { decodeKeyState, type KeyState } from '../core/causality/key-state.ts'
+import { keyStateDigest } from '../core/causality/key-state-digest.ts'
 import { QuorateError } from '../errors.ts'
 import type { ReadReply, RefusalReason, WriteReply } from '../protocol/messages.ts'
 import type { KeyName } from '../replica/replica.ts'
@@ -16,7 +16,7 @@ import type { Written } from '../replica/written.ts'
 
 export interface OutgoingWrite {
   readonly name: KeyName
-  readonly view: View
+  readonly keyState: KeyState
   readonly intent: 'client' | 'repair' | 'handoff'
   /** Wait for the sync before acknowledging. */
   readonly durable: boolean
@@ -39,12 +39,12 @@ export type ReadAnswer =
   | {
       readonly type: 'answered'
       /** Null: nothing is known of the key there. */
-      readonly view: View | null
-      /** The digest was the expected one; then `view` is the caller's own. */
+      readonly keyState: KeyState | null
+      /** The digest was the expected one; then `keyState` is the caller's own. */
       readonly same: boolean
       /** The part of the required context that it does not know. */
       readonly missing: DotSet
-      readonly filling: boolean
+      readonly bootstrapping: boolean
       /** Homes move, and the new ones get this from the replica before anybody reads there. */
       readonly predatesMove: boolean
       /** A hybrid time that the replica knows. */
@@ -54,11 +54,11 @@ export type ReadAnswer =
   | { readonly type: 'failed' }
   | { readonly type: 'unreachable' }
 
-export interface ReadQuestion {
+export interface ReplicaRead {
   readonly name: KeyName
   readonly fallback: boolean
   /** What the caller already holds: an equal answer comes back as `same`. */
-  readonly expect: { readonly view: View | null; readonly digest: string } | null
+  readonly expect: { readonly keyState: KeyState | null; readonly digest: string } | null
   readonly mustInclude: DotSet | null
   /** The client's `traceparent`. */
   readonly trace?: string | null
@@ -101,11 +101,11 @@ const NOTHING_MISSING: DotSet = DotSet.empty()
 const NO_DOTS: readonly Dot[] = []
 
 /** Of the versions that were sent; what else a peer names means nothing here. */
-function dotsAmong(view: View, named: DotSet): Dot[] {
-  return view.versions.map(({ dot }) => dot).filter((dot) => named.has(dot))
+function dotsAmong(keyState: KeyState, named: DotSet): Dot[] {
+  return keyState.versions.map(({ dot }) => dot).filter((dot) => named.has(dot))
 }
 
-export function writtenThere({ view }: OutgoingWrite, reply: WriteReply): WriteAnswer {
+export function writtenThere({ keyState }: OutgoingWrite, reply: WriteReply): WriteAnswer {
   const { durable, heldLive, siblings } = reply
   if (reply.outcome === 'hinted') return { type: 'hinted', durable, heldLive, siblings }
   return {
@@ -115,25 +115,28 @@ export function writtenThere({ view }: OutgoingWrite, reply: WriteReply): WriteA
     heldLive,
     siblings,
     context: reply.context && decodeDotSet(reply.context),
-    refused: reply.refusedDots ? dotsAmong(view, decodeDotSet(reply.refusedDots)) : NO_DOTS,
-    filling: reply.filling,
+    refused: reply.refusedDots ? dotsAmong(keyState, decodeDotSet(reply.refusedDots)) : NO_DOTS,
+    bootstrapping: reply.bootstrapping,
   }
 }
 
-export function readThere(expect: ReadQuestion['expect'], reply: ReadReply, time: HybridTime): ReadAnswer {
-  const same = expect !== null && reply.view === null && reply.digest === expect.digest
+export function readThere(expect: ReplicaRead['expect'], reply: ReadReply, time: HybridTime): ReadAnswer {
+  const same = expect !== null && reply.keyState === null && reply.digest === expect.digest
   return {
     type: 'answered',
-    view: same ? expect.view : reply.view && decodeView(reply.view),
+    keyState: same ? expect.keyState : reply.keyState && decodeKeyState(reply.keyState),
     same,
     missing: reply.missing ? decodeDotSet(reply.missing) : NOTHING_MISSING,
-    filling: reply.filling,
+    bootstrapping: reply.bootstrapping,
     predatesMove: reply.predatesMove,
     // Its own word: a time that was too far ahead for it was told, but not taken over.
     time,
   }
 }
 
-export function expectation(view: View | null): { readonly view: View | null; readonly digest: string } {
-  return { view, digest: viewDigest(view) }
+export function expectation(keyState: KeyState | null): {
+  readonly keyState: KeyState | null
+  readonly digest: string
+} {
+  return { keyState, digest: keyStateDigest(keyState) }
 }

@@ -3,11 +3,11 @@
 
 import { encodeDotSet } from '../core/causality/dot-set-bytes.ts'
 import type { HybridTime } from '../core/causality/hybrid-clock.ts'
-import { splitView } from '../core/causality/view.ts'
-import { type Directory, UNSETTLED } from '../core/membership/directory.ts'
+import { splitKeyState } from '../core/causality/key-state.ts'
+import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import type { Peers } from '../link/peers.ts'
 import type { ReadRequest, RefusalReason, WriteRequest } from '../protocol/messages.ts'
-import type { Basis, LookResult, ReplicaService } from '../replica/replica-service.ts'
+import type { Basis, LocalReadResult, ReplicaService } from '../replica/replica-service.ts'
 import {
   failWith,
   isStale,
@@ -16,7 +16,7 @@ import {
   orLoss,
   type OutgoingWrite,
   type ReadAnswer,
-  type ReadQuestion,
+  type ReplicaRead,
   readThere,
   type Refused,
   type WriteAnswer,
@@ -24,41 +24,41 @@ import {
 } from './replica-answers.ts'
 
 /** Brings the two sides' member tables or bucket settings together; cluster/ does it. */
-export interface Corrections {
-  exchange(member: string, what: 'members' | 'settings', correction: Uint8Array | null, budgetMs: number): Promise<void>
+export interface TableSync {
+  sync(member: string, what: 'members' | 'settings', correction: Uint8Array | null, budgetMs: number): Promise<void>
 }
 
 // A correction changes what both sides know, so one retry is the rule and a few cover races of several changes.
 const ATTEMPTS_MAX = 4
 
 export class Replicas {
-  readonly #directory: () => Directory
+  readonly #clusterView: () => ClusterView
   readonly #peers: Peers
   readonly #service: ReplicaService
-  readonly #corrections: Corrections
+  readonly #corrections: TableSync
   readonly #monotonic: () => number
   readonly #hybridNow: () => HybridTime
   #lastBasis: Basis | null = null
   #lastWrite: { readonly write: OutgoingWrite; readonly basis: Basis; readonly request: WriteRequest } | null = null
 
-  constructor(parts: {
-    directory: () => Directory
+  constructor(deps: {
+    clusterView: () => ClusterView
     peers: Peers
     service: ReplicaService
-    corrections: Corrections
+    corrections: TableSync
     monotonic: () => number
     hybridNow: () => HybridTime
   }) {
-    this.#directory = parts.directory
-    this.#peers = parts.peers
-    this.#service = parts.service
-    this.#corrections = parts.corrections
-    this.#monotonic = parts.monotonic
-    this.#hybridNow = parts.hybridNow
+    this.#clusterView = deps.clusterView
+    this.#peers = deps.peers
+    this.#service = deps.service
+    this.#corrections = deps.corrections
+    this.#monotonic = deps.monotonic
+    this.#hybridNow = deps.hybridNow
   }
 
   reachable(member: string): boolean {
-    return member === this.#directory().self || this.#peers.reachable(member)
+    return member === this.#clusterView().self || this.#peers.reachable(member)
   }
 
   onChange(listener: () => void): () => void {
@@ -74,7 +74,7 @@ export class Replicas {
     done: (answer: WriteAnswer) => void,
   ): void {
     this.#attempt(member, write.name.bucket, deadlineAt, done, (basis, budgetMs, take) => {
-      if (member === this.#directory().self) this.#writeHere(write, hintFor, basis, budgetMs, take)
+      if (member === this.#clusterView().self) this.#writeHere(write, hintFor, basis, budgetMs, take)
       else this.#writeThere(member, write, hintFor, basis, budgetMs, take)
     })
   }
@@ -86,15 +86,17 @@ export class Replicas {
     leftMs: number,
     take: (answer: WriteAnswer) => void,
   ): void {
-    const { name, view, intent, durable, mergedAway } = write
+    const { name, keyState, intent, durable, mergedAway } = write
     // A client's is waited for to the end, however late: nobody keeps a hint for the node that he is on.
     const budgetMs = intent === 'client' ? Infinity : leftMs
     if (hintFor !== null) {
-      void this.#service.hint(name, view, basis, hintFor, { intent, durable, budgetMs }).then(take, failWith(take))
+      void this.#service.hint(name, keyState, basis, hintFor, { intent, durable, budgetMs }).then(take, failWith(take))
       return
     }
-    const { self } = this.#directory()
-    const result = orLoss(() => this.#service.write(self, name, view, basis, { intent, durable, budgetMs, mergedAway }))
+    const { self } = this.#clusterView()
+    const result = orLoss(() =>
+      this.#service.write(self, name, keyState, basis, { intent, durable, budgetMs, mergedAway }),
+    )
     if (result instanceof Promise) void result.then(take, failWith(take))
     else take(result)
   }
@@ -116,7 +118,7 @@ export class Replicas {
         const { reply, storage } = answer
         // First: who has just come with a new storage refuses until this node has heard of it, and tells it so.
         if (reply.type === 'refused') return this.#correct(member, reply, budgetMs, take)
-        if (storage !== this.#directory().storageOf(member)) return take({ type: 'failed' })
+        if (storage !== this.#clusterView().storageOf(member)) return take({ type: 'failed' })
         take(orLoss(() => writtenThere(write, reply)))
       },
     )
@@ -126,7 +128,7 @@ export class Replicas {
   #writeRequest(write: OutgoingWrite, hintFor: string | null, basis: Basis): WriteRequest {
     const last = this.#lastWrite
     if (last?.write === write && last.basis === basis && last.request.hintFor === hintFor) return last.request
-    const { name, view, intent, durable, mergedAway } = write
+    const { name, keyState, intent, durable, mergedAway } = write
     const { partition, bucket, key } = name
     const { membersDigest, settingsVersion } = basis
     const plain: WriteRequest = {
@@ -135,7 +137,7 @@ export class Replicas {
       key,
       partition,
       intent,
-      view: splitView(view),
+      keyState: splitKeyState(keyState),
       hintFor,
       durable,
       membersDigest,
@@ -147,31 +149,31 @@ export class Replicas {
   }
 
   /** What the replica knows of the key. `done` runs once, at once where nothing is waited for. */
-  read(member: string, question: ReadQuestion, deadlineAt: number, done: (answer: ReadAnswer) => void): void {
+  read(member: string, question: ReplicaRead, deadlineAt: number, done: (answer: ReadAnswer) => void): void {
     this.#attempt(member, question.name.bucket, deadlineAt, done, (basis, budgetMs, take) => {
-      if (member === this.#directory().self) this.#readHere(question, basis, budgetMs, take)
+      if (member === this.#clusterView().self) this.#readHere(question, basis, budgetMs, take)
       else this.#readThere(member, question, basis, budgetMs, take)
     })
   }
 
-  #readHere(question: ReadQuestion, basis: Basis, budgetMs: number, take: (answer: ReadAnswer) => void): void {
+  #readHere(question: ReplicaRead, basis: Basis, budgetMs: number, take: (answer: ReadAnswer) => void): void {
     const { name, fallback, mustInclude } = question
     const time = this.#hybridNow()
-    const tell = (look: LookResult): void => {
-      if (look.type === 'refused') return take(look)
-      const { view, missing, filling, predatesMove } = look
-      take({ type: 'answered', view, same: false, missing, filling, predatesMove, time })
+    const report = (localRead: LocalReadResult): void => {
+      if (localRead.type === 'refused') return take(localRead)
+      const { keyState, missing, bootstrapping, predatesMove } = localRead
+      take({ type: 'answered', keyState, same: false, missing, bootstrapping, predatesMove, time })
     }
-    const look = fallback
-      ? this.#service.lookAtHints(name, basis, mustInclude, budgetMs)
-      : this.#service.look(name, basis, mustInclude, budgetMs)
-    if (look instanceof Promise) void look.then(tell, failWith(take))
-    else tell(look)
+    const localRead = fallback
+      ? this.#service.readHints(name, basis, mustInclude, budgetMs)
+      : this.#service.localRead(name, basis, mustInclude, budgetMs)
+    if (localRead instanceof Promise) void localRead.then(report, failWith(take))
+    else report(localRead)
   }
 
   #readThere(
     member: string,
-    question: ReadQuestion,
+    question: ReplicaRead,
     basis: Basis,
     budgetMs: number,
     take: (answer: ReadAnswer) => void,
@@ -192,7 +194,7 @@ export class Replicas {
       if (answer instanceof Error) return take(lossOf(answer))
       const { reply, storage, time } = answer
       if (reply.type === 'refused') return this.#correct(member, reply, budgetMs, take)
-      if (storage !== this.#directory().storageOf(member)) return take({ type: 'failed' })
+      if (storage !== this.#clusterView().storageOf(member)) return take({ type: 'failed' })
       take(orLoss(() => readThere(expect, reply, time)))
     })
   }
@@ -207,7 +209,7 @@ export class Replicas {
     const what = reason === 'stale-members' ? 'members' : reason === 'stale-settings' ? 'settings' : null
     const refused: Refused = { type: 'refused', reason }
     if (what === null) return take(refused)
-    const corrected = this.#corrections.exchange(member, what, correction, budgetMs)
+    const corrected = this.#corrections.sync(member, what, correction, budgetMs)
     void corrected.then(() => take(refused), failWith(take))
   }
 
@@ -233,9 +235,9 @@ export class Replicas {
 
   /** One object as long as the tables stay; null while the bucket's settings are being settled. */
   #basisOf(bucket: string): Basis | null {
-    const { membersDigest, settingsOf } = this.#directory()
+    const { membersDigest, settingsOf } = this.#clusterView()
     const settingsVersion = settingsOf(bucket).version
-    if (settingsVersion === UNSETTLED) return null
+    if (settingsVersion === NOT_FINALIZED) return null
     const last = this.#lastBasis
     if (last?.membersDigest === membersDigest && last.settingsVersion === settingsVersion) return last
     return (this.#lastBasis = { membersDigest, settingsVersion })

@@ -9,18 +9,18 @@
 
 import type { CausalContext } from '../core/causality/context-token.ts'
 import { hybridFromMs, type HybridTime, timestampAfter } from '../core/causality/hybrid-clock.ts'
-import { compareByStamp, greatestTimestamp } from '../core/causality/version.ts'
-import { EMPTY_VIEW, mergeViews, type View } from '../core/causality/view.ts'
-import { strictHomesNeeded } from '../core/quorum/guarantee.ts'
+import { compareByTimestamp, greatestTimestamp } from '../core/causality/version.ts'
+import { EMPTY_KEY_STATE, mergeKeyStates, type KeyState } from '../core/causality/key-state.ts'
+import { strictPrimariesNeeded } from '../core/quorum/guarantee.ts'
 import type { Plan } from './plan.ts'
-import { readWhatThereIs } from './put-base.ts'
-import type { Reach } from './reach.ts'
-import type { ReadingParts } from './reading.ts'
+import { readCurrent } from './put-base.ts'
+import type { QuorumReachability } from './quorum-reachability.ts'
+import type { ReadingDeps } from './reading.ts'
 import type { ReadAnswer } from './replica-answers.ts'
 import type { WriteRoundResult } from './write-round.ts'
-import { write, type WritingParts } from './writing.ts'
+import { write, type WritingDeps } from './writing.ts'
 
-export interface TimestampDeps extends ReadingParts, WritingParts {
+export interface TimestampDeps extends ReadingDeps, WritingDeps {
   readonly clockBoundMs: number
 }
 
@@ -33,31 +33,40 @@ export function isInFuture({ clock, hybrid, clockBoundMs }: TimestampDeps, times
 /** Prepares a write under a context whose timestamp is in the future, and returns the context to write under. */
 export async function followFutureContext(
   deps: TimestampDeps,
-  reach: Reach,
+  reach: QuorumReachability,
   plan: Plan,
   context: CausalContext,
 ): Promise<CausalContext> {
-  const { found, includesContext } = await readWhatThereIs(deps, reach, plan, context.seen, null)
-  const view = found.type === 'read' ? found.view : EMPTY_VIEW
-  await replicateIfInFuture(deps, reach, plan, view)
-  const stored = greatestTimestamp(view.versions)
+  const { found, includesContext } = await readCurrent(deps, reach, plan, context.seen, null)
+  const keyState = found.type === 'read' ? found.keyState : EMPTY_KEY_STATE
+  await replicateIfInFuture(deps, reach, plan, keyState)
+  const stored = greatestTimestamp(keyState.versions)
   // In `lww` the write would lose to a version that its client has seen and this read has not. The replicas decide.
-  if (stored < context.stamp && plan.settings.conflict === 'lww' && !includesContext) return context
+  if (stored < context.timestamp && plan.settings.conflict === 'lww' && !includesContext) return context
   // If the context's timestamp is greater, its version is purged or will be superseded by its dot: the write need not follow it.
-  return { seen: context.seen, stamp: stored, tags: context.tags.filter(({ stamp }) => stamp <= stored) }
+  return {
+    seen: context.seen,
+    timestamp: stored,
+    tokenTombstones: context.tokenTombstones.filter(({ timestamp }) => timestamp <= stored),
+  }
 }
 
 /** Best effort: if it fails, the write that follows is refused and reports that. Uses at most half of the remaining time. */
-export async function replicateIfInFuture(deps: TimestampDeps, reach: Reach, plan: Plan, view: View): Promise<void> {
-  const version = view.versions.toSorted(compareByStamp).at(-1)
-  if (version === undefined || !isInFuture(deps, version.stamp)) return
+export async function replicateIfInFuture(
+  deps: TimestampDeps,
+  reach: QuorumReachability,
+  plan: Plan,
+  keyState: KeyState,
+): Promise<void> {
+  const version = keyState.versions.toSorted(compareByTimestamp).at(-1)
+  if (version === undefined || !isInFuture(deps, version.timestamp)) return
   const started = { plan: { ...plan, deadlineAt: halfway(deps, plan) }, explanation: null }
-  await write(deps, reach, started, { version, view, intent: 'repair' })
+  await write(deps, reach, started, { version, keyState, intent: 'repair' })
 }
 
 export interface OrderCheck {
   /** The union of what the replicas that were asked hold. */
-  readonly view: View
+  readonly keyState: KeyState
   /** Enough complete primaries were heard to have met every earlier strict write. */
   readonly isConclusive: boolean
 }
@@ -65,7 +74,9 @@ export interface OrderCheck {
 /** Whether a write round proves by itself that its `lww` write lost to no earlier write. True for nearly every write. */
 export function isProvenLatest(plan: Plan, { written }: WriteRoundResult): boolean {
   if (written.some(({ refused }) => refused.length > 0)) return false
-  return written.every(({ filling }) => !filling) || witnessesOf(plan, written).size >= witnessesNeeded(plan)
+  return (
+    written.every(({ bootstrapping }) => !bootstrapping) || witnessesOf(plan, written).size >= witnessesNeeded(plan)
+  )
 }
 
 /**
@@ -75,29 +86,29 @@ export function isProvenLatest(plan: Plan, { written }: WriteRoundResult): boole
 export async function checkOrder(deps: TimestampDeps, plan: Plan, { written }: WriteRoundResult): Promise<OrderCheck> {
   const witnesses = witnessesOf(plan, written)
   const needed = witnessesNeeded(plan)
-  let view = EMPTY_VIEW
+  let keyState = EMPTY_KEY_STATE
   const ask = async (member: string): Promise<void> => {
     const answer = await readReplica(deps, plan, member)
     if (answer.type !== 'answered') return
-    if (answer.view) view = mergeViews(view, answer.view, 'lww')
-    if (!answer.filling && plan.homes.includes(member)) witnesses.add(member)
+    if (answer.keyState) keyState = mergeKeyStates(keyState, answer.keyState, 'lww')
+    if (!answer.bootstrapping && plan.primaries.includes(member)) witnesses.add(member)
   }
   await Promise.all(written.filter(({ refused }) => refused.length > 0).map(({ member }) => ask(member)))
-  if (witnesses.size < needed) await Promise.all(plan.homes.filter((member) => !witnesses.has(member)).map(ask))
-  return { view, isConclusive: witnesses.size >= needed }
+  if (witnesses.size < needed) await Promise.all(plan.primaries.filter((member) => !witnesses.has(member)).map(ask))
+  return { keyState, isConclusive: witnesses.size >= needed }
 }
 
 /** The complete primaries that accepted the write as their latest version. */
 function witnessesOf(plan: Plan, written: WriteRoundResult['written']): Set<string> {
-  const accepted = written.filter(({ member, filling, refused }) => {
-    return !filling && refused.length === 0 && plan.homes.includes(member)
+  const accepted = written.filter(({ member, bootstrapping, refused }) => {
+    return !bootstrapping && refused.length === 0 && plan.primaries.includes(member)
   })
   return new Set(accepted.map(({ member }) => member))
 }
 
 /** Any set of this many primaries includes one that holds each strict write. A write is never asked for more than its own W. */
 function witnessesNeeded({ n, w, bucketR, bucketW }: Plan): number {
-  return Math.min(w, n - strictHomesNeeded(n, bucketR, bucketW) + 1)
+  return Math.min(w, n - strictPrimariesNeeded(n, bucketR, bucketW) + 1)
 }
 
 function readReplica(deps: TimestampDeps, plan: Plan, member: string): Promise<ReadAnswer> {

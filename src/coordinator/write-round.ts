@@ -4,7 +4,7 @@
 
 import {
   beginWrite,
-  type Moving,
+  type PendingPrimaries,
   mayProveNotApplied,
   tallyWrite,
   writeCounts,
@@ -16,14 +16,14 @@ import {
 import type { Clock, Timer } from '../ports/clock.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import type { Explanation } from './explanation.ts'
-import type { Found, Written } from '../replica/written.ts'
+import type { PriorState, Written } from '../replica/written.ts'
 import type { OutgoingWrite, WriteAnswer } from './replica-answers.ts'
 import type { Replicas } from './replicas.ts'
 
-export interface WriteRoundTerms {
-  readonly homes: readonly string[]
+export interface WriteRoundParams {
+  readonly primaries: readonly string[]
   /** Null: homes do not move. */
-  readonly moving: Moving | null
+  readonly moving: PendingPrimaries | null
   readonly fallbacks: readonly string[]
   readonly required: number
   readonly sloppy: boolean
@@ -44,92 +44,92 @@ export interface WriteRoundResult {
   /** Up to the verdict, each home once. */
   readonly written: readonly Acknowledgement[]
   /** What those who stood in held already for the home. */
-  readonly hinted: readonly Found[]
+  readonly hinted: readonly PriorState[]
   readonly tally: WriteTally<RefusalReason>
   /** In reach, but left alone since too few others are: whoever looks for the cause must not look there. */
   readonly notAsked: ReadonlySet<string>
 }
 
-export interface RoundParts {
+export interface RoundDeps {
   readonly replicas: Replicas
   readonly clock: Clock
   /** Keeps a hint on this node for a home that did not acknowledge. */
   readonly keepHint: (write: OutgoingWrite, target: string) => void
 }
 
-/** `onSettled` runs once, when nothing more is under way and hints for stragglers are kept; true: every home has acknowledged. */
+/** `onComplete` runs once, when nothing more is under way and hints for stragglers are kept; true: every home has acknowledged. */
 export function writeRound(
-  parts: RoundParts,
+  deps: RoundDeps,
   write: OutgoingWrite,
-  terms: WriteRoundTerms,
+  params: WriteRoundParams,
   explanation: Explanation | null,
-  onSettled: (everywhere: boolean) => void,
+  onComplete: (everywhere: boolean) => void,
 ): Promise<WriteRoundResult> {
-  return new Promise((resolve) => new WriteRound(parts, write, terms, explanation, resolve, onSettled).run())
+  return new Promise((resolve) => new WriteRound(deps, write, params, explanation, resolve, onComplete).run())
 }
 
 const NONE: ReadonlySet<string> = new Set()
 
 class WriteRound {
-  readonly #parts: RoundParts
+  readonly #deps: RoundDeps
   readonly #write: OutgoingWrite
-  readonly #terms: WriteRoundTerms
+  readonly #params: WriteRoundParams
   readonly #explanation: Explanation | null
-  readonly #onSettled: (everywhere: boolean) => void
+  readonly #onComplete: (everywhere: boolean) => void
   readonly #written: Acknowledgement[] = []
-  readonly #hinted: Found[] = []
+  readonly #hinted: PriorState[] = []
   /** How many fallbacks have had their turn. */
   #fallbacksAsked = 0
   /** By home, the fallback that holds a hint for it, or was the last to be asked to; made when there is one. */
-  #standIns: Map<string, string> | null = null
+  #fallbackByPrimary: Map<string, string> | null = null
   #notAsked: Set<string> | null = null
   #tally: WriteTally<RefusalReason>
-  #underWay = 0
+  #inProgress = 0
   #begun = false
   #timer: Timer | null = null
   /** Null: the verdict is told. */
   #verdict: ((result: WriteRoundResult) => void) | null
-  #settled = false
+  #isComplete = false
 
   constructor(
-    parts: RoundParts,
+    deps: RoundDeps,
     write: OutgoingWrite,
-    terms: WriteRoundTerms,
+    params: WriteRoundParams,
     explanation: Explanation | null,
     verdict: (result: WriteRoundResult) => void,
-    onSettled: (everywhere: boolean) => void,
+    onComplete: (everywhere: boolean) => void,
   ) {
-    this.#parts = parts
+    this.#deps = deps
     this.#write = write
-    this.#terms = terms
+    this.#params = params
     this.#explanation = explanation
     this.#verdict = verdict
-    this.#onSettled = onSettled
-    const { homes, fallbacks, required, sloppy, moving } = terms
-    this.#tally = beginWrite({ homes, fallbacks, required, sloppy, durable: false, ...(moving && { moving }) })
+    this.#onComplete = onComplete
+    const { primaries, fallbacks, required, sloppy, moving } = params
+    this.#tally = beginWrite({ primaries, fallbacks, required, sloppy, durable: false, ...(moving && { moving }) })
   }
 
   run(): void {
-    const { homes, fallbacks, sloppy } = this.#terms
-    const { clock } = this.#parts
+    const { primaries, fallbacks, sloppy } = this.#params
+    const { clock } = this.#deps
     this.#timer =
       sloppy && fallbacks.length > 0
-        ? clock.after(this.#patienceMs(), () => this.#hedge())
+        ? clock.after(this.#hedgeDelayMs(), () => this.#hedge())
         : clock.after(this.#leftMs(), () => this.#giveUp())
-    this.#underWay++
-    for (const home of homes) this.#ask(home, null)
-    this.#underWay--
+    this.#inProgress++
+    for (const primary of primaries) this.#ask(primary, null)
+    this.#inProgress--
     this.#begun = true
     this.#conclude()
   }
 
   #leftMs(): number {
-    return Math.max(0, this.#terms.deadlineAt - this.#parts.clock.monotonic())
+    return Math.max(0, this.#params.deadlineAt - this.#deps.clock.monotonic())
   }
 
   /** However little time there is, whoever hangs leaves half of it to the others. */
-  #patienceMs(): number {
-    return Math.min(this.#terms.hedgeMs, this.#leftMs() / 2)
+  #hedgeDelayMs(): number {
+    return Math.min(this.#params.hedgeMs, this.#leftMs() / 2)
   }
 
   #giveUp(): void {
@@ -138,32 +138,32 @@ class WriteRound {
   }
 
   #ask(member: string, hintFor: string | null): void {
-    const { replicas, clock } = this.#parts
+    const { replicas, clock } = this.#deps
     const explanation = this.#explanation
     const inReach = replicas.reachable(member)
-    if (this.#terms.nothingToSend || !inReach) {
-      if (inReach) this.#leaveAlone(member)
+    if (this.#params.nothingToSend || !inReach) {
+      if (inReach) this.#skip(member)
       explanation?.note(member, hintFor, inReach ? 'not-asked' : 'unreachable', clock.monotonic())
       this.#note({ type: 'unreachable', replica: member })
       this.#replace(member, hintFor)
       return
     }
-    this.#underWay++
+    this.#inProgress++
     this.#note({ type: 'sent', replica: member })
     const startedAt = explanation === null ? 0 : clock.monotonic()
-    const patience = hintFor === null ? null : clock.after(this.#patienceMs(), () => this.#hurry(member, hintFor))
-    replicas.write(member, this.#write, hintFor, this.#terms.deadlineAt, (said) => {
-      patience?.cancel()
+    const timeout = hintFor === null ? null : clock.after(this.#hedgeDelayMs(), () => this.#hurry(member, hintFor))
+    replicas.write(member, this.#write, hintFor, this.#params.deadlineAt, (answer) => {
+      timeout?.cancel()
       // Of a write the version that it is, where it was taken.
-      const isTaken = said.type === 'written' || said.type === 'hinted'
-      explanation?.note(member, hintFor, explain(said), startedAt, isTaken ? this.#write.view : null)
-      this.#underWay--
-      this.#take(member, hintFor, said)
+      const isTaken = answer.type === 'written' || answer.type === 'hinted'
+      explanation?.note(member, hintFor, explain(answer), startedAt, isTaken ? this.#write.keyState : null)
+      this.#inProgress--
+      this.#take(member, hintFor, answer)
       this.#conclude()
     })
   }
 
-  #leaveAlone(member: string): void {
+  #skip(member: string): void {
     this.#notAsked ??= new Set()
     this.#notAsked.add(member)
   }
@@ -176,13 +176,18 @@ class WriteRound {
         return
       case 'hinted':
         this.#hinted.push(answer)
-        this.#standIns?.set(hintFor as string, member)
+        this.#fallbackByPrimary?.set(hintFor as string, member)
         this.#note({ type: 'hinted', replica: member, hintFor: hintFor as string, durable: answer.durable })
         return
       case 'refused':
-        this.#note({ type: 'refused', replica: member, reason: answer.reason, absent: !SAYS_NO.has(answer.reason) })
+        this.#note({
+          type: 'refused',
+          replica: member,
+          reason: answer.reason,
+          absent: !FINAL_REFUSALS.has(answer.reason),
+        })
         // The home is there and said no to this write: a copy beside it would only go around its answer.
-        if (hintFor === null && SAYS_NO.has(answer.reason)) return
+        if (hintFor === null && FINAL_REFUSALS.has(answer.reason)) return
         break
       default:
         this.#note({ type: answer.type, replica: member })
@@ -191,49 +196,49 @@ class WriteRound {
   }
 
   /** Once the client has its answer nobody is in a hurry: what the stand-in does not keep is kept here in the end. */
-  #hurry(standIn: string, home: string): void {
-    if (this.#verdict) this.#replace(standIn, home)
+  #hurry(fallback: string, primary: string): void {
+    if (this.#verdict) this.#replace(fallback, primary)
   }
 
   /** Somebody else is to hold what `member` does not, unless another was found for it since. */
   #replace(member: string, hintFor: string | null): void {
     if (hintFor !== null) {
-      if (this.#standIns?.get(hintFor) !== member) return
-      this.#standIns.delete(hintFor)
+      if (this.#fallbackByPrimary?.get(hintFor) !== member) return
+      this.#fallbackByPrimary.delete(hintFor)
     }
-    this.#standInFor(hintFor ?? member)
+    this.#askFallbackFor(hintFor ?? member)
   }
 
-  /** Asks the next reachable fallback to hold the write for `home`. */
-  #standInFor(home: string): void {
-    const { sloppy, fallbacks, nothingToSend } = this.#terms
-    if (!sloppy || this.#standIns?.has(home) || this.#tally.closed || this.#hasAnswered(home)) return
+  /** Asks the next reachable fallback to hold the write for `primary`. */
+  #askFallbackFor(primary: string): void {
+    const { sloppy, fallbacks, nothingToSend } = this.#params
+    if (!sloppy || this.#fallbackByPrimary?.has(primary) || this.#tally.closed || this.#hasAnswered(primary)) return
     for (;;) {
       const fallback = fallbacks[this.#fallbacksAsked++]
       if (fallback === undefined) return
-      const inReach = this.#parts.replicas.reachable(fallback)
+      const inReach = this.#deps.replicas.reachable(fallback)
       if (nothingToSend || !inReach) {
-        if (inReach) this.#leaveAlone(fallback)
+        if (inReach) this.#skip(fallback)
         this.#note({ type: 'unreachable', replica: fallback })
         continue
       }
-      this.#standIns ??= new Map()
-      this.#standIns.set(home, fallback)
-      this.#ask(fallback, home)
+      this.#fallbackByPrimary ??= new Map()
+      this.#fallbackByPrimary.set(primary, fallback)
+      this.#ask(fallback, primary)
       return
     }
   }
 
   /** It has the write, or said no to it. */
-  #hasAnswered(home: string): boolean {
-    const entry = this.#tally.replicas.find(({ replica }) => replica === home)
+  #hasAnswered(primary: string): boolean {
+    const entry = this.#tally.replicas.find(({ replica }) => replica === primary)
     return entry?.state === 'acknowledged' || (entry?.state === 'refused' && !entry.absent)
   }
 
   #hedge(): void {
-    this.#timer = this.#parts.clock.after(this.#leftMs(), () => this.#giveUp())
+    this.#timer = this.#deps.clock.after(this.#leftMs(), () => this.#giveUp())
     for (const { replica, state } of this.#tally.replicas) {
-      if (state === 'in-flight' && this.#terms.homes.includes(replica)) this.#standInFor(replica)
+      if (state === 'in-flight' && this.#params.primaries.includes(replica)) this.#askFallbackFor(replica)
     }
     this.#conclude()
   }
@@ -245,27 +250,27 @@ class WriteRound {
   #conclude(): void {
     // Before everybody was asked an answer that came at once proves nothing about the others.
     if (!this.#begun) return
-    if (this.#verdict) this.#tell(this.#verdict)
-    if (this.#underWay === 0 && !this.#verdict && !this.#settled) {
-      this.#settled = true
+    if (this.#verdict) this.#deliver(this.#verdict)
+    if (this.#inProgress === 0 && !this.#verdict && !this.#isComplete) {
+      this.#isComplete = true
       this.#timer?.cancel()
-      const everywhere = writeCounts(this.#tally).homes === this.#terms.homes.length
+      const everywhere = writeCounts(this.#tally).primaries === this.#params.primaries.length
       if (!everywhere) this.#keepHints()
-      this.#onSettled(everywhere)
+      this.#onComplete(everywhere)
     }
   }
 
-  #tell(tell: (result: WriteRoundResult) => void): void {
+  #deliver(callback: (result: WriteRoundResult) => void): void {
     const verdict = writeVerdict(this.#tally)
     // A 4xx says "not applied": with the first refusals the quorum is lost, but only the last one tells that.
     const isOpen = verdict.state === 'pending' || (verdict.state === 'lost' && mayProveNotApplied(this.#tally))
-    if (isOpen && this.#underWay > 0) return
+    if (isOpen && this.#inProgress > 0) return
     const tally = verdict.state === 'pending' ? tallyWrite(this.#tally, { type: 'deadline' }) : this.#tally
     const final = verdict.state === 'pending' ? writeVerdict(tally) : verdict
     if (final.state === 'pending') return
     this.#verdict = null
     const notAsked = this.#notAsked ?? NONE
-    tell({ verdict: final, written: this.#written.slice(), hinted: this.#hinted.slice(), tally, notAsked })
+    callback({ verdict: final, written: this.#written.slice(), hinted: this.#hinted.slice(), tally, notAsked })
   }
 
   /** The dot stays open until every home has it: what no fallback keeps for an absent home is kept here. */
@@ -273,15 +278,15 @@ class WriteRound {
     const verdict = writeVerdict(tallyWrite(this.#tally, { type: 'deadline' }))
     if (verdict.state === 'lost' && verdict.outcome === 'not-applied') return
     const hinted = new Set(this.#tally.replicas.map((entry) => (entry.state === 'hinted' ? entry.hintFor : null)))
-    for (const home of this.#terms.homes) {
-      const entry = this.#tally.replicas.find(({ replica }) => replica === home)
-      if (entry?.state !== 'acknowledged' && !hinted.has(home)) this.#parts.keepHint(this.#write, home)
+    for (const primary of this.#params.primaries) {
+      const entry = this.#tally.replicas.find(({ replica }) => replica === primary)
+      if (entry?.state !== 'acknowledged' && !hinted.has(primary)) this.#deps.keepHint(this.#write, primary)
     }
   }
 }
 
 /** A home without room is none of these: its word is not about this write, and somebody else may have room. */
-const SAYS_NO: ReadonlySet<RefusalReason> = new Set(['too-many-siblings', 'idempotency-mismatch', 'clock-ahead'])
+const FINAL_REFUSALS: ReadonlySet<RefusalReason> = new Set(['too-many-siblings', 'idempotency-mismatch', 'clock-ahead'])
 
 function explain(answer: WriteAnswer): string {
   if (answer.type === 'written') return answer.stored ? 'stored' : 'already'

@@ -4,16 +4,16 @@
 
 import type { Dot } from '../core/causality/dot.ts'
 import type { Version } from '../core/causality/version.ts'
-import { EMPTY_VIEW, type View } from '../core/causality/view.ts'
-import type { Directory } from '../core/membership/directory.ts'
-import type { Found } from '../replica/written.ts'
-import type { DotMint } from './dot-mint.ts'
+import { EMPTY_KEY_STATE, type KeyState } from '../core/causality/key-state.ts'
+import type { ClusterView } from '../core/membership/cluster-view.ts'
+import type { PriorState } from '../replica/written.ts'
+import type { DotAllocator } from './dot-allocator.ts'
 import type { Explanation } from './explanation.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import { type Plan, planAgain } from './plan.ts'
-import type { Reach } from './reach.ts'
+import type { QuorumReachability } from './quorum-reachability.ts'
 import type { OutgoingWrite } from './replica-answers.ts'
-import { type RoundParts, writeRound, type WriteRoundResult } from './write-round.ts'
+import { type RoundDeps, writeRound, type WriteRoundResult } from './write-round.ts'
 
 export interface Started {
   readonly plan: Plan
@@ -23,20 +23,20 @@ export interface Started {
 /** One version on its way to the replicas. */
 export interface Attempt {
   readonly version: Version
-  readonly view: View
+  readonly keyState: KeyState
   readonly intent: 'client' | 'repair'
 }
 
-export interface WritingParts extends RoundParts {
-  readonly directory: () => Directory | null
+export interface WritingDeps extends RoundDeps {
+  readonly clusterView: () => ClusterView | null
   /** Empty when this node serves; else why not. */
   readonly notServing: () => string | null
-  readonly mint: DotMint
+  readonly dotAllocator: DotAllocator
   readonly hedgeMs: number
   /** The last home acknowledged a write, so many milliseconds after its answer. */
   readonly onEverywhere: (elapsedMs: number) => void
   /** Counts work on a write, also behind its answer (stragglers, hints), until what is returned is called. */
-  readonly underWay: (dot: Dot) => () => void
+  readonly inProgress: (dot: Dot) => () => void
 }
 
 export interface WriteResult {
@@ -52,25 +52,30 @@ const ROUNDS_MAX = 5
 /** Or all links to break. */
 const BREAKS_MAX = 2
 
-export function write(parts: WritingParts, reach: Reach, started: Started, attempt: Attempt): Promise<WriteResult> {
+export function write(
+  deps: WritingDeps,
+  reach: QuorumReachability,
+  started: Started,
+  attempt: Attempt,
+): Promise<WriteResult> {
   // Also between its rounds, and before the first.
-  const end = parts.underWay(attempt.version.dot)
-  const written = writeInRounds(parts, reach, started, attempt)
+  const end = deps.inProgress(attempt.version.dot)
+  const written = writeInRounds(deps, reach, started, attempt)
   void written.then(end, end)
   return written
 }
 
 async function writeInRounds(
-  parts: WritingParts,
-  reach: Reach,
+  deps: WritingDeps,
+  reach: QuorumReachability,
   { plan: first, explanation }: Started,
   attempt: Attempt,
 ): Promise<WriteResult> {
   let plan = first
-  const { underWay, hedgeMs, clock, onEverywhere } = parts
+  const { inProgress, hedgeMs, clock, onEverywhere } = deps
   let outgoing: OutgoingWrite = {
     name: plan.name,
-    view: attempt.view,
+    keyState: attempt.keyState,
     intent: attempt.intent,
     durable: plan.settings.durability === 'durable',
     trace: plan.options.trace ?? null,
@@ -83,38 +88,38 @@ async function writeInRounds(
   const newTo: string[] = []
   for (let round = 1; ; round++) {
     if (round > 1) await reach.enoughToWrite(plan)
-    const { holders: homes, fallbacks, w: required, sloppy, deadlineAt, others } = plan
-    const moving = others && { readers: plan.homes, others: others.homes, othersRequired: others.w }
-    const terms = { homes, fallbacks, required, sloppy, deadlineAt, hedgeMs, nothingToSend: hopeless, moving }
-    const digest = parts.directory()?.membersDigest
+    const { writeTargets: primaries, fallbacks, w: required, sloppy, deadlineAt, others } = plan
+    const moving = others && { readers: plan.primaries, others: others.primaries, othersRequired: others.w }
+    const params = { primaries, fallbacks, required, sloppy, deadlineAt, hedgeMs, nothingToSend: hopeless, moving }
+    const digest = deps.clusterView()?.membersDigest
     let answeredAt: number | null = null
-    const goesOn = underWay(attempt.version.dot)
-    const settled = (everywhere: boolean): void => {
-      goesOn()
+    const resumes = inProgress(attempt.version.dot)
+    const finalized = (everywhere: boolean): void => {
+      resumes()
       if (everywhere) onEverywhere(answeredAt === null ? 0 : clock.monotonic() - answeredAt)
     }
-    const result = await writeRound(parts, outgoing, terms, explanation, settled)
+    const result = await writeRound(deps, outgoing, params, explanation, finalized)
     answeredAt = clock.monotonic()
     for (const { member, stored } of result.written) if (stored) newTo.push(member)
     heldLive = heldLive === true || heldLiveIn(result, newTo)
     // A storage was replaced meanwhile: what its predecessor acknowledged is gone with it. Or the bucket has other settings than this
     // node knew: W may be another. Every replica is asked again; those that hold the write say so at no cost.
-    const again = planAgain(plan, parts.directory())
-    const now = parts.directory()
+    const again = planAgain(plan, deps.clusterView())
+    const now = deps.clusterView()
     const isCurrent = digest === now?.membersDigest && again === plan && plan.ring === now?.ring
     const judgedBy = plan
     plan = again
-    if (round <= BREAKS_MAX && isBrokenOff(result) && (await isBack(parts, reach, plan))) continue
+    if (round <= BREAKS_MAX && isBrokenOff(result) && (await isBack(deps, reach, plan))) continue
     if (round < ROUNDS_MAX && !isCurrent && isRefusedAs(MISDIRECTED, result)) continue
-    if (round < ROUNDS_MAX && isRefusedAs(TOO_LATE, result) && isKnownToAll(attempt, parts.directory())) {
+    if (round < ROUNDS_MAX && isRefusedAs(TOO_LATE, result) && isKnownToAll(attempt, deps.clusterView())) {
       // Too late is what the retry found beside its own write. That comes by itself; there is nothing to bring, only to ask.
-      outgoing = { ...outgoing, view: EMPTY_VIEW }
+      outgoing = { ...outgoing, keyState: EMPTY_KEY_STATE }
       continue
     }
     if (round === 1 && (isCurrent || result.verdict.state === 'lost')) {
       const { verdict } = result
       if (attempt.intent === 'client' && verdict.state === 'lost' && verdict.outcome === 'not-applied')
-        parts.mint.burn(plan.name.partition, attempt.version.dot)
+        deps.dotAllocator.abandon(plan.name.partition, attempt.version.dot)
       return { result, judgedBy, heldLive }
     }
     if (isCurrent && result.verdict.state === 'met') return { result, judgedBy, heldLive }
@@ -129,13 +134,13 @@ export function unknown({ counts }: WriteRoundResult['verdict']): WriteRoundResu
 }
 
 /** What the key had: by the homes' word, and only where none has given it by what stand-ins hold, which may be long out of date. */
-export function heard({ written, hinted }: Pick<WriteRoundResult, 'written' | 'hinted'>): readonly Found[] {
+export function priorState({ written, hinted }: Pick<WriteRoundResult, 'written' | 'hinted'>): readonly PriorState[] {
   return written.length > 0 ? written : hinted
 }
 
 /** Who hears of a write for the first time knows what else there was; who is asked once more has nothing to say. */
 function heldLiveIn({ written, hinted, tally }: WriteRoundResult, newTo: readonly string[]): boolean | null {
-  if (heard({ written, hinted }).some((answer) => answer.heldLive)) return true
+  if (priorState({ written, hinted }).some((answer) => answer.heldLive)) return true
   const counted = tally.replicas.filter(({ state }) => state === 'acknowledged')
   return counted.length > 0 && counted.every(({ replica }) => newTo.includes(replica)) ? false : null
 }
@@ -150,8 +155,8 @@ const MISDIRECTED: ReadonlySet<RefusalReason> = new Set(['not-home', 'stale-memb
 const TOO_LATE: ReadonlySet<RefusalReason> = new Set(['too-late'])
 
 /** Of a life that is closed every home knows all that came of it. */
-function isKnownToAll({ intent, version }: Attempt, directory: Directory | null): boolean {
-  return intent === 'repair' && directory !== null && version.dot.life <= directory.ages.closed
+function isKnownToAll({ intent, version }: Attempt, clusterView: ClusterView | null): boolean {
+  return intent === 'repair' && clusterView !== null && version.dot.actor <= clusterView.epochBounds.retired
 }
 
 /** Nobody said no; links broke under it, or it was too late. */
@@ -161,7 +166,7 @@ function isBrokenOff({ verdict, tally }: WriteRoundResult): boolean {
 }
 
 /** Links that broke are often back in a moment: whether enough are, in time. All may break at once, after a pause of this process. */
-async function isBack({ clock, notServing }: WritingParts, reach: Reach, plan: Plan): Promise<boolean> {
+async function isBack({ clock, notServing }: WritingDeps, reach: QuorumReachability, plan: Plan): Promise<boolean> {
   // Ended by this node itself, which has no time to wait.
   if (notServing() !== null) return false
   await reach.enoughToWrite(plan)

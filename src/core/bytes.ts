@@ -1,7 +1,7 @@
 // Bounded binary reading and writing for the formats of core: unsigned varints (LEB128), little-endian, length-prefixed bytes.
 // Knows nothing of what is written. Invariant: reading never trusts a length: every read checks what is left, or throws `MalformedBytes`.
 
-import { digitAt, lifeAt, wordsOfLife } from './hex.ts'
+import { digitAt, actorAt, wordsOfActor } from './hex.ts'
 
 /** Input that is not in the format: truncated, oversized or not canonical. */
 export class MalformedBytes extends Error {
@@ -81,7 +81,7 @@ export class ByteWriter {
     return this.#length - this.#start + (this.#tail?.length ?? 0)
   }
 
-  #room(bytes: number): void {
+  #ensureCapacity(bytes: number): void {
     if (this.#length + bytes > this.#limit) this.#grow(bytes)
   }
 
@@ -91,7 +91,7 @@ export class ByteWriter {
       // It was not the end.
       this.#tail = null
       this.#limit = this.#buffer.length
-      this.#room(tail.length + bytes)
+      this.#ensureCapacity(tail.length + bytes)
       this.#buffer.set(tail, this.#length)
       this.#length += tail.length
       return
@@ -148,7 +148,7 @@ export class ByteWriter {
   }
 
   u8(value: number): void {
-    this.#room(1)
+    this.#ensureCapacity(1)
     this.#buffer[this.#length++] = value
   }
 
@@ -173,7 +173,7 @@ export class ByteWriter {
   /** An unsigned integer up to 2^53 − 1 in so many bytes, little-endian. Throws `RangeError` where it does not fit. */
   fixed(value: number, length: number): void {
     if (!(value >= 0 && value <= Number.MAX_SAFE_INTEGER)) throw new RangeError(`not a counting number: ${value}`)
-    this.#room(length)
+    this.#ensureCapacity(length)
     let rest = value
     for (let i = 0; i < length; i++) {
       const high = Math.floor(rest / 0x100)
@@ -191,7 +191,7 @@ export class ByteWriter {
       this.#limit = -1
       return
     }
-    this.#room(bytes.length)
+    this.#ensureCapacity(bytes.length)
     this.#buffer.set(bytes, this.#length)
     this.#length += bytes.length
   }
@@ -205,14 +205,14 @@ export class ByteWriter {
     if (text.length <= SHORT_TEXT_MAX && this.#ascii(text)) return
     const length = Buffer.byteLength(text)
     this.varint(length)
-    this.#room(length)
+    this.#ensureCapacity(length)
     this.#buffer.write(text, this.#length, 'utf8')
     this.#length += length
   }
 
   /** False where it is not: then nothing was written. */
   #ascii(text: string): boolean {
-    this.#room(1 + text.length)
+    this.#ensureCapacity(1 + text.length)
     const buffer = this.#buffer
     let at = this.#length
     buffer[at++] = text.length
@@ -228,16 +228,16 @@ export class ByteWriter {
   /** Exactly `length` bytes given as lower-case hex. */
   hex(hex: string, length: number): void {
     if (hex.length !== length * 2) throw new RangeError(`expected ${length} bytes of hex`)
-    this.#room(length)
+    this.#ensureCapacity(length)
     for (let i = 0; i < hex.length; i += 2) {
       this.#buffer[this.#length++] = (digitAt(hex, i) << 4) | digitAt(hex, i + 1)
     }
   }
 
   /** The same 8 bytes as `hex` would write, at less cost for what comes again and again. */
-  life(life: string): void {
-    const { high, low } = wordsOfLife(life)
-    this.#room(8)
+  actor(actor: string): void {
+    const { high, low } = wordsOfActor(actor)
+    this.#ensureCapacity(8)
     const buffer = this.#buffer
     const at = this.#length
     buffer[at] = high >>> 24
@@ -397,11 +397,11 @@ export class ByteReader {
   }
 
   /** The same as `hex(8)`, at less cost for what comes again and again. */
-  life(): string {
+  actor(): string {
     if (this.#left < 8) throw new MalformedBytes('truncated')
     const start = this.#position
     this.#position += 8
-    return lifeAt(this.#buffer, start)
+    return actorAt(this.#buffer, start)
   }
 
   /** The format ends here: anything left over is an error. */

@@ -22,7 +22,7 @@ export interface HexWords {
 }
 
 /** Of 16 lower-case hex digits that come again and again, as lives do. Throws `RangeError`. */
-export function wordsOfLife(hex: string): HexWords {
+export function wordsOfActor(hex: string): HexWords {
   const known = words.get(hex)
   if (known !== undefined) return known
   if (hex.length !== 16) throw new RangeError('expected 8 bytes of hex')
@@ -46,7 +46,7 @@ const internedLow = new Int32Array(INTERNED)
 const internedHex: string[] = new Array<string>(INTERNED).fill('')
 
 /** The life in the 8 bytes from `at` on, which must be there. */
-export function lifeAt(buffer: Buffer, at: number): string {
+export function actorAt(buffer: Buffer, at: number): string {
   const high = wordAt(buffer, at)
   const low = wordAt(buffer, at + 4)
   const place = (high ^ (low >>> 7)) & (INTERNED - 1)

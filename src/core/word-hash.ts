@@ -3,7 +3,7 @@
 // hash on every node. It resists accidents, not adversaries.
 
 import { type Hash64, hash64OfBytes } from './hash64.ts'
-import { wordsOfLife } from './hex.ts'
+import { wordsOfActor } from './hex.ts'
 
 const PLACE_BYTES = 1024
 
@@ -38,8 +38,8 @@ export class WordHash {
   }
 
   /** 8 bytes as 16 hex digits that come again and again. */
-  addLife(life: string): void {
-    const { high, low } = wordsOfLife(life)
+  addActor(actor: string): void {
+    const { high, low } = wordsOfActor(actor)
     this.add(high, low)
   }
 

@@ -67,7 +67,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   const limits: HttpLimits = { ...HTTP_LIMITS, ...options.limits }
   const service = new KvService(node, limits)
   const watch = watchEventLoop()
-  const metrics = createMetrics(node, watch.figures)
+  const metrics = createMetrics(node, watch.metrics)
   const allow = new AllowTable()
   const unmatched = metrics.route('*', 'none')
   const bodies = new BodyBudget(limits.bodyBytesMax, limits.smallBodyBytesMax)
@@ -222,7 +222,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     takeJsonBody(scope, limits.valueBytesMax)
     listingRoute(scope, service)
     bucketRoutes(scope, node, service)
-    clusterRoutes(scope, node, watch.figures)
+    clusterRoutes(scope, node, watch.metrics)
     memberRoutes(scope, node)
     processRoutes(scope, node, metrics)
     done()

@@ -88,12 +88,12 @@ export function formatHttpDate(ms: number): string {
 export interface Validators {
   readonly etag: string
   /** Other tags that it goes by, each with the one that it is shown by. */
-  readonly twins?: ReadonlyMap<string, string> | undefined
+  readonly aliases?: ReadonlyMap<string, string> | undefined
   readonly lastModifiedMs: number
 }
 
-function isNamed({ etag, twins }: Validators, tag: string): boolean {
-  return tag === etag || twins?.get(tag) === etag
+function isNamed({ etag, aliases }: Validators, tag: string): boolean {
+  return tag === etag || aliases?.get(tag) === etag
 }
 
 /**

@@ -1,11 +1,11 @@
 // Watches how late this process's event loop is, by a timer that says when it should have come. Knows nothing of who reads it.
 // Invariant: costs one timer, keeps no process alive, and ends with `stop`.
 
-import { DELAY_SAMPLE_MS, delayRecorder, type ProcessFigures, processFigures } from '../telemetry/process-figures.ts'
+import { DELAY_SAMPLE_MS, delayRecorder, type ProcessMetrics, processMetrics } from '../telemetry/process-metrics.ts'
 import { memoryUsage } from '../telemetry/process-memory.ts'
 
 export interface EventLoopWatch {
-  figures(): ProcessFigures
+  metrics(): ProcessMetrics
   stop(): void
 }
 
@@ -19,5 +19,5 @@ export function watchEventLoop(): EventLoopWatch {
     last = now
   }, DELAY_SAMPLE_MS)
   timer.unref()
-  return { figures: () => processFigures(memoryUsage(), delays), stop: () => clearInterval(timer) }
+  return { metrics: () => processMetrics(memoryUsage(), delays), stop: () => clearInterval(timer) }
 }

@@ -50,7 +50,7 @@ export function getResponse(
 
 function foundResponse(node: NodeApi, request: HttpKeyRequest, found: FoundResult, headers: HeaderList): KeyResponse {
   const { sibling } = request.query
-  const { context, etag, twins } = found
+  const { context, etag, aliases } = found
   const versions = onlyLive(found.versions)
   const modifiedMs = lastModifiedMs(versions, node.nowMs())
   if (sibling === undefined && versions.length !== 1) {
@@ -60,13 +60,13 @@ function foundResponse(node: NodeApi, request: HttpKeyRequest, found: FoundResul
   const version =
     sibling === undefined
       ? versions[0]
-      : versions.find(({ dot }) => formatDot(dot) === (twins?.get(sibling) ?? sibling))
+      : versions.find(({ dot }) => formatDot(dot) === (aliases?.get(sibling) ?? sibling))
   if (version === undefined) {
     const detail = `the key has no live sibling ${quoted(sibling)}; read it without ?sibling= to see the current ones`
     return problemResponse(headers, { code: 'not-found', detail })
   }
   // Conditions count only where the response would be a 200 (RFC 9110, section 13.2.1).
-  switch (judgeConditions(request.headers, { etag, twins, lastModifiedMs: modifiedMs })) {
+  switch (judgeConditions(request.headers, { etag, aliases, lastModifiedMs: modifiedMs })) {
     case 'send':
       addStateHeaders(headers, context, versions.length, etag, modifiedMs)
       return versionResponse(headers, version)

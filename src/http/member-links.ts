@@ -8,16 +8,16 @@ import { quoted } from './wording.ts'
 
 /** A request with it is for the one node that it reaches: `?1`. */
 export const FORWARDED = 'quorate-forwarded'
-const TOLD_WITHIN_MS = 1000
+const FORWARD_WITHIN_MS = 1000
 
 /** Refuses pairs that name anything but two members. */
 export function checkPairs({ cut }: DevLinks, members: readonly string[]): void {
   for (const pair of cut) {
-    const stranger = pair.find((name) => !members.includes(name))
-    if (stranger !== undefined)
+    const nonMember = pair.find((name) => !members.includes(name))
+    if (nonMember !== undefined)
       throw new Refusal(
         'bad-body',
-        `cut names ${quoted(stranger)}, which is not a member; the members are: ${members.join(', ')}`,
+        `cut names ${quoted(nonMember)}, which is not a member; the members are: ${members.join(', ')}`,
       )
     if (pair[0] === pair[1])
       throw new Refusal('bad-body', `cut names ${quoted(pair[0])} twice; a link joins two different members`)
@@ -25,11 +25,11 @@ export function checkPairs({ cut }: DevLinks, members: readonly string[]): void 
 }
 
 /** The names of those that did not say in time that they took it. */
-export async function tellMembers(node: NodeApi, links: DevLinks): Promise<string[]> {
+export async function forwardToMembers(node: NodeApi, links: DevLinks): Promise<string[]> {
   const others = node.cluster().members.filter(({ name }) => name !== node.name)
   const agent = new Agent()
-  const signal = AbortSignal.timeout(TOLD_WITHIN_MS)
-  const isTold = async (address: string): Promise<boolean> => {
+  const signal = AbortSignal.timeout(FORWARD_WITHIN_MS)
+  const isReported = async (address: string): Promise<boolean> => {
     try {
       const { statusCode, body } = await agent.request({
         origin: `http://${address}`,
@@ -46,8 +46,8 @@ export async function tellMembers(node: NodeApi, links: DevLinks): Promise<strin
     }
   }
   try {
-    const told = await Promise.all(others.map(({ clientAddress }) => isTold(clientAddress)))
-    return others.flatMap(({ name }, index) => (told[index] ? [] : [name]))
+    const reported = await Promise.all(others.map(({ clientAddress }) => isReported(clientAddress)))
+    return others.flatMap(({ name }, index) => (reported[index] ? [] : [name]))
   } finally {
     await agent.destroy()
   }

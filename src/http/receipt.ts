@@ -30,7 +30,7 @@ function receiptText(receipt: Receipt): string {
 }
 
 /** One replica's part; `elapsedMs` null: it has not answered. */
-export interface ToldEntry extends Omit<ExplainEntry, 'elapsedMs'> {
+export interface ExplainRow extends Omit<ExplainEntry, 'elapsedMs'> {
   readonly elapsedMs: number | null
 }
 
@@ -41,25 +41,25 @@ export function explained(
   noted: readonly ExplainEntry[],
   outcome: Failure | { readonly type: string },
   fallbacks: () => readonly string[],
-): readonly ToldEntry[] {
+): readonly ExplainRow[] {
   if (!('replicas' in outcome)) return noted
   const silent = outcome.replicas.filter(
     ({ node, answer }) =>
       UNANSWERED.includes(answer) && !noted.some((entry) => entry.node === node && entry.answer === answer),
   )
   if (silent.length === 0) return noted
-  const standIns = fallbacks()
+  const fallbackNames = fallbacks()
   return [
     ...noted,
-    ...silent.map(({ node, answer }): ToldEntry => {
-      const role = standIns.includes(node) ? 'fallback' : 'home'
+    ...silent.map(({ node, answer }): ExplainRow => {
+      const role = fallbackNames.includes(node) ? 'fallback' : 'home'
       return { node, role, answer, versions: [], elapsedMs: null }
     }),
   ]
 }
 
 /** A list of replicas; versions leave first when all would exceed 4 KiB, then whole members from the end. Empty: no header. */
-export function formatExplain(entries: readonly ToldEntry[]): string {
+export function formatExplain(entries: readonly ExplainRow[]): string {
   const members = (versions: boolean): string[] =>
     entries.map((entry) =>
       sfParameterized(entry.node, {

@@ -2,7 +2,7 @@
 // Invariant: each compiles only while it has every field of its type in node/api.ts; whoever reads it must expect further ones.
 
 import { type Static, type TSchema, Type } from 'typebox'
-import type { ProcessFigures } from '../telemetry/process-figures.ts'
+import type { ProcessMetrics } from '../telemetry/process-metrics.ts'
 import type {
   ClusterStatus,
   HintStatus,
@@ -227,7 +227,7 @@ const processJson = Type.Object(
   },
   { description: 'The process that the node runs in.' },
 )
-void ((shown: Static<typeof processJson>): ProcessFigures => shown)
+void ((shown: Static<typeof processJson>): ProcessMetrics => shown)
 
 export const StatsJson: TSchema = Type.Object(
   { process: processJson },

@@ -26,9 +26,9 @@ function isShown(version: Version): version is LiveVersion {
 
 /** The greatest timestamp, but never later than now (RFC 9110, section 8.8.2.1). */
 export function lastModifiedMs(versions: readonly Version[], nowMs: number): number {
-  let stamp = 0
-  for (const version of versions) if (version.stamp > stamp) stamp = version.stamp
-  return Math.min(msFromHybrid(stamp), nowMs)
+  let timestamp = 0
+  for (const version of versions) if (version.timestamp > timestamp) timestamp = version.timestamp
+  return Math.min(msFromHybrid(timestamp), nowMs)
 }
 
 /**
@@ -41,9 +41,9 @@ export function addSandbox(headers: HeaderList): void {
 }
 
 /** Throws if the stored metadata is not valid in a header, which the service prevents when it accepts a write. */
-export function addVersionHeaders(headers: HeaderList, { content, deadlineMs, dot }: LiveVersion): void {
+export function addVersionHeaders(headers: HeaderList, { content, expiresAtMs, dot }: LiveVersion): void {
   headers.push('quorate-version', formatDot(dot))
-  if (deadlineMs !== null) headers.push('quorate-expires', new Date(deadlineMs).toISOString())
+  if (expiresAtMs !== null) headers.push('quorate-expires', new Date(expiresAtMs).toISOString())
   for (const [name, value] of content.meta) {
     if (!isMetadataName(name) || !isMetadataValue(value))
       throw new TypeError('stored metadata is not valid in a header')
@@ -75,19 +75,19 @@ export function siblingListing(
   context: string | null,
   versions: readonly LiveVersion[],
 ): Buffer {
-  let room = SIBLING_LISTING_BYTES_MAX
+  let space = SIBLING_LISTING_BYTES_MAX
   const path = keyPath(bucket, key)
   const siblings = versions.map((version): SiblingJson => {
-    const { content, deadlineMs } = version
+    const { content, expiresAtMs } = version
     const id = formatDot(version.dot)
-    const fits = content.bytes.length <= room
-    if (fits) room -= content.bytes.length
+    const fits = content.bytes.length <= space
+    if (fits) space -= content.bytes.length
     return {
       version: id,
       href: `${path}?sibling=${id}`,
       contentType: content.contentType,
-      lastModified: new Date(msFromHybrid(version.stamp)).toISOString(),
-      ...(deadlineMs !== null && { expires: new Date(deadlineMs).toISOString() }),
+      lastModified: new Date(msFromHybrid(version.timestamp)).toISOString(),
+      ...(expiresAtMs !== null && { expires: new Date(expiresAtMs).toISOString() }),
       meta: Object.fromEntries(content.meta.map(([name, value]) => [name, textOf(value)])),
       ...(fits && textOrBase64(content.bytes)),
     }

@@ -28,7 +28,7 @@ const SYNCED_WRITES = process.platform === 'linux' ? constants.O_DSYNC : 0
  * Zeros are written so far ahead of a log. Where the file neither grows nor gets blocks, a sync has only the batch to write and no
  * metadata: half the CPU time, half the wait.
  */
-const ROOM_AHEAD = Buffer.alloc(256 << 10)
+const SPACE_AHEAD = Buffer.alloc(256 << 10)
 
 const FLAGS: Readonly<Record<OpenMode, number>> = {
   existing: constants.O_RDWR,
@@ -173,7 +173,7 @@ class RealFile implements DiskFile {
       try {
         const gathered = gather(chunks, length)
         // Not behind the first append: a log that holds more is known to have been begun.
-        if (this.#isLog && position > 0 && position + length > this.#end) await this.#writeWithRoom(gathered, position)
+        if (this.#isLog && position > 0 && position + length > this.#end) await this.#writeWithSpace(gathered, position)
         else await this.#writeAll(gathered, position)
         if (this.#isLog && SYNCED_WRITES === 0) await this.#handle.datasync()
       } catch (error) {
@@ -254,9 +254,9 @@ class RealFile implements DiskFile {
     if (at > this.#end) this.#end = at
   }
 
-  async #writeWithRoom(chunks: readonly Uint8Array[], position: number): Promise<void> {
+  async #writeWithSpace(chunks: readonly Uint8Array[], position: number): Promise<void> {
     try {
-      await this.#writeAll([...chunks, ROOM_AHEAD], position)
+      await this.#writeAll([...chunks, SPACE_AHEAD], position)
     } catch (error) {
       if (systemCode(error) !== 'ENOSPC') throw error
       // All of it once more, so nothing rests on what became of the first attempt.

@@ -5,20 +5,20 @@ import type { Random } from '../ports/random.ts'
 
 export class Backoff {
   readonly #random: Random
-  readonly #leastMs: number
-  readonly #mostMs: number
+  readonly #minMs: number
+  readonly #maxMs: number
   #failures = 0
 
-  constructor(random: Random, leastMs: number, mostMs: number) {
+  constructor(random: Random, minMs: number, maxMs: number) {
     this.#random = random
-    this.#leastMs = leastMs
-    this.#mostMs = mostMs
+    this.#minMs = minMs
+    this.#maxMs = maxMs
   }
 
   /** Milliseconds to wait after one more failure: between half and all of the doubled step. */
   nextMs(): number {
-    const step = Math.min(this.#mostMs, this.#leastMs * 2 ** this.#failures)
-    if (step < this.#mostMs) this.#failures++
+    const step = Math.min(this.#maxMs, this.#minMs * 2 ** this.#failures)
+    if (step < this.#maxMs) this.#failures++
     return step * (0.5 + this.#random.next() / 2)
   }
 

@@ -24,7 +24,7 @@ export interface DialingOptions {
   readonly linked: (member: string) => boolean
   readonly dial: (address: string, expected: string | null) => Promise<DialOutcome>
   /** Called again and again while a seed is misconfigured, or has had a problem for `settings.seedIntervalMs`. */
-  readonly onLastingProblem: (sentence: string, problem: JoinProblem) => void
+  readonly onPersistentProblem: (sentence: string, problem: JoinProblem) => void
 }
 
 /** Addresses remembered for a member that moves about; the table's comes first. */
@@ -71,12 +71,12 @@ export class Dialing {
   constructor(options: DialingOptions) {
     this.#options = options
     const { random, settings } = options
-    this.#walks = new Backoff(random, settings.backoffLeastMs * 2, settings.backoffMostMs)
+    this.#walks = new Backoff(random, settings.backoffMinMs * 2, settings.backoffMaxMs)
   }
 
   start(): void {
     this.#running = true
-    this.look()
+    this.dialMissing()
     if (this.#options.seeds.length > 0) void this.#walkSeeds()
   }
 
@@ -109,7 +109,7 @@ export class Dialing {
   }
 
   /** Starts an attempt for each member without a link that has none under way. */
-  look(): void {
+  dialMissing(): void {
     if (!this.#running) return
     const self = this.#options.self()
     const wanted = new Set<string>()
@@ -133,7 +133,7 @@ export class Dialing {
     let target = this.#targets.get(member)
     if (target === undefined) {
       const { random, settings } = this.#options
-      const backoff = new Backoff(random, settings.backoffLeastMs, settings.backoffMostMs)
+      const backoff = new Backoff(random, settings.backoffMinMs, settings.backoffMaxMs)
       target = { backoff, addresses: [], attempt: 0, busy: false, timer: null }
       this.#targets.set(member, target)
     }
@@ -156,7 +156,7 @@ export class Dialing {
       target.busy = false
       if (outcome.kind === 'open') target.backoff.reset()
     }
-    this.look()
+    this.dialMissing()
   }
 
   async #walkSeeds(): Promise<void> {
@@ -202,7 +202,7 @@ export class Dialing {
     const { linked, settings, random } = this.#options
     let seed = this.#seeds.get(address)
     if (seed === undefined) {
-      const backoff = new Backoff(random, settings.backoffLeastMs, settings.backoffMostMs)
+      const backoff = new Backoff(random, settings.backoffMinMs, settings.backoffMaxMs)
       seed = { backoff, busy: false, owner: undefined, seenAt: 0, notBefore: 0 }
       this.#seeds.set(address, seed)
     }
@@ -234,11 +234,11 @@ export class Dialing {
 
   #noteProblem(given: string, address: string, problem: JoinProblem | null): void {
     if (problem === null) return void this.#problems.delete(address)
-    const { clock, settings, onLastingProblem } = this.#options
+    const { clock, settings, onPersistentProblem } = this.#options
     const now = clock.monotonic()
     const since = this.#problems.get(address)?.since ?? now
     const sentence = `--join ${given}${given === address ? '' : ` (${address})`} ${problem.text}`
     this.#problems.set(address, { sentence, problem, since })
-    if (problem.isMisconfigured || now - since >= settings.seedIntervalMs) onLastingProblem(sentence, problem)
+    if (problem.isMisconfigured || now - since >= settings.seedIntervalMs) onPersistentProblem(sentence, problem)
   }
 }

@@ -25,7 +25,7 @@ export class FrameReader {
   #offset = 0
   #available = 0
   // The last chunk, while it is one that small pieces are copied into.
-  #gathered: { readonly room: Buffer; used: number } | null = null
+  #coalesced: { readonly buffer: Buffer; used: number } | null = null
   /** Of a frame that comes in parts. Address space alone until bytes are written into it. */
   #parts: { readonly whole: Buffer; filled: number } | null = null
   /** Of the part that is coming. */
@@ -47,24 +47,24 @@ export class FrameReader {
   push(bytes: Uint8Array): void {
     if (bytes.length === 0) return
     this.#available += bytes.length
-    if (bytes.length < SMALL_BYTES && this.#chunks.length > 0) this.#gather(bytes)
+    if (bytes.length < SMALL_BYTES && this.#chunks.length > 0) this.#coalesce(bytes)
     else {
       this.#chunks.push(Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))
-      this.#gathered = null
+      this.#coalesced = null
     }
   }
 
   /** A frame that drips in byte by byte must not cost an object for each. */
-  #gather(bytes: Uint8Array): void {
-    let tail = this.#gathered
-    if (tail === null || tail.used + bytes.length > tail.room.length) {
-      tail = { room: Buffer.allocUnsafeSlow(4 * SMALL_BYTES), used: 0 }
-      this.#gathered = tail
-      this.#chunks.push(tail.room.subarray(0, 0))
+  #coalesce(bytes: Uint8Array): void {
+    let tail = this.#coalesced
+    if (tail === null || tail.used + bytes.length > tail.buffer.length) {
+      tail = { buffer: Buffer.allocUnsafeSlow(4 * SMALL_BYTES), used: 0 }
+      this.#coalesced = tail
+      this.#chunks.push(tail.buffer.subarray(0, 0))
     }
-    tail.room.set(bytes, tail.used)
+    tail.buffer.set(bytes, tail.used)
     tail.used += bytes.length
-    this.#chunks[this.#chunks.length - 1] = tail.room.subarray(0, tail.used)
+    this.#chunks[this.#chunks.length - 1] = tail.buffer.subarray(0, tail.used)
   }
 
   /** Moves on to the next whole frame; false when more bytes are needed. Throws `protocol` on an impossible length. */
@@ -192,13 +192,13 @@ export class FrameReader {
       if (filled === length) break
     }
     this.#chunks = this.#chunks.slice(dropped)
-    if (this.#chunks.length === 0) this.#gathered = null
+    if (this.#chunks.length === 0) this.#coalesced = null
   }
 
   #dropFirst(): void {
     this.#chunks.shift()
     this.#offset = 0
-    if (this.#chunks.length === 0) this.#gathered = null
+    if (this.#chunks.length === 0) this.#coalesced = null
   }
 }
 

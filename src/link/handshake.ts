@@ -34,7 +34,7 @@ export const SECRETS_DIFFER = 'the secrets differ; --secret must be the same on 
 export const CLUSTER_IDS_DIFFER = 'the cluster ids differ'
 
 /** The lowest version that this one still speaks. */
-const VERSION_LEAST = 8
+const VERSION_MIN = 8
 
 export class Handshake {
   readonly #role: Role
@@ -65,10 +65,10 @@ export class Handshake {
   }
 
   begin(opening: Opening): void {
-    if (opening !== 'deferred') this.#sayHello(opening === 'anonymous')
+    if (opening !== 'deferred') this.#sendHello(opening === 'anonymous')
   }
 
-  #sayHello(isAnonymous: boolean): Uint8Array {
+  #sendHello(isAnonymous: boolean): Uint8Array {
     const hello = isAnonymous ? { ...this.hello, clusterId: null } : this.hello
     this.#isAnonymous = isAnonymous
     this.#sent = encodeFrame(hello)
@@ -95,11 +95,11 @@ export class Handshake {
   #receiveHello(hello: HelloFrame, body: Uint8Array): HandshakeStep {
     this.#peer = hello
     const mine = this.hello
-    const sent = this.#sent ?? this.#sayHello(isForeign(hello, mine))
+    const sent = this.#sent ?? this.#sendHello(isForeign(hello, mine))
     if (Buffer.compare(hello.nonce, mine.nonce) === 0) {
       return { step: 'refuse', reason: 'protocol', detail: 'my own nonce came back' }
     }
-    if (Math.min(hello.version, PROTOCOL_VERSION) < VERSION_LEAST) {
+    if (Math.min(hello.version, PROTOCOL_VERSION) < VERSION_MIN) {
       return { step: 'refuse', reason: 'protocol', detail: `version ${hello.version} is no longer spoken` }
     }
     if (hello.clusterName !== mine.clusterName) {
@@ -128,7 +128,7 @@ export class Handshake {
     this.#isProven = true
     if (hello.name === mine.name && hello.storage === mine.storage) {
       if (incarnationOf(hello) === incarnationOf(mine)) return { step: 'self' }
-      return isLater(hello, mine) ? twin(hello) : { step: 'wait' }
+      return isLater(hello, mine) ? refuseDuplicate(hello) : { step: 'wait' }
     }
     if (this.#expected !== null && hello.name !== this.#expected) {
       return { step: 'refuse', reason: 'wrong-peer', detail: `asked for ${this.#expected}, found ${hello.name}` }
@@ -206,7 +206,7 @@ export function printable(text: string, lengthMax: number): string {
   return text.slice(0, lengthMax).replaceAll(/[\p{C}\p{Zl}\p{Zp}]/gu, '?')
 }
 
-function twin(hello: HelloFrame): HandshakeStep {
+function refuseDuplicate(hello: HelloFrame): HandshakeStep {
   return {
     step: 'refuse',
     reason: 'name-taken',

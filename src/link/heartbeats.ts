@@ -4,13 +4,13 @@
 
 import type { Timer } from '../ports/clock.ts'
 import type { HeartbeatFrame } from '../protocol/messages.ts'
-import type { Patience } from './patience.ts'
+import type { AdaptiveTimeout } from './adaptive-timeout.ts'
 import type { LinkEnvironment } from './settings.ts'
 
 export interface HeartbeatEvents {
-  readonly say: (frame: HeartbeatFrame) => void
+  readonly send: (frame: HeartbeatFrame) => void
   /** It has not answered for longer than it ever takes; told again and again, until it does or is given up. */
-  readonly doubt: () => void
+  readonly suspect: () => void
   readonly silent: () => void
   /** This side does not read at present. */
   readonly paused: () => boolean
@@ -27,7 +27,7 @@ export class Heartbeats {
   readonly #events: HeartbeatEvents
   #peer = ''
   /** Null before the link is open. */
-  #patience: Patience | null = null
+  #adaptiveTimeout: AdaptiveTimeout | null = null
   /** When the first question was said since which nothing was heard; null: none is open. */
   #askedAt: number | null = null
   #timer: Timer | null = null
@@ -40,25 +40,25 @@ export class Heartbeats {
     this.heardAt = environment.clock.monotonic()
   }
 
-  start(peer: string, patience: Patience): void {
+  start(peer: string, adaptiveTimeout: AdaptiveTimeout): void {
     this.#peer = peer
-    this.#patience = patience
+    this.#adaptiveTimeout = adaptiveTimeout
   }
 
   stop(): void {
     this.#timer?.cancel()
-    this.#patience = null
+    this.#adaptiveTimeout = null
   }
 
   /** Whatever comes is a sign of life. */
-  heard(): void {
+  noteActivity(): void {
     this.heardAt = this.#environment.clock.monotonic()
     this.#askedAt = null
   }
 
   /** Asks whether it is there, and goes on asking until it says something or is given up. */
   ask(): void {
-    if (this.#patience === null) return
+    if (this.#adaptiveTimeout === null) return
     this.#askedAt ??= this.#environment.clock.monotonic()
     this.beat(null)
     this.watch()
@@ -66,26 +66,26 @@ export class Heartbeats {
 
   /** A request has left: if nothing at all is heard for a while, the peer will be asked whether it is there. */
   watch(): void {
-    if (this.#timer !== null || this.#patience === null) return
+    if (this.#timer !== null || this.#adaptiveTimeout === null) return
     const { clock, settings } = this.#environment
     const now = clock.monotonic()
-    const leftMs = this.#askedAt === null ? Infinity : this.#askedAt + this.#patience.mostMs - now
+    const leftMs = this.#askedAt === null ? Infinity : this.#askedAt + this.#adaptiveTimeout.maxMs - now
     const delayMs = Math.min(settings.heartbeatMs, Math.max(1, leftMs))
     this.#dueAt = now + delayMs
-    this.#timer = clock.after(delayMs, () => this.#look())
+    this.#timer = clock.after(delayMs, () => this.#check())
   }
 
   /** It should have answered by now. */
   isOverdue(now: number): boolean {
-    return this.#askedAt !== null && this.#patience !== null && now - this.#askedAt > this.#patience.mostMs
+    return this.#askedAt !== null && this.#adaptiveTimeout !== null && now - this.#askedAt > this.#adaptiveTimeout.maxMs
   }
 
   /** Says one; `echo` is what the peer's said of its sending. */
   beat(echo: number | null): void {
     const { clock, hooks } = this.#environment
     const digests = hooks.digests()
-    const gossip = this.#patience === null ? null : hooks.gossipFor(this.#peer, echo !== null)
-    this.#events.say({
+    const gossip = this.#adaptiveTimeout === null ? null : hooks.gossipFor(this.#peer, echo !== null)
+    this.#events.send({
       type: 'heartbeat',
       sentAt: clock.monotonic(),
       echo,
@@ -98,13 +98,13 @@ export class Heartbeats {
     })
   }
 
-  hear(frame: HeartbeatFrame): void {
+  receive(frame: HeartbeatFrame): void {
     const { hooks, clock, settings } = this.#environment
     // First, so that the answer knows it already.
     if (frame.gossip !== undefined) hooks.onGossip(this.#peer, frame.gossip)
     hooks.onHeartbeatDigests(this.#peer, frame.membersDigest, frame.settingsDigest)
     // What was heard may have ended the link.
-    if (this.#patience === null) return
+    if (this.#adaptiveTimeout === null) return
     if (frame.echo === null) this.beat(frame.sentAt)
     else {
       const rttMs = clock.monotonic() - frame.echo
@@ -112,30 +112,30 @@ export class Heartbeats {
       if (rttMs >= 0 && rttMs <= settings.failureTimeoutMs * 4) {
         this.rttMs = rttMs
         this.offsetMs = frame.wall - (clock.now() - rttMs / 2)
-        this.#patience.answered(rttMs)
+        this.#adaptiveTimeout.answered(rttMs)
         hooks.onClockSample(this.#peer, this.offsetMs, rttMs)
       }
     }
   }
 
-  #look(): void {
+  #check(): void {
     this.#timer = null
     const { clock, settings } = this.#environment
     const now = clock.monotonic()
     // Not reading is our own choice, no silence of the peer's.
-    if (this.#events.paused()) this.heard()
+    if (this.#events.paused()) this.noteActivity()
     if (this.#askedAt === null) {
       if (!this.#events.waiting()) return
       if (now - this.heardAt >= settings.heartbeatMs) this.ask()
       else this.watch()
       return
     }
-    const { usualMs, mostMs } = this.#patience as Patience
+    const { usualMs, maxMs } = this.#adaptiveTimeout as AdaptiveTimeout
     // This process stood still: what the peer said meanwhile lies unread, so give it one more beat.
     if (now - this.#dueAt > settings.heartbeatMs)
-      this.#askedAt = Math.max(this.#askedAt, now - mostMs + settings.heartbeatMs)
-    if (now - this.#askedAt >= mostMs) return this.#events.silent()
+      this.#askedAt = Math.max(this.#askedAt, now - maxMs + settings.heartbeatMs)
+    if (now - this.#askedAt >= maxMs) return this.#events.silent()
     this.ask()
-    if (now - this.#askedAt >= usualMs) this.#events.doubt()
+    if (now - this.#askedAt >= usualMs) this.#events.suspect()
   }
 }

@@ -81,7 +81,7 @@ export class InFlight {
   }
 
   /** False when the reply does not fit its request. One that nobody waits for any more is welcome and ignored. */
-  settle({ id, time, reply }: ReplyFrame, storage: string): boolean {
+  complete({ id, time, reply }: ReplyFrame, storage: string): boolean {
     const waiting = this.#find(id)
     if (waiting === undefined) return true
     const fits = reply.type === waiting.type || reply.type === 'refused'

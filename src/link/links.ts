@@ -21,13 +21,13 @@ import type { Schedule } from './outbox.ts'
 import { PeerLink } from './peer-link.ts'
 import type { CloseReason } from './peer-link.ts'
 import type { AnswerTo, Peers, RequestOptions } from './peers.ts'
-import { Patience } from './patience.ts'
-import { isPreferred } from './rivals.ts'
-import { Rota } from './rota.ts'
-import { Seldom } from './seldom.ts'
+import { AdaptiveTimeout } from './adaptive-timeout.ts'
+import { isPreferred } from './duplicate-links.ts'
+import { ProbeOrder } from './probe-order.ts'
+import { LogRateLimiter } from './log-rate-limiter.ts'
 import { DEFAULT_LINK_SETTINGS } from './settings.ts'
 import type { Admission, LinkEnvironment, LinkHooks, LinkSettings } from './settings.ts'
-import { Standstill } from './standstill.ts'
+import { PauseDetector } from './pause-detector.ts'
 
 export interface PeerLinksOptions {
   readonly clock: Clock
@@ -71,15 +71,15 @@ export class PeerLinks implements Peers {
   readonly #incarnation: Uint8Array
   readonly #dialing: Dialing
   /** Who is refused comes again, for ever. */
-  readonly #refusals: Seldom
+  readonly #refusals: LogRateLimiter
   readonly #links = new Map<string, PeerLink>()
   /** Every link that is not closed, in any stage. */
   readonly #all = new Set<PeerLink>()
   readonly #heardAt = new Map<string, number>()
-  readonly #patience = new Map<string, Patience>()
+  readonly #adaptiveTimeouts = new Map<string, AdaptiveTimeout>()
   /** Members whose link was given up in silence, with the run of the process that was there. */
   readonly #givenUp = new Map<string, string>()
-  readonly #rota: Rota
+  readonly #probeOrder: ProbeOrder
   #timer: Timer | null = null
   /** What each member's software said it is, when it was last linked. */
   readonly #software = new Map<string, string>()
@@ -95,7 +95,7 @@ export class PeerLinks implements Peers {
     this.#transport = options.transport
     this.#listenAddress = options.listenAddress
     this.#incarnation = newIncarnation(clock.now(), random.bytes(2))
-    this.#refusals = new Seldom(() => clock.monotonic())
+    this.#refusals = new LogRateLimiter(() => clock.monotonic())
     this.#unattached = {
       clock,
       random,
@@ -105,10 +105,10 @@ export class PeerLinks implements Peers {
       counters: this.counters,
       schedule: options.schedule ?? afterMicrotasks,
       impairment: new Impairment(clock, random),
-      standstill: new Standstill(settings.failureTimeoutMs, clock.monotonic()),
-      patienceWith: (member) => this.#patienceWith(member),
+      pauseDetector: new PauseDetector(settings.failureTimeoutMs, clock.monotonic()),
+      adaptiveTimeoutFor: (member) => this.#adaptiveTimeoutFor(member),
     }
-    this.#rota = new Rota(random)
+    this.#probeOrder = new ProbeOrder(random)
     this.#dialing = new Dialing({
       clock,
       random,
@@ -119,7 +119,7 @@ export class PeerLinks implements Peers {
       members: () => this.#environment.hooks.members(),
       linked: (member) => this.#links.has(member),
       dial: (address, expected) => this.#dial(address, expected),
-      onLastingProblem: (problem, { isMisconfigured }) => {
+      onPersistentProblem: (problem, { isMisconfigured }) => {
         // To a member, a seed that is down is routine.
         const matters = isMisconfigured || this.#environment.hooks.localHello().clusterId === null
         if (matters && this.#refusals.isDue(problem)) logger.warn({}, problem)
@@ -130,7 +130,7 @@ export class PeerLinks implements Peers {
   /** Call once, before anything else. The hooks come after construction because the components behind them send over these links. */
   attach(hooks: LinkHooks): void {
     invariant(this.#attached === null, 'link hooks are attached once')
-    const admit = (hello: HelloFrame): Admission => this.#refusalOfTwin(hello) ?? hooks.admit(hello)
+    const admit = (hello: HelloFrame): Admission => this.#refusalOfDuplicate(hello) ?? hooks.admit(hello)
     this.#attached = { ...this.#unattached, hooks: { ...hooks, admit } }
   }
 
@@ -165,7 +165,7 @@ export class PeerLinks implements Peers {
 
   /** The member table changed: look for new members now. */
   membersChanged(): void {
-    this.#dialing.look()
+    this.#dialing.dialMissing()
   }
 
   request<R extends Request>(member: string, request: R, options: RequestOptions): Promise<AnswerTo<R>> {
@@ -264,22 +264,24 @@ export class PeerLinks implements Peers {
   }
 
   #askInTurn(): void {
-    const { clock, settings, standstill } = this.#environment
+    const { clock, settings, pauseDetector } = this.#environment
     const present = new Set(this.#links.keys())
-    const turn = standstill.isOver(clock.monotonic()) ? present : this.#rota.next(present, settings.askedAtOnce)
+    const turn = pauseDetector.isOver(clock.monotonic())
+      ? present
+      : this.#probeOrder.next(present, settings.askedAtOnce)
     for (const member of turn) this.probe(member)
     this.#timer = clock.after(settings.heartbeatMs, () => this.#askInTurn())
   }
 
-  #patienceWith(member: string): Patience {
+  #adaptiveTimeoutFor(member: string): AdaptiveTimeout {
     const { heartbeatMs, failureTimeoutMs } = this.#environment.settings
-    let patience = this.#patience.get(member)
-    if (patience === undefined) {
+    let adaptiveTimeout = this.#adaptiveTimeouts.get(member)
+    if (adaptiveTimeout === undefined) {
       // Before it was asked it may have been silent for a heartbeat already.
-      patience = new Patience(failureTimeoutMs - heartbeatMs)
-      this.#patience.set(member, patience)
+      adaptiveTimeout = new AdaptiveTimeout(failureTimeoutMs - heartbeatMs)
+      this.#adaptiveTimeouts.set(member, adaptiveTimeout)
     }
-    return patience
+    return adaptiveTimeout
   }
 
   #accept(connection: Connection): void {
@@ -326,19 +328,19 @@ export class PeerLinks implements Peers {
     return !this.#closed && hello?.clusterName === localHello().clusterName && foreignPeers?.mustAuthenticate === true
   }
 
-  /** `settled` runs once: when the link opens, or when it closes without having opened. */
+  /** `isDone` runs once: when the link opens, or when it closes without having opened. */
   #add(
     connection: Connection,
     role: 'initiator' | 'acceptor',
     expected: string | null,
     opening: Opening,
-    settled: (link: PeerLink, reason: CloseReason | null) => void,
+    isDone: (link: PeerLink, reason: CloseReason | null) => void,
   ): void {
     let pending = true
-    const settle = (link: PeerLink, reason: CloseReason | null): void => {
+    const complete = (link: PeerLink, reason: CloseReason | null): void => {
       if (!pending) return
       pending = false
-      settled(link, reason)
+      isDone(link, reason)
     }
     const hello: HelloFrame = {
       ...this.#environment.hooks.localHello(),
@@ -348,13 +350,13 @@ export class PeerLinks implements Peers {
     }
     const link = new PeerLink(this.#environment, connection, role, expected, hello, opening, {
       onOpen: (opened) => {
-        settle(opened, null)
+        complete(opened, null)
         this.#opened(opened)
       },
       onRefused: (refused, reason, detail) => this.#refused(refused, reason, detail),
       onClosed: (closed, reason) => {
         this.#all.delete(closed)
-        settle(closed, reason)
+        complete(closed, reason)
         this.#lost(closed, reason)
       },
     })
@@ -362,7 +364,7 @@ export class PeerLinks implements Peers {
   }
 
   /** One name and one storage in two places: whoever was there first stays, as long as it is heard. */
-  #refusalOfTwin(hello: HelloFrame): Admission | null {
+  #refusalOfDuplicate(hello: HelloFrame): Admission | null {
     const link = this.#links.get(hello.name)
     const before = link?.peer
     if (!link?.fresh || !before || before.storage !== hello.storage || incarnationOf(hello) === incarnationOf(before))
@@ -384,13 +386,15 @@ export class PeerLinks implements Peers {
     this.#dialing.learn(peer.name, peer.peerAddress)
     if (typeof peer.software === 'string') this.#software.set(peer.name, peer.software)
     if (this.#givenUp.get(peer.name) === incarnationOf(peer))
-      this.#patienceWith(peer.name).wronged(link.heardAt - (this.#heardAt.get(peer.name) ?? link.heardAt))
+      this.#adaptiveTimeoutFor(peer.name).noteFalseTimeout(
+        link.heardAt - (this.#heardAt.get(peer.name) ?? link.heardAt),
+      )
     this.#givenUp.delete(peer.name)
-    const rival = this.#links.get(peer.name)
-    if (rival !== undefined && rival.isOpen && !isPreferred(link, rival, hooks.localHello().name))
+    const duplicate = this.#links.get(peer.name)
+    if (duplicate !== undefined && duplicate.isOpen && !isPreferred(link, duplicate, hooks.localHello().name))
       return this.#retire(link)
     this.#links.set(peer.name, link)
-    if (rival !== undefined) this.#retire(rival)
+    if (duplicate !== undefined) this.#retire(duplicate)
     else {
       logger.info({ peer: peer.name, storage: peer.storage, remote: link.remote }, 'peer linked')
       this.#announce(peer.name, true)
@@ -423,7 +427,7 @@ export class PeerLinks implements Peers {
     if (EXPECTED_ENDS.has(reason)) logger.info({ peer: peer.name, reason }, 'peer link lost')
     else logger.warn({ peer: peer.name, reason }, 'peer link lost')
     this.#announce(peer.name, false)
-    if (!this.#closed) this.#dialing.look()
+    if (!this.#closed) this.#dialing.dialMissing()
   }
 
   #announce(member: string, reachable: boolean): void {

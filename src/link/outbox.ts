@@ -64,10 +64,10 @@ export class Outbox {
   }
 
   /** Returns the bytes of the frame's body. When they are more than `bytesMax`, nothing was said. */
-  say(frame: Frame, bytesMax: number): number {
-    const roomNeeded = commonFrameBytesMax(frame)
-    if (roomNeeded > 0) {
-      this.#makeRoom(HEAD_BYTES + roomNeeded)
+  send(frame: Frame, bytesMax: number): number {
+    const spaceNeeded = commonFrameBytesMax(frame)
+    if (spaceNeeded > 0) {
+      this.#ensureCapacity(HEAD_BYTES + spaceNeeded)
       const writer = this.#writer
       const start = writer.at
       writer.at = start + HEAD_BYTES
@@ -83,7 +83,7 @@ export class Outbox {
       const body = writer.bytes.subarray(start + HEAD_BYTES, writer.at)
       writer.at = start
       if (written) {
-        if (length <= bytesMax) this.#sayLarge(around(body, tail, writer.tailAt - start - HEAD_BYTES), length)
+        if (length <= bytesMax) this.#sendLarge(around(body, tail, writer.tailAt - start - HEAD_BYTES), length)
         return length
       }
     }
@@ -94,8 +94,8 @@ export class Outbox {
 
   /** Says a frame by its encoded body, which must not change any more. */
   push(body: Uint8Array): void {
-    if (body.length > this.#partBytes) return this.#sayLarge([body], body.length)
-    this.#makeRoom(HEAD_BYTES + body.length)
+    if (body.length > this.#partBytes) return this.#sendLarge([body], body.length)
+    this.#ensureCapacity(HEAD_BYTES + body.length)
     const { bytes, at } = this.#writer
     bytes.set(body, writeHead(bytes, at, body.length, crc32(body)))
     this.#writer.at = at + HEAD_BYTES + body.length
@@ -124,7 +124,7 @@ export class Outbox {
     }
   }
 
-  #sayLarge(body: readonly Uint8Array[], bodyBytes: number): void {
+  #sendLarge(body: readonly Uint8Array[], bodyBytes: number): void {
     const check = Buffer.allocUnsafe(CHECK_BYTES)
     check.writeUInt32LE(body.reduce((sum, chunk) => crc32(chunk, sum), 0))
     const length = CHECK_BYTES + bodyBytes
@@ -177,7 +177,7 @@ export class Outbox {
   }
 
   /** So that this many bytes follow each other in one piece. */
-  #makeRoom(bytes: number): void {
+  #ensureCapacity(bytes: number): void {
     const writer = this.#writer
     if (writer.at + bytes <= writer.bytes.length) return
     if (writer.at > this.#from) {

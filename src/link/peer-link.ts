@@ -15,7 +15,7 @@ import { Heartbeats } from './heartbeats.ts'
 import { InFlight } from './in-flight.ts'
 import { Outbox } from './outbox.ts'
 import type { AnswerTo, RequestHandler, RequestOptions } from './peers.ts'
-import { Serving } from './serving.ts'
+import { InboundRequests } from './inbound-requests.ts'
 import { SendLimits } from './send-limits.ts'
 import type { LinkEnvironment } from './settings.ts'
 
@@ -26,15 +26,15 @@ export interface LinkEvents {
   readonly onOpen: (link: PeerLink) => void
   /** This side refuses the peer; it is closed right after. */
   readonly onRefused: (link: PeerLink, reason: GoodbyeFrame['reason'], detail: string) => void
-  /** Runs once, whoever closed. `said`: the reason came from the peer. */
-  readonly onClosed: (link: PeerLink, reason: CloseReason, said: boolean) => void
+  /** Runs once, whoever closed. `sent`: the reason came from the peer. */
+  readonly onClosed: (link: PeerLink, reason: CloseReason, sent: boolean) => void
 }
 
 /** Of what makes a link stop reading. */
 const RESUMED_AT = 0.75
 
 /** That the other end is none of ours is said before it is known to be. */
-const SAID_BY_STRANGERS: ReadonlySet<GoodbyeFrame['reason']> = new Set(['wrong-cluster', 'bad-secret'])
+const SENT_BEFORE_AUTHENTICATION: ReadonlySet<GoodbyeFrame['reason']> = new Set(['wrong-cluster', 'bad-secret'])
 
 type Stage = 'greeting' | 'admitted' | 'open' | 'closed'
 
@@ -54,7 +54,7 @@ export class PeerLink {
   #peer: HelloFrame | null = null
   /** Who asks, for the handler. */
   #from: Parameters<RequestHandler>[0] = { name: '', storage: '', version: 0 }
-  readonly #serving: Serving
+  readonly #inboundRequests: InboundRequests
   readonly #heartbeats: Heartbeats
   #paused = false
   #reading = false
@@ -85,14 +85,14 @@ export class PeerLink {
     this.#limits = new SendLimits(settings)
     this.#reader = new FrameReader(settings.greetingBytesMax)
     this.requests = new InFlight(clock, environment.counters)
-    this.#serving = new Serving(
+    this.#inboundRequests = new InboundRequests(
       environment,
-      (reply) => this.#stage === 'closed' || this.#say(reply),
+      (reply) => this.#stage === 'closed' || this.#send(reply),
       () => this.#adjustReading(),
     )
     this.#heartbeats = new Heartbeats(environment, {
-      say: (heartbeat) => void this.#say(heartbeat),
-      doubt: () => environment.hooks.onDoubt(this.#from.name),
+      send: (heartbeat) => void this.#send(heartbeat),
+      suspect: () => environment.hooks.onSuspect(this.#from.name),
       silent: () => this.#end('silent', false),
       paused: () => this.#paused && this.inbound > settings.inboundMax * RESUMED_AT,
       waiting: () => this.requests.count > 0,
@@ -101,7 +101,7 @@ export class PeerLink {
     connection.onData = (bytes) => this.#receive(bytes)
     connection.onDrain = () => {
       // Where nothing is read since too much is to be written, this is all that can be heard of the peer.
-      if (this.#paused) this.#heartbeats.heard()
+      if (this.#paused) this.#heartbeats.noteActivity()
       this.#outbox.drained()
       this.#adjustReading()
     }
@@ -161,7 +161,7 @@ export class PeerLink {
 
   /** Requests of the peer that are being worked on. */
   get inbound(): number {
-    return this.#serving.count
+    return this.#inboundRequests.count
   }
 
   get pendingBytes(): number {
@@ -183,15 +183,15 @@ export class PeerLink {
     const frame: RequestFrame = { type: 'request', id, budgetMs: Math.max(0, budgetMs), time, trace, request }
     const pending = this.#outbox.pendingBytes
     const bytesMax = this.#limits.requestBytesMax(pending)
-    let said: boolean
+    let sent: boolean
     try {
-      said = this.#say(frame, bytesMax)
+      sent = this.#send(frame, bytesMax)
     } catch (error) {
       // One that the peer would not understand: it ends here and not, with all the others, at the link.
       if (error instanceof QuorateError) return done(error)
       throw error
     }
-    if (said) {
+    if (sent) {
       this.requests.add(id, { request, budgetMs, signal, done }, now)
       this.#heartbeats.watch()
     } else done(this.#overloaded(`${pending} bytes wait to be sent`))
@@ -212,9 +212,9 @@ export class PeerLink {
   }
 
   #freshAt(now: number): boolean {
-    const { standstill } = this.#environment
+    const { pauseDetector } = this.#environment
     const heartbeats = this.#heartbeats
-    return this.#stage === 'open' && !heartbeats.isOverdue(now) && standstill.isSince(heartbeats.heardAt, now)
+    return this.#stage === 'open' && !heartbeats.isOverdue(now) && pauseDetector.isSince(heartbeats.heardAt, now)
   }
 
   /** Says why, as far as that is possible, and closes. */
@@ -223,14 +223,14 @@ export class PeerLink {
     const frame: GoodbyeFrame = { type: 'goodbye', reason, detail: detail.slice(0, 256).toWellFormed() }
     // What was answered goes before it: who hears a goodbye listens no more.
     this.#outbox.flushAll()
-    this.#say(frame)
+    this.#send(frame)
     this.#outbox.flushAll()
     this.#end(reason, false)
   }
 
   #receive(bytes: Uint8Array): void {
     if (this.#stage === 'closed') return
-    if (!this.#isolated()) this.#heartbeats.heard()
+    if (!this.#isolated()) this.#heartbeats.noteActivity()
     this.#reader.push(bytes)
     this.#read()
   }
@@ -268,11 +268,11 @@ export class PeerLink {
   }
 
   #greet(frame: Frame, body: Uint8Array): void {
-    if (frame.type === 'goodbye') return this.#hearGoodbye(frame)
+    if (frame.type === 'goodbye') return this.#receiveGoodbye(frame)
     const next = this.#handshake.receive(frame, body)
     switch (next.step) {
       case 'prove':
-        this.#say(next.proof)
+        this.#send(next.proof)
         return
       case 'refuse':
         this.#events.onRefused(this, next.reason, next.detail)
@@ -308,22 +308,22 @@ export class PeerLink {
   }
 
   #accept(frame: Frame): void {
-    if (frame.type === 'goodbye') return this.#hearGoodbye(frame)
+    if (frame.type === 'goodbye') return this.#receiveGoodbye(frame)
     if (this.#stage === 'admitted') this.#open()
     switch (frame.type) {
       case 'request':
         this.#observe(frame.time)
-        return this.#serving.serve(frame, this.#from, this.#time)
+        return this.#inboundRequests.serve(frame, this.#from, this.#time)
       case 'reply':
         this.#observe(frame.time)
-        if (!this.requests.settle(frame, this.#from.storage)) {
+        if (!this.requests.complete(frame, this.#from.storage)) {
           throw new QuorateError('protocol', `a ${frame.reply.type} reply to another request`)
         }
         return
       case 'heartbeat':
         this.#observe(frame.time)
         if (this.#peer) this.#environment.hooks.onSynced(this.#peer, frame.synced)
-        return this.#heartbeats.hear(frame)
+        return this.#heartbeats.receive(frame)
       default:
         throw new QuorateError('protocol', `${frame.type} after the handshake`)
     }
@@ -334,7 +334,7 @@ export class PeerLink {
     this.openedAt = this.#environment.clock.monotonic()
     this.#environment.counters.opened++
     this.#greeting.cancel()
-    this.#heartbeats.start(this.#from.name, this.#environment.patienceWith(this.#from.name))
+    this.#heartbeats.start(this.#from.name, this.#environment.adaptiveTimeoutFor(this.#from.name))
     this.#events.onOpen(this)
   }
 
@@ -356,22 +356,22 @@ export class PeerLink {
     })
   }
 
-  #hearGoodbye(frame: GoodbyeFrame): void {
+  #receiveGoodbye(frame: GoodbyeFrame): void {
     const { logger, hooks } = this.#environment
     const peer = this.#peer?.name ?? this.#handshake.claimed?.name ?? null
     logger.debug({ peer, remote: this.remote, reason: frame.reason, detail: frame.detail }, 'peer said goodbye')
-    if (this.#handshake.isProven || SAID_BY_STRANGERS.has(frame.reason))
+    if (this.#handshake.isProven || SENT_BEFORE_AUTHENTICATION.has(frame.reason))
       hooks.onGoodbye(peer && printable(peer, NAME_BYTES_MAX), frame.reason, printable(frame.detail, DETAIL_BYTES_MAX))
     this.#end(frame.reason, true)
   }
 
   /** False when the frame is too large; then nothing was said, nor when it throws `protocol` since the peer could not read it. */
-  #say(frame: Frame, bytesMax: number = this.#limits.frameBytesMax): boolean {
+  #send(frame: Frame, bytesMax: number = this.#limits.frameBytesMax): boolean {
     const { counters, impairment } = this.#environment
     const length =
       impairment.active && this.#peer !== null
-        ? this.#sayImpaired(this.#peer.name, frame, bytesMax)
-        : this.#outbox.say(frame, bytesMax)
+        ? this.#sendImpaired(this.#peer.name, frame, bytesMax)
+        : this.#outbox.send(frame, bytesMax)
     if (length > bytesMax) return false
     this.#limits.noteQueued(length)
     counters.countSent(frame, length + HEAD_BYTES)
@@ -379,7 +379,7 @@ export class PeerLink {
   }
 
   /** For experiments: later or never. Returns the bytes of the body, like the outbox. */
-  #sayImpaired(name: string, frame: Frame, bytesMax: number): number {
+  #sendImpaired(name: string, frame: Frame, bytesMax: number): number {
     const body = encodeFrame(frame)
     if (body.length <= bytesMax)
       this.#environment.impairment.pass(name, frame.type, () => {
@@ -406,7 +406,7 @@ export class PeerLink {
       this.#connection.pause()
     } else if (this.inbound <= settings.inboundMax * RESUMED_AT && pending <= pendingBytesMax * RESUMED_AT) {
       this.#paused = false
-      this.#heartbeats.heard()
+      this.#heartbeats.noteActivity()
       this.#connection.resume()
       this.#read()
     }
@@ -416,7 +416,7 @@ export class PeerLink {
     return this.#stage === stage
   }
 
-  #end(reason: CloseReason, said: boolean): void {
+  #end(reason: CloseReason, sent: boolean): void {
     if (this.#stage === 'closed') return
     this.#stage = 'closed'
     this.#greeting.cancel()
@@ -426,6 +426,6 @@ export class PeerLink {
     this.requests.failAll(
       new QuorateError('closed', `the link to ${this.#peer?.name ?? this.remote} closed: ${reason}`),
     )
-    this.#events.onClosed(this, reason, said)
+    this.#events.onClosed(this, reason, sent)
   }
 }

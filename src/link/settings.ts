@@ -9,9 +9,9 @@ import type { Logger } from '../telemetry/log.ts'
 import type { LinkCounters } from './counters.ts'
 import type { Impairment } from './impairment.ts'
 import type { Schedule } from './outbox.ts'
-import type { Patience } from './patience.ts'
+import type { AdaptiveTimeout } from './adaptive-timeout.ts'
 import type { RequestHandler } from './peers.ts'
-import type { Standstill } from './standstill.ts'
+import type { PauseDetector } from './pause-detector.ts'
 
 export interface LinkSettings {
   /** How often some of the members are asked whether they are there, and one that does not answer again. */
@@ -23,8 +23,8 @@ export interface LinkSettings {
   readonly connectTimeoutMs: number
   /** From the connection to the end of the handshake. */
   readonly greetingTimeoutMs: number
-  readonly backoffLeastMs: number
-  readonly backoffMostMs: number
+  readonly backoffMinMs: number
+  readonly backoffMaxMs: number
   /** Requests of ours that wait for replies, per link. */
   readonly inFlightMax: number
   /** Requests of the peer that are being worked on, per link; beyond it the link stops reading. */
@@ -51,8 +51,8 @@ export const DEFAULT_LINK_SETTINGS: LinkSettings = {
   failureTimeoutMs: 2000,
   connectTimeoutMs: 1000,
   greetingTimeoutMs: 2000,
-  backoffLeastMs: 50,
-  backoffMostMs: 1000,
+  backoffMinMs: 50,
+  backoffMaxMs: 1000,
   inFlightMax: 16_384,
   inboundMax: 4096,
   pendingBytesMax: 32 * 1024 * 1024,
@@ -153,7 +153,7 @@ export interface LinkHooks {
   /** What one carried. May throw `protocol`, which ends the link. */
   readonly onGossip: (member: string, gossip: Uint8Array) => void
   /** The member has not answered for longer than it ever takes; its link is not given up yet. Told again while that lasts. */
-  readonly onDoubt: (member: string) => void
+  readonly onSuspect: (member: string) => void
   /** The members that should be linked, and where; this node itself may be among them. */
   readonly members: () => Iterable<{ readonly name: string; readonly peerAddress: string }>
 }
@@ -169,7 +169,7 @@ export interface LinkEnvironment {
   readonly counters: LinkCounters
   readonly impairment: Impairment
   readonly secrets: readonly string[]
-  readonly standstill: Standstill
+  readonly pauseDetector: PauseDetector
   /** With each member, whatever link leads to it. */
-  readonly patienceWith: (member: string) => Patience
+  readonly adaptiveTimeoutFor: (member: string) => AdaptiveTimeout
 }

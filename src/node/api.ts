@@ -208,12 +208,12 @@ export interface NodeApi {
   /** As this node knows it, without asking anybody. */
   cluster(): ClusterStatus
   /** And who lacks what it is to hold, by each one's own word. */
-  surveyCluster(): Promise<ClusterStatus>
+  pollCluster(): Promise<ClusterStatus>
   ring(n?: number): RingStatus
   /** As this node knows it, without asking anybody. */
   place(bucket: string, key: string): KeyPlacement
   /** And which replica counts in no read, by each one's own word. */
-  surveyPlace(bucket: string, key: string): Promise<KeyPlacement>
+  pollPlacement(bucket: string, key: string): Promise<KeyPlacement>
   /** What moves between the members, by each one's own word. */
   transfers(): Promise<TransfersStatus>
   hints(): HintStatus

@@ -17,10 +17,10 @@ export class Background {
   /** Woken while at work: the next pause is skipped. */
   readonly #woken = new Set<string>()
 
-  constructor(parts: { clock: Clock; random: Random; logger: Logger }) {
-    this.#clock = parts.clock
-    this.#random = parts.random
-    this.#logger = parts.logger
+  constructor(deps: { clock: Clock; random: Random; logger: Logger }) {
+    this.#clock = deps.clock
+    this.#random = deps.random
+    this.#logger = deps.logger
   }
 
   get signal(): AbortSignal {

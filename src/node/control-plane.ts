@@ -3,8 +3,8 @@
 
 import { BucketRegistry } from '../cluster/bucket-registry.ts'
 import { bucketDefaults } from '../cluster/cluster-view.ts'
-import { Corrector } from '../cluster/corrector.ts'
-import { DiskAges } from '../cluster/disk-ages.ts'
+import { PushPullSync } from '../cluster/push-pull-sync.ts'
+import { DiskWatermarks } from '../cluster/disk-watermarks.ts'
 import { FEATURE_LEVEL, FeatureLevels } from '../cluster/feature-levels.ts'
 import { Gossip } from '../cluster/gossip.ts'
 import { attachToLinks } from '../cluster/link-hooks.ts'
@@ -21,7 +21,7 @@ import type { MemberTable } from '../core/membership/member-table.ts'
 import { PeerLinks } from '../link/links.ts'
 import { frameBounds } from '../link/settings.ts'
 import { PeerRequests } from '../protocol/peer-requests.ts'
-import type { Lifecycle } from './lifecycle-hooks.ts'
+import type { LifecycleHooks } from './lifecycle-hooks.ts'
 import type { NodeOptions } from './options.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
@@ -33,7 +33,7 @@ export interface ControlPlane {
   readonly lostCluster: LostCluster
   readonly membership: Membership
   readonly buckets: BucketRegistry
-  readonly corrector: Corrector
+  readonly pushPull: PushPullSync
   readonly gossip: Gossip
   /** Later layers subscribe to these. */
   readonly membershipChanges: MembershipChanges
@@ -41,14 +41,14 @@ export interface ControlPlane {
   readonly requests: PeerRequests
 }
 
-export function buildControlPlane(options: NodeOptions, lifecycle: Lifecycle, below: StorageLayer): ControlPlane {
+export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleHooks, below: StorageLayer): ControlPlane {
   const { clock, random, logger, limits, name: self, clusterName, clientAddress, advertisedPeerAddress } = options
-  const { heartbeatMs, failureTimeoutMs, clockBoundMs, healingBudgetMs: budgetMs } = options.timings
-  const { storage, identity, clusterView, filling, writes } = below
+  const { heartbeatMs, failureTimeoutMs, clockBoundMs, repairBudgetMs: budgetMs } = options.timings
+  const { storage, identity, clusterViewCache, bootstrap, writes } = below
   const { hybrid, clockWatch, serving, fail: onFatal } = lifecycle
   const background = (work: Promise<void>): void => lifecycle.background.own(work)
-  const table = (): MemberTable | null => clusterView.table
-  const members = (): readonly string[] => clusterView.table?.names ?? []
+  const table = (): MemberTable | null => clusterViewCache.table
+  const members = (): readonly string[] => clusterViewCache.table?.names ?? []
   const ownLevel = options.featureLevel ?? FEATURE_LEVEL
 
   const links = new PeerLinks({
@@ -63,7 +63,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: Lifecycle, be
     ...(options.schedule && { schedule: options.schedule }),
   })
   const peerClocks = new PeerClocks({ self, clock, hybrid, clockWatch, clockBoundMs, table })
-  const detector = new FailureDetector(self, { leastMs: heartbeatMs, mostMs: failureTimeoutMs })
+  const detector = new FailureDetector(self, { minMs: heartbeatMs, maxMs: failureTimeoutMs })
   const reachability = new Reachability({
     self,
     storage: identity,
@@ -73,11 +73,11 @@ export function buildControlPlane(options: NodeOptions, lifecycle: Lifecycle, be
     detector,
     members,
     heartbeatMs,
-    wordHoldsMs: failureTimeoutMs,
+    reportValidMs: failureTimeoutMs,
     background,
     giveUp: (member) => links.giveUp(member),
   })
-  const diskAges = new DiskAges()
+  const diskAges = new DiskWatermarks()
   const featureLevels = new FeatureLevels({ storage, self, ownLevel, table })
   const lostCluster = new LostCluster({
     storage,
@@ -100,11 +100,11 @@ export function buildControlPlane(options: NodeOptions, lifecycle: Lifecycle, be
       weight: options.weight,
       zone: options.zone ?? '',
     },
-    terms: { clusterName, partitions: options.partitions, defaults: JSON.stringify(DEFAULT_BUCKET) },
+    params: { clusterName, partitions: options.partitions, defaults: JSON.stringify(DEFAULT_BUCKET) },
     expect: options.expect,
     monotonic: () => clock.monotonic(),
     silenceMs: 2 * failureTimeoutMs,
-    gatherMs: heartbeatMs / 2,
+    debounceMs: heartbeatMs / 2,
     heard: (member) => (links.reachable(member) ? links.storageOf(member) : null),
     heardElsewhere: (member) => reachability.storageElsewhere(member),
     isOutdated: (hello) => diskAges.isOutdated(hello),
@@ -112,12 +112,12 @@ export function buildControlPlane(options: NodeOptions, lifecycle: Lifecycle, be
     onFatal,
     onFirstEntry: () => lostCluster.noteEntry(),
     onForeignTable: (peer, theirs) => lostCluster.consider(peer, theirs),
-    onNewStorage: () => filling.begin(rebuildIdOf(identity)),
+    onNewStorage: () => bootstrap.begin(rebuildIdOf(identity)),
     becomeAnother: async () => void (await newIdentity(storage, random)),
   })
   const defaults = (): BucketSettings => bucketDefaults(membership)
   const buckets = new BucketRegistry({ storage, peers: links, clock, members, self, defaults, budgetMs })
-  const corrector = new Corrector({ peers: links, membership, buckets, background, budgetMs })
+  const pushPull = new PushPullSync({ peers: links, membership, buckets, background, budgetMs })
   const gossip = new Gossip({
     clock,
     random,
@@ -126,19 +126,19 @@ export function buildControlPlane(options: NodeOptions, lifecycle: Lifecycle, be
     beat: (member) => links.probe(member),
     table,
     receive: (from, news) => membership.receive(from, { type: 'formed', table: news }),
-    exchange: (member) => background(corrector.exchange(member, 'members', null)),
-    gatherMs: heartbeatMs / 50,
+    pushPull: (member) => background(pushPull.sync(member, 'members', null)),
+    debounceMs: heartbeatMs / 50,
     holdMs: heartbeatMs * 10,
   })
   const requests = new PeerRequests({ serving, membership, buckets })
-  const built = { links, peerClocks, reachability, featureLevels, lostCluster, membership, buckets, corrector, gossip }
+  const built = { links, peerClocks, reachability, featureLevels, lostCluster, membership, buckets, pushPull, gossip }
 
-  const membershipChanges = new MembershipChanges({ ...built, clusterView, detector })
+  const membershipChanges = new MembershipChanges({ ...built, clusterViewCache, detector })
   membershipChanges.subscribe(({ beginsTransition }) => {
-    if (beginsTransition) filling.noteTransition()
+    if (beginsTransition) bootstrap.noteTransition()
   })
-  reachability.onNews(() => gossip.spreadRumours())
-  registerClusterHandlers(requests, { ...built, isRebuilding: () => filling.isOfStorage })
+  reachability.onNews(() => gossip.spreadRumors())
+  registerClusterHandlers(requests, { ...built, isRebuilding: () => bootstrap.isOfStorage })
   const hello = {
     name: self,
     storage: identity,
@@ -149,6 +149,16 @@ export function buildControlPlane(options: NodeOptions, lifecycle: Lifecycle, be
     featureLevel: ownLevel,
   }
   const handler = requests.handle
-  attachToLinks(links, { ...built, hello, advertisedPeerAddress, clock, logger, storage, diskAges, handler, serving })
+  attachToLinks(links, {
+    ...built,
+    hello,
+    advertisedPeerAddress,
+    clock,
+    logger,
+    storage,
+    diskWatermarks: diskAges,
+    handler,
+    serving,
+  })
   return { ...built, membershipChanges, requests }
 }

@@ -7,13 +7,13 @@ import type { SteadyTime } from '../repair/steady-time.ts'
 import type { LatencyRecorder } from '../telemetry/latency.ts'
 import type { Background } from './background.ts'
 
-export interface Lifecycle {
+export interface LifecycleHooks {
   readonly hybrid: HybridClock
   readonly clockWatch: ClockWatch
   readonly steadyTime: SteadyTime
   readonly background: Background
   /** The time from a write's acknowledgement until its last primary replica has it, hints included. */
-  readonly toLastHome: LatencyRecorder
+  readonly replicationLatency: LatencyRecorder
   /** Whether peers may be answered. */
   readonly serving: () => boolean
   /** Why clients may not be answered; null if they may. */

@@ -2,9 +2,9 @@
 // is cluster/. Invariant: what `planOf` says is what will happen, if nothing else changes meanwhile: it places data as the ring does.
 
 import type { BucketSettings, Level } from '../core/membership/bucket-settings.ts'
-import { type Change, heirOf, removedBy, rosterAfter } from '../core/membership/changes.ts'
+import { type Change, replacementOf, removedBy, layoutAfter } from '../core/membership/changes.ts'
 import type { MemberTable } from '../core/membership/member-table.ts'
-import { quorumInForce } from '../core/quorum/level.ts'
+import { effectiveQuorum } from '../core/quorum/level.ts'
 import { partitionId } from '../core/ring/partition.ts'
 import { Ring } from '../core/ring/ring.ts'
 import { type Clock, sleep } from '../ports/clock.ts'
@@ -51,55 +51,63 @@ function planOfFactor(
   levels: readonly Level[],
   reachable: (member: string) => boolean,
 ): MemberPlan {
-  const { transitions, terms } = table
-  const { rosters, next, step, changes: underWay } = transitions
+  const { transitions, params } = table
+  const { layouts, next, step, changes: inProgress } = transitions
   // What is under way already will be there by then.
-  const history = step === 'settled' ? rosters : [...rosters, next]
-  const before = new Ring(history, terms.partitions)
-  const after = new Ring([...history, rosterAfter(next, withHeirs(table, changes))], terms.partitions)
+  const history = step === 'settled' ? layouts : [...layouts, next]
+  const before = new Ring(history, params.partitions)
+  const after = new Ring([...history, layoutAfter(next, withReplacements(table, changes))], params.partitions)
   // With who is being removed already: two in a row risk what two at once do.
-  const gone = new Set([...underWay, ...changes].flatMap(({ type, name }) => (type === 'remove' ? [name] : [])))
+  const gone = new Set([...inProgress, ...changes].flatMap(({ type, name }) => (type === 'remove' ? [name] : [])))
   // A newcomer who has not got all that it is to hold is not needed for anything yet.
-  const isNeeded = (home: string): boolean =>
-    step !== 'gathering' || transitions.mayPropose(home) || transitions.hasAll(home)
-  const isAway = (home: string): boolean => (gone.has(home) ? isNeeded(home) : !reachable(home))
-  const partitions = Array.from({ length: terms.partitions }, (_, partition) => partitionId(partition, n))
+  const isNeeded = (primary: string): boolean =>
+    step !== 'gathering' || transitions.mayPropose(primary) || transitions.hasAllData(primary)
+  const isAway = (primary: string): boolean => (gone.has(primary) ? isNeeded(primary) : !reachable(primary))
+  const partitions = Array.from({ length: params.partitions }, (_, partition) => partitionId(partition, n))
   const moved = partitions.reduce((sum, partition) => {
-    const homes = before.homes(partition)
-    return sum + after.homes(partition).filter((home) => !homes.includes(home)).length
+    const primaries = before.primaries(partition)
+    return sum + after.primaries(partition).filter((primary) => !primaries.includes(primary)).length
   }, 0)
   // Until a change is through, the old homes are what counts.
-  const inForce = step === 'settled' ? [before] : [before, new Ring(rosters, terms.partitions)]
+  const effective = step === 'settled' ? [before] : [before, new Ring(layouts, params.partitions)]
   const atRisk = partitions.filter((partition) =>
-    inForce.some((ring) => {
-      const homes = ring.homes(partition)
-      return homes.filter(isAway).length >= leastThatMatter(levels, homes.length)
+    effective.some((ring) => {
+      const primaries = ring.primaries(partition)
+      return primaries.filter(isAway).length >= leastThatMatter(levels, primaries.length)
     }),
   )
   const isRemoval = changes.some(({ type }) => type === 'remove')
-  const away = new Set(atRisk.flatMap((partition) => inForce.flatMap((ring) => ring.homes(partition).filter(isAway))))
+  const away = new Set(
+    atRisk.flatMap((partition) => effective.flatMap((ring) => ring.primaries(partition).filter(isAway))),
+  )
   const names = [...new Set([...before.members, ...after.members])].sort()
   const owned = (ring: Ring, name: string): number => ring.ownedPartitions(name, n).length
   return {
     replicationFactors: [n],
     homesMoved: moved,
-    homes: terms.partitions * after.nInForce(n),
+    homes: params.partitions * after.effectiveN(n),
     quorumsAtRisk: atRisk.length,
     away: [...away].sort(),
-    needsForce: (isRemoval && atRisk.length > 0) || whoStays(table, changes.map(unforced)) !== null,
+    needsForce: (isRemoval && atRisk.length > 0) || memberThatMustStay(table, changes.map(unforced)) !== null,
     members: names.map((name) => ({ name, before: owned(before, name), after: owned(after, name) })),
   }
 }
 
 /** So many homes, of so many that there are by this N, may be all that hold what was acknowledged, or all that a majority needs. */
-function leastThatMatter(levels: readonly Level[], homes: number): number {
-  return levels.reduce<number>((least, w) => Math.min(least, quorumInForce(w, homes)), Math.floor(homes / 2) + 1)
+function leastThatMatter(levels: readonly Level[], primaries: number): number {
+  return levels.reduce<number>(
+    (least, w) => Math.min(least, effectiveQuorum(w, primaries)),
+    Math.floor(primaries / 2) + 1,
+  )
 }
 
 /** Heirs who are not here yet will be; what they are is taken from those whose place they take. */
-function withHeirs({ transitions: { next } }: MemberTable, changes: readonly Change[]): readonly Change[] {
+function withReplacements({ transitions: { next } }: MemberTable, changes: readonly Change[]): readonly Change[] {
   const joining = changes.flatMap((change) => {
-    const [name, place] = [heirOf(change), next.holders.find((holder) => holder.name === change.name)]
+    const [name, place] = [
+      replacementOf(change),
+      next.ringMembers.find((ringMember) => ringMember.name === change.name),
+    ]
     return name !== null && place ? [{ ...place, type: 'join', name } as const] : []
   })
   return [...joining, ...changes]
@@ -110,17 +118,17 @@ function unforced(change: Change): Change {
 }
 
 /** Who would be left where the others cannot do without him, or be waited for though he is gone. Null: all who are to go will. */
-export function whoStays(table: MemberTable, changes: readonly Change[]): string | null {
-  const { next, changes: underWay, rosters } = table.transitions
+export function memberThatMustStay(table: MemberTable, changes: readonly Change[]): string | null {
+  const { next, changes: inProgress, layouts } = table.transitions
   // Whether somebody may be removed depends on who is removed with him.
-  const [now, all] = [rosters.at(-1) ?? next, [...underWay, ...withHeirs(table, changes)]]
-  const { holders } = rosterAfter(now, all)
+  const [now, all] = [layouts.at(-1) ?? next, [...inProgress, ...withReplacements(table, changes)]]
+  const { ringMembers } = layoutAfter(now, all)
   // It may be for this transition or for the next.
   const [removed, removedLater] = [removedBy(all, now), removedBy(changes, next)]
   const isStaying = (change: Change): boolean =>
     change.type === 'remove'
       ? !removed.has(change.name) || (changes.includes(change) && !removedLater.has(change.name))
-      : change.type === 'leave' && holders.some(({ name }) => name === change.name)
+      : change.type === 'leave' && ringMembers.some(({ name }) => name === change.name)
   // One more removal may be the one by which an earlier one does not count any more.
   const isRemoval = changes.some(({ type }) => type === 'remove')
   return (isRemoval ? all : changes).find(isStaying)?.name ?? null

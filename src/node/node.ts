@@ -1,11 +1,11 @@
-// One node as HTTP, tests and the simulator see it: its answers are its rooms' (`rooms.ts`), as long as it lives (`life.ts`). Decides nothing that
+// One node as HTTP, tests and the simulator see it: its answers are its rooms' (`components.ts`), as long as it lives (`lifecycle.ts`). Decides nothing that
 // a room could. Invariant: before the cluster is known whoever asks for it hears what is being waited for.
 
 import { bucketDefaults } from '../cluster/cluster-view.ts'
 import type { Sealer } from '../core/causality/context-token.ts'
 import type { BucketSettings } from '../core/membership/bucket-settings.ts'
 import { type Change, isChange } from '../core/membership/changes.ts'
-import type { Directory } from '../core/membership/directory.ts'
+import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { QuorateError } from '../errors.ts'
 import type { Coordinator } from '../coordinator/operations.ts'
 import { sleep } from '../ports/clock.ts'
@@ -24,30 +24,30 @@ import type {
   TransfersStatus,
   RingStatus,
 } from './api.ts'
-import { NodeLife } from './life.ts'
-import { planOf, unknownIn, whoStays } from './member-changes.ts'
+import { NodeLifecycle } from './lifecycle.ts'
+import { planOf, unknownIn, memberThatMustStay } from './member-changes.ts'
 import type { NodeOptions } from './options.ts'
 import { publicStats } from './public-stats.ts'
 import { createSealer } from './sealer.ts'
 import { clusterStatus, hintStatus, keyPlacement, ringStatus } from './status.ts'
-import { progressOf, type SurveyParts, withFilling, withFillingReplicas } from './survey.ts'
-import type { Rooms } from './rooms.ts'
+import { progressOf, type PollDeps, withBootstrapping, withBootstrappingReplicas } from './member-poll.ts'
+import type { Components } from './components.ts'
 
 /** For somebody who waits for the answer. */
-const SAY_WITHIN_MS = 5000
+const PROPOSE_WITHIN_MS = 5000
 
 export class QuorateNode implements NodeApi {
   readonly name: string
   readonly version: string
   readonly sealer: Sealer
-  readonly life: NodeLife
+  readonly lifecycle: NodeLifecycle
   readonly #options: NodeOptions
 
   constructor(options: NodeOptions) {
     this.#options = options
     this.name = options.name
     this.version = options.version
-    this.life = new NodeLife(options)
+    this.lifecycle = new NodeLifecycle(options)
     this.sealer = createSealer(() => this.clusterId ?? '', options.secrets)
   }
 
@@ -56,20 +56,20 @@ export class QuorateNode implements NodeApi {
   }
 
   get clusterId(): string | null {
-    return this.life.rooms?.membership.table?.clusterId ?? null
+    return this.lifecycle.components?.membership.table?.clusterId ?? null
   }
 
   /** The rooms, for the simulator's checkers. */
-  get rooms(): Rooms | null {
-    return this.life.rooms
+  get components(): Components | null {
+    return this.lifecycle.components
   }
 
   get isRecovered(): boolean {
-    return this.life.rooms !== null
+    return this.lifecycle.components !== null
   }
 
   readiness(): Readiness {
-    return this.life.readiness()
+    return this.lifecycle.readiness()
   }
 
   nowMs(): number {
@@ -93,15 +93,15 @@ export class QuorateNode implements NodeApi {
     changes: Partial<BucketSettings>,
     precondition?: (current: BucketState) => boolean,
   ): Promise<BucketOutcome> {
-    const why = this.life.whyNotServing()
+    const why = this.lifecycle.whyNotServing()
     if (why !== null) return { type: 'not-serving', detail: why }
     return this.#opened().buckets.change(bucket, changes, precondition)
   }
 
   async changeMembers(changes: readonly Change[], isMade: boolean): Promise<MembersOutcome> {
-    if (isMade && this.life.whyNotServing() === null && !(await this.#hasSay()))
+    if (isMade && this.lifecycle.whyNotServing() === null && !(await this.#waitUntilMayPropose()))
       return { type: 'not-serving', detail: 'this node holds no data yet: ask a member that does' }
-    const why = this.life.whyNotServing()
+    const why = this.lifecycle.whyNotServing()
     const { membership, reachability, buckets } = this.#opened()
     const { table } = membership
     if (why !== null || !table) return { type: 'not-serving', detail: why ?? 'this node is not part of a cluster yet' }
@@ -116,21 +116,21 @@ export class QuorateNode implements NodeApi {
     // What it risks was judged by members that have changed meanwhile.
     if (membership.table?.digest !== table.digest) return this.changeMembers(changes, isMade)
     const isForced = changes.every((change) => change.type !== 'remove' || change.isForced)
-    const [partitions, stays] = [plan.quorumsAtRisk, whoStays(table, changes)]
+    const [partitions, stays] = [plan.quorumsAtRisk, memberThatMustStay(table, changes)]
     if (stays !== null || (partitions > 0 && !isForced)) return { type: 'quorum-at-risk', partitions, stays }
     for (const change of changes) await membership.propose(change)
     return { type: 'ok', plan }
   }
 
   /** Who has just come may change something once it holds data, which is soon where there is little. */
-  async #hasSay(): Promise<boolean> {
+  async #waitUntilMayPropose(): Promise<boolean> {
     const { clock, timings } = this.#options
     const { membership } = this.#opened()
-    const until = clock.monotonic() + SAY_WITHIN_MS
-    const hasSay = (): boolean => membership.table?.transitions.mayPropose(this.name) === true
-    while (!hasSay() && this.life.whyNotServing() === null && clock.monotonic() < until)
+    const until = clock.monotonic() + PROPOSE_WITHIN_MS
+    const mayPropose = (): boolean => membership.table?.transitions.mayPropose(this.name) === true
+    while (!mayPropose() && this.lifecycle.whyNotServing() === null && clock.monotonic() < until)
       await sleep(clock, timings.heartbeatMs / 10)
-    return hasSay()
+    return mayPropose()
   }
 
   cluster(): ClusterStatus {
@@ -155,34 +155,34 @@ export class QuorateNode implements NodeApi {
   async transfers(): Promise<TransfersStatus> {
     const { membership } = this.#joined()
     const names = membership.table?.names ?? []
-    const survey = this.#survey(this.#options.timings.healingBudgetMs)
-    const nodes = await Promise.all(names.map(async (node) => ({ node, progress: await progressOf(node, survey) })))
+    const poll = this.#pollDeps(this.#options.timings.repairBudgetMs)
+    const nodes = await Promise.all(names.map(async (node) => ({ node, progress: await progressOf(node, poll) })))
     const { change, replacements } = this.cluster()
     return { change, replacements, nodes }
   }
 
-  surveyCluster(): Promise<ClusterStatus> {
-    return withFilling(this.cluster(), this.#survey(this.#options.timings.heartbeatMs))
+  pollCluster(): Promise<ClusterStatus> {
+    return withBootstrapping(this.cluster(), this.#pollDeps(this.#options.timings.heartbeatMs))
   }
 
-  surveyPlace(bucket: string, key: string): Promise<KeyPlacement> {
-    const survey = this.#survey(this.#options.timings.heartbeatMs)
-    return withFillingReplicas(this.place(bucket, key), bucket, this.#known(), survey)
+  pollPlacement(bucket: string, key: string): Promise<KeyPlacement> {
+    const poll = this.#pollDeps(this.#options.timings.heartbeatMs)
+    return withBootstrappingReplicas(this.place(bucket, key), bucket, this.#known(), poll)
   }
 
-  #survey(budgetMs: number): SurveyParts {
-    const { links, healer } = this.#opened()
-    return { links, self: this.name, progress: () => healer.progress, budgetMs }
+  #pollDeps(budgetMs: number): PollDeps {
+    const { links, repairScheduler } = this.#opened()
+    return { links, self: this.name, progress: () => repairScheduler.progress, budgetMs }
   }
 
   repairStatus(): RepairStatus {
-    return this.#opened().healer.status()
+    return this.#opened().repairScheduler.status()
   }
 
   async repairNow(): Promise<RepairOutcome> {
-    const { healer } = this.#opened()
-    const failed = await healer.repairNow(this.life.background.signal)
-    return { ...healer.status(), failed }
+    const { repairScheduler } = this.#opened()
+    const failed = await repairScheduler.repairNow(this.lifecycle.background.signal)
+    return { ...repairScheduler.status(), failed }
   }
 
   peers(): readonly { readonly name: string; readonly reachable: boolean }[] {
@@ -193,16 +193,16 @@ export class QuorateNode implements NodeApi {
   }
 
   stats(): Record<string, unknown> {
-    const { storage, links, healer } = this.#opened()
+    const { storage, links, repairScheduler } = this.#opened()
     return publicStats({
       storage,
       dataBytesMax: this.#options.limits.bytesMax,
       links: links.status(),
       linkCounters: links.counters,
-      replicationLatency: this.life.toLastHome,
-      repair: healer.status(),
-      clockOffsetMs: this.life.clockWatch.offsetMs,
-      requestsInFlight: this.life.inFlight,
+      replicationLatency: this.lifecycle.replicationLatency,
+      repair: repairScheduler.status(),
+      clockOffsetMs: this.lifecycle.clockWatch.offsetMs,
+      requestsInFlight: this.lifecycle.inFlight,
     })
   }
 
@@ -220,19 +220,19 @@ export class QuorateNode implements NodeApi {
     }
   }
 
-  #opened(): Rooms {
-    if (!this.life.rooms) throw new QuorateError('closed', 'this node has not started yet')
-    return this.life.rooms
+  #opened(): Components {
+    if (!this.lifecycle.components) throw new QuorateError('closed', 'this node has not started yet')
+    return this.lifecycle.components
   }
 
   /** Before that, whoever asks hears what is waited for, as from /readyz. */
-  #joined(): Rooms {
-    const rooms = this.#opened()
-    if (!rooms.membership.table) throw new QuorateError('cluster', this.life.whyNotServing() ?? 'starting')
-    return rooms
+  #joined(): Components {
+    const components = this.#opened()
+    if (!components.membership.table) throw new QuorateError('cluster', this.lifecycle.whyNotServing() ?? 'starting')
+    return components
   }
 
-  #known(): Directory {
-    return this.#joined().directory()
+  #known(): ClusterView {
+    return this.#joined().clusterView()
   }
 }

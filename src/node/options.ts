@@ -6,7 +6,7 @@ import type { Clock } from '../ports/clock.ts'
 import type { Disk } from '../ports/disk.ts'
 import type { Random } from '../ports/random.ts'
 import type { Transport } from '../ports/transport.ts'
-import { OWN_SHARE_MAX } from '../repair/turns.ts'
+import { OWN_SHARE_MAX } from '../repair/throttle.ts'
 import type { Logger } from '../telemetry/log.ts'
 
 export interface NodeOptions {
@@ -47,7 +47,7 @@ export interface NodeOptions {
 
   readonly limits: NodeLimits
   readonly timings: NodeTimings
-  readonly healing: Healing
+  readonly repairOptions: RepairOptions
 }
 
 export interface NodeLimits {
@@ -67,9 +67,9 @@ export interface NodeLimits {
   /** Granted to a peer that wants to deliver hints, at a time. */
   readonly handoffBytesMax: number
   /** Records on one page of an exchange. */
-  readonly exchangeBytesMax: number
+  readonly syncBytesMax: number
   /** A partition clock may have so many lives beside some of each member before those that are over are closed. */
-  readonly endedLivesMax: number
+  readonly endedActorsMax: number
 }
 
 export interface NodeTimings {
@@ -77,21 +77,21 @@ export interface NodeTimings {
   readonly failureTimeoutMs: number
   readonly clockBoundMs: number
   readonly antiEntropyIntervalMs: number
-  readonly collectionIntervalMs: number
+  readonly purgeIntervalMs: number
   readonly hintIntervalMs: number
   /** Without an answer for so long, another replica is asked too. */
   readonly hedgeMs: number
   readonly reachGraceMs: number
   /** For one question between nodes that no client waits for. */
-  readonly healingBudgetMs: number
+  readonly repairBudgetMs: number
   /** Before the next era is wanted, however many lives have ended. */
-  readonly eraMsMin: number
+  readonly epochMsMin: number
   /** How long a forward step of the wall clock must last before expired values are purged by it. */
   readonly clockStepHoldMs: number
 }
 
 /** What heals besides quorums; each can be switched off where it is to be shown that the others suffice. */
-export interface Healing {
+export interface RepairOptions {
   readonly readRepair: boolean
   readonly handoff: boolean
   readonly antiEntropy: boolean
@@ -112,8 +112,8 @@ export const DEFAULT_LIMITS: NodeLimits = {
   deadBytesMin: 4 << 20,
   partBytes: DEFAULT_LINK_SETTINGS.partBytes,
   handoffBytesMax: 1 << 20,
-  exchangeBytesMax: 256 << 10,
-  endedLivesMax: 16,
+  syncBytesMax: 256 << 10,
+  endedActorsMax: 16,
 }
 
 export const DEFAULT_TIMINGS: NodeTimings = {
@@ -121,16 +121,16 @@ export const DEFAULT_TIMINGS: NodeTimings = {
   failureTimeoutMs: 2000,
   clockBoundMs: 500,
   antiEntropyIntervalMs: 10_000,
-  collectionIntervalMs: 10_000,
+  purgeIntervalMs: 10_000,
   hintIntervalMs: 1000,
   hedgeMs: 250,
   reachGraceMs: 500,
-  healingBudgetMs: 5000,
-  eraMsMin: 60_000,
+  repairBudgetMs: 5000,
+  epochMsMin: 60_000,
   clockStepHoldMs: 300_000,
 }
 
-export const DEFAULT_HEALING: Healing = {
+export const DEFAULT_REPAIR_OPTIONS: RepairOptions = {
   readRepair: true,
   handoff: true,
   antiEntropy: true,

@@ -4,7 +4,7 @@
 import type { LinkCounters, Traffic } from '../link/counters.ts'
 import type { LinkStatus } from '../link/links.ts'
 import type { RecoveryReport, Storage } from '../storage/storage.ts'
-import type { LatencyFigures } from '../telemetry/latency.ts'
+import type { LatencyHistogram } from '../telemetry/latency.ts'
 import type { RepairStatus } from './api.ts'
 
 type Json = Record<string, unknown>
@@ -15,7 +15,7 @@ export interface StatsSources {
   readonly links: readonly LinkStatus[]
   readonly linkCounters: LinkCounters
   /** Seconds until a write has reached its last primary replica. */
-  readonly replicationLatency: LatencyFigures
+  readonly replicationLatency: LatencyHistogram
   readonly repair: RepairStatus
   readonly clockOffsetMs: number | null
   readonly requestsInFlight: number
@@ -36,8 +36,8 @@ export function publicStats(sources: StatsSources): Json {
 }
 
 function storageJson(storage: Storage, bytesMax: number): Json {
-  const { stats, room } = storage
-  const { lacks, memory, disk } = room
+  const { stats, capacity } = storage
+  const { exceeded, memory, disk } = capacity
   return {
     batches: stats.batches,
     entries: stats.entries,
@@ -50,15 +50,21 @@ function storageJson(storage: Storage, bytesMax: number): Json {
     addressesUsed: stats.addressesUsed,
     hints: stats.hints,
     hintBytes: stats.hintBytes,
-    logBytes: stats.logBytes,
+    logBytes: stats.walBytes,
     segments: stats.segments,
     pendingBytes: stats.pendingBytes,
     checkpoints: stats.checkpoints,
     checkpointBytes: stats.checkpointBytes,
     bytesMax,
-    full: room.full,
-    fullReason: room.fullReason,
-    lacks: { memory: lacks.memory, disk: lacks.disk, log: lacks.log, checkpoint: lacks.checkpoint, pace: lacks.pace },
+    full: capacity.full,
+    fullReason: capacity.fullReason,
+    lacks: {
+      memory: exceeded.memory,
+      disk: exceeded.disk,
+      log: exceeded.log,
+      checkpoint: exceeded.checkpoint,
+      pace: exceeded.pace,
+    },
     memory: {
       bytesMax: memory.bytesMax,
       residentBytes: memory.residentBytes,
@@ -80,7 +86,7 @@ function recoveryJson(recovery: RecoveryReport): Json {
   return {
     isNew: recovery.isNew,
     wasClean: recovery.wasClean,
-    damaged: recovery.damaged.map(({ file, offset, bytes, what }) => ({ file, offset, bytes, what })),
+    damaged: recovery.corrupted.map(({ file, offset, bytes, what }) => ({ file, offset, bytes, what })),
     tornBytes: recovery.tornBytes,
     keys: recovery.keys,
     hints: recovery.hints,

@@ -1,54 +1,61 @@
 // Builds the last layer of a node: anti-entropy, hinted handoff, tombstone GC and the scheduler that runs them.
 
-import { Seldom } from '../link/seldom.ts'
+import { LogRateLimiter } from '../link/log-rate-limiter.ts'
 import { AntiEntropy } from '../repair/anti-entropy.ts'
-import { ClosingLives } from '../repair/closing-lives.ts'
-import { Collection } from '../repair/collection.ts'
-import { ExchangeService } from '../repair/exchange-service.ts'
+import { ActorRetirement } from '../repair/actor-retirement.ts'
+import { TombstoneGc } from '../repair/tombstone-gc.ts'
+import { SyncService } from '../repair/sync-service.ts'
 import { HintDelivery } from '../repair/hint-delivery.ts'
-import { MovingOut } from '../repair/moving-out.ts'
+import { PartitionHandoff } from '../repair/partition-handoff.ts'
 import { registerRepairHandlers } from '../repair/peer-handlers.ts'
-import { Refill } from '../repair/refill.ts'
+import { RebuildTracker } from '../repair/rebuild-tracker.ts'
 import { ReportedClocks } from '../repair/reported-clocks.ts'
 import type { ControlPlane } from './control-plane.ts'
 import type { DataPlane } from './data-plane.ts'
-import { Healer } from './healer.ts'
+import { RepairScheduler } from './repair-scheduler.ts'
 import { sendHint } from './hint-writes.ts'
-import type { Lifecycle } from './lifecycle-hooks.ts'
+import type { LifecycleHooks } from './lifecycle-hooks.ts'
 import type { NodeOptions } from './options.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
 export interface RepairLayer {
-  readonly healer: Healer
+  readonly repairScheduler: RepairScheduler
 }
 
 export function buildRepairLayer(
   options: NodeOptions,
-  lifecycle: Lifecycle,
+  lifecycle: LifecycleHooks,
   below: StorageLayer & ControlPlane & DataPlane,
 ): RepairLayer {
   const { clock, logger, limits, timings } = options
-  const { storage, clusterView, indexes, filling, replica, writes, links, membership } = below
-  const budgetMs = timings.healingBudgetMs
-  const repair = { clock, directory: clusterView.current, storage, replica, indexes, reported: new ReportedClocks() }
-
-  const refill = new Refill({
+  const { storage, clusterViewCache, indexes, bootstrap, replica, writes, links, membership } = below
+  const budgetMs = timings.repairBudgetMs
+  const repair = {
+    clock,
+    clusterView: clusterViewCache.current,
     storage,
-    filling,
-    directory: clusterView.required,
+    replica,
+    indexes,
+    reported: new ReportedClocks(),
+  }
+
+  const rebuildTracker = new RebuildTracker({
+    storage,
+    bootstrap,
+    clusterView: clusterViewCache.required,
     isClockRight: below.peerClocks.mayHoldData,
-    onHasAll: (digest) => membership.hasAll(digest),
+    onHasAllData: (digest) => membership.hasAllData(digest),
   })
   const antiEntropy = new AntiEntropy({
     ...repair,
     peers: links,
-    filling,
-    refill,
+    bootstrap,
+    rebuildTracker,
     budgetMs,
-    pageBytes: limits.exchangeBytesMax,
-    ownShareMax: options.healing.ownShareMax,
+    pageBytes: limits.syncBytesMax,
+    ownShareMax: options.repairOptions.ownShareMax,
   })
-  const logLimiter = new Seldom(() => clock.monotonic())
+  const logLimiter = new LogRateLimiter(() => clock.monotonic())
   const handoff = new HintDelivery({
     self: options.name,
     storage,
@@ -56,51 +63,51 @@ export function buildRepairLayer(
     budgetMs,
     concurrency: 16,
     now: () => clock.now(),
-    onDelivered: (ageMs) => lifecycle.toLastHome.observe(ageMs / 1000),
+    onDelivered: (ageMs) => lifecycle.replicationLatency.observe(ageMs / 1000),
     onPassedOver: ({ target, bucket, key }) => {
       if (logLimiter.isDue(target))
         logger.warn({ target, bucket, key }, 'a hint was not taken by its home; tried again')
     },
     send: (hint, withinMs) => sendHint(below.hintWrites, hint, withinMs),
   })
-  const collection = new Collection({
+  const tombstoneGc = new TombstoneGc({
     ...repair,
     clockBoundMs: timings.clockBoundMs,
     isClockOff: () => lifecycle.clockWatch.isOff,
     steadyNow: () => lifecycle.steadyTime.now(),
   })
-  const closingLives = new ClosingLives({
+  const actorRetirement = new ActorRetirement({
     ...repair,
     antiEntropy,
-    said: () => membership.eraSaid,
-    say: (digest) => membership.endEra(digest),
+    acknowledged: () => membership.epochAcknowledged,
+    acknowledge: (digest) => membership.endEpoch(digest),
     isWriting: (last) => writes.isAnyUpTo(last),
-    endedLivesMax: limits.endedLivesMax,
-    eraMsMin: timings.eraMsMin,
+    endedActorsMax: limits.endedActorsMax,
+    epochMsMin: timings.epochMsMin,
   })
-  const healer = new Healer({
+  const repairScheduler = new RepairScheduler({
     options,
     background: lifecycle.background,
-    directory: clusterView.required,
+    clusterView: clusterViewCache.required,
     storage,
     links,
-    filling,
+    bootstrap,
     antiEntropy,
-    refill,
+    rebuildTracker,
     handoff,
-    collection,
-    movingOut: new MovingOut({ ...repair, filling }),
-    closingLives,
+    tombstoneGc,
+    partitionHandoff: new PartitionHandoff({ ...repair, bootstrap }),
+    actorRetirement,
     indexes,
     readRepairs: below.readRepairs,
   })
 
-  below.membershipChanges.subscribe(() => healer.onMembersChanged())
+  below.membershipChanges.subscribe(() => repairScheduler.onMembersChanged())
   registerRepairHandlers(below.requests, {
-    exchange: new ExchangeService(repair),
+    syncService: new SyncService(repair),
     storage,
     handoffBytesMax: limits.handoffBytesMax,
-    progress: () => healer.progress,
+    progress: () => repairScheduler.progress,
   })
-  return { healer }
+  return { repairScheduler }
 }

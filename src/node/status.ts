@@ -1,7 +1,7 @@
 // What a node tells operators about the cluster, computed when asked. Reads only.
 
 import { hexOf } from '../core/hash64.ts'
-import type { Directory } from '../core/membership/directory.ts'
+import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { keyHash, partitionOfHash } from '../core/ring/key-hash.ts'
 import { partitionId } from '../core/ring/partition.ts'
 import type { FeatureLevels } from '../cluster/feature-levels.ts'
@@ -10,41 +10,46 @@ import type { Reachability } from '../cluster/reachability.ts'
 import { QuorateError } from '../errors.ts'
 import type { PeerLinks } from '../link/links.ts'
 import type { Clock } from '../ports/clock.ts'
-import type { Filling } from '../replica/filling.ts'
+import type { BootstrapState } from '../replica/bootstrap-state.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { HintStats } from '../storage/hint-store.ts'
 import type { ClusterStatus, HintStatus, KeyPlacement, MemberChange, MemberStatus, RingStatus } from './api.ts'
 
-export function clusterStatus(parts: {
+export function clusterStatus(deps: {
   readonly membership: Membership
   readonly featureLevels: FeatureLevels
   readonly links: PeerLinks
   readonly reachability: Reachability
-  readonly filling: Filling
+  readonly bootstrap: BootstrapState
   readonly clock: Clock
   readonly self: { readonly name: string; readonly version: string }
 }): ClusterStatus {
-  const { membership, featureLevels, links, reachability, filling, clock, self } = parts
+  const { membership, featureLevels, links, reachability, bootstrap, clock, self } = deps
   const { table, ring } = membership
   if (!table || !ring) throw new QuorateError('cluster', 'not part of a cluster yet')
   const { transitions } = table
-  const defaults = JSON.parse(table.terms.defaults) as { n?: number }
-  const holders = new Map((transitions.rosters.at(-1)?.holders ?? []).map((holder) => [holder.name, holder]))
+  const defaults = JSON.parse(table.params.defaults) as { n?: number }
+  const ringMembers = new Map(
+    (transitions.layouts.at(-1)?.ringMembers ?? []).map((ringMember) => [ringMember.name, ringMember]),
+  )
   // Also what a change under way will make of them, and the ones that wait behind it: whoever asked for it is to see it.
-  const traits = new Map(
-    [...transitions.next.holders, ...transitions.awaitedTraits].map((holder) => [holder.name, holder]),
+  const attributes = new Map(
+    [...transitions.next.ringMembers, ...transitions.awaitedAttributes].map((ringMember) => [
+      ringMember.name,
+      ringMember,
+    ]),
   )
   const statusOf = (name: string): MemberStatus['status'] => {
     if (name !== self.name && !links.reachable(name)) return 'unreachable'
-    if (!holders.has(name)) return 'joining'
+    if (!ringMembers.has(name)) return 'joining'
     if (transitions.leaving.includes(name)) return 'leaving'
     if (name !== self.name) return 'alive'
-    return filling.isOfStorage ? 'filling' : 'self'
+    return bootstrap.isOfStorage ? 'filling' : 'self'
   }
   const members = table.members.map((member): MemberStatus => {
     const isSelf = member.name === self.name
     const heardAt = links.lastHeardAt(member.name)
-    const { weight, zone } = traits.get(member.name) ?? member
+    const { weight, zone } = attributes.get(member.name) ?? member
     return {
       name: member.name,
       storage: member.storage,
@@ -66,27 +71,27 @@ export function clusterStatus(parts: {
       ? null
       : {
           step,
-          joining: table.names.filter((name) => !holders.has(name)),
+          joining: table.names.filter((name) => !ringMembers.has(name)),
           leaving: transitions.leaving,
           waitingFor: transitions.waitingFor,
         }
   return {
     id: table.clusterId,
-    name: table.terms.clusterName,
-    partitions: table.terms.partitions,
+    name: table.params.clusterName,
+    partitions: table.params.partitions,
     featureLevel: featureLevels.cluster,
     members,
     change,
-    replacements: [...transitions.awaitedHeirs].map(([member, heir]) => ({ member, with: heir })),
+    replacements: [...transitions.awaitedReplacements].map(([member, replacement]) => ({ member, with: replacement })),
   }
 }
 
-export function ringStatus(directory: Directory, n: number): RingStatus {
-  const { ring } = directory
+export function ringStatus(clusterView: ClusterView, n: number): RingStatus {
+  const { ring } = clusterView
   const index = new Map(ring.members.map((name, i) => [name, i] as const))
   return {
     partitions: ring.partitions,
-    n: ring.nInForce(n),
+    n: ring.effectiveN(n),
     members: ring.members.map((name) => ({
       name,
       primary: ring.ownedPartitions(name, 1).length,
@@ -99,28 +104,28 @@ export function ringStatus(directory: Directory, n: number): RingStatus {
 }
 
 export function keyPlacement(
-  directory: Directory,
+  clusterView: ClusterView,
   bucket: string,
   key: string,
   reachable: (member: string) => boolean,
   replica: Replica,
 ): KeyPlacement {
-  const { ring, self } = directory
+  const { ring, self } = clusterView
   const hash = keyHash(bucket, key)
   const partition = partitionOfHash(hash, ring.partitions)
-  const id = partitionId(partition, directory.settingsOf(bucket).settings.n)
-  const { readers: homes } = ring.quorumsOf(id)
+  const id = partitionId(partition, clusterView.settingsOf(bucket).settings.n)
+  const { readers: primaries } = ring.quorumsOf(id)
   const stateOf = (node: string): 'reachable' | 'unreachable' | 'filling' => {
-    if (node === self) return replica.isFilling(id) ? 'filling' : 'reachable'
+    if (node === self) return replica.isBootstrapping(id) ? 'filling' : 'reachable'
     return reachable(node) ? 'reachable' : 'unreachable'
   }
   return {
     hash: hexOf(hash),
     partition,
     ring: ring.version,
-    preferenceList: homes,
+    preferenceList: primaries,
     fallbacks: ring.fallbacks(id),
-    replicas: homes.map((node) => ({ node, state: stateOf(node) })),
+    replicas: primaries.map((node) => ({ node, state: stateOf(node) })),
   }
 }
 

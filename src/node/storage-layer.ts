@@ -2,12 +2,12 @@
 
 import { ClusterViewCache } from '../cluster/cluster-view.ts'
 import { identityOf, rebuildIdOf } from '../cluster/storage-identity.ts'
-import { WritesUnderWay } from '../coordinator/writes-under-way.ts'
-import { Filling } from '../replica/filling.ts'
+import { WritesInProgress } from '../coordinator/writes-in-progress.ts'
+import { BootstrapState } from '../replica/bootstrap-state.ts'
 import { PartitionIndexes } from '../replica/partition-index.ts'
 import { Replica } from '../replica/replica.ts'
 import { Storage } from '../storage/storage.ts'
-import type { Lifecycle } from './lifecycle-hooks.ts'
+import type { LifecycleHooks } from './lifecycle-hooks.ts'
 import type { NodeOptions } from './options.ts'
 
 export interface StorageLayer {
@@ -17,40 +17,49 @@ export interface StorageLayer {
   /** The end of the WAL as recovered, before this process appended anything. */
   readonly recoveredLsn: number
   /** Empty until the control plane knows the cluster. */
-  readonly clusterView: ClusterViewCache
+  readonly clusterViewCache: ClusterViewCache
   readonly indexes: PartitionIndexes
-  readonly filling: Filling
+  readonly bootstrap: BootstrapState
   readonly replica: Replica
   /** Writes coordinated here; they continue after the client has its answer. */
-  readonly writes: WritesUnderWay
+  readonly writes: WritesInProgress
 }
 
-export async function openStorageLayer(options: NodeOptions, lifecycle: Lifecycle): Promise<StorageLayer> {
+export async function openStorageLayer(options: NodeOptions, lifecycle: LifecycleHooks): Promise<StorageLayer> {
   const { clock, random, logger, disk, limits, timings, processMemory, collectGarbage } = options
   const storage = await Storage.open({ disk, clock, random, logger, processMemory, collectGarbage, ...limits })
   const recoveredLsn = storage.lastLsn
   storage.onFailed(lifecycle.onStorageFailed)
   const identity = await identityOf(storage, random)
-  const clusterView = new ClusterViewCache(options.name)
+  const clusterViewCache = new ClusterViewCache(options.name)
   // The cluster's partition count overrides the configured one. Merkle trees are only built once it is known.
   const indexes = new PartitionIndexes(
     storage.memtable,
-    () => clusterView.table?.terms.partitions ?? options.partitions,
+    () => clusterViewCache.table?.params.partitions ?? options.partitions,
   )
-  const filling = new Filling(storage, clusterView.current)
+  const bootstrap = new BootstrapState(storage, clusterViewCache.current)
   const replica = new Replica({
     storage,
     indexes,
-    filling,
+    bootstrap,
     hybrid: lifecycle.hybrid,
     clock,
     limits: { ...limits, clockBoundMs: timings.clockBoundMs },
     peakTimeMs: () => lifecycle.steadyTime.peakMs,
   })
-  const { damaged } = storage.recovery
-  if (damaged.length > 0) {
-    logger.error({ damaged }, 'stored bytes are damaged: quarantined, and every partition is filled anew')
-    await replica.rebuildAfterDamage(rebuildIdOf(identity))
+  const { corrupted } = storage.recovery
+  if (corrupted.length > 0) {
+    logger.error({ damaged: corrupted }, 'stored bytes are damaged: quarantined, and every partition is filled anew')
+    await replica.rebuildAfterCorruption(rebuildIdOf(identity))
   }
-  return { storage, identity, recoveredLsn, clusterView, indexes, filling, replica, writes: new WritesUnderWay() }
+  return {
+    storage,
+    identity,
+    recoveredLsn,
+    clusterViewCache,
+    indexes,
+    bootstrap,
+    replica,
+    writes: new WritesInProgress(),
+  }
 }

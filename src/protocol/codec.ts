@@ -14,7 +14,7 @@ import {
   integer,
   text,
   textOrNull,
-  word,
+  enumValue,
   DETAIL_BYTES_MAX,
   LABEL_BYTES_MAX,
   NAME_BYTES_MAX,
@@ -169,7 +169,11 @@ function parseFrame(fields: Fields): Frame {
       return { type: 'proof', proof: binary(fields, 1) }
     case GOODBYE:
       exactly(fields, 3)
-      return { type: 'goodbye', reason: word(fields, 1, GOODBYE_REASONS), detail: text(fields, 2, DETAIL_BYTES_MAX) }
+      return {
+        type: 'goodbye',
+        reason: enumValue(fields, 1, GOODBYE_REASONS),
+        detail: text(fields, 2, DETAIL_BYTES_MAX),
+      }
     default:
       return reject(0, 'a known frame')
   }

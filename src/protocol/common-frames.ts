@@ -31,10 +31,11 @@ export function commonFrameBytesMax(frame: Frame): number {
     if (request.type === 'read')
       return requestBytesMax(request, trace) + sizeOf(request.expectDigest) + sizeOf(request.mustInclude)
     if (request.type === 'write')
-      return requestBytesMax(request, trace) + sizeOf(request.hintFor) + sizeOf(request.view)
+      return requestBytesMax(request, trace) + sizeOf(request.hintFor) + sizeOf(request.keyState)
   } else if (frame.type === 'reply') {
     const { reply } = frame
-    if (reply.type === 'read') return FIXED_BYTES_MAX + reply.digest.length + sizeOf(reply.view) + sizeOf(reply.missing)
+    if (reply.type === 'read')
+      return FIXED_BYTES_MAX + reply.digest.length + sizeOf(reply.keyState) + sizeOf(reply.missing)
     if (reply.type === 'write') return FIXED_BYTES_MAX + sizeOf(reply.context) + sizeOf(reply.refusedDots)
   }
   return 0
@@ -80,7 +81,7 @@ function writeRequest(to: PackWriter, frame: RequestFrame, request: Request): vo
     to.boolean(request.fallback)
   } else {
     to.integer(INTENTS.indexOf(request.intent))
-    to.binary(request.view)
+    to.binary(request.keyState)
     to.textOrNull(request.hintFor)
     to.boolean(request.durable)
   }
@@ -101,7 +102,7 @@ function writeReply(to: PackWriter, frame: ReplyFrame, reply: Reply): void {
   if (reply.type === 'read') {
     to.integer(READ)
     to.text(reply.digest)
-    to.binaryOrNull(reply.view)
+    to.binaryOrNull(reply.keyState)
     to.binaryOrNull(reply.missing)
   } else {
     to.integer(WRITE)
@@ -112,7 +113,7 @@ function writeReply(to: PackWriter, frame: ReplyFrame, reply: Reply): void {
     to.binaryOrNull(reply.context)
     to.binaryOrNull(reply.refusedDots)
   }
-  to.boolean(reply.filling)
+  to.boolean(reply.bootstrapping)
   if (predatesMove) to.boolean(true)
 }
 
@@ -169,7 +170,7 @@ function readWrite(): WriteRequest {
     key: reader.text(KEY_BYTES_MAX, 1),
     partition: reader.integer(),
     intent: INTENTS[reader.integer(INTENTS.length - 1)] ?? 'client',
-    view: reader.binary(),
+    keyState: reader.binary(),
     hintFor: reader.textOrNull(NAME_BYTES_MAX),
     durable: reader.boolean(),
     membersDigest: reader.text(LABEL_BYTES_MAX, 0, lastMembersDigest),
@@ -188,9 +189,9 @@ function readReply(slots: number): ReplyFrame | null {
     ? {
         type: 'read',
         digest: reader.text(LABEL_BYTES_MAX),
-        view: reader.binaryOrNull(),
+        keyState: reader.binaryOrNull(),
         missing: reader.binaryOrNull(),
-        filling: reader.boolean(),
+        bootstrapping: reader.boolean(),
         predatesMove,
       }
     : {
@@ -201,7 +202,7 @@ function readReply(slots: number): ReplyFrame | null {
         siblings: reader.integer(),
         context: reader.binaryOrNull(),
         refusedDots: reader.binaryOrNull(),
-        filling: reader.boolean(),
+        bootstrapping: reader.boolean(),
       }
   return predatesMove && !reader.boolean() ? null : { type: 'reply', id, time, reply }
 }

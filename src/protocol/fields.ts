@@ -78,8 +78,8 @@ export function hash(fields: Fields, at: number): string {
 }
 
 /** One word of a closed list, sent as its position there. */
-export function word<W extends string>(fields: Fields, at: number, words: readonly W[]): W {
-  return words[integer(fields, at, words.length - 1)] ?? reject(at, 'a known word')
+export function enumValue<W extends string>(fields: Fields, at: number, allowed: readonly W[]): W {
+  return allowed[integer(fields, at, allowed.length - 1)] ?? reject(at, 'a known word')
 }
 
 export function exactly(fields: Fields, length: number): void {

@@ -2,7 +2,7 @@
 // back. All checks are those of `fields.ts`.
 
 import { type Split, whole } from '../core/bytes.ts'
-import { amount, arrayOf, binary, boolean, exactly, type Fields, hash, integer, text, word } from './fields.ts'
+import { amount, arrayOf, binary, boolean, exactly, type Fields, hash, integer, text, enumValue } from './fields.ts'
 
 /** How a value is written to one slot of an array, and how it is checked and read back. */
 export interface Field<T> {
@@ -40,7 +40,7 @@ export function textOf(bytesMax: number, bytesMin: number = 0): Field<string> {
 }
 
 export function oneOf<Name extends string>(names: readonly Name[]): Field<Name> {
-  return { parse: (fields, at) => word(fields, at, names), pack: (name) => names.indexOf(name) }
+  return { parse: (fields, at) => enumValue(fields, at, names), pack: (name) => names.indexOf(name) }
 }
 
 export function nullable<T>(field: Field<T>): Field<T | null> {

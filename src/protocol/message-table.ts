@@ -69,7 +69,7 @@ const MESSAGES: Table = {
       key: KEY,
       partition: INTEGER,
       intent: oneOf(INTENTS),
-      view: SPLIT_BINARY,
+      keyState: SPLIT_BINARY,
       hintFor: nullable(textOf(NAME_BYTES_MAX)),
       durable: BOOLEAN,
       membersDigest: LABEL,
@@ -83,7 +83,7 @@ const MESSAGES: Table = {
       siblings: INTEGER,
       context: nullable(BINARY),
       refusedDots: nullable(BINARY),
-      filling: BOOLEAN,
+      bootstrapping: BOOLEAN,
     },
   },
   read: {
@@ -100,9 +100,9 @@ const MESSAGES: Table = {
     },
     reply: {
       digest: LABEL,
-      view: nullable(SPLIT_BINARY),
+      keyState: nullable(SPLIT_BINARY),
       missing: nullable(BINARY),
-      filling: BOOLEAN,
+      bootstrapping: BOOLEAN,
       predatesMove: OPTIONAL_FLAG,
     },
   },
@@ -118,7 +118,7 @@ const MESSAGES: Table = {
       settingsVersion: AMOUNT,
     },
     reply: {
-      filling: BOOLEAN,
+      bootstrapping: BOOLEAN,
       keys: listOf(tuple<ListedKey>({ hash: HASH, key: KEY, digest: LABEL, live: BOOLEAN })),
       more: BOOLEAN,
     },
@@ -127,7 +127,7 @@ const MESSAGES: Table = {
   settings: { code: 5, request: { settings: BINARY }, reply: { settings: BINARY } },
   compare: {
     code: 6,
-    request: { digest: LABEL, entries: nullable(BINARY), exchangeDigest: LABEL },
+    request: { digest: LABEL, entries: nullable(BINARY), syncDigest: LABEL },
     reply: { equal: BOOLEAN, differing: nullable(BINARY) },
   },
   exchange: {
@@ -135,20 +135,20 @@ const MESSAGES: Table = {
     request: {
       partition: INTEGER,
       clock: BINARY,
-      filling: BOOLEAN,
-      epoch: LABEL,
+      bootstrapping: BOOLEAN,
+      syncId: LABEL,
       cursor: nullable(BINARY),
       bytesMax: INTEGER,
       leaves: nullable(listOf(INTEGER)),
-      exchangeDigest: LABEL,
+      syncDigest: LABEL,
     },
     reply: {
-      epoch: LABEL,
-      records: listOf(tuple<SyncedRecord>({ bucket: BUCKET, key: KEY, view: BINARY })),
+      syncId: LABEL,
+      records: listOf(tuple<SyncedRecord>({ bucket: BUCKET, key: KEY, keyState: BINARY })),
       next: nullable(BINARY),
       clock: nullable(BINARY),
       root: nullable(LABEL),
-      filling: BOOLEAN,
+      bootstrapping: BOOLEAN,
     },
   },
   tree: {
@@ -166,7 +166,7 @@ const MESSAGES: Table = {
   probe: {
     code: 12,
     request: { member: textOf(NAME_BYTES_MAX, 1) },
-    reply: { storage: nullable(LABEL), filling: BOOLEAN },
+    reply: { storage: nullable(LABEL), bootstrapping: BOOLEAN },
   },
   placements: { code: 13, request: {}, reply: { placements: listOf(BINARY) } },
 }

@@ -43,8 +43,8 @@ export type RefusalReason =
 export interface WriteRequest extends KeyAddress {
   readonly type: 'write'
   readonly intent: 'client' | 'repair' | 'handoff'
-  /** Encoded `View` (core/causality/view.ts); in one piece when it has come. */
-  readonly view: Uint8Array | Split
+  /** Encoded `View` (core/causality/key-state.ts); in one piece when it has come. */
+  readonly keyState: Uint8Array | Split
   /** Set: hold this as a hint for that member instead of merging it. */
   readonly hintFor: string | null
   /** Acknowledge after the bytes are synced (false: after they are merged in memory). */
@@ -102,25 +102,25 @@ export interface CompareRequest {
   /** Packed entries, or null in the first, cheap question. */
   readonly entries: Uint8Array | null
   /** Only among those who agree on who holds what, and in which era, is "equal" a proof. */
-  readonly exchangeDigest: string
+  readonly syncDigest: string
 }
 
 /** Anti-entropy, step 2: send me what my clock lacks of this partition. Pages until `next` is null. */
-export interface ExchangeRequest {
+export interface SyncRequest {
   readonly type: 'exchange'
   readonly partition: PartitionId
   /** The asker's synced clock: only records with a dot outside it travel. */
   readonly clock: Uint8Array
   /** Whether that clock is the whole truth of a complete storage (counts as its reported clock). */
-  readonly filling: boolean
+  readonly bootstrapping: boolean
   /** Echoed; ties every page to one snapshot and to the asker's current storage. */
-  readonly epoch: string
+  readonly syncId: string
   /** Where to go on (opaque), or null at first. */
   readonly cursor: Uint8Array | null
   readonly bytesMax: number
   /** Non-null: send these leaves' records whatever the clock says (damage found by the tree). */
   readonly leaves: readonly number[] | null
-  readonly exchangeDigest: string
+  readonly syncDigest: string
 }
 
 /** Anti-entropy, step 3: digests of the children of these tree nodes. */
@@ -160,7 +160,7 @@ export type Request =
   | MembersRequest
   | SettingsRequest
   | CompareRequest
-  | ExchangeRequest
+  | SyncRequest
   | TreeRequest
   | HandoffRequest
   | ProgressRequest
@@ -186,7 +186,7 @@ export interface WriteReply {
   readonly context: Uint8Array | null
   /** Encoded dots of the view that this replica has dropped as superseded (a read leaves them out), or null. */
   readonly refusedDots: Uint8Array | null
-  readonly filling: boolean
+  readonly bootstrapping: boolean
 }
 
 export interface ReadReply {
@@ -194,18 +194,18 @@ export interface ReadReply {
   /** Digest of what is held: over the dots of the versions (deletions too), dead tags and context. */
   readonly digest: string
   /** Encoded `View` (in one piece when it has come), or null when the digest was the expected one, or when nothing at all is known. */
-  readonly view: Uint8Array | Split | null
+  readonly keyState: Uint8Array | Split | null
   /** Encoded `DotSet`: the part of `mustInclude` that this replica does not know; null when it knows all. */
   readonly missing: Uint8Array | null
   /** Then it counts in no R, and nobody merges from it. */
-  readonly filling: boolean
+  readonly bootstrapping: boolean
   /** Homes move, and this was here before: the new ones get it from here before anybody reads there. */
   readonly predatesMove: boolean
 }
 
 export interface ListReply {
   readonly type: 'list'
-  readonly filling: boolean
+  readonly bootstrapping: boolean
   /** In order; `digest` is the record's (as in ReadReply), so that equal answers need no second look. */
   readonly keys: readonly {
     readonly hash: string
@@ -233,16 +233,16 @@ export interface CompareReply {
   readonly differing: Uint8Array | null
 }
 
-export interface ExchangeReply {
+export interface SyncReply {
   readonly type: 'exchange'
-  readonly epoch: string
+  readonly syncId: string
   /** Encoded views with their addresses, in order; each is merged as a whole. */
-  readonly records: readonly { readonly bucket: string; readonly key: string; readonly view: Uint8Array }[]
+  readonly records: readonly { readonly bucket: string; readonly key: string; readonly keyState: Uint8Array }[]
   readonly next: Uint8Array | null
   /** The sender's synced clock and its tree's root at that moment, taken before any record was read; on the first page. */
   readonly clock: Uint8Array | null
   readonly root: string | null
-  readonly filling: boolean
+  readonly bootstrapping: boolean
 }
 
 export interface TreeReply {
@@ -279,7 +279,7 @@ export interface ProbeReply {
   /** Which storage answered under that name; null: nobody did. */
   readonly storage: string | null
   /** Whoever answers lacks what its predecessor had. */
-  readonly filling: boolean
+  readonly bootstrapping: boolean
 }
 
 export interface Refusal {
@@ -296,7 +296,7 @@ export type Reply =
   | MembersReply
   | SettingsReply
   | CompareReply
-  | ExchangeReply
+  | SyncReply
   | TreeReply
   | HandoffReply
   | ProgressReply

@@ -17,21 +17,21 @@ export interface Sender {
 type Handler<In, Out> = (from: Sender, request: In, budgetMs: number) => Out | Refusal | Promise<Out | Refusal>
 type HandlerOf<Type extends keyof RequestOf> = Handler<RequestOf[Type], ReplyOf[Type]>
 
-export interface PeerRequestParts {
+export interface PeerRequestDeps {
   readonly serving: () => boolean
   readonly membership: {
-    readonly table: { readonly digest: string; readonly exchangeDigest: string } | null
+    readonly table: { readonly digest: string; readonly syncDigest: string } | null
     readonly encoded: Uint8Array
   }
   readonly buckets: { encode(): Uint8Array }
 }
 
 export class PeerRequests {
-  readonly #parts: PeerRequestParts
+  readonly #deps: PeerRequestDeps
   readonly #handlers = new Map<string, Handler<Request, Reply>>()
 
-  constructor(parts: PeerRequestParts) {
-    this.#parts = parts
+  constructor(deps: PeerRequestDeps) {
+    this.#deps = deps
   }
 
   /** For the hot path: the reply needs no promise unless the handler returns one, and the handler deals with its own rejections. */
@@ -77,17 +77,17 @@ export class PeerRequests {
 
   /** A refusal for stale members or settings carries this node's copy, so that the sender can catch up. */
   refuse(reason: RefusalReason): Refusal {
-    const { membership, buckets } = this.#parts
+    const { membership, buckets } = this.#deps
     if (reason === 'stale-members') return { type: 'refused', reason, correction: membership.encoded }
     return { type: 'refused', reason, correction: reason === 'stale-settings' ? buckets.encode() : null }
   }
 
   #guard(request: Request): Refusal | null {
-    const { serving, membership } = this.#parts
+    const { serving, membership } = this.#deps
     if (!serving()) return this.refuse('not-serving')
     const isStale =
       ('membersDigest' in request && request.membersDigest !== membership.table?.digest) ||
-      ('exchangeDigest' in request && request.exchangeDigest !== membership.table?.exchangeDigest)
+      ('syncDigest' in request && request.syncDigest !== membership.table?.syncDigest)
     return isStale ? this.refuse('stale-members') : null
   }
 }

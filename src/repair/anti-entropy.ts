@@ -5,24 +5,24 @@
 
 import type { DotSet } from '../core/causality/dot-set.ts'
 import { decodeDotSet, encodeDotSet } from '../core/causality/dot-set-bytes.ts'
-import { EMPTY_VIEW, decodeView } from '../core/causality/view.ts'
-import type { Directory } from '../core/membership/directory.ts'
+import { EMPTY_KEY_STATE, decodeKeyState } from '../core/causality/key-state.ts'
+import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { beginDiff, continueDiff } from '../core/merkle/diff.ts'
 import { type PartitionId, replicationOf } from '../core/ring/partition.ts'
 import { QuorateError } from '../errors.ts'
 import type { Peers } from '../link/peers.ts'
-import type { ExchangeReply, ReplyOf, Request } from '../protocol/messages.ts'
-import type { Filling } from '../replica/filling.ts'
+import type { SyncReply, ReplyOf, Request } from '../protocol/messages.ts'
+import type { BootstrapState } from '../replica/bootstrap-state.ts'
 import type { KeyName } from '../replica/replica.ts'
-import { digestOf, entriesFor, packEntries, unpackPartitions } from './comparison.ts'
-import type { RepairParts } from './exchange-service.ts'
-import type { Refill } from './refill.ts'
-import { Rests, treeMade, Turns, WORK } from './turns.ts'
+import { digestOf, entriesFor, packEntries, unpackPartitions } from './sync-digests.ts'
+import type { SyncServiceDeps } from './sync-service.ts'
+import type { RebuildTracker } from './rebuild-tracker.ts'
+import { RepairThrottle, treeMade, TimeSlicer, WORK } from './throttle.ts'
 
-export interface AntiEntropyParts extends RepairParts {
+export interface AntiEntropyDeps extends SyncServiceDeps {
   readonly peers: Peers
-  readonly filling: Filling
-  readonly refill: Refill
+  readonly bootstrap: BootstrapState
+  readonly rebuildTracker: RebuildTracker
   readonly budgetMs: number
   /** Bytes of records on one page; also what bounds a peer's work for one question. */
   readonly pageBytes: number
@@ -36,113 +36,119 @@ export interface RoundOutcome {
 }
 
 export class AntiEntropy {
-  readonly #parts: AntiEntropyParts
-  readonly #refill: Refill
-  readonly #rests: Rests
+  readonly #deps: AntiEntropyDeps
+  readonly #rebuildTracker: RebuildTracker
+  readonly #throttle: RepairThrottle
   /** Peers that the last round found something different with: under load every round does. */
   readonly #differed = new Set<string>()
-  /** What was agreed on when a round with each peer last went through, with both sides complete: see `core/membership/eras.ts`. */
-  readonly #exchangedIn = new Map<string, string>()
+  /** What was agreed on when a round with each peer last went through, with both sides complete: see `core/membership/actor-epochs.ts`. */
+  readonly #syncedIn = new Map<string, string>()
   /** In the current round some partition was filling, here or there. */
   #isPartial = false
 
-  constructor(parts: AntiEntropyParts) {
-    this.#parts = parts
-    this.#refill = parts.refill
-    this.#rests = new Rests(parts, { ownShareMax: parts.ownShareMax })
+  constructor(deps: AntiEntropyDeps) {
+    this.#deps = deps
+    this.#rebuildTracker = deps.rebuildTracker
+    this.#throttle = new RepairThrottle(deps, { ownShareMax: deps.ownShareMax })
   }
 
   /** One round with one peer. Rejects with a `QuorateError` when the peer cannot be asked. */
   async round(peer: string): Promise<RoundOutcome> {
-    const { filling } = this.#parts
-    this.#refill.heed()
-    const { exchangeDigest } = this.#directory()
-    this.#isPartial = filling.isActive
+    const { bootstrap } = this.#deps
+    this.#rebuildTracker.resetIfRestarted()
+    const { syncDigest } = this.#clusterView()
+    this.#isPartial = bootstrap.isActive
     const partitions = await this.#differingWith(peer)
-    const keysMerged = await this.#exchangeAll(peer, partitions)
-    if (!this.#isPartial && this.#directory().exchangeDigest === exchangeDigest)
-      this.#exchangedIn.set(peer, exchangeDigest)
-    await this.#refill.noteCompared(peer)
+    const keysMerged = await this.#syncAll(peer, partitions)
+    if (!this.#isPartial && this.#clusterView().syncDigest === syncDigest) this.#syncedIn.set(peer, syncDigest)
+    await this.#rebuildTracker.noteCompared(peer)
     return { differing: partitions.length, keysMerged }
   }
 
   /** In place of a round where there is no other member: then everything is here. */
   async roundAlone(): Promise<void> {
-    this.#refill.heed()
-    await this.#refill.complete()
+    this.#rebuildTracker.resetIfRestarted()
+    await this.#rebuildTracker.complete()
   }
 
   /** All that any complete home had, at some time since this was agreed on, is here. */
-  hasExchangedWithAll(exchangeDigest: string): boolean {
-    const { ring, self } = this.#directory()
-    return ring.members.every((member) => member === self || this.#exchangedIn.get(member) === exchangeDigest)
+  hasSyncedWithAll(syncDigest: string): boolean {
+    const { ring, self } = this.#clusterView()
+    return ring.members.every((member) => member === self || this.#syncedIn.get(member) === syncDigest)
   }
 
   async #differingWith(peer: string): Promise<PartitionId[]> {
-    const { storage, reported, replica } = this.#parts
-    const directory = this.#directory()
-    const { exchangeDigest } = directory
+    const { storage, reported, replica } = this.#deps
+    const clusterView = this.#clusterView()
+    const { syncDigest } = clusterView
     const clocks = new Map<PartitionId, DotSet>()
-    const entries = await entriesFor(peer, directory, this.#parts, (partition, clock) => {
+    const entries = await entriesFor(peer, clusterView, this.#deps, (partition, clock) => {
       clocks.set(partition, clock.clone())
     })
     await storage.synced(storage.lastLsn)
-    const theirStorage = directory.storageOf(peer) ?? ''
+    const theirStorage = clusterView.storageOf(peer) ?? ''
     // An equal entry is as good as an exchange: the peer has said that its clock is this one.
     const noteEqual = (unlike: ReadonlySet<PartitionId>): void => {
       for (const [partition, clock] of clocks) {
-        if (unlike.has(partition) || replica.isFilling(partition)) continue
+        if (unlike.has(partition) || replica.isBootstrapping(partition)) continue
         reported.report(partition, peer, theirStorage, clock)
       }
     }
     // The short question costs the peer as much as the long one, and saves that only where all is equal.
-    if (!this.#parts.filling.isActive && !this.#differed.has(peer)) {
-      const short = await this.#ask(peer, { type: 'compare', digest: digestOf(entries), entries: null, exchangeDigest })
+    if (!this.#deps.bootstrap.isActive && !this.#differed.has(peer)) {
+      const short = await this.#ask(peer, { type: 'compare', digest: digestOf(entries), entries: null, syncDigest })
       if (short.equal) {
         noteEqual(new Set())
         return []
       }
     }
     const packed = packEntries(entries)
-    const long = await this.#ask(peer, { type: 'compare', digest: digestOf(entries), entries: packed, exchangeDigest })
+    const long = await this.#ask(peer, { type: 'compare', digest: digestOf(entries), entries: packed, syncDigest })
     const unlike = new Set(long.differing ? unpackPartitions(long.differing) : [])
     if (unlike.size > 0) this.#differed.add(peer)
     else this.#differed.delete(peer)
     // With equal clocks and trees an exchange has nothing to bring (causality: rule 8), and only a complete peer says "equal".
     for (const partition of entries.keys())
-      if (replica.isFilling(partition) && !unlike.has(partition)) this.#refill.note(peer, partition, 'done')
+      if (replica.isBootstrapping(partition) && !unlike.has(partition))
+        this.#rebuildTracker.note(peer, partition, 'done')
     // What a third home was asked about, and both sides here hold nothing of: is this peer complete, or filling too? That must be heard.
-    for (const partition of this.#refill.partitions)
-      if (replica.isFilling(partition) && !entries.has(partition)) unlike.add(partition)
+    for (const partition of this.#rebuildTracker.partitions)
+      if (replica.isBootstrapping(partition) && !entries.has(partition)) unlike.add(partition)
     noteEqual(unlike)
     // Who is only being given a partition has nothing for a home that is complete. To ask it for each of hundreds takes as many round
     // trips, and holds up the word that the others wait for.
     for (const partition of unlike) {
-      if (replica.isFilling(partition) || !directory.ring.isArriving(partition, peer)) continue
+      if (replica.isBootstrapping(partition) || !clusterView.ring.isArriving(partition, peer)) continue
       reported.retract(partition, peer)
       unlike.delete(partition)
     }
-    const { leaving } = this.#parts.filling
-    const inReach = (member: string): boolean => this.#parts.peers.reachable(member)
+    const { leaving } = this.#deps.bootstrap
+    const inReach = (member: string): boolean => this.#deps.peers.reachable(member)
     return [...unlike]
-      .filter((partition) => !replica.isFilling(partition) || !this.#refill.comesLater(partition, peer, inReach))
+      .filter(
+        (partition) =>
+          !replica.isBootstrapping(partition) || !this.#rebuildTracker.comesLater(partition, peer, inReach),
+      )
       .filter((partition) => !leaving.has(partition))
-      .filter((partition) => directory.ring.isHome(partition, directory.self) && directory.ring.isHome(partition, peer))
+      .filter(
+        (partition) =>
+          clusterView.ring.isPrimary(partition, clusterView.self) && clusterView.ring.isPrimary(partition, peer),
+      )
       .sort((a, b) => a - b)
   }
 
   /** As many at once as clients leave room for. Rejects when none is under way any more. */
-  async #exchangeAll(peer: string, partitions: readonly PartitionId[]): Promise<number> {
-    this.#rests.begin()
+  async #syncAll(peer: string, partitions: readonly PartitionId[]): Promise<number> {
+    this.#throttle.begin()
     let merged = 0
     const left = [...partitions].reverse()
     let isOutdated = false
     const worker = async (atOnce: number): Promise<void> => {
       try {
         for (let partition = left.pop(); partition !== undefined; partition = left.pop()) {
-          const count = await this.#exchange(peer, partition)
+          const count = await this.#sync(peer, partition)
           merged += count
-          isOutdated ||= this.#rests.atOnce !== atOnce
+          isOutdated ||= this.#throttle.atOnce !== atOnce
           if (isOutdated) return
         }
       } catch (error) {
@@ -153,7 +159,7 @@ export class AntiEntropy {
     }
     do {
       isOutdated = false
-      const atOnce = this.#rests.grant()
+      const atOnce = this.#throttle.grant()
       const ends = await Promise.allSettled(left.slice(0, atOnce).map(() => worker(atOnce)))
       const failed = ends.find((end) => end.status === 'rejected')
       if (failed) throw failed.reason
@@ -162,20 +168,20 @@ export class AntiEntropy {
   }
 
   /** A full exchange of one partition, peer → here. Returns how many records were merged. */
-  async #exchange(peer: string, partition: PartitionId): Promise<number> {
-    const { replica, storage, reported } = this.#parts
-    const filling = replica.isFilling(partition)
-    const stay = this.#parts.filling.stayOf(partition)
+  async #sync(peer: string, partition: PartitionId): Promise<number> {
+    const { replica, storage, reported } = this.#deps
+    const bootstrapping = replica.isBootstrapping(partition)
+    const stay = this.#deps.bootstrap.stayOf(partition)
     const mine = await replica.syncedClock(partition)
     const first = await this.#page(peer, partition, mine, null, null)
-    if (first.filling || first.clock === null) {
+    if (first.bootstrapping || first.clock === null) {
       this.#isPartial = true
       reported.retract(partition, peer)
-      if (!filling) return 0
+      if (!bootstrapping) return 0
       // Also beside complete peers: what it took while it was filling may be here and there alone. Before that is here, it was not heard.
-      const taken = await this.#takeViews(peer, partition, stay, mine, first)
-      this.#refill.note(peer, partition, 'filling')
-      if (this.#refill.nobodyIsComplete(partition)) this.#refill.note(peer, partition, 'taken')
+      const taken = await this.#takeKeyStates(peer, partition, stay, mine, first)
+      this.#rebuildTracker.note(peer, partition, 'bootstrapping')
+      if (this.#rebuildTracker.noReplicaIsComplete(partition)) this.#rebuildTracker.note(peer, partition, 'taken')
       return taken
     }
     const theirs = decodeDotSet(first.clock)
@@ -188,36 +194,37 @@ export class AntiEntropy {
     // Before the walk: from here on what the peer has superseded is refused at the door, so no stray slips in behind the walk's back.
     const joined = replica.joinClock(partition, theirs)
     // Equal clocks with unequal trees, or a storage that has taken strays while it knew nothing: the tree tells where.
-    await treeMade(this.#parts.indexes, partition, new Turns(this.#parts.clock))
+    await treeMade(this.#deps.indexes, partition, new TimeSlicer(this.#deps.clock))
     this.#mustBeHere(partition, stay)
     const sameClock = storage.clockOf(partition).equals(theirs)
-    if (first.root !== this.#parts.indexes.tree(partition).rootHex && (filling || sameClock)) {
-      merged += await this.#walk(peer, partition, stay, first.root ?? '', filling)
+    if (first.root !== this.#deps.indexes.tree(partition).rootHex && (bootstrapping || sameClock)) {
+      merged += await this.#walk(peer, partition, stay, first.root ?? '', bootstrapping)
     }
     await storage.synced(joined)
-    reported.report(partition, peer, this.#directory().storageOf(peer) ?? '', theirs)
-    if (filling) this.#refill.note(peer, partition, 'done')
+    reported.report(partition, peer, this.#clusterView().storageOf(peer) ?? '', theirs)
+    if (bootstrapping) this.#rebuildTracker.note(peer, partition, 'done')
     return merged
   }
 
-  async #merge(partition: PartitionId, stay: string, page: ExchangeReply, theirs: DotSet | undefined): Promise<number> {
-    const { clock } = this.#parts
+  async #merge(partition: PartitionId, stay: string, page: SyncReply, theirs: DotSet | undefined): Promise<number> {
+    const { clock } = this.#deps
     const from = clock.monotonic()
-    const turns = new Turns(clock)
-    const isFilling = this.#parts.replica.isFilling(partition)
+    const turns = new TimeSlicer(clock)
+    const isBootstrapping = this.#deps.replica.isBootstrapping(partition)
     let merged = 0
     this.#mustBeHere(partition, stay)
-    for (const { bucket, key, view } of page.records) {
+    for (const { bucket, key, keyState } of page.records) {
       const name = { partition, bucket, key }
-      if (isFilling) this.#refill.progress.noteRecord(key.length + view.length)
+      if (isBootstrapping) this.#rebuildTracker.progress.noteRecord(key.length + keyState.length)
       if (turns.isOver(WORK.merged)) {
         await turns.next()
         this.#mustBeHere(partition, stay)
       }
       if (!this.#belongs(name)) continue
-      if (this.#parts.replica.mergeExchanged(name, decodeView(view), theirs, this.#conflict(bucket)).changed) merged++
+      if (this.#deps.replica.mergeSynced(name, decodeKeyState(keyState), theirs, this.#conflict(bucket)).changed)
+        merged++
     }
-    this.#rests.noteWork(clock.monotonic() - from)
+    this.#throttle.noteWork(clock.monotonic() - from)
     return merged
   }
 
@@ -226,15 +233,15 @@ export class AntiEntropy {
    * what the peer left out, because it was here, is not.
    */
   #mustBeHere(partition: PartitionId, stay: string): void {
-    const { ring, self } = this.#directory()
-    const { filling } = this.#parts
-    if (!ring.isHome(partition, self) || filling.leaving.has(partition) || filling.stayOf(partition) !== stay)
+    const { ring, self } = this.#clusterView()
+    const { bootstrap } = this.#deps
+    if (!ring.isPrimary(partition, self) || bootstrap.leaving.has(partition) || bootstrap.stayOf(partition) !== stay)
       throw new QuorateError('refused', `partition ${partition} is not here any more`)
   }
 
   /** What is stored in a partition is taken for its own by the replica's door: a peer's stray key must not get there. */
   #belongs({ partition, bucket, key }: KeyName): boolean {
-    return this.#parts.directory()?.ring.partitionIdOf(bucket, key, replicationOf(partition)) === partition
+    return this.#deps.clusterView()?.ring.partitionIdOf(bucket, key, replicationOf(partition)) === partition
   }
 
   /** Finds the leaves that differ and settles every record in them, those that only this side has included. */
@@ -243,9 +250,9 @@ export class AntiEntropy {
     partition: PartitionId,
     stay: string,
     theirRoot: string,
-    filling: boolean,
+    bootstrapping: boolean,
   ): Promise<number> {
-    const { indexes, replica, storage } = this.#parts
+    const { indexes, replica, storage } = this.#deps
     const tree = indexes.tree(partition)
     let step = beginDiff(tree, theirRoot)
     while (step.type === 'ask') {
@@ -255,23 +262,23 @@ export class AntiEntropy {
     if (step.leaves.length === 0) return 0
     const mine = await replica.syncedClock(partition)
     let page = await this.#page(peer, partition, mine, null, step.leaves)
-    if (page.filling || page.clock === null) throw lostBy(peer)
+    if (page.bootstrapping || page.clock === null) throw lostBy(peer)
     const theirs = decodeDotSet(page.clock)
     const sent = new Set<string>()
     let changed = 0
     for (;;) {
       this.#mustBeHere(partition, stay)
-      for (const { bucket, key, view } of page.records) {
+      for (const { bucket, key, keyState } of page.records) {
         sent.add(nameOf(bucket, key))
         const name = { partition, bucket, key }
         if (!this.#belongs(name)) continue
-        if (replica.settle(name, decodeView(view), theirs, this.#conflict(bucket), filling)) changed++
+        if (replica.reconcile(name, decodeKeyState(keyState), theirs, this.#conflict(bucket), bootstrapping)) changed++
       }
       if (page.next === null) break
       page = await this.#nextPage(peer, partition, mine, page.next, step.leaves)
     }
     const leaves = new Set(step.leaves)
-    const turns = new Turns(this.#parts.clock)
+    const turns = new TimeSlicer(this.#deps.clock)
     for (const entry of storage.memtable.scan(partition, null)) {
       if (turns.isOver(WORK.record)) {
         await turns.next()
@@ -279,18 +286,18 @@ export class AntiEntropy {
       }
       if (!leaves.has(indexes.leafOf(entry.hash)) || sent.has(nameOf(entry.bucket, entry.key))) continue
       const name = { partition, bucket: entry.bucket, key: entry.key }
-      if (replica.settle(name, EMPTY_VIEW, theirs, this.#conflict(entry.bucket), filling)) changed++
+      if (replica.reconcile(name, EMPTY_KEY_STATE, theirs, this.#conflict(entry.bucket), bootstrapping)) changed++
     }
     return changed
   }
 
   /** From a peer that is filling only views are taken, never its clock. */
-  async #takeViews(
+  async #takeKeyStates(
     peer: string,
     partition: PartitionId,
     stay: string,
     mine: DotSet,
-    first: ExchangeReply,
+    first: SyncReply,
   ): Promise<number> {
     let merged = await this.#merge(partition, stay, first, undefined)
     for (let page = first; page.next !== null;) {
@@ -308,23 +315,23 @@ export class AntiEntropy {
     clock: DotSet,
     cursor: Uint8Array | null,
     leaves: readonly number[] | null,
-  ): Promise<ExchangeReply> {
-    const { pageBytes, replica } = this.#parts
-    await this.#rests.next()
-    const epoch = `${this.#refill.epoch}.${partition}`
-    const filling = replica.isFilling(partition)
+  ): Promise<SyncReply> {
+    const { pageBytes, replica } = this.#deps
+    await this.#throttle.next()
+    const syncId = `${this.#rebuildTracker.syncId}.${partition}`
+    const bootstrapping = replica.isBootstrapping(partition)
     const reply = await this.#ask(peer, {
       type: 'exchange',
       partition,
       clock: encodeDotSet(clock),
-      filling,
-      epoch,
+      bootstrapping,
+      syncId,
       cursor,
       bytesMax: pageBytes,
       leaves,
-      exchangeDigest: this.#directory().exchangeDigest,
+      syncDigest: this.#clusterView().syncDigest,
     })
-    if (reply.epoch !== epoch) throw new QuorateError('protocol', 'an exchange answered for another epoch')
+    if (reply.syncId !== syncId) throw new QuorateError('protocol', 'an exchange answered for another epoch')
     return reply
   }
 
@@ -338,9 +345,9 @@ export class AntiEntropy {
     clock: DotSet,
     cursor: Uint8Array,
     leaves: readonly number[] | null,
-  ): Promise<ExchangeReply> {
+  ): Promise<SyncReply> {
     const page = await this.#page(peer, partition, clock, cursor, leaves)
-    if (page.filling) throw lostBy(peer)
+    if (page.bootstrapping) throw lostBy(peer)
     return page
   }
 
@@ -348,22 +355,22 @@ export class AntiEntropy {
     peer: string,
     request: R,
   ): Promise<ReplyOf[R['type']]> {
-    const { peers, budgetMs } = this.#parts
+    const { peers, budgetMs } = this.#deps
     const { reply, storage } = await peers.request(peer, request, { budgetMs })
     if (reply.type === 'refused') throw new QuorateError('refused', `${peer} refused: ${reply.reason}`)
-    if (storage !== this.#directory().storageOf(peer))
+    if (storage !== this.#clusterView().storageOf(peer))
       throw new QuorateError('refused', `${peer} has another storage now`)
     return reply
   }
 
   #conflict(bucket: string): 'siblings' | 'lww' {
-    return this.#directory().settingsOf(bucket).settings.conflict
+    return this.#clusterView().settingsOf(bucket).settings.conflict
   }
 
-  #directory(): Directory {
-    const directory = this.#parts.directory()
-    if (!directory) throw new QuorateError('cluster', 'not part of a cluster yet')
-    return directory
+  #clusterView(): ClusterView {
+    const clusterView = this.#deps.clusterView()
+    if (!clusterView) throw new QuorateError('cluster', 'not part of a cluster yet')
+    return clusterView
   }
 }
 

@@ -7,7 +7,7 @@ import type { Peers } from '../link/peers.ts'
 import type { Hint } from '../storage/hint-store.ts'
 import type { Storage } from '../storage/storage.ts'
 
-export interface HintDeliveryParts {
+export interface HintDeliveryDeps {
   readonly self: string
   readonly storage: Storage
   readonly peers: Peers
@@ -34,13 +34,13 @@ interface Pass {
 const OWN_BYTES = 1 << 20
 
 export class HintDelivery {
-  readonly #parts: HintDeliveryParts
+  readonly #deps: HintDeliveryDeps
   readonly #passes = new Map<string, Pass>()
   #delivered = 0
   #passedOver = 0
 
-  constructor(parts: HintDeliveryParts) {
-    this.#parts = parts
+  constructor(deps: HintDeliveryDeps) {
+    this.#deps = deps
   }
 
   get delivered(): number {
@@ -57,7 +57,7 @@ export class HintDelivery {
    * Never rejects.
    */
   async deliver(target: string): Promise<boolean> {
-    const { self, storage, peers, budgetMs } = this.#parts
+    const { self, storage, peers, budgetMs } = this.#deps
     const pendingBytes = storage.hints.stats().perTarget.find((entry) => entry.target === target)?.bytes ?? 0
     if (pendingBytes === 0 || !this.#isThere(target)) return false
     let granted: number
@@ -75,7 +75,7 @@ export class HintDelivery {
     let pass = this.#passes.get(target) ?? begun()
     if (storage.hints.next(target, 1, pass.position).length === 0) pass = begun()
     this.#passes.set(target, pass)
-    for (const batch of batchesOf(storage.hints.next(target, granted, pass.position), this.#parts.concurrency)) {
+    for (const batch of batchesOf(storage.hints.next(target, granted, pass.position), this.#deps.concurrency)) {
       const delivered = await Promise.all(batch.map((hint) => this.#deliverOne(hint)))
       pass.position = (batch.at(-1) as Hint).position
       if (!delivered.includes(false)) continue
@@ -90,7 +90,7 @@ export class HintDelivery {
   }
 
   async #deliverOne(hint: Hint): Promise<boolean> {
-    const { send, budgetMs, onDelivered, now } = this.#parts
+    const { send, budgetMs, onDelivered, now } = this.#deps
     if (!(await send(hint, budgetMs))) return this.#passOver(hint)
     if (!this.#remove(hint)) return false
     this.#delivered++
@@ -101,20 +101,20 @@ export class HintDelivery {
   #passOver(hint: Hint): false {
     if (this.#isThere(hint.target)) {
       this.#passedOver++
-      this.#parts.onPassedOver?.(hint)
+      this.#deps.onPassedOver?.(hint)
     }
     return false
   }
 
   #isThere(target: string): boolean {
-    const { self, peers } = this.#parts
+    const { self, peers } = this.#deps
     return target === self || peers.reachable(target)
   }
 
   /** A disk that failed or is being closed keeps its hints: they are delivered again. */
   #remove(hint: Hint): boolean {
     try {
-      this.#parts.storage.hints.remove(hint)
+      this.#deps.storage.hints.remove(hint)
       return true
     } catch (error) {
       if (error instanceof QuorateError) return false

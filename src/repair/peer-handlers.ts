@@ -3,10 +3,10 @@
 import type { ProgressReply } from '../protocol/messages.ts'
 import type { PeerRequests } from '../protocol/peer-requests.ts'
 import type { Storage } from '../storage/storage.ts'
-import type { ExchangeService } from './exchange-service.ts'
+import type { SyncService } from './sync-service.ts'
 
 export interface RepairHandlerDeps {
-  readonly exchange: ExchangeService
+  readonly syncService: SyncService
   readonly storage: Storage
   /** The most that one handoff request is granted. */
   readonly handoffBytesMax: number
@@ -17,10 +17,10 @@ export interface RepairHandlerDeps {
 const FULL_GRANT_DIVISOR = 16
 
 export function registerRepairHandlers(requests: PeerRequests, deps: RepairHandlerDeps): void {
-  const { exchange, storage, handoffBytesMax, progress } = deps
-  requests.registerGuarded('compare', (from, request, budgetMs) => exchange.compare(from, request, budgetMs))
-  requests.registerGuarded('exchange', (from, request, budgetMs) => exchange.exchange(from, request, budgetMs))
-  requests.registerGuarded('tree', (from, request) => exchange.tree(from, request))
+  const { syncService, storage, handoffBytesMax, progress } = deps
+  requests.registerGuarded('compare', (from, request, budgetMs) => syncService.compare(from, request, budgetMs))
+  requests.registerGuarded('exchange', (from, request, budgetMs) => syncService.sync(from, request, budgetMs))
+  requests.registerGuarded('tree', (from, request) => syncService.tree(from, request))
   requests.registerGuarded('handoff', (_from, { pendingBytes }) => {
     const bytesMax = storage.isFull ? Math.ceil(handoffBytesMax / FULL_GRANT_DIVISOR) : handoffBytesMax
     return { type: 'handoff', bytesGranted: Math.min(pendingBytes, bytesMax) }

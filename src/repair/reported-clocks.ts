@@ -3,7 +3,7 @@
 // Invariant: a report is a synced clock, bound to the storage that gave it; a replaced storage's word is forgotten.
 
 import type { DotSet } from '../core/causality/dot-set.ts'
-import type { Directory } from '../core/membership/directory.ts'
+import type { ClusterView } from '../core/membership/cluster-view.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 
 interface Report {
@@ -26,12 +26,12 @@ export class ReportedClocks {
   }
 
   /** Null: some home has not reported yet. `own` is this node's synced clock. */
-  stable(partition: PartitionId, directory: Directory, own: DotSet): DotSet | null {
+  stable(partition: PartitionId, clusterView: ClusterView, own: DotSet): DotSet | null {
     let stable = own
-    for (const home of directory.ring.homes(partition)) {
-      if (home === directory.self) continue
-      const report = this.#reports.get(partition)?.get(home)
-      if (!report || report.storage !== directory.storageOf(home)) return null
+    for (const primary of clusterView.ring.primaries(partition)) {
+      if (primary === clusterView.self) continue
+      const report = this.#reports.get(partition)?.get(primary)
+      if (!report || report.storage !== clusterView.storageOf(primary)) return null
       stable = stable.intersect(report.clock)
     }
     return stable

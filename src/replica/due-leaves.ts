@@ -10,7 +10,7 @@ export class DueLeaves {
   /** Milliseconds of the hybrid clock; `Infinity`: never. */
   readonly #atMs = new Float64Array(LEAVES).fill(AT_ONCE)
   readonly #isWaiting = new Uint8Array(LEAVES)
-  #heard = ''
+  #lastSeen = ''
 
   /** A record of the leaf is to be looked at then; negative: at once. */
   note(leaf: number, atMs: number): void {
@@ -24,7 +24,7 @@ export class DueLeaves {
 
   /** What is due before `nowMs`, or waited for news other than what was heard last. */
   isDue(leaf: number, nowMs: number, news: string): boolean {
-    return (this.#atMs[leaf] as number) < nowMs || (this.#isWaiting[leaf] !== 0 && news !== this.#heard)
+    return (this.#atMs[leaf] as number) < nowMs || (this.#isWaiting[leaf] !== 0 && news !== this.#lastSeen)
   }
 
   /** Whether nothing can be due, whatever the news. */
@@ -40,6 +40,6 @@ export class DueLeaves {
 
   /** All that were due with these news have been looked through. */
   heard(news: string): void {
-    this.#heard = news
+    this.#lastSeen = news
   }
 }

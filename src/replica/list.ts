@@ -10,7 +10,7 @@ import type { PartitionId } from '../core/ring/partition.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { ListReply } from '../protocol/messages.ts'
 import type { Storage } from '../storage/storage.ts'
-import type { Filling } from './filling.ts'
+import type { BootstrapState } from './bootstrap-state.ts'
 import { digestOf } from './partition-index.ts'
 
 export interface ListQuestion {
@@ -22,22 +22,28 @@ export interface ListQuestion {
 }
 
 export function listKeys(
-  parts: { readonly storage: Storage; readonly filling: Filling; readonly hybrid: HybridClock; readonly clock: Clock },
+  deps: {
+    readonly storage: Storage
+    readonly bootstrap: BootstrapState
+    readonly hybrid: HybridClock
+    readonly clock: Clock
+  },
   question: ListQuestion,
 ): ListReply {
   const { bucket, partition, prefix, after, limit } = question
-  const nowMs = msFromHybrid(parts.hybrid.read(parts.clock.now()))
+  const nowMs = msFromHybrid(deps.hybrid.read(deps.clock.now()))
   const keys: ListReply['keys'][number][] = []
   const hash = after && hash64FromHex(after.hash)
   const position = hash && after ? { hash, key: after.key, bucket } : null
-  for (const entry of parts.storage.memtable.scan(partition, position)) {
+  for (const entry of deps.storage.memtable.scan(partition, position)) {
     if (entry.bucket !== bucket || !entry.key.startsWith(prefix)) continue
-    if (keys.length === limit) return { type: 'list', filling: parts.filling.isFilling(partition), keys, more: true }
+    if (keys.length === limit)
+      return { type: 'list', bootstrapping: deps.bootstrap.isBootstrapping(partition), keys, more: true }
     const record = decodeRecord(entry.bytes)
     const digest = digestOf(entry.hash, record)
     const live = liveOf(record.versions, nowMs).length > 0
     // The digest of nothing: a stub says no more than a record that is not there.
     if (digest !== null) keys.push({ hash: hexOf(entry.hash), key: entry.key, digest: hexOf(digest), live })
   }
-  return { type: 'list', filling: parts.filling.isFilling(partition), keys, more: false }
+  return { type: 'list', bootstrapping: deps.bootstrap.isBootstrapping(partition), keys, more: false }
 }

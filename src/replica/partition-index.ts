@@ -14,8 +14,8 @@ type Digest = ReturnType<typeof keyDigest>
 
 /** Null for a record without versions and dead tags: a stub of pure past is no difference. */
 export function digestOf(hash: KeyHash, record: KeyRecord | null): Digest | null {
-  if (record === null || (record.versions.length === 0 && record.deadTags.length === 0)) return null
-  return keyDigest(hash, record.versions, record.deadTags)
+  if (record === null || (record.versions.length === 0 && record.tokenTombstones.length === 0)) return null
+  return keyDigest(hash, record.versions, record.tokenTombstones)
 }
 
 interface Making {

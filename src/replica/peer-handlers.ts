@@ -3,8 +3,8 @@
 import { MalformedBytes } from '../core/bytes.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { decodeDotSet, encodeDotSet } from '../core/causality/dot-set-bytes.ts'
-import { decodeView, splitView, type View } from '../core/causality/view.ts'
-import { viewDigest } from '../core/causality/view-digest.ts'
+import { decodeKeyState, splitKeyState, type KeyState } from '../core/causality/key-state.ts'
+import { keyStateDigest } from '../core/causality/key-state-digest.ts'
 import {
   type ListReply,
   PREDATES_MOVE_SINCE,
@@ -17,7 +17,7 @@ import {
 import { type PeerRequests, refusalFor } from '../protocol/peer-requests.ts'
 import type { ListQuestion } from './list.ts'
 import type { WriteResult } from './replica.ts'
-import type { HintResult, LookResult, ReplicaService } from './replica-service.ts'
+import type { HintResult, LocalReadResult, ReplicaService } from './replica-service.ts'
 
 export interface ReplicaHandlerDeps {
   readonly service: ReplicaService
@@ -31,22 +31,22 @@ export function registerReplicaHandlers(requests: PeerRequests, deps: ReplicaHan
 
   requests.registerDirect('write', (from, request, budgetMs) => {
     const { intent, durable, hintFor } = request
-    const view = decodeView(request.view)
-    const options = { intent, durable, budgetMs, mergedAway: mergedAwayOf(request, view) }
+    const keyState = decodeKeyState(request.keyState)
+    const options = { intent, durable, budgetMs, mergedAway: mergedAwayOf(request, keyState) }
     // A rejection comes after the merge, so it must not become a refusal. The link then sends no reply.
     if (hintFor !== null)
-      return service.hint(request, view, request, hintFor, options).then((held) => hintReply(requests, held))
-    const result = service.write(from.name, request, view, request, options)
+      return service.hint(request, keyState, request, hintFor, options).then((held) => hintReply(requests, held))
+    const result = service.write(from.name, request, keyState, request, options)
     return result instanceof Promise ? result.then((done) => writeReply(requests, done)) : writeReply(requests, result)
   })
 
   requests.registerDirect('read', ({ version }, request, budgetMs) => {
     const mustInclude = request.mustInclude === null ? null : decodeDotSet(request.mustInclude)
-    const look = request.fallback
-      ? service.lookAtHints(request, request, mustInclude, budgetMs)
-      : service.look(request, request, mustInclude, budgetMs)
-    if (!(look instanceof Promise)) return readReply(requests, version, request, look)
-    return look.then((seen) => readReply(requests, version, request, seen)).catch(refusalFor)
+    const localRead = request.fallback
+      ? service.readHints(request, request, mustInclude, budgetMs)
+      : service.localRead(request, request, mustInclude, budgetMs)
+    if (!(localRead instanceof Promise)) return readReply(requests, version, request, localRead)
+    return localRead.then((seen) => readReply(requests, version, request, seen)).catch(refusalFor)
   })
 
   // Under other settings the bucket's keys are in other partitions, and this one would be reported as empty.
@@ -67,7 +67,7 @@ function hintReply(requests: PeerRequests, held: HintResult): WriteReply | Refus
     siblings: held.siblings,
     context: null,
     refusedDots: null,
-    filling: false,
+    bootstrapping: false,
   }
 }
 
@@ -81,7 +81,7 @@ function writeReply(requests: PeerRequests, result: WriteResult): WriteReply | R
     siblings: result.siblings,
     context: result.context && encodeDotSet(result.context),
     refusedDots: result.refused.length > 0 ? encodeDotSet(DotSet.of(...result.refused)) : null,
-    filling: result.filling,
+    bootstrapping: result.bootstrapping,
   }
 }
 
@@ -90,23 +90,23 @@ function readReply(
   requests: PeerRequests,
   version: number,
   request: ReadRequest,
-  look: LookResult,
+  localRead: LocalReadResult,
 ): ReadReply | Refusal {
-  if (look.type === 'refused') return requests.refuse(look.reason)
-  const { view, missing } = look
-  const digest = viewDigest(view)
+  if (localRead.type === 'refused') return requests.refuse(localRead.reason)
+  const { keyState, missing } = localRead
+  const digest = keyStateDigest(keyState)
   return {
     type: 'read',
     digest,
-    view: view === null || digest === request.expectDigest ? null : splitView(view),
+    keyState: keyState === null || digest === request.expectDigest ? null : splitKeyState(keyState),
     missing: missing.isEmpty ? null : encodeDotSet(missing),
-    filling: look.filling,
-    predatesMove: look.predatesMove && version >= PREDATES_MOVE_SINCE,
+    bootstrapping: localRead.bootstrapping,
+    predatesMove: localRead.predatesMove && version >= PREDATES_MOVE_SINCE,
   }
 }
 
 /** Only a primary replica accepts these dots, and only those the key state has seen: a clock must not claim dots that nothing replaced. */
-function mergedAwayOf({ mergedAway, hintFor }: WriteRequest, { seen }: View): DotSet | undefined {
+function mergedAwayOf({ mergedAway, hintFor }: WriteRequest, { seen }: KeyState): DotSet | undefined {
   if (mergedAway === undefined) return undefined
   const dots = decodeDotSet(mergedAway)
   if (hintFor !== null || !dots.isSubsetOf(seen)) throw new MalformedBytes('dots that cannot have been merged away')

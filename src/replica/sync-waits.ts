@@ -14,7 +14,7 @@ interface Group {
   readonly batch: Promise<void>
   /** Infinity where they wait as long as it takes. */
   readonly tick: number
-  readonly told: PromiseWithResolvers<void>
+  readonly done: PromiseWithResolvers<void>
   count: number
 }
 
@@ -27,7 +27,7 @@ export class SyncWaits {
   #recent: Group | null = null
   #count = 0
   /** Once a tick, while somebody waits. */
-  #isLooking = false
+  #isChecking = false
 
   constructor(storage: Pick<Storage, 'isSynced' | 'synced'>, clock: Clock) {
     this.#storage = storage
@@ -47,16 +47,16 @@ export class SyncWaits {
     if (group?.batch !== batch || group.tick !== tick) group = this.#recent = this.#groupOf(batch, tick)
     group.count++
     this.#count++
-    return group.told.promise.then(() => value)
+    return group.done.promise.then(() => value)
   }
 
   #groupOf(batch: Promise<void>, tick: number): Group {
     const groups = this.#batches.get(batch) ?? this.#begin(batch)
     const known = groups.find((group) => group.tick === tick)
     if (known) return known
-    const group = { batch, tick, told: Promise.withResolvers<void>(), count: 0 }
+    const group = { batch, tick, done: Promise.withResolvers<void>(), count: 0 }
     groups.push(group)
-    if (!this.#isLooking && tick < Infinity) this.#lookLater()
+    if (!this.#isChecking && tick < Infinity) this.#checkLater()
     return group
   }
 
@@ -64,44 +64,44 @@ export class SyncWaits {
     const groups: Group[] = []
     this.#batches.set(batch, groups)
     batch.then(
-      () => this.#end(batch, ({ told }) => told.resolve()),
-      (error: unknown) => this.#end(batch, ({ told }) => told.reject(error)),
+      () => this.#end(batch, ({ done }) => done.resolve()),
+      (error: unknown) => this.#end(batch, ({ done }) => done.reject(error)),
     )
     return groups
   }
 
-  #end(batch: Promise<void>, settle: (group: Group) => void): void {
+  #end(batch: Promise<void>, complete: (group: Group) => void): void {
     const groups = this.#batches.get(batch) ?? []
     this.#batches.delete(batch)
-    for (const group of groups) this.#letGo(group, settle)
+    for (const group of groups) this.#release(group, complete)
   }
 
-  #letGo(group: Group, settle: (group: Group) => void): void {
+  #release(group: Group, complete: (group: Group) => void): void {
     if (this.#recent === group) this.#recent = null
     this.#count -= group.count
-    settle(group)
+    complete(group)
   }
 
-  #lookLater(): void {
-    this.#isLooking = true
-    this.#clock.after(TICK_MS, () => this.#look())
+  #checkLater(): void {
+    this.#isChecking = true
+    this.#clock.after(TICK_MS, () => this.#check())
   }
 
-  #look(): void {
+  #check(): void {
     const tick = Math.floor(this.#clock.monotonic() / TICK_MS)
-    this.#isLooking = false
+    this.#isChecking = false
     let isAwaited = false
     for (const [batch, groups] of this.#batches) {
       const rest = groups.filter((group) => group.tick >= tick)
       this.#batches.set(batch, rest)
       isAwaited ||= rest.some((group) => group.tick < Infinity)
-      for (const group of groups) if (group.tick < tick) this.#letGo(group, giveUp)
+      for (const group of groups) if (group.tick < tick) this.#release(group, giveUp)
     }
-    if (isAwaited) this.#lookLater()
+    if (isAwaited) this.#checkLater()
   }
 }
 
 /** Whoever set the deadline has given up by his own timer, which comes first. */
-function giveUp({ told }: Group): void {
-  told.reject(new QuorateError('timeout', 'the disk took too long to sync'))
+function giveUp({ done }: Group): void {
+  done.reject(new QuorateError('timeout', 'the disk took too long to sync'))
 }

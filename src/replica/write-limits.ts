@@ -1,11 +1,11 @@
 // Why a replica refuses a client's write: what would make its key, or its clock, too large for everybody. Pure; decides nothing about
 // writes that heal. Invariant: what is known here already is never refused, nor is a deletion for lack of room.
 
-import { isSameKey, liveOf, usedBy } from '../core/causality/attempts.ts'
+import { isSameKey, liveOf, tokenUseOf } from '../core/causality/attempts.ts'
 import { hybridFromMs, type HybridTime, msFromHybrid, timestampAfter } from '../core/causality/hybrid-clock.ts'
 import type { KeyRecord, Merged } from '../core/causality/record.ts'
 import { greatestTimestamp, type Version } from '../core/causality/version.ts'
-import type { View } from '../core/causality/view.ts'
+import type { KeyState } from '../core/causality/key-state.ts'
 import { GROWTH_MAX } from '../protocol/bounds.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 
@@ -20,24 +20,24 @@ export interface ReplicaLimits {
 export interface Proposed {
   readonly before: KeyRecord | undefined
   readonly merged: Merged
-  readonly view: View
+  readonly keyState: KeyState
 }
 
 export function reasonToRefuse(
   limits: ReplicaLimits,
   isFull: boolean,
-  { before, merged, view }: Proposed,
+  { before, merged, keyState }: Proposed,
   { wallMs, time }: { readonly wallMs: number; readonly time: HybridTime },
 ): RefusalReason | null {
   if (!merged.stored) return null
-  if (isFull && view.versions.some((v) => v.content !== null)) return 'storage-full'
+  if (isFull && keyState.versions.some((v) => v.content !== null)) return 'storage-full'
   const had = before?.versions ?? NO_VERSIONS
   // A future timestamp is accepted if it directly follows a stored one, so a clock step cannot make a key unwritable.
   const latest = Math.max(hybridFromMs(wallMs + limits.clockBoundMs), time, timestampAfter(greatestTimestamp(had)))
-  for (const { stamp } of view.versions) if (stamp > latest) return 'clock-ahead'
+  for (const { timestamp } of keyState.versions) if (timestamp > latest) return 'clock-ahead'
   // Tags from the future would never be forgotten.
-  for (const { stamp } of view.deadTags) if (stamp > latest) return 'clock-ahead'
-  for (const version of view.versions) if (before && isOfAnotherBody(version, before)) return 'idempotency-mismatch'
+  for (const { timestamp } of keyState.tokenTombstones) if (timestamp > latest) return 'clock-ahead'
+  for (const version of keyState.versions) if (before && isOfAnotherBody(version, before)) return 'idempotency-mismatch'
   const after = merged.record?.versions ?? NO_VERSIONS
   // Also where no sibling is added: one after the other could become large.
   if (after.length > 1 && bytesOf(after) > Math.max(limits.siblingBytesMax, bytesOf(had))) return 'too-many-siblings'
@@ -70,9 +70,9 @@ function bytesOf(versions: readonly Version[]): number {
 const NO_VERSIONS: readonly Version[] = []
 
 /** Of the attempts that are held, and of those that are over. */
-function isOfAnotherBody(version: Version, { versions, deadTags }: KeyRecord): boolean {
-  const used = usedBy(version)
+function isOfAnotherBody(version: Version, { versions, tokenTombstones }: KeyRecord): boolean {
+  const used = tokenUseOf(version)
   if (used === null) return false
-  const attempts = [...versions.map(usedBy), ...deadTags]
+  const attempts = [...versions.map(tokenUseOf), ...tokenTombstones]
   return attempts.some((other) => other && other.fingerprint !== used.fingerprint && isSameKey(used, other))
 }

@@ -18,7 +18,7 @@ import type {
 export const SIMULATE = 'npm run simulate --'
 
 /** Enough to tell lives apart. */
-const LIFE_DIGITS = 4
+const ACTOR_DIGITS = 4
 
 export function describeOptions(options: PutOptions | GetOptions | DeleteOptions): string {
   const words: string[] = []
@@ -58,14 +58,14 @@ export function describeOutcome(outcome: PutOutcome | GetOutcome | DeleteOutcome
   }
 }
 
-function describeDot({ life, counter }: Dot): string {
-  return `${life.slice(-LIFE_DIGITS)}:${counter}`
+function describeDot({ actor, counter }: Dot): string {
+  return `${actor.slice(-ACTOR_DIGITS)}:${counter}`
 }
 
-export function describeVersion({ dot, content, deadlineMs }: Version): string {
+export function describeVersion({ dot, content, expiresAtMs }: Version): string {
   if (content === null) return `deletion (${describeDot(dot)})`
   const write = content.meta.find(([name]) => name === 'write')?.[1] ?? '?'
-  return `${write} (${describeDot(dot)}, ${content.bytes.length} bytes${deadlineMs === null ? '' : `, until ${deadlineMs}`})`
+  return `${write} (${describeDot(dot)}, ${content.bytes.length} bytes${expiresAtMs === null ? '' : `, until ${expiresAtMs}`})`
 }
 
 function knowing(context: CausalContext | null): string {

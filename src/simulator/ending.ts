@@ -4,14 +4,14 @@
 import type { GetOutcome } from '../coordinator/operations.ts'
 import { checkBounds } from './checkers/bounds.ts'
 import { whatDiffers, whatStays } from './checkers/convergence.ts'
-import { checkDamageTold } from './checkers/damage.ts'
+import { checkCorruptionReported } from './checkers/corruption.ts'
 import { checkFinalRead, checkStored } from './checkers/final-state.ts'
 import { describeError } from './describe.ts'
 import type { FaultInjector } from './faults/injector.ts'
 import type { Observation } from './observation.ts'
 import { isMovingSince, tally, type World } from './world.ts'
 
-const HEALING_MS_MAX = 90_000
+const REPAIR_MS_MAX = 90_000
 
 export class Ending {
   readonly #world: World
@@ -25,12 +25,12 @@ export class Ending {
   }
 
   /** Everything is mended; then the cluster has so long to become one. */
-  async heal(): Promise<void> {
+  async recover(): Promise<void> {
     const { cluster, violations, disksTrusted } = this.#world
-    const { antiEntropy } = this.#world.plan.healing
+    const { antiEntropy } = this.#world.plan.repairOptions
     this.#world.trace('everything is mended')
-    this.#faults.operator.mendAll()
-    const until = cluster.time.now + HEALING_MS_MAX
+    this.#faults.operator.clearAllFaults()
+    const until = cluster.time.now + REPAIR_MS_MAX
     const whole = antiEntropy && disksTrusted
     // Whoever has left may have taken with it what it alone had received: no acknowledged write, but what a client saw all the same.
     const isAllKnown = whole && this.#faults.losses.isUntouched && !isMovingSince(this.#world, 0)
@@ -46,14 +46,14 @@ export class Ending {
       // Without anti-entropy reads of all homes do its work.
       if (differs !== null && !antiEntropy && round % 4 === 3) await this.#readAll('all', null)
     }
-    if (differs !== null) violations.add('G5', `${HEALING_MS_MAX / 1000} s after everything was mended: ${differs}`)
+    if (differs !== null) violations.add('G5', `${REPAIR_MS_MAX / 1000} s after everything was mended: ${differs}`)
     this.#faults.losses.tick()
   }
 
   async judge(): Promise<void> {
     const { cluster, operations } = this.#world
-    const eras = cluster.hosts[0]?.node?.rooms?.membership.table?.eras.current ?? 1
-    for (let era = 1; era < eras; era++) tally(operations, 'end of an era')
+    const epochs = cluster.hosts[0]?.node?.components?.membership.table?.epochs.current ?? 1
+    for (let epoch = 1; epoch < epochs; epoch++) tally(operations, 'end of an era')
     if (this.#world.isWatched) checkStored(this.#world, this.#observation)
     const through =
       cluster.hosts.length <= 3
@@ -61,7 +61,7 @@ export class Ending {
         : [0, 1, 2].map((i) => cluster.hosts[(this.#world.plan.seed + i) % cluster.hosts.length])
     for (const host of through) if (host?.serving) await this.#readAll('quorum', host.name)
     await this.#observation.durability.finish()
-    if (this.#world.isWatched) await checkDamageTold(this.#world)
+    if (this.#world.isWatched) await checkCorruptionReported(this.#world)
   }
 
   /** Reads every key; through whoever serves when no host is named, and then nothing is judged. */
@@ -74,7 +74,7 @@ export class Ending {
       const startedAt = cluster.time.now
       let outcome: GetOutcome
       try {
-        outcome = await cluster.time.settle(
+        outcome = await cluster.time.runToCompletion(
           node.coordinator.get({ bucket: key.bucket, key: key.key, r, timeoutMs: 5000 }),
           20_000,
         )

@@ -5,9 +5,9 @@
 import type { CausalContext } from '../core/causality/context-token.ts'
 import { type Dot, formatDot } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
-import { NONE_CLOSED } from '../core/causality/life.ts'
+import { NONE_RETIRED } from '../core/causality/actor.ts'
 import type { Version } from '../core/causality/version.ts'
-import type { Conflict, View } from '../core/causality/view.ts'
+import type { Conflict, KeyState } from '../core/causality/key-state.ts'
 import type { BucketSettings } from '../core/membership/bucket-settings.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import { claimOf } from './values.ts'
@@ -18,7 +18,7 @@ export type Fate = 'pending' | 'acknowledged' | 'unknown' | 'void'
 interface Attempt {
   readonly dot: Dot
   seen: DotSet
-  readonly stamp: number
+  readonly timestamp: number
   /** When it first left its coordinator; null: nobody saw that. */
   readonly sentAt: number | null
 }
@@ -31,7 +31,7 @@ export class WriteRecord {
   /** What its client said that it had seen; null: the coordinator was to find out. */
   readonly context: DotSet | null
   /** Carries an idempotency key: its attempts have a dot each. */
-  readonly tagged: boolean
+  readonly hasToken: boolean
   fate: Fate = 'pending'
   /** Attempts without an outcome. */
   open = 0
@@ -39,7 +39,7 @@ export class WriteRecord {
   acknowledgedAt: number = Infinity
   lastEndedAt = 0
   /** The first strict acknowledgement of a request that wrote a version itself, unlike a retry that found one. */
-  strictAck: { readonly at: number; readonly stamp: number; readonly dot: Dot } | null = null
+  strictAck: { readonly at: number; readonly timestamp: number; readonly dot: Dot } | null = null
   /** The least W of an acknowledged attempt. */
   required: number = Infinity
   /** Processes that ended while it was under way, with something of its key that no disk had. */
@@ -50,29 +50,29 @@ export class WriteRecord {
   /** Of each attempt that was sent or acknowledged: everything that it supersedes. */
   readonly attempts: Map<string, Attempt> = new Map()
 
-  constructor(given: Pick<WriteRecord, 'id' | 'kind' | 'startedAt' | 'ttlMs' | 'context' | 'tagged'>) {
+  constructor(given: Pick<WriteRecord, 'id' | 'kind' | 'startedAt' | 'ttlMs' | 'context' | 'hasToken'>) {
     this.id = given.id
     this.kind = given.kind
     this.startedAt = given.startedAt
     this.ttlMs = given.ttlMs
     this.context = given.context
-    this.tagged = given.tagged
+    this.hasToken = given.hasToken
   }
 
   get dots(): readonly Dot[] {
     return [...this.attempts.values()].map(({ dot }) => dot)
   }
 
-  get stamp(): number {
+  get timestamp(): number {
     let most = 0
-    for (const { stamp } of this.attempts.values()) most = Math.max(most, stamp)
+    for (const { timestamp } of this.attempts.values()) most = Math.max(most, timestamp)
     return most
   }
 
   /** Infinity: nothing was sent. */
-  get leastStamp(): number {
+  get leastTimestamp(): number {
     let least = Infinity
-    for (const { stamp } of this.attempts.values()) least = Math.min(least, stamp)
+    for (const { timestamp } of this.attempts.values()) least = Math.min(least, timestamp)
     return least
   }
 
@@ -110,7 +110,7 @@ export class KeyHistory {
   /** All that strict operations which have ended must have in common with those that begin now. */
   strict: DotSet = DotSet.empty()
   /** Of these, what was acknowledged or shown itself. */
-  told: DotSet = DotSet.empty()
+  reported: DotSet = DotSet.empty()
   /** Where the last writer wins: of these, what only came when a greater one was gone. Nothing is left that it would give way to. */
   readonly late: DotSet = DotSet.empty()
   /** Every acknowledged write that ended so far. */
@@ -144,7 +144,7 @@ export class KeyHistory {
   note(write: WriteRecord): void {
     this.writes.push(write)
     write.names = (seen, dot) =>
-      dot.life <= seen.closed ? this.#named.has(dot) || this.acknowledged.has(dot) : seen.has(dot)
+      dot.actor <= seen.retired ? this.#named.has(dot) || this.acknowledged.has(dot) : seen.has(dot)
     this.#byId.set(write.id, write)
   }
 
@@ -162,28 +162,28 @@ export class KeyHistory {
   }
 
   /** It is one of the key's writes once something of it is sent. */
-  noteAsked(deletion: WriteRecord): void {
-    this.#asked.set(deletion.id, deletion)
+  noteAsked(tombstone: WriteRecord): void {
+    this.#asked.set(tombstone.id, tombstone)
   }
 
   /** What left a coordinator for the replicas; a deletion's value names nobody, so its request's `trace` does. */
-  noteSent(view: View, trace: string | null, now: number): WriteRecord | null {
-    const [version] = view.versions
+  noteSent(keyState: KeyState, trace: string | null, now: number): WriteRecord | null {
+    const [version] = keyState.versions
     if (!version) return null
     let write = this.writeOf(version)
-    const deletion = version.content === null && trace !== null ? this.#asked.get(trace) : undefined
-    if (!write && deletion) {
-      write = deletion
+    const tombstone = version.content === null && trace !== null ? this.#asked.get(trace) : undefined
+    if (!write && tombstone) {
+      write = tombstone
       this.note(write)
     }
     if (!write) return null
-    this.noteAttempt(write, version, view.seen, now)
+    this.noteAttempt(write, version, keyState.seen, now)
     return write
   }
 
   noteAttempt(
     write: WriteRecord,
-    { dot, stamp }: Pick<Version, 'dot' | 'stamp'>,
+    { dot, timestamp }: Pick<Version, 'dot' | 'timestamp'>,
     seen: DotSet,
     sentAt: number | null,
   ): void {
@@ -193,7 +193,7 @@ export class KeyHistory {
     this.byDot.set(name, write)
     const known = write.attempts.get(name)
     if (known) known.seen = known.seen.union(seen)
-    else write.attempts.set(name, { dot, seen: seen.clone(), stamp, sentAt })
+    else write.attempts.set(name, { dot, seen: seen.clone(), timestamp, sentAt })
   }
 
   noteAcknowledged(write: WriteRecord, dot: Dot, now: number, required: number): void {
@@ -211,7 +211,7 @@ export class KeyHistory {
     write.fate = 'unknown'
     write.acknowledgedDots.length = 0
     for (const dot of write.dots)
-      for (const set of [this.acknowledged, this.strict, this.told, this.#named]) set.remove(dot)
+      for (const set of [this.acknowledged, this.strict, this.reported, this.#named]) set.remove(dot)
   }
 
   /** An answer, or a request, says that this was seen. */
@@ -224,8 +224,8 @@ export class KeyHistory {
    * as far as somebody has named or acknowledged it.
    */
   spellOut(seen: DotSet): DotSet {
-    if (seen.closed === NONE_CLOSED) return seen
-    const closed = this.#named.union(this.acknowledged).intersect(DotSet.closedUpTo(seen.closed))
+    if (seen.retired === NONE_RETIRED) return seen
+    const closed = this.#named.union(this.acknowledged).intersect(DotSet.retiredUpTo(seen.retired))
     return closed.union(seen.open())
   }
 

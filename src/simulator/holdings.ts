@@ -13,7 +13,7 @@ export function recordAt(storage: Storage, key: KeyHistory): KeyRecord | null {
 }
 
 /** As a home: holds the version, or what superseded it, or has collected it. */
-export function homeKnows(storage: Storage, key: KeyHistory, dot: Dot): boolean {
+export function primaryKnows(storage: Storage, key: KeyHistory, dot: Dot): boolean {
   const clock = storage.clockOf(key.partition)
   // Nearly always: then its record need not be read.
   if (clock.has(dot)) return true
@@ -22,24 +22,24 @@ export function homeKnows(storage: Storage, key: KeyHistory, dot: Dot): boolean 
 }
 
 export function hintHolds(storage: Storage, key: KeyHistory, dot: Dot): boolean {
-  return storage.hints.get(key).some((hint) => hint.view.seen.has(dot))
+  return storage.hints.get(key).some((hint) => hint.keyState.seen.has(dot))
 }
 
 /** The storage that runs on a host, and those whose runs ended since. */
 export function storagesSince(host: Host, since: number): Storage[] {
-  const running = host.node?.rooms?.storage
+  const running = host.node?.components?.storage
   const departed = host.departed.filter(({ at }) => at >= since).map(({ storage }) => storage)
   return running ? [...departed, running] : departed
 }
 
 /** That of the last run, if the host is down. */
 export function storageOf(host: Host): Storage | undefined {
-  return host.node?.rooms?.storage ?? host.departed.at(-1)?.storage
+  return host.node?.components?.storage ?? host.departed.at(-1)?.storage
 }
 
 /** The homes of a key, as every node computes them that has heard of the latest change. */
-export function homesOf(cluster: SimulatedCluster, key: KeyHistory): readonly string[] {
-  return latestRing(cluster)?.homes(key.partition) ?? []
+export function primariesOf(cluster: SimulatedCluster, key: KeyHistory): readonly string[] {
+  return latestRing(cluster)?.primaries(key.partition) ?? []
 }
 
 /** Of these, who answers reads. */
@@ -50,12 +50,12 @@ export function readersOf(cluster: SimulatedCluster, key: KeyHistory): readonly 
 function latestRing(cluster: SimulatedCluster): Ring | undefined {
   let latest: Ring | undefined
   for (const { node } of cluster.hosts) {
-    const ring = node?.rooms?.membership.ring
+    const ring = node?.components?.membership.ring
     if (ring && (latest === undefined || stepsTo(ring) > stepsTo(latest))) latest = ring
   }
   return latest
 }
 
-function stepsTo({ version, ahead }: Ring): number {
-  return 3 * version + (ahead === null ? 0 : ahead.isRead ? 2 : 1)
+function stepsTo({ version, pending }: Ring): number {
+  return 3 * version + (pending === null ? 0 : pending.isRead ? 2 : 1)
 }

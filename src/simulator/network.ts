@@ -9,7 +9,7 @@ import { IoHash } from './io-hash.ts'
 import type { SeededRandom } from './seeded-random.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
 import type { VirtualTime } from './virtual-clock.ts'
-import { type Latency, Way } from './way.ts'
+import { type Latency, Route } from './route.ts'
 import { type NetworkCounters, type NetworkFaults, type WireNetwork, SimulatedConnection } from './wire.ts'
 import type { Delivery } from './wiretap.ts'
 
@@ -39,7 +39,7 @@ interface BoundPort {
 export class SimulatedNetwork implements WireNetwork {
   readonly time: VirtualTime
   readonly #random: SeededRandom
-  readonly #ways = new Map<string, Way>()
+  readonly #routes = new Map<string, Route>()
   readonly trace: (event: string) => void
   /** Hears what arrives, before whom it is for. */
   onDelivered: ((delivery: Delivery) => void) | null = null
@@ -87,32 +87,32 @@ export class SimulatedNetwork implements WireNetwork {
 
   /** Nothing passes from one host to the other any more, silently; what is under way is held until `heal`. */
   cut(from: string, to: string): void {
-    const way = this.#way(from, to)
-    if (way.isCut) return
-    way.isCut = true
+    const route = this.#route(from, to)
+    if (route.isCut) return
+    route.isCut = true
     this.counters.partitions++
-    this.trace(`net cut ${way.name}`)
+    this.trace(`net cut ${route.name}`)
   }
 
   heal(from: string, to: string): void {
-    const way = this.#way(from, to)
-    if (!way.isCut) return
-    way.isCut = false
-    this.trace(`net heal ${way.name}`)
-    for (const connection of this.#connections) if (connection.peer.way === way) connection.deliverSoon()
+    const route = this.#route(from, to)
+    if (!route.isCut) return
+    route.isCut = false
+    this.trace(`net heal ${route.name}`)
+    for (const connection of this.#connections) if (connection.peer.route === route) connection.deliverSoon()
   }
 
   healAll(): void {
-    for (const { from, to } of this.#ways.values()) this.heal(from, to)
+    for (const { from, to } of this.#routes.values()) this.heal(from, to)
   }
 
   isCut(from: string, to: string): boolean {
-    return this.#ways.get(`${from}>${to}`)?.isCut === true
+    return this.#routes.get(`${from}>${to}`)?.isCut === true
   }
 
   /** Slows one direction by that much; 0 ends it. */
   setDelay(from: string, to: string, extraMs: number): void {
-    this.#way(from, to).extraDelayMs = extraMs
+    this.#route(from, to).extraDelayMs = extraMs
   }
 
   /**
@@ -124,7 +124,7 @@ export class SimulatedNetwork implements WireNetwork {
     this.trace(`net crash ${host} ${how}`)
     for (const [address] of [...this.#bound]) if (address.startsWith(`${host}:`)) this.#bound.delete(address)
     for (const connection of [...this.#connections]) {
-      if (connection.way.from !== host) continue
+      if (connection.route.from !== host) continue
       if (how === 'reset') connection.vanish()
       else connection.fallSilent()
     }
@@ -132,18 +132,18 @@ export class SimulatedNetwork implements WireNetwork {
 
   /** Breaks all connections between two hosts, in the middle of whatever is under way. */
   resetBetween(a: string, b: string): void {
-    for (const connection of [...this.#connections]) if (connection.way === this.#way(a, b)) connection.breakNow()
+    for (const connection of [...this.#connections]) if (connection.route === this.#route(a, b)) connection.breakNow()
   }
 
   isConnected(a: string, b: string): boolean {
-    return this.#connections.values().some(({ way }) => way.from === a && way.to === b)
+    return this.#connections.values().some(({ route }) => route.from === a && route.to === b)
   }
 
-  #way(from: string, to: string): Way {
+  #route(from: string, to: string): Route {
     const name = `${from}>${to}`
-    let way = this.#ways.get(name)
-    if (!way) this.#ways.set(name, (way = new Way(from, to, this.#latency, this.#random)))
-    return way
+    let route = this.#routes.get(name)
+    if (!route) this.#routes.set(name, (route = new Route(from, to, this.#latency, this.#random)))
+    return route
   }
 
   forget(connection: SimulatedConnection): void {
@@ -174,7 +174,7 @@ export class SimulatedNetwork implements WireNetwork {
   #connect(host: string, process: SimulatedProcess, address: string, timeoutMs: number): Promise<Connection> {
     return new Promise((resolve, reject) => {
       const remote = address.slice(0, address.lastIndexOf(':'))
-      const [there, back] = [this.#way(host, remote), this.#way(remote, host)]
+      const [there, back] = [this.#route(host, remote), this.#route(remote, host)]
       let over = false
       const timeout = process.after(timeoutMs, () => {
         over = true
@@ -220,13 +220,13 @@ export class SimulatedNetwork implements WireNetwork {
     const id = this.#nextConnection++
     this.counters.connections++
     this.trace(`net open #${id} ${host}>${address}`)
-    const near = new SimulatedConnection(this, process, id, this.#way(host, remote), address)
-    const far = new SimulatedConnection(this, port.process, id, this.#way(remote, host), `${host}:${50_000 + id}`)
+    const near = new SimulatedConnection(this, process, id, this.#route(host, remote), address)
+    const far = new SimulatedConnection(this, port.process, id, this.#route(remote, host), `${host}:${50_000 + id}`)
     near.peer = far
     far.peer = near
     this.#connections.add(near)
     this.#connections.add(far)
-    const upAt = this.time.now + far.way.delayMs(this.time.now)
+    const upAt = this.time.now + far.route.delayMs(this.time.now)
     near.openedAt = upAt
     port.process.after(0, () => port.accept(far))
     process.at(upAt, () => opened(near))

@@ -8,7 +8,7 @@ import type { Replicas } from '../coordinator/replicas.ts'
 import { checkAvailability } from './checkers/availability.ts'
 import { checkAnsweredContext, checkContextReached, checkSent, checkShownContext } from './checkers/context.ts'
 import { DotsUnique } from './checkers/dots-unique.ts'
-import { Collected } from './checkers/collected.ts'
+import { PurgeChecker } from './checkers/purge.ts'
 import { Copies } from './checkers/copies.ts'
 import { Durability } from './checkers/durability.ts'
 import { checkExpiry, noteExpiryTombstones } from './checkers/expiry.ts'
@@ -20,7 +20,7 @@ import { checkDrop, checkPlacements } from './checkers/placements.ts'
 import { checkReadReceipt, checkWriteReceipt } from './checkers/receipts.ts'
 import { checkRemoval } from './checkers/removals.ts'
 import { checkSiblings } from './checkers/siblings.ts'
-import { homesOf } from './holdings.ts'
+import { primariesOf } from './holdings.ts'
 import type { KeyHistory, WriteRecord } from './history.ts'
 import type { ObservedFailure, ObservedRead, ObservedWrite } from './observed.ts'
 import type { Host } from './simulated-cluster.ts'
@@ -32,7 +32,7 @@ export class Observation {
   readonly durability: Durability
   readonly #copies: Copies
   readonly #hints: HintsKept
-  readonly #collected: Collected
+  readonly #purgeChecker: PurgeChecker
   readonly dots: DotsUnique
   readonly #world: World
 
@@ -42,19 +42,19 @@ export class Observation {
     this.durability = new Durability(world)
     this.#copies = new Copies(world)
     this.#hints = new HintsKept(world)
-    this.#collected = new Collected(world)
+    this.#purgeChecker = new PurgeChecker(world)
     this.dots = new DotsUnique(world.violations)
   }
 
   /** To a host that begins to serve. */
   attach(host: Host): void {
-    const rooms = host.node?.rooms
-    if (!rooms) return
-    this.#listenTo(rooms.replicas)
+    const components = host.node?.components
+    if (!components) return
+    this.#listenTo(components.replicas)
     if (!this.#world.isWatched) return
     host.disk.beforeRemoval = (name) => checkRemoval(this.#world, host, name)
-    const leave = rooms.filling.leave.bind(rooms.filling)
-    rooms.filling.leave = (partition) => {
+    const leave = components.bootstrap.leave.bind(components.bootstrap)
+    components.bootstrap.leave = (partition) => {
       checkDrop(this.#world, host, partition)
       return leave(partition)
     }
@@ -65,16 +65,16 @@ export class Observation {
     const { history, cluster } = this.#world
     const write = replicas.write.bind(replicas)
     replicas.write = (member, outgoing, hintFor, deadlineAt, done) => {
-      const { name, view, intent } = outgoing
+      const { name, keyState, intent } = outgoing
       if (intent === 'client') {
         const key = history.of(name.bucket, name.key)
-        const [version] = view.versions
+        const [version] = keyState.versions
         const isNew = version !== undefined && !key.byDot.has(formatDot(version.dot))
-        const record = key.noteSent(view, outgoing.trace ?? null, cluster.time.now)
-        if (record && isNew) checkSent(this.#world, key, record, view)
-        if (record && isNew) checkTimestamp(this.#world, key, record, view)
-        for (const sent of view.versions) this.dots.note(key, sent)
-      } else if (intent === 'repair') noteExpiryTombstones(history.of(name.bucket, name.key), view)
+        const record = key.noteSent(keyState, outgoing.trace ?? null, cluster.time.now)
+        if (record && isNew) checkSent(this.#world, key, record, keyState)
+        if (record && isNew) checkTimestamp(this.#world, key, record, keyState)
+        for (const sent of keyState.versions) this.dots.note(key, sent)
+      } else if (intent === 'repair') noteExpiryTombstones(history.of(name.bucket, name.key), keyState)
       write(member, outgoing, hintFor, deadlineAt, done)
     }
   }
@@ -84,21 +84,23 @@ export class Observation {
     if (!this.#world.isWatched) return
     this.#copies.tick(isWhole)
     this.#hints.tick(isWhole)
-    this.#collected.tick(isWhole)
+    this.#purgeChecker.tick(isWhole)
     checkPlacements(this.#world)
   }
 
   /** What holds for the key now, before an operation on it begins. */
-  before(key: KeyHistory): Pick<ObservedRead, 'startedAt' | 'fillingAtStart' | 'strictAtStart' | 'toldAtStart'> {
+  before(
+    key: KeyHistory,
+  ): Pick<ObservedRead, 'startedAt' | 'bootstrappingAtStart' | 'strictAtStart' | 'reportedAtStart'> {
     const { cluster } = this.#world
-    const filling = homesOf(cluster, key).filter((home) =>
-      cluster.host(home).node?.rooms?.filling.isFilling(key.partition),
+    const bootstrapping = primariesOf(cluster, key).filter((primary) =>
+      cluster.host(primary).node?.components?.bootstrap.isBootstrapping(key.partition),
     )
     return {
       startedAt: cluster.time.now,
-      fillingAtStart: new Set(filling),
+      bootstrappingAtStart: new Set(bootstrapping),
       strictAtStart: key.strict.clone(),
-      toldAtStart: key.told.clone(),
+      reportedAtStart: key.reported.clone(),
     }
   }
 
@@ -141,7 +143,12 @@ export class Observation {
     if (write) {
       if (!write.attempts.has(formatDot(outcome.version)) && outcome.context) {
         // Another attempt of an idempotent write, of a coordinator that is gone.
-        key.noteAttempt(write, { dot: outcome.version, stamp: outcome.context.stamp }, DotSet.of(outcome.version), null)
+        key.noteAttempt(
+          write,
+          { dot: outcome.version, timestamp: outcome.context.timestamp },
+          DotSet.of(outcome.version),
+          null,
+        )
       }
       key.noteAcknowledged(write, outcome.version, endedAt, outcome.receipt.required)
       write.lastEndedAt = Math.max(write.lastEndedAt, endedAt)
@@ -155,7 +162,7 @@ export class Observation {
     checkWriteReceipt(this.#world, judged)
     this.durability.check(judged)
     this.#copies.note(judged)
-    this.#collected.note(judged)
+    this.#purgeChecker.note(judged)
     checkAnsweredContext(this.#world, judged)
     checkWriteOrder(this.#world, judged)
     joinStrictWrite(judged)
@@ -165,7 +172,7 @@ export class Observation {
     const { outcome, write, kind, endedAt } = failure
     const certainty = 'outcome' in outcome && kind !== 'get' ? ` ${outcome.outcome}` : ''
     tally(this.#world.operations, `${kind} ${outcome.type}${certainty}`)
-    if (write) settle(write, isCertain(outcome) ? 'void' : 'unknown', endedAt)
+    if (write) finalize(write, isCertain(outcome) ? 'void' : 'unknown', endedAt)
     checkAvailability(this.#world, this.stability, failure)
     checkWritable(this.#world, this.stability, failure)
   }
@@ -173,12 +180,12 @@ export class Observation {
   /** The connection to the coordinator broke: anything may have happened. */
   broken(kind: string, write: WriteRecord | null, endedAt: number): void {
     tally(this.#world.operations, `${kind} broken`)
-    if (write) settle(write, 'unknown', endedAt)
+    if (write) finalize(write, 'unknown', endedAt)
   }
 }
 
 /** A write is void only when every one of its attempts is. */
-function settle(write: WriteRecord, fate: 'void' | 'unknown', at: number): void {
+function finalize(write: WriteRecord, fate: 'void' | 'unknown', at: number): void {
   write.lastEndedAt = Math.max(write.lastEndedAt, at)
   if (write.fate === 'acknowledged' || write.fate === 'unknown') return
   if (fate === 'unknown') write.fate = 'unknown'

@@ -21,10 +21,10 @@ export interface Observed {
   readonly startedAt: number
   readonly endedAt: number
   /** Homes that were filling when it began. */
-  readonly fillingAtStart: ReadonlySet<string>
+  readonly bootstrappingAtStart: ReadonlySet<string>
   /** Strict operations that had ended when it began, together. */
   readonly strictAtStart: DotSet
-  readonly toldAtStart: DotSet
+  readonly reportedAtStart: DotSet
 }
 
 export interface ObservedRead extends Observed {

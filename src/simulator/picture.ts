@@ -43,7 +43,7 @@ const COLOURS: Readonly<Record<Message['kind'] | 'client', string>> = {
 }
 
 interface Cut {
-  readonly way: string
+  readonly route: string
   readonly from: number
   to: number
 }
@@ -168,11 +168,11 @@ function drawArrow({ from: [x1, y1], to: [x2, y2], kind, text, isLabelled }: Arr
 }
 
 const CLIENT_EVENT = /^(c\d+) ([→←]) (\S+) (.*)$/s
-const LIFE_EVENT = /^(start|serving|crash|fatal) ([^ #]+)(?:#\d+)?(.*)$/s
+const LIFECYCLE_EVENT = /^(start|serving|crash|fatal) ([^ #]+)(?:#\d+)?(.*)$/s
 const NOTE = /^(VIOLATION|fault|everything|enlarge) /
 
 function isDrawn(text: string): boolean {
-  return CLIENT_EVENT.test(text) || LIFE_EVENT.test(text) || NOTE.test(text)
+  return CLIENT_EVENT.test(text) || LIFECYCLE_EVENT.test(text) || NOTE.test(text)
 }
 
 function drawEvent(
@@ -183,18 +183,18 @@ function drawEvent(
   width: number,
 ): string[] {
   const time = `<text class="time" x="8" y="${y + 3}">${at.toFixed(0)} ms</text>`
-  const [, client, way, host, what] = CLIENT_EVENT.exec(text) ?? []
+  const [, client, route, host, what] = CLIENT_EVENT.exec(text) ?? []
   if (client !== undefined && host !== undefined && lanes.includes(host)) {
     const ends = [
       [x(client), y],
       [x(host), y],
     ] as const
-    const [from, to] = way === '→' ? ends : [ends[1], ends[0]]
+    const [from, to] = route === '→' ? ends : [ends[1], ends[0]]
     return [time, drawArrow({ from, to, kind: 'client', text: what ?? '', isLabelled: true })]
   }
-  const [, life, node, how = ''] = LIFE_EVENT.exec(text) ?? []
+  const [, actor, node, how = ''] = LIFECYCLE_EVENT.exec(text) ?? []
   if (node !== undefined) {
-    const words = escaped(shortened(`${life}${how}`))
+    const words = escaped(shortened(`${actor}${how}`))
     return [time, `<text class="life" x="${x(node) + 6}" y="${y + 3}">${words}<title>${escaped(text)}</title></text>`]
   }
   const [, note] = NOTE.exec(text) ?? []
@@ -206,31 +206,31 @@ function drawNote(kind: string, text: string, y: number, width: number): string 
 }
 
 /** Shaded at the end where it is sent: nothing leaves from here to there. */
-function drawCut({ way, from, to }: Cut, x: (lane: string) => number, y: (at: number) => number): string {
-  const [sender = '', receiver = ''] = way.split('>')
+function drawCut({ route, from, to }: Cut, x: (lane: string) => number, y: (at: number) => number): string {
+  const [sender = '', receiver = ''] = route.split('>')
   const side = x(receiver) > x(sender) ? 0 : -1
   const band = 26
-  return `<rect class="cut" x="${x(sender) + side * band}" y="${y(from)}" width="${band}" height="${Math.max(2, y(to) - y(from))}"><title>${escaped(way)} cut</title></rect>`
+  return `<rect class="cut" x="${x(sender) + side * band}" y="${y(from)}" width="${band}" height="${Math.max(2, y(to) - y(from))}"><title>${escaped(route)} cut</title></rect>`
 }
 
 function cutsOf(events: readonly HistoryEvent[], end: number): Cut[] {
   const cuts: Cut[] = []
   for (const { at, text } of events) {
-    const [, what, way] = /^net (cut|heal) (\S+)/.exec(text) ?? []
-    if (way === undefined) continue
-    if (what === 'cut') cuts.push({ way, from: at, to: end })
-    else for (const cut of cuts) if (cut.way === way && cut.to === end) cut.to = at
+    const [, what, route] = /^net (cut|heal) (\S+)/.exec(text) ?? []
+    if (route === undefined) continue
+    if (what === 'cut') cuts.push({ route, from: at, to: end })
+    else for (const cut of cuts) if (cut.route === route && cut.to === end) cut.to = at
   }
   return cuts
 }
 
 function gapsOf(events: readonly HistoryEvent[]): Gap[] {
-  const turns = Map.groupBy(events, ({ text }) => LIFE_EVENT.exec(text)?.[2])
+  const turns = Map.groupBy(events, ({ text }) => LIFECYCLE_EVENT.exec(text)?.[2])
   turns.delete(undefined)
-  return [...turns].flatMap(([node = '', lives]) => {
-    const gaps = lives.flatMap((from, i): Gap[] => {
+  return [...turns].flatMap(([node = '', actors]) => {
+    const gaps = actors.flatMap((from, i): Gap[] => {
       if (from.text.startsWith('serving ')) return []
-      return [{ node, state: from.text.startsWith('start ') ? 'starting' : 'down', from, to: lives[i + 1] ?? null }]
+      return [{ node, state: from.text.startsWith('start ') ? 'starting' : 'down', from, to: actors[i + 1] ?? null }]
     })
     const [first] = gaps
     return first?.state === 'starting' ? [{ node, state: 'down', from: null, to: first.from }, ...gaps] : gaps

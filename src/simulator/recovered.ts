@@ -22,7 +22,7 @@ export async function recovered(image: DiskImage, unreadable: string | null = nu
   }
   const process = new SimulatedProcess(time, 'platter')
   const options = { disk: disk.attach(process), clock: process.clock, random, logger: SILENT_LOGGER }
-  const storage = await time.settle(Storage.open({ ...options, ...SIMULATED_LIMITS }))
+  const storage = await time.runToCompletion(Storage.open({ ...options, ...SIMULATED_LIMITS }))
   process.kill()
   return storage
 }

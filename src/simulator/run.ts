@@ -20,7 +20,7 @@ import { SimulatedCluster } from './simulated-cluster.ts'
 import type { ClockSettings } from './simulated-process.ts'
 import { SeededRandom } from './seeded-random.ts'
 import { type Violation, Violations } from './violation.ts'
-import type { Doings, World } from './world.ts'
+import type { Actions, World } from './world.ts'
 
 export interface SeedResult {
   readonly seed: number
@@ -59,7 +59,7 @@ export interface RunOptions {
   readonly afterwards?: (stage: Stage) => Promise<void>
   /** For tests and debuggers: what the run is made of, before it begins. */
   readonly onWorld?: (world: World) => void
-  readonly leftOut?: Doings
+  readonly leftOut?: Actions
   /** Clients and faults end then, however much they have done by then. Simulated milliseconds. */
   readonly activeUntilMs?: number
   /** The run is over as soon as this guarantee was violated. */
@@ -68,13 +68,13 @@ export interface RunOptions {
   readonly isUnwatched?: boolean
 }
 
-const NOTHING: Doings = { faults: new Set(), operations: new Set() }
+const NOTHING: Actions = { faults: new Set(), operations: new Set() }
 
 const ACTIVE_MS_MAX = 180_000
-const HEARD_MAX = 1 << 10
+const TRACE_BATCH_MAX = 1 << 10
 /** Copies are counted so often; bounds are looked at every so many times. */
 const TICK_MS = 50
-const TICKS_PER_LOOK = 5
+const TICKS_PER_POLL = 5
 
 export async function runSeed(seed: number, options: RunOptions = {}): Promise<SeedResult> {
   const run = new SeedRun(options.plan ?? planOf(seed), options)
@@ -85,9 +85,9 @@ class SeedRun {
   readonly #plan: SeedPlan
   readonly #hash = createHash('sha256')
   /** Events that are not in the hash yet, and when they were. */
-  #heard = ''
-  readonly #heardAt = new Float64Array(HEARD_MAX)
-  #heardCount = 0
+  #traceText = ''
+  readonly #traceTimes = new Float64Array(TRACE_BATCH_MAX)
+  #traceCount = 0
   readonly #world: World
   readonly #observation: Observation
   readonly #faults: FaultInjector
@@ -107,9 +107,9 @@ class SeedRun {
     this.#plan = plan
     const trace = (event: string): void => {
       const at = cluster.time.now
-      this.#heardAt[this.#heardCount++] = at
-      this.#heard += `${event}\n`
-      if (this.#heardCount === HEARD_MAX) this.#hashHeard()
+      this.#traceTimes[this.#traceCount++] = at
+      this.#traceText += `${event}\n`
+      if (this.#traceCount === TRACE_BATCH_MAX) this.#flushTrace()
       onEvent?.(at, event)
     }
     const clocks = new SeededRandom(`clocks ${plan.seed}`)
@@ -132,14 +132,14 @@ class SeedRun {
       partitions: plan.partitions,
       memory: plan.memory,
       secrets: plan.secrets,
-      healing: plan.healing,
+      repairOptions: plan.repairOptions,
       timings: plan.timings,
       limits: {
         hintBytesMax: plan.hintBytesMax,
         bytesMax: plan.bytesMax,
         siblingsMax: plan.siblingsMax,
         partBytes: plan.partBytes,
-        endedLivesMax: plan.endedLivesMax,
+        endedActorsMax: plan.endedActorsMax,
         ...plan.files,
       },
       clockOf,
@@ -175,7 +175,7 @@ class SeedRun {
     this.#observation = new Observation(this.#world)
     cluster.onServing.push((host) => this.#observation.attach(host))
     this.#faults = new FaultInjector(this.#world, this.#observation.stability)
-    this.#clients = plan.habits.map((habit, i) => new Client(this.#world, this.#observation, i, habit))
+    this.#clients = plan.strategies.map((strategy, i) => new Client(this.#world, this.#observation, i, strategy))
   }
 
   async result(): Promise<SeedResult> {
@@ -191,7 +191,7 @@ class SeedRun {
       await new Promise((resolve) => setImmediate(resolve))
       process.off('unhandledRejection', onRejection)
     }
-    this.#hashHeard()
+    this.#flushTrace()
     return {
       seed: this.#plan.seed,
       hash: this.#hash.digest('hex').slice(0, 32),
@@ -214,10 +214,10 @@ class SeedRun {
     return combineHashes([time.now, time.events, network.ioHash.value, ...disks])
   }
 
-  #hashHeard(): void {
-    this.#hash.update(this.#heardAt.subarray(0, this.#heardCount)).update(this.#heard)
-    this.#heard = ''
-    this.#heardCount = 0
+  #flushTrace(): void {
+    this.#hash.update(this.#traceTimes.subarray(0, this.#traceCount)).update(this.#traceText)
+    this.#traceText = ''
+    this.#traceCount = 0
   }
 
   get #isStopped(): boolean {
@@ -241,7 +241,7 @@ class SeedRun {
     endWatch()
     if (this.#isStopped) return
     const ending = new Ending(this.#world, this.#observation, this.#faults)
-    await ending.heal()
+    await ending.recover()
     await this.#afterwards?.(stage)
     if (!this.#isStopped) await ending.judge()
   }
@@ -252,14 +252,14 @@ class SeedRun {
     if (!(await cluster.untilServing(30_000))) {
       violations.add(
         'forming',
-        `the cluster does not form: ${cluster.hosts.map(({ name, node, fatal }) => `${name} ${fatal ?? node?.rooms?.membership.waitingFor ?? ''}`).join('; ')}`,
+        `the cluster does not form: ${cluster.hosts.map(({ name, node, fatal }) => `${name} ${fatal ?? node?.components?.membership.waitingFor ?? ''}`).join('; ')}`,
       )
       throw new Error('no cluster')
     }
     for (const { name, settings } of this.#plan.buckets) {
       const node = cluster.hosts[0]?.node
       for (let attempt = 1; node; attempt++) {
-        const outcome = await cluster.time.settle(node.putBucket(name, settings))
+        const outcome = await cluster.time.runToCompletion(node.putBucket(name, settings))
         if (outcome.type === 'ok') break
         if (attempt === 20) throw new Error(`bucket ${name} cannot be configured: ${JSON.stringify(outcome)}`)
         await cluster.time.runFor(200)
@@ -272,13 +272,13 @@ class SeedRun {
   #watch(): () => void {
     const { time } = this.#world.cluster
     let isOver = false
-    const look = (tick: number): void => {
+    const poll = (tick: number): void => {
       if (isOver) return
       this.#observation.tick(this.#faults.losses.isWhole)
-      if (tick % TICKS_PER_LOOK === 0) checkBounds(this.#world)
-      time.after(TICK_MS, () => look(tick + 1))
+      if (tick % TICKS_PER_POLL === 0) checkBounds(this.#world)
+      time.after(TICK_MS, () => poll(tick + 1))
     }
-    time.after(TICK_MS, () => look(0))
+    time.after(TICK_MS, () => poll(0))
     return () => {
       isOver = true
     }
@@ -306,7 +306,7 @@ class SeedRun {
   }
 
   #logger(host: string, trace: (event: string) => void): Logger {
-    const say = (level: string, fields: object, message: string): void => {
+    const log = (level: string, fields: object, message: string): void => {
       // Without stacks: they name the folder of this checkout, and the hash must be the same in all of them.
       trace(
         `${host} ${level} ${message} ${JSON.stringify(fields, (_name, value: unknown) => (value instanceof Error ? String(value) : value))}`,
@@ -316,9 +316,9 @@ class SeedRun {
     }
     return {
       debug: () => {},
-      info: (fields, message) => say('info', fields, message),
-      warn: (fields, message) => say('warn', fields, message),
-      error: (fields, message) => say('error', fields, message),
+      info: (fields, message) => log('info', fields, message),
+      warn: (fields, message) => log('warn', fields, message),
+      error: (fields, message) => log('error', fields, message),
     }
   }
 }

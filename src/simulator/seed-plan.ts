@@ -3,12 +3,18 @@
 
 import type { BucketSettings, Level } from '../core/membership/bucket-settings.ts'
 import { DEFAULT_BUCKET } from '../core/membership/bucket-settings.ts'
-import { quorumInForce } from '../core/quorum/level.ts'
-import { DEFAULT_HEALING, DEFAULT_TIMINGS, type Healing, type NodeLimits, type NodeTimings } from '../node/options.ts'
+import { effectiveQuorum } from '../core/quorum/level.ts'
+import {
+  DEFAULT_REPAIR_OPTIONS,
+  DEFAULT_TIMINGS,
+  type RepairOptions,
+  type NodeLimits,
+  type NodeTimings,
+} from '../node/options.ts'
 import { SeededRandom } from './seeded-random.ts'
 
 /** How a client uses contexts. `session`: the union of all it got, also on reads, on a key of its own. */
-export type Habit = 'session' | 'careful' | 'blind' | 'stale' | 'latest'
+export type ContextStrategy = 'session' | 'careful' | 'blind' | 'stale' | 'latest'
 
 export interface PlannedBucket {
   readonly name: string
@@ -34,7 +40,7 @@ const FAULT_KINDS = [
   'lossy-network',
   'duplicates',
   'resets',
-  'damaged-bytes',
+  'corrupted-bytes',
   'refused-connections',
   'broken-link',
   'fragments',
@@ -52,7 +58,7 @@ const FAULT_KINDS = [
   'failed-read',
   'lost-record',
   'old-disk',
-  'twin',
+  'clone',
   'burst',
   'hot-key',
   'sibling-flood',
@@ -101,7 +107,7 @@ const OF_DISKS: ReadonlySet<FaultKind> = new Set([
   'failed-sync',
   'full-disk',
   'restart-all',
-  'twin',
+  'clone',
 ])
 
 /** Whole disks may be lost: then no client asks for W = 1, which stands on one. */
@@ -118,8 +124,8 @@ export interface SeedPlan {
   readonly memory: boolean
   readonly secrets: readonly string[]
   readonly buckets: readonly PlannedBucket[]
-  readonly healing: Healing
-  readonly habits: readonly Habit[]
+  readonly repairOptions: RepairOptions
+  readonly strategies: readonly ContextStrategy[]
   /** Keys are drawn with weights 1/rank^skew. */
   readonly skew: number
   readonly faults: readonly FaultKind[]
@@ -145,7 +151,7 @@ export interface SeedPlan {
   /** Larger messages leave in parts, and are then neither lost nor repeated nor overtaken alone. */
   readonly partBytes: number
   /** Below zero: lives are closed although there are few. A thousand: none ever is, as on the day after a cluster's founding. */
-  readonly endedLivesMax: number
+  readonly endedActorsMax: number
 }
 
 export function planOf(seed: number): SeedPlan {
@@ -153,18 +159,18 @@ export function planOf(seed: number): SeedPlan {
   const nodes = random.pick([3, 3, 4, 5, 5, 5, 6, 7, 9])
   const memory = random.chance(0.12)
   const destructive = memory || random.chance(0.4)
-  const healing = healingOf(random, destructive)
-  const sloppyAllowed = healing.handoff && !random.chance(0.15)
+  const repairOptions = repairOptionsOf(random, destructive)
+  const sloppyAllowed = repairOptions.handoff && !random.chance(0.15)
   const buckets = bucketsOf(random, nodes, { destructive, sloppyAllowed, memory })
   const lossesMax =
-    Math.min(...buckets.map(({ settings }) => quorumInForce(settings.w, Math.min(settings.n, nodes)))) - 1
+    Math.min(...buckets.map(({ settings }) => effectiveQuorum(settings.w, Math.min(settings.n, nodes)))) - 1
   // New homes get what they are to hold by comparing.
-  const areSettled = !healing.antiEntropy || !random.fork('members').chance(0.35)
-  const hasStandIns = buckets.some(({ settings }) => settings.sloppy && settings.n < nodes)
+  const areStable = !repairOptions.antiEntropy || !random.fork('members').chance(0.35)
+  const hasFallbacks = buckets.some(({ settings }) => settings.sloppy && settings.n < nodes)
   const faults = [
-    ...faultsOf(random, { destructive, memory, healing, lossesMax }),
-    ...(areSettled ? [] : MEMBER_KINDS),
-    ...(hasStandIns && random.fork('long').chance(0.4) ? LONG_KINDS : []),
+    ...faultsOf(random, { destructive, memory, repairOptions, lossesMax }),
+    ...(areStable ? [] : MEMBER_KINDS),
+    ...(hasFallbacks && random.fork('long').chance(0.4) ? LONG_KINDS : []),
     ...(random.fork('buckets').chance(0.3) ? BUCKET_KINDS : []),
     ...(random.fork('clock steps').chance(0.25) ? CLOCK_KINDS : []),
   ]
@@ -175,11 +181,11 @@ export function planOf(seed: number): SeedPlan {
     memory,
     secrets: random.chance(0.2) ? ['old secret of the simulated cluster', 'another one'] : [],
     buckets,
-    healing,
-    habits: [
+    repairOptions,
+    strategies: [
       'session',
       ...Array.from({ length: random.integer(3, 6) }, () =>
-        random.pick<Habit>(['session', 'careful', 'careful', 'blind', 'stale', 'latest']),
+        random.pick<ContextStrategy>(['session', 'careful', 'careful', 'blind', 'stale', 'latest']),
       ),
     ],
     skew: random.pick([0.5, 1, 1.5]),
@@ -197,7 +203,7 @@ export function planOf(seed: number): SeedPlan {
     ownLevels: random.chance(0.7),
     sloppyAllowed,
     partBytes: random.fork('parts').pick([1 << 10, 64 << 10]),
-    endedLivesMax: random.fork('lives').pick([-1000, -1000, 0, 1000]),
+    endedActorsMax: random.fork('lives').pick([-1000, -1000, 0, 1000]),
     valueBytesMax: random.pick([60, 300, 3000]),
     ...constantsOf(random.fork('constants')),
   }
@@ -216,10 +222,10 @@ function constantsOf(random: SeededRandom): Pick<SeedPlan, 'timings' | 'files'> 
   return {
     timings: {
       antiEntropyIntervalMs: random.pick([800, 1500, 3000]),
-      collectionIntervalMs: random.pick([400, 1000, 2000]),
+      purgeIntervalMs: random.pick([400, 1000, 2000]),
       hintIntervalMs: random.pick([100, 200, 500]),
       hedgeMs: random.pick([20, 60, 150]),
-      healingBudgetMs: random.pick([500, 1000]),
+      repairBudgetMs: random.pick([500, 1000]),
       ...random.pick(DETECTIONS),
     },
     files: { segmentBytesMax, checkpointBytesMin: 2 * segmentBytesMax },
@@ -227,10 +233,10 @@ function constantsOf(random: SeededRandom): Pick<SeedPlan, 'timings' | 'files'> 
 }
 
 /** What is off in this seed; only where the others suffice. */
-function healingOf(random: SeededRandom, destructive: boolean): Healing {
+function repairOptionsOf(random: SeededRandom, destructive: boolean): RepairOptions {
   // What is destroyed only comparing brings back.
-  const unlessDestructive = (...means: (keyof Healing)[]): (keyof Healing)[] => (destructive ? [] : means)
-  const off = random.pick<readonly (keyof Healing)[]>([
+  const unlessDestructive = (...means: (keyof RepairOptions)[]): (keyof RepairOptions)[] => (destructive ? [] : means)
+  const off = random.pick<readonly (keyof RepairOptions)[]>([
     [],
     [],
     ['readRepair'],
@@ -239,10 +245,10 @@ function healingOf(random: SeededRandom, destructive: boolean): Healing {
     unlessDestructive('antiEntropy', 'handoff'),
   ])
   return {
-    ...DEFAULT_HEALING,
+    ...DEFAULT_REPAIR_OPTIONS,
     readAllRate: random.pick([0, 0.1, 1]),
     // Work takes no simulated time: only with none allowed is it ever too much.
-    ownShareMax: random.fork('own share').pick([0, DEFAULT_HEALING.ownShareMax]),
+    ownShareMax: random.fork('own share').pick([0, DEFAULT_REPAIR_OPTIONS.ownShareMax]),
     readRepair: !off.includes('readRepair'),
     handoff: !off.includes('handoff'),
     antiEntropy: !off.includes('antiEntropy'),
@@ -265,12 +271,12 @@ function bucketsOf(
   ]
   if (random.chance(0.5)) {
     const n = random.pick(destructive ? [3, 3, 5] : [1, 2, 3, 5])
-    const inForce = Math.min(n, nodes)
-    const leastW = destructive ? Math.min(2, inForce) : 1
-    const w = random.integer(leastW, inForce + 1)
+    const effective = Math.min(n, nodes)
+    const leastW = destructive ? Math.min(2, effective) : 1
+    const w = random.integer(leastW, effective + 1)
     // Mostly overlapping quorums, where there is something to be said about freshness.
     const r: Level = random.chance(0.7)
-      ? Math.min(inForce, inForce - w + 1 + random.integer(0, 2))
+      ? Math.min(effective, effective - w + 1 + random.integer(0, 2))
       : random.pick<Level>(['one', 'quorum', 'all'])
     const conflict = random.chance(0.7) ? 'siblings' : 'lww'
     buckets.push({
@@ -287,9 +293,9 @@ function bucketsOf(
 
 function faultsOf(
   random: SeededRandom,
-  given: { destructive: boolean; memory: boolean; healing: Healing; lossesMax: number },
+  given: { destructive: boolean; memory: boolean; repairOptions: RepairOptions; lossesMax: number },
 ): FaultKind[] {
-  const { destructive, memory, healing, lossesMax } = given
+  const { destructive, memory, repairOptions, lossesMax } = given
   const possible = FAULT_KINDS.filter((kind) => {
     if (DESTRUCTIVE.has(kind)) {
       return destructive && lossesMax > 0 && !(memory && kind !== 'lost-record')
@@ -297,7 +303,7 @@ function faultsOf(
     if (memory && OF_DISKS.has(kind)) return false
     if (memory && (kind === 'kill' || kind === 'graceful-stop')) return lossesMax > 0
     if (kind === 'clock-jump') return random.chance(0.2)
-    if (kind === 'repair-now') return healing.antiEntropy
+    if (kind === 'repair-now') return repairOptions.antiEntropy
     return true
   })
   const wanted = Math.min(possible.length, random.integer(5, 12))

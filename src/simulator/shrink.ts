@@ -4,12 +4,12 @@
 
 import type { SeedPlan } from './seed-plan.ts'
 import type { Violation } from './violation.ts'
-import type { Doings } from './world.ts'
+import type { Actions } from './world.ts'
 
 /** What is left of a seed. */
-export interface Story {
+export interface Scenario {
   readonly plan: SeedPlan
-  readonly leftOut: Doings
+  readonly leftOut: Actions
   readonly activeUntilMs: number
 }
 
@@ -18,14 +18,14 @@ export interface Ending {
   /** The guarantee's first, or null: it held. */
   readonly violation: Violation | null
   /** What was begun. */
-  readonly done: Doings
+  readonly done: Actions
 }
 
 export interface ShrinkOptions {
-  readonly tell: (story: Story) => Promise<Ending>
+  readonly play: (scenario: Scenario) => Promise<Ending>
   /** Stories told at most. */
   readonly triesMax: number
-  readonly onProgress: (tries: number, done: Doings) => void
+  readonly onProgress: (tries: number, done: Actions) => void
 }
 
 /** A client's name, in front of its operations' numbers. */
@@ -35,14 +35,14 @@ const NODES_MIN = 3
 
 export class Shrinker {
   readonly #options: ShrinkOptions
-  #story: Story
+  #scenario: Scenario
   #ending: Ending
   #tries = 0
 
   /** `ending`: the story's own, with a violation. */
-  constructor(story: Story, ending: Ending, options: ShrinkOptions) {
+  constructor(scenario: Scenario, ending: Ending, options: ShrinkOptions) {
     this.#options = options
-    this.#story = story
+    this.#scenario = scenario
     this.#ending = ending
   }
 
@@ -54,7 +54,7 @@ export class Shrinker {
     return this.#tries
   }
 
-  async shrink(): Promise<Story> {
+  async shrink(): Promise<Scenario> {
     await this.#withLessTime()
     await this.#withFewerNodes()
     for (let before = Infinity; this.#size < before && !this.#isOver;) {
@@ -71,7 +71,7 @@ export class Shrinker {
       await this.#withLessTime()
     }
     await this.#withFewerNodes()
-    return this.#story
+    return this.#scenario
   }
 
   get #size(): number {
@@ -90,16 +90,16 @@ export class Shrinker {
   /** What comes after the violation is not needed for it. */
   async #withLessTime(): Promise<void> {
     const { violation } = this.#ending
-    if (violation && violation.at < this.#story.activeUntilMs)
-      await this.#try({ ...this.#story, activeUntilMs: violation.at })
+    if (violation && violation.at < this.#scenario.activeUntilMs)
+      await this.#try({ ...this.#scenario, activeUntilMs: violation.at })
   }
 
   /** Another history altogether, with the same chances; so all that was left out may be needed again. */
   async #withFewerNodes(): Promise<void> {
-    const { plan } = this.#story
+    const { plan } = this.#scenario
     const least = Math.max(NODES_MIN, ...plan.buckets.map(({ settings }) => Math.min(settings.n, plan.nodes)))
     for (let nodes = least; nodes < plan.nodes && !this.#isOver; nodes++)
-      if (await this.#try({ ...this.#story, plan: { ...plan, nodes } })) return
+      if (await this.#try({ ...this.#scenario, plan: { ...plan, nodes } })) return
   }
 
   /** ddmin over groups: leaves out ever smaller parts of what is left, as long as one can be done without. */
@@ -110,7 +110,7 @@ export class Shrinker {
       let isShorter = false
       for (let from = 0; from < left.length && !this.#isOver;) {
         const without = left.slice(from, from + size).flat()
-        if (await this.#try({ ...this.#story, leftOut: this.#more(what, without) })) {
+        if (await this.#try({ ...this.#scenario, leftOut: this.#more(what, without) })) {
           isShorter = true
           left = left.toSpliced(from, size)
         } else from += size
@@ -121,17 +121,17 @@ export class Shrinker {
     }
   }
 
-  #more(what: 'faults' | 'operations', names: readonly (number | string)[]): Doings {
-    const { leftOut } = this.#story
+  #more(what: 'faults' | 'operations', names: readonly (number | string)[]): Actions {
+    const { leftOut } = this.#scenario
     return { ...leftOut, [what]: new Set([...leftOut[what], ...names]) }
   }
 
-  async #try(story: Story): Promise<boolean> {
+  async #try(scenario: Scenario): Promise<boolean> {
     this.#tries++
-    const ending = await this.#options.tell(story)
+    const ending = await this.#options.play(scenario)
     this.#options.onProgress(this.#tries, this.#ending.done)
     if (ending.violation === null) return false
-    this.#story = story
+    this.#scenario = scenario
     this.#ending = ending
     return true
   }

@@ -4,10 +4,10 @@
 import { QuorateNode } from '../node/node.ts'
 import type { Storage } from '../storage/storage.ts'
 import {
-  DEFAULT_HEALING,
+  DEFAULT_REPAIR_OPTIONS,
   DEFAULT_LIMITS,
   DEFAULT_TIMINGS,
-  type Healing,
+  type RepairOptions,
   type NodeLimits,
   type NodeTimings,
   type NodeOptions,
@@ -18,7 +18,7 @@ import { SeededRandom } from './seeded-random.ts'
 import { SimulatedDisk } from './simulated-disk.ts'
 import { type ClockSettings, SimulatedProcess } from './simulated-process.ts'
 import { VirtualTime } from './virtual-clock.ts'
-import type { Latency } from './way.ts'
+import type { Latency } from './route.ts'
 
 export interface SimulatedClusterOptions {
   readonly seed: number | string
@@ -29,7 +29,7 @@ export interface SimulatedClusterOptions {
   readonly memory?: boolean
   /** Proven on every link; none by default. */
   readonly secrets?: readonly string[]
-  readonly healing?: Partial<Healing>
+  readonly repairOptions?: Partial<RepairOptions>
   readonly limits?: Partial<NodeLimits>
   readonly timings?: Partial<NodeTimings>
   readonly clockOf?: (host: string) => ClockSettings
@@ -45,7 +45,7 @@ export interface Host {
   /** What its node is called: the same, but for a twin. */
   readonly runsAs: string
   /** What its node is started with. */
-  traits: Pick<NodeOptions, 'weight' | 'zone'> & Partial<Pick<NodeOptions, 'partitions' | 'expect'>>
+  attributes: Pick<NodeOptions, 'weight' | 'zone'> & Partial<Pick<NodeOptions, 'partitions' | 'expect'>>
   readonly disk: SimulatedDisk
   process: SimulatedProcess | null
   node: QuorateNode | null
@@ -58,11 +58,11 @@ export interface Host {
   readonly departed: Departed[]
 }
 
-/** `harms`: what had been destroyed on its disk by then. */
+/** `dataLosses`: what had been destroyed on its disk by then. */
 export interface Departed {
   readonly storage: Storage
   readonly at: number
-  readonly harms: number
+  readonly dataLosses: number
 }
 
 const PEER_PORT = 7481
@@ -74,12 +74,12 @@ const SIMULATED_TIMINGS: NodeTimings = {
   failureTimeoutMs: 500,
   clockBoundMs: 500,
   antiEntropyIntervalMs: 1500,
-  collectionIntervalMs: 1000,
+  purgeIntervalMs: 1000,
   hintIntervalMs: 200,
   hedgeMs: 60,
   reachGraceMs: 300,
-  healingBudgetMs: 1000,
-  eraMsMin: 200,
+  repairBudgetMs: 1000,
+  epochMsMin: 200,
   clockStepHoldMs: 15_000,
 }
 
@@ -89,7 +89,7 @@ export const SIMULATED_LIMITS: NodeLimits = {
   checkpointBytesMin: 32 << 10,
   deadBytesMin: 0,
   partBytes: 1 << 10,
-  exchangeBytesMax: 2 << 10,
+  syncBytesMax: 2 << 10,
   handoffBytesMax: 8 << 10,
 }
 
@@ -101,7 +101,7 @@ export class SimulatedCluster {
   hosts: readonly Host[] = []
   /** And those who have left. */
   readonly #all = new Map<string, Host>()
-  #twins = 0
+  #clones = 0
   /** Called when a host's run ended, however it did. */
   readonly onEnd: ((host: Host) => void)[] = []
   /** Called when a host's node serves, before anything is asked of it. */
@@ -133,10 +133,10 @@ export class SimulatedCluster {
   }
 
   /** One that nobody of the cluster knows of, with a copy of this one's disk, to be started under its name. */
-  twinOf({ name, disk }: Host): Host {
-    const twin = this.#machine(`${name}-twin-${++this.#twins}`, name)
-    twin.disk.restore(disk.syncedImage())
-    return twin
+  cloneOf({ name, disk }: Host): Host {
+    const clone = this.#machine(`${name}-twin-${++this.#clones}`, name)
+    clone.disk.restore(disk.syncedImage())
+    return clone
   }
 
   #machine(name: string, runsAs: string): Host {
@@ -147,7 +147,7 @@ export class SimulatedCluster {
     return {
       name,
       runsAs,
-      traits: { weight: 1, zone: null },
+      attributes: { weight: 1, zone: null },
       disk,
       process: null,
       node: null,
@@ -177,7 +177,7 @@ export class SimulatedCluster {
 
   /** Somebody comes, goes or changes, or has not heard that this is over, or is away and cannot say. */
   get isChanging(): boolean {
-    const known = this.hosts.map(({ node }) => node?.rooms?.membership.table?.transitions)
+    const known = this.hosts.map(({ node }) => node?.components?.membership.table?.transitions)
     return known.some((one) => one?.step !== 'settled' || one.digest !== known[0]?.digest)
   }
 
@@ -188,7 +188,17 @@ export class SimulatedCluster {
 
   /** Starts the host's node; it serves some simulated time later. */
   start(host: Host): void {
-    const { nodes, partitions, memory = false, secrets = [], healing, timings, clockOf, trace, logger } = this.#options
+    const {
+      nodes,
+      partitions,
+      memory = false,
+      secrets = [],
+      repairOptions,
+      timings,
+      clockOf,
+      trace,
+      logger,
+    } = this.#options
     host.starts++
     const label = `${host.name}#${host.starts}`
     const process = new SimulatedProcess(this.time, label, clockOf?.(host.name))
@@ -204,7 +214,7 @@ export class SimulatedCluster {
       peerAddress: `${host.name}:${PEER_PORT}`,
       advertisedPeerAddress: `${host.name}:${PEER_PORT}`,
       clientAddress: `${host.name}:7480`,
-      ...host.traits,
+      ...host.attributes,
       dev: false,
       clock: process.clock,
       transport: this.network.transport(host.name, process),
@@ -213,7 +223,7 @@ export class SimulatedCluster {
       logger: logger?.(host.name) ?? SILENT_LOGGER,
       limits: { ...SIMULATED_LIMITS, ...this.limits },
       timings: { ...SIMULATED_TIMINGS, ...timings },
-      healing: { ...DEFAULT_HEALING, ...healing },
+      repairOptions: { ...DEFAULT_REPAIR_OPTIONS, ...repairOptions },
     })
     host.process = process
     host.node = node
@@ -227,8 +237,8 @@ export class SimulatedCluster {
       this.crash(host, 'reset', false)
       if (/has left (the|this) cluster/.test(why)) this.hosts = this.hosts.filter((other) => other !== host)
     }
-    node.life.onFatal((error) => end(error.message))
-    node.life.start().then(
+    node.lifecycle.onFatal((error) => end(error.message))
+    node.lifecycle.start().then(
       () => {
         if (host.node !== node || !process.alive) return
         host.serving = true
@@ -254,8 +264,8 @@ export class SimulatedCluster {
     if (!host.process?.alive) return
     host.process.kill()
     host.serving = false
-    const storage = host.node?.rooms?.storage
-    if (storage) host.departed.push({ storage, at: this.time.now, harms: host.disk.harms })
+    const storage = host.node?.components?.storage
+    if (storage) host.departed.push({ storage, at: this.time.now, dataLosses: host.disk.dataLosses })
     host.node = null
     this.network.crashHost(host.name, how)
     if (powerCut) host.disk.powerCut()

@@ -46,7 +46,7 @@ export interface DiskOptions {
 /** A copy of a directory, as a backup tool or a careless operator would make it. */
 export type DiskImage = ReadonlyMap<string, Uint8Array>
 
-export interface Damage {
+export interface Corruption {
   readonly name: string
   readonly position: number
 }
@@ -109,7 +109,7 @@ export class SimulatedDisk {
         }),
       syncDirectory: () => {
         const count = this.#changes.length
-        return this.#operate(process, 'sync-directory', 10, () => this.#settle(Math.min(count, this.#changes.length)))
+        return this.#operate(process, 'sync-directory', 10, () => this.#commit(Math.min(count, this.#changes.length)))
       },
       // No operation: it changes nothing, so there is nothing to crash at.
       space: () =>
@@ -132,7 +132,7 @@ export class SimulatedDisk {
     if (anyOrder) this.#changes = this.#changes.filter(() => random.chance(0.5))
     const kept = anyOrder ? this.#changes.length : random.integer(0, pending + 1)
     this.counters.lostNames += pending - kept
-    this.#settle(kept)
+    this.#commit(kept)
     this.#changes = []
     const files = new Set([...this.#names.values(), ...this.#durableNames.values()])
     for (const file of files) if (file.loseUnsynced(random)) this.counters.tornFiles++
@@ -161,7 +161,7 @@ export class SimulatedDisk {
     this.#trace('disk restore')
   }
 
-  /** `restore` of a backup that may lack what was synced since: one of the `harms`. */
+  /** `restore` of a backup that may lack what was synced since: one of the `dataLosses`. */
   rollBack(image: DiskImage): void {
     this.counters.rollbacks++
     this.restore(image)
@@ -173,7 +173,7 @@ export class SimulatedDisk {
   }
 
   /** Flips one bit of what lies on the platter. Returns where, or null when there is nothing to damage. */
-  rot(matching: (name: string) => boolean = () => true): Damage | null {
+  rot(matching: (name: string) => boolean = () => true): Corruption | null {
     const names = [...this.#names].filter(([name, file]) => file.syncedSize > 0 && matching(name)).sort(byName)
     if (names.length === 0) return null
     let at = this.#random.integer(
@@ -194,7 +194,7 @@ export class SimulatedDisk {
   }
 
   /** Like `rot`, but never in what the last sync of a file wrote: damage there cannot be told from a torn write. */
-  rotBeforeLastSync(matching: (name: string) => boolean = () => true): Damage | null {
+  rotBeforeLastSync(matching: (name: string) => boolean = () => true): Corruption | null {
     const files = [...this.#names].filter(([name, file]) => file.lastSyncFrom > 0 && matching(name)).sort(byName)
     if (files.length === 0) return null
     const [name, file] = this.#random.pick(files)
@@ -206,7 +206,7 @@ export class SimulatedDisk {
   }
 
   /** A write of before the last sync turns out to have gone to a wrong place of its file. */
-  misplaceBeforeLastSync(): Damage | null {
+  misplaceBeforeLastSync(): Corruption | null {
     for (const [name, file] of this.#random.shuffle([...this.#names].sort(byName))) {
       const position = file.misplace(this.#random)
       if (position === null) continue
@@ -218,12 +218,12 @@ export class SimulatedDisk {
   }
 
   /** How often something that was synced was destroyed, or withheld. */
-  get harms(): number {
-    return this.counters.wipes + this.counters.rollbacks + this.damages
+  get dataLosses(): number {
+    return this.counters.wipes + this.counters.rollbacks + this.corruptions
   }
 
   /** The harms that left a hole in the middle of what it holds. */
-  get damages(): number {
+  get corruptions(): number {
     const { bitRot, misdirectedWrites, readErrors } = this.counters
     return bitRot + misdirectedWrites + readErrors
   }
@@ -331,7 +331,7 @@ export class SimulatedDisk {
   }
 
   /** The oldest `count` name changes become durable: a journal keeps their order. */
-  #settle(count: number): void {
+  #commit(count: number): void {
     for (const change of this.#changes.splice(0, count)) change(this.#durableNames)
   }
 
@@ -343,15 +343,15 @@ export class SimulatedDisk {
         this.#trace(`disk ${process.name} ${what}`)
         this.beforeOperation?.(what)
         if (!process.alive) return
-        let settle: () => void
+        let commit: () => void
         try {
           const result = act()
-          settle = (): void => resolve(result)
+          commit = (): void => resolve(result)
         } catch (error) {
-          settle = (): void => reject(error)
+          commit = (): void => reject(error)
         }
         this.afterOperation?.(what)
-        if (process.alive) settle()
+        if (process.alive) commit()
       })
     })
   }

@@ -27,7 +27,7 @@ export function systemError(code: string, name: string): Error {
 export class SimulatedFile {
   #cached: Buffer
   #size: number
-  #platter: Buffer
+  #media: Buffer
   #syncedSize: number
   #dirty: Range[] = []
   #truncations = 0
@@ -40,7 +40,7 @@ export class SimulatedFile {
   constructor(content: Uint8Array, isLog = false) {
     this.#isOpenLog = isLog
     this.#cached = Buffer.from(content)
-    this.#platter = Buffer.from(content)
+    this.#media = Buffer.from(content)
     this.#size = content.length
     this.#syncedSize = content.length
     this.#lastSyncFrom = content.length
@@ -65,7 +65,7 @@ export class SimulatedFile {
 
   /** The platter's bytes that a crash cannot take away. */
   syncedContent(): Uint8Array {
-    return this.#platter.subarray(0, this.#syncedSize)
+    return this.#media.subarray(0, this.#syncedSize)
   }
 
   close(): void {
@@ -83,7 +83,7 @@ export class SimulatedFile {
     const from = this.#size
     let to = from
     for (const chunk of chunks) {
-      this.#cached = roomFor(this.#cached, to + chunk.length, Buffer.allocUnsafe)
+      this.#cached = withCapacity(this.#cached, to + chunk.length, Buffer.allocUnsafe)
       this.#cached.set(chunk, to)
       to += chunk.length
     }
@@ -136,7 +136,7 @@ export class SimulatedFile {
     if (sectors < 2) return null
     const source = random.integer(0, sectors)
     const target = (source + random.integer(1, sectors)) % sectors
-    for (const bytes of [this.#platter, this.#cached]) {
+    for (const bytes of [this.#media, this.#cached]) {
       bytes.copyWithin(target * SECTOR_BYTES, source * SECTOR_BYTES, (source + 1) * SECTOR_BYTES)
       bytes.fill(0, source * SECTOR_BYTES, (source + 1) * SECTOR_BYTES)
     }
@@ -144,7 +144,7 @@ export class SimulatedFile {
   }
 
   flip(position: number, mask: number): void {
-    this.#platter[position] = (this.#platter[position] as number) ^ mask
+    this.#media[position] = (this.#media[position] as number) ^ mask
     if (position < this.#size) this.#cached[position] = (this.#cached[position] as number) ^ mask
   }
 
@@ -174,19 +174,19 @@ export class SimulatedFile {
   }
 
   #write(at: number, bytes: Uint8Array): void {
-    this.#platter = roomFor(this.#platter, at + bytes.length)
-    this.#platter.set(bytes, at)
+    this.#media = withCapacity(this.#media, at + bytes.length)
+    this.#media.set(bytes, at)
   }
 
   /** New room reads as zeros, like a hole. */
   #resize(size: number): void {
-    this.#platter = roomFor(this.#platter, size)
-    if (size < this.#syncedSize) this.#platter.fill(0, size, this.#syncedSize)
+    this.#media = withCapacity(this.#media, size)
+    if (size < this.#syncedSize) this.#media.fill(0, size, this.#syncedSize)
     this.#syncedSize = size
   }
 }
 
-function roomFor(buffer: Buffer, bytes: number, allocate: (bytes: number) => Buffer = Buffer.alloc): Buffer {
+function withCapacity(buffer: Buffer, bytes: number, allocate: (bytes: number) => Buffer = Buffer.alloc): Buffer {
   if (bytes <= buffer.length) return buffer
   const larger = allocate(Math.max(bytes, buffer.length * 2, 4096))
   buffer.copy(larger)

@@ -39,9 +39,9 @@ export class Stability {
   }
 
   /** Both ends and the way between them. */
-  isWayClearSince(a: string, b: string, since: number): boolean {
+  isRouteClearSince(a: string, b: string, since: number): boolean {
     if (!this.isClearSince('everything', since) || !this.isClearSince(a, since)) return false
-    return a === b || (this.isClearSince(b, since) && this.isClearSince(wayOf(a, b), since))
+    return a === b || (this.isClearSince(b, since) && this.isClearSince(routeOf(a, b), since))
   }
 
   #state(name: string): State {
@@ -58,6 +58,6 @@ export function clockOf(host: string): string {
   return `clock of ${host}`
 }
 
-export function wayOf(a: string, b: string): string {
+export function routeOf(a: string, b: string): string {
   return a < b ? `${a}-${b}` : `${b}-${a}`
 }

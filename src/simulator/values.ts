@@ -13,16 +13,16 @@ const FILLER = 'leaderless '
 const HASH_DIGITS = 16
 
 /** What was written lately, by its hash: most values that turn up are equal to one of these, byte for byte. Saves time, decides nothing. */
-const lately = new Map<string, { readonly value: Uint8Array; readonly claim: ValueClaim }>()
-const LATELY_MAX = 4096
+const recent = new Map<string, { readonly value: Uint8Array; readonly claim: ValueClaim }>()
+const RECENT_MAX = 4096
 
 export function valueFor(claim: ValueClaim, bytes: number): Uint8Array {
   const head = `${claim.bucket}\n${claim.key}\n${claim.writeId}\n`
   const body = head + FILLER.repeat(Math.ceil(Math.max(0, bytes - head.length) / FILLER.length))
   const hash = hexOf(hash64(body))
   const value = Buffer.from(`${hash}\n${body}`)
-  if (lately.size >= LATELY_MAX) lately.clear()
-  lately.set(hash, { value, claim })
+  if (recent.size >= RECENT_MAX) recent.clear()
+  recent.set(hash, { value, claim })
   return value
 }
 
@@ -41,7 +41,7 @@ export function payloadOf(value: Uint8Array): string | null {
 /** Null: these are not the bytes of any one write. */
 export function claimOf(value: Uint8Array): ValueClaim | null {
   const bytes = Buffer.from(value.buffer, value.byteOffset, value.byteLength)
-  const known = lately.get(bytes.toString('latin1', 0, HASH_DIGITS))
+  const known = recent.get(bytes.toString('latin1', 0, HASH_DIGITS))
   if (known && bytes.equals(known.value)) return known.claim
   const text = bytes.toString('utf8')
   const end = text.indexOf('\n')

@@ -85,14 +85,14 @@ export class VirtualTime {
   }
 
   /** Runs until the promise settles, and returns what it did; throws when it is still pending after `limitMs`. */
-  async settle<T>(promise: Promise<T>, limitMs: number = 600_000): Promise<T> {
-    let settled = false
+  async runToCompletion<T>(promise: Promise<T>, limitMs: number = 600_000): Promise<T> {
+    let isDone = false
     const mark = (): void => {
-      settled = true
+      isDone = true
     }
     promise.then(mark, mark)
-    await this.runUntilCondition(() => settled, limitMs)
-    invariant(settled, `a promise is still pending after ${limitMs} simulated ms`)
+    await this.runUntilCondition(() => isDone, limitMs)
+    invariant(isDone, `a promise is still pending after ${limitMs} simulated ms`)
     return promise
   }
 

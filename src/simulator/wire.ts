@@ -8,7 +8,7 @@ import type { Connection } from '../ports/transport.ts'
 import type { IoHash } from './io-hash.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
 import type { VirtualTime } from './virtual-clock.ts'
-import type { Way } from './way.ts'
+import type { Route } from './route.ts'
 import type { Delivery } from './wiretap.ts'
 
 const HIGH_WATER_BYTES = 1 << 20
@@ -26,7 +26,7 @@ export interface NetworkFaults {
   /** What was written at once arrives in pieces, as TCP may cut it. */
   readonly fragment?: number
   /** One bit of what was written at once arrives as another, and TCP does not notice. */
-  readonly damage?: number
+  readonly corruption?: number
   readonly delayMsMax: number
 }
 
@@ -64,7 +64,7 @@ interface InFlight {
 export class SimulatedConnection implements Connection {
   readonly remote: string
   /** Of what this end writes. */
-  readonly way: Way
+  readonly route: Route
   peer: SimulatedConnection
   /** Nothing is delivered before the connection is up on this side. */
   openedAt = 0
@@ -86,12 +86,12 @@ export class SimulatedConnection implements Connection {
   #prefix = 0
   #prefixBytes = 0
 
-  constructor(network: WireNetwork, process: SimulatedProcess, id: number, way: Way, remote: string) {
+  constructor(network: WireNetwork, process: SimulatedProcess, id: number, route: Route, remote: string) {
     this.#network = network
     this.#process = process
     this.remote = remote
-    this.way = way
-    this.label = `#${id} ${way.name}`
+    this.route = route
+    this.label = `#${id} ${route.name}`
     this.peer = this
     process.open.connections++
   }
@@ -103,9 +103,9 @@ export class SimulatedConnection implements Connection {
   write(bytes: Uint8Array): boolean {
     if (!this.#open || this.#silent || !this.#process.alive) return false
     if (bytes.length === 0) return !this.#full
-    if (this.way.random.chance(this.#network.faults.reset)) {
+    if (this.route.random.chance(this.#network.faults.reset)) {
       this.#network.counters.resets++
-      const kept = this.way.random.integer(0, bytes.length)
+      const kept = this.route.random.integer(0, bytes.length)
       this.#network.trace(`net reset ${this.label} after ${kept}`)
       if (kept > 0) this.#send(bytes.slice(0, kept))
       this.breakNow()
@@ -114,20 +114,20 @@ export class SimulatedConnection implements Connection {
     const wholeFrames = this.#advance(bytes)
     const faults = this.#network.faults
     if (wholeFrames && faults.dropFrame + faults.duplicateFrame + faults.reorderFrame > 0) this.#sendFrames(bytes)
-    else if (this.way.random.chance(faults.fragment ?? 0)) this.#sendPieces(bytes)
-    else this.#send(this.#perhapsDamaged(bytes))
+    else if (this.route.random.chance(faults.fragment ?? 0)) this.#sendPieces(bytes)
+    else this.#send(this.#maybeCorrupted(bytes))
     if (this.#pendingBytes > HIGH_WATER_BYTES) this.#full = true
     return !this.#full
   }
 
   /** A copy, and sometimes a bit of it is another one than was sent. */
-  #perhapsDamaged(bytes: Uint8Array): Uint8Array {
-    const { damage = 0 } = this.#network.faults
-    if (damage === 0 || !this.way.random.chance(damage)) return bytes.slice()
+  #maybeCorrupted(bytes: Uint8Array): Uint8Array {
+    const { corruption = 0 } = this.#network.faults
+    if (corruption === 0 || !this.route.random.chance(corruption)) return bytes.slice()
     // What is sent may be the very bytes that the node stores.
     const sent = new Uint8Array(bytes)
-    const at = this.way.random.integer(0, sent.length)
-    sent[at] = (sent[at] as number) ^ (1 << this.way.random.integer(0, 8))
+    const at = this.route.random.integer(0, sent.length)
+    sent[at] = (sent[at] as number) ^ (1 << this.route.random.integer(0, 8))
     this.#network.trace(`net damage ${this.label} at ${at}`)
     return sent
   }
@@ -186,7 +186,7 @@ export class SimulatedConnection implements Connection {
     while (this.#open && !this.#paused && this.#process.alive) {
       const next = this.#inbox[0]
       if (next === undefined || next.dueAt > this.#network.time.now) return
-      if (this.peer.way.isCut) return
+      if (this.peer.route.isCut) return
       this.#inbox.shift()
       if (next.bytes === null) return this.#end(next.error)
       this.#network.trace(`net data ${this.peer.label} ${next.bytes.length} ${crc32(next.bytes)}`)
@@ -194,7 +194,7 @@ export class SimulatedConnection implements Connection {
       this.#network.counters.bytes += next.bytes.length
       this.peer.#drained(next.bytes.length)
       this.#network.onDelivered?.({
-        ...{ from: this.way.to, to: this.way.from, way: `${this.peer.label}`, bytes: next.bytes },
+        ...{ from: this.route.to, to: this.route.from, route: `${this.peer.label}`, bytes: next.bytes },
         ...{ sentAt: next.sentAt, cameAt: this.#network.time.now },
       })
       this.onData(next.bytes)
@@ -221,7 +221,7 @@ export class SimulatedConnection implements Connection {
 
   #sendPieces(bytes: Uint8Array): void {
     for (let at = 0; at < bytes.length;) {
-      const to = Math.min(bytes.length, at + this.way.random.integer(1, 1 + Math.max(1, bytes.length >> 1)))
+      const to = Math.min(bytes.length, at + this.route.random.integer(1, 1 + Math.max(1, bytes.length >> 1)))
       this.#send(bytes.slice(at, to))
       at = to
     }
@@ -230,8 +230,8 @@ export class SimulatedConnection implements Connection {
   /** In order: never before what was sent earlier, nor before the other side is up. */
   #dueAt(bytes: number): number {
     const { now } = this.#network.time
-    const start = Math.max(now + this.way.delayMs(now), this.#lastDueAt, this.peer.openedAt)
-    this.#lastDueAt = start + this.way.transmissionMs(bytes)
+    const start = Math.max(now + this.route.delayMs(now), this.#lastDueAt, this.peer.openedAt)
+    this.#lastDueAt = start + this.route.transmissionMs(bytes)
     return this.#lastDueAt
   }
 
@@ -278,7 +278,7 @@ export class SimulatedConnection implements Connection {
 
   #sendFrames(bytes: Uint8Array): void {
     const { faults, counters, trace } = this.#network
-    const random = this.way.random
+    const random = this.route.random
     const view = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
     let unsentFrom = 0
     let at = 0

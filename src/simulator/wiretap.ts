@@ -2,7 +2,7 @@
 // Invariant: a message is told when its last byte has arrived; one that never does is not told.
 
 import { crc32 } from 'node:zlib'
-import { decodeView } from '../core/causality/view.ts'
+import { decodeKeyState } from '../core/causality/key-state.ts'
 import { partitionOf } from '../core/ring/partition.ts'
 import { decodeFrame } from '../protocol/codec.ts'
 import { CHECK_BYTES, type Frame, LENGTH_BYTES, PART, type Reply, type Request } from '../protocol/messages.ts'
@@ -22,13 +22,13 @@ export interface Delivery {
   readonly from: string
   readonly to: string
   /** One direction of one connection. */
-  readonly way: string
+  readonly route: string
   readonly sentAt: number
   readonly cameAt: number
   readonly bytes: Uint8Array
 }
 
-interface Heard {
+interface Captured {
   readonly bytes: Buffer
   readonly sentAt: number
 }
@@ -45,20 +45,20 @@ interface Asked {
 }
 
 export class Wiretap {
-  readonly #tell: (message: Message) => void
+  readonly #report: (message: Message) => void
   /** Bytes that came and are no whole frame yet, and since when; by way. */
-  readonly #rests = new Map<string, Heard>()
+  readonly #rests = new Map<string, Captured>()
   /** Large frames travel in parts, one after the other: what came of each way's. */
   readonly #larges = new Map<string, Large>()
   /** What was asked, by who asked whom and the request's number: an answer does not say it again. */
   readonly #asked = new Map<string, Asked>()
 
-  constructor(tell: (message: Message) => void) {
-    this.#tell = tell
+  constructor(report: (message: Message) => void) {
+    this.#report = report
   }
 
-  hear({ from, to, way, sentAt, cameAt, bytes }: Delivery): void {
-    const rest = this.#rests.get(way)
+  capture({ from, to, route, sentAt, cameAt, bytes }: Delivery): void {
+    const rest = this.#rests.get(route)
     const all = Buffer.concat([rest?.bytes ?? NOTHING, bytes])
     let at = 0
     let since = rest && rest.bytes.length > 0 ? rest.sentAt : sentAt
@@ -67,32 +67,32 @@ export class Wiretap {
       const end = at + LENGTH_BYTES + (length % PART)
       if (all.length < end) break
       const body = all.subarray(at + LENGTH_BYTES, end)
-      const whole = length < PART ? { bytes: body, sentAt: since } : this.#joined(way, body, since)
-      const told = whole && this.#describe(whole.bytes, from, to)
-      if (told) this.#tell({ from, to, sentAt: whole.sentAt, cameAt, ...told })
+      const whole = length < PART ? { bytes: body, sentAt: since } : this.#joined(route, body, since)
+      const reported = whole && this.#describe(whole.bytes, from, to)
+      if (reported) this.#report({ from, to, sentAt: whole.sentAt, cameAt, ...reported })
       at = end
       since = sentAt
     }
-    this.#rests.set(way, { bytes: all.subarray(at), sentAt: since })
+    this.#rests.set(route, { bytes: all.subarray(at), sentAt: since })
   }
 
   /** The large frame that this part ends; null: more are to come. The first part begins with the frame's length. */
-  #joined(way: string, part: Buffer, sentAt: number): Heard | null {
-    let large = this.#larges.get(way)
+  #joined(route: string, part: Buffer, sentAt: number): Captured | null {
+    let large = this.#larges.get(route)
     if (!large) {
       if (part.length < LENGTH_BYTES) return { bytes: part, sentAt }
       large = { parts: [], missing: LENGTH_BYTES + part.readUInt32LE(0), sentAt }
-      this.#larges.set(way, large)
+      this.#larges.set(route, large)
     }
     large.parts.push(part)
     large.missing -= part.length
     if (large.missing > 0) return null
-    this.#larges.delete(way)
+    this.#larges.delete(route)
     return { bytes: Buffer.concat(large.parts).subarray(LENGTH_BYTES), sentAt: large.sentAt }
   }
 
   /** Null for what says nothing of keys. */
-  #describe(bytes: Buffer, from: string, to: string): Told | null {
+  #describe(bytes: Buffer, from: string, to: string): Description | null {
     if (bytes.length < CHECK_BYTES || crc32(bytes.subarray(CHECK_BYTES)) !== bytes.readUInt32LE(0))
       return { kind: 'other', text: 'damaged' }
     let frame: Frame
@@ -103,10 +103,10 @@ export class Wiretap {
     }
     if (frame.type === 'request') {
       const { request, id } = frame
-      const told = describeRequest(request)
+      const reported = describeRequest(request)
       const about = 'key' in request ? `${request.bucket}/${request.key}` : request.type
-      this.#asked.set(`${from}>${to} ${id}`, { kind: told.kind, about })
-      return told
+      this.#asked.set(`${from}>${to} ${id}`, { kind: reported.kind, about })
+      return reported
     }
     if (frame.type === 'reply') {
       const asked = this.#asked.get(`${to}>${from} ${frame.id}`)
@@ -121,12 +121,12 @@ export class Wiretap {
 
 const NOTHING = Buffer.alloc(0)
 
-type Told = Pick<Message, 'kind' | 'text'>
+type Description = Pick<Message, 'kind' | 'text'>
 
-function describeRequest(request: Request): Told {
+function describeRequest(request: Request): Description {
   switch (request.type) {
     case 'write': {
-      const versions = decodeView(request.view).versions.map(describeVersion).join(' and ')
+      const versions = decodeKeyState(request.keyState).versions.map(describeVersion).join(' and ')
       const what = `${request.bucket}/${request.key} ${versions || 'nothing but what was seen'}`
       if (request.hintFor !== null) return { kind: 'hint', text: `hint for ${request.hintFor}: ${what}` }
       return { kind: 'write', text: `${request.intent === 'client' ? 'write' : request.intent} ${what}` }
@@ -144,22 +144,23 @@ function describeRequest(request: Request): Told {
   }
 }
 
-function describeReply(reply: Reply): Told {
+function describeReply(reply: Reply): Description {
   switch (reply.type) {
     case 'write':
       return { kind: 'reply', text: `${reply.outcome}${reply.durable ? ', durable' : ''}` }
     case 'read': {
-      const versions = reply.view === null ? [] : decodeView(reply.view).versions.map(describeVersion)
+      const versions = reply.keyState === null ? [] : decodeKeyState(reply.keyState).versions.map(describeVersion)
       return {
         kind: 'reply',
-        text: reply.view === null ? 'as expected, or nothing' : versions.join(' and ') || 'no version',
+        text: reply.keyState === null ? 'as expected, or nothing' : versions.join(' and ') || 'no version',
       }
     }
     case 'refused':
       return { kind: 'reply', text: `refused: ${reply.reason}` }
     case 'exchange': {
       const records = reply.records.map(
-        ({ bucket, key, view }) => `${bucket}/${key} ${decodeView(view).versions.map(describeVersion).join(' and ')}`,
+        ({ bucket, key, keyState }) =>
+          `${bucket}/${key} ${decodeKeyState(keyState).versions.map(describeVersion).join(' and ')}`,
       )
       return { kind: 'exchange', text: records.length === 0 ? 'nothing that is lacking' : records.join('; ') }
     }

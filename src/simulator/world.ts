@@ -7,7 +7,7 @@ import type { SeedPlan } from './seed-plan.ts'
 import type { Violations } from './violation.ts'
 
 /** By their numbers, faults and clients' operations (`nameOfOperation`). */
-export interface Doings {
+export interface Actions {
   readonly faults: ReadonlySet<number>
   readonly operations: ReadonlySet<string>
 }
@@ -40,7 +40,7 @@ export interface World {
   readonly operations: Map<string, number>
   readonly faults: Map<string, number>
   /** What is not done in this run; all else has the same chances as in the whole one. */
-  readonly leftOut: Doings
+  readonly leftOut: Actions
   readonly begun: { readonly faults: Set<number>; readonly operations: Set<string> }
   /** Null: the ordinary one. */
   load: Load | null

@@ -16,7 +16,7 @@ const SEGMENTS_MAX = 1 << (32 - OFFSET_BITS)
 /** Numbers that are kept for cleaning. */
 const SEGMENTS_RESERVED = 16
 /** And for deletions, once nothing else is taken any more. */
-const SEGMENTS_FOR_DELETIONS = 256
+const SEGMENTS_FOR_TOMBSTONES = 256
 /** A larger item gets a segment for itself; smaller ones leave at most this much of a segment empty. */
 const ALONE_BYTES = SEGMENT_BYTES_MAX / 4
 /** The part of what is used that may be dead before cleaning begins. */
@@ -24,7 +24,7 @@ const DEAD_SHARE_MAX = 0.08
 /** Bytes looked at for each that was made dead, however little a segment gives back. */
 const EFFORT_MAX = 24
 /** So much faster than things die. */
-const HASTE = 1.25
+const URGENCY = 1.25
 /** Bytes looked at in one step. */
 const STEP_BYTES_MAX = 128 << 10
 /** Empty segments that are kept for the next ones. */
@@ -47,7 +47,7 @@ export interface ArenaOwner {
   /** Bytes of the item that begins here, whether it is live or dead; a multiple of `UNIT_BYTES`. */
   sizeAt(buffer: Buffer, offset: number): number
   /** Copies the item to a place of `Arena.survive` if it is live. */
-  clean(ref: Ref, buffer: Buffer, offset: number, bytes: number): void
+  compact(ref: Ref, buffer: Buffer, offset: number, bytes: number): void
 }
 
 export class Arena {
@@ -63,7 +63,7 @@ export class Arena {
   #survivors: Segment | null = null
   /** The segment that is being cleaned, and how far it is. */
   #victim: Segment | null = null
-  #cleanedTo = 0
+  #compactedTo = 0
   /** Bytes of it to be looked at for each that is made dead. */
   #effort = 0
   /** Bytes to be looked at, for what was made dead. */
@@ -90,7 +90,7 @@ export class Arena {
   /** The part of the numbers for segments that are taken; from 1 on what brings more data is to be refused. */
   get addressesUsed(): number {
     const inUse = this.#segments.length - this.#free.length
-    return inUse / (SEGMENTS_MAX - SEGMENTS_RESERVED - SEGMENTS_FOR_DELETIONS)
+    return inUse / (SEGMENTS_MAX - SEGMENTS_RESERVED - SEGMENTS_FOR_TOMBSTONES)
   }
 
   /** No number for another segment is left. */
@@ -193,24 +193,24 @@ export class Arena {
   }
 
   /** To be called after so many bytes were freed: cleans a little where too much is dead. */
-  tidy(deadBytes: number): void {
+  compactSome(deadBytes: number): void {
     const victim = (this.#victim ??= this.#nextVictim())
     if (victim === null) return
     this.#debt += deadBytes * this.#effort
-    const end = Math.min(victim.used, this.#cleanedTo + Math.min(this.#debt, STEP_BYTES_MAX))
-    this.#debt -= end - this.#cleanedTo
-    while (this.#cleanedTo < end) this.#cleanNext(victim)
-    if (this.#cleanedTo < victim.used) return
+    const end = Math.min(victim.used, this.#compactedTo + Math.min(this.#debt, STEP_BYTES_MAX))
+    this.#debt -= end - this.#compactedTo
+    while (this.#compactedTo < end) this.#compactNext(victim)
+    if (this.#compactedTo < victim.used) return
     this.#victim = null
     this.#emptied(victim)
   }
 
-  #cleanNext(victim: Segment): void {
-    const offset = this.#cleanedTo
+  #compactNext(victim: Segment): void {
+    const offset = this.#compactedTo
     const bytes = this.#owner.sizeAt(victim.buffer, offset)
-    this.#owner.clean(((victim.number << OFFSET_BITS) | (offset / UNIT_BYTES)) >>> 0, victim.buffer, offset, bytes)
+    this.#owner.compact(((victim.number << OFFSET_BITS) | (offset / UNIT_BYTES)) >>> 0, victim.buffer, offset, bytes)
     // Not before: where nothing could be allocated, the item is looked at again.
-    this.#cleanedTo += bytes
+    this.#compactedTo += bytes
   }
 
   /** The one that gives back most, when it is time. */
@@ -222,10 +222,10 @@ export class Arena {
       if (best === null || segment.used - segment.live > best.used - best.live) best = segment
     }
     if (best === null || best.used === best.live) return null
-    this.#cleanedTo = 0
+    this.#compactedTo = 0
     this.#debt = 0
     // So that all of it has been looked at before as much again has died as it gives back.
-    this.#effort = Math.min(EFFORT_MAX, HASTE * (best.used / (best.used - best.live)))
+    this.#effort = Math.min(EFFORT_MAX, URGENCY * (best.used / (best.used - best.live)))
     return best
   }
 }

@@ -3,8 +3,8 @@
 
 import type { Disk } from '../ports/disk.ts'
 import { checkpointName, segmentName } from './file-header.ts'
-import { highestOf, letGo, type StoredFile } from './inventory.ts'
-import type { Log } from './log.ts'
+import { highestOf, removeOrQuarantine, type StoredFile } from './inventory.ts'
+import type { WriteAheadLog } from './wal.ts'
 import { type Coverage, firstBatchOf, firstNeeded, type Layer, layered, layersOf, NOTHING } from './units.ts'
 
 /** A checkpoint that is there. */
@@ -23,30 +23,30 @@ interface HeldSegment {
 
 export interface CheckpointFilesOptions {
   readonly disk: Disk
-  readonly log: Log
+  readonly wal: WriteAheadLog
   /** What recovery found. */
   readonly files: readonly StoredFile[]
-  readonly damaged: ReadonlySet<string>
+  readonly corrupted: ReadonlySet<string>
 }
 
 export class CheckpointFiles {
   readonly #disk: Disk
-  readonly #log: Log
+  readonly #wal: WriteAheadLog
   #checkpoints: readonly HeldCheckpoint[]
   #discarded: readonly HeldCheckpoint[] = []
   /** Of earlier runs. */
   #segments: readonly HeldSegment[]
-  #damaged: ReadonlySet<string>
+  #corrupted: ReadonlySet<string>
   #layers: Layer<Coverage>[]
   #nextNumber: number
   // Asked for after every sync.
   #checkpointBytes = 0
-  #oldLogBytes = 0
+  #oldWalBytes = 0
 
-  constructor({ disk, log, files, damaged }: CheckpointFilesOptions) {
+  constructor({ disk, wal, files, corrupted }: CheckpointFilesOptions) {
     this.#disk = disk
-    this.#log = log
-    this.#damaged = damaged
+    this.#wal = wal
+    this.#corrupted = corrupted
     const checkpoints = files.filter(({ kind }) => kind === 'checkpoint').sort((a, b) => a.number - b.number)
     this.#checkpoints = checkpoints.map(({ name, bytes, header }) => ({ ...(header ?? NOTHING), name, bytes }))
     this.#segments = files
@@ -60,11 +60,11 @@ export class CheckpointFiles {
 
   #measure(): void {
     this.#checkpointBytes = this.#checkpoints.reduce((sum, { bytes }) => sum + bytes, 0)
-    this.#oldLogBytes = this.#segments.reduce((sum, { bytes }) => sum + bytes, 0)
+    this.#oldWalBytes = this.#segments.reduce((sum, { bytes }) => sum + bytes, 0)
   }
 
-  get isDamaged(): boolean {
-    return this.#damaged.size > 0
+  get isCorrupted(): boolean {
+    return this.#corrupted.size > 0
   }
 
   get layers(): readonly Layer<Coverage>[] {
@@ -75,14 +75,14 @@ export class CheckpointFiles {
     return this.#checkpointBytes
   }
 
-  get logBytes(): number {
-    let bytes = this.#oldLogBytes
-    for (const file of this.#log.segments.values()) bytes += file.bytes
+  get walBytes(): number {
+    let bytes = this.#oldWalBytes
+    for (const file of this.#wal.segments.values()) bytes += file.bytes
     return bytes
   }
 
   get segments(): number {
-    return this.#segments.length + this.#log.segments.size
+    return this.#segments.length + this.#wal.segments.size
   }
 
   takeNumber(): number {
@@ -114,10 +114,11 @@ export class CheckpointFiles {
 
   /** Removes what counts for nothing any more; of that, what is damaged is set aside. */
   async clear(): Promise<void> {
-    if (this.isDamaged && this.#layers.some(({ by }) => by === NOTHING)) throw new Error('damage is settled by halves')
-    const inForce = new Set(this.#layers.map(({ by }) => by))
-    const checkpoints = this.#checkpoints.filter((file) => !inForce.has(file))
-    const own = [...this.#log.segments].map(([number, { bytes, batch }]) => ({
+    if (this.isCorrupted && this.#layers.some(({ by }) => by === NOTHING))
+      throw new Error('damage is settled by halves')
+    const effective = new Set(this.#layers.map(({ by }) => by))
+    const checkpoints = this.#checkpoints.filter((file) => !effective.has(file))
+    const own = [...this.#wal.segments].map(([number, { bytes, batch }]) => ({
       name: segmentName(number),
       ...{ number, bytes, batch },
     }))
@@ -127,15 +128,15 @@ export class CheckpointFiles {
     if (checkpoints.length + segments.length === 0) return
     // In order: what is left of the log after a crash has no hole.
     const names = [...checkpoints, ...segments].map(({ name }) => name)
-    await letGo(this.#disk, names, this.#damaged)
-    this.#checkpoints = this.#checkpoints.filter((file) => inForce.has(file))
+    await removeOrQuarantine(this.#disk, names, this.#corrupted)
+    this.#checkpoints = this.#checkpoints.filter((file) => effective.has(file))
     this.#segments = this.#segments.filter(({ number }) => number >= needed)
-    this.#log.forgetBelow(needed)
+    this.#wal.forgetBelow(needed)
     this.#measure()
   }
 
   /** Everything damaged was replaced and set aside. */
-  settled(): void {
-    this.#damaged = new Set()
+  noteCorruptionReplaced(): void {
+    this.#corrupted = new Set()
   }
 }

@@ -38,7 +38,7 @@ export interface Loaded {
   /** The first batch of the log that is needed; 0: unknown. */
   readonly batch: number
   /** Names of the files that count for a unit. */
-  readonly inForce: ReadonlySet<string>
+  readonly effective: ReadonlySet<string>
   /** What was loaded of a partition has all changes below this one, */
   readonly lsnOf: (partition: PartitionId) => Lsn
   /** and perhaps some up to this one; Infinity where it is damaged. */
@@ -53,9 +53,9 @@ export interface LoaderWork {
   /** In order, the oldest first. */
   readonly files: readonly CheckpointFile[]
   /** The first batch of the log that is there. */
-  readonly logFrom: number
+  readonly walFrom: number
   readonly newState: () => StorageState
-  readonly damage: (file: string, offset: number, bytes: number, what: string) => void
+  readonly onCorruption: (file: string, offset: number, bytes: number, what: string) => void
   /** Called now and then. */
   readonly progress: (bytes: number, state: StorageState) => void
 }
@@ -70,15 +70,15 @@ interface Source extends Coverage {
 /** A file may turn out to be damaged when most of it is in the state already: then everything is read again without it. */
 export async function loadCheckpoints(work: LoaderWork): Promise<Loaded> {
   const faulty = new Set(work.files.filter(({ header }) => header === null))
-  for (const { name } of faulty) work.damage(name, 0, HEADER_BYTES, 'the header is damaged')
-  const told = new Set<CheckpointFile>()
+  for (const { name } of faulty) work.onCorruption(name, 0, HEADER_BYTES, 'the header is damaged')
+  const reported = new Set<CheckpointFile>()
   for (;;) {
     const known = new Set(faulty)
     const loaded = await loadOnce(work, known, (file, faults) => {
       faulty.add(file)
-      if (told.has(file)) return
-      told.add(file)
-      for (const fault of faults) work.damage(file.name, fault.offset, fault.bytes, fault.what)
+      if (reported.has(file)) return
+      reported.add(file)
+      for (const fault of faults) work.onCorruption(file.name, fault.offset, fault.bytes, fault.what)
     })
     if (faulty.size === known.size) return loaded
   }
@@ -91,7 +91,7 @@ async function loadOnce(
 ): Promise<Loaded> {
   const state = work.newState()
   const layers = sourcesOf(work, faulty)
-  const inForce = new Set<string>()
+  const effective = new Set<string>()
   const throughs = new Map<CheckpointFile, Lsn>()
   const reaches = {
     batch: Math.max(...layers.map(({ by }) => by.batch)),
@@ -99,7 +99,7 @@ async function loadOnce(
   }
   for (const file of work.files) {
     if (!layers.some(({ by }) => by.files.includes(file))) continue
-    inForce.add(file.name)
+    effective.add(file.name)
     const { faults, through } = await readOne(work, file, new UnitFilter(state, layers, file))
     if (!faulty.has(file)) {
       reaches.lsn = Math.max(reaches.lsn, through + 1)
@@ -113,14 +113,14 @@ async function loadOnce(
   const lsnOf = (partition: PartitionId): Lsn => sourceOf(partition).lsn
   const throughOf = (partition: PartitionId): Lsn =>
     Math.max(0, ...sourceOf(partition).files.map((file) => throughs.get(file) ?? Infinity))
-  return { state, layers, isWhole, batch: firstBatchOf(layers), inForce, lsnOf, throughOf, reaches }
+  return { state, layers, isWhole, batch: firstBatchOf(layers), effective, lsnOf, throughOf, reaches }
 }
 
 /**
  * A damaged file counts for nothing where a whole one and the log behind it tell all. Elsewhere what is intact of it is laid over what is
  * there, an older whole file among it.
  */
-function sourcesOf({ files, logFrom }: LoaderWork, faulty: ReadonlySet<CheckpointFile>): Layer<Source>[] {
+function sourcesOf({ files, walFrom }: LoaderWork, faulty: ReadonlySet<CheckpointFile>): Layer<Source>[] {
   let layers = layersOf<Source>({ ...NOTHING, files: [], isWhole: true }, [])
   for (const file of files) {
     const { from, to, lsn, batch } = file.header ?? { ...NOTHING, batch: 0 }
@@ -130,7 +130,7 @@ function sourcesOf({ files, logFrom }: LoaderWork, faulty: ReadonlySet<Checkpoin
     }
     for (const { by, ...layer } of layers) {
       const part = { from: Math.max(from, layer.from), to: Math.min(to, layer.to) }
-      if (part.from >= part.to || (by.isWhole && by.batch >= logFrom)) continue
+      if (part.from >= part.to || (by.isWhole && by.batch >= walFrom)) continue
       // What it lacks may be in the log: nothing is left out there.
       const since = { lsn: 1, batch: by.isWhole ? batch : Math.min(batch, by.batch) }
       layers = layered(layers, { ...part, ...since, files: [...by.files, file], isWhole: false })

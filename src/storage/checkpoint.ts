@@ -33,7 +33,7 @@ export interface CheckpointWork {
   readonly coverage: Coverage
   readonly lastLsn: () => Lsn
   /** Makes all changes up to now durable. */
-  readonly syncLog: () => Promise<void>
+  readonly syncWal: () => Promise<void>
   /** Called after so many bytes: resolves when more may be written. */
   readonly pace: (bytes: number) => Promise<void>
   /** What is encoded in one go, without giving others a turn. */
@@ -52,7 +52,7 @@ export async function writeCheckpoint(work: CheckpointWork): Promise<number | nu
     complete = await writeBlocks(work, file)
     if (complete) {
       // It may contain changes that the log has not synced yet; published before them it would show what never happened.
-      await work.syncLog()
+      await work.syncWal()
       await file.sync()
     }
   } catch (error) {

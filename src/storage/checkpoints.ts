@@ -10,13 +10,13 @@ import { CheckpointFiles } from './checkpoint-files.ts'
 import { CheckpointPace } from './checkpoint-pace.ts'
 import type { StorageKeys } from './file-header.ts'
 import type { StoredFile } from './inventory.ts'
-import type { Log } from './log.ts'
-import { NoRoom } from './no-room.ts'
+import type { WriteAheadLog } from './wal.ts'
+import { NoSpaceError } from './no-space.ts'
 import type { StorageState } from './storage-state.ts'
 import { type Coverage, FACTS, type Layer, NOTHING, type Unit, UNITS_END, unitOf } from './units.ts'
 
 /** The log may grow to this part of the checkpoints' size. Less of it means more writing: each of its bytes costs 1/share of checkpoint. */
-const LOG_SHARE = 0.4
+const WAL_SHARE = 0.4
 /** What is no longer needed of the log is freed in pieces of this part of its length. */
 const SEGMENT_SHARE = 1 / 8
 /** A range is this part of the live data, within bounds: so much is there twice while it is replaced. */
@@ -32,24 +32,24 @@ const ENTRY_BYTES = 16
 const SPARE_SEGMENTS_MAX = 64
 
 /** Without room for a checkpoint it is tried again after the first, then after twice as long, up to the second. Milliseconds. */
-const STARVED_RETRY_MS = { least: 1000, most: 30_000 }
+const STARVED_RETRY_MS = { min: 1000, max: 30_000 }
 
 export interface CheckpointsOptions {
   readonly disk: Disk
   readonly clock: Clock
   readonly keys: StorageKeys
   readonly state: StorageState
-  readonly log: Log
+  readonly wal: WriteAheadLog
   readonly logger: Logger
   /** What recovery found. */
   readonly files: readonly StoredFile[]
-  readonly damagedFiles: ReadonlySet<string>
+  readonly corruptedFiles: ReadonlySet<string>
   readonly segmentBytesMax: number
   readonly checkpointBytesMin: number
   /** The disk is used up but for a reserve. */
-  readonly isShortOfRoom: () => boolean
+  readonly isShortOfSpace: () => boolean
   /** Called when `starved` may have changed. */
-  readonly onRoom: () => void
+  readonly onSpace: () => void
 }
 
 export class Checkpoints {
@@ -60,18 +60,18 @@ export class Checkpoints {
   #stopping = false
   #starved = false
   /** Rejected when the log lacks room, with whatever is being written. */
-  #room: PromiseWithResolvers<never> | null = null
+  #space: PromiseWithResolvers<never> | null = null
   #retryBytes = 0
-  #retryMs = STARVED_RETRY_MS.least
+  #retryMs = STARVED_RETRY_MS.min
   #published = 0
   /** Of clocks and catalog, as of the last checkpoint: to count them costs a look at every partition. */
   #besideBytes: number
 
   constructor(options: CheckpointsOptions) {
-    const { disk, log, files, damagedFiles: damaged } = options
+    const { disk, wal, files, corruptedFiles: corrupted } = options
     this.#options = options
-    this.#files = new CheckpointFiles({ disk, log, files, damaged })
-    this.#pace = new CheckpointPace(log)
+    this.#files = new CheckpointFiles({ disk, wal, files, corrupted })
+    this.#pace = new CheckpointPace(wal)
     this.#besideBytes = options.state.bytesBesideRecords
   }
 
@@ -89,8 +89,8 @@ export class Checkpoints {
     return this.#files.checkpointBytes
   }
 
-  get logBytes(): number {
-    return this.#files.logBytes
+  get walBytes(): number {
+    return this.#files.walBytes
   }
 
   get segments(): number {
@@ -99,7 +99,7 @@ export class Checkpoints {
 
   /** A segment of the log is closed at this size. */
   get segmentBytes(): number {
-    return Math.min(this.#options.segmentBytesMax, this.#logBytesMax * SEGMENT_SHARE)
+    return Math.min(this.#options.segmentBytesMax, this.#walBytesMax * SEGMENT_SHARE)
   }
 
   get #liveBytes(): number {
@@ -108,36 +108,36 @@ export class Checkpoints {
   }
 
   /** Both sizes: checkpoints are small before the first round, and too large after many removals. */
-  get #logBytesMax(): number {
-    return Math.max(this.#options.checkpointBytesMin, LOG_SHARE * Math.min(this.bytes, this.#liveBytes))
+  get #walBytesMax(): number {
+    return Math.max(this.#options.checkpointBytesMin, WAL_SHARE * Math.min(this.bytes, this.#liveBytes))
   }
 
   /** Called after every sync, of so many bytes. */
   synced(bytes: number): void {
-    if (this.#running) this.#pace.synced(bytes, this.logBytes / this.#logBytesMax - 1)
+    if (this.#running) this.#pace.synced(bytes, this.walBytes / this.#walBytesMax - 1)
     else this.consider()
   }
 
   /** Begins a checkpoint when the log has outgrown the data. */
   consider(): void {
-    if (this.#running || this.#stopping || this.#files.isDamaged || this.#options.log.failed) return
+    if (this.#running || this.#stopping || this.#files.isCorrupted || this.#options.wal.failed) return
     if (this.#isDue && this.#frees) this.#begin()
   }
 
   get #isDue(): boolean {
-    const { logBytes, bytes } = this
-    if (this.#starved) return logBytes > this.#retryBytes
-    if (logBytes > this.#logBytesMax) return true
+    const { walBytes, bytes } = this
+    if (this.#starved) return walBytes > this.#retryBytes
+    if (walBytes > this.#walBytesMax) return true
     if (bytes > STALE_SHARE * this.#liveBytes + this.#options.checkpointBytesMin) return true
     const tidyBytes = STALE_SHARE_SHORT * this.#liveBytes + 2 * this.segmentBytes
-    if (logBytes + bytes > tidyBytes && this.#options.isShortOfRoom()) return true
-    return this.segments > SPARE_SEGMENTS_MAX + (2 * logBytes) / this.segmentBytes
+    if (walBytes + bytes > tidyBytes && this.#options.isShortOfSpace()) return true
+    return this.segments > SPARE_SEGMENTS_MAX + (2 * walBytes) / this.segmentBytes
   }
 
   /** Whether anything has changed since the oldest range was written. */
   get #frees(): boolean {
-    const { log } = this.#options
-    return this.#oldest().by.lsn <= log.lastLsn || this.segments > log.segments.size
+    const { wal } = this.#options
+    return this.#oldest().by.lsn <= wal.lastLsn || this.segments > wal.segments.size
   }
 
   #oldest(): Layer<Coverage> {
@@ -146,7 +146,7 @@ export class Checkpoints {
 
   #begin(): void {
     // Every failure is dealt with where it happens; the promise is kept for whoever has to wait. Damage: settling it found no room.
-    this.#running = this.#guarded(() => (this.#files.isDamaged ? this.#takeAll() : this.#takeOldest()))
+    this.#running = this.#guarded(() => (this.#files.isCorrupted ? this.#takeAll() : this.#takeOldest()))
       .catch(() => {})
       .finally(() => {
         this.#running = null
@@ -155,8 +155,8 @@ export class Checkpoints {
   }
 
   /** Takes the checkpoints that replace damaged files. Rejects with `storage-full` or `storage-failed`. */
-  async settleDamage(): Promise<void> {
-    if (!this.#files.isDamaged) return
+  async replaceCorrupted(): Promise<void> {
+    if (!this.#files.isCorrupted) return
     if (this.#running) return this.#running
     const taken = this.#guarded(() => this.#takeAll())
     this.#running = taken
@@ -175,10 +175,10 @@ export class Checkpoints {
   }
 
   /** The log has no room: it waits for what a checkpoint takes, and that waits for the log. */
-  lackRoom(): void {
-    const running = this.#room
-    this.#room = null
-    running?.reject(new NoRoom('the log needs it'))
+  noteWalOutOfSpace(): void {
+    const running = this.#space
+    this.#space = null
+    running?.reject(new NoSpaceError('the log needs it'))
     this.#pace.wake()
   }
 
@@ -188,16 +188,16 @@ export class Checkpoints {
   }
 
   async #takeOldest(): Promise<void> {
-    const { log } = this.#options
+    const { wal } = this.#options
     // What is in the segment that is being written can't be freed.
-    if (log.currentBytes > this.segmentBytes) await log.rotate()
+    if (wal.currentBytes > this.segmentBytes) await wal.rotate()
     await this.#take(this.#oldest().from)
     await this.#files.clear()
   }
 
   async #takeAll(): Promise<void> {
     // The damaged ones are left behind as a whole.
-    await this.#options.log.rotate()
+    await this.#options.wal.rotate()
     this.#files.discardAll()
     try {
       for (
@@ -212,27 +212,27 @@ export class Checkpoints {
       throw error
     }
     await this.#files.clear()
-    this.#files.settled()
+    this.#files.noteCorruptionReplaced()
   }
 
   async #take(from: Unit): Promise<void> {
-    const { disk, keys, state, log, logger } = this.#options
+    const { disk, keys, state, wal, logger } = this.#options
     const number = this.#files.takeNumber()
-    const coverage = { from, to: this.#endOf(from), ...log.position }
-    const room = Promise.withResolvers<never>()
-    room.promise.catch(() => {})
-    this.#room = room
-    const isOver = (): boolean => this.#isOver || this.#room !== room
+    const coverage = { from, to: this.#endOf(from), ...wal.position }
+    const space = Promise.withResolvers<never>()
+    space.promise.catch(() => {})
+    this.#space = space
+    const isOver = (): boolean => this.#isOver || this.#space !== space
     const bytes = await writeCheckpoint({
       ...{ disk, clock: this.#options.clock, keys, state, number, coverage },
-      lastLsn: () => log.lastLsn,
-      syncLog: () => Promise.race([log.synced(log.lastLsn), room.promise]),
+      lastLsn: () => wal.lastLsn,
+      syncWal: () => Promise.race([wal.synced(wal.lastLsn), space.promise]),
       pace: (written) => this.#pace.spent(written, isOver),
       blockBytes: () => this.#pace.blockBytes,
       abandoned: isOver,
     })
     if (bytes === null)
-      throw this.#isOver ? new QuorateError('closed', 'the storage is closing') : new NoRoom('the log needs it')
+      throw this.#isOver ? new QuorateError('closed', 'the storage is closing') : new NoSpaceError('the log needs it')
     this.#files.published(number, coverage, bytes)
     this.#published++
     this.#besideBytes = this.#options.state.bytesBesideRecords
@@ -240,7 +240,7 @@ export class Checkpoints {
   }
 
   get #isOver(): boolean {
-    return this.#stopping || this.#options.log.failed !== null
+    return this.#stopping || this.#options.wal.failed !== null
   }
 
   /** Of a range; one large partition may have more. */
@@ -266,34 +266,34 @@ export class Checkpoints {
   }
 
   async #guarded(take: () => Promise<void>): Promise<void> {
-    const { log, logger } = this.#options
+    const { wal, logger } = this.#options
     try {
       await take()
       this.#starved = false
       this.#retryBytes = 0
-      this.#retryMs = STARVED_RETRY_MS.least
-      this.#options.onRoom()
+      this.#retryMs = STARVED_RETRY_MS.min
+      this.#options.onSpace()
     } catch (error) {
       if (error instanceof QuorateError) throw error
       // The log itself still has room: only what it would have freed stays.
       if (error instanceof Error && 'code' in error && error.code === 'ENOSPC') {
         this.#starved = true
-        this.#options.onRoom()
+        this.#options.onSpace()
         this.#tryAgain()
-        this.#retryBytes = this.logBytes + this.#options.checkpointBytesMin
+        this.#retryBytes = this.walBytes + this.#options.checkpointBytesMin
         logger.warn({ error: error.message }, 'no room for a checkpoint')
         throw new QuorateError('storage-full', 'no room for a checkpoint', { cause: error })
       }
-      throw log.fail(error)
+      throw wal.fail(error)
     }
   }
 
   /** While there is no room nothing is written, so nothing else would ever look whether there is room again. */
   #tryAgain(): void {
     const delayMs = this.#retryMs
-    this.#retryMs = Math.min(2 * delayMs, STARVED_RETRY_MS.most)
+    this.#retryMs = Math.min(2 * delayMs, STARVED_RETRY_MS.max)
     this.#options.clock.after(delayMs, () => {
-      if (this.#stopping || !this.#starved || this.#options.log.failed) return
+      if (this.#stopping || !this.#starved || this.#options.wal.failed) return
       if (this.#running) this.#tryAgain()
       else this.#begin()
     })

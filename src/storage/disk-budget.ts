@@ -16,7 +16,7 @@ export function reserveOf(bytes: number, rangeBytes: number): number {
   return Math.min(bytes * RESERVE.shareMost, Math.max(RESERVE.bytesLeast, RESERVE.ranges * rangeBytes))
 }
 
-export interface DiskFigures {
+export interface DiskMetrics {
   /** 0: none. */
   readonly bytesMax: number
   readonly usedBytes: number
@@ -99,7 +99,7 @@ export class DiskBudget {
     return size === Infinity ? 0 : reserveOf(size, this.#options.rangeBytes())
   }
 
-  get figures(): DiskFigures {
+  get metrics(): DiskMetrics {
     const { disk, bytesMax } = this.#options
     return {
       bytesMax: bytesMax ?? 0,

@@ -5,8 +5,8 @@ import { ByteWriter, type Split } from '../core/bytes.ts'
 import { type Dot, sameDot } from '../core/causality/dot.ts'
 import type { DotSet } from '../core/causality/dot-set.ts'
 import { encodeDotSet } from '../core/causality/dot-set-bytes.ts'
-import type { Conflict } from '../core/causality/view.ts'
-import { wordsOfLife } from '../core/hex.ts'
+import type { Conflict } from '../core/causality/key-state.ts'
+import { wordsOfActor } from '../core/hex.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import { ownDotOf } from '../core/causality/record.ts'
 
@@ -23,8 +23,8 @@ export interface HintAddress {
 export interface StoredHint extends HintAddress {
   readonly target: string
   readonly conflict: Conflict
-  /** Encoded view (core/causality/view.ts). */
-  readonly view: Buffer | Split
+  /** Encoded view (core/causality/key-state.ts). */
+  readonly keyState: Buffer | Split
   /** Dots of versions that were held for the target and gave way to others in the view; never changed. */
   readonly mergedAway: DotSet
   /** Another one after every change. */
@@ -102,8 +102,8 @@ export interface EntrySink {
 
 /** Whether these can be encoded; to be asked before anything is changed. Throws `RangeError`. */
 export function checkDots(dots: readonly Dot[]): void {
-  for (const { life, counter } of dots) {
-    wordsOfLife(life)
+  for (const { actor, counter } of dots) {
+    wordsOfActor(actor)
     if (!Number.isSafeInteger(counter) || counter < 1) throw new RangeError(`not a counter: ${counter}`)
   }
 }
@@ -136,8 +136,8 @@ export function encodeRecordEntry(
   writer.text(key)
   if (isListed) {
     writer.varint(received.length)
-    for (const { life, counter } of received) {
-      writer.life(life)
+    for (const { actor, counter } of received) {
+      writer.actor(actor)
       writer.varint(counter)
     }
   }
@@ -175,7 +175,7 @@ export function encodeHintEntry(sink: EntrySink, hint: StoredHint): void {
   writer.varint(hint.sinceMs)
   writer.varint(hint.order)
   if (!hint.mergedAway.isEmpty) hint.mergedAway.encode(writer)
-  sink.blob(hint.view)
+  sink.blob(hint.keyState)
 }
 
 export function encodeHintRemovedEntry(sink: EntrySink, target: string, address: HintAddress): void {

@@ -4,9 +4,9 @@
 
 import { isUtf8 } from 'node:buffer'
 import { ByteReader, MalformedBytes } from '../core/bytes.ts'
-import { type Dot, LIFE_BYTES } from '../core/causality/dot.ts'
+import { type Dot, ACTOR_BYTES } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
-import { lifeAt } from '../core/hex.ts'
+import { actorAt } from '../core/hex.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import { CODE, CONFLICTS, type Entry, type HintAddress, type Lsn, RECORD, type StoredHint } from './entries.ts'
 import { ownDotOf } from '../core/causality/record.ts'
@@ -127,15 +127,15 @@ export class EntryReader {
 
   #dots(): Dot[] {
     const count = this.#varint()
-    if (count * (LIFE_BYTES + 1) > this.#bytes.length - this.#at) throw new MalformedBytes('count exceeds the input')
+    if (count * (ACTOR_BYTES + 1) > this.#bytes.length - this.#at) throw new MalformedBytes('count exceeds the input')
     const dots: Dot[] = []
     for (let left = count; left > 0; left--) {
-      if (LIFE_BYTES > this.#bytes.length - this.#at) throw new MalformedBytes('truncated')
-      const life = lifeAt(this.#bytes, this.#at)
-      this.#at += LIFE_BYTES
+      if (ACTOR_BYTES > this.#bytes.length - this.#at) throw new MalformedBytes('truncated')
+      const actor = actorAt(this.#bytes, this.#at)
+      this.#at += ACTOR_BYTES
       const counter = this.#varint()
       if (counter === 0) throw new MalformedBytes('counter 0')
-      dots.push({ life, counter })
+      dots.push({ actor, counter })
     }
     return dots
   }
@@ -197,5 +197,5 @@ function decodeHint(reader: ByteReader, isMerged: boolean): StoredHint {
   const sinceMs = reader.varint()
   const order = reader.varint()
   const mergedAway = isMerged ? DotSet.decode(reader) : DotSet.empty()
-  return { target, ...address, conflict, revision, sinceMs, order, mergedAway, view: reader.bytes() }
+  return { target, ...address, conflict, revision, sinceMs, order, mergedAway, keyState: reader.bytes() }
 }

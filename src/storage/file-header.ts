@@ -133,7 +133,7 @@ export const MANIFEST = 'manifest'
 export const TEMPORARY = '.tmp'
 export const QUARANTINE = 'quarantine-'
 /** Before the name of a file that was found damaged: an empty file that says so until that is settled. */
-export const MARK = 'damage-in-'
+export const MARKER = 'damage-in-'
 
 export function segmentName(number: number): string {
   return `log-${String(number).padStart(8, '0')}`

@@ -3,10 +3,17 @@
 // and the whole store stays within its budget of bytes; no hint grows by merging beyond what a frame carries.
 
 import { areAlike, kept } from '../core/bytes.ts'
-import type { Life } from '../core/causality/dot.ts'
+import type { Actor } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
-import { NONE_CLOSED } from '../core/causality/life.ts'
-import { type Conflict, decodeView, holds, mergeViews, splitView, type View } from '../core/causality/view.ts'
+import { NONE_RETIRED } from '../core/causality/actor.ts'
+import {
+  type Conflict,
+  decodeKeyState,
+  holds,
+  mergeKeyStates,
+  splitKeyState,
+  type KeyState,
+} from '../core/causality/key-state.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import type { HintAddress, Lsn, StoredHint } from './entries.ts'
 
@@ -15,7 +22,7 @@ export type { HintAddress } from './entries.ts'
 export interface Hint extends HintAddress {
   readonly target: string
   readonly conflict: Conflict
-  readonly view: View
+  readonly keyState: KeyState
   /** See `StoredHint`. The home counts them as received, as if the writes had come to it one by one: all homes may have missed them. */
   readonly mergedAway: DotSet
   /** Changes whenever something is merged into the hint. */
@@ -40,7 +47,7 @@ export interface HintStats {
 }
 
 /** How the store's changes become durable; set by `Storage`. */
-export interface HintLog {
+export interface HintWal {
   readonly nextLsn: Lsn
   /** What this node has received as a home: of that the clocks tell the others, and no hint need. */
   clockOf(partition: PartitionId): DotSet
@@ -77,8 +84,8 @@ const SCATTERED_MAX = 64
 const INTERVAL_BYTES = 16
 const NO_DOTS: DotSet = DotSet.empty()
 
-function sizeOf({ view, mergedAway, bucket, key }: StoredHint): number {
-  return OVERHEAD_BYTES + view.length + INTERVAL_BYTES * mergedAway.intervalCount + bucket.length + key.length
+function sizeOf({ keyState, mergedAway, bucket, key }: StoredHint): number {
+  return OVERHEAD_BYTES + keyState.length + INTERVAL_BYTES * mergedAway.intervalCount + bucket.length + key.length
 }
 
 export class HintStore {
@@ -86,8 +93,8 @@ export class HintStore {
   readonly #now: () => number
   readonly #queues = new Map<string, Queue>()
   /** The first life, in order, that a version in it is of; what was read back from disk is taken for the oldest there is. */
-  readonly #since = new WeakMap<StoredHint, Life>()
-  #log: HintLog | null = null
+  readonly #since = new WeakMap<StoredHint, Actor>()
+  #wal: HintWal | null = null
   #order = 0
   #count = 0
   #bytes = 0
@@ -106,8 +113,8 @@ export class HintStore {
   }
 
   /** From now on changes are logged. */
-  attach(log: HintLog): void {
-    this.#log = log
+  attach(wal: HintWal): void {
+    this.#wal = wal
   }
 
   /**
@@ -118,10 +125,10 @@ export class HintStore {
     target: string,
     address: HintAddress,
     conflict: Conflict,
-    view: View,
+    keyState: KeyState,
     mergedBytesMax: number = MERGED_BYTES_MAX,
   ): { readonly held: true; readonly lsn: Lsn } | { readonly held: false } {
-    return this.#add(target, address, conflict, view, { mergedBytesMax, bytesMax: this.#bytesMax })
+    return this.#add(target, address, conflict, keyState, { mergedBytesMax, bytesMax: this.#bytesMax })
   }
 
   /**
@@ -129,13 +136,13 @@ export class HintStore {
    * that goes. False: nobody could, or it has changed since it was given out; it stays.
    */
   handOn(hint: Hint, targets: readonly string[]): boolean {
-    const { conflict, view, mergedAway, bytes } = hint
+    const { conflict, keyState, mergedAway, bytes } = hint
     // Then it would not go, and the others would be held beside it.
     if (this.#queues.get(hint.target)?.hints.get(addressKey(hint))?.revision !== hint.revision) return false
     let isHeld = false
     for (const target of targets) {
       const bytesMax = isHeld ? this.#bytesMax : Math.max(this.#bytesMax, this.#bytes + 2 * bytes)
-      if (this.#add(target, hint, conflict, view, { mergedBytesMax: MERGED_BYTES_MAX, bytesMax, mergedAway }).held)
+      if (this.#add(target, hint, conflict, keyState, { mergedBytesMax: MERGED_BYTES_MAX, bytesMax, mergedAway }).held)
         isHeld = true
     }
     if (isHeld) this.remove(hint)
@@ -146,44 +153,44 @@ export class HintStore {
     target: string,
     address: HintAddress,
     conflict: Conflict,
-    view: View,
+    keyState: KeyState,
     given: { readonly mergedBytesMax: number; readonly bytesMax: number; readonly mergedAway?: DotSet },
   ): { readonly held: true; readonly lsn: Lsn } | { readonly held: false } {
     const held = this.#queues.get(target)?.hints.get(addressKey(address))
-    const before = held && decodeView(held.view)
-    const after = before ? mergeViews(before, view, conflict) : view
-    const bytes = splitView(after)
-    const mergedHere = before ? this.#mergedAway(held, [before, view], after) : NO_DOTS
+    const before = held && decodeKeyState(held.keyState)
+    const after = before ? mergeKeyStates(before, keyState, conflict) : keyState
+    const bytes = splitKeyState(after)
+    const mergedHere = before ? this.#mergedAway(held, [before, keyState], after) : NO_DOTS
     const mergedAway = given.mergedAway?.isEmpty === false ? mergedHere.union(given.mergedAway) : mergedHere
     // Its revision is the change that wrote it: whoever waits for that waits for these very bytes.
-    if (held && held.conflict === conflict && areAlike(held.view, bytes) && held.mergedAway.equals(mergedAway))
+    if (held && held.conflict === conflict && areAlike(held.keyState, bytes) && held.mergedAway.equals(mergedAway))
       return { held: true, lsn: held.revision }
-    if (held && bytes.length > given.mergedBytesMax && bytes.length > held.view.length) return { held: false }
-    const log = this.#attached()
+    if (held && bytes.length > given.mergedBytesMax && bytes.length > held.keyState.length) return { held: false }
+    const wal = this.#attached()
     const hint: StoredHint = {
       target,
       partition: address.partition,
       bucket: address.bucket,
       key: address.key,
       conflict,
-      view: kept(bytes),
+      keyState: kept(bytes),
       mergedAway,
-      revision: log.nextLsn,
+      revision: wal.nextLsn,
       sinceMs: held?.sinceMs ?? Math.max(0, Math.floor(this.#now())),
       order: held?.order ?? this.#order + 1,
     }
     if (this.#bytes + sizeOf(hint) - (held ? sizeOf(held) : 0) > given.bytesMax) return { held: false }
-    const lsn = log.hint(hint)
-    if (after.versions[0]) this.#since.set(hint, after.versions[0].dot.life)
+    const lsn = wal.hint(hint)
+    if (after.versions[0]) this.#since.set(hint, after.versions[0].dot.actor)
     this.restore(hint)
     return { held: true, lsn }
   }
 
   /** Only of versions that were held here: what a view has merely seen may not have come to anybody yet. */
-  #mergedAway(held: StoredHint, views: readonly View[], after: View): DotSet {
+  #mergedAway(held: StoredHint, keyStates: readonly KeyState[], after: KeyState): DotSet {
     const clock = this.#attached().clockOf(held.partition)
     const latest = DotSet.empty()
-    for (const { versions } of views)
+    for (const { versions } of keyStates)
       for (const { dot } of versions) if (!holds(after.versions, dot) && !clock.has(dot)) latest.add(dot)
     const all = held.mergedAway.union(latest)
     return all.intervalCount > after.seen.intervalCount + SCATTERED_MAX ? latest : all
@@ -201,9 +208,9 @@ export class HintStore {
   }
 
   /** Whether any hint may bring a version of a life up to this one. */
-  holdsUpTo(last: Life): boolean {
+  holdsUpTo(last: Actor): boolean {
     for (const { hints } of this.#queues.values())
-      for (const hint of hints.values()) if ((this.#since.get(hint) ?? NONE_CLOSED) <= last) return true
+      for (const hint of hints.values()) if ((this.#since.get(hint) ?? NONE_RETIRED) <= last) return true
     return false
   }
 
@@ -314,9 +321,9 @@ export class HintStore {
     for (const { hints } of this.#queues.values()) yield* hints.values()
   }
 
-  #attached(): HintLog {
-    if (this.#log === null) throw new Error('hints are changed before the log is open')
-    return this.#log
+  #attached(): HintWal {
+    if (this.#wal === null) throw new Error('hints are changed before the log is open')
+    return this.#wal
   }
 }
 
@@ -327,7 +334,7 @@ function opened(hint: StoredHint): Hint {
     bucket: hint.bucket,
     key: hint.key,
     conflict: hint.conflict,
-    view: decodeView(hint.view),
+    keyState: decodeKeyState(hint.keyState),
     mergedAway: hint.mergedAway,
     revision: hint.revision,
     sinceMs: hint.sinceMs,

@@ -6,7 +6,7 @@
 /** Beyond this many entries a page is split in two, so that no insertion ever moves more than these. */
 const ENTRIES_MAX = 3072
 /** A page is made anew when it is fuller than the first; then it is as full as the second. */
-const LOAD = { most: 0.86, made: 0.62 }
+const LOAD = { max: 0.86, made: 0.62 }
 /** What comes in ascending order, as checkpoints are read, finds so much more of the page's stretch made ready for it. */
 const AHEAD = 1.5
 const HOMES_MIN = 8
@@ -85,7 +85,7 @@ export class IndexPage {
    */
   insert(slot: number, hash: number, ref: number): boolean {
     const { size } = this
-    if (this.#count >= LOAD.most * this.#homes) return false
+    if (this.#count >= LOAD.max * this.#homes) return false
     let free = slot
     while (free < size && this.#slots[2 * free + 1] !== 0) free++
     if (free >= size) return false

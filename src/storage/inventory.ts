@@ -7,7 +7,7 @@ import {
   type FileHeader,
   HEADER_BYTES,
   MANIFEST,
-  MARK,
+  MARKER,
   numberOf,
   QUARANTINE,
   readHeader,
@@ -26,7 +26,7 @@ export interface StoredFile {
   readonly bytes: number
 }
 
-export type TellDamage = (file: string, offset: number, bytes: number, what: string) => void
+export type CorruptionListener = (file: string, offset: number, bytes: number, what: string) => void
 
 export interface Inventory {
   /** Null: there is none, it is damaged, or it is another storage's. */
@@ -38,7 +38,7 @@ export interface Inventory {
   readonly marked: ReadonlySet<string>
 }
 
-export async function takeInventory(disk: Disk, damage: TellDamage): Promise<Inventory> {
+export async function takeInventory(disk: Disk, corruption: CorruptionListener): Promise<Inventory> {
   const names = await removeLeftovers(disk, await disk.list())
   const manifest = names.includes(MANIFEST) ? await readManifest(disk) : null
   const files: StoredFile[] = []
@@ -51,8 +51,8 @@ export async function takeInventory(disk: Disk, damage: TellDamage): Promise<Inv
   const keys = ownerOf(manifest, files)
   const isUsurper = manifest !== null && keys !== null && isForeign(manifest, keys)
   // It is not kept: the next segment's takes its place.
-  if (isUsurper) damage(MANIFEST, 0, HEADER_BYTES, `belongs to storage ${manifest.identity}`)
-  const marked = new Set(names.filter(isMark).map((name) => name.slice(MARK.length)))
+  if (isUsurper) corruption(MANIFEST, 0, HEADER_BYTES, `belongs to storage ${manifest.identity}`)
+  const marked = new Set(names.filter(isMarker).map((name) => name.slice(MARKER.length)))
   return { manifest: isUsurper ? null : manifest, keys, files, marked }
 }
 
@@ -105,14 +105,14 @@ function ownerOf(manifest: FileHeader | null, files: readonly StoredFile[]): Sto
 }
 
 /** Reports files of other storages and wrong names; the former are left out, the latter stay at the place that they name. */
-export function ownOnly(files: readonly StoredFile[], keys: StorageKeys, damage: TellDamage): StoredFile[] {
+export function ownOnly(files: readonly StoredFile[], keys: StorageKeys, corruption: CorruptionListener): StoredFile[] {
   const seen = new Set<number>()
   return files.filter((file) => {
     if (file.header === null) return true
     const own = !isForeign(file.header, keys)
     const name = file.header.kind === 'segment' ? segmentName(file.number) : checkpointName(file.number)
-    if (!own) damage(file.name, 0, file.bytes, `belongs to storage ${file.header.identity}`)
-    else if (file.name !== name) damage(file.name, 0, file.bytes, `is a copy of ${name}, or was renamed`)
+    if (!own) corruption(file.name, 0, file.bytes, `belongs to storage ${file.header.identity}`)
+    else if (file.name !== name) corruption(file.name, 0, file.bytes, `is a copy of ${name}, or was renamed`)
     const repeated = seen.has(file.number)
     seen.add(file.number)
     return own && !(repeated && file.name !== name)
@@ -145,34 +145,38 @@ export function highestOf(files: readonly StoredFile[], kind: StoredFile['kind']
  * Marks those that are there, durably. Later starts may find them replaced already, by checkpoints that were to settle the damage when a
  * crash came, or see the damage elsewhere; then nothing but the mark says that they are not to be removed.
  */
-export async function markDamaged(disk: Disk, names: Iterable<string>): Promise<void> {
+export async function markCorrupted(disk: Disk, names: Iterable<string>): Promise<void> {
   const there = new Set(await disk.list())
   for (const name of names) {
-    const mark = MARK + name
-    if (!there.has(name) || there.has(mark) || !isMark(mark)) continue
-    await (await disk.open(mark, 'create')).close()
-    there.add(mark)
+    const marker = MARKER + name
+    if (!there.has(name) || there.has(marker) || !isMarker(marker)) continue
+    await (await disk.open(marker, 'create')).close()
+    there.add(marker)
   }
   await disk.syncDirectory()
 }
 
 /** Removes files, in this order; of these the damaged ones are set aside, and then all marks have had their time. */
-export async function letGo(disk: Disk, names: readonly string[], damaged: ReadonlySet<string>): Promise<void> {
+export async function removeOrQuarantine(
+  disk: Disk,
+  names: readonly string[],
+  corrupted: ReadonlySet<string>,
+): Promise<void> {
   const there = new Set(await disk.list())
   for (const name of names) {
     if (!there.has(name)) continue
-    if (!damaged.has(name)) await disk.remove(name)
+    if (!corrupted.has(name)) await disk.remove(name)
     else await disk.rename(name, freeName(`${QUARANTINE}${name}`, there))
   }
   if (names.length > 0) await disk.syncDirectory()
-  if (damaged.size === 0) return
+  if (corrupted.size === 0) return
   // Only now: names that changed without a sync may come back after a power cut, each for itself.
-  for (const name of there) if (isMark(name)) await disk.remove(name)
+  for (const name of there) if (isMarker(name)) await disk.remove(name)
   await disk.syncDirectory()
 }
 
-function isMark(name: string): boolean {
-  const marked = name.startsWith(MARK) ? name.slice(MARK.length) : ''
+function isMarker(name: string): boolean {
+  const marked = name.startsWith(MARKER) ? name.slice(MARKER.length) : ''
   return numberOf('segment', marked) !== null || numberOf('checkpoint', marked) !== null
 }
 

@@ -3,15 +3,15 @@
 
 import type { Disk } from '../ports/disk.ts'
 import { encodeHeader, type FileHeader, MANIFEST, readHeader, type StorageKeys, TEMPORARY } from './file-header.ts'
-import { isNoSpace, NoRoom } from './no-room.ts'
+import { isNoSpace, NoSpaceError } from './no-space.ts'
 
-/** Rejects with `NoRoom` where the one before is still in force. `closedAt`: the sequence of the clean shutdown's batch, or 0 while the log is open. */
+/** Rejects with `NoSpaceError` where the one before is still in force. `closedAt`: the sequence of the clean shutdown's batch, or 0 while the log is open. */
 export async function writeManifest(disk: Disk, keys: StorageKeys, segment: number, closedAt: number): Promise<void> {
   const temporary = MANIFEST + TEMPORARY
   const rest = { lsn: 0, from: 0, to: 0, repeats: false }
   const header = encodeHeader({ kind: 'manifest', ...keys, number: segment, batch: closedAt, ...rest })
   const file = await disk.open(temporary, 'create').catch((error: unknown) => {
-    throw isNoSpace(error) ? new NoRoom(error) : error
+    throw isNoSpace(error) ? new NoSpaceError(error) : error
   })
   let refused: unknown = null
   try {
@@ -25,7 +25,7 @@ export async function writeManifest(disk: Disk, keys: StorageKeys, segment: numb
   }
   if (refused !== null) {
     await disk.remove(temporary)
-    throw new NoRoom(refused)
+    throw new NoSpaceError(refused)
   }
   await disk.rename(temporary, MANIFEST)
   await disk.syncDirectory()

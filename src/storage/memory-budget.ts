@@ -19,7 +19,7 @@ const FALL_MS = 30_000
 const FLOOR = { bytes: 16 << 20, share: 1 / 8 }
 
 /** So far apart, at least, the process is asked to collect; ever further where that does not help. Milliseconds. */
-const COLLECT_MS = { least: 5000, most: 600_000 }
+const COLLECT_MS = { min: 5000, max: 600_000 }
 
 /** Of the process. */
 export interface ProcessMemory {
@@ -30,7 +30,7 @@ export interface ProcessMemory {
   readonly heap: number
 }
 
-export interface MemoryFigures {
+export interface MemoryMetrics {
   readonly bytesMax: number
   /** Of the process; 0: nobody tells. */
   readonly residentBytes: number
@@ -49,13 +49,13 @@ export interface MemoryBudgetOptions {
   /** Null: nobody tells, and the budget is for data alone. */
   readonly processMemory: (() => ProcessMemory) | null
   /** Collects garbage, and gives back what can be given back; it may take a while. */
-  readonly collect: (() => void) | null
+  readonly collectGarbage: (() => void) | null
 }
 
 export class MemoryBudget {
   readonly #options: MemoryBudgetOptions
   readonly #limit: number
-  readonly #room: number
+  readonly #headroom: number
   readonly #floor: number
   /** With more resident the process has no time to wait for the engine. */
   readonly #near: number
@@ -69,9 +69,9 @@ export class MemoryBudget {
   #kept = 0
   #isFull = false
   /** The most that data had since it is full, and when the process was asked to collect. */
-  #dataMost = 0
+  #dataMax = 0
   #collectedAt = -Infinity
-  #collectMs = COLLECT_MS.least
+  #collectMs = COLLECT_MS.min
   /** Since then the process was within the budget. */
   #wasWithin = true
   #isCollected = false
@@ -82,7 +82,7 @@ export class MemoryBudget {
     const slack = Math.min(bytesMax * SLACK.shareMost, Math.max(bytesMax * SLACK.shareLeast, SLACK.bytes))
     this.#limit = processMemory === null ? bytesMax : bytesMax - slack
     this.#near = bytesMax - slack / 2
-    this.#room = this.#limit - bytesMax * HYSTERESIS
+    this.#headroom = this.#limit - bytesMax * HYSTERESIS
     this.#floor = Math.min(bytesMax, Math.max(FLOOR.bytes, bytesMax * FLOOR.share))
   }
 
@@ -108,12 +108,12 @@ export class MemoryBudget {
     const used =
       processMemory === null ? data : this.#sample.buffers + Math.max(0, data - this.#dataThen) + this.#overhead
     if (used >= this.#limit && data >= this.#floor) this.#isFull = true
-    else if (used <= this.#room || data <= this.#floor * (1 - HYSTERESIS)) this.#isFull = false
-    this.#dataMost = this.#isFull ? Math.max(this.#dataMost, data) : 0
+    else if (used <= this.#headroom || data <= this.#floor * (1 - HYSTERESIS)) this.#isFull = false
+    this.#dataMax = this.#isFull ? Math.max(this.#dataMax, data) : 0
     const isBeyond = this.#sample.resident > this.#near
     if (!isBeyond) this.#wasWithin = true
-    const isGiven = this.#dataMost - data >= this.#options.bytesMax * HYSTERESIS
-    if (isBeyond || isGiven) this.#collect(now, isGiven)
+    const isGiven = this.#dataMax - data >= this.#options.bytesMax * HYSTERESIS
+    if (isBeyond || isGiven) this.#collectGarbage(now, isGiven)
     return this.#isFull
   }
 
@@ -121,13 +121,13 @@ export class MemoryBudget {
    * Garbage has grown beyond the budget: the engine would let it grow to several times what is live. Or data has given back enough, but a
    * process that refuses writes makes little garbage, and would not look for it for a long time.
    */
-  #collect(now: number, isGiven: boolean): void {
-    const { collect } = this.#options
-    if (collect === null || now - this.#collectedAt < this.#collectMs) return
-    this.#collectMs = this.#wasWithin ? COLLECT_MS.least : Math.min(2 * this.#collectMs, COLLECT_MS.most)
+  #collectGarbage(now: number, isGiven: boolean): void {
+    const { collectGarbage } = this.#options
+    if (collectGarbage === null || now - this.#collectedAt < this.#collectMs) return
+    this.#collectMs = this.#wasWithin ? COLLECT_MS.min : Math.min(2 * this.#collectMs, COLLECT_MS.max)
     this.#wasWithin = false
     this.#collectedAt = now
-    collect()
+    collectGarbage()
     // Where data gave back much, peaks before it say nothing of what can be had now. Else they will come again.
     this.#isCollected = isGiven
   }
@@ -155,7 +155,7 @@ export class MemoryBudget {
     this.#sampledAt = now
   }
 
-  get figures(): MemoryFigures {
+  get metrics(): MemoryMetrics {
     const { bytesMax, dataBytes } = this.#options
     return {
       bytesMax,

@@ -66,8 +66,8 @@ export class PackedMemtable implements Memtable {
 
   /** So many bytes of dead items are left lying in any case. */
   constructor(deadBytesMin = 0) {
-    const clean = this.#clean.bind(this)
-    this.#arena = new Arena({ sizeAt, clean }, deadBytesMin)
+    const compact = this.#compact.bind(this)
+    this.#arena = new Arena({ sizeAt, compact }, deadBytesMin)
   }
 
   get totalKeys(): number {
@@ -292,7 +292,7 @@ export class PackedMemtable implements Memtable {
     const recordAt = writeKey(buffer, keyAt, key)
     buffer.set(head, recordAt)
     if (tailNumber >= 0) writeU32(buffer, recordAt + head.length, tailNumber)
-    const grown = bytes - bytesBefore + (tail?.length ?? 0) - (tailBefore < 0 ? 0 : this.#letGo(tailBefore))
+    const grown = bytes - bytesBefore + (tail?.length ?? 0) - (tailBefore < 0 ? 0 : this.#release(tailBefore))
     if (ref !== before && before === NO_REF) this.#insert(ref)
     else if (ref !== before) (this.#page as IndexPage).setRef(this.#slot, ref)
     else if (grown === 0) return
@@ -318,7 +318,7 @@ export class PackedMemtable implements Memtable {
   }
 
   /** Returns its bytes. */
-  #letGo(tail: number): number {
+  #release(tail: number): number {
     const { length } = this.#tails.get(tail)
     this.#tails.remove(tail)
     return length
@@ -359,7 +359,7 @@ export class PackedMemtable implements Memtable {
     table.remove(this.#page as IndexPage, this.#slot)
     this.#indexBytes += table.indexBytes
     this.#moves++
-    this.#account(partition, this.#buckets.numberOf(bucket), -1, -bytes - (tail < 0 ? 0 : this.#letGo(tail)))
+    this.#account(partition, this.#buckets.numberOf(bucket), -1, -bytes - (tail < 0 ? 0 : this.#release(tail)))
     if (table.count === 0) {
       this.#indexBytes -= table.indexBytes
       this.#tables.delete(partition)
@@ -376,11 +376,11 @@ export class PackedMemtable implements Memtable {
 
   #free(ref: Ref, bytes: number): void {
     this.#arena.free(ref, bytes)
-    this.#arena.tidy(bytes)
+    this.#arena.compactSome(bytes)
   }
 
   /** Live is what an index entry names. */
-  #clean(ref: Ref, buffer: Buffer, offset: number, bytes: number): void {
+  #compact(ref: Ref, buffer: Buffer, offset: number, bytes: number): void {
     readHead(buffer, offset, this.#head)
     const { partition, bucket, keyAt, keyBytes } = this.#head
     const table = this.#tables.get(partition)

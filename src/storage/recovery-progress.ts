@@ -9,21 +9,21 @@ const PROGRESS_MS = 5000
 export class RecoveryProgress {
   readonly #clock: Clock
   readonly #logger: Logger
-  #toldAt: number
+  #loggedAt: number
   #bytes = 0
   bytesTotal: number = 0
 
   constructor(clock: Clock, logger: Logger) {
     this.#clock = clock
     this.#logger = logger
-    this.#toldAt = clock.monotonic()
+    this.#loggedAt = clock.monotonic()
   }
 
   read(bytes: number, state: StorageState): void {
     this.#bytes += bytes
     const now = this.#clock.monotonic()
-    if (now < this.#toldAt + PROGRESS_MS) return
-    this.#toldAt = now
+    if (now < this.#loggedAt + PROGRESS_MS) return
+    this.#loggedAt = now
     const { totalKeys } = state.memtable
     this.#logger.info(
       { bytes: this.#bytes, bytesTotal: this.bytesTotal, keys: totalKeys },

@@ -13,25 +13,25 @@ import { saltChecksum, sealFrame } from './frames.ts'
 import {
   highestOf,
   isForeign,
-  letGo,
-  markDamaged,
+  removeOrQuarantine,
+  markCorrupted,
   ownOnly,
   placesOf,
   type StoredFile,
   takeInventory,
-  type TellDamage,
+  type CorruptionListener,
 } from './inventory.ts'
 import type { Lsn } from './entries.ts'
-import { isUnbegun, LogReader } from './log-reader.ts'
+import { isUnbegun, WalReader } from './wal-reader.ts'
 import { RecoveryProgress } from './recovery-progress.ts'
-import type { LogStart } from './segments.ts'
+import type { WalStart } from './segments.ts'
 import type { StorageState } from './storage-state.ts'
 import { firstNeeded } from './units.ts'
 
 /** How far the numbers of changes leap after damage. */
 const LEAP = 1 << 20
 
-export interface Damage {
+export interface Corruption {
   readonly file: string
   readonly offset: number
   readonly bytes: number
@@ -43,12 +43,12 @@ export interface Recovered {
   readonly state: StorageState
   readonly isNew: boolean
   readonly wasClean: boolean
-  readonly damaged: readonly Damage[]
+  readonly corrupted: readonly Corruption[]
   /** Files that are damaged, or were at an earlier start, if anything is to be settled. */
   readonly toSetAside: ReadonlySet<string>
   readonly tornBytes: number
-  readonly start: LogStart
-  /** The last batch, to be written again (see `LogOptions.repeat`). */
+  readonly start: WalStart
+  /** The last batch, to be written again (see `WalOptions.repeat`). */
   readonly repeat: Uint8Array | null
   /** Segments and checkpoints that are there, useful or not. */
   readonly files: readonly StoredFile[]
@@ -76,7 +76,7 @@ export async function recover(work: RecoveryWork): Promise<Recovered> {
 class Recovery {
   readonly #disk: Disk
   readonly #work: RecoveryWork
-  readonly #damaged: Damage[] = []
+  readonly #corrupted: Corruption[] = []
   readonly #progress: RecoveryProgress
   #tornBytes = 0
 
@@ -87,14 +87,14 @@ class Recovery {
   }
 
   async run(): Promise<Recovered> {
-    const { manifest, keys: known, files, marked } = await takeInventory(this.#disk, this.#damage)
+    const { manifest, keys: known, files, marked } = await takeInventory(this.#disk, this.#corruption)
     const keys = known ?? newKeys(this.#work.random)
     const mine = (kind: StoredFile['kind'], from: number): StoredFile[] => {
       const own = ownOnly(
         // What is another storage's is told wherever it stands: it must not go with what is outdated of this one.
         files.filter((file) => file.kind === kind && (file.number >= from || isForeign(file.header, keys))),
         keys,
-        this.#damage,
+        this.#corruption,
       )
       return own.sort((a, b) => a.number - b.number)
     }
@@ -109,31 +109,31 @@ class Recovery {
       disk: this.#disk,
       saltCrc: saltChecksum(keys),
       files: mine('checkpoint', 0),
-      logFrom: Math.min(...places.map(({ batch }) => batch)),
+      walFrom: Math.min(...places.map(({ batch }) => batch)),
       newState: this.#work.newState,
-      damage: this.#damage,
+      onCorruption: this.#corruption,
       progress: (bytes, state) => this.#progress.read(bytes, state),
     })
     const { state } = loaded
     const from = loaded.isWhole ? firstNeeded(places, loaded.batch) : 0
-    const log = await this.#readLog(mine('segment', from), unbegun, loaded, keys, manifest)
+    const wal = await this.#readWal(mine('segment', from), unbegun, loaded, keys, manifest)
 
-    const damaged = this.#damaged.length > 0
-    const wasClean = log.wasClosed && !damaged && manifest?.batch === log.expected - 1
-    const toSetAside = new Set(damaged ? [...this.#damaged.map(({ file }) => file), ...marked] : [])
-    if (damaged) await markDamaged(this.#disk, toSetAside)
+    const corrupted = this.#corrupted.length > 0
+    const wasClean = wal.wasClosed && !corrupted && manifest?.batch === wal.expected - 1
+    const toSetAside = new Set(corrupted ? [...this.#corrupted.map(({ file }) => file), ...marked] : [])
+    if (corrupted) await markCorrupted(this.#disk, toSetAside)
     // Even an intact one: where its sync failed it is in the page cache only, and after the next power cut it would look damaged.
-    const removed = unbegun && (unbegun.header === null || !damaged) ? unbegun : null
+    const removed = unbegun && (unbegun.header === null || !corrupted) ? unbegun : null
     if (removed) await this.#removeTorn(removed)
     // Left behind when a checkpoint had its name already and a crash came before this.
-    const outdated = damaged ? [] : files.filter((file) => isOutdated(file, from, loaded))
+    const outdated = corrupted ? [] : files.filter((file) => isOutdated(file, from, loaded))
     const outdatedNames = outdated.map(({ name }) => name)
-    if (!damaged && outdated.length + marked.size > 0) {
+    if (!corrupted && outdated.length + marked.size > 0) {
       // What takes their place may have its name in memory only, if whoever gave it was killed then: a power cut must not take both.
       await this.#disk.syncDirectory()
-      await letGo(this.#disk, outdatedNames, marked)
+      await removeOrQuarantine(this.#disk, outdatedNames, marked)
     }
-    const { last } = log
+    const { last } = wal
     const repeat = wasClean || !last ? null : sealFrame('batch', saltChecksum(keys), last, [last.body])
     state.hints.sort()
     const newest = Math.max(manifest?.number ?? 0, highestOf(files, 'segment'))
@@ -142,15 +142,15 @@ class Recovery {
       state,
       isNew: known === null,
       wasClean,
-      damaged: this.#damaged,
+      corrupted: this.#corrupted,
       toSetAside,
       tornBytes: this.#tornBytes,
       start: {
         segment: newest + 1,
         // A scar: the missing sequence tells every later recovery of the damage until checkpoints have taken the log's place.
-        batch: damaged ? Math.max(log.expected, loaded.reaches.batch) + 1 : log.expected,
+        batch: corrupted ? Math.max(wal.expected, loaded.reaches.batch) + 1 : wal.expected,
         // No file that could not be read this time may seem to contain what is written from now on.
-        lsn: damaged ? Math.max(log.lsn, loaded.reaches.lsn) + LEAP : log.lsn,
+        lsn: corrupted ? Math.max(wal.lsn, loaded.reaches.lsn) + LEAP : wal.lsn,
       },
       repeat: repeat && Buffer.concat(repeat),
       files: files.filter((file) => file !== removed && !outdated.includes(file)),
@@ -170,13 +170,13 @@ class Recovery {
     return (await isUnbegun(this.#disk, saltChecksum(keys), last.name, last.header)) ? last : null
   }
 
-  async #readLog(
+  async #readWal(
     files: readonly StoredFile[],
     unbegun: StoredFile | null,
     loaded: Loaded,
     keys: StorageKeys,
     manifest: FileHeader | null,
-  ): Promise<LogReader> {
+  ): Promise<WalReader> {
     const { state, layers, batch, isWhole } = loaded
     const segments = files.filter((file) => file !== unbegun)
     // A segment may begin before the first batch that is needed; from there on it must be whole.
@@ -191,25 +191,25 @@ class Recovery {
     // What a checkpoint holds from beyond the loss is in its clocks, but not in a record that the log has set back since.
     const lost = (from: Lsn, to: Lsn): void =>
       state.noteLoss(to - 1, (partition) => loaded.throughOf(partition) < Math.max(from, loaded.lsnOf(partition)))
-    const log = new LogReader(this.#disk, saltChecksum(keys), start, target, this.#damage, lost)
-    const gap = await this.#readSegments(segments, log, state)
-    if (unbegun) await this.#readUnbegun(unbegun, log, state)
-    const damages = this.#damaged.length
-    await this.#judgeEnd(segments, log, manifest, gap, loaded.reaches)
-    if (this.#damaged.length > damages || log.isLoose) lost(log.applied, Infinity)
-    return log
+    const wal = new WalReader(this.#disk, saltChecksum(keys), start, target, this.#corruption, lost)
+    const gap = await this.#readSegments(segments, wal, state)
+    if (unbegun) await this.#readUnbegun(unbegun, wal, state)
+    const corruptions = this.#corrupted.length
+    await this.#judgeEnd(segments, wal, manifest, gap, loaded.reaches)
+    if (this.#corrupted.length > corruptions || wal.isLoose) lost(wal.applied, Infinity)
+    return wal
   }
 
-  readonly #damage: TellDamage = (file, offset, bytes, what) => {
-    this.#damaged.push({ file, offset, bytes, what })
+  readonly #corruption: CorruptionListener = (file, offset, bytes, what) => {
+    this.#corrupted.push({ file, offset, bytes, what })
     this.#work.logger.error({ file, offset, bytes, what }, 'damage in the data directory')
   }
 
   /** Resolves with where the last one's end without an intact batch begins, or −1. */
-  async #readSegments(files: readonly StoredFile[], log: LogReader, state: StorageState): Promise<number> {
+  async #readSegments(files: readonly StoredFile[], wal: WalReader, state: StorageState): Promise<number> {
     let gap = -1
     for (const { name, header, bytes } of files) {
-      gap = await log.read(name, header)
+      gap = await wal.read(name, header)
       this.#progress.read(bytes, state)
     }
     return gap
@@ -219,36 +219,37 @@ class Recovery {
    * A batch that it repeats may be the only copy. But it was written again because nobody knew whether it was durable: where it is lost in
    * both, it is a torn tail. What came before it was synced; where nothing is repeated, all that came before the segment.
    */
-  async #readUnbegun({ name, header, bytes }: StoredFile, log: LogReader, state: StorageState): Promise<void> {
-    await log.read(name, header, header ? header.batch - Number(header.repeats) : 0)
+  async #readUnbegun({ name, header, bytes }: StoredFile, wal: WalReader, state: StorageState): Promise<void> {
+    await wal.read(name, header, header ? header.batch - Number(header.repeats) : 0)
     this.#progress.read(bytes, state)
   }
 
   /** `files`: the segments that count. */
   async #judgeEnd(
     files: readonly StoredFile[],
-    log: LogReader,
+    wal: WalReader,
     manifest: FileHeader | null,
     gap: number,
     reaches: Loaded['reaches'],
   ): Promise<void> {
     const last = files.at(-1)
     if (manifest && manifest.number > (last?.number ?? 0)) {
-      this.#damage(segmentName(manifest.number), 0, 0, 'the newest segment is missing')
+      this.#corruption(segmentName(manifest.number), 0, 0, 'the newest segment is missing')
     }
     // The log was closed at this batch; without it the file was cut or its end is damaged.
     const closedAt = manifest?.batch ?? 0
-    if (closedAt >= log.expected) this.#endMissing(last, `batches up to ${closedAt}`)
-    else if (reaches.batch > log.expected) this.#endMissing(last, `batches up to ${reaches.batch - 1}`)
-    else if (reaches.lsn > log.lsn) this.#endMissing(last, `changes up to ${reaches.lsn - 1}`)
+    if (closedAt >= wal.expected) this.#endMissing(last, `batches up to ${closedAt}`)
+    else if (reaches.batch > wal.expected) this.#endMissing(last, `batches up to ${reaches.batch - 1}`)
+    else if (reaches.lsn > wal.lsn) this.#endMissing(last, `changes up to ${reaches.lsn - 1}`)
     for (const { name, header } of files) {
-      if (header === null) this.#damage(name, 0, HEADER_BYTES, 'the header is damaged')
+      if (header === null) this.#corruption(name, 0, HEADER_BYTES, 'the header is damaged')
     }
-    if (last && gap >= 0 && this.#damaged.every((damage) => damage.file !== last.name)) await this.#cut(last, gap)
+    if (last && gap >= 0 && this.#corrupted.every((corruption) => corruption.file !== last.name))
+      await this.#cut(last, gap)
   }
 
   #endMissing(last: StoredFile | undefined, what: string): void {
-    this.#damage(last?.name ?? MANIFEST, last?.bytes ?? 0, 0, `${what} are missing at the end`)
+    this.#corruption(last?.name ?? MANIFEST, last?.bytes ?? 0, 0, `${what} are missing at the end`)
   }
 
   async #cut(segment: StoredFile, offset: number): Promise<void> {
@@ -271,8 +272,8 @@ class Recovery {
   }
 }
 
-function isOutdated(file: StoredFile, firstSegment: number, { inForce }: Loaded): boolean {
-  return file.kind === 'segment' ? file.number < firstSegment : !inForce.has(file.name)
+function isOutdated(file: StoredFile, firstSegment: number, { effective }: Loaded): boolean {
+  return file.kind === 'segment' ? file.number < firstSegment : !effective.has(file.name)
 }
 
 /** Behind the last byte from `offset` on that is not zero. */

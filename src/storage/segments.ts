@@ -6,41 +6,41 @@ import type { Disk, DiskFile } from '../ports/disk.ts'
 import type { Lsn } from './entries.ts'
 import { encodeHeader, segmentName, type StorageKeys } from './file-header.ts'
 import { writeManifest } from './manifest.ts'
-import { isNoSpace, NoRoom } from './no-room.ts'
+import { isNoSpace, NoSpaceError } from './no-space.ts'
 
 /** Where the log goes on. */
-export interface LogStart {
+export interface WalStart {
   readonly segment: number
   readonly batch: number
   readonly lsn: Lsn
 }
 
 /**
- * Resolves when the segment is durable and in the manifest; rejects with `NoRoom` where the one before is still the last. `repeat`: a
+ * Resolves when the segment is durable and in the manifest; rejects with `NoSpaceError` where the one before is still the last. `repeat`: a
  * batch from before, which it begins with.
  */
 export async function createSegment(
   disk: Disk,
   keys: StorageKeys,
-  start: LogStart,
+  start: WalStart,
   repeat: Uint8Array | null,
 ): Promise<DiskFile> {
   const name = segmentName(start.segment)
-  const noRoom = (error: unknown): never => {
-    throw isNoSpace(error) ? new NoRoom(error) : error
+  const noSpace = (error: unknown): never => {
+    throw isNoSpace(error) ? new NoSpaceError(error) : error
   }
-  const file = await disk.open(name, 'create-log').catch(noRoom)
+  const file = await disk.open(name, 'create-log').catch(noSpace)
   try {
     const place = { ...start, number: start.segment, from: 0, to: 0, repeats: repeat !== null }
     const header = encodeHeader({ kind: 'segment', ...keys, ...place })
-    await file.append(repeat === null ? [header] : [header, repeat]).catch(noRoom)
+    await file.append(repeat === null ? [header] : [header, repeat]).catch(noSpace)
     // Before the manifest names it: a manifest that names a missing segment means that one was lost.
     await disk.syncDirectory()
     await writeManifest(disk, keys, start.segment, 0)
     return file
   } catch (error) {
     await file.close().catch(() => {})
-    if (error instanceof NoRoom) {
+    if (error instanceof NoSpaceError) {
       // Before the log goes on in the one before it must be gone for good: else both would claim the next batch.
       await disk.remove(name)
       await disk.syncDirectory()
@@ -57,13 +57,13 @@ export interface OwnSegment {
 
 export class Segments {
   readonly #held = new Map<number, OwnSegment>()
-  #current: LogStart
+  #current: WalStart
   #bytes: number
   #file: DiskFile
   /** The one before. */
   #closed: Promise<void> = Promise.resolve()
 
-  constructor(start: LogStart, file: DiskFile) {
+  constructor(start: WalStart, file: DiskFile) {
     this.#current = start
     this.#file = file
     this.#bytes = file.size
@@ -95,7 +95,7 @@ export class Segments {
    * Goes on in another segment. That before is closed meanwhile: all in it is durable, and the room ahead of it (all that closing cuts off)
    * may stay. Rejects when closing the one before that failed.
    */
-  async turnTo(start: LogStart, file: DiskFile): Promise<void> {
+  async turnTo(start: WalStart, file: DiskFile): Promise<void> {
     const before = this.#file
     const closed = this.#closed
     this.#closed = before.close()

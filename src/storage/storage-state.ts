@@ -2,7 +2,7 @@
 // Knows nothing of logs or disks. Invariant: equal sequences of changes give equal states, and a change applied twice in a row is one.
 
 import { kept as keptBytes, MalformedBytes, type Split, TAIL_BYTES_MIN } from '../core/bytes.ts'
-import { type Dot, LIFE_BYTES } from '../core/causality/dot.ts'
+import { type Dot, ACTOR_BYTES } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { decodeDotSet } from '../core/causality/dot-set-bytes.ts'
 import { decodeRecord, splitRecord, unstrip } from '../core/causality/record.ts'
@@ -13,7 +13,7 @@ import type { EntryTarget } from './entry-reader.ts'
 import type { HintStore } from './hint-store.ts'
 import { PackedMemtable } from './packed-memtable.ts'
 
-const CLOCK_BYTES = { life: LIFE_BYTES + 2, interval: 4 }
+const CLOCK_BYTES = { actor: ACTOR_BYTES + 2, interval: 4 }
 
 export class StorageState implements EntryTarget {
   readonly memtable: PackedMemtable
@@ -54,7 +54,7 @@ export class StorageState implements EntryTarget {
   get bytesBesideRecords(): number {
     let bytes = 0
     for (const clock of this.#clocks.values())
-      bytes += CLOCK_BYTES.life * clock.lifeCount + CLOCK_BYTES.interval * clock.intervalCount
+      bytes += CLOCK_BYTES.actor * clock.actorCount + CLOCK_BYTES.interval * clock.intervalCount
     for (const [name, value] of this.catalog) bytes += name.length + value.length
     return bytes
   }
@@ -81,11 +81,11 @@ export class StorageState implements EntryTarget {
     this.clockOf(partition).addAll(clock)
   }
 
-  /** In recovery: changes up to this one are missing. `isToldBy`: whether a partition's clock is that of the records as they are now. */
-  noteLoss(last: Lsn, isToldBy: (partition: PartitionId) => boolean): void {
+  /** In recovery: changes up to this one are missing. `isReportedBy`: whether a partition's clock is that of the records as they are now. */
+  noteLoss(last: Lsn, isReportedBy: (partition: PartitionId) => boolean): void {
     this.#atLoss.note(last, () => {
-      const told = [...this.#clocks].filter(([partition]) => isToldBy(partition))
-      return new Map(told.map(([partition, clock]) => [partition, clock.clone()]))
+      const reported = [...this.#clocks].filter(([partition]) => isReportedBy(partition))
+      return new Map(reported.map(([partition, clock]) => [partition, clock.clone()]))
     })
   }
 
@@ -137,7 +137,7 @@ export class StorageState implements EntryTarget {
       case 'catalog':
         return this.setCatalog(entry.name, entry.bytes && Buffer.from(entry.bytes))
       case 'hint':
-        return this.hints.restore({ ...entry.hint, view: keptBytes(entry.hint.view) })
+        return this.hints.restore({ ...entry.hint, keyState: keptBytes(entry.hint.keyState) })
       case 'hint-removed':
         return this.hints.restoreRemoval(entry.target, entry.address)
       case 'hints-dropped':

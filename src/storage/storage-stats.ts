@@ -2,10 +2,10 @@
 // what belongs to files is 0.
 
 import type { Checkpoints } from './checkpoints.ts'
-import type { Log, LogStats } from './log.ts'
+import type { WriteAheadLog, WalStats } from './wal.ts'
 import type { StorageState } from './storage-state.ts'
 
-export interface StorageStats extends LogStats {
+export interface StorageStats extends WalStats {
   readonly keys: number
   readonly bytes: number
   /** The part of what can be addressed, 16 GiB without large values: at 1 the storage is full, whatever memory there is. */
@@ -13,7 +13,7 @@ export interface StorageStats extends LogStats {
   readonly hints: number
   readonly hintBytes: number
   /** Of all segments that are there, and how many. */
-  readonly logBytes: number
+  readonly walBytes: number
   readonly segments: number
   /** Not synced yet. */
   readonly pendingBytes: number
@@ -23,21 +23,21 @@ export interface StorageStats extends LogStats {
   readonly checkpointBytes: number
 }
 
-const NO_LOG: LogStats = { batches: 0, entries: 0, batchEntriesMax: 0, bytesWritten: 0, syncMsTotal: 0, syncMsMax: 0 }
+const NO_WAL: WalStats = { batches: 0, entries: 0, batchEntriesMax: 0, bytesWritten: 0, syncMsTotal: 0, syncMsMax: 0 }
 
 /** Log and checkpoints are null in memory only. */
-export function statsOf(state: StorageState, log: Log | null, checkpoints: Checkpoints | null): StorageStats {
+export function statsOf(state: StorageState, wal: WriteAheadLog | null, checkpoints: Checkpoints | null): StorageStats {
   const { memtable, hints } = state
   return {
-    ...(log?.stats ?? NO_LOG),
+    ...(wal?.stats ?? NO_WAL),
     keys: memtable.totalKeys,
     bytes: memtable.totalBytes,
     addressesUsed: memtable.addressesUsed,
     hints: hints.count,
     hintBytes: hints.bytes,
-    logBytes: checkpoints?.logBytes ?? 0,
+    walBytes: checkpoints?.walBytes ?? 0,
     segments: checkpoints?.segments ?? 0,
-    pendingBytes: log?.pendingBytes ?? 0,
+    pendingBytes: wal?.pendingBytes ?? 0,
     checkpoints: checkpoints?.published ?? 0,
     checkpointBytes: checkpoints?.bytes ?? 0,
   }

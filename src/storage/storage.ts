@@ -26,12 +26,12 @@ import {
 } from './entries.ts'
 import { newKeys } from './file-header.ts'
 import { HintStore } from './hint-store.ts'
-import { Log } from './log.ts'
+import { WriteAheadLog } from './wal.ts'
 import { MemoryBudget, type ProcessMemory } from './memory-budget.ts'
 import type { Memtable, MemtableEntry } from './memtable.ts'
 import { MeteredDisk } from './metered-disk.ts'
-import { type Damage, recover } from './recovery.ts'
-import { Room, type RoomFigures } from './room.ts'
+import { type Corruption, recover } from './recovery.ts'
+import { Capacity, type CapacityMetrics } from './capacity.ts'
 import { StorageState } from './storage-state.ts'
 import { statsOf, type StorageStats } from './storage-stats.ts'
 
@@ -65,7 +65,7 @@ export interface RecoveryReport {
   readonly isNew: boolean
   readonly wasClean: boolean
   /** Not empty: something that was synced is lost. Files are kept until `quarantineDone`. */
-  readonly damaged: readonly Damage[]
+  readonly corrupted: readonly Corruption[]
   /** Of a last batch that was being written at the crash and never acknowledged; cut off. */
   readonly tornBytes: number
   readonly keys: number
@@ -74,7 +74,7 @@ export interface RecoveryReport {
 }
 
 /** Of a small disk the log may take this part before checkpoints shorten it, whatever `checkpointBytesMin` says. */
-const LOG_SHARE_MAX = 1 / 16
+const WAL_SHARE_MAX = 1 / 16
 
 export class Storage {
   /** UUID: another one after a wipe, the same on a copied disk. */
@@ -84,11 +84,11 @@ export class Storage {
   readonly #state: StorageState
   readonly #listeners: ((error: Error) => void)[] = []
   /** Both null in memory only. */
-  #log: Log | null = null
+  #wal: WriteAheadLog | null = null
   #checkpoints: Checkpoints | null = null
   #memoryLsn: Lsn = 0
   #closing: Promise<void> | null = null
-  readonly #room: Room
+  readonly #capacity: Capacity
 
   private constructor(
     options: StorageOptions,
@@ -99,13 +99,13 @@ export class Storage {
     disk: DiskBudget | null,
   ) {
     this.#options = options
-    this.#room = new Room({
+    this.#capacity = new Capacity({
       ...{ clock: options.clock, logger: options.logger, memory, disk },
       isExhausted: () => state.memtable.addressesUsed >= 1,
-      log: () => this.#log ?? NO_LOG,
+      wal: () => this.#wal ?? NO_WAL,
       isStarved: () => this.#checkpoints?.starved === true,
       // What is stale may be cleared away although nothing is written.
-      onLooked: () => this.#checkpoints?.consider(),
+      onChecked: () => this.#checkpoints?.consider(),
     })
     this.identity = identity
     this.#state = state
@@ -134,7 +134,7 @@ export class Storage {
     const newState = (): StorageState =>
       new StorageState(new HintStore(options.hintBytesMax, () => clock.now()), options.deadBytesMin)
     if (options.disk === null) {
-      const nothing = { isNew: true, wasClean: true, damaged: [], tornBytes: 0, keys: 0, hints: 0, elapsedMs: 0 }
+      const nothing = { isNew: true, wasClean: true, corrupted: [], tornBytes: 0, keys: 0, hints: 0, elapsedMs: 0 }
       const state = newState()
       const inMemory = new Storage(
         options,
@@ -144,16 +144,16 @@ export class Storage {
         memoryBudget(options, state),
         null,
       )
-      inMemory.#room.begin()
+      inMemory.#capacity.begin()
       return inMemory
     }
     const disk = new MeteredDisk(options.disk)
     const recovered = await recover({ disk, clock, random, logger, newState })
-    const { state, keys, isNew, wasClean, damaged, tornBytes } = recovered
+    const { state, keys, isNew, wasClean, corrupted, tornBytes } = recovered
     const report = {
       isNew,
       wasClean,
-      damaged,
+      corrupted,
       tornBytes,
       keys: state.memtable.totalKeys,
       hints: state.hints.count,
@@ -168,7 +168,7 @@ export class Storage {
     const storage: Storage = new Storage(options, keys.identity, state, report, memory, budget)
     try {
       await disk.measureRest()
-      storage.#log = await Log.start({
+      storage.#wal = await WriteAheadLog.start({
         disk,
         clock,
         keys,
@@ -177,12 +177,12 @@ export class Storage {
         repeat: recovered.repeat,
         onSynced: (bytes) => {
           storage.#checkpoints?.synced(bytes)
-          storage.#room.look()
+          storage.#capacity.check()
         },
         onFailed: (error) => storage.#failed(error),
-        onOutOfRoom: () => {
-          storage.#checkpoints?.lackRoom()
-          storage.#room.look()
+        onOutOfSpace: () => {
+          storage.#checkpoints?.noteWalOutOfSpace()
+          storage.#capacity.check()
         },
       })
     } catch (error) {
@@ -195,16 +195,16 @@ export class Storage {
       keys,
       state,
       logger,
-      log: storage.#log,
+      wal: storage.#wal,
       files: recovered.files,
-      damagedFiles: recovered.toSetAside,
+      corruptedFiles: recovered.toSetAside,
       segmentBytesMax: options.segmentBytesMax,
-      checkpointBytesMin: Math.min(options.checkpointBytesMin, budget.size * LOG_SHARE_MAX),
-      isShortOfRoom: () => budget.isFullAt(clock.monotonic()),
-      onRoom: () => storage.#room.look(),
+      checkpointBytesMin: Math.min(options.checkpointBytesMin, budget.size * WAL_SHARE_MAX),
+      isShortOfSpace: () => budget.isFullAt(clock.monotonic()),
+      onSpace: () => storage.#capacity.check(),
     })
     storage.#checkpoints.consider()
-    storage.#room.begin()
+    storage.#capacity.begin()
     return storage
   }
 
@@ -283,7 +283,7 @@ export class Storage {
    * finds the damage again, and begins anew.
    */
   rebuild(partition: PartitionId, clock: DotSet, rewrite: (entry: MemtableEntry) => Buffer | Split | null): void {
-    invariant(this.recovery.damaged.length > 0, 'clocks never shrink without damage')
+    invariant(this.recovery.corrupted.length > 0, 'clocks never shrink without damage')
     this.#state.replaceClock(partition, clock)
     for (const entry of this.#state.memtable.scan(partition, null))
       this.#state.putRecord(partition, entry.bucket, entry.key, rewrite(entry), [], entry.lsn)
@@ -309,45 +309,45 @@ export class Storage {
   }
 
   get lastLsn(): Lsn {
-    return this.#log ? this.#log.lastLsn : this.#memoryLsn
+    return this.#wal ? this.#wal.lastLsn : this.#memoryLsn
   }
 
   get syncedLsn(): Lsn {
-    return this.#log ? this.#log.syncedLsn : this.#memoryLsn
+    return this.#wal ? this.#wal.syncedLsn : this.#memoryLsn
   }
 
   /** What `synced` would resolve for at once: to be asked where a promise for each change costs too much. */
   isSynced(lsn: Lsn): boolean {
-    return this.#log === null || (this.#log.failed === null && lsn <= this.#log.syncedLsn)
+    return this.#wal === null || (this.#wal.failed === null && lsn <= this.#wal.syncedLsn)
   }
 
   /** Resolves when the change is durable. Once a write or sync has failed: rejects with `storage-failed`, for ever. */
   synced(lsn: Lsn): Promise<void> {
-    return this.#log ? this.#log.synced(lsn) : Promise.resolve()
+    return this.#wal ? this.#wal.synced(lsn) : Promise.resolve()
   }
 
   /** Runs once, when a write or sync has failed (at once, when it has already): the node must stop serving. */
   onFailed(listener: (error: Error) => void): void {
-    if (this.#log?.failed) listener(this.#log.failed)
+    if (this.#wal?.failed) listener(this.#wal.failed)
     else this.#listeners.push(listener)
   }
 
   /** No room for more data: a budget is used up, or the disk has no room or does not keep up. */
   get isFull(): boolean {
-    return this.#room.look()
+    return this.#capacity.check()
   }
 
   /** What there is room in, and how much. */
-  get room(): RoomFigures {
-    return this.#room.figures
+  get capacity(): CapacityMetrics {
+    return this.#capacity.metrics
   }
 
   get #pendingBytes(): number {
-    return this.#log?.pendingBytes ?? 0
+    return this.#wal?.pendingBytes ?? 0
   }
 
   get stats(): StorageStats {
-    return statsOf(this.#state, this.#log, this.#checkpoints)
+    return statsOf(this.#state, this.#wal, this.#checkpoints)
   }
 
   /**
@@ -355,7 +355,7 @@ export class Storage {
    * damaged ones aside as `quarantine-*`. Until then every start reports the damage again.
    */
   async quarantineDone(): Promise<void> {
-    await this.#checkpoints?.settleDamage()
+    await this.#checkpoints?.replaceCorrupted()
     this.#state.forgetLosses()
   }
 
@@ -365,9 +365,9 @@ export class Storage {
   }
 
   async #close(): Promise<void> {
-    this.#room.stop()
+    this.#capacity.stop()
     await this.#checkpoints?.stop()
-    if (!this.#log || this.#log.failed || (await this.#log.close())) return
+    if (!this.#wal || this.#wal.failed || (await this.#wal.close())) return
     this.#options.logger.warn(
       {},
       'the disk is full, so the clean shutdown was not recorded. No data is lost; free disk space before the next start',
@@ -376,13 +376,13 @@ export class Storage {
 
   /** Where to encode the next entry; null in memory only. */
   #sink(): EntrySink | null {
-    if (this.#log) return this.#log.sink
+    if (this.#wal) return this.#wal.sink
     if (this.#closing) throw new QuorateError('closed', 'the storage is closed')
     return null
   }
 
   #added(): Lsn {
-    return this.#log ? this.#log.added() : ++this.#memoryLsn
+    return this.#wal ? this.#wal.added() : ++this.#memoryLsn
   }
 
   #failed(error: QuorateError): void {
@@ -392,17 +392,17 @@ export class Storage {
   }
 }
 
-const NO_LOG = { pendingBytes: 0, isOutOfRoom: false }
+const NO_WAL = { pendingBytes: 0, isOutOfSpace: false }
 
 function memoryBudget(options: StorageOptions, { memtable, hints }: StorageState): MemoryBudget {
   const { bytesMax, clock, logger, processMemory = null, collectGarbage = null } = options
   // Of all that is resident what is not the memtable's is overhead, hints among it. Without that figure what is live must do.
   const dataBytes = processMemory ? (): number => memtable.memoryBytes : (): number => memtable.totalBytes + hints.bytes
-  const budget = new MemoryBudget({ bytesMax, dataBytes, processMemory, collect: collectGarbage })
+  const budget = new MemoryBudget({ bytesMax, dataBytes, processMemory, collectGarbage })
   budget.isFullAt(clock.monotonic())
   if (budget.isTooSmall)
     logger.warn(
-      { ...budget.figures, dataBytesMax: budget.floorBytes },
+      { ...budget.metrics, dataBytesMax: budget.floorBytes },
       'the budget for memory is too small for the process itself: data may have a little all the same, beyond the budget',
     )
   return budget

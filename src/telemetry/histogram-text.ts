@@ -1,29 +1,29 @@
 // Writes histograms that were counted elsewhere as Prometheus text (format 0.0.4); prom-client can only count its own. Knows nothing
 // of what was measured. Invariant: buckets are cumulative and end in +Inf, whose value is the count.
 
-import type { LatencyFigures } from './latency.ts'
+import type { LatencyHistogram } from './latency.ts'
 
-export interface LabelledFigures {
+export interface LabelledHistogram {
   readonly labels: Readonly<Record<string, string>>
-  readonly figures: LatencyFigures
+  readonly histogram: LatencyHistogram
 }
 
 /** Ends in a newline. */
-export function histogramText(name: string, help: string, rows: readonly LabelledFigures[]): string {
+export function histogramText(name: string, help: string, rows: readonly LabelledHistogram[]): string {
   const lines = [`# HELP ${name} ${help.replace(/\\/g, '\\\\').replace(/\n/g, '\\n')}`, `# TYPE ${name} histogram`]
-  for (const { labels, figures } of rows) {
+  for (const { labels, histogram } of rows) {
     const shared = Object.entries(labels).map(([label, value]) => `${label}="${escapeLabel(value)}"`)
     const bucket = (le: string, value: number): void => {
       lines.push(`${name}_bucket{${[...shared, `le="${le}"`].join(',')}} ${value}`)
     }
     let total = 0
-    for (const [index, bound] of figures.bounds.entries()) {
-      total += figures.counts[index] ?? 0
+    for (const [index, bound] of histogram.bounds.entries()) {
+      total += histogram.counts[index] ?? 0
       bucket(String(bound), total)
     }
-    bucket('+Inf', figures.count)
+    bucket('+Inf', histogram.count)
     const suffix = shared.length > 0 ? `{${shared.join(',')}}` : ''
-    lines.push(`${name}_sum${suffix} ${figures.sum}`, `${name}_count${suffix} ${figures.count}`)
+    lines.push(`${name}_sum${suffix} ${histogram.sum}`, `${name}_count${suffix} ${histogram.count}`)
   }
   return `${lines.join('\n')}\n`
 }

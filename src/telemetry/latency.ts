@@ -6,7 +6,7 @@ const LATENCY_BOUNDS: readonly number[] = [
   0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 60,
 ]
 
-export interface LatencyFigures {
+export interface LatencyHistogram {
   readonly bounds: readonly number[]
   /** Not cumulative. */
   readonly counts: readonly number[]
@@ -14,7 +14,7 @@ export interface LatencyFigures {
   readonly sum: number
 }
 
-export class LatencyRecorder implements LatencyFigures {
+export class LatencyRecorder implements LatencyHistogram {
   readonly bounds: readonly number[]
   readonly counts: number[]
   count = 0

@@ -1,7 +1,7 @@
 // The metrics of one scrape. The node keeps its own counts, so every scrape builds a new set from them and nothing stale is left behind.
 
 import { Counter, Gauge, Registry } from 'prom-client'
-import { histogramText, type LabelledFigures } from './histogram-text.ts'
+import { histogramText, type LabelledHistogram } from './histogram-text.ts'
 
 export type Sample = readonly [labels: Readonly<Record<string, string | number>>, value: number]
 
@@ -31,7 +31,7 @@ export class MetricSet {
     for (const [labels, value] of listOf(samples)) counter.inc(labels, Math.max(0, value))
   }
 
-  histogram(name: string, help: string, rows: readonly LabelledFigures[]): void {
+  histogram(name: string, help: string, rows: readonly LabelledHistogram[]): void {
     this.#histograms.push(histogramText(name, help, rows))
   }
 

@@ -5,7 +5,7 @@ import { collectDefaultMetrics, Registry } from 'prom-client'
 import { QuorateError } from '../errors.ts'
 import { RouteLatency } from './latency.ts'
 import { MetricSet, type Sample } from './metric-set.ts'
-import type { ProcessFigures } from './process-figures.ts'
+import type { ProcessMetrics } from './process-metrics.ts'
 import { addStatsMetrics } from './stats-metrics.ts'
 
 /** The part of the node's interface that metrics are read from. */
@@ -72,7 +72,7 @@ function initialClasses(pattern: string): readonly number[] {
 }
 
 /** `readProcess` works before the node has started, unlike most of `source`. */
-export function createMetrics(source: MetricsSource, readProcess: (() => ProcessFigures) | null = null): Metrics {
+export function createMetrics(source: MetricsSource, readProcess: (() => ProcessMetrics) | null = null): Metrics {
   const runtime = new Registry()
   collectDefaultMetrics({ register: runtime })
   const routes: RouteLatency[] = []
@@ -116,7 +116,7 @@ function addHttp(set: MetricSet, routes: readonly RouteLatency[], overloaded: nu
     'quorate_http_request_duration_seconds',
     'Time from the arrival of the request headers to the end of the response.',
     routes.flatMap(({ method, route, byClass }) =>
-      [...byClass].map(([statusClass, figures]) => ({ labels: { method, route, class: statusClass }, figures })),
+      [...byClass].map(([statusClass, histogram]) => ({ labels: { method, route, class: statusClass }, histogram })),
     ),
   )
 }
@@ -186,8 +186,11 @@ function addPartitions(set: MetricSet, source: MetricsSource): void {
   const samples: Sample[] = []
   for (const [partition, replicas] of ring?.preferenceLists.entries() ?? []) {
     if (!replicas.includes(self)) continue
-    const ages = replicas.filter((index) => index !== self).map((index) => roundMs.get(names[index] ?? '') ?? null)
-    if (ages.length > 0 && !ages.includes(null)) samples.push([{ partition }, Math.max(...ages.map(Number)) / 1000])
+    const epochBounds = replicas
+      .filter((index) => index !== self)
+      .map((index) => roundMs.get(names[index] ?? '') ?? null)
+    if (epochBounds.length > 0 && !epochBounds.includes(null))
+      samples.push([{ partition }, Math.max(...epochBounds.map(Number)) / 1000])
   }
   set.gauge(
     'quorate_partition_comparison_age_seconds',

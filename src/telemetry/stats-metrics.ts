@@ -1,6 +1,6 @@
 // Exports the fields of `/v1/stats` that `stats-table.ts` lists, and the peer traffic counters. No metric name is derived from a field name.
 
-import type { LatencyFigures } from './latency.ts'
+import type { LatencyHistogram } from './latency.ts'
 import type { MetricSet, Sample } from './metric-set.ts'
 import { STATS_METRICS } from './stats-table.ts'
 
@@ -52,7 +52,7 @@ export function addStatsMetrics(set: MetricSet, stats: Fields): void {
   for (const { name, type, field, fieldUnit, deprecatedName, help } of STATS_METRICS) {
     const value = field.split('.').reduce<unknown>((inner, key) => fieldsOf(inner)[key], stats)
     if (type === 'histogram') {
-      if (isLatencyFigures(value)) set.histogram(name, help, [{ labels: {}, figures: value }])
+      if (isLatencyHistogram(value)) set.histogram(name, help, [{ labels: {}, histogram: value }])
     } else if (typeof value === 'number' || typeof value === 'boolean') {
       set[type](name, help, fieldUnit === 'ms' ? Number(value) / 1000 : Number(value))
       if (deprecatedName !== undefined) addDeprecated(set, deprecatedName, name, Number(value))
@@ -99,7 +99,7 @@ function fieldsOf(value: unknown): Fields {
   return typeof value === 'object' && value !== null ? (value as Fields) : {}
 }
 
-function isLatencyFigures(value: unknown): value is LatencyFigures {
+function isLatencyHistogram(value: unknown): value is LatencyHistogram {
   const { bounds, counts } = fieldsOf(value)
   return Array.isArray(bounds) && Array.isArray(counts)
 }

@@ -69,7 +69,7 @@ describe('banned globals', () => {
 
   test('the shell may use them', () => {
     const text = "import { open } from 'node:fs/promises'\nsetTimeout(() => Math.random() + Date.now(), 1)"
-    for (const room of ['io', 'http', 'cli']) expect(check(`src/${room}/x.ts`, text)).toEqual([])
+    for (const moduleName of ['io', 'http', 'cli']) expect(check(`src/${moduleName}/x.ts`, text)).toEqual([])
   })
 
   test('the simulator may wait and write files, yet takes neither time nor chance from the machine', () => {

@@ -27,10 +27,10 @@ async function startedAndKilled(clone: string): Promise<string> {
   const args = ['src/main.ts', 'start', '--memory', '--name', 'a', '--port', '0', '--peer-port', '0']
   const child = spawn(process.execPath, args, { cwd: clone, env: { NODE_DEBUG_NATIVE: 'COMPILE_CACHE' } })
   onTestFinished(() => void child.kill('SIGKILL'))
-  const said = text(child.stderr)
-  expect(String(await Promise.race([once(child.stdout, 'data'), said]))).toMatch(/^ready a /)
+  const reported = text(child.stderr)
+  expect(String(await Promise.race([once(child.stdout, 'data'), reported]))).toMatch(/^ready a /)
   child.kill('SIGKILL')
-  return said
+  return reported
 }
 
 it(

@@ -1,8 +1,8 @@
 // What a person gets who has to order machines: an answer, or a reason; what is said and what is printed; exit statuses.
 
 import { describe, expect, it } from 'vitest'
-import type { Loss } from '../../src/core/capacity/loss.ts'
-import type { Plan } from '../../src/core/capacity/plan.ts'
+import type { Span } from '../../src/capacity/loss.ts'
+import type { Plan } from '../../src/capacity/plan.ts'
 import { runCli } from './fake-node.ts'
 
 const CARTS = '--items 3M --value-size 8KB --writes 2000 --reads 10000 --growth 5%'.split(' ')
@@ -11,7 +11,7 @@ const plan = (...more: string[]) => runCli(['plan-capacity', ...more])
 interface Printed {
   readonly plan: Plan
   readonly alternatives: readonly unknown[]
-  readonly loss: Loss
+  readonly loss: { readonly refillSeconds: Span }
 }
 
 /** The value behind a name at the beginning of a line. */
@@ -63,7 +63,7 @@ describe('quorate plan-capacity', () => {
   })
 
   it('knows what is usual for a use case, and says what it took', async () => {
-    for (const [useCase, said] of [
+    for (const [useCase, reported] of [
       ['carts', '--items'],
       ['sessions', '--expire-after 30min'],
       ['cache', '--expire-after 60min'],
@@ -71,7 +71,7 @@ describe('quorate plan-capacity', () => {
       const { status, stdout, stderr } = await plan('--use-case', useCase)
       expect([useCase, status]).toEqual([useCase, 0])
       expect(stderr).toContain(`usual for ${useCase}: `)
-      expect(stderr).toContain(said)
+      expect(stderr).toContain(reported)
       expect(Number(fact(stdout, 'nodes'))).toBeGreaterThan(0)
     }
   })

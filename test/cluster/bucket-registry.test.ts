@@ -2,16 +2,16 @@
 
 import { expect, test } from 'vitest'
 import { DEFAULT_BUCKET } from '../../src/core/membership/bucket-settings.ts'
-import { UNSETTLED } from '../../src/core/membership/directory.ts'
+import { NOT_FINALIZED } from '../../src/core/membership/cluster-view.ts'
 import { BucketRegistry } from '../../src/cluster/bucket-registry.ts'
 import { QuorateError } from '../../src/errors.ts'
 import { fakePeers } from '../link/fake-peers.ts'
-import { A, type MemoryHome, memoryHomes, TURNING_CLOCK, version, write } from '../replica/memory-home.ts'
+import { A, type MemoryPrimary, memoryPrimaries, TURNING_CLOCK, version, write } from '../replica/memory-primary.ts'
 
 const NAMES = ['x', 'y', 'z']
 
 interface Member {
-  readonly home: MemoryHome
+  readonly primary: MemoryPrimary
   registry: BucketRegistry
   /** Before this member answers a proposal. */
   onAsked: () => unknown
@@ -20,31 +20,37 @@ interface Member {
 
 async function registries(): Promise<Member[]> {
   const members: Member[] = []
-  for (const home of await memoryHomes(NAMES))
-    members.push({ home, registry: registryOf(home, members), onAsked: () => {}, reachable: true })
+  for (const primary of await memoryPrimaries(NAMES))
+    members.push({ primary, registry: registryOf(primary, members), onAsked: () => {}, reachable: true })
   return members
 }
 
-function registryOf(home: MemoryHome, members: readonly Member[]): BucketRegistry {
-  const isReachable = (name: string): boolean => members.find((member) => member.home.name === name)?.reachable === true
+function registryOf(primary: MemoryPrimary, members: readonly Member[]): BucketRegistry {
+  const isReachable = (name: string): boolean =>
+    members.find((member) => member.primary.name === name)?.reachable === true
   return new BucketRegistry({
-    storage: home.storage,
+    storage: primary.storage,
     peers: {
       ...fakePeers(async (name, request) => {
-        const [member, self] = [name, home.name].map((one) => members.find((candidate) => candidate.home.name === one))
+        const [member, self] = [name, primary.name].map((one) =>
+          members.find((candidate) => candidate.primary.name === one),
+        )
         if (!member?.reachable || !self?.reachable || request.type !== 'settings')
           throw new QuorateError('timeout', name)
         const asked = member.onAsked()
         if (asked instanceof Promise) await asked
-        const settings = await member.registry.answer({ name: home.name, storage: home.storageId }, request.settings)
+        const settings = await member.registry.answer(
+          { name: primary.name, storage: primary.storageId },
+          request.settings,
+        )
         if (!self.reachable) throw new QuorateError('timeout', name)
-        return { reply: { type: 'settings', settings }, storage: member.home.storageId, time: 0 }
+        return { reply: { type: 'settings', settings }, storage: member.primary.storageId, time: 0 }
       }),
-      reachable: (name) => isReachable(name) && isReachable(home.name),
+      reachable: (name) => isReachable(name) && isReachable(primary.name),
     },
     clock: TURNING_CLOCK,
     members: () => NAMES,
-    self: home.name,
+    self: primary.name,
     defaults: () => DEFAULT_BUCKET,
     budgetMs: 5000,
   })
@@ -65,14 +71,14 @@ test('while it is being settled nothing is built on it', async () => {
   const seen: number[][] = []
   members[2]!.onAsked = () => seen.push(versionsOf(members))
   await members[0]!.registry.change('b', { n: 2 })
-  expect(seen[0]!.slice(0, 2)).toEqual([UNSETTLED, UNSETTLED])
+  expect(seen[0]!.slice(0, 2)).toEqual([NOT_FINALIZED, NOT_FINALIZED])
 })
 
 test('where somebody holds keys it is fixed, and everybody serves on at once', async () => {
   const members = await registries()
-  await members[2]!.home.receive(
+  await members[2]!.primary.receive(
     { partition: 3, bucket: 'b', key: 'k' },
-    write(version({ life: A, counter: 1 }, 'value')),
+    write(version({ actor: A, counter: 1 }, 'value')),
   )
   expect(await members[0]!.registry.change('b', { n: 2 })).toEqual({ type: 'bucket-fixed', property: 'n' })
   expect(versionsOf(members)).toEqual([0, 0, 0])
@@ -98,127 +104,127 @@ test('whoever changes a bucket that is being settled waits until it is', async (
 
 /** As after a crash: what was in memory is gone. */
 function restart(member: Member, members: readonly Member[]): void {
-  member.registry = registryOf(member.home, members)
+  member.registry = registryOf(member.primary, members)
 }
 
 // Found by seed 175: the bucket was refused for as long as who had settled it was out of reach.
 test('a promise whose end was lost to damage does not outlast the settings that came of it', async () => {
   const members = await registries()
-  const [settler, damaged, last] = members as [Member, Member, Member]
-  const { storage } = damaged.home
+  const [finalizer, corrupted, last] = members as [Member, Member, Member]
+  const { storage } = corrupted.primary
   let promised: Uint8Array | undefined
   last.onAsked = () => (promised ??= storage.catalog('bucket-promises') ?? undefined)
-  await settler.registry.change('b', { n: 2 })
+  await finalizer.registry.change('b', { n: 2 })
   storage.setCatalog('bucket-promises', promised!)
-  restart(damaged, members)
-  expect(damaged.registry.settingsOf('b')).toEqual(settler.registry.settingsOf('b'))
+  restart(corrupted, members)
+  expect(corrupted.registry.settingsOf('b')).toEqual(finalizer.registry.settingsOf('b'))
 })
 
 test('who settles it dies before he tells anybody: the others find out that nothing came of it', async () => {
   const members = await registries()
-  const [settler, ...others] = members as [Member, ...Member[]]
-  const { storage } = settler.home
+  const [finalizer, ...others] = members as [Member, ...Member[]]
+  const { storage } = finalizer.primary
   storage.synced = () => {
-    settler.reachable = false
+    finalizer.reachable = false
     storage.synced = () => Promise.resolve()
     return Promise.resolve()
   }
-  expect(await settler.registry.change('b', { n: 2 })).toMatchObject({ type: 'members-unreachable' })
+  expect(await finalizer.registry.change('b', { n: 2 })).toMatchObject({ type: 'members-unreachable' })
   for (const member of others) restart(member, members)
-  expect(versionsOf(others)).toEqual([UNSETTLED, UNSETTLED])
-  for (const member of others) await member.registry.goOn()
+  expect(versionsOf(others)).toEqual([NOT_FINALIZED, NOT_FINALIZED])
+  for (const member of others) await member.registry.tick()
   expect(versionsOf(others)).toEqual([0, 0])
   // He may have told somebody, and asks.
-  restart(settler, members)
-  expect(versionsOf([settler])).toEqual([UNSETTLED])
-  settler.reachable = true
-  await settler.registry.goOn()
+  restart(finalizer, members)
+  expect(versionsOf([finalizer])).toEqual([NOT_FINALIZED])
+  finalizer.reachable = true
+  await finalizer.registry.tick()
   expect(versionsOf(members)).toEqual([0, 0, 0])
 })
 
 test('… or that one of them has it, and then it is so everywhere', async () => {
   const members = await registries()
-  const [settler, told, waiting] = members as [Member, Member, Member]
+  const [finalizer, reported, waiting] = members as [Member, Member, Member]
   let asked = 0
   waiting.onAsked = () => {
     // His word he has given; what came of it he does not hear.
     if (++asked === 1) return
-    settler.reachable = false
+    finalizer.reachable = false
     throw new QuorateError('timeout', 'z')
   }
-  void settler.registry.change('b', { n: 2 })
+  void finalizer.registry.change('b', { n: 2 })
   await new Promise(setImmediate)
-  expect(versionsOf([waiting])).toEqual([UNSETTLED])
+  expect(versionsOf([waiting])).toEqual([NOT_FINALIZED])
   waiting.onAsked = () => {}
-  await waiting.registry.goOn()
-  restart(settler, members)
-  settler.reachable = true
-  await settler.registry.goOn()
-  expect([settler, told, waiting].map(({ registry }) => registry.settingsOf('b').settings.n)).toEqual([2, 2, 2])
+  await waiting.registry.tick()
+  restart(finalizer, members)
+  finalizer.reachable = true
+  await finalizer.registry.tick()
+  expect([finalizer, reported, waiting].map(({ registry }) => registry.settingsOf('b').settings.n)).toEqual([2, 2, 2])
   expect(new Set(versionsOf(members)).size).toBe(1)
 })
 
 test('a decision that comes when all have given it up is taken by nobody', async () => {
   const members = await registries()
-  const [settler, ...others] = members as [Member, ...Member[]]
-  const { storage } = settler.home
+  const [finalizer, ...others] = members as [Member, ...Member[]]
+  const { storage } = finalizer.primary
   storage.synced = async () => {
     storage.synced = () => Promise.resolve()
-    settler.reachable = false
-    for (const member of others) await member.registry.goOn()
-    settler.reachable = true
+    finalizer.reachable = false
+    for (const member of others) await member.registry.tick()
+    finalizer.reachable = true
   }
-  expect(await settler.registry.change('b', { n: 2 })).toMatchObject({ type: 'members-unreachable' })
-  await settler.registry.goOn()
+  expect(await finalizer.registry.change('b', { n: 2 })).toMatchObject({ type: 'members-unreachable' })
+  await finalizer.registry.tick()
   expect(versionsOf(members)).toEqual([0, 0, 0])
 })
 
 // Found by a review: he served it by other settings than the two.
 test('… nor is his proposal, where it comes only then', async () => {
   const members = await registries()
-  const [settler, heard, slow] = members as [Member, Member, Member]
+  const [finalizer, heard, slow] = members as [Member, Member, Member]
   slow.onAsked = () => {
     slow.onAsked = () => {}
     // Before the proposal is read there.
-    settler.reachable = false
-    return heard.registry.goOn().then(() => (settler.reachable = true))
+    finalizer.reachable = false
+    return heard.registry.tick().then(() => (finalizer.reachable = true))
   }
-  expect(await settler.registry.change('b', { n: 2 })).toMatchObject({ type: 'ok' })
-  for (const member of members) await member.registry.goOn()
+  expect(await finalizer.registry.change('b', { n: 2 })).toMatchObject({ type: 'ok' })
+  for (const member of members) await member.registry.tick()
   expect(new Set(versionsOf(members)).size).toBe(1)
 })
 
 test('who dies while he settles it has settled nothing, and says so when he is back', async () => {
   const members = await registries()
-  const [settler, ...others] = members as [Member, ...Member[]]
-  others[1]!.onAsked = () => (settler.reachable = false)
-  void settler.registry.change('b', { n: 2 })
+  const [finalizer, ...others] = members as [Member, ...Member[]]
+  others[1]!.onAsked = () => (finalizer.reachable = false)
+  void finalizer.registry.change('b', { n: 2 })
   await new Promise(setImmediate)
-  restart(settler, members)
+  restart(finalizer, members)
   others[1]!.onAsked = () => {}
-  expect(versionsOf(others)).toEqual([UNSETTLED, UNSETTLED])
-  settler.reachable = true
-  for (const member of others) await member.registry.goOn()
+  expect(versionsOf(others)).toEqual([NOT_FINALIZED, NOT_FINALIZED])
+  finalizer.reachable = true
+  for (const member of others) await member.registry.tick()
   expect(versionsOf(members)).toEqual([0, 0, 0])
 })
 
 test('who has lost his disk since is not believed alone: he may have told another', async () => {
   const members = await registries()
-  const [settler, told, waiting] = members as [Member, Member, Member]
-  settler.home.storage.synced = () => {
+  const [finalizer, reported, waiting] = members as [Member, Member, Member]
+  finalizer.primary.storage.synced = () => {
     waiting.reachable = false
     return Promise.resolve()
   }
-  await settler.registry.change('b', { n: 2 })
-  const [fresh] = await memoryHomes(NAMES)
-  const home = Object.assign(fresh as MemoryHome, { storageId: 'another' })
-  members[0] = { home, registry: registryOf(home, members), onAsked: () => {}, reachable: true }
-  told.reachable = false
+  await finalizer.registry.change('b', { n: 2 })
+  const [fresh] = await memoryPrimaries(NAMES)
+  const primary = Object.assign(fresh as MemoryPrimary, { storageId: 'another' })
+  members[0] = { primary, registry: registryOf(primary, members), onAsked: () => {}, reachable: true }
+  reported.reachable = false
   waiting.reachable = true
-  await waiting.registry.goOn()
-  expect(versionsOf([waiting])).toEqual([UNSETTLED])
-  told.reachable = true
-  await waiting.registry.goOn()
+  await waiting.registry.tick()
+  expect(versionsOf([waiting])).toEqual([NOT_FINALIZED])
+  reported.reachable = true
+  await waiting.registry.tick()
   expect(waiting.registry.settingsOf('b').settings.n).toBe(2)
 })
 

@@ -11,13 +11,13 @@ function watchWith(...offsets: readonly number[]): ClockWatch {
   return watch
 }
 
-const figures = ({ offsetMs, isOff }: ClockWatch) => ({ offsetMs, isOff })
+const metrics = ({ offsetMs, isOff }: ClockWatch) => ({ offsetMs, isOff })
 
 describe('the clock watch', () => {
   it('blames one wrong clock on its own node alone', () => {
-    expect(figures(watchWith(600, 2))).toEqual({ offsetMs: 2, isOff: false })
-    expect(figures(watchWith(-600, -602))).toEqual({ offsetMs: 600, isOff: true })
-    expect(figures(watchWith())).toEqual({ offsetMs: 0, isOff: false })
+    expect(metrics(watchWith(600, 2))).toEqual({ offsetMs: 2, isOff: false })
+    expect(metrics(watchWith(-600, -602))).toEqual({ offsetMs: 600, isOff: true })
+    expect(metrics(watchWith())).toEqual({ offsetMs: 0, isOff: false })
   })
 
   it('tells an offset beyond the bound exactly when the node does not serve', () => {
@@ -39,7 +39,7 @@ describe('the clock watch', () => {
     watch.sample('peer', offsetMs, 1)
     now += 7000
     wall += 7000 + stepMs
-    expect(figures(watch)).toEqual(expected)
+    expect(metrics(watch)).toEqual(expected)
   })
 
   it('forgets peers that it has not heard of late', () => {
@@ -48,6 +48,6 @@ describe('the clock watch', () => {
     watch.sample('gone', 900, 1)
     now = 31_000
     watch.sample('here', 3, 1)
-    expect(figures(watch)).toEqual({ offsetMs: 3, isOff: false })
+    expect(metrics(watch)).toEqual({ offsetMs: 3, isOff: false })
   })
 })

@@ -6,30 +6,30 @@ import { MalformedBytes } from '../../src/core/bytes.ts'
 import { MemberTable } from '../../src/core/membership/member-table.ts'
 
 const name = fc.stringMatching(/^[a-z][a-z0-9-]{0,20}$/)
-const rumours = fc.array(
+const rumors = fc.array(
   fc.record({
     member: name,
-    standing: fc.constantFrom('alive' as const, 'suspected' as const, 'unreachable' as const),
+    liveness: fc.constantFrom('alive' as const, 'suspected' as const, 'unreachable' as const),
     incarnation: fc.nat(),
-    accusers: fc.array(name, { maxLength: 4 }),
+    confirmers: fc.array(name, { maxLength: 4 }),
   }),
   { maxLength: 16 },
 )
 
 const uuidOf = (number: number): string => `00000000-0000-4000-8000-${String(number).padStart(12, '0')}`
-const founders = Array.from({ length: 100 }, (_, i) => ({
+const initialMembers = Array.from({ length: 100 }, (_, i) => ({
   ...{ name: `node-${i}`, storage: uuidOf(i), weight: 1, zone: 'cellar' },
   ...{ peerAddress: `node-${i}:7481`, clientAddress: `node-${i}:7480` },
 }))
-const TABLE = MemberTable.founded(uuidOf(1000), { clusterName: 'test', partitions: 1024, defaults: '' }, founders)
+const TABLE = MemberTable.formed(uuidOf(1000), { clusterName: 'test', partitions: 1024, defaults: '' }, initialMembers)
 
 test('rumours and news come back as they were', () => {
-  const moved = TABLE.announce({ ...founders[7]!, clientAddress: 'elsewhere:1' }) as MemberTable
+  const moved = TABLE.announce({ ...initialMembers[7]!, clientAddress: 'elsewhere:1' }) as MemberTable
   const news = moved.since(TABLE)
   fc.assert(
-    fc.property(rumours, fc.boolean(), (said, hasNews) => {
-      const heard = decodeGossip(encodeGossip(said, hasNews ? packNews(news) : new Uint8Array(0)))
-      expect(heard.rumours).toEqual(said)
+    fc.property(rumors, fc.boolean(), (reported, hasNews) => {
+      const heard = decodeGossip(encodeGossip(reported, hasNews ? packNews(news) : new Uint8Array(0)))
+      expect(heard.rumors).toEqual(reported)
       expect(heard.news.length > 0 && unpackNews(heard.news).revision).toBe(hasNews && news.revision)
     }),
   )
@@ -37,10 +37,10 @@ test('rumours and news come back as they were', () => {
 
 test('news hold what has changed and little more, and make an older table the newest', () => {
   let now = TABLE
-  for (const founder of founders.slice(0, 3))
-    now = now.announce({ ...founder, peerAddress: 'elsewhere:1' }) as MemberTable
+  for (const initialMember of initialMembers.slice(0, 3))
+    now = now.announce({ ...initialMember, peerAddress: 'elsewhere:1' }) as MemberTable
   now = now.moved(now.transitions.propose('node-1', { type: 'set', name: 'node-2', weight: 2, zone: '' }))
-  now = now.moved(now.transitions.say('node-1'))
+  now = now.moved(now.transitions.acknowledge('node-1'))
   const news = now.since(TABLE)
   expect(news.members).toHaveLength(3)
   expect(packNews(news).length * 10).toBeLessThan(now.encode().length)

@@ -4,15 +4,15 @@ import { expect, test } from 'vitest'
 import type { Identity } from '../../src/core/membership/identity.ts'
 import { MemberTable } from '../../src/core/membership/member-table.ts'
 import { partitionId } from '../../src/core/ring/partition.ts'
-import { Membership, type MembershipParts } from '../../src/cluster/membership.ts'
+import { Membership, type MembershipDeps } from '../../src/cluster/membership.ts'
 import { encodeTable } from '../../src/cluster/tables.ts'
 import type { HelloFrame } from '../../src/protocol/messages.ts'
 import { QuorateError } from '../../src/errors.ts'
 import type { Storage } from '../../src/storage/storage.ts'
 import { SILENT_LOGGER } from '../../src/telemetry/log.ts'
-import { memoryHomes } from '../replica/memory-home.ts'
+import { memoryPrimaries } from '../replica/memory-primary.ts'
 
-const TERMS = { clusterName: 'c', partitions: 4, defaults: '{}' }
+const PARAMS = { clusterName: 'c', partitions: 4, defaults: '{}' }
 const identity = (name: string, digit: string): Identity => ({
   name,
   storage: `${digit.repeat(8)}-0000-4000-8000-000000000000`,
@@ -22,12 +22,12 @@ const identity = (name: string, digit: string): Identity => ({
   zone: '',
 })
 const [X, Y, Z] = [identity('x', '1'), identity('y', '2'), identity('z', '3')]
-const TABLE = MemberTable.founded('00000000-0000-4000-8000-000000000000', TERMS, [X, Y, Z])
+const TABLE = MemberTable.formed('00000000-0000-4000-8000-000000000000', PARAMS, [X, Y, Z])
 const NEW_X = identity('x', '9')
 
-function membershipOf(self: Identity, storage: Storage, parts: Partial<MembershipParts> = {}): Membership {
+function membershipOf(self: Identity, storage: Storage, deps: Partial<MembershipDeps> = {}): Membership {
   return new Membership({
-    ...{ storage, self, terms: TERMS, logger: SILENT_LOGGER, expect: null, silenceMs: 4000, gatherMs: 0 },
+    ...{ storage, self, params: PARAMS, logger: SILENT_LOGGER, expect: null, silenceMs: 4000, debounceMs: 0 },
     monotonic: () => 0,
     heard: () => null,
     heardElsewhere: () => null,
@@ -40,18 +40,18 @@ function membershipOf(self: Identity, storage: Storage, parts: Partial<Membershi
     },
     onNewStorage: () => Promise.resolve(),
     becomeAnother: () => Promise.resolve(),
-    ...parts,
+    ...deps,
   })
 }
 
 test('a weight or zone that the node is started with anew becomes a change of members', async () => {
-  const [home] = await memoryHomes(['x', 'y', 'z'])
-  const { storage } = home!
+  const [primary] = await memoryPrimaries(['x', 'y', 'z'])
+  const { storage } = primary!
   const started = async (zone: string): Promise<MemberTable> => {
     storage.setCatalog('members', membership?.table?.encode() ?? TABLE.encode())
     membership = membershipOf({ ...X, zone }, storage)
     membership.load()
-    await membership.hasAll('')
+    await membership.hasAllData('')
     return membership.table!
   }
   let membership: Membership | null = null
@@ -64,13 +64,13 @@ test('a weight or zone that the node is started with anew becomes a change of me
 
 // Found by a review: the next start saw no difference any more.
 test('… also where the node died before it could ask for the change', async () => {
-  const [home] = await memoryHomes(['x', 'y', 'z'])
-  const { storage } = home!
+  const [primary] = await memoryPrimaries(['x', 'y', 'z'])
+  const { storage } = primary!
   storage.setCatalog('members', TABLE.encode())
   membershipOf({ ...X, zone: 'west' }, storage).load()
   const membership = membershipOf({ ...X, zone: 'west' }, storage)
   membership.load()
-  await membership.hasAll('')
+  await membership.hasAllData('')
   expect(membership.table!.transitions.changes).toEqual([{ type: 'set', name: 'x', weight: 1, zone: 'west' }])
 })
 
@@ -78,19 +78,19 @@ function helloOf(self: Identity, table: Buffer, clusterId: string | null = null)
   return { ...self, type: 'hello', version: 2, to: null, clusterName: 'c', nonce: Buffer.alloc(1), clusterId, table }
 }
 
-async function newcomer(
+async function joiningNode(
   linked: readonly string[],
 ): Promise<{ membership: Membership; time: { ms: number }; fatal: string[]; storage: Storage }> {
-  const [home] = await memoryHomes(['x', 'y', 'z'])
+  const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const time = { ms: 0 }
   const fatal: string[] = []
-  const membership = membershipOf(NEW_X, home!.storage, {
+  const membership = membershipOf(NEW_X, primary!.storage, {
     monotonic: () => time.ms,
     heard: (member) => (linked.includes(member) ? 'some storage' : null),
     onFatal: (error) => fatal.push(error.message),
   })
   membership.receive('y', { type: 'formed', table: TABLE })
-  return { membership, time, fatal, storage: home!.storage }
+  return { membership, time, fatal, storage: primary!.storage }
 }
 
 async function takesPlace(membership: Membership, isOverdue: boolean): Promise<boolean> {
@@ -99,19 +99,19 @@ async function takesPlace(membership: Membership, isOverdue: boolean): Promise<b
 }
 
 test('with every other member linked the place is free', async () => {
-  const { membership } = await newcomer(['y', 'z'])
+  const { membership } = await joiningNode(['y', 'z'])
   expect(await takesPlace(membership, false)).toBe(true)
   expect(membership.table?.storageOf('x')).toBe(NEW_X.storage)
 })
 
 test('a member that cannot be asked is waited for, but not for ever', async () => {
-  const { membership } = await newcomer(['z'])
+  const { membership } = await joiningNode(['z'])
   expect(await takesPlace(membership, false)).toBe(false)
   expect(await takesPlace(membership, true)).toBe(true)
 })
 
 test('one that says that the old storage is alive is not passed over', async () => {
-  const { membership, time, fatal } = await newcomer(['z'])
+  const { membership, time, fatal } = await joiningNode(['z'])
   time.ms = 3000
   membership.onGoodbye('y', 'name-taken', 'x is alive')
   // Others who do not hear it let the newcomer in all the same.
@@ -125,16 +125,16 @@ test('one that says that the old storage is alive is not passed over', async () 
 
 // Found by seed 8251: it was turned away as replaced, and ended; the others waited for its word for ever.
 test('a leaver is heard out that brings the last word on its leaving with a storage that damage has made new', async () => {
-  const [home] = await memoryHomes(['y'])
+  const [primary] = await memoryPrimaries(['y'])
   let transitions = TABLE.transitions.propose('x', { type: 'leave', name: 'x' })
-  for (const name of [...TABLE.names, 'y', 'z']) transitions = transitions.say(name)
-  const y = membershipOf(Y, home!.storage)
+  for (const name of [...TABLE.names, 'y', 'z']) transitions = transitions.acknowledge(name)
+  const y = membershipOf(Y, primary!.storage)
   y.receive('z', { type: 'formed', table: TABLE.moved(transitions) })
   expect(y.table?.transitions.waitingFor).toEqual(['x'])
   const helloWith = (table: MemberTable): HelloFrame =>
     ({ ...NEW_X, clusterId: TABLE.clusterId, table: encodeTable({ type: 'formed', table }) }) as unknown as HelloFrame
   expect(y.admit(helloWith(TABLE.moved(transitions)))).toMatchObject({ reason: 'replaced' })
-  const last = helloWith(TABLE.moved(transitions.say('x')))
+  const last = helloWith(TABLE.moved(transitions.acknowledge('x')))
   expect(y.admit(last)).toEqual({ accept: true })
   y.onHello(last)
   expect(y.table?.names).toEqual(['y', 'z'])
@@ -142,10 +142,10 @@ test('a leaver is heard out that brings the last word on its leaving with a stor
 
 // Found by seed 7727: a copy of a running member served, since the last who answered it had let it in; five others had not.
 test('a name is contested until who refused it takes that back, or has long been silent', async () => {
-  const [home] = await memoryHomes(['x'])
-  home!.storage.setCatalog('members', TABLE.encode())
+  const [primary] = await memoryPrimaries(['x'])
+  primary!.storage.setCatalog('members', TABLE.encode())
   let now = 0
-  const copy = membershipOf(X, home!.storage, { monotonic: () => now })
+  const copy = membershipOf(X, primary!.storage, { monotonic: () => now })
   copy.load()
   copy.onGoodbye('y', 'name-taken', 'x is alive')
   copy.onLinked('z')
@@ -158,9 +158,9 @@ test('a name is contested until who refused it takes that back, or has long been
 })
 
 test('a newcomer is turned away while any member reaches the old storage, though this one does not', async () => {
-  const [home] = await memoryHomes(['y'])
+  const [primary] = await memoryPrimaries(['y'])
   let elsewhere: string | null = X.storage
-  const y = membershipOf(Y, home!.storage, { heardElsewhere: () => elsewhere })
+  const y = membershipOf(Y, primary!.storage, { heardElsewhere: () => elsewhere })
   y.receive('z', { type: 'formed', table: TABLE })
   const hello = helloOf(NEW_X, encodeTable({ type: 'formed', table: TABLE }))
   expect(y.admit(hello)).toMatchObject({ accept: false, reason: 'name-taken' })
@@ -169,13 +169,13 @@ test('a newcomer is turned away while any member reaches the old storage, though
 })
 
 test('a table that comes when the disk has failed stops the node, and throws at no peer', async () => {
-  const { membership, fatal, storage } = await newcomer(['y', 'z'])
+  const { membership, fatal, storage } = await joiningNode(['y', 'z'])
   await takesPlace(membership, false)
   await storage.close()
-  const moved = MemberTable.founded(TABLE.clusterId, TERMS, [NEW_X, Y, { ...Z, peerAddress: 'elsewhere:1' }])
+  const moved = MemberTable.formed(TABLE.clusterId, PARAMS, [NEW_X, Y, { ...Z, peerAddress: 'elsewhere:1' }])
   const later = new MemberTable(
     moved.clusterId,
-    TERMS,
+    PARAMS,
     moved.members.map((member) => ({ ...member, generation: 2 })),
     moved.transitions,
   )
@@ -189,9 +189,9 @@ test('of two founders with one name one goes', async () => {
   const time = { ms: 0 }
   const [first, second] = await Promise.all(
     [X, NEW_X].map(async (self) => {
-      const [home] = await memoryHomes(['x'])
-      const parts = { expect: 2, monotonic: () => time.ms, onFatal: (error: Error) => fatal.push(error.message) }
-      const membership = membershipOf(self, home!.storage, parts)
+      const [primary] = await memoryPrimaries(['x'])
+      const deps = { expect: 2, monotonic: () => time.ms, onFatal: (error: Error) => fatal.push(error.message) }
+      const membership = membershipOf(self, primary!.storage, deps)
       membership.load()
       await membership.entry?.start()
       return membership
@@ -211,16 +211,16 @@ test('a storage that belongs to another member is refused, by the node itself an
     membership.load()
     return membership
   }
-  const [home, other] = await memoryHomes(['x', 'y', 'z'])
-  started(X, home!.storage).receive('y', { type: 'formed', table: TABLE })
-  expect(() => started(Y, home!.storage)).toThrow('this storage belongs to x: start it under that name')
+  const [primary, other] = await memoryPrimaries(['x', 'y', 'z'])
+  started(X, primary!.storage).receive('y', { type: 'formed', table: TABLE })
+  expect(() => started(Y, primary!.storage)).toThrow('this storage belongs to x: start it under that name')
   // Also where the identity is new, after damage.
-  expect(() => started(identity('y', '8'), home!.storage)).toThrow('belongs to x')
-  expect(started(X, home!.storage).table?.storageOf('x')).toBe(X.storage)
+  expect(() => started(identity('y', '8'), primary!.storage)).toThrow('belongs to x')
+  expect(started(X, primary!.storage).table?.storageOf('x')).toBe(X.storage)
   // One that never heard of a cluster is somebody's too.
   started(X, other!.storage)
   expect(() => started(Y, other!.storage)).toThrow('belongs to x')
-  const z = started(Z, (await memoryHomes(['z']))[0]!.storage)
+  const z = started(Z, (await memoryPrimaries(['z']))[0]!.storage)
   z.receive('y', { type: 'formed', table: TABLE })
   const table = encodeTable({ type: 'formed', table: TABLE })
   const hello = helloOf({ ...X, name: 'y' }, table, TABLE.clusterId)
@@ -228,33 +228,33 @@ test('a storage that belongs to another member is refused, by the node itself an
 })
 
 test('after many changes it is written down where keys lie, and a later start goes on from there', async () => {
-  const [home] = await memoryHomes(['x', 'y', 'z'])
-  const { storage } = home!
+  const [primary] = await memoryPrimaries(['x', 'y', 'z'])
+  const { storage } = primary!
   let { transitions } = TABLE
   for (let i = 1; i <= 20; i++) {
     transitions = transitions.propose('x', { type: 'set', name: 'x', weight: 1 + (i % 2), zone: '' })
-    for (let step = 0; step < 2; step++) for (const name of TABLE.names) transitions = transitions.say(name)
+    for (let step = 0; step < 2; step++) for (const name of TABLE.names) transitions = transitions.acknowledge(name)
   }
   storage.setCatalog('members', TABLE.moved(transitions).encode())
-  const homesAfterStart = (): readonly string[] => {
+  const primariesAfterStart = (): readonly string[] => {
     const membership = membershipOf(X, storage)
     membership.load()
-    const homes = membership.ring!.homes(partitionId(1, 2))
+    const primaries = membership.ring!.primaries(partitionId(1, 2))
     membership.keepPlacements([2])
-    return homes
+    return primaries
   }
-  const homes = homesAfterStart()
+  const primaries = primariesAfterStart()
   expect(storage.catalogNames('placement/')).toEqual(['placement/2'])
-  expect(homesAfterStart()).toEqual(homes)
+  expect(primariesAfterStart()).toEqual(primaries)
 })
 
 // Found by a review: one stale address ended a node that had found its cluster.
 test('a stranger’s cluster is believed in only where nobody else is found for long', async () => {
-  const [home] = await memoryHomes(['x'])
+  const [primary] = await memoryPrimaries(['x'])
   const alone = (): { membership: Membership; time: { ms: number }; fatal: QuorateError[] } => {
     const [time, fatal] = [{ ms: 0 }, [] as QuorateError[]]
-    const parts = { monotonic: () => time.ms, onFatal: (error: QuorateError) => void fatal.push(error) }
-    return { membership: membershipOf(NEW_X, home!.storage, parts), time, fatal }
+    const deps = { monotonic: () => time.ms, onFatal: (error: QuorateError) => void fatal.push(error) }
+    return { membership: membershipOf(NEW_X, primary!.storage, deps), time, fatal }
   }
   for (const isFound of [false, true]) {
     const { membership, time, fatal } = alone()
@@ -268,10 +268,10 @@ test('a stranger’s cluster is believed in only where nobody else is found for 
 })
 
 test('after an older disk was put back this node’s own addresses are told again', async () => {
-  const [home] = await memoryHomes(['x'])
-  home!.storage.setCatalog('members', TABLE.encode())
+  const [primary] = await memoryPrimaries(['x'])
+  primary!.storage.setCatalog('members', TABLE.encode())
   const here = { ...X, peerAddress: 'here:7481', clientAddress: 'here:7480' }
-  const membership = membershipOf(here, home!.storage)
+  const membership = membershipOf(here, primary!.storage)
   membership.load()
   let theirs = TABLE
   for (const moved of ['once', 'twice', 'thrice'])
@@ -282,51 +282,51 @@ test('after an older disk was put back this node’s own addresses are told agai
 
 // Found by a review: he had agreed on the change as it was, and died before he told anybody.
 test('who is taken out of a change brings the others back to nothing that they have gone on from', async () => {
-  const [home] = await memoryHomes(['x', 'y', 'z'])
-  home!.storage.setCatalog('members', TABLE.encode())
-  const membership = membershipOf(X, home!.storage, { heard: () => 'somebody' })
+  const [primary] = await memoryPrimaries(['x', 'y', 'z'])
+  primary!.storage.setCatalog('members', TABLE.encode())
+  const membership = membershipOf(X, primary!.storage, { heard: () => 'somebody' })
   membership.load()
   const set = { type: 'set', name: 'x', weight: 2, zone: '' } as const
   await membership.propose(set)
   const { transitions } = membership.table!
-  const agreed = membership.table!.moved(transitions.say('x').say('y').say('z'))
+  const agreed = membership.table!.moved(transitions.acknowledge('x').acknowledge('y').acknowledge('z'))
   expect(agreed.transitions.step).toBe('switching')
   await membership.propose({ type: 'remove', name: 'z', isForced: true })
   membership.receive('z', { type: 'formed', table: agreed })
-  expect(membership.table!.transitions).toMatchObject({ step: 'gathering', parties: ['x', 'y'] })
+  expect(membership.table!.transitions).toMatchObject({ step: 'gathering', participants: ['x', 'y'] })
   membership.receive('y', { type: 'formed', table: agreed })
   expect(membership.table!.transitions.step).toBe('switching')
 })
 
 // Found by a review: far from them they founded another cluster.
 test('who is passed over by founders waits to be taken in, and founds only where that takes too long', async () => {
-  const [home] = await memoryHomes(['x', 'y', 'z'])
+  const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const [A, B, C, D, E, F] = ['a', 'b', 'c', 'd', 'e', 'f'].map((name, i) => identity(name, String(i + 1))) as [
     ...[Identity, Identity, Identity, Identity, Identity, Identity],
   ]
   let now = 0
-  const membership = membershipOf(D, home!.storage, {
-    ...{ expect: 3, gatherMs: 100, monotonic: () => now },
+  const membership = membershipOf(D, primary!.storage, {
+    ...{ expect: 3, debounceMs: 100, monotonic: () => now },
     heard: () => '',
   })
   membership.load()
   await membership.entry?.start()
-  const hear = (from: Identity, ...candidates: readonly Identity[]): void =>
-    membership.receive(from.name, { type: 'founding', view: { ...TERMS, expect: 3, candidates } })
-  for (const founder of [A, B, C]) hear(founder, A, B, C)
-  for (const other of [E, F]) hear(other, other)
-  for (; now < 4000; now += 100) await membership.entry?.found()
+  const receive = (from: Identity, ...candidates: readonly Identity[]): void =>
+    membership.receive(from.name, { type: 'formation', view: { ...PARAMS, expect: 3, candidates } })
+  for (const initialMember of [A, B, C]) receive(initialMember, A, B, C)
+  for (const other of [E, F]) receive(other, other)
+  for (; now < 4000; now += 100) await membership.entry?.form()
   expect(membership.waitingFor).toContain('enough are here')
-  await membership.entry?.found()
+  await membership.entry?.form()
   expect(membership.waitingFor).toContain('waiting for e, f')
 })
 
 // Found by the simulator (seed 801273): the one whom it had told lost his storage before he met the others, who waited for ever.
 test('who has left stays until a second member knows it, though all others are away', async () => {
-  const [home] = await memoryHomes(['x', 'y', 'z'])
-  home!.storage.setCatalog('members', TABLE.encode())
+  const [primary] = await memoryPrimaries(['x', 'y', 'z'])
+  primary!.storage.setCatalog('members', TABLE.encode())
   const fatal: string[] = []
-  const membership = membershipOf(identity('w', '4'), home!.storage, {
+  const membership = membershipOf(identity('w', '4'), primary!.storage, {
     onFatal: ({ code }) => void fatal.push(code),
     heard: (name) => (name === 'y' ? Y.storage : null),
   })
@@ -341,12 +341,15 @@ test('who has left stays until a second member knows it, though all others are a
 
 // Found at the crash point staying:114: a member that was started again had settled the change, and the leaver ended as one who is refused.
 test('who has said his last word, and is a member no more for two others, has left', async () => {
-  const [home] = await memoryHomes(['x', 'y', 'z'])
+  const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const proposed = TABLE.transitions.propose('y', { type: 'leave', name: 'y' })
-  const said = [...proposed.parties, 'y'].reduce((now, name) => now.say(name), proposed)
-  home!.storage.setCatalog('members', TABLE.moved(said).encode())
+  const reported = [...proposed.participants, 'y'].reduce((now, name) => now.acknowledge(name), proposed)
+  primary!.storage.setCatalog('members', TABLE.moved(reported).encode())
   const fatal: string[] = []
-  const membership = membershipOf(Y, home!.storage, { onFatal: ({ code }) => void fatal.push(code), heard: () => null })
+  const membership = membershipOf(Y, primary!.storage, {
+    onFatal: ({ code }) => void fatal.push(code),
+    heard: () => null,
+  })
   membership.load()
   membership.onGoodbye('x', 'unknown-member', 'y is no member any more')
   expect(fatal).toEqual([])

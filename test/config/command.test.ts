@@ -203,9 +203,13 @@ describe('messages', () => {
 
   it('quote no part of the secret wherever a config file is damaged', async () => {
     const json = `{"name": "a", "secret": ["${SECRET}"], "port": 1}`
-    const damage = fc.tuple(fc.nat(json.length), fc.nat(3), fc.constantFrom('', '"', "'", ',', '\\', '\n', '{', ']'))
+    const corruption = fc.tuple(
+      fc.nat(json.length),
+      fc.nat(3),
+      fc.constantFrom('', '"', "'", ',', '\\', '\n', '{', ']'),
+    )
     await fc.assert(
-      fc.asyncProperty(damage, async ([at, removed, inserted]) => {
+      fc.asyncProperty(corruption, async ([at, removed, inserted]) => {
         const path = file(json.slice(0, at) + inserted + json.slice(at + removed))
         const { stdout, stderr } = await runCli(['config', '--json', '--config', path])
         expectNoSecret(stdout + stderr)

@@ -23,7 +23,7 @@ function resolve({ flags = {}, env = {}, files = {}, configFile }: Given): Retur
   return resolveConfig({ flags, env, configFile: configFile ?? null, readText, hostname: 'box' })
 }
 
-function inForce(given: Given): Configuration {
+function effective(given: Given): Configuration {
   const outcome = resolve(given)
   if (outcome.type === 'violations') throw new Error(outcome.violations.map((one) => one.message).join('; '))
   return outcome.configuration
@@ -38,7 +38,7 @@ describe('precedence', () => {
   const file = { configFile: 'q.json', files: { 'q.json': '{"port": 1000, "zone": "file", "weight": 3}' } }
 
   it('takes flags before the environment, that before the file, and that before the defaults', () => {
-    const { settings, provenance } = inForce({
+    const { settings, provenance } = effective({
       ...file,
       env: { QUORATE_PORT: '2000', QUORATE_ZONE: 'env' },
       flags: { port: '3000' },
@@ -64,16 +64,16 @@ describe('precedence', () => {
       ({ name }) => !['siblingBytesMax', 'valueBytesMax', 'heartbeatMs', 'expect', 'data'].includes(name),
     )) {
       const [flag, env] = setting.name === 'logLevel' ? ['debug', 'warn'] : (samples[setting.kind] ?? ['', ''])
-      const first = inForce({ flags: { [setting.name]: flag } }).settings[setting.name]
-      const both = inForce({ flags: { [setting.name]: flag }, env: { [setting.env]: env } })
+      const first = effective({ flags: { [setting.name]: flag } }).settings[setting.name]
+      const both = effective({ flags: { [setting.name]: flag }, env: { [setting.env]: env } })
       expect([setting.name, both.settings[setting.name]]).toEqual([setting.name, first])
       expect(both.provenance[setting.name].source).toBe('flag')
-      expect(inForce({ env: { [setting.env]: env } }).provenance[setting.name].source).toBe('env')
+      expect(effective({ env: { [setting.env]: env } }).provenance[setting.name].source).toBe('env')
     }
   })
 
   it('reads a variable from the file that its _FILE twin names, without the line end', () => {
-    const { settings, provenance } = inForce({
+    const { settings, provenance } = effective({
       env: { QUORATE_SECRET_FILE: '/run/s' },
       files: { '/run/s': 'new,old\n' },
     })
@@ -82,15 +82,15 @@ describe('precedence', () => {
   })
 
   it('treats data and memory as one choice that the more important source makes', () => {
-    expect(inForce({ flags: { memory: true }, env: { QUORATE_DATA: '/data' } }).settings).toMatchObject({
+    expect(effective({ flags: { memory: true }, env: { QUORATE_DATA: '/data' } }).settings).toMatchObject({
       memory: true,
       data: null,
     })
-    expect(inForce({ flags: { data: '/d' }, env: { QUORATE_MEMORY: '1' } }).settings).toMatchObject({
+    expect(effective({ flags: { data: '/d' }, env: { QUORATE_MEMORY: '1' } }).settings).toMatchObject({
       memory: false,
       data: '/d',
     })
-    expect(inForce({ flags: { name: 'n1' } }).settings.data).toBe('./.quorate/n1')
+    expect(effective({ flags: { name: 'n1' } }).settings.data).toBe('./.quorate/n1')
     expect(complaints({ flags: { memory: true, data: '/d' } })).toEqual([expect.stringContaining('choose one')])
   })
 })
@@ -103,7 +103,7 @@ describe('values', () => {
       QUORATE_JOIN: 'a, b:9, [::1]:7',
       QUORATE_DEV: 'yes',
     }
-    expect(inForce({ env }).settings).toMatchObject({
+    expect(effective({ env }).settings).toMatchObject({
       valueBytesMax: 2 * 1024 * 1024,
       drainMs: 3000,
       join: ['a:7481', 'b:9', '[::1]:7'],
@@ -112,7 +112,10 @@ describe('values', () => {
   })
 
   it('counts an empty variable as unset', () => {
-    expect(inForce({ env: { QUORATE_ZONE: '', QUORATE_PORT: '' } }).settings).toMatchObject({ zone: null, port: 7480 })
+    expect(effective({ env: { QUORATE_ZONE: '', QUORATE_PORT: '' } }).settings).toMatchObject({
+      zone: null,
+      port: 7480,
+    })
   })
 
   it('accepts as partitions exactly the powers of two up to 65536', () => {
@@ -131,27 +134,27 @@ describe('values', () => {
   })
 
   it('is frozen, lists included', () => {
-    const { settings } = inForce({ flags: { join: 'a' } })
+    const { settings } = effective({ flags: { join: 'a' } })
     expect(Object.isFrozen(settings) && Object.isFrozen(settings.join)).toBe(true)
   })
 })
 
 describe('violations', () => {
   it('are told all together, whichever source they stand in', () => {
-    const told = complaints({
+    const reported = complaints({
       flags: { port: '99999', logLevel: 'loud' },
       env: { QUORATE_PROT: '1', QUORATE_WEIGHT: 'heavy', QUORATE_ZONE_FILE: '/gone' },
       configFile: 'q.json',
       files: { 'q.json': '{"sibblingsMax": 3, "expect": "many"}' },
     })
     const expected = ['--port', '--log-level', 'QUORATE_PROT', 'QUORATE_WEIGHT', '/gone', 'sibblingsMax', 'expect']
-    for (const name of expected) expect([name, told.filter((one) => one.includes(name)).length]).toEqual([name, 1])
-    expect(told).toHaveLength(expected.length)
+    for (const name of expected) expect([name, reported.filter((one) => one.includes(name)).length]).toEqual([name, 1])
+    expect(reported).toHaveLength(expected.length)
   })
 
   it('hold against a file that it is empty, or a node would go without its secret', () => {
-    const told = complaints({ env: { QUORATE_SECRET_FILE: '/run/s' }, files: { '/run/s': '\n' } })
-    expect(told).toEqual(['QUORATE_SECRET_FILE: /run/s is empty'])
+    const reported = complaints({ env: { QUORATE_SECRET_FILE: '/run/s' }, files: { '/run/s': '\n' } })
+    expect(reported).toEqual(['QUORATE_SECRET_FILE: /run/s is empty'])
   })
 
   it('name the setting that was probably meant', () => {
@@ -191,7 +194,7 @@ describe('violations', () => {
 })
 
 it('describes every setting, with secrets masked', () => {
-  const described = describeConfig(inForce({ flags: { secret: 'one,two' } }))
+  const described = describeConfig(effective({ flags: { secret: 'one,two' } }))
   expect(described.map((one) => one.name)).toEqual(SETTINGS.map((one) => one.name))
   expect(described.find((one) => one.name === 'secret')?.value).toEqual([MASK, MASK])
   expect(JSON.stringify(described)).not.toContain('two"')

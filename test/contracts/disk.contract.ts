@@ -5,15 +5,15 @@ import type { Disk } from '../../src/ports/disk.ts'
 
 export interface DiskSubject {
   readonly disk: Disk
-  settle<T>(promise: Promise<T>): Promise<T>
+  complete<T>(promise: Promise<T>): Promise<T>
 }
 
 export function diskContract(name: string, subject: () => Promise<DiskSubject>): void {
   describe(`disk: ${name}`, () => {
-    const check = (what: string, story: (disk: Disk) => Promise<void>): void => {
+    const check = (what: string, scenario: (disk: Disk) => Promise<void>): void => {
       test(what, async () => {
-        const { disk, settle } = await subject()
-        await settle(story(disk))
+        const { disk, complete } = await subject()
+        await complete(scenario(disk))
       })
     }
 

@@ -25,13 +25,13 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0)) await cleanup()
 })
 
-clockContract('system', () => ({ clock: new SystemClock(), settle: real }))
+clockContract('system', () => ({ clock: new SystemClock(), complete: real }))
 
 for (const drift of [0, 0.05, -0.05]) {
   clockContract(`simulated, drift ${drift}`, () => {
     const time = new VirtualTime()
     const { clock } = new SimulatedProcess(time, 'node', { offsetMs: 250, drift })
-    return { clock, settle: (promise) => time.settle(promise) }
+    return { clock, complete: (promise) => time.runToCompletion(promise) }
   })
 }
 
@@ -45,7 +45,7 @@ diskContract('directory', async () => {
     await disk.close()
     await rm(path, { recursive: true })
   })
-  return { disk, settle: real }
+  return { disk, complete: real }
 })
 
 diskContract('simulated', () => {
@@ -53,7 +53,7 @@ diskContract('simulated', () => {
   const disk = new SimulatedDisk({ random: new SeededRandom(1) })
   return Promise.resolve({
     disk: disk.attach(new SimulatedProcess(time, 'node')),
-    settle: (promise) => time.settle(promise),
+    complete: (promise) => time.runToCompletion(promise),
   })
 })
 
@@ -61,7 +61,7 @@ transportContract('sockets', () => ({
   server: new SocketTransport(),
   client: new SocketTransport(),
   address: '127.0.0.1:0',
-  settle: real,
+  complete: real,
   until: (condition) => vi.waitUntil(condition, { timeout: 5000, interval: 2 }).then(() => {}),
 }))
 
@@ -72,7 +72,7 @@ transportContract('simulated', () => {
     server: network.transport('server', new SimulatedProcess(time, 'server')),
     client: network.transport('client', new SimulatedProcess(time, 'client')),
     address: 'server:0',
-    settle: (promise) => time.settle(promise),
+    complete: (promise) => time.runToCompletion(promise),
     until: async (condition) => {
       if (!(await time.runUntilCondition(condition, 60_000))) throw new Error('never happened')
     },

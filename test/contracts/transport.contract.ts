@@ -9,7 +9,7 @@ export interface TransportSubject {
   readonly client: Transport
   /** Where the server can listen: any free port. */
   readonly address: string
-  settle<T>(promise: Promise<T>): Promise<T>
+  complete<T>(promise: Promise<T>): Promise<T>
   until(condition: () => boolean): Promise<void>
 }
 
@@ -42,29 +42,29 @@ export function transportContract(name: string, subject: () => TransportSubject)
   describe(`transport: ${name}`, () => {
     const check = (
       what: string,
-      story: (near: End, far: End, world: TransportSubject, listener: Listener) => Promise<void>,
+      scenario: (near: End, far: End, world: TransportSubject, listener: Listener) => Promise<void>,
       onAccept: (far: End) => void = () => {},
     ): void => {
       test(what, async () => {
         const world = subject()
         const accepted: End[] = []
-        const listener = await world.settle(
+        const listener = await world.complete(
           world.server.listen(world.address, (connection) => {
             const end = watch(connection)
             accepted.push(end)
             onAccept(end)
           }),
         )
-        const near = watch(await world.settle(world.client.connect(listener.address, 1000)))
+        const near = watch(await world.complete(world.client.connect(listener.address, 1000)))
         await world.until(() => accepted.length === 1)
         const far = accepted[0]
         if (far === undefined) throw new Error('nothing was accepted')
         try {
-          await story(near, far, world, listener)
+          await scenario(near, far, world, listener)
         } finally {
           near.connection.close()
           far.connection.close()
-          await world.settle(listener.close())
+          await world.complete(listener.close())
         }
       })
     }
@@ -133,30 +133,30 @@ export function transportContract(name: string, subject: () => TransportSubject)
 
     test('connecting to nobody is unreachable', async () => {
       const world = subject()
-      const listener = await world.settle(world.server.listen(world.address, () => {}))
-      await world.settle(listener.close())
+      const listener = await world.complete(world.server.listen(world.address, () => {}))
+      await world.complete(listener.close())
       const failed = world.client.connect(listener.address, 1000)
-      await expect(world.settle(failed)).rejects.toMatchObject({ code: 'unreachable' })
-      await expect(world.settle(failed)).rejects.toBeInstanceOf(QuorateError)
+      await expect(world.complete(failed)).rejects.toMatchObject({ code: 'unreachable' })
+      await expect(world.complete(failed)).rejects.toBeInstanceOf(QuorateError)
     })
 
     test('an address that is taken cannot be bound, and can after it was freed', async () => {
       const world = subject()
-      const listener = await world.settle(world.server.listen(world.address, () => {}))
-      await expect(world.settle(world.server.listen(listener.address, () => {}))).rejects.toMatchObject({
+      const listener = await world.complete(world.server.listen(world.address, () => {}))
+      await expect(world.complete(world.server.listen(listener.address, () => {}))).rejects.toMatchObject({
         code: 'EADDRINUSE',
       })
-      await world.settle(listener.close())
-      const again = await world.settle(world.server.listen(listener.address, () => {}))
+      await world.complete(listener.close())
+      const again = await world.complete(world.server.listen(listener.address, () => {}))
       expect(again.address).toBe(listener.address)
-      await world.settle(again.close())
+      await world.complete(again.close())
     })
 
     test('an address of its own resolves to itself', async () => {
       const world = subject()
-      const listener = await world.settle(world.server.listen(world.address, () => {}))
-      expect(await world.settle(world.client.resolve(listener.address))).toEqual([listener.address])
-      await world.settle(listener.close())
+      const listener = await world.complete(world.server.listen(world.address, () => {}))
+      expect(await world.complete(world.client.resolve(listener.address))).toEqual([listener.address])
+      await world.complete(listener.close())
     })
   })
 }

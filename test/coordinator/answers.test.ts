@@ -7,10 +7,10 @@ import type { Receipt } from '../../src/coordinator/operations.ts'
 import type { Plan } from '../../src/coordinator/plan.ts'
 import type { RefusalReason } from '../../src/protocol/messages.ts'
 
-const TERMS = { homes: ['a', 'b', 'c'], fallbacks: ['d'], required: 2, sloppy: true, durable: false }
+const PARAMS = { primaries: ['a', 'b', 'c'], fallbacks: ['d'], required: 2, sloppy: true, durable: false }
 
 function named(...events: WriteEvent<RefusalReason>[]): unknown {
-  const tally = [...events, { type: 'deadline' } as const].reduce(tallyWrite<RefusalReason>, beginWrite(TERMS))
+  const tally = [...events, { type: 'deadline' } as const].reduce(tallyWrite<RefusalReason>, beginWrite(PARAMS))
   const verdict = writeVerdict(tally)
   if (verdict.state === 'pending') throw new Error('not decided')
   // Of the plan only W is told, and the receipt is passed on.

@@ -3,12 +3,12 @@
 import { expect, test } from 'vitest'
 import { hexOf } from '../../src/core/hash64.ts'
 import { keyHash, partitionOfHash } from '../../src/core/ring/key-hash.ts'
-import { list, type ListingParts } from '../../src/coordinator/listing.ts'
+import { list, type ListingDeps } from '../../src/coordinator/listing.ts'
 import type { ListOptions, ListOutcome } from '../../src/coordinator/operations.ts'
 import type { Replicas } from '../../src/coordinator/replicas.ts'
 import type { Clock } from '../../src/ports/clock.ts'
 import type { ListReply, ListRequest } from '../../src/protocol/messages.ts'
-import { memoryHomes, PARTITIONS, STILL_CLOCK, TURNING_CLOCK } from '../replica/memory-home.ts'
+import { memoryPrimaries, PARTITIONS, STILL_CLOCK, TURNING_CLOCK } from '../replica/memory-primary.ts'
 
 const KEYS = ['k1', 'k2', 'k3', 'k4', 'k5']
 
@@ -20,7 +20,7 @@ function honest({ partition, after, limit }: Omit<ListRequest, 'type'>): ListRep
       (place) => after === null || place.hash > after.hash || (place.hash === after.hash && place.key > after.key),
     )
     .sort((a, b) => (a.hash < b.hash ? -1 : 1))
-  return { type: 'list', filling: false, keys: places.slice(0, limit), more: places.length > limit }
+  return { type: 'list', bootstrapping: false, keys: places.slice(0, limit), more: places.length > limit }
 }
 
 async function listed(
@@ -29,15 +29,15 @@ async function listed(
   more: Partial<ListOptions> = {},
   clock: Clock = STILL_CLOCK,
 ): Promise<ListOutcome> {
-  const [home] = await memoryHomes(['x', 'y', 'z'])
-  const parts: Partial<ListingParts> = {
-    directory: () => home!.directory,
+  const [primary] = await memoryPrimaries(['x', 'y', 'z'])
+  const deps: Partial<ListingDeps> = {
+    clusterView: () => primary!.clusterView,
     notServing: () => null,
     clock,
     replicas: { reachable: () => true } as unknown as Replicas,
-    askHome: async (member, ask) => answer(member, ask),
+    askPrimary: async (member, ask) => answer(member, ask),
   }
-  return list(parts as ListingParts, { bucket: 'b', prefix: '', limit, cursor: null, timeoutMs: 1000, ...more })
+  return list(deps as ListingDeps, { bucket: 'b', prefix: '', limit, cursor: null, timeoutMs: 1000, ...more })
 }
 
 const sorted = (outcome: ListOutcome): readonly string[] =>
@@ -101,7 +101,7 @@ test('a cursor whose key no peer would understand is refused', async () => {
 
 test('where nothing is found in half of the time the place is told, so that the next page gets further', async () => {
   let nowMs = 0
-  const nothing = (): ListReply => ({ type: 'list', filling: false, keys: [], more: false })
+  const nothing = (): ListReply => ({ type: 'list', bootstrapping: false, keys: [], more: false })
   const slow = (): ListReply => {
     nowMs += 100
     return nothing()
@@ -115,21 +115,21 @@ test('where nothing is found in half of the time the place is told, so that the 
 
 // Found by seed 570601.
 test('a listing that begins anew because members have changed has the time that is left, no more', async () => {
-  const { directory } = (await memoryHomes(['x', 'y', 'z']))[0]!
+  const { clusterView } = (await memoryPrimaries(['x', 'y', 'z']))[0]!
   let nowMs = 0
   const deadlines: number[] = []
-  const parts: Partial<ListingParts> = {
-    directory: () => ({ ...directory, membersDigest: `as of ${nowMs}` }),
+  const deps: Partial<ListingDeps> = {
+    clusterView: () => ({ ...clusterView, membersDigest: `as of ${nowMs}` }),
     notServing: () => null,
     clock: { ...STILL_CLOCK, monotonic: () => nowMs },
     replicas: { reachable: () => true } as unknown as Replicas,
-    askHome: async (_member, _ask, deadlineAt) => {
+    askPrimary: async (_member, _ask, deadlineAt) => {
       deadlines.push(deadlineAt)
       nowMs++
       return null
     },
   }
-  const outcome = await list(parts as ListingParts, {
+  const outcome = await list(deps as ListingDeps, {
     bucket: 'b',
     prefix: '',
     limit: 10,

@@ -10,10 +10,10 @@ import { VirtualTime } from '../../src/simulator/virtual-clock.ts'
 
 const EMPTY: ReadAnswer = {
   type: 'answered',
-  view: null,
+  keyState: null,
   same: false,
   missing: DotSet.empty(),
-  filling: false,
+  bootstrapping: false,
   predatesMove: false,
   time: 1,
 }
@@ -33,7 +33,7 @@ async function verdictWhere(hangs: (member: string) => boolean): Promise<[string
       self: 'x',
       name: { partition: 3, bucket: 'b', key: 'k' },
       conflict: 'siblings',
-      homes: ['x', 'y', 'z'],
+      primaries: ['x', 'y', 'z'],
       fallbacks: [],
       required: 2,
       sloppy: false,
@@ -47,7 +47,7 @@ async function verdictWhere(hangs: (member: string) => boolean): Promise<[string
     null,
     () => {},
   )
-  const { verdict } = await time.settle(round, 5000)
+  const { verdict } = await time.runToCompletion(round, 5000)
   return [verdict.state, time.now]
 }
 

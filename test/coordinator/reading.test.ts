@@ -12,7 +12,7 @@ import { invariant } from '../../src/errors.ts'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import { SimulatedProcess } from '../../src/simulator/simulated-process.ts'
 import { VirtualTime } from '../../src/simulator/virtual-clock.ts'
-import { A, B, memoryHomes, version, write } from '../replica/memory-home.ts'
+import { A, B, memoryPrimaries, version, write } from '../replica/memory-primary.ts'
 
 type Played = Pick<Replicas, 'read' | 'write' | 'reachable' | 'onChange'>
 
@@ -20,82 +20,82 @@ type Played = Pick<Replicas, 'read' | 'write' | 'reachable' | 'onChange'>
 async function stage() {
   const time = new VirtualTime()
   const { clock } = new SimulatedProcess(time, 'x')
-  const { directory } = (await memoryHomes(['x', 'y', 'z']))[0]!
-  const plan = planFor(directory, { bucket: 'b', key: 'k', timeoutMs: 4000, r: 2 }, clock.monotonic())
+  const { clusterView } = (await memoryPrimaries(['x', 'y', 'z']))[0]!
+  const plan = planFor(clusterView, { bucket: 'b', key: 'k', timeoutMs: 4000, r: 2 }, clock.monotonic())
   invariant(!('badQuorum' in plan), 'a plan')
-  const parts = { directory: () => directory, clock, hybrid: new HybridClock(), random: new SeededRandom(1) }
+  const deps = { clusterView: () => clusterView, clock, hybrid: new HybridClock(), random: new SeededRandom(1) }
   const how = { hedgeMs: 100, readAllRate: 0, readRepair: true, onReadRepair: () => {} }
   const readFrom = (replicas: Played, by: Plan, mustInclude: DotSet | null = null): ReturnType<typeof read> =>
-    time.settle(read({ ...parts, ...how, replicas: replicas as Replicas }, by, mustInclude, null))
+    time.runToCompletion(read({ ...deps, ...how, replicas: replicas as Replicas }, by, mustInclude, null))
   return { time, plan, readFrom }
 }
 
 // Found by a review: it waited for its own disk, which was full, until its time was over, and then could not ask again.
 test('it asks again as soon as one says so, whoever else has not answered', async () => {
   const { time, plan, readFrom } = await stage()
-  const dots = [A, B].map((life) => ({ life, counter: 1 }))
-  const [mine, theirs] = dots.map((dot) => write(version(dot, `by ${dot.life}`)))
-  const newer = write(version({ life: B, counter: 2 }, 'newer'), DotSet.of(...dots))
+  const dots = [A, B].map((actor) => ({ actor, counter: 1 }))
+  const [mine, theirs] = dots.map((dot) => write(version(dot, `by ${dot.actor}`)))
+  const newer = write(version({ actor: B, counter: 2 }, 'newer'), DotSet.of(...dots))
   let hasMovedOn = false
   const replicas: Played = {
     reachable: () => true,
     onChange: () => () => {},
     read: (member, _question, deadlineAt, done) => {
       if (time.now >= deadlineAt) return done({ type: 'unreachable' })
-      const view = hasMovedOn ? newer : member === plan.self ? mine! : theirs!
-      const said: ReadAnswer = {
+      const keyState = hasMovedOn ? newer : member === plan.self ? mine! : theirs!
+      const answer: ReadAnswer = {
         type: 'answered',
-        view,
+        keyState,
         same: false,
         missing: DotSet.empty(),
-        filling: false,
+        bootstrapping: false,
         predatesMove: false,
         time: 1,
       }
-      void Promise.resolve().then(() => done(said))
+      void Promise.resolve().then(() => done(answer))
     },
     write: (member, _write, _hintFor, _deadlineAt, done) => {
       if (member === plan.self) return
       hasMovedOn = true
-      const facts = { stored: false, durable: true, heldLive: true, siblings: 1, context: null, filling: false }
-      const said: WriteAnswer = { type: 'written', refused: dots, ...facts }
-      void Promise.resolve().then(() => done(said))
+      const facts = { stored: false, durable: true, heldLive: true, siblings: 1, context: null, bootstrapping: false }
+      const answer: WriteAnswer = { type: 'written', refused: dots, ...facts }
+      void Promise.resolve().then(() => done(answer))
     },
   }
   const result = await readFrom(replicas, plan)
-  expect(result).toMatchObject({ type: 'read', view: newer })
+  expect(result).toMatchObject({ type: 'read', keyState: newer })
   expect(time.now).toBeLessThan(1000)
 })
 
 // Found by seed 731938.
 test('where all that a stand-in shows is long gone, the answer counts homes alone', async () => {
   const { time, plan, readFrom } = await stage()
-  const dot = { life: A, counter: 1 }
-  const wanted = DotSet.of({ life: B, counter: 1 })
+  const dot = { actor: A, counter: 1 }
+  const wanted = DotSet.of({ actor: B, counter: 1 })
   const replicas: Played = {
     reachable: (member) => member !== 'z',
     onChange: () => () => {},
     read: (member, _question, _deadlineAt, done) => {
-      const view = member === 'stand-in' ? write(version(dot, 'deleted and collected')) : null
+      const keyState = member === 'stand-in' ? write(version(dot, 'deleted and collected')) : null
       // The slow home alone has all that the client has seen.
       const missing = member === 'y' ? DotSet.empty() : wanted
       time.after(member === 'y' ? 200 : 1, () =>
-        done({ type: 'answered', view, same: false, missing, filling: false, predatesMove: false, time: 1 }),
+        done({ type: 'answered', keyState, same: false, missing, bootstrapping: false, predatesMove: false, time: 1 }),
       )
     },
     write: (_member, _write, _hintFor, _deadlineAt, done) => {
-      const facts = { stored: false, durable: true, heldLive: false, siblings: 0, context: null, filling: false }
+      const facts = { stored: false, durable: true, heldLive: false, siblings: 0, context: null, bootstrapping: false }
       time.after(1, () => done({ type: 'written', refused: [dot], ...facts }))
     },
   }
   const result = await readFrom(replicas, { ...plan, fallbacks: ['stand-in'] }, wanted)
-  expect(result).toMatchObject({ view: { versions: [] }, replied: 2, hinted: 0 })
+  expect(result).toMatchObject({ keyState: { versions: [] }, replied: 2, hinted: 0 })
 })
 
 // Found by seed 1200253: it failed at once, with most of its time left and the answer of a home on its way.
 test('where a stand-in was faster than a home, and what it shows was overwritten meanwhile, it asks again', async () => {
   const { time, plan, readFrom } = await stage()
-  const [first, second, third] = [1, 2, 3].map((counter) => ({ life: A, counter })) as [Dot, Dot, Dot]
+  const [first, second, third] = [1, 2, 3].map((counter) => ({ actor: A, counter })) as [Dot, Dot, Dot]
   const old = write(version(first, 'first'))
   const hinted = write(version(second, 'second'), old.seen)
   const newest = write(version(third, 'third'), hinted.seen)
@@ -105,17 +105,17 @@ test('where a stand-in was faster than a home, and what it shows was overwritten
     read: (member, _question, _deadlineAt, done) => {
       // Its disk is full.
       if (member === 'y') return
-      const view = member === 'stand-in' ? hinted : time.now < 50 ? old : newest
-      const facts = { same: false, missing: DotSet.empty(), filling: false, predatesMove: false, time: 1 }
-      time.after(member === 'z' ? 2 : 1, () => done({ type: 'answered', view, ...facts }))
+      const keyState = member === 'stand-in' ? hinted : time.now < 50 ? old : newest
+      const facts = { same: false, missing: DotSet.empty(), bootstrapping: false, predatesMove: false, time: 1 }
+      time.after(member === 'z' ? 2 : 1, () => done({ type: 'answered', keyState, ...facts }))
     },
     write: (_member, _write, _hintFor, _deadlineAt, done) => {
-      const facts = { stored: false, durable: true, heldLive: true, siblings: 1, context: null, filling: false }
+      const facts = { stored: false, durable: true, heldLive: true, siblings: 1, context: null, bootstrapping: false }
       done({ type: 'written', refused: [second], ...facts })
     },
   }
-  const result = await readFrom(replicas, { ...plan, homes: ['x', 'y', 'z'], fallbacks: ['stand-in'] })
-  expect(result).toMatchObject({ type: 'read', view: { versions: [{ dot: third }] } })
+  const result = await readFrom(replicas, { ...plan, primaries: ['x', 'y', 'z'], fallbacks: ['stand-in'] })
+  expect(result).toMatchObject({ type: 'read', keyState: { versions: [{ dot: third }] } })
 })
 
 test.each([
@@ -127,29 +127,29 @@ test.each([
 ])(
   'while homes move, no more of $others than needed are told of it',
   async ({ others: next, silent, asked, withinMs }) => {
-    const { time, plan: settled, readFrom } = await stage()
-    const others = { homes: next, r: 2, w: 2, bucketR: 2, bucketW: 2 }
-    const plan = { ...settled, homes: ['y', 'z', 'q'], others }
-    const view = write(version({ life: A, counter: 1 }, 'value'))
-    const told: string[] = []
+    const { time, plan: finalized, readFrom } = await stage()
+    const others = { primaries: next, r: 2, w: 2, bucketR: 2, bucketW: 2 }
+    const plan = { ...finalized, primaries: ['y', 'z', 'q'], others }
+    const keyState = write(version({ actor: A, counter: 1 }, 'value'))
+    const reported: string[] = []
     const replicas: Played = {
       reachable: () => true,
       onChange: () => () => {},
       read: (_member, { expect: known }, _deadlineAt, done) =>
         done({
-          ...{ type: 'answered', missing: DotSet.empty(), filling: false, predatesMove: false, time: 1 },
-          ...(known ? { view: known.view, same: true } : { view, same: false }),
+          ...{ type: 'answered', missing: DotSet.empty(), bootstrapping: false, predatesMove: false, time: 1 },
+          ...(known ? { keyState: known.keyState, same: true } : { keyState, same: false }),
         }),
       write: (member, _write, _hintFor, _deadlineAt, done) => {
-        told.push(member)
-        const facts = { stored: true, durable: true, heldLive: true, siblings: 1, context: null, filling: true }
-        const tell = (): void => done({ type: 'written', refused: [], ...facts })
-        if (member === 'x') tell()
-        else if (!silent.includes(member)) time.after(1, tell)
+        reported.push(member)
+        const facts = { stored: true, durable: true, heldLive: true, siblings: 1, context: null, bootstrapping: true }
+        const report = (): void => done({ type: 'written', refused: [], ...facts })
+        if (member === 'x') report()
+        else if (!silent.includes(member)) time.after(1, report)
       },
     }
     expect(await readFrom(replicas, plan)).toMatchObject({ guarantee: 'strict' })
-    expect(told).toEqual(asked)
+    expect(reported).toEqual(asked)
     expect(time.now).toBeLessThan(withinMs)
   },
 )

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { ByteWriter } from '../../src/core/bytes.ts'
-import { type Directory, UNSETTLED } from '../../src/core/membership/directory.ts'
+import { type ClusterView, NOT_FINALIZED } from '../../src/core/membership/cluster-view.ts'
 import { DEFAULT_BUCKET } from '../../src/core/membership/bucket-settings.ts'
 import type { WriteAnswer } from '../../src/coordinator/replica-answers.ts'
 import { Replicas } from '../../src/coordinator/replicas.ts'
@@ -12,10 +12,10 @@ import { QuorateError } from '../../src/errors.ts'
 import type { Peers } from '../../src/link/peers.ts'
 import type { ReadReply, Refusal, Request, WriteReply } from '../../src/protocol/messages.ts'
 import { ReplicaService } from '../../src/replica/replica-service.ts'
-import { A, keyIn, memoryHomes, version, write } from '../replica/memory-home.ts'
+import { A, keyIn, memoryPrimaries, version, write } from '../replica/memory-primary.ts'
 
-const dot = { life: A, counter: 7 }
-const view = write(version(dot, 'value'))
+const dot = { actor: A, counter: 7 }
+const keyState = write(version(dot, 'value'))
 
 const WRITTEN: WriteReply = {
   type: 'write',
@@ -25,14 +25,14 @@ const WRITTEN: WriteReply = {
   siblings: 1,
   context: null,
   refusedDots: null,
-  filling: false,
+  bootstrapping: false,
 }
 const EMPTY: ReadReply = {
   type: 'read',
   digest: 'none',
-  view: null,
+  keyState: null,
   missing: null,
-  filling: false,
+  bootstrapping: false,
   predatesMove: false,
 }
 
@@ -40,15 +40,15 @@ async function replicasWith(
   reply: WriteReply | ReadReply | Refusal,
   settingsVersion = 0,
 ): Promise<{ replicas: Replicas; asked: Request[] }> {
-  const [home] = await memoryHomes(['x', 'y', 'z'], { bucket: DEFAULT_BUCKET, version: settingsVersion })
-  const { directory, replica, storage } = home!
+  const [primary] = await memoryPrimaries(['x', 'y', 'z'], { bucket: DEFAULT_BUCKET, version: settingsVersion })
+  const { clusterView, replica, storage } = primary!
   const asked: Request[] = []
-  const service = new ReplicaService({ directory: () => directory, replica, storage, serving: () => true })
-  return { replicas: replicasOver(directory, service, reply, asked), asked }
+  const service = new ReplicaService({ clusterView: () => clusterView, replica, storage, serving: () => true })
+  return { replicas: replicasOver(clusterView, service, reply, asked), asked }
 }
 
 function replicasOver(
-  directory: Directory,
+  clusterView: ClusterView,
   service: ReplicaService,
   reply: WriteReply | ReadReply | Refusal,
   asked: Request[] = [],
@@ -57,26 +57,26 @@ function replicasOver(
     request: () => Promise.reject(new Error('the callback form is used')),
     ask: (member, request, _options, done) => {
       asked.push(request)
-      done({ reply: reply as never, storage: directory.storageOf(member) ?? '', time: 5 })
+      done({ reply: reply as never, storage: clusterView.storageOf(member) ?? '', time: 5 })
     },
     reachable: () => true,
     lastHeardAt: () => 0,
     onChange: () => () => {},
   }
   return new Replicas({
-    directory: () => directory,
+    clusterView: () => clusterView,
     peers,
     service,
-    corrections: { exchange: () => Promise.resolve() },
+    corrections: { sync: () => Promise.resolve() },
     monotonic: () => 0,
     hybridNow: () => 9,
   })
 }
 
 async function written(reply: WriteReply | Refusal, settingsVersion?: number): Promise<WriteAnswer> {
-  const [home] = await memoryHomes(['x', 'y', 'z'])
+  const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const { replicas } = await replicasWith(reply, settingsVersion)
-  const outgoing = { name: keyIn(home!.directory, 1), view, intent: 'client', durable: true } as const
+  const outgoing = { name: keyIn(primary!.clusterView, 1), keyState, intent: 'client', durable: true } as const
   return new Promise((resolve) => replicas.write('y', outgoing, null, 1000, resolve))
 }
 
@@ -96,14 +96,14 @@ test('of refused dots only those count that were sent, however many are named', 
   all.varint(0)
   all.varint(Number.MAX_SAFE_INTEGER - 2)
   expect(await written({ ...WRITTEN, refusedDots: all.finish() })).toMatchObject({ type: 'written', refused: [dot] })
-  const other = encodeDotSet(DotSet.of({ life: A, counter: 8 }))
+  const other = encodeDotSet(DotSet.of({ actor: A, counter: 8 }))
   expect(await written({ ...WRITTEN, refusedDots: other })).toMatchObject({ type: 'written', refused: [] })
 })
 
 test('while the settings are being settled nothing is sent', async () => {
-  const [home] = await memoryHomes(['x', 'y', 'z'])
-  const { replicas, asked } = await replicasWith(WRITTEN, UNSETTLED)
-  const outgoing = { name: keyIn(home!.directory, 1), view, intent: 'client', durable: true } as const
+  const [primary] = await memoryPrimaries(['x', 'y', 'z'])
+  const { replicas, asked } = await replicasWith(WRITTEN, NOT_FINALIZED)
+  const outgoing = { name: keyIn(primary!.clusterView, 1), keyState, intent: 'client', durable: true } as const
   for (const member of ['x', 'y']) {
     const answer = await new Promise((resolve) => replicas.write(member, outgoing, null, 1000, resolve))
     expect(answer).toEqual({ type: 'refused', reason: 'stale-settings' })
@@ -112,33 +112,33 @@ test('while the settings are being settled nothing is sent', async () => {
 })
 
 test("the time that a home knows is its own word, not the question's", async () => {
-  const [home] = await memoryHomes(['x', 'y', 'z'])
+  const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const { replicas } = await replicasWith(EMPTY)
-  const question = { name: keyIn(home!.directory, 1), fallback: false, expect: null, mustInclude: null }
+  const question = { name: keyIn(primary!.clusterView, 1), fallback: false, expect: null, mustInclude: null }
   const answer = await new Promise((resolve) => replicas.read('y', question, 1000, resolve))
   expect(answer).toMatchObject({ type: 'answered', time: 5 })
 })
 
 test('a read or a repair here that waits for the disk ends with its time; a write of a client waits on', async () => {
-  const [home] = await memoryHomes(['x', 'y', 'z'])
+  const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const budgets: (number | undefined)[] = []
   const late = (budgetMs?: number): Promise<never> => {
     budgets.push(budgetMs)
     return Promise.reject(new QuorateError('timeout', 'no room'))
   }
   const service: Partial<ReplicaService> = {
-    look: (_name, _basis, _mustInclude, budgetMs) => late(budgetMs),
-    lookAtHints: (_name, _basis, _mustInclude, budgetMs) => late(budgetMs),
-    write: (_asker, _name, _view, _basis, { budgetMs }) => late(budgetMs),
+    localRead: (_name, _basis, _mustInclude, budgetMs) => late(budgetMs),
+    readHints: (_name, _basis, _mustInclude, budgetMs) => late(budgetMs),
+    write: (_asker, _name, _keyState, _basis, { budgetMs }) => late(budgetMs),
   }
-  const replicas = replicasOver(home!.directory, service as ReplicaService, WRITTEN)
-  const name = keyIn(home!.directory, 1)
+  const replicas = replicasOver(primary!.clusterView, service as ReplicaService, WRITTEN)
+  const name = keyIn(primary!.clusterView, 1)
   for (const fallback of [false, true]) {
     const question = { name, fallback, expect: null, mustInclude: null }
     const answer = await new Promise((resolve) => replicas.read('x', question, 1000, resolve))
     expect(answer).toEqual({ type: 'failed' })
   }
   for (const intent of ['repair', 'client'] as const)
-    await new Promise((resolve) => replicas.write('x', { name, view, intent, durable: true }, null, 1000, resolve))
+    await new Promise((resolve) => replicas.write('x', { name, keyState, intent, durable: true }, null, 1000, resolve))
   expect(budgets).toEqual([1000, 1000, 1000, Infinity])
 })

@@ -5,25 +5,25 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
 import { formatDot } from '../../src/core/causality/dot.ts'
-import { EMPTY_VIEW, mergeViews, type View } from '../../src/core/causality/view.ts'
+import { EMPTY_KEY_STATE, mergeKeyStates, type KeyState } from '../../src/core/causality/key-state.ts'
 import { readRound, type ReadRoundResult } from '../../src/coordinator/read-round.ts'
 import type { ReadAnswer, WriteAnswer } from '../../src/coordinator/replica-answers.ts'
 import type { Replicas } from '../../src/coordinator/replicas.ts'
 import { writeRound, type WriteRoundResult } from '../../src/coordinator/write-round.ts'
 import { SimulatedProcess } from '../../src/simulator/simulated-process.ts'
 import { VirtualTime } from '../../src/simulator/virtual-clock.ts'
-import { A, B, version, write } from '../replica/memory-home.ts'
+import { A, B, version, write } from '../replica/memory-primary.ts'
 
 const DEADLINE_MS = 1000
 const HEDGE_MS = 100
 const NAME = { partition: 3, bucket: 'b', key: 'k' }
 
 /** `silent`: the link gives it up when the deadline is over. */
-type Word = 'yes' | 'away' | 'no' | 'failed' | 'unreachable' | 'silent' | 'filling'
+type ScriptedAnswer = 'yes' | 'away' | 'no' | 'failed' | 'unreachable' | 'silent' | 'filling'
 
 interface Script {
   readonly reachable: boolean
-  readonly word: Word
+  readonly behaviour: ScriptedAnswer
   readonly delayMs: number
   /** Which of four versions a read finds there, as bits. */
   readonly holds: number
@@ -31,31 +31,31 @@ interface Script {
 
 const script: fc.Arbitrary<Script> = fc.record({
   reachable: fc.nat(5).map((n) => n !== 0),
-  word: fc.constantFrom('yes', 'yes', 'yes', 'away', 'no', 'failed', 'unreachable', 'silent', 'filling'),
+  behaviour: fc.constantFrom('yes', 'yes', 'yes', 'away', 'no', 'failed', 'unreachable', 'silent', 'filling'),
   delayMs: fc.oneof(fc.nat(20), fc.nat(1200)),
   holds: fc.nat(15),
 })
 
-const terms = fc
+const params = fc
   .record({
-    homes: fc.array(script, { minLength: 1, maxLength: 5 }),
+    primaries: fc.array(script, { minLength: 1, maxLength: 5 }),
     fallbacks: fc.array(script, { maxLength: 3 }),
     required: fc.nat(4),
     sloppy: fc.boolean(),
   })
-  .map((given) => ({ ...given, required: 1 + (given.required % given.homes.length) }))
+  .map((given) => ({ ...given, required: 1 + (given.required % given.primaries.length) }))
 
 /** `h0` … are homes, `f0` … fallbacks. */
 class Members {
   readonly time: VirtualTime = new VirtualTime()
-  readonly homes: readonly string[]
+  readonly primaries: readonly string[]
   readonly fallbacks: readonly string[]
   readonly #scripts = new Map<string, Script>()
 
-  constructor(homes: readonly Script[], fallbacks: readonly Script[]) {
-    this.homes = homes.map((_, i) => `h${i}`)
+  constructor(primaries: readonly Script[], fallbacks: readonly Script[]) {
+    this.primaries = primaries.map((_, i) => `h${i}`)
     this.fallbacks = fallbacks.map((_, i) => `f${i}`)
-    for (const [i, one] of homes.entries()) this.#scripts.set(`h${i}`, one)
+    for (const [i, one] of primaries.entries()) this.#scripts.set(`h${i}`, one)
     for (const [i, one] of fallbacks.entries()) this.#scripts.set(`f${i}`, one)
   }
 
@@ -65,8 +65,8 @@ class Members {
 
   /** When its word comes, from now on. */
   after(name: string): number {
-    const { word, delayMs } = this.of(name)
-    return word === 'silent' ? DEADLINE_MS + 5 - this.time.now : delayMs
+    const { behaviour, delayMs } = this.of(name)
+    return behaviour === 'silent' ? DEADLINE_MS + 5 - this.time.now : delayMs
   }
 }
 
@@ -77,15 +77,15 @@ interface Heard {
   readonly answer: WriteAnswer
 }
 
-function writeAnswer(member: string, word: Word): WriteAnswer {
-  switch (word) {
+function writeAnswer(member: string, behaviour: ScriptedAnswer): WriteAnswer {
+  switch (behaviour) {
     case 'yes':
     case 'filling':
       return member.startsWith('f')
         ? { type: 'hinted', durable: true, heldLive: false, siblings: 1 }
         : {
             ...{ type: 'written', stored: true, durable: true, heldLive: false, siblings: 1, context: null },
-            ...{ refused: [], filling: word === 'filling' },
+            ...{ refused: [], bootstrapping: behaviour === 'filling' },
           }
     case 'away':
       return { type: 'refused', reason: 'not-serving' }
@@ -108,14 +108,14 @@ const slotsOf = (heard: readonly Heard[]): number =>
 test('a write is met with the W-th slot, lost when it cannot be, and every home that missed it gets a hint', async () => {
   const seen = { met: 0, unknown: 0, 'not-applied': 0 }
   await fc.assert(
-    fc.asyncProperty(terms, async ({ homes, fallbacks, required, sloppy }) => {
-      const members = new Members(homes, fallbacks)
+    fc.asyncProperty(params, async ({ primaries, fallbacks, required, sloppy }) => {
+      const members = new Members(primaries, fallbacks)
       const { time } = members
       const heard: Heard[] = []
       /** For whom: null is for themselves. */
       const asked = new Map<string, string | null>()
       const kept: string[] = []
-      let settled: boolean | null = null
+      let finalized: boolean | null = null
       const replicas: Pick<Replicas, 'write' | 'reachable'> = {
         reachable: (member) => members.of(member).reachable,
         write: (member, _write, hintFor, _deadlineAt, done) => {
@@ -123,38 +123,39 @@ test('a write is met with the W-th slot, lost when it cannot be, and every home 
           asked.set(member, hintFor)
           // Whoever has it, or said no to it, needs nobody who holds it for him; and a late stand-in is no use to the client.
           if (hintFor !== null) {
-            const word = heard.find(({ from }) => from === hintFor)?.answer
-            expect(word?.type === 'written' || (word?.type === 'refused' && word.reason === 'too-many-siblings')).toBe(
-              false,
-            )
+            const behaviour = heard.find(({ from }) => from === hintFor)?.answer
+            expect(
+              behaviour?.type === 'written' ||
+                (behaviour?.type === 'refused' && behaviour.reason === 'too-many-siblings'),
+            ).toBe(false)
           }
           time.after(members.after(member), () => {
-            const answer = writeAnswer(member, members.of(member).word)
+            const answer = writeAnswer(member, members.of(member).behaviour)
             heard.push({ at: time.now, from: member, hintFor, answer })
             done(answer)
           })
         },
       }
-      let told: { readonly result: WriteRoundResult; readonly at: number } | null = null
+      let reported: { readonly result: WriteRoundResult; readonly at: number } | null = null
       void writeRound(
         {
           replicas: replicas as Replicas,
           clock: new SimulatedProcess(time, 'x').clock,
           keepHint: (_write, target) => void kept.push(target),
         },
-        { name: NAME, view: write(version({ life: A, counter: 1 }, 'v')), intent: 'client', durable: true },
+        { name: NAME, keyState: write(version({ actor: A, counter: 1 }, 'v')), intent: 'client', durable: true },
         {
-          ...{ homes: members.homes, fallbacks: members.fallbacks, required, sloppy },
+          ...{ primaries: members.primaries, fallbacks: members.fallbacks, required, sloppy },
           ...{ deadlineAt: DEADLINE_MS, hedgeMs: HEDGE_MS, nothingToSend: false, moving: null },
         },
         null,
         (everywhere) => {
-          expect(settled).toBeNull()
-          settled = everywhere
+          expect(finalized).toBeNull()
+          finalized = everywhere
         },
-      ).then((result) => (told = { result, at: time.now }))
+      ).then((result) => (reported = { result, at: time.now }))
       await time.runFor(3 * DEADLINE_MS)
-      const { result, at } = told as unknown as { result: WriteRoundResult; at: number }
+      const { result, at } = reported as unknown as { result: WriteRoundResult; at: number }
       const { verdict } = result
       seen[verdict.state === 'met' ? 'met' : verdict.outcome]++
       const before = heard.filter((one) => one.at < at)
@@ -173,38 +174,38 @@ test('a write is met with the W-th slot, lost when it cannot be, and every home 
         // With a first refusal it is worth waiting for the last word.
         else expect(isClean && isHeard && before.some(({ answer }) => answer.type === 'refused')).toBe(false)
         // Where a home is away and nobody stands in for it, there was nobody left to ask.
-        const isOpen = (home: string): boolean => {
-          const standIns = [...asked].filter(([, hintFor]) => hintFor === home).map(([member]) => member)
-          return standIns.some((member) => {
+        const isOpen = (primary: string): boolean => {
+          const fallbacks = [...asked].filter(([, hintFor]) => hintFor === primary).map(([member]) => member)
+          return fallbacks.some((member) => {
             const answer = before.find(({ from }) => from === member)?.answer
             return answer === undefined || answer.type === 'hinted'
           })
         }
-        const isAway = (home: string): boolean => {
-          const answer = before.find(({ from }) => from === home)?.answer
-          if (answer === undefined) return !members.of(home).reachable
+        const isAway = (primary: string): boolean => {
+          const answer = before.find(({ from }) => from === primary)?.answer
+          if (answer === undefined) return !members.of(primary).reachable
           return answer.type === 'refused' ? answer.reason === 'not-serving' : answer.type !== 'written'
         }
-        if (sloppy && members.homes.some((home) => isAway(home) && !isOpen(home)))
+        if (sloppy && members.primaries.some((primary) => isAway(primary) && !isOpen(primary)))
           for (const fallback of members.fallbacks)
             expect(asked.has(fallback) || !members.of(fallback).reachable, fallback).toBe(true)
         // Nor was there where somebody hangs, home or stand-in, for as long as it takes to ask all fallbacks one after the other.
-        const goesUnheard = (home: string): boolean =>
-          members.of(home).reachable &&
-          members.of(home).word === 'silent' &&
-          !heard.some(({ at, hintFor }) => hintFor === home && at < DEADLINE_MS)
-        if (sloppy && at === DEADLINE_MS && members.homes.some(goesUnheard))
+        const goesUnheard = (primary: string): boolean =>
+          members.of(primary).reachable &&
+          members.of(primary).behaviour === 'silent' &&
+          !heard.some(({ at, hintFor }) => hintFor === primary && at < DEADLINE_MS)
+        if (sloppy && at === DEADLINE_MS && members.primaries.some(goesUnheard))
           for (const fallback of members.fallbacks)
             expect(asked.has(fallback) || !members.of(fallback).reachable, fallback).toBe(true)
       }
       const written = new Set(heard.filter(({ answer }) => answer.type === 'written').map(({ from }) => from))
       const hinted = new Set(heard.filter(({ answer }) => answer.type === 'hinted').map(({ hintFor }) => hintFor))
-      expect(settled).toBe(written.size === homes.length)
+      expect(finalized).toBe(written.size === primaries.length)
       const mayBeHeld = heard.some(({ answer }) => !['refused', 'unreachable'].includes(answer.type))
-      for (const home of members.homes) {
-        const isCovered = written.has(home) || hinted.has(home) || kept.includes(home)
-        if (mayBeHeld) expect(isCovered, home).toBe(true)
-        if (written.has(home) || hinted.has(home)) expect(kept).not.toContain(home)
+      for (const primary of members.primaries) {
+        const isCovered = written.has(primary) || hinted.has(primary) || kept.includes(primary)
+        if (mayBeHeld) expect(isCovered, primary).toBe(true)
+        if (written.has(primary) || hinted.has(primary)) expect(kept).not.toContain(primary)
       }
     }),
     { numRuns: 3000 },
@@ -213,23 +214,29 @@ test('a write is met with the W-th slot, lost when it cannot be, and every home 
 })
 
 const VERSIONS = [
-  { life: A, counter: 1 },
-  { life: A, counter: 2 },
-  { life: B, counter: 1 },
-  { life: B, counter: 7 },
+  { actor: A, counter: 1 },
+  { actor: A, counter: 2 },
+  { actor: B, counter: 1 },
+  { actor: B, counter: 7 },
 ].map((dot) => write(version(dot, formatDot(dot))))
 
-function viewOf(holds: number): View | null {
-  const views = VERSIONS.filter((_, i) => (holds >> i) % 2 === 1)
-  return views.length === 0 ? null : views.reduce((a, b) => mergeViews(a, b, 'siblings'))
+function keyStateOf(holds: number): KeyState | null {
+  const keyStates = VERSIONS.filter((_, i) => (holds >> i) % 2 === 1)
+  return keyStates.length === 0 ? null : keyStates.reduce((a, b) => mergeKeyStates(a, b, 'siblings'))
 }
 
-function readAnswer({ word, holds }: Script): ReadAnswer {
-  switch (word) {
+function readAnswer({ behaviour, holds }: Script): ReadAnswer {
+  switch (behaviour) {
     case 'yes':
     case 'filling': {
       const common = { same: false, missing: DotSet.empty(), time: 1 }
-      return { type: 'answered', view: viewOf(holds), filling: word === 'filling', predatesMove: false, ...common }
+      return {
+        type: 'answered',
+        keyState: keyStateOf(holds),
+        bootstrapping: behaviour === 'filling',
+        predatesMove: false,
+        ...common,
+      }
     }
     case 'away':
     case 'no':
@@ -244,10 +251,10 @@ function readAnswer({ word, holds }: Script): ReadAnswer {
 test('a read is met with the R-th complete home, and shows what these know, all of it and nothing else', async () => {
   const seen = { met: 0, lost: 0, late: 0 }
   await fc.assert(
-    fc.asyncProperty(terms, fc.boolean(), async ({ homes, required }, askAll) => {
-      const members = new Members(homes, [])
+    fc.asyncProperty(params, fc.boolean(), async ({ primaries, required }, askAll) => {
+      const members = new Members(primaries, [])
       const { time } = members
-      const complete: { readonly at: number; readonly from: string; readonly view: View | null }[] = []
+      const complete: { readonly at: number; readonly from: string; readonly keyState: KeyState | null }[] = []
       const asked: string[] = []
       const late: string[] = []
       const replicas: Pick<Replicas, 'read' | 'reachable'> = {
@@ -257,49 +264,51 @@ test('a read is met with the R-th complete home, and shows what these know, all 
           asked.push(member)
           time.after(members.after(member), () => {
             const answer = readAnswer(members.of(member))
-            if (answer.type === 'answered' && !answer.filling)
-              complete.push({ at: time.now, from: member, view: answer.view })
+            if (answer.type === 'answered' && !answer.bootstrapping)
+              complete.push({ at: time.now, from: member, keyState: answer.keyState })
             done(answer)
           })
         },
       }
-      let told: { readonly result: ReadRoundResult; readonly at: number } | null = null
+      let reported: { readonly result: ReadRoundResult; readonly at: number } | null = null
       void readRound(
         { replicas: replicas as Replicas, clock: new SimulatedProcess(time, 'x').clock },
         {
-          ...{ self: 'x', name: NAME, conflict: 'siblings', homes: members.homes, fallbacks: [], required },
+          ...{ self: 'x', name: NAME, conflict: 'siblings', primaries: members.primaries, fallbacks: [], required },
           ...{ sloppy: false, askAll, mustInclude: null, trace: null, isLive: () => false },
           ...{ deadlineAt: DEADLINE_MS, hedgeMs: HEDGE_MS },
         },
         null,
         (member) => void late.push(member),
-      ).then((result) => (told = { result, at: time.now }))
+      ).then((result) => (reported = { result, at: time.now }))
       await time.runFor(3 * DEADLINE_MS)
-      const { result, at } = told as unknown as { result: ReadRoundResult; at: number }
-      const counted = result.homes.map(({ member }) => member)
+      const { result, at } = reported as unknown as { result: ReadRoundResult; at: number }
+      const counted = result.primaries.map(({ member }) => member)
       seen[result.verdict.state]++
       if (late.length > 0) seen.late++
       expect(at).toBeLessThanOrEqual(DEADLINE_MS)
       // Whose answer counted had answered, in that order; all others that are complete came late.
       expect(counted).toEqual(complete.slice(0, counted.length).map(({ from }) => from))
       expect(late).toEqual(complete.slice(counted.length).map(({ from }) => from))
-      const known = complete.slice(0, counted.length).map(({ view }) => view ?? EMPTY_VIEW)
-      const union = known.reduce((a, b) => mergeViews(a, b, 'siblings'), EMPTY_VIEW)
-      expect(result.view.versions).toEqual(union.versions)
+      const known = complete.slice(0, counted.length).map(({ keyState }) => keyState ?? EMPTY_KEY_STATE)
+      const union = known.reduce((a, b) => mergeKeyStates(a, b, 'siblings'), EMPTY_KEY_STATE)
+      expect(result.keyState.versions).toEqual(union.versions)
       if (result.verdict.state === 'met') {
         expect(counted).toHaveLength(required)
         expect(complete[required - 1]?.at).toBe(at)
       } else {
         expect(complete.filter((one) => one.at < DEADLINE_MS).length).toBeLessThan(required)
-        const able = members.homes.map((home) => members.of(home)).filter((one) => one.reachable && one.word === 'yes')
+        const able = members.primaries
+          .map((primary) => members.of(primary))
+          .filter((one) => one.reachable && one.behaviour === 'yes')
         expect(able.filter(({ delayMs }) => HEDGE_MS + delayMs < DEADLINE_MS).length).toBeLessThan(required)
       }
       // No more than needed unless somebody failed, was slow, or it is time to look at all.
-      const isSmooth = members.homes.every((home) => {
-        const { reachable, word, delayMs } = members.of(home)
-        return reachable && word === 'yes' && delayMs < HEDGE_MS
+      const isSmooth = members.primaries.every((primary) => {
+        const { reachable, behaviour, delayMs } = members.of(primary)
+        return reachable && behaviour === 'yes' && delayMs < HEDGE_MS
       })
-      if (isSmooth) expect(asked).toHaveLength(askAll ? homes.length : required)
+      if (isSmooth) expect(asked).toHaveLength(askAll ? primaries.length : required)
     }),
     { numRuns: 3000 },
   )

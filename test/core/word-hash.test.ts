@@ -13,7 +13,7 @@ test('is fixed: nodes of two versions compare what it says', () => {
   expect(hashOf([])).toBe('ef46db3751d8e999')
   expect(hashOf([[1, 2]])).toBe('cd3d4c871ee4183a')
   const hash = new WordHash()
-  hash.addLife('a0b1c2d3e4f50617')
+  hash.addActor('a0b1c2d3e4f50617')
   expect(hexOf(hash.finish())).toBe('41741abec2c9c869')
 })
 

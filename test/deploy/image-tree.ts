@@ -126,10 +126,10 @@ export class ImageTree {
       this.#inside(`mkdir ${place} && mount --bind ${CLONE}/node_modules ${place}`)
       return
     }
-    const home = homedir()
-    this.#inside(`mkdir -p ${root}${home} && mount --bind ${home} ${root}${home}
-      HOME=${home} PATH=${RUNTIME}:$PATH npm_config_prefer_offline=true chroot ${root} sh -ec 'cd ${directory} && ${line}'
-      umount ${root}${home}`)
+    const primary = homedir()
+    this.#inside(`mkdir -p ${root}${primary} && mount --bind ${primary} ${root}${primary}
+      HOME=${primary} PATH=${RUNTIME}:$PATH npm_config_prefer_offline=true chroot ${root} sh -ec 'cd ${directory} && ${line}'
+      umount ${root}${primary}`)
   }
 
   #inside(script: string): void {

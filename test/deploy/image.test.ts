@@ -41,24 +41,25 @@ describe.skipIf(why !== null)(`the image's file tree${why === null ? '' : ` (ski
     const [program = '', ...args] = image.command(image.entry)
     const node = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] })
     const exited = once(node, 'exit')
-    let said = ''
-    for (const stream of [node.stdout, node.stderr]) stream.on('data', (chunk: Buffer) => (said += chunk.toString()))
+    let reported = ''
+    for (const stream of [node.stdout, node.stderr])
+      stream.on('data', (chunk: Buffer) => (reported += chunk.toString()))
     try {
       await until(
-        () => `healthy: ${said}`,
+        () => `healthy: ${reported}`,
         () => image.run(image.healthCheck).status === 0,
         30_000,
       )
       await until(
-        () => `ready: ${said}`,
-        () => said.includes('ready '),
+        () => `ready: ${reported}`,
+        () => reported.includes('ready '),
         10_000,
       )
       const quorate = image.entry.slice(0, 2)
       expect(image.run([...quorate, 'put', 'b', 'k', 'value']).status).toBe(0)
       expect(image.run([...quorate, 'get', 'b', 'k']).output).toContain('value')
       node.kill(image.stopSignal as NodeJS.Signals)
-      expect(await exited, said).toEqual([0, null])
+      expect(await exited, reported).toEqual([0, null])
     } finally {
       node.kill('SIGKILL')
     }

@@ -59,7 +59,8 @@ test('in Swarm a node is named after its host, finds the others by a name, and f
 test('with Compose three nodes of different names found a cluster', () => {
   const nodes = servicesOf('compose.yml').map(settingsOf)
   expect(nodes.map(({ name }) => name)).toEqual(['node-0', 'node-1', 'node-2'])
-  for (const { expect: founders, join } of nodes) expect([founders, join]).toEqual([3, ['tasks.quorate:7481']])
+  for (const { expect: initialMembers, join } of nodes)
+    expect([initialMembers, join]).toEqual([3, ['tasks.quorate:7481']])
 })
 
 test('a node refuses writes before the kernel kills it', () => {

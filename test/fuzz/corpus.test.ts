@@ -14,10 +14,10 @@ for (const target of Object.values(TARGETS)) {
       const samples = corpusOf(target.name)
       expect(samples.length).toBeGreaterThan(5)
       const failed: string[] = []
-      for (const { file, door: name, bytes } of samples) {
-        const door = target.doors.find((one) => one.name === name)
-        if (door === undefined) throw new Error(`${file} is for no door of ${target.name}`)
-        const { failure, kind } = await judge(door, bytes)
+      for (const { file, harness: name, bytes } of samples) {
+        const harness = target.harnesses.find((one) => one.name === name)
+        if (harness === undefined) throw new Error(`${file} is for no door of ${target.name}`)
+        const { failure, kind } = await judge(harness, bytes)
         if (failure !== null) failed.push(`${file}: ${failure.detail}`)
         // The name says what must come of it.
         if (file.includes('--valid-') && kind.startsWith('refused')) failed.push(`${file}: ${kind}`)

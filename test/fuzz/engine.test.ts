@@ -2,24 +2,24 @@
 
 import { describe, expect, it } from 'vitest'
 import fc from 'fast-check'
-import { type Door, door, law } from '../../scripts/fuzz/door.ts'
-import { viewGrammar } from '../../scripts/fuzz/doors/core-drafts.ts'
+import { type Harness, harness, assertProperty } from '../../scripts/fuzz/harness.ts'
+import { keyStateGrammar } from '../../scripts/fuzz/harnesses/core-drafts.ts'
 import { fuzz, judge, type Tally } from '../../scripts/fuzz/engine.ts'
-import { Ink } from '../../scripts/fuzz/ink.ts'
+import { InputBuilder } from '../../scripts/fuzz/input-builder.ts'
 import { fuzzInThreads } from '../../scripts/fuzz/pool.ts'
 import { ByteReader, MalformedBytes } from '../../src/core/bytes.ts'
-import { decodeView, encodeView } from '../../src/core/causality/view.ts'
+import { decodeKeyState, encodeKeyState } from '../../src/core/causality/key-state.ts'
 import { FrameReader, writeLength } from '../../src/link/framing.ts'
 import { LENGTH_BYTES, PART } from '../../src/protocol/messages.ts'
 
-const list = fc.array(fc.nat(300), { maxLength: 26, size: 'max' }).map((numbers) => (ink: Ink) => {
-  ink.varint(numbers.length)
-  for (const number of numbers) ink.varint(number)
+const list = fc.array(fc.nat(300), { maxLength: 26, size: 'max' }).map((numbers) => (builder: InputBuilder) => {
+  builder.varint(numbers.length)
+  for (const number of numbers) builder.varint(number)
 })
 
 /** A list of numbers, read by somebody who makes one mistake. */
-function mistaken(read: (reader: ByteReader) => number[], encode?: (numbers: number[]) => Buffer): Door {
-  return door<number[]>({
+function mistaken(read: (reader: ByteReader) => number[], encode?: (numbers: number[]) => Buffer): Harness {
+  return harness<number[]>({
     name: 'list',
     weight: 1,
     grammar: list,
@@ -27,12 +27,12 @@ function mistaken(read: (reader: ByteReader) => number[], encode?: (numbers: num
     isDeclared: (error) => error instanceof MalformedBytes,
     read: (bytes) => read(new ByteReader(bytes)),
     kindOf: (numbers) => String(numbers.length),
-    ...(encode && { check: (numbers, bytes) => law(encode(numbers).equals(bytes), 'two spellings') }),
+    ...(encode && { check: (numbers, bytes) => assertProperty(encode(numbers).equals(bytes), 'two spellings') }),
   })
 }
 
-function run(only: Door, executions = 3000): Promise<Tally> {
-  const target = { name: 'frames', sources: [], doors: [only] } as const
+function run(only: Harness, executions = 3000): Promise<Tally> {
+  const target = { name: 'frames', sources: [], harnesses: [only] } as const
   return fuzz({ target, seed: 7, executions, seconds: 10, corpus: [], minimiseMs: 1500 })
 }
 
@@ -48,9 +48,9 @@ function right(reader: ByteReader): number[] {
 }
 
 function encoded(numbers: number[]): Buffer {
-  return Ink.render((ink) => {
-    ink.varint(numbers.length)
-    for (const number of numbers) ink.varint(number)
+  return InputBuilder.render((builder) => {
+    builder.varint(numbers.length)
+    for (const number of numbers) builder.varint(number)
   }, []).bytes
 }
 
@@ -75,8 +75,8 @@ describe('a decoder', () => {
     const { failures } = await run(
       mistaken((reader) => {
         const count = Math.min(reader.varint(), 2 ** 24)
-        const room = Buffer.allocUnsafeSlow(count)
-        if (count > reader.remaining) throw new MalformedBytes(`too many for ${room.length}`)
+        const space = Buffer.allocUnsafeSlow(count)
+        if (count > reader.remaining) throw new MalformedBytes(`too many for ${space.length}`)
         return numbersOf(reader, count)
       }),
     )
@@ -109,7 +109,7 @@ describe('a decoder', () => {
 
 it('tells the same story twice, and another with another seed', async () => {
   const kinds = async (seed: number): Promise<string> => {
-    const target = { name: 'frames', sources: [], doors: [mistaken(right)] } as const
+    const target = { name: 'frames', sources: [], harnesses: [mistaken(right)] } as const
     return JSON.stringify([...(await fuzz({ target, seed, executions: 500, seconds: 60, corpus: [] })).kinds])
   }
   expect(await kinds(1)).toBe(await kinds(1))
@@ -117,13 +117,13 @@ it('tells the same story twice, and another with another seed', async () => {
 })
 
 it('serves the door that a target is named after before all others', async () => {
-  const doors = ['list', 'other', 'third'].map((name) => ({
+  const harnesses = ['list', 'other', 'third'].map((name) => ({
     ...mistaken(right),
     name,
     weight: name === 'list' ? 1 : 9,
   }))
   const { kinds } = await fuzz({
-    ...{ target: { name: 'frames', sources: [], doors }, seed: 3, executions: 3000, seconds: 60, corpus: [] },
+    ...{ target: { name: 'frames', sources: [], harnesses }, seed: 3, executions: 3000, seconds: 60, corpus: [] },
   })
   expect(countAt('list', kinds)).toBeGreaterThanOrEqual(2000)
   expect(countAt('other', kinds)).toBeGreaterThan(0)
@@ -131,10 +131,10 @@ it('serves the door that a target is named after before all others', async () =>
 
 it('writes honest views as production does, where nothing is a lie', () => {
   let same = 0
-  for (const draft of fc.sample(viewGrammar, { numRuns: 300, seed: 1 })) {
-    const { bytes } = Ink.render(draft, [])
+  for (const draft of fc.sample(keyStateGrammar, { numRuns: 300, seed: 1 })) {
+    const { bytes } = InputBuilder.render(draft, [])
     try {
-      if (encodeView(decodeView(bytes)).equals(bytes)) same++
+      if (encodeKeyState(decodeKeyState(bytes)).equals(bytes)) same++
     } catch (error) {
       // Unknown content types, and more dots than can be counted.
       expect(error).toBeInstanceOf(MalformedBytes)

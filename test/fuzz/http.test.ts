@@ -10,9 +10,9 @@ import fc from 'fast-check'
 import { judgeAnswers } from '../../scripts/fuzz/http/answers.ts'
 import { WatchedNode } from '../../scripts/fuzz/http/node.ts'
 import { askedOf, operationsOf } from '../../scripts/fuzz/http/operations.ts'
-import { talksOf } from '../../scripts/fuzz/http/requests.ts'
+import { conversationsOf } from '../../scripts/fuzz/http/requests.ts'
 import { fuzzHttp } from '../../scripts/fuzz/http/run.ts'
-import { talk } from '../../scripts/fuzz/http/talk.ts'
+import { conversation } from '../../scripts/fuzz/http/conversation.ts'
 
 const SEED = Number(process.env['QUORATE_FUZZ_SEED'] ?? Math.floor(Math.random() * 2 ** 31))
 
@@ -22,7 +22,7 @@ it(`a node takes what it is sent, seed ${SEED}`, { timeout: 120_000 }, async () 
     executions: 3000,
     seconds: 60,
     seed: SEED,
-    say: (line) => lines.push(line),
+    printStatus: (line) => lines.push(line),
     keeps: false,
   })
   expect(failures, lines.join('\n')).toBe(0)
@@ -39,9 +39,9 @@ it('whatever the OpenAPI document names is done, or refused by the node itself',
     const undone: string[] = []
     for (const operation of operations) {
       // Always these: with another seed it is a matter of luck, if seldom bad.
-      const talks = fc.sample(talksOf(askedOf(operation)), { numRuns: 12, seed: 3 })
-      const said = await Promise.all(talks.map(({ bytes }) => talk(node.port, [bytes])))
-      const heard = Buffer.concat(said.map((one) => one.heard)).toString()
+      const conversations = fc.sample(conversationsOf(askedOf(operation)), { numRuns: 12, seed: 3 })
+      const reported = await Promise.all(conversations.map(({ bytes }) => conversation(node.port, [bytes])))
+      const heard = Buffer.concat(reported.map((one) => one.heard)).toString()
       // The only member neither leaves nor is removed.
       if (!/HTTP\/1\.1 [23]\d\d |"code":"quorum-at-risk"/.test(heard))
         undone.push(`${operation.method} ${operation.path}`)
@@ -58,11 +58,11 @@ it('a kept talk is said again by the command that is printed', { timeout: 120_00
   mkdirSync(folder)
   const file = join(folder, 'talk--found.bin')
   writeFileSync(file, 'GET /deadly HTTP/1.1\r\nHost: x\r\n\r\n')
-  const defect = encodeURIComponent(
+  const bug = encodeURIComponent(
     'import{subscribe}from"node:diagnostics_channel";' +
       'subscribe("http.server.request.start",({request})=>{if(request.url==="/deadly")process.exit(7)})',
   )
-  const env = { ...process.env, NODE_OPTIONS: `--import data:text/javascript,${defect}` }
+  const env = { ...process.env, NODE_OPTIONS: `--import data:text/javascript,${bug}` }
   try {
     const again = promisify(execFile)(process.execPath, ['scripts/fuzz/run.ts', '--replay', file], { env })
     await expect(again).rejects.toMatchObject({

@@ -2,13 +2,13 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { percentileOf, windowOf } from '../../scripts/bench/parts/figures.ts'
+import { percentileOf, windowOf } from '../../scripts/bench/parts/metrics.ts'
 import { watchEventLoop } from '../../src/http/event-loop-watch.ts'
-import type { LatencyFigures } from '../../src/telemetry/latency.ts'
+import type { LatencyHistogram } from '../../src/telemetry/latency.ts'
 
 test('a loop that is held up is late by as much', async () => {
   const watch = watchEventLoop()
-  const read = (): LatencyFigures => structuredClone(watch.figures().eventLoopDelaySeconds)
+  const read = (): LatencyHistogram => structuredClone(watch.metrics().eventLoopDelaySeconds)
   while (read().count < 3) await delay(5)
   const before = read()
   const until = performance.now() + 120

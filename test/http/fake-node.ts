@@ -35,14 +35,14 @@ import type {
   RepairStatus,
 } from '../../src/node/api.ts'
 
-const LIFE = '0123456789abcdef'
+const ACTOR = '0123456789abcdef'
 const NAMES = ['node-0', 'node-1', 'node-2']
 const CLUSTER = '6f1c8c1e-0d6b-4c63-9d43-1f0c9d1f7a11'
 
 interface Held {
   versions: Version[]
   seen: DotSet
-  stamp: HybridTime
+  timestamp: HybridTime
 }
 
 export class FakeNode implements NodeApi, Coordinator {
@@ -82,14 +82,14 @@ export class FakeNode implements NodeApi, Coordinator {
   readonly #keys = new Map<string, Held>()
   readonly #buckets = new Map<string, BucketSettings>()
   readonly #clock = new HybridClock()
-  readonly #tags = new Map<string, { readonly body: string; readonly outcome: PutOutcome }>()
+  readonly #tokenTombstones = new Map<string, { readonly body: string; readonly outcome: PutOutcome }>()
   #counter = 0
 
   #held(bucket: string, key: string): Held {
     const id = JSON.stringify([bucket, key])
     let held = this.#keys.get(id)
     if (held === undefined) {
-      held = { versions: [], seen: DotSet.empty(), stamp: 0 }
+      held = { versions: [], seen: DotSet.empty(), timestamp: 0 }
       this.#keys.set(id, held)
     }
     return held
@@ -112,7 +112,7 @@ export class FakeNode implements NodeApi, Coordinator {
     return { n: 3, required, replied: 3, hinted: 0, durable: 0, guarantee: 'strict', node: this.name, ring, ...more }
   }
 
-  #told(options: KeyOptions, receipt: Receipt): { receipt: Receipt; explain?: ExplainEntry[] } {
+  #reported(options: KeyOptions, receipt: Receipt): { receipt: Receipt; explain?: ExplainEntry[] } {
     if (options.explain !== true) return { receipt }
     return {
       receipt,
@@ -120,7 +120,7 @@ export class FakeNode implements NodeApi, Coordinator {
         node,
         role: 'home',
         answer: 'stored',
-        versions: [`${LIFE}-1`],
+        versions: [`${ACTOR}-1`],
         elapsedMs: 0.25,
       })),
     }
@@ -134,58 +134,58 @@ export class FakeNode implements NodeApi, Coordinator {
     this.#begin(options)
     if (this.nextGet !== null) return Promise.resolve(this.nextGet)
     const level = options.r ?? 'quorum'
-    const told = this.#told(options, this.#receipt(options, level))
+    const reported = this.#reported(options, this.#receipt(options, level))
     if (typeof level === 'number' && level > 3)
-      return Promise.resolve({ type: 'bad-quorum', detail: `R=${level} of 3`, ...told })
+      return Promise.resolve({ type: 'bad-quorum', detail: `R=${level} of 3`, ...reported })
     const held = this.#held(options.bucket, options.key)
     if (options.context !== undefined && !options.context.seen.isSubsetOf(held.seen)) {
-      return Promise.resolve({ type: 'context-not-reached', ...told })
+      return Promise.resolve({ type: 'context-not-reached', ...reported })
     }
     const versions = this.#live(held)
     const context = this.#context(held)
     if (versions.length === 0) {
-      return Promise.resolve({ type: 'not-found', context: held.seen.isEmpty ? null : context, ...told })
+      return Promise.resolve({ type: 'not-found', context: held.seen.isEmpty ? null : context, ...reported })
     }
-    return Promise.resolve({ type: 'found', versions, context, etag: this.#etag(versions), ...told })
+    return Promise.resolve({ type: 'found', versions, context, etag: this.#etag(versions), ...reported })
   }
 
   #context(held: Held): CausalContext {
-    return { seen: held.seen.clone(), stamp: held.stamp, tags: [] }
+    return { seen: held.seen.clone(), timestamp: held.timestamp, tokenTombstones: [] }
   }
 
   put(options: PutOptions): Promise<PutOutcome> {
     this.#begin(options)
     if (this.nextPut !== null) return Promise.resolve(this.nextPut)
     const level = options.w ?? 'quorum'
-    const told = this.#told(options, this.#receipt(options, level, { durable: 3 }))
+    const reported = this.#reported(options, this.#receipt(options, level, { durable: 3 }))
     if (typeof level === 'number' && level > 3)
-      return Promise.resolve({ type: 'bad-quorum', detail: `W=${level} of 3`, ...told })
+      return Promise.resolve({ type: 'bad-quorum', detail: `W=${level} of 3`, ...reported })
     const body = Buffer.from(options.content.bytes).toString('latin1')
     if (options.idempotencyKey !== undefined) {
-      const known = this.#tags.get(JSON.stringify([options.bucket, options.key, options.idempotencyKey]))
+      const known = this.#tokenTombstones.get(JSON.stringify([options.bucket, options.key, options.idempotencyKey]))
       if (known !== undefined) {
-        return Promise.resolve(known.body === body ? known.outcome : { type: 'idempotency-mismatch', ...told })
+        return Promise.resolve(known.body === body ? known.outcome : { type: 'idempotency-mismatch', ...reported })
       }
     }
     const held = this.#held(options.bucket, options.key)
     const before = this.#live(held)
     const guarded = this.#guard(options, before)
-    if (guarded !== null) return Promise.resolve({ type: 'precondition-failed', etag: guarded.etag, ...told })
+    if (guarded !== null) return Promise.resolve({ type: 'precondition-failed', etag: guarded.etag, ...reported })
     const { context } = options
     const readsFirst = options.precondition !== undefined || context === 'latest'
     const past = readsFirst ? held.seen.clone() : (context?.seen ?? DotSet.empty())
-    const dot = { life: LIFE, counter: ++this.#counter }
-    const stamp = this.#clock.tick(this.now, held.stamp)
-    const after = { seen: past.clone(), stamp, tags: [] }
+    const dot = { actor: ACTOR, counter: ++this.#counter }
+    const timestamp = this.#clock.tick(this.now, held.timestamp)
+    const after = { seen: past.clone(), timestamp, tokenTombstones: [] }
     after.seen.add(dot)
     if (sealContext(after, options.bucket, options.key, this.sealer) === null)
-      return Promise.resolve({ type: 'context-too-large', ...told })
+      return Promise.resolve({ type: 'context-too-large', ...reported })
     const deadlineMs = typeof options.ttlMs === 'number' ? this.now + options.ttlMs : null
     held.versions = held.versions.filter((version) => !past.has(version.dot))
-    held.versions.push({ dot, stamp, deadlineMs, tag: null, content: options.content })
+    held.versions.push({ dot, timestamp, expiresAtMs: deadlineMs, token: null, content: options.content })
     held.versions.sort((a, b) => compareDots(a.dot, b.dot))
     held.seen.addAll(after.seen)
-    held.stamp = stamp
+    held.timestamp = timestamp
     const live = this.#live(held)
     const outcome: PutOutcome = {
       type: 'stored',
@@ -195,10 +195,13 @@ export class FakeNode implements NodeApi, Coordinator {
       siblings: live.length,
       etag: live.length === 1 ? this.#etag(live) : null,
       ...(options.returnRepresentation === true && { representation: live }),
-      ...told,
+      ...reported,
     }
     if (options.idempotencyKey !== undefined) {
-      this.#tags.set(JSON.stringify([options.bucket, options.key, options.idempotencyKey]), { body, outcome })
+      this.#tokenTombstones.set(JSON.stringify([options.bucket, options.key, options.idempotencyKey]), {
+        body,
+        outcome,
+      })
     }
     return Promise.resolve(outcome)
   }
@@ -225,26 +228,31 @@ export class FakeNode implements NodeApi, Coordinator {
     const receipt = this.#receipt(options, options.w ?? 'quorum', { durable: 3 })
     const guarded = this.#guard(options, live)
     if (guarded !== null)
-      return Promise.resolve({ type: 'precondition-failed', etag: guarded.etag, ...this.#told(options, receipt) })
+      return Promise.resolve({ type: 'precondition-failed', etag: guarded.etag, ...this.#reported(options, receipt) })
     const context = options.context ?? 'latest'
     const past = context !== 'latest' && options.precondition === undefined ? context.seen : held.seen.clone()
     const superseded = live.filter((version) => past.has(version.dot)).length
-    const told = this.#told(options, { ...receipt, superseded })
+    const reported = this.#reported(options, { ...receipt, superseded })
     if (superseded === 0) {
       return Promise.resolve({
         type: 'deleted',
         version: null,
         context: held.seen.isEmpty ? null : this.#context(held),
-        ...told,
+        ...reported,
       })
     }
-    const dot = { life: LIFE, counter: ++this.#counter }
+    const dot = { actor: ACTOR, counter: ++this.#counter }
     held.versions = held.versions.filter((version) => !past.has(version.dot))
     held.seen.add(dot)
-    held.stamp = this.#clock.tick(this.now, held.stamp)
+    held.timestamp = this.#clock.tick(this.now, held.timestamp)
     const seen = past.clone()
     seen.add(dot)
-    return Promise.resolve({ type: 'deleted', version: dot, context: { seen, stamp: held.stamp, tags: [] }, ...told })
+    return Promise.resolve({
+      type: 'deleted',
+      version: dot,
+      context: { seen, timestamp: held.timestamp, tokenTombstones: [] },
+      ...reported,
+    })
   }
 
   list(options: ListOptions): Promise<ListOutcome> {
@@ -327,11 +335,11 @@ export class FakeNode implements NodeApi, Coordinator {
     return { id: CLUSTER, name: 'test', partitions: 64, featureLevel: 1, members, change: null, replacements: [] }
   }
 
-  surveyCluster(): ReturnType<NodeApi['surveyCluster']> {
+  pollCluster(): ReturnType<NodeApi['pollCluster']> {
     return Promise.resolve(this.cluster())
   }
 
-  surveyPlace(bucket: string, key: string): Promise<KeyPlacement> {
+  pollPlacement(bucket: string, key: string): Promise<KeyPlacement> {
     return Promise.resolve(this.place(bucket, key))
   }
 
@@ -397,8 +405,8 @@ export class FakeNode implements NodeApi, Coordinator {
   }
 
   stats(): Record<string, unknown> {
-    const figures = { bounds: [0.001, 0.01], counts: [2, 1, 1], count: 4, sum: 0.5 }
-    return { coordinator: { getsTotal: 7, lastHomeSeconds: figures, name: 'x' }, open: true }
+    const metrics = { bounds: [0.001, 0.01], counts: [2, 1, 1], count: 4, sum: 0.5 }
+    return { coordinator: { getsTotal: 7, replicationSeconds: metrics, name: 'x' }, open: true }
   }
 
   nowMs(): number {
@@ -410,7 +418,7 @@ export class FakeNode implements NodeApi, Coordinator {
     return this.#receipt({ bucket: 'b', key: 'k', timeoutMs: 1 }, 'quorum', more)
   }
 
-  stampNow(): HybridTime {
+  timestampNow(): HybridTime {
     return hybridFromMs(this.now)
   }
 }

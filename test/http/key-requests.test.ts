@@ -145,7 +145,7 @@ test('a body in pieces is one value, a body cut short is none', async () => {
 })
 
 test('a complete write is applied even if its client leaves', async () => {
-  const { promise: gone, resolve: letGo } = Promise.withResolvers<void>()
+  const { promise: gone, resolve: release } = Promise.withResolvers<void>()
   const put = node.put.bind(node)
   const { promise: stored, resolve: done } = Promise.withResolvers<void>()
   node.put = async (options) => {
@@ -159,7 +159,7 @@ test('a complete write is applied even if its client leaves', async () => {
   await new Promise((resolve) => setTimeout(resolve, 30))
   socket.destroy()
   await new Promise((resolve) => setTimeout(resolve, 30))
-  letGo()
+  release()
   await stored
   expect(statusOf(await exchange(server.port, 'GET /v1/kv/b/k HTTP/1.1\r\nHost: x\r\n\r\n', isWhole))).toBe(200)
 })

@@ -230,7 +230,7 @@ describe('contexts', () => {
   })
   test('that would not fit are 409', async () => {
     const seen = DotSet.empty()
-    for (let i = 0; i < 400; i++) seen.add({ life: i.toString(16).padStart(16, '0'), counter: 7 })
+    for (let i = 0; i < 400; i++) seen.add({ actor: i.toString(16).padStart(16, '0'), counter: 7 })
     node.nextGet = { type: 'not-found', context: { ...EMPTY_CONTEXT, seen }, receipt: node.receipt() }
     const answer = await get()
     expect([answer.statusCode, problem(answer)['code']]).toEqual([409, 'context-too-large'])
@@ -315,19 +315,19 @@ describe('GET', () => {
   })
   test('a write that was sent twice goes by the names of both attempts', async () => {
     await put('a')
-    const [shown, twin] = ['0123456789abcdef-1', '0123456789abcdef-2']
+    const [shown, duplicate] = ['0123456789abcdef-1', '0123456789abcdef-2']
     const found = await node.get({ bucket: 'b', key: 'k', timeoutMs: 1 })
     if (found.type !== 'found') throw new Error('it is')
-    node.nextGet = { ...found, twins: new Map([[twin, shown]]) }
+    node.nextGet = { ...found, aliases: new Map([[duplicate, shown]]) }
     const statuses = async (name: string): Promise<number[]> => [
       (await get({ 'if-match': `"${name}"` })).statusCode,
       (await get({ 'if-none-match': `"${name}"` })).statusCode,
       (await get({}, `${URL}?sibling=${name}`)).statusCode,
     ]
     expect(await statuses(shown)).toEqual([200, 304, 200])
-    expect(await statuses(twin)).toEqual([200, 304, 200])
+    expect(await statuses(duplicate)).toEqual([200, 304, 200])
     expect(await statuses('0123456789abcdef-3')).toEqual([412, 200, 404])
-    expect((await get({ 'if-none-match': `"${twin}"` })).headers['etag']).toBe(`"${shown}"`)
+    expect((await get({ 'if-none-match': `"${duplicate}"` })).headers['etag']).toBe(`"${shown}"`)
   })
   test('a date within whose second there was another write brings no context of it', async () => {
     await put('a')
@@ -532,8 +532,8 @@ describe('failures', () => {
   })
   test('a defect is 500 without its message; coded errors are not', async () => {
     node.throwNext = new Error('secret detail')
-    const defect = await get()
-    expect([defect.statusCode, defect.body.includes('secret')]).toEqual([500, false])
+    const bug = await get()
+    expect([bug.statusCode, bug.body.includes('secret')]).toEqual([500, false])
     node.throwNext = new QuorateError('closed', 'shutting down')
     expect((await get()).statusCode).toBe(503)
     node.throwNext = new QuorateError('storage-full', 'full')

@@ -62,8 +62,8 @@ test('with an heir, who is in reach hands over what it has; the others are given
   expect((await ask('POST', '/members/node-1/replace', { with: 'node-9' }))[0]).toBe(200)
   expect((await ask('POST', '/members/node-2/replace', { with: 'node-9', force: true }))[0]).toBe(200)
   expect(node.changed).toEqual([
-    [true, { type: 'leave', name: 'node-1', heir: 'node-9' }],
-    [true, { type: 'remove', name: 'node-2', isForced: true, heir: 'node-9' }],
+    [true, { type: 'leave', name: 'node-1', replacement: 'node-9' }],
+    [true, { type: 'remove', name: 'node-2', isForced: true, replacement: 'node-9' }],
   ])
 })
 
@@ -123,17 +123,17 @@ test('names, zones and weights are accepted exactly where the flags accept them'
     SETTINGS.some(({ name, schema }) => name === setting && Value.Check(schema, value))
   const accepts = async (...request: Parameters<typeof ask>): Promise<boolean> => (await ask(...request))[0] === 200
   const names = ['a', 'eu-1.B_2', 'x'.repeat(63), 'x'.repeat(64), '-a', 'a b', 'a\n', '\u001b[2J', 'zürich', 'a/b']
-  const traits = [
+  const attributes = [
     ...names.map((zone) => ['zone', zone] as const),
     ...[0, 0.009, 0.01, 2.5, 100, 100.5, 1000].map((weight) => ['weight', weight] as const),
   ]
-  for (const [trait, value] of traits) {
+  for (const [attribute, value] of attributes) {
     const results = [
-      await accepts('PATCH', '/members/node-1', { [trait]: value }),
-      await accepts('POST', '/plan', { set: [{ name: 'node-1', [trait]: value }] }),
-      await accepts('POST', '/plan', { join: [{ name: 'node-9', [trait]: value }] }),
+      await accepts('PATCH', '/members/node-1', { [attribute]: value }),
+      await accepts('POST', '/plan', { set: [{ name: 'node-1', [attribute]: value }] }),
+      await accepts('POST', '/plan', { join: [{ name: 'node-9', [attribute]: value }] }),
     ]
-    expect(new Set(results), JSON.stringify(value)).toEqual(new Set([flagAccepts(trait, value)]))
+    expect(new Set(results), JSON.stringify(value)).toEqual(new Set([flagAccepts(attribute, value)]))
   }
   for (const name of names) {
     const results = [

@@ -131,7 +131,7 @@ test('a value’s body, its metadata, and every header of an answer stand in it'
 
 test('its schemas are those of JSON Schema 2020-12, not of an older draft', async () => {
   const old: string[] = []
-  const look = (value: unknown, at: string): void => {
+  const poll = (value: unknown, at: string): void => {
     if (typeof value !== 'object' || value === null) return
     for (const [name, part] of Object.entries(value)) {
       if (
@@ -139,10 +139,10 @@ test('its schemas are those of JSON Schema 2020-12, not of an older draft', asyn
         ['additionalItems', 'definitions', 'dependencies'].includes(name)
       )
         old.push(`${at}/${name}`)
-      look(part, `${at}/${name}`)
+      poll(part, `${at}/${name}`)
     }
   }
-  look(await openApi(), '')
+  poll(await openApi(), '')
   expect(old).toEqual([])
 })
 
@@ -205,8 +205,8 @@ test('no answer on a key has a header that does not stand in it', async () => {
     const answer = await app.inject({ method, url: url + query, headers, ...(method === 'PUT' && { payload: 'x' }) })
     const operation = paths['/v1/kv/{bucket}/{key}']?.[method.toLowerCase()]
     const documented = Object.keys(operation?.responses[answer.statusCode]?.headers ?? {}).map((n) => n.toLowerCase())
-    const told = Object.keys(answer.headers).filter((name) => /^(?:quorate-(?!meta-)|etag$|last-mod)/.test(name))
-    for (const name of told) expect(documented, `${method} ${query} ${answer.statusCode}`).toContain(name)
+    const reported = Object.keys(answer.headers).filter((name) => /^(?:quorate-(?!meta-)|etag$|last-mod)/.test(name))
+    for (const name of reported) expect(documented, `${method} ${query} ${answer.statusCode}`).toContain(name)
     seen.add(`${method} ${answer.statusCode}`)
   }
   const bad = { 'if-none-match': 'x' }

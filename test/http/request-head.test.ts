@@ -21,7 +21,7 @@ const KEYS = ['/v1/kv/b/k', '/v1/kv/b/%6b']
 const send = (method: string, target: string, headers: readonly string[], body = ''): Promise<string> =>
   exchange(server.port, [`${method} ${target} HTTP/1.1`, ...headers, '', body].join('\r\n'), isWhole)
 
-const said = (text: string): unknown[] => {
+const reported = (text: string): unknown[] => {
   expect(text).toMatch(/\r\ncontent-type: application\/problem\+json\r\n/i)
   return [statusOf(text), (JSON.parse(bodyOf(text)) as Record<string, unknown>)['code']]
 }
@@ -32,7 +32,7 @@ test('a part of a value is no value', async () => {
   for (const target of KEYS) {
     const headers = ['Host: x', 'Content-Range: bytes 0-0/5', 'Content-Length: 1']
     const text = await send('PUT', target, headers, 'x')
-    expect(said(text)).toEqual([400, 'bad-header'])
+    expect(reported(text)).toEqual([400, 'bad-header'])
     expect(receiptOf(text)).toContain('required=0, replied=0')
   }
   expect(node.asked).toEqual([])
@@ -44,7 +44,7 @@ test('a value under a coding is refused, whatever the coding; identity is none',
     for (const coding of ['gzip', 'br', 'identity, gzip', 'x', '"identity"']) {
       const headers = ['Host: x', `Content-Encoding: ${coding}`, 'Content-Type: application/json', 'Content-Length: 2']
       const text = await send('PUT', target, headers, '{}')
-      expect(said(text), `${target} ${coding}`).toEqual([415, 'unsupported-encoding'])
+      expect(reported(text), `${target} ${coding}`).toEqual([415, 'unsupported-encoding'])
       expect(text).toMatch(/\r\naccept-encoding: identity\r\n/i)
       if (KEYS.includes(target)) expect(receiptOf(text)).toContain('required=0')
     }
@@ -67,7 +67,7 @@ test('a transfer coding that nobody undid is refused, and the connection ends', 
         server.port,
         [`${method} ${target} HTTP/1.1`, ...headers, '', '1\r\nx\r\n0\r\n\r\n'].join('\r\n'),
       )
-      expect(said(text), `${method} ${target}`).toEqual([501, 'unsupported-transfer-coding'])
+      expect(reported(text), `${method} ${target}`).toEqual([501, 'unsupported-transfer-coding'])
       expect(text).toMatch(/\r\nconnection: close\r\n/i)
     }
   }
@@ -91,7 +91,7 @@ test('a Host is one host, or empty', async () => {
       [],
     ]) {
       const text = await send('GET', target, hosts)
-      expect(said(text), `${target} ${hosts.join(' + ')}`).toEqual([400, 'bad-request'])
+      expect(reported(text), `${target} ${hosts.join(' + ')}`).toEqual([400, 'bad-request'])
       if (KEYS.includes(target)) expect(receiptOf(text)).toContain('required=0')
     }
     const status = KEYS.includes(target) || target === '/nowhere' ? 404 : 200
@@ -103,7 +103,7 @@ test('a Host is one host, or empty', async () => {
 test('a query that is not UTF-8 is refused, for a key as for a listing', async () => {
   for (const target of ['/v1/kv/b/k', '/v1/kv/b', '/v1/cluster', '/v1/buckets/b']) {
     for (const query of ['x=%', 'x=%ff', '%e2%82=1'])
-      expect(said(await send('GET', `${target}?${query}`, ['Host: x'])), target).toEqual([400, 'bad-url'])
+      expect(reported(await send('GET', `${target}?${query}`, ['Host: x'])), target).toEqual([400, 'bad-url'])
     expect(statusOf(await send('GET', `${target}?x=%25`, ['Host: x']))).not.toBe(400)
   }
   expect(receiptOf(await send('GET', '/v1/kv/b/k?x=%', ['Host: x']))).toContain('required=0')
@@ -121,11 +121,11 @@ test('a body that is refused unsent ends the connection, and says so', async () 
 
 test('a key’s receipt is in refusals that no route gave', async () => {
   const teapot = await send('PUT', '/v1/kv/b/k', ['Host: x', 'Expect: tea', 'Content-Length: 1'], 'x')
-  expect(said(teapot)).toEqual([417, 'expectation-failed'])
+  expect(reported(teapot)).toEqual([417, 'expectation-failed'])
   expect(receiptOf(teapot)).toContain('n=3, required=0, replied=0')
   for (const target of [...KEYS, '/v1/kv/b/k?x=1', 'http://x/v1/kv/b/k', '/v1/%6Bv/b/k', '/%761/kv/b/%6b']) {
     const text = await send('POST', target, ['Host: x', 'Content-Length: 1'], 'x')
-    expect(said(text)).toEqual([405, 'method-not-allowed'])
+    expect(reported(text)).toEqual([405, 'method-not-allowed'])
     expect(text).toMatch(/\r\nallow: DELETE, GET, HEAD, PUT\r\n/i)
     expect(receiptOf(text), target).toContain('n=3, required=0, replied=0')
   }
@@ -168,7 +168,7 @@ test('a page of another site reads what it can, and changes nothing', async () =
     ['PUT', '/v1/kv/b/k'],
     ['PUT', '/v1/kv/b/%6b'],
   ] as const)
-    expect(said(await send(method, target, foreign)), target).toEqual([400, 'bad-header'])
+    expect(reported(await send(method, target, foreign)), target).toEqual([400, 'bad-header'])
   expect([node.changed, node.asked]).toEqual([[], []])
   expect(statusOf(await send('GET', '/healthz', foreign))).toBe(200)
   expect(

@@ -10,8 +10,8 @@ import { bodyOf, exchange, isWhole, statusOf } from './exchange.ts'
 import { FakeNode } from './fake-node.ts'
 import { type RawClient, rawClient } from './raw-client.ts'
 
-const ROOM = 200_000
-const LIMITS = { bodyBytesMax: ROOM, smallBodyBytesMax: 0, valueBytesMax: ROOM }
+const SPACE = 200_000
+const LIMITS = { bodyBytesMax: SPACE, smallBodyBytesMax: 0, valueBytesMax: SPACE }
 const SOON = { timeout: 10_000 }
 
 /** Writes of the key "slow" wait for the gate. */
@@ -62,15 +62,15 @@ const statuses = (text: string): number[] => [...text.matchAll(/HTTP\/1\.1 (\d+)
 /** An upload that takes so much and does not go on. */
 async function stalled(bytes: number): Promise<RawClient> {
   const upload = await client(announced('stalled', bytes))
-  await expect.poll(() => statusTo(put('probe', ROOM - bytes + 1)), SOON).toBe(429)
+  await expect.poll(() => statusTo(put('probe', SPACE - bytes + 1)), SOON).toBe(429)
   return upload
 }
 
 /** All of it, and not a byte more. */
-async function allRoomIsBack(valueBytes = ROOM): Promise<void> {
+async function allSpaceIsBack(valueBytes = SPACE): Promise<void> {
   await expect.poll(() => statusTo(put('whole', valueBytes)), SOON).toBeLessThan(300)
   const uploads: RawClient[] = []
-  while (uploads.length * valueBytes < ROOM) uploads.push(await client(announced('whole', valueBytes)))
+  while (uploads.length * valueBytes < SPACE) uploads.push(await client(announced('whole', valueBytes)))
   await expect.poll(() => statusTo(put('probe', 1)), SOON).toBe(429)
   for (const { socket } of uploads) socket.write('x'.repeat(valueBytes))
   for (const { text } of uploads) await expect.poll(() => statuses(text())[0], SOON).toBeLessThan(300)
@@ -84,7 +84,7 @@ describe('requests on a key', () => {
   const key = 'k'
 
   test('what does not fit is refused, and what does goes on', async () => {
-    const { socket, text } = await stalled(ROOM - 1000)
+    const { socket, text } = await stalled(SPACE - 1000)
     const refused = await ask(put(key, 1001))
     expect(statusOf(refused)).toBe(429)
     expect(refused).toMatch(/\r\nretry-after: 1\r\n/i)
@@ -95,15 +95,15 @@ describe('requests on a key', () => {
     expect(await statusTo(put(key, 1000))).toBe(201)
     expect(await statusTo(head('GET', `/v1/kv/b/${key}`))).toBe(200)
     expect(await statusTo(head('DELETE', `/v1/kv/b/${key}`))).toBe(204)
-    socket.write('x'.repeat(ROOM - 1000))
+    socket.write('x'.repeat(SPACE - 1000))
     await expect.poll(() => statuses(text())).toEqual([201])
-    await allRoomIsBack()
+    await allSpaceIsBack()
   })
 
   test('a body that comes in chunks is refused once it has outgrown the room', async () => {
-    await stalled(ROOM / 2)
+    await stalled(SPACE / 2)
     const upload = await client(inChunks(key, 40_000))
-    await expect.poll(() => statusTo(put('probe', ROOM / 2 - 30_000)), SOON).toBe(429)
+    await expect.poll(() => statusTo(put('probe', SPACE / 2 - 30_000)), SOON).toBe(429)
     expect(upload.text()).toBe('')
     upload.socket.write(chunk(80_000))
     await expect.poll(() => statuses(upload.text()), SOON).toEqual([429])
@@ -112,7 +112,7 @@ describe('requests on a key', () => {
   })
 
   test('after it the connection goes on as it does after a body that is too large', async () => {
-    await stalled(ROOM - 1000)
+    await stalled(SPACE - 1000)
     const answers = async (bytes: number): Promise<string> => {
       const { socket, text } = await client(announced(key, bytes))
       await expect.poll(() => isWhole(text())).toBe(true)
@@ -125,13 +125,13 @@ describe('requests on a key', () => {
           .toLowerCase() ?? ''
       )
     }
-    const tooLarge = await answers(ROOM + 1)
+    const tooLarge = await answers(SPACE + 1)
     expect(tooLarge).toContain('413')
     expect(await answers(1001)).toBe(tooLarge.replace('413', '429'))
   })
 
   test('whoever waits to be asked for a body is refused without having sent it', async () => {
-    await stalled(ROOM - 1000)
+    await stalled(SPACE - 1000)
     const refused = await exchange(server.port, announced(key, 1001, 'Expect: 100-continue'))
     expect(statuses(refused)).toEqual([429])
     expect(refused).toMatch(/\r\nconnection: close\r\n/i)
@@ -142,7 +142,7 @@ describe('requests on a key', () => {
   test('small ones go on, however much large ones take', async () => {
     await server.close(0)
     await start({ ...LIMITS, smallBodyBytesMax: 2 * SMALL_BODY_BYTES })
-    const large = await client(announced('stalled', ROOM))
+    const large = await client(announced('stalled', SPACE))
     await expect.poll(() => statusTo(put(key, SMALL_BODY_BYTES + 1)), SOON).toBe(429)
     expect(await statusTo(put(key, 3))).toBe(201)
     expect(await statusTo(inChunks(key, 3) + END)).toBe(204)
@@ -154,17 +154,17 @@ describe('requests on a key', () => {
   })
 
   const leave = async ({ socket }: RawClient): Promise<void> => {
-    await expect.poll(() => statusTo(put('probe', ROOM)), SOON).toBe(429)
+    await expect.poll(() => statusTo(put('probe', SPACE)), SOON).toBe(429)
     socket.resetAndDestroy()
   }
   const endings: readonly (readonly [string, () => Promise<void>])[] = [
-    ['refused when it is whole', async () => expect(await statusTo(put(key, ROOM, 'Quorate-W: tea'))).toBe(400)],
-    ['left in the middle of its body', async () => await leave(await client(put(key, ROOM).slice(0, -1)))],
+    ['refused when it is whole', async () => expect(await statusTo(put(key, SPACE, 'Quorate-W: tea'))).toBe(400)],
+    ['left in the middle of its body', async () => await leave(await client(put(key, SPACE).slice(0, -1)))],
     ['left in the middle of its chunks', async () => await leave(await client(inChunks(key, 40_000, 40_000)))],
     [
       'left before its answer',
       async () => {
-        const gone = await client(put(`slow${key}`, ROOM))
+        const gone = await client(put(`slow${key}`, SPACE))
         await expect.poll(() => node.begun).toBe(1)
         await leave(gone)
         node.gate.resolve()
@@ -173,7 +173,7 @@ describe('requests on a key', () => {
     [
       'left while it waits for its turn',
       async () => {
-        const gone = await client(put('slow', 1) + put(key, ROOM))
+        const gone = await client(put('slow', 1) + put(key, SPACE))
         await expect.poll(() => node.begun).toBe(1)
         gone.socket.resetAndDestroy()
         node.gate.resolve()
@@ -188,28 +188,28 @@ describe('requests on a key', () => {
       async () => {
         await server.close(0)
         await start({ ...LIMITS, requestTimeoutMs: 1500, headersTimeoutMs: 300 })
-        expect(statusOf(await exchange(server.port, announced(key, ROOM)))).toBe(408)
+        expect(statusOf(await exchange(server.port, announced(key, SPACE)))).toBe(408)
       },
     ],
   ]
   test.each(endings)('room comes back from a request that is %s', async (_name, end) => {
     await end()
-    await allRoomIsBack()
+    await allSpaceIsBack()
   })
 })
 
 test('what still comes of a body that was too large takes no room', async () => {
   await server.close(0)
-  await start({ ...LIMITS, valueBytesMax: ROOM / 2 })
-  const { socket, text } = await client(inChunks('k', ROOM / 2, 40_000))
+  await start({ ...LIMITS, valueBytesMax: SPACE / 2 })
+  const { socket, text } = await client(inChunks('k', SPACE / 2, 40_000))
   await expect.poll(() => statuses(text()), SOON).toEqual([413])
-  socket.write(chunk(ROOM / 2) + END + head('GET', '/v1/kv/b/k'))
+  socket.write(chunk(SPACE / 2) + END + head('GET', '/v1/kv/b/k'))
   await expect.poll(() => statuses(text()), SOON).toEqual([413, 404])
-  await allRoomIsBack(ROOM / 2)
+  await allSpaceIsBack(SPACE / 2)
 })
 
 test('operators are served while there is no room', async () => {
-  await stalled(ROOM)
+  await stalled(SPACE)
   expect(await statusTo(put('k', 1))).toBe(429)
   for (const target of ['/healthz', '/readyz', '/v1/cluster']) expect(await statusTo(head('GET', target))).toBe(200)
   const settings = '{"w":1}'.padEnd(1000)

@@ -12,13 +12,13 @@ import { NameServer } from './name-server.ts'
 
 export const NODES = 5
 /** How often each may be started. */
-const LIVES = 3
+const ACTORS = 3
 const NAME = 'tasks.quorate'
 const PORTS = { clientPort: 7480, peerPort: 7481 }
 
 export class Containers {
   readonly #folder = mkdtempSync(join(tmpdir(), 'quorate-names-'))
-  readonly #network = new Namespaces(NODES * LIVES)
+  readonly #network = new Namespaces(NODES * ACTORS)
   readonly #http = new HttpClient()
   #names: NameServer | null = null
   /** Those that a health check has found, in the order of their start. */
@@ -36,8 +36,8 @@ export class Containers {
   }
 
   /** Its volume is that of the host; all else is new with each life. */
-  #container(index: number, life: number): NodeProcess {
-    const place = life * NODES + index
+  #container(index: number, actor: number): NodeProcess {
+    const place = actor * NODES + index
     const host = this.#network.hostOf(place)
     const name = `host-${index}`
     const etc = join(this.#folder, `etc-${place}`)
@@ -86,8 +86,8 @@ export class Containers {
   }
 
   /** The same volume under another address. Serves when this resolves. */
-  async startAgain(index: number, life: number): Promise<void> {
-    const next = this.#container(index, life)
+  async startAgain(index: number, actor: number): Promise<void> {
+    const next = this.#container(index, actor)
     this.nodes = this.nodes.with(index, next)
     await this.start(next)
     await next.ready()

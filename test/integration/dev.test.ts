@@ -51,11 +51,11 @@ function quorate(...args: string[]): {
     stdio: ['ignore', 'pipe', 'pipe'],
   })
   started.push(child)
-  const said = { stdout: '', stderr: '' }
-  child.stdout.on('data', (chunk: Buffer) => (said.stdout += chunk.toString()))
-  child.stderr.on('data', (chunk: Buffer) => (said.stderr += chunk.toString()))
+  const reported = { stdout: '', stderr: '' }
+  child.stdout.on('data', (chunk: Buffer) => (reported.stdout += chunk.toString()))
+  child.stderr.on('data', (chunk: Buffer) => (reported.stderr += chunk.toString()))
   const exited = new Promise<number | null>((done) => child.once('exit', done))
-  return { child, stdout: () => said.stdout, stderr: () => said.stderr, exited }
+  return { child, stdout: () => reported.stdout, stderr: () => reported.stderr, exited }
 }
 
 async function dev(nodes: number, basePort: number, ...args: string[]): Promise<Cluster> {

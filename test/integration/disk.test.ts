@@ -7,10 +7,10 @@ import { join } from 'node:path'
 import { test } from 'vitest'
 import { whyNoInjection } from '../../scripts/torture/injection.ts'
 import { whyNoSmallDisk } from '../../scripts/torture/small-disk.ts'
-import { failingSyncs } from '../../scripts/torture/stories/failing-syncs.ts'
-import { fullDisks } from '../../scripts/torture/stories/full-disks.ts'
-import { type Story, Verdict } from '../../scripts/torture/verdict.ts'
-import { atLeast, shortStory, STORY_WITHIN_MS } from './short-story.ts'
+import { failingSyncs } from '../../scripts/torture/scenarios/failing-syncs.ts'
+import { fullDisks } from '../../scripts/torture/scenarios/full-disks.ts'
+import { type Scenario, Verdict } from '../../scripts/torture/verdict.ts'
+import { atLeast, shortScenario, SCENARIO_WITHIN_MS } from './short-scenario.ts'
 
 async function withFolder<T>(work: (folder: string) => Promise<T>): Promise<T> {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-disk-'))
@@ -22,7 +22,7 @@ async function withFolder<T>(work: (folder: string) => Promise<T>): Promise<T> {
 }
 
 /** The part of the story that this is about. */
-function disk(part: typeof fullDisks): Story {
+function disk(part: typeof fullDisks): Scenario {
   return async function disk(options) {
     const verdict = new Verdict()
     await withFolder((folder) => part(options, verdict, folder))
@@ -32,22 +32,22 @@ function disk(part: typeof fullDisks): Story {
 
 test(
   'a full disk costs no write that others can take, and nothing acknowledged',
-  { timeout: STORY_WITHIN_MS },
+  { timeout: SCENARIO_WITHIN_MS },
   async (ctx) => {
     const why = await withFolder(async (folder) => whyNoSmallDisk(folder))
     if (why !== null) ctx.skip(why)
-    const verdict = await shortStory(disk(fullDisks), 0, 1)
+    const verdict = await shortScenario(disk(fullDisks), 0, 1)
     atLeast(verdict, { 'reads through full nodes': 1, 'nodes that took writes again': 1, 'acknowledged writes': 50 })
   },
 )
 
 test(
   'a node whose disk fails ends, and all that it acknowledged is there',
-  { timeout: STORY_WITHIN_MS },
+  { timeout: SCENARIO_WITHIN_MS },
   async (ctx) => {
     const why = await withFolder((folder) => whyNoInjection(join(folder, 'probe.log')))
     if (why !== null) ctx.skip(why)
-    const verdict = await shortStory(disk(failingSyncs), 0, 3)
+    const verdict = await shortScenario(disk(failingSyncs), 0, 3)
     atLeast(verdict, {
       'nodes that ended because their disk failed': 1,
       'failed system calls': 3,

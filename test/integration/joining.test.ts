@@ -43,7 +43,7 @@ function start(index: number, ...more: string[]): NodeProcess {
 async function ready(node: NodeProcess): Promise<NodeProcess> {
   await until(
     () => node.logTail(),
-    () => node.saidReady,
+    () => node.reportedReady,
     WITHIN_MS,
   )
   return node
@@ -98,7 +98,7 @@ test('the first node stops after losing its disk, and rejoins as its message say
     expect(logOf(again), run).toContain(`--join ${peerAddress(1)}`)
     expect(readdirSync(first.plan.dir), run).not.toEqual([])
   }
-  expect(nodes.at(-1)?.saidReady).toBe(false)
+  expect(nodes.at(-1)?.reportedReady).toBe(false)
 
   rmSync(first.plan.dir, { recursive: true })
   const rebuilt = await ready(start(0, '--join', peerAddress(1)))

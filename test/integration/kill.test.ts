@@ -1,14 +1,14 @@
 // SIGKILL of nodes under writers of all kinds, with an audit log.
 
 import { test } from 'vitest'
-import { kill } from '../../scripts/torture/stories/kill.ts'
-import { atLeast, shortStory, STORY_WITHIN_MS } from './short-story.ts'
+import { kill } from '../../scripts/torture/scenarios/kill.ts'
+import { atLeast, shortScenario, SCENARIO_WITHIN_MS } from './short-scenario.ts'
 
 test(
   'nodes that are killed lose nothing that was acknowledged, and bring nothing back',
-  { timeout: STORY_WITHIN_MS },
+  { timeout: SCENARIO_WITHIN_MS },
   async () => {
-    const verdict = await shortStory(kill, 8)
+    const verdict = await shortScenario(kill, 8)
     atLeast(verdict, {
       kills: 2,
       'acknowledged writes': 50,

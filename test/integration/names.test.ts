@@ -22,11 +22,11 @@ test(
       const part = (one: NodeProcess): boolean => swarm.nodes.indexOf(one) < 2
       swarm.sees = (asker, other) => part(asker) === part(other)
       await Promise.all(swarm.nodes.map((one) => swarm.start(one)))
-      const isSaid = async (index: number, known: string): Promise<boolean> =>
+      const isReported = async (index: number, known: string): Promise<boolean> =>
         (await swarm.ask(node(index), 'GET', '/readyz'))[1].includes(`(known: ${known})`)
       await until(
         'each part knows its own',
-        async () => (await isSaid(0, 'host-0, host-1')) && (await isSaid(4, 'host-2, host-3, host-4')),
+        async () => (await isReported(0, 'host-0, host-1')) && (await isReported(4, 'host-2, host-3, host-4')),
         30_000,
       )
       swarm.sees = () => true

@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'vitest'
 import { whyNoPowerCut } from '../../scripts/torture/power-cut.ts'
-import { power } from '../../scripts/torture/stories/power.ts'
-import { atLeast, shortStory, STORY_WITHIN_MS } from './short-story.ts'
+import { power } from '../../scripts/torture/scenarios/power.ts'
+import { atLeast, shortScenario, SCENARIO_WITHIN_MS } from './short-scenario.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-power-probe-'))
 const reason = whyNoPowerCut(folder)
@@ -15,9 +15,9 @@ rmSync(folder, { recursive: true, force: true })
 const title = 'what was acknowledged survives a power cut of all disks'
 test.skipIf(reason !== null)(
   reason === null ? title : `${title} (skipped: ${reason})`,
-  { timeout: STORY_WITHIN_MS },
+  { timeout: SCENARIO_WITHIN_MS },
   async () => {
-    const verdict = await shortStory(power, 0, 1)
+    const verdict = await shortScenario(power, 0, 1)
     atLeast(verdict, { 'power cuts of all five': 1, 'acknowledged writes': 60 })
   },
 )

@@ -1,10 +1,14 @@
 // Real nodes killed at durable steps of joining and leaving.
 
 import { test } from 'vitest'
-import { steps } from '../../scripts/torture/stories/steps.ts'
-import { atLeast, shortStory, STORY_WITHIN_MS } from './short-story.ts'
+import { steps } from '../../scripts/torture/scenarios/steps.ts'
+import { atLeast, shortScenario, SCENARIO_WITHIN_MS } from './short-scenario.ts'
 
-test('a node that is killed at a durable step of a change goes on with it', { timeout: STORY_WITHIN_MS }, async () => {
-  const verdict = await shortStory(steps, 0, 2)
-  atLeast(verdict, { 'places to be killed at': 20, 'places killed at': 1, 'acknowledged writes': 100 })
-})
+test(
+  'a node that is killed at a durable step of a change goes on with it',
+  { timeout: SCENARIO_WITHIN_MS },
+  async () => {
+    const verdict = await shortScenario(steps, 0, 2)
+    atLeast(verdict, { 'places to be killed at': 20, 'places killed at': 1, 'acknowledged writes': 100 })
+  },
+)

@@ -3,20 +3,24 @@
 import { expect, test } from 'vitest'
 import { whyUnavailable } from '../../scripts/release/checkout.ts'
 import { latestRelease } from '../../scripts/release/releases.ts'
-import { upgrade } from '../../scripts/torture/stories/upgrade.ts'
+import { upgrade } from '../../scripts/torture/scenarios/upgrade.ts'
 import { FEATURE_LEVEL } from '../../src/cluster/feature-levels.ts'
-import { atLeast, shortStory, STORY_WITHIN_MS } from './short-story.ts'
+import { atLeast, shortScenario, SCENARIO_WITHIN_MS } from './short-scenario.ts'
 
-test('a cluster of the release is upgraded node by node under load', { timeout: STORY_WITHIN_MS }, async ({ skip }) => {
-  const why = whyUnavailable(latestRelease())
-  if (why !== null) skip(why)
-  const verdict = await shortStory(upgrade, 0)
-  atLeast(verdict, {
-    upgrades: 4,
-    rollbacks: 1,
-    'crossings between versions': 8,
-    'acknowledged writes': 400,
-    'strict reads': 100,
-  })
-  expect(verdict.figures['feature level after']).toBe(FEATURE_LEVEL)
-})
+test(
+  'a cluster of the release is upgraded node by node under load',
+  { timeout: SCENARIO_WITHIN_MS },
+  async ({ skip }) => {
+    const why = whyUnavailable(latestRelease())
+    if (why !== null) skip(why)
+    const verdict = await shortScenario(upgrade, 0)
+    atLeast(verdict, {
+      upgrades: 4,
+      rollbacks: 1,
+      'crossings between versions': 8,
+      'acknowledged writes': 400,
+      'strict reads': 100,
+    })
+    expect(verdict.metrics['feature level after']).toBe(FEATURE_LEVEL)
+  },
+)

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { Likeness } from '../../scripts/walk/likeness.ts'
+import { OutputMatcher } from '../../scripts/walk/output-matcher.ts'
 import { rewritten, stepsOf } from '../../scripts/walk/transcript.ts'
 import { play } from '../../scripts/walk/walk.ts'
 
@@ -98,7 +98,7 @@ describe('output comparison', () => {
   const [one, two, other] = ['76ccc7c0d29eee70', '24b42a52ec4e82e7', '00000000000000aa']
 
   it('lets names, dates and contexts vary, and nothing else', () => {
-    const likeness = new Likeness()
+    const likeness = new OutputMatcher()
     const expected = [`quorate-version: ${one}-1`, 'Date: Sat, 21 Nov 2026 23:35:15 GMT', 'quorate-siblings: 1']
     const actual = [`quorate-version: ${two}-1`, 'Date: Sun, 22 Nov 2026 03:05:00 GMT', 'quorate-siblings: 1']
     expect(likeness.difference(expected, actual)).toBeNull()
@@ -109,7 +109,7 @@ describe('output comparison', () => {
   })
 
   it('maps identifiers one-to-one and substitutes them into later commands', () => {
-    const likeness = new Likeness()
+    const likeness = new OutputMatcher()
     expect(likeness.difference([`v ${one}-1`, 'pid=27320'], [`v ${two}-1`, 'pid=11'])).toBeNull()
     expect(likeness.difference([`v ${one}-2`], [`v ${two}-2`])).toBeNull()
     expect(likeness.difference([`v ${one}-2`], [`v ${other}-2`])).not.toBeNull()
@@ -118,7 +118,7 @@ describe('output comparison', () => {
   })
 
   it('distinguishes some fallbacks from none, but ignores their number', () => {
-    const likeness = new Likeness()
+    const likeness = new OutputMatcher()
     expect(likeness.difference(['hinted=1, durable=2'], ['hinted=2, durable=2'])).toBeNull()
     expect(likeness.difference(['hinted=1, durable=2'], ['hinted=0, durable=2'])).not.toBeNull()
     expect(likeness.difference(['hinted=0, durable=2'], ['hinted=1, durable=2'])).not.toBeNull()
@@ -126,7 +126,7 @@ describe('output comparison', () => {
 
   it('accepts siblings in any order', () => {
     const list = (...texts: string[]): string => JSON.stringify({ siblings: texts.map((text) => ({ text })) })
-    expect(new Likeness().difference([list('bread', 'milk')], [list('milk', 'bread')])).toBeNull()
-    expect(new Likeness().difference([list('bread', 'milk')], [list('milk', 'milk')])).not.toBeNull()
+    expect(new OutputMatcher().difference([list('bread', 'milk')], [list('milk', 'bread')])).toBeNull()
+    expect(new OutputMatcher().difference([list('bread', 'milk')], [list('milk', 'milk')])).not.toBeNull()
   })
 })

@@ -17,7 +17,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { FileDisk, spaceOf } from '../../src/io/file-disk.ts'
-import { checkpointName, MANIFEST, MARK, QUARANTINE, segmentName, TEMPORARY } from '../../src/storage/file-header.ts'
+import { checkpointName, MANIFEST, MARKER, QUARANTINE, segmentName, TEMPORARY } from '../../src/storage/file-header.ts'
 import { openStorage } from '../storage/fixture.ts'
 
 const NOBODY = 65_534
@@ -65,7 +65,7 @@ describe('permissions', () => {
 
   test('an existing directory and every kind of data file become private', async () => {
     const [segment, checkpoint] = [segmentName(7), checkpointName(3)]
-    const names = [MANIFEST, segment, checkpoint, checkpoint + TEMPORARY, MARK + segment, `${QUARANTINE}${segment}.2`]
+    const names = [MANIFEST, segment, checkpoint, checkpoint + TEMPORARY, MARKER + segment, `${QUARANTINE}${segment}.2`]
     directoryWith(0o755, names)
     const disk = await FileDisk.open(data)
     await disk.close()

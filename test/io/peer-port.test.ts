@@ -146,7 +146,7 @@ describe('links over sockets', () => {
         admit: () => ({ accept: true }),
         onHello: () => {},
         onGoodbye: () => {},
-        handler: (_, request) => stored(request.type === 'write' ? request.view.length : 0),
+        handler: (_, request) => stored(request.type === 'write' ? request.keyState.length : 0),
         onClockSample: () => {},
         hybridTime: () => Date.now(),
         observeTime: () => {},
@@ -156,7 +156,7 @@ describe('links over sockets', () => {
         onHeartbeatDigests: () => {},
         gossipFor: () => null,
         onGossip: () => {},
-        onDoubt: () => {},
+        onSuspect: () => {},
         members: () => [...table].map(([member, peerAddress]) => ({ name: member, peerAddress })),
       })
       await links.start()
@@ -170,7 +170,7 @@ describe('links over sockets', () => {
     await vi.waitUntil(() => a.reachable('b') && b.reachable('a'))
     const sizes = [0, 1, 1000, 100_000, 16 * 1024 * 1024]
     const answers = await Promise.all(
-      sizes.map((size) => a.request('b', write({ view: new Uint8Array(size) }), { budgetMs: 5000 })),
+      sizes.map((size) => a.request('b', write({ keyState: new Uint8Array(size) }), { budgetMs: 5000 })),
     )
     expect(answers.map(({ reply }) => (reply.type === 'write' ? reply.siblings : -1))).toEqual(sizes)
     await b.close()

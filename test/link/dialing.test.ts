@@ -17,7 +17,7 @@ class Seeker {
   constructor(seeds: readonly string[]) {
     const { clock } = new SimulatedProcess(this.time, 'me')
     this.dialing = new Dialing({
-      onLastingProblem: () => {},
+      onPersistentProblem: () => {},
       clock,
       random: new SeededRandom(1),
       settings: DEFAULT_LINK_SETTINGS,
@@ -73,7 +73,7 @@ describe('seeds', () => {
     seeker.names.set('tasks:7481', [])
     await seeker.time.runFor(10_000)
     seeker.linked.clear()
-    seeker.dialing.look()
+    seeker.dialing.dialMissing()
     await seeker.time.runFor(1000)
     expect([...seeker.linked]).toEqual(['one'])
   })

@@ -9,16 +9,18 @@ import { SimulatedProcess } from '../../src/simulator/simulated-process.ts'
 import { stored, World, write } from './two-nodes.ts'
 import type { NodeOptions, TestNode } from './two-nodes.ts'
 
-interface Stranger {
+interface UnknownPeer {
   readonly connection: Connection
   readonly heard: Frame[]
   readonly closed: () => boolean
-  say(...frames: Frame[]): void
+  send(...frames: Frame[]): void
 }
 
-async function stranger(world: World, to: string): Promise<Stranger> {
+async function unknownPeer(world: World, to: string): Promise<UnknownPeer> {
   const process = new SimulatedProcess(world.time, 'stranger')
-  const connection = await world.time.settle(world.network.transport('stranger', process).connect(`${to}:7481`, 1000))
+  const connection = await world.time.runToCompletion(
+    world.network.transport('stranger', process).connect(`${to}:7481`, 1000),
+  )
   const heard: Frame[] = []
   let closed = false
   const reader = new FrameReader()
@@ -33,7 +35,7 @@ async function stranger(world: World, to: string): Promise<Stranger> {
     connection,
     heard,
     closed: () => closed,
-    say: (...frames) => void connection.write(joinFrames(frames.map(encodeFrame))),
+    send: (...frames) => void connection.write(joinFrames(frames.map(encodeFrame))),
   }
 }
 
@@ -56,7 +58,7 @@ function hello(overrides: Partial<HelloFrame> = {}): HelloFrame {
 
 async function alone(world: World, options: NodeOptions = {}): Promise<TestNode> {
   const node = world.node('a', options)
-  await world.time.settle(node.links.start())
+  await world.time.runToCompletion(node.links.start())
   return node
 }
 
@@ -79,8 +81,8 @@ describe('a stranger', () => {
       const world = new World()
       const node = await alone(world, { secrets: ['x'] })
       for (const greetings of [[], [hello()]] as const) {
-        const other = await stranger(world, 'a')
-        other.say(...greetings, { type: 'goodbye', reason, detail: '' })
+        const other = await unknownPeer(world, 'a')
+        other.send(...greetings, { type: 'goodbye', reason, detail: '' })
         await world.time.runFor(1000)
         expect(other.closed()).toBe(true)
       }
@@ -118,7 +120,7 @@ describe('a stranger', () => {
           return stored()
         },
       })
-      const peer = await stranger(world, 'a')
+      const peer = await unknownPeer(world, 'a')
       peer.connection.write(bytes)
       expect(await world.time.runUntilCondition(peer.closed, 500)).toBe(true)
       expect(peer.heard.at(-1)).toMatchObject({ type: 'goodbye', reason: 'protocol' })
@@ -130,7 +132,7 @@ describe('a stranger', () => {
   test('that says nothing is closed after the greeting time-out', async () => {
     const world = new World()
     await alone(world)
-    const peer = await stranger(world, 'a')
+    const peer = await unknownPeer(world, 'a')
     expect(await world.time.runUntilCondition(peer.closed, 1500)).toBe(false)
     expect(await world.time.runUntilCondition(peer.closed, 1500)).toBe(true)
   })
@@ -138,25 +140,25 @@ describe('a stranger', () => {
   test('finds no room once too many have not greeted, and room again later', async () => {
     const world = new World()
     await alone(world, { settings: { greetingsMax: 3 } })
-    const first = [await stranger(world, 'a')]
-    for (let i = 0; i < 2; i++) first.push(await stranger(world, 'a'))
-    const tooMany = await stranger(world, 'a')
+    const first = [await unknownPeer(world, 'a')]
+    for (let i = 0; i < 2; i++) first.push(await unknownPeer(world, 'a'))
+    const tooMany = await unknownPeer(world, 'a')
     expect(await world.time.runUntilCondition(tooMany.closed, 500)).toBe(true)
     expect(first.some((peer) => peer.closed())).toBe(false)
     await world.time.runFor(3000)
-    const later = await stranger(world, 'a')
+    const later = await unknownPeer(world, 'a')
     expect(await world.time.runUntilCondition(later.closed, 500)).toBe(false)
   })
 
   test('without the secret is not linked, even when it reflects the proof', async () => {
     const world = new World()
     const node = await alone(world, { secrets: ['secret'] })
-    const peer = await stranger(world, 'a')
-    peer.say(hello())
+    const peer = await unknownPeer(world, 'a')
+    peer.send(hello())
     await world.time.runUntilCondition(() => peer.heard.length === 2, 500)
     const proof = peer.heard[1]
     expect(proof?.type).toBe('proof')
-    if (proof !== undefined) peer.say(proof)
+    if (proof !== undefined) peer.send(proof)
     expect(await world.time.runUntilCondition(peer.closed, 500)).toBe(true)
     expect(peer.heard.at(-1)).toMatchObject({ type: 'goodbye', reason: 'bad-secret' })
     expect(node.hellos).toEqual([])
@@ -165,23 +167,23 @@ describe('a stranger', () => {
   test('that breaks the protocol after the handshake loses its link only', async () => {
     const world = new World()
     const node = await alone(world)
-    const peer = await stranger(world, 'a')
-    peer.say(hello(), { type: 'proof', proof: new Uint8Array(0) })
-    peer.say(HEARTBEAT)
+    const peer = await unknownPeer(world, 'a')
+    peer.send(hello(), { type: 'proof', proof: new Uint8Array(0) })
+    peer.send(HEARTBEAT)
     expect(await world.time.runUntilCondition(() => node.links.reachable('stranger'), 500)).toBe(true)
-    peer.say(hello())
+    peer.send(hello())
     expect(await world.time.runUntilCondition(peer.closed, 500)).toBe(true)
     expect(node.changes).toEqual(['stranger up', 'stranger down'])
-    const other = await stranger(world, 'a')
+    const other = await unknownPeer(world, 'a')
     expect(await world.time.runUntilCondition(() => other.heard.length > 0, 500)).toBe(true)
   })
 
   test('whose reply does not fit the request fails that request and its link', async () => {
     const world = new World()
     const node = await alone(world)
-    const peer = await stranger(world, 'a')
-    peer.say(hello(), { type: 'proof', proof: new Uint8Array(0) })
-    peer.say(HEARTBEAT)
+    const peer = await unknownPeer(world, 'a')
+    peer.send(hello(), { type: 'proof', proof: new Uint8Array(0) })
+    peer.send(HEARTBEAT)
     await world.time.runUntilCondition(() => node.links.reachable('stranger'), 500)
     const asked = node.links.request('stranger', write(), { budgetMs: 1000 })
     const outcome = asked.then(
@@ -190,13 +192,13 @@ describe('a stranger', () => {
     )
     await world.time.runUntilCondition(() => peer.heard.some((frame) => frame.type === 'request'), 500)
     const request = peer.heard.find((frame) => frame.type === 'request')
-    peer.say({
+    peer.send({
       type: 'reply',
       id: request?.type === 'request' ? request.id : 0,
       time: 1,
       reply: { type: 'handoff', bytesGranted: 1 },
     })
-    expect(await world.time.settle(outcome)).toMatchObject({ code: 'protocol' })
+    expect(await world.time.runToCompletion(outcome)).toMatchObject({ code: 'protocol' })
     expect(await world.time.runUntilCondition(peer.closed, 500)).toBe(true)
   })
 
@@ -209,10 +211,10 @@ describe('a stranger', () => {
         return stored()
       },
     })
-    const peer = await stranger(world, 'a')
-    peer.say(hello(), { type: 'proof', proof: new Uint8Array(0) })
+    const peer = await unknownPeer(world, 'a')
+    peer.send(hello(), { type: 'proof', proof: new Uint8Array(0) })
     const ask = (id: number): void =>
-      peer.say({ type: 'request', id, budgetMs: 1000, time: 1, trace: null, request: write({ key: `${id}` }) })
+      peer.send({ type: 'request', id, budgetMs: 1000, time: 1, trace: null, request: write({ key: `${id}` }) })
     for (const id of [2, 100_000, 100_000, 3, 99_999]) ask(id)
     expect(await world.time.runUntilCondition(peer.closed, 500)).toBe(true)
     expect(served).toEqual(['2', '100000'])

@@ -53,10 +53,10 @@ describe('requests in flight', () => {
     expect(inFlight.count).toBe(0)
     expect(counters.timeouts).toBe(400)
     for (const [id, dueAt] of due) {
-      const settled = outcomes.get(id)
-      expect(settled?.outcome).toBe('timeout')
-      expect(settled?.at).toBeGreaterThanOrEqual(dueAt - 1e-6)
-      expect(settled?.at).toBeLessThanOrEqual(dueAt + 8 + 1e-6)
+      const stable = outcomes.get(id)
+      expect(stable?.outcome).toBe('timeout')
+      expect(stable?.at).toBeGreaterThanOrEqual(dueAt - 1e-6)
+      expect(stable?.at).toBeLessThanOrEqual(dueAt + 8 + 1e-6)
     }
   })
 
@@ -64,11 +64,11 @@ describe('requests in flight', () => {
     const { time, inFlight, outcomes, ask } = table()
     const ids = Array.from({ length: 1000 }, () => ask(50))
     for (const id of ids.filter((id) => id % 3 === 0)) {
-      expect(inFlight.settle(replyTo(id), 's')).toBe(true)
+      expect(inFlight.complete(replyTo(id), 's')).toBe(true)
       expect(outcomes.get(id)?.outcome).toBe('answered')
-      expect(inFlight.settle(replyTo(id), 's')).toBe(true)
+      expect(inFlight.complete(replyTo(id), 's')).toBe(true)
     }
-    expect(inFlight.settle(replyTo(0xffffffff), 's')).toBe(true)
+    expect(inFlight.complete(replyTo(0xffffffff), 's')).toBe(true)
     await time.runFor(100)
     for (const id of ids) expect(outcomes.get(id)?.outcome).toBe(id % 3 === 0 ? 'answered' : 'timeout')
     expect(inFlight.count).toBe(0)
@@ -77,9 +77,9 @@ describe('requests in flight', () => {
   test('one that waits for long keeps its place while many others come and go', () => {
     const { inFlight, outcomes, ask } = table()
     const patient = ask(60_000)
-    for (let i = 0; i < 5000; i++) inFlight.settle(replyTo(ask(10)), 's')
+    for (let i = 0; i < 5000; i++) inFlight.complete(replyTo(ask(10)), 's')
     expect(outcomes.has(patient)).toBe(false)
-    inFlight.settle(replyTo(patient), 's')
+    inFlight.complete(replyTo(patient), 's')
     expect(outcomes.get(patient)?.outcome).toBe('answered')
   })
 
@@ -89,12 +89,12 @@ describe('requests in flight', () => {
     for (let i = 0; i < 5000; i++) {
       const [one, two] = [ask(10), ask(10)]
       expect([one, two]).toEqual([hanging + 2 * i + 1, hanging + 2 * i + 2])
-      for (const id of [one, two]) inFlight.settle(replyTo(id), 's')
+      for (const id of [one, two]) inFlight.complete(replyTo(id), 's')
     }
     expect(inFlight.count).toBe(hanging)
     for (const id of patient) {
       expect(outcomes.has(id)).toBe(false)
-      inFlight.settle(replyTo(id), 's')
+      inFlight.complete(replyTo(id), 's')
       expect(outcomes.get(id)?.outcome).toBe('answered')
     }
     expect(inFlight.count).toBe(0)
@@ -111,7 +111,7 @@ describe('requests in flight', () => {
     const { inFlight, outcomes, ask } = table()
     const id = ask(10)
     const wrong: ReplyFrame = { type: 'reply', id, time: 1, reply: { type: 'handoff', bytesGranted: 1 } }
-    expect(inFlight.settle(wrong, 's')).toBe(false)
+    expect(inFlight.complete(wrong, 's')).toBe(false)
     expect(outcomes.get(id)?.outcome).toBe('protocol')
   })
 
@@ -129,7 +129,7 @@ describe('requests in flight', () => {
     const id = inFlight.nextId()
     const done = (): void => void ask(10)
     inFlight.add(id, { request: write(), budgetMs: 10, signal: undefined, done }, 0)
-    inFlight.settle(replyTo(id), 's')
+    inFlight.complete(replyTo(id), 's')
     expect(inFlight.count).toBe(1)
     inFlight.failAll(new QuorateError('closed', 'closed'))
     expect([...outcomes.values()].map(({ outcome }) => outcome)).toEqual(['closed'])
@@ -141,7 +141,7 @@ describe('requests in flight', () => {
     const first = ask(10, controller.signal)
     const second = ask(10, controller.signal)
     const third = ask(10)
-    inFlight.settle(replyTo(first), 's')
+    inFlight.complete(replyTo(first), 's')
     controller.abort()
     expect([first, second, third].map((id) => outcomes.get(id)?.outcome)).toEqual(['answered', 'timeout', undefined])
   })

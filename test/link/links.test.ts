@@ -27,12 +27,12 @@ describe('a pair of nodes', () => {
         },
       },
     )
-    const answer = await world.time.settle(a.links.request('b', write(), { budgetMs: 1000 }))
+    const answer = await world.time.runToCompletion(a.links.request('b', write(), { budgetMs: 1000 }))
     expect(answer.storage).toBe('storage-of-b')
     expect(answer.reply).toEqual(stored(7))
     expect(heard).toMatchObject([
       { name: 'a', storage: 'storage-of-a' },
-      { ...write(), view: Buffer.from([1, 2, 3]) },
+      { ...write(), keyState: Buffer.from([1, 2, 3]) },
     ])
   })
 
@@ -52,7 +52,7 @@ describe('a pair of nodes', () => {
     expect(heard[1]).toBe('write of storage-of-b')
     expect(a.links.counters.sent.get('request.write')?.frames).toBe(1)
     expect(a.links.counters.received.get('reply.write')).toEqual(b.links.counters.sent.get('reply.write'))
-    await world.time.settle(a.links.close())
+    await world.time.runToCompletion(a.links.close())
     ask('b')
     expect(heard[2]).toBe('closed')
   })
@@ -76,14 +76,16 @@ describe('a pair of nodes', () => {
       (request) => codeOf(a.links.request('b', request, { budgetMs: 1000 })),
     )
     expect(await Promise.all(codes)).toEqual(codes.map(() => 'protocol'))
-    expect((await world.time.settle(waiting)).reply).toEqual(stored(7))
+    expect((await world.time.runToCompletion(waiting)).reply).toEqual(stored(7))
     // Nor a reply that cannot be read: the deadline answers.
     const late = codeOf(a.links.request('b', { type: 'handoff', pendingBytes: 1 }, { budgetMs: 100 }))
-    expect(await world.time.settle(late)).toBe('timeout')
+    expect(await world.time.runToCompletion(late)).toBe('timeout')
     expect(heard.map(({ type }) => type)).toEqual(['write', 'handoff'])
     expect(b.links.counters.handlerErrors).toBe(1)
     expect([a.goodbyes, b.goodbyes, a.changes, b.changes]).toEqual([[], [], ['b up'], ['a up']])
-    expect((await world.time.settle(a.links.request('b', write(), { budgetMs: 1000 }))).reply).toEqual(stored(7))
+    expect((await world.time.runToCompletion(a.links.request('b', write(), { budgetMs: 1000 }))).reply).toEqual(
+      stored(7),
+    )
   })
 
   test('a request that is asked from an answer goes out, and time heard with it is observed before it is handled', async () => {
@@ -96,9 +98,9 @@ describe('a pair of nodes', () => {
         ),
       ),
     )
-    await world.time.settle(done)
+    await world.time.runToCompletion(done)
     const ahead = Math.floor(b.process.clock.now()) + 100
-    await world.time.settle(a.links.request('b', write(), { budgetMs: 1000, time: ahead }))
+    await world.time.runToCompletion(a.links.request('b', write(), { budgetMs: 1000, time: ahead }))
     expect(b.observed.at(-1)).toBe(ahead)
     expect(Math.max(...b.observed.slice(0, -1), 0)).toBeLessThan(ahead)
   })
@@ -108,10 +110,10 @@ describe('a pair of nodes', () => {
     const a = world.node('a', { members: ['b', 'c'], software: '1.2.3' })
     const b = world.node('b', { members: ['a'], software: '1.3.0-rc.1' })
     expect(a.links.softwareOf('b')).toBeNull()
-    await world.time.settle(Promise.all([a.links.start(), b.links.start()]))
+    await world.time.runToCompletion(Promise.all([a.links.start(), b.links.start()]))
     await world.time.runUntilCondition(() => a.links.reachable('b') && b.links.reachable('a'), 5000)
     expect([a.links.softwareOf('b'), b.links.softwareOf('a')]).toEqual(['1.3.0-rc.1', '1.2.3'])
-    await world.time.settle(b.links.close())
+    await world.time.runToCompletion(b.links.close())
     await world.time.runUntilCondition(() => !a.links.reachable('b'), 5000)
     expect([a.links.softwareOf('b'), a.links.softwareOf('c')]).toEqual(['1.3.0-rc.1', null])
     // One that does not say.
@@ -146,7 +148,7 @@ describe('a pair of nodes', () => {
       },
     )
     const before = world.time.now
-    expect(await codeOf(world.time.settle(a.links.request('b', write(), { budgetMs: 100 })))).toBe('timeout')
+    expect(await codeOf(world.time.runToCompletion(a.links.request('b', write(), { budgetMs: 100 })))).toBe('timeout')
     expect(world.time.now - before).toBeGreaterThanOrEqual(100)
     expect(world.time.now - before).toBeLessThan(110)
     answer(stored())
@@ -165,7 +167,7 @@ describe('a pair of nodes', () => {
     const limits = { settings: { inFlightMax: 2, pendingBytesMax: 10_000 } }
     const [a] = await world.pair(limits, { handler: () => new Promise(() => {}) })
     const ask = (bytes: number): Promise<string> =>
-      codeOf(a.links.request('b', write({ view: new Uint8Array(bytes) }), { budgetMs: 100 }))
+      codeOf(a.links.request('b', write({ keyState: new Uint8Array(bytes) }), { budgetMs: 100 }))
     const outcomes = [ask(6000), ask(6000), ask(10), ask(10)]
     await world.time.runFor(1000)
     expect(await Promise.all(outcomes)).toEqual(['timeout', 'overloaded', 'timeout', 'overloaded'])
@@ -177,7 +179,7 @@ describe('a pair of nodes', () => {
     const late = (): Promise<never> => Promise.reject(new QuorateError('timeout', 'too late'))
     const [a, b] = await world.pair({}, { handler: late, logger: remember(lines) })
     const asked = codeOf(a.links.request('b', write(), { budgetMs: 100 }))
-    expect(await world.time.settle(asked)).toBe('timeout')
+    expect(await world.time.runToCompletion(asked)).toBe('timeout')
     expect(b.links.status()[0]?.inbound).toBe(0)
     expect(b.links.counters.handlerErrors).toBe(0)
     expect(lines.filter(({ level }) => level === 'error')).toEqual([])
@@ -190,7 +192,7 @@ describe('a pair of nodes', () => {
     const outcome = codeOf(a.links.request('b', write(), { budgetMs: 60_000, signal: controller.signal }))
     await world.time.runFor(10)
     controller.abort()
-    expect(await world.time.settle(outcome)).toBe('timeout')
+    expect(await world.time.runToCompletion(outcome)).toBe('timeout')
     expect(a.links.status()[0]?.inFlight).toBe(0)
   })
 
@@ -204,7 +206,7 @@ describe('a pair of nodes', () => {
         },
       },
     )
-    expect(await codeOf(world.time.settle(a.links.request('b', write(), { budgetMs: 100 })))).toBe('timeout')
+    expect(await codeOf(world.time.runToCompletion(a.links.request('b', write(), { budgetMs: 100 })))).toBe('timeout')
     expect(b.links.counters.handlerErrors).toBe(1)
     expect(a.links.reachable('b')).toBe(true)
   })
@@ -232,7 +234,7 @@ describe('a pair of nodes', () => {
       waiting[released]?.(stored())
       await world.time.runFor(5)
     }
-    expect((await world.time.settle(answers)).length).toBe(50)
+    expect((await world.time.runToCompletion(answers)).length).toBe(50)
   })
 
   test('sends what is said within one turn in one write', async () => {
@@ -241,7 +243,7 @@ describe('a pair of nodes', () => {
     await world.time.runFor(100)
     world.events.length = 0
     const answers = Promise.all(Array.from({ length: 20 }, () => a.links.request('b', write(), { budgetMs: 1000 })))
-    await world.time.settle(answers)
+    await world.time.runToCompletion(answers)
     expect(world.events.filter((event) => event.includes('net data') && event.includes('a>b')).length).toBe(1)
   })
 
@@ -289,7 +291,7 @@ describe('a failing network', () => {
     const outcome = codeOf(a.links.request('b', write(), { budgetMs: 10_000 }))
     await world.time.runFor(10)
     world.network.resetBetween('a', 'b')
-    expect(await world.time.settle(outcome)).toBe('closed')
+    expect(await world.time.runToCompletion(outcome)).toBe('closed')
     expect(await world.time.runUntilCondition(() => a.links.reachable('b'), 3000)).toBe(true)
   })
 
@@ -299,12 +301,12 @@ describe('a failing network', () => {
     b.process.kill()
     world.network.crashHost('b', 'silent')
     const again = world.node('b', { members: ['a'] })
-    await world.time.settle(again.links.start())
+    await world.time.runToCompletion(again.links.start())
     const startedAt = world.time.now
     expect(await world.time.runUntilCondition(() => again.links.reachable('a'), 5000)).toBe(true)
     expect(world.time.now - startedAt).toBeLessThan(500)
     await world.time.runFor(20)
-    const answer = await world.time.settle(a.links.request('b', write(), { budgetMs: 1000 }))
+    const answer = await world.time.runToCompletion(a.links.request('b', write(), { budgetMs: 1000 }))
     expect(answer.reply.type).toBe('write')
     await world.time.runFor(10_000)
     expect(a.links.status().length).toBe(1)
@@ -327,8 +329,8 @@ describe('a failing network', () => {
       outcomes.push(codeOf(a.links.request('b', write({ key: `key-${i}` }), { budgetMs: 500 })))
       await world.time.runFor(5)
     }
-    const settled = await world.time.settle(Promise.all(outcomes), 5000)
-    const counts = Object.groupBy(settled, (code) => code)
+    const stable = await world.time.runToCompletion(Promise.all(outcomes), 5000)
+    const counts = Object.groupBy(stable, (code) => code)
     expect(counts.resolved?.length ?? 0).toBeGreaterThan(300)
     expect(counts.timeout?.length ?? 0).toBeGreaterThan(5)
     const { framesDropped, framesDuplicated, framesReordered } = world.network.counters
@@ -360,7 +362,7 @@ describe('a failing network', () => {
     const world = new World()
     const [a, b] = await world.pair()
     a.links.cut('b', true)
-    expect(await codeOf(world.time.settle(a.links.request('b', write(), { budgetMs: 100 })))).toBe('timeout')
+    expect(await codeOf(world.time.runToCompletion(a.links.request('b', write(), { budgetMs: 100 })))).toBe('timeout')
     expect(
       await world.time.runUntilCondition(() => b.changes.includes('a down') && a.changes.includes('b down'), 5000),
     ).toBe(true)
@@ -378,7 +380,7 @@ describe('finding each other', () => {
     world.network.setName('tasks', ['n0'])
     const seeds = ['tasks:7481']
     const nodes = ['n0', 'n1', 'n2'].map((name) => world.node(name, { seeds }))
-    await world.time.settle(Promise.all(nodes.map((node) => node.links.start())))
+    await world.time.runToCompletion(Promise.all(nodes.map((node) => node.links.start())))
     await world.time.runFor(3000)
     world.network.setName('tasks', ['n0', 'n1', 'n2'])
     const all = (): boolean => nodes.every((x) => nodes.every((y) => x === y || x.links.reachable(y.name)))
@@ -399,7 +401,7 @@ describe('finding each other', () => {
       const world = new World()
       const a = world.node('a', { ...mine, members: ['b'] })
       const b = world.node('b', theirs)
-      await world.time.settle(Promise.all([a.links.start(), b.links.start()]))
+      await world.time.runToCompletion(Promise.all([a.links.start(), b.links.start()]))
       await world.time.runFor(1000)
       expect(a.links.reachable('b')).toBe(false)
       expect(
@@ -415,7 +417,7 @@ describe('finding each other', () => {
     const lines: Line[] = []
     const a = world.node('a', { secrets: ['x'], members: ['b'] })
     const b = world.node('b', { secrets: ['y'], logger: remember(lines) })
-    await world.time.settle(Promise.all([a.links.start(), b.links.start()]))
+    await world.time.runToCompletion(Promise.all([a.links.start(), b.links.start()]))
     await world.time.runFor(150_000)
     expect(a.goodbyes.length).toBeGreaterThan(10)
     expect(new Set(a.goodbyes)).toEqual(new Set(['b bad-secret']))
@@ -432,7 +434,7 @@ describe('finding each other', () => {
       const world = new World()
       const lines: Line[] = []
       const [a, b] = await world.pair({ logger: remember(lines) })
-      if (end === 'close') await world.time.settle(b.links.close())
+      if (end === 'close') await world.time.runToCompletion(b.links.close())
       else a.links.cut('b', true)
       expect(await world.time.runUntilCondition(() => a.changes.includes('b down'), 10_000)).toBe(true)
       const lost = lines.filter(({ message }) => message === 'peer link lost')
@@ -450,7 +452,7 @@ describe('finding each other', () => {
     const world = new World()
     const a = world.node('a', { members: ['b'] })
     const b = world.node('b', { admit: () => ({ accept: false, reason: 'unknown-member', detail: 'who?' }) })
-    await world.time.settle(Promise.all([a.links.start(), b.links.start()]))
+    await world.time.runToCompletion(Promise.all([a.links.start(), b.links.start()]))
     await world.time.runFor(1000)
     expect(a.goodbyes).toContain('b unknown-member')
     expect(a.changes).toEqual([])
@@ -463,7 +465,7 @@ describe('finding each other', () => {
     const copy = { calledAs: 'b', storage: 'storage-of-b' }
     const late = world.node('elsewhere', { ...copy, members: ['a'] })
     const alone = world.node('far', { ...copy, seeds: ['b:7481'] })
-    await world.time.settle(Promise.all([late.links.start(), alone.links.start()]))
+    await world.time.runToCompletion(Promise.all([late.links.start(), alone.links.start()]))
     await world.time.runFor(1000)
     expect([late.goodbyes, alone.goodbyes]).toEqual([
       expect.arrayContaining(['a name-taken']),
@@ -484,7 +486,7 @@ describe('finding each other', () => {
     await world.time.runFor(1000)
     const [a, b] = await world.pair()
     await world.time.runFor(5000)
-    await world.time.settle(early.links.start())
+    await world.time.runToCompletion(early.links.start())
     await world.time.runFor(3000)
     expect([a.changes, b.changes, early.changes]).toEqual([['b up'], ['a up'], []])
     expect(early.goodbyes).toContain('a name-taken')
@@ -509,7 +511,7 @@ describe('finding each other', () => {
     const world = new World()
     const a = world.node('a', { members: ['ghost'] })
     const b = world.node('b')
-    await world.time.settle(Promise.all([a.links.start(), b.links.start()]))
+    await world.time.runToCompletion(Promise.all([a.links.start(), b.links.start()]))
     world.network.setName('ghost', ['b'])
     await world.time.runFor(2000)
     expect(a.links.reachable('ghost')).toBe(false)
@@ -518,7 +520,7 @@ describe('finding each other', () => {
   test('close says goodbye and frees the address', async () => {
     const world = new World()
     const [a, b] = await world.pair()
-    await world.time.settle(a.links.close())
+    await world.time.runToCompletion(a.links.close())
     await world.time.runUntilCondition(() => b.changes.includes('a down'), 100)
     expect(b.goodbyes).toContain('a closing')
     expect(await codeOf(a.links.request('b', write(), { budgetMs: 10 }))).toBe('closed')

@@ -53,11 +53,11 @@ const asked = (id: number, bytes: number, key = `key-${id}`): Frame => ({
   budgetMs: 5000,
   time: 1e15,
   trace: null,
-  request: write({ key, view: viewOf(bytes, id) }),
+  request: write({ key, keyState: keyStateOf(bytes, id) }),
 })
 
 /** What is large may lie in two places. */
-function viewOf(bytes: number, fill: number): Uint8Array | Split {
+function keyStateOf(bytes: number, fill: number): Uint8Array | Split {
   const all = new Uint8Array(bytes).fill(fill)
   return bytes > 60_000 && fill % 2 === 0 ? new Split(Buffer.from(all.subarray(0, 7)), all.subarray(7)) : all
 }
@@ -69,7 +69,7 @@ test('frames of all sizes and kinds, through fulls and drains', () => {
   const outbox = new Outbox(connection, (run) => {
     flush = run
   })
-  const said: Frame[] = []
+  const sent: Frame[] = []
   for (let id = 1; id <= 600; id++) {
     const frame: Frame = random.pick([
       asked(id, random.pick([0, 100, 140, 5000, 70_000, 400_000])),
@@ -77,8 +77,8 @@ test('frames of all sizes and kinds, through fulls and drains', () => {
       { type: 'reply', id, time: 1, reply: stored(id) },
       { type: 'heartbeat', sentAt: 1, echo: null, wall: 1, time: 1, membersDigest: '', settingsDigest: '', synced: 0 },
     ])
-    const length = outbox.say(frame, 1 << 20)
-    said.push(frame)
+    const length = outbox.send(frame, 1 << 20)
+    sent.push(frame)
     expect(length).toBe(encodeFrame(frame).length)
     if (random.chance(0.2)) {
       connection.full = random.chance(0.3)
@@ -93,13 +93,13 @@ test('frames of all sizes and kinds, through fulls and drains', () => {
   outbox.drained()
   expect(outbox.pendingBytes).toBe(0)
   const heard = framesIn(connection.writes)
-  expect(heard.length).toBe(said.length)
-  expect(heard.map(summary).sort()).toEqual(said.map(summary).sort())
+  expect(heard.length).toBe(sent.length)
+  expect(heard.map(summary).sort()).toEqual(sent.map(summary).sort())
   // Those that leave in one piece keep their order, and so do those that leave in parts.
   const inParts = (frame: Frame): boolean => encodeFrame(frame).length > 64 << 10
   for (const wanted of [true, false])
     expect(heard.filter((frame) => inParts(frame) === wanted).map(summary)).toEqual(
-      said.filter((frame) => inParts(frame) === wanted).map(summary),
+      sent.filter((frame) => inParts(frame) === wanted).map(summary),
     )
 })
 
@@ -107,11 +107,11 @@ test('what is small does not wait until what is large has left', () => {
   const connection = wire()
   const outbox = new Outbox(connection, () => {}, 10_000)
   connection.full = true
-  outbox.say(asked(1, 1 << 20), 2 << 20)
+  outbox.send(asked(1, 1 << 20), 2 << 20)
   outbox.flush()
   const begun = connection.writes.reduce((sum, { length }) => sum + length, 0)
   expect(begun).toBeLessThan(11_000)
-  outbox.say(asked(2, 100), 2 << 20)
+  outbox.send(asked(2, 100), 2 << 20)
   outbox.drained()
   outbox.drained()
   connection.full = false
@@ -122,20 +122,20 @@ test('what is small does not wait until what is large has left', () => {
 
 function summary(frame: Frame): string {
   if (frame.type !== 'request' || frame.request.type !== 'write') return JSON.stringify(frame)
-  const { key, view } = frame.request
-  const bytes = whole(view)
+  const { key, keyState } = frame.request
+  const bytes = whole(keyState)
   return `${frame.id} ${key} ${bytes.length} ${new Set(bytes).size} ${bytes[0]}`
 }
 
 test('what is small does not hold up what is large for ever', () => {
   const connection = wire()
   const outbox = new Outbox(connection, () => {}, 10_000)
-  outbox.say(asked(1, 100_000), 2 << 20)
+  outbox.send(asked(1, 100_000), 2 << 20)
   connection.full = true
   // More comes at each drain than the connection takes but for the parts.
   for (let drains = 0; outbox.unwrittenBytes > 0; drains++) {
     expect(drains).toBeLessThan(60)
-    for (let i = 0; i < 10; i++) outbox.say(asked(i + 2, 2000), 2 << 20)
+    for (let i = 0; i < 10; i++) outbox.send(asked(i + 2, 2000), 2 << 20)
     outbox.drained()
   }
   expect(framesIn(connection.writes).some((frame) => frame.type === 'request' && frame.id === 1)).toBe(true)
@@ -145,11 +145,11 @@ test('what is said last comes last, also behind what is large and over a connect
   const connection = wire()
   connection.full = true
   const outbox = new Outbox(connection, () => {}, 10_000)
-  outbox.say(asked(1, 100_000), 2 << 20)
-  outbox.say(asked(2, 100), 2 << 20)
+  outbox.send(asked(1, 100_000), 2 << 20)
+  outbox.send(asked(2, 100), 2 << 20)
   outbox.flush()
   outbox.flushAll()
-  outbox.say({ type: 'goodbye', reason: 'closing', detail: '' }, 2 << 20)
+  outbox.send({ type: 'goodbye', reason: 'closing', detail: '' }, 2 << 20)
   outbox.flushAll()
   expect(framesIn(connection.writes).map(({ type }) => type)).toEqual(['request', 'request', 'goodbye'])
   expect(outbox.unwrittenBytes).toBe(0)
@@ -159,9 +159,9 @@ test('a frame that is too large is not said, and leaves no trace', () => {
   const connection = wire()
   const outbox = new Outbox(connection, () => {})
   for (const key of ['key', 'ключ']) {
-    outbox.say(asked(1, 10, key), 1000)
+    outbox.send(asked(1, 10, key), 1000)
     const before = outbox.pendingBytes
-    expect(outbox.say(asked(2, 2000, key), 1000)).toBeGreaterThan(2000)
+    expect(outbox.send(asked(2, 2000, key), 1000)).toBeGreaterThan(2000)
     expect(outbox.pendingBytes).toBe(before)
   }
   outbox.flush()
@@ -172,9 +172,9 @@ test('while the connection is full nothing more is written, and all of it counts
   const connection = wire()
   const outbox = new Outbox(connection, () => {})
   connection.full = true
-  outbox.say(asked(1, 10), 1 << 20)
+  outbox.send(asked(1, 10), 1 << 20)
   outbox.flush()
-  const lengths = [2, 3, 4].map((id) => HEAD_BYTES + outbox.say(asked(id, 40_000), 1 << 20))
+  const lengths = [2, 3, 4].map((id) => HEAD_BYTES + outbox.send(asked(id, 40_000), 1 << 20))
   outbox.flush()
   expect(connection.writes.length).toBe(1)
   expect(outbox.pendingBytes).toBe(lengths.reduce((sum, length) => sum + length, 0))

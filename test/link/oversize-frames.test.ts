@@ -10,7 +10,7 @@ const CURRENT = { settings, featureLevel: OVERSIZE_FRAMES_LEVEL }
 
 /** The type of the reply, or the code of the error. */
 function send(from: TestNode, to: TestNode, bytes: number): Promise<string> {
-  return from.links.request(to.name, write({ view: new Uint8Array(bytes) }), { budgetMs: 1000 }).then(
+  return from.links.request(to.name, write({ keyState: new Uint8Array(bytes) }), { budgetMs: 1000 }).then(
     ({ reply }) => reply.type,
     (error: unknown) => (error instanceof QuorateError ? error.code : String(error)),
   )
@@ -23,23 +23,23 @@ test('one oversize frame at a time travels in each direction, and ordinary ones 
   for (let round = 0; round < 2; round++) {
     const sent = [...sizes.map((bytes) => send(a, b, bytes)), ...sizes.map((bytes) => send(b, a, bytes))]
     const oneWay = ['write', 'overloaded', 'write']
-    expect(await world.time.settle(Promise.all(sent))).toEqual([...oneWay, ...oneWay])
+    expect(await world.time.runToCompletion(Promise.all(sent))).toEqual([...oneWay, ...oneWay])
   }
-  expect(await world.time.settle(send(a, b, 1_000_001))).toBe('overloaded')
+  expect(await world.time.runToCompletion(send(a, b, 1_000_001))).toBe('overloaded')
 })
 
 test('the queue has its ordinary limit again once the oversize frame has left', async () => {
   const world = new World()
   const [a, b] = await world.pair(CURRENT, CURRENT)
-  expect(await world.time.settle(send(a, b, 900_000))).toBe('write')
+  expect(await world.time.runToCompletion(send(a, b, 900_000))).toBe('write')
   const sent = [send(a, b, 150_000), send(a, b, 150_000)]
-  expect(await world.time.settle(Promise.all(sent))).toEqual(['write', 'overloaded'])
+  expect(await world.time.runToCompletion(Promise.all(sent))).toEqual(['write', 'overloaded'])
 })
 
 test('a peer of feature level 0 is sent no oversize frame, and keeps its link', async () => {
   const world = new World()
   const [a, b] = await world.pair(CURRENT, { settings: { ...settings, oversizeFrameBytesMax: settings.frameBytesMax } })
-  expect(await world.time.settle(send(a, b, 900_000))).toBe('overloaded')
-  expect(await world.time.settle(send(a, b, 100_000))).toBe('write')
+  expect(await world.time.runToCompletion(send(a, b, 900_000))).toBe('overloaded')
+  expect(await world.time.runToCompletion(send(a, b, 100_000))).toBe('write')
   expect(a.changes).toEqual(['b up'])
 })

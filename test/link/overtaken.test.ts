@@ -20,7 +20,7 @@ test('large requests are served although more than a thousand are refused while 
   })
   const outcomes = new Map<string, string>()
   const ask = (key: string, bytes: number): void =>
-    a.links.ask('b', write({ key, view: new Uint8Array(bytes) }), { budgetMs: 20_000 }, (answer) =>
+    a.links.ask('b', write({ key, keyState: new Uint8Array(bytes) }), { budgetMs: 20_000 }, (answer) =>
       outcomes.set(key, answer instanceof QuorateError ? answer.code : answer.reply.type),
     )
   ask('large', 16 * MIB)

@@ -14,7 +14,7 @@ describe('after a storm', () => {
       world.network.setName('tasks', NAMES)
       const start = async (name: string): Promise<TestNode> => {
         const node = world.node(name, { members: NAMES, seeds: ['tasks:7481'], secrets: ['secret'] })
-        await world.time.settle(node.links.start())
+        await world.time.runToCompletion(node.links.start())
         return node
       }
       const nodes = new Map<string, TestNode>()
@@ -50,7 +50,7 @@ describe('after a storm', () => {
             ?.links.status()
             .find((other) => other.member === x.name)
           expect(back?.initiatedHere).toBe(!link.initiatedHere)
-          const answer = await world.time.settle(x.links.request(link.member, write(), { budgetMs: 1000 }))
+          const answer = await world.time.runToCompletion(x.links.request(link.member, write(), { budgetMs: 1000 }))
           expect(answer.storage).toBe(`storage-of-${link.member}`)
         }
       }

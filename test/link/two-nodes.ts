@@ -105,7 +105,7 @@ export class World {
       onHeartbeatDigests: (member, members, settings) => node.digests.push(`${member} ${members} ${settings}`),
       gossipFor: () => null,
       onGossip: () => {},
-      onDoubt: () => {},
+      onSuspect: () => {},
       members: () => (options.members ?? []).map((member) => ({ name: member, peerAddress: `${member}:7481` })),
     })
     links.onChange((member, reachable) => node.changes.push(`${member} ${reachable ? 'up' : 'down'}`))
@@ -116,7 +116,7 @@ export class World {
   async pair(a: NodeOptions = {}, b: NodeOptions = {}): Promise<readonly [TestNode, TestNode]> {
     const first = this.node('a', { members: ['b'], ...a })
     const second = this.node('b', { members: ['a'], ...b })
-    await this.time.settle(Promise.all([first.links.start(), second.links.start()]))
+    await this.time.runToCompletion(Promise.all([first.links.start(), second.links.start()]))
     const up = await this.time.runUntilCondition(() => first.links.reachable('b') && second.links.reachable('a'), 5000)
     if (!up) throw new Error('the pair did not link')
     return [first, second]
@@ -130,7 +130,7 @@ export function write(overrides: Partial<WriteRequest> = {}): WriteRequest {
     key: 'key',
     partition: 19,
     intent: 'client',
-    view: new Uint8Array([1, 2, 3]),
+    keyState: new Uint8Array([1, 2, 3]),
     hintFor: null,
     durable: true,
     membersDigest: 'digest',
@@ -148,6 +148,6 @@ export function stored(siblings: number = 1): Reply {
     siblings,
     context: null,
     refusedDots: null,
-    filling: false,
+    bootstrapping: false,
   }
 }

@@ -47,7 +47,7 @@ test('the oldest comparison also counts a member that was never compared with, f
   cluster.crash(c, 'reset', false)
   cluster.start(a)
   expect(
-    await cluster.time.runUntilCondition(() => a.serving && nodeOf(a).rooms!.links.reachable(b.name), 10_000),
+    await cluster.time.runUntilCondition(() => a.serving && nodeOf(a).components!.links.reachable(b.name), 10_000),
   ).toBe(true)
   await cluster.time.runFor(20_000)
   const status = nodeOf(a).repairStatus()
@@ -74,7 +74,7 @@ test('without other members there is no oldest comparison', async () => {
 test('rounds that fail are counted, told once, and forgotten once one goes through', async () => {
   const { cluster, a, b, c, lines } = await formed()
   const node = nodeOf(a)
-  const { links } = node.rooms!
+  const { links } = node.components!
   const request = links.request.bind(links)
   let why: string | null = 'it says nonsense'
   links.request = (member, ...given) =>
@@ -84,38 +84,38 @@ test('rounds that fail are counted, told once, and forgotten once one goes throu
   expect(status.lastError).toBe(`${b.name}: it says nonsense`)
   expect(status.peers.find((peer) => peer.node === b.name)?.error).toBe('it says nonsense')
   expect(status.peers.find((peer) => peer.node === c.name)?.error).toBeNull()
-  const told = (): unknown[] =>
+  const reported = (): unknown[] =>
     lines.get(a.name)!.flatMap(({ level, fields }) => (level === 'warn' && 'error' in fields ? [fields] : []))
-  expect(told()).toEqual([{ peer: b.name, error: 'it says nonsense' }])
-  expect((await cluster.time.settle(node.repairNow())).failed).toEqual([`${b.name}: it says nonsense`])
+  expect(reported()).toEqual([{ peer: b.name, error: 'it says nonsense' }])
+  expect((await cluster.time.runToCompletion(node.repairNow())).failed).toEqual([`${b.name}: it says nonsense`])
   why = 'something else'
   const { roundFailures } = node.repairStatus()
   await cluster.time.runUntilCondition(() => node.repairStatus().roundFailures >= roundFailures + 2, 60_000)
-  expect(told()).toHaveLength(2)
+  expect(reported()).toHaveLength(2)
   // A round that is under way has been refused already, and would be joined.
   await cluster.time.runUntilCondition(() => !node.repairStatus().running, 60_000)
   why = null
-  expect((await cluster.time.settle(node.repairNow())).failed).toEqual([])
+  expect((await cluster.time.runToCompletion(node.repairNow())).failed).toEqual([])
   expect(node.repairStatus().lastError).toBeNull()
 })
 
 test('a full disk is named as such, and is waited for', async () => {
   const { cluster, a, lines } = await formed()
   const node = nodeOf(a)
-  const { storage } = node.rooms!
+  const { storage } = node.components!
   a.disk.faults = { ...NO_DISK_FAULTS, capacityBytes: 0 }
   const lsn = storage.setCatalog('more', Buffer.alloc(100))
   await cluster.time.runFor(5000)
   expect([a.fatal, storage.isFull, storage.isSynced(lsn)]).toEqual([null, true, false])
-  const told = (): unknown[] => lines.get(a.name)!.filter(({ message }) => message.includes('the storage'))
-  expect(told()).toMatchObject([
+  const reported = (): unknown[] => lines.get(a.name)!.filter(({ message }) => message.includes('the storage'))
+  expect(reported()).toMatchObject([
     { level: 'warn', fields: { why: expect.stringContaining('no room for the log') as unknown } },
   ])
   a.disk.faults = NO_DISK_FAULTS
-  await cluster.time.settle(storage.synced(lsn))
+  await cluster.time.runToCompletion(storage.synced(lsn))
   await cluster.time.runFor(2000)
   expect(storage.isFull).toBe(false)
-  expect(told()).toMatchObject([{ level: 'warn' }, { level: 'info' }])
+  expect(reported()).toMatchObject([{ level: 'warn' }, { level: 'info' }])
 })
 
 test('whoever has another secret hears so as an error, of each peer and once a minute', async () => {
@@ -160,10 +160,10 @@ test('before it belongs to a cluster a node shows the same reason everywhere', a
 // Found by fuzzing: with many replication factors in use the node stood still for all of them at once.
 test('a plan of several replication factors gives others a turn, and is of all of them', async () => {
   const { cluster, a } = await formed()
-  for (const n of [1, 2]) await cluster.time.settle(a.node!.putBucket(`of-${n}`, { n }))
+  for (const n of [1, 2]) await cluster.time.runToCompletion(a.node!.putBucket(`of-${n}`, { n }))
   let hadTurn = false
   cluster.time.after(0, () => (hadTurn = true))
-  const outcome = await cluster.time.settle(a.node!.changeMembers([{ type: 'leave', name: 'node-2' }], false))
+  const outcome = await cluster.time.runToCompletion(a.node!.changeMembers([{ type: 'leave', name: 'node-2' }], false))
   expect(hadTurn).toBe(true)
   invariant(outcome.type === 'ok', 'a plan')
   expect(outcome.plan).toMatchObject({ replicationFactors: [1, 2, 3], homes: 8 * (1 + 2 + 2) })

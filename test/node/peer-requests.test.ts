@@ -3,15 +3,15 @@
 import { expect, test } from 'vitest'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
 import { encodeDotSet } from '../../src/core/causality/dot-set-bytes.ts'
-import { encodeView } from '../../src/core/causality/view.ts'
+import { encodeKeyState } from '../../src/core/causality/key-state.ts'
 import { QuorateError } from '../../src/errors.ts'
 import { PROTOCOL_VERSION, type Request, type WriteRequest } from '../../src/protocol/messages.ts'
 import { PeerRequests } from '../../src/protocol/peer-requests.ts'
-import type { ExchangeService } from '../../src/repair/exchange-service.ts'
+import type { SyncService } from '../../src/repair/sync-service.ts'
 import { registerRepairHandlers, type RepairHandlerDeps } from '../../src/repair/peer-handlers.ts'
 import { registerReplicaHandlers } from '../../src/replica/peer-handlers.ts'
 import type { ReplicaService } from '../../src/replica/replica-service.ts'
-import { A, version, write } from '../replica/memory-home.ts'
+import { A, version, write } from '../replica/memory-primary.ts'
 
 const FAILED = new QuorateError('storage-failed', 'the log can not be written')
 const FROM = { name: 'x', storage: 'storage of x', version: PROTOCOL_VERSION }
@@ -24,7 +24,7 @@ function requestFor(hintFor: string | null): WriteRequest {
     key: 'k',
     partition: 3,
     intent: 'client',
-    view: encodeView(write(version({ life: A, counter: 1 }, 'value'))),
+    keyState: encodeKeyState(write(version({ actor: A, counter: 1 }, 'value'))),
     hintFor,
     durable: true,
     membersDigest: 'members',
@@ -58,24 +58,24 @@ test('a write that was merged and cannot be synced is not refused: it may be the
 })
 
 test('a hint may say what was merged away in it, and only of what it has seen', () => {
-  const told: (DotSet | undefined)[] = []
+  const reported: (DotSet | undefined)[] = []
   const { handle } = routerOver({
-    write: (_asker, _name, _view, _basis, { mergedAway }) => {
-      told.push(mergedAway)
+    write: (_asker, _name, _keyState, _basis, { mergedAway }) => {
+      reported.push(mergedAway)
       return { type: 'refused', reason: 'not-home' }
     },
   })
-  const seen = DotSet.of({ life: A, counter: 1 }, { life: A, counter: 2 })
-  const view = encodeView(write(version({ life: A, counter: 3 }, 'value'), seen))
+  const seen = DotSet.of({ actor: A, counter: 1 }, { actor: A, counter: 2 })
+  const keyState = encodeKeyState(write(version({ actor: A, counter: 3 }, 'value'), seen))
   const ask = (counter: number, hintFor: string | null = null): unknown => {
-    const mergedAway = encodeDotSet(DotSet.of({ life: A, counter }))
-    return handle(FROM, { ...requestFor(hintFor), view, mergedAway }, CONTEXT)
+    const mergedAway = encodeDotSet(DotSet.of({ actor: A, counter }))
+    return handle(FROM, { ...requestFor(hintFor), keyState, mergedAway }, CONTEXT)
   }
   ask(2)
-  expect(told.join()).toBe(`${DotSet.of({ life: A, counter: 2 })}`)
+  expect(reported.join()).toBe(`${DotSet.of({ actor: A, counter: 2 })}`)
   for (const garbled of [() => ask(4), () => ask(2, 'y')])
     expect(garbled).toThrow(expect.objectContaining({ code: 'protocol' }))
-  expect(told.length).toBe(1)
+  expect(reported.length).toBe(1)
 })
 
 test('one that was not merged is refused', () => {
@@ -89,16 +89,16 @@ test('one that was not merged is refused', () => {
 
 test('what the disk had no room for within the budget is not told at all, and not refused', async () => {
   const service: Partial<ReplicaService> = {
-    write: (_asker, _name, _view, _basis, { budgetMs }) => late(budgetMs),
-    hint: (_name, _view, _basis, _target, { budgetMs }) => late(budgetMs),
-    look: (_name, _basis, _mustInclude, budgetMs) => late(budgetMs),
-    lookAtHints: (_name, _basis, _mustInclude, budgetMs) => late(budgetMs),
+    write: (_asker, _name, _keyState, _basis, { budgetMs }) => late(budgetMs),
+    hint: (_name, _keyState, _basis, _target, { budgetMs }) => late(budgetMs),
+    localRead: (_name, _basis, _mustInclude, budgetMs) => late(budgetMs),
+    readHints: (_name, _basis, _mustInclude, budgetMs) => late(budgetMs),
   }
-  const exchange: Partial<ExchangeService> = {
+  const syncService: Partial<SyncService> = {
     compare: (_from, _request, budgetMs) => late(budgetMs),
-    exchange: (_from, _request, budgetMs) => late(budgetMs),
+    sync: (_from, _request, budgetMs) => late(budgetMs),
   }
-  const { handle } = routerOver(service, { exchange: exchange as ExchangeService })
+  const { handle } = routerOver(service, { syncService: syncService as SyncService })
   const key = { bucket: 'b', key: 'k', partition: 3, membersDigest: 'members', settingsVersion: 0 }
   const read = { type: 'read', ...key, expectDigest: null, mustInclude: null } as const
   const requests: Request[] = [
@@ -121,8 +121,14 @@ test('a listing by other settings of the bucket is refused: its keys would be lo
 })
 
 test('a node of the version before is told no slot that it would close the link for', () => {
-  const found = { type: 'look', view: null, filling: false, predatesMove: true, missing: DotSet.empty() } as const
-  const { handle } = routerOver({ look: () => found })
+  const found = {
+    type: 'local-read',
+    keyState: null,
+    bootstrapping: false,
+    predatesMove: true,
+    missing: DotSet.empty(),
+  } as const
+  const { handle } = routerOver({ localRead: () => found })
   const request = { type: 'read', mustInclude: null, fallback: false } as Request
   expect(handle(FROM, request, CONTEXT)).toMatchObject({ predatesMove: true })
   expect(handle({ ...FROM, version: 8 }, request, CONTEXT)).toMatchObject({ predatesMove: false })

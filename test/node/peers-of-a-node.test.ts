@@ -43,14 +43,14 @@ test('a listing that no peer would understand costs itself, not the links', asyn
   const { cluster, a, b, c } = await formed()
   const lost: string[] = []
   for (const host of [a, b, c]) {
-    const { rooms } = nodeOf(host)
-    rooms?.links.onChange((member, reachable) => lost.push(`${host.name} ${member} ${reachable}`))
+    const { components } = nodeOf(host)
+    components?.links.onChange((member, reachable) => lost.push(`${host.name} ${member} ${reachable}`))
   }
   const listing = { bucket: 'b', prefix: '€'.repeat(342), limit: 10, cursor: null, timeoutMs: 1000 }
-  const outcome = await cluster.time.settle(nodeOf(a).coordinator.list(listing))
+  const outcome = await cluster.time.runToCompletion(nodeOf(a).coordinator.list(listing))
   expect(outcome.type).toBe('quorum-not-met')
   await cluster.time.runFor(5000)
   expect(lost).toEqual([])
-  const honest = await cluster.time.settle(nodeOf(a).coordinator.list({ ...listing, prefix: '€'.repeat(341) }))
+  const honest = await cluster.time.runToCompletion(nodeOf(a).coordinator.list({ ...listing, prefix: '€'.repeat(341) }))
   expect(honest).toMatchObject({ type: 'page', keys: [], more: false })
 })

@@ -11,7 +11,7 @@ test('a start that is overtaken by a stop ends, and nothing is served', async ()
   // Between two looks at whether it may go on: the one that finds it stopped ends the process.
   await cluster.time.runFor(450)
   expect(node!.readiness().ready).toBe(false)
-  await cluster.time.settle(node!.life.stop())
+  await cluster.time.runToCompletion(node!.lifecycle.stop())
   expect(await cluster.time.runUntilCondition(() => host!.fatal !== null, 5000)).toBe(true)
   expect(host!.fatal).toContain('stopped before it served')
   expect(node!.readiness().ready).toBe(false)
@@ -22,16 +22,16 @@ test('whoever stops it twice waits for the one end', async () => {
   cluster.startAll()
   expect(await cluster.untilServing()).toBe(true)
   const node = cluster.hosts[0]!.node!
-  void node.life.stop()
-  const second = node.life.stop()
+  void node.lifecycle.stop()
+  const second = node.lifecycle.stop()
   let ended = false
   void second.then(() => {
     ended = true
   })
   await Promise.resolve()
   expect(ended).toBe(false)
-  await cluster.time.settle(second)
-  expect(() => node.rooms!.storage.setCatalog('late', Buffer.of(1))).toThrow('closed')
+  await cluster.time.runToCompletion(second)
+  expect(() => node.components!.storage.setCatalog('late', Buffer.of(1))).toThrow('closed')
 })
 
 test('a restart waits until all times that its earlier life may have told have passed', async () => {

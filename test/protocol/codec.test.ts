@@ -40,7 +40,7 @@ const writeFrame: Frame = {
     key: 'key',
     partition: 19,
     intent: 'client',
-    view: new Uint8Array(30),
+    keyState: new Uint8Array(30),
     hintFor: null,
     durable: true,
     membersDigest: 'digest',
@@ -60,12 +60,12 @@ describe('frames', () => {
   })
 
   test('keep large binary fields without copying them', () => {
-    const view = new Uint8Array(1 << 20).fill(7)
-    const bytes = encodeFrame({ ...writeFrame, request: { ...writeFrame.request, view } } as Frame)
+    const keyState = new Uint8Array(1 << 20).fill(7)
+    const bytes = encodeFrame({ ...writeFrame, request: { ...writeFrame.request, keyState } } as Frame)
     const decoded = decodeFrame(bytes)
     if (decoded.type !== 'request' || decoded.request.type !== 'write') throw new Error('not a write')
-    const back = whole(decoded.request.view)
-    expect(Buffer.compare(back, view)).toBe(0)
+    const back = whole(decoded.request.keyState)
+    expect(Buffer.compare(back, keyState)).toBe(0)
     expect(back.buffer).toBe(bytes.buffer)
   })
 })
@@ -167,18 +167,18 @@ describe('hostile bytes', () => {
 
   test('a hello may say less than ours or more, but nothing without bounds', () => {
     const hello = [1, 1, 'a', null, 's', '', '', null, 'test', new Uint8Array(16), new Uint8Array(0)]
-    const said = (...more: readonly unknown[]): unknown => {
+    const reported = (...more: readonly unknown[]): unknown => {
       const frame = tryDecode(packr.pack([...hello, ...more]))
       return frame?.type === 'hello' ? frame.software : 'refused'
     }
-    expect(said()).toBeNull()
-    expect(said(null)).toBeNull()
-    expect(said('1.2.3')).toBe('1.2.3')
-    expect(said('1.2.3', 5, 1, 'of a later version')).toBe('1.2.3')
-    expect(said('1'.repeat(513))).toBe('refused')
-    expect(said(3)).toBe('refused')
-    expect(said('1.2.3', -1)).toBe('refused')
-    expect(said('1.2.3', 5, -1)).toBe('refused')
+    expect(reported()).toBeNull()
+    expect(reported(null)).toBeNull()
+    expect(reported('1.2.3')).toBe('1.2.3')
+    expect(reported('1.2.3', 5, 1, 'of a later version')).toBe('1.2.3')
+    expect(reported('1'.repeat(513))).toBe('refused')
+    expect(reported(3)).toBe('refused')
+    expect(reported('1.2.3', -1)).toBe('refused')
+    expect(reported('1.2.3', 5, -1)).toBe('refused')
     expect(tryDecode(packr.pack([...hello, '1.2.3', 5]))).toMatchObject({ featureLevel: 0 })
     expect(tryDecode(packr.pack([...hello, '1.2.3', 5, 7]))).toMatchObject({ featureLevel: 7 })
     expect(tryDecode(packr.pack(hello.slice(0, -1)))).toBeNull()

@@ -40,7 +40,7 @@ const request: Arbitrary<Frame> = fc.record({
       ...key,
       type: fc.constant('write' as const),
       intent: fc.constantFrom('client' as const, 'repair' as const, 'handoff' as const),
-      view: binary,
+      keyState: binary,
       hintFor: orNull(short),
       durable: fc.boolean(),
     }),
@@ -67,14 +67,14 @@ const reply: Arbitrary<Frame> = fc.record({
       siblings: uint,
       context: orNull(binary),
       refusedDots: orNull(binary),
-      filling: fc.boolean(),
+      bootstrapping: fc.boolean(),
     }),
     fc.record({
       type: fc.constant('read' as const),
       digest: text,
-      view: orNull(binary),
+      keyState: orNull(binary),
       missing: orNull(binary),
-      filling: fc.boolean(),
+      bootstrapping: fc.boolean(),
       predatesMove: fc.boolean(),
     }),
   ),
@@ -90,13 +90,13 @@ function plain(value: unknown): unknown {
 
 /** By the short way, or null. */
 function written(one: Frame): Buffer | null {
-  const room = commonFrameBytesMax(one)
-  if (room === 0) return null
+  const space = commonFrameBytesMax(one)
+  if (space === 0) return null
   const writer = new PackWriter()
-  writer.renew(room + 3)
+  writer.renew(space + 3)
   writer.at = 3
   if (!writeCommonFrame(writer, one)) return null
-  expect(writer.at - 3).toBeLessThanOrEqual(room)
+  expect(writer.at - 3).toBeLessThanOrEqual(space)
   return writer.bytes.subarray(3, writer.at)
 }
 
@@ -132,7 +132,7 @@ describe('common frames', () => {
         const request =
           type === 'read'
             ? ({ type, ...basis, expectDigest: null, mustInclude: null, fallback: false } as const)
-            : ({ type, ...basis, intent: 'client', view: Buffer.of(1), hintFor: null, durable: true } as const)
+            : ({ type, ...basis, intent: 'client', keyState: Buffer.of(1), hintFor: null, durable: true } as const)
         const body = encodeFrame({ type: 'request', id: 1, budgetMs: 5, time: 7, trace: null, request })
         for (let again = 0; again < 3; again++) {
           expect(plain(decodeFrame(body))).toEqual(plain(decodeAnyFrame(body)))
@@ -154,7 +154,14 @@ describe('common frames', () => {
   })
 
   test('are taken the short way when nothing is unusual about them', () => {
-    const write = { bucket: 'b', key: 'k', partition: 1, view: new Uint8Array(70_000), hintFor: null, durable: true }
+    const write = {
+      bucket: 'b',
+      key: 'k',
+      partition: 1,
+      keyState: new Uint8Array(70_000),
+      hintFor: null,
+      durable: true,
+    }
     const one: Frame = {
       type: 'request',
       id: 70_000,

@@ -88,14 +88,14 @@ function encoded(odd: Frame): Buffer | null {
 }
 
 function writtenShort(odd: Frame): Buffer | null {
-  const room = commonFrameBytesMax(odd)
-  if (room === 0) return null
+  const space = commonFrameBytesMax(odd)
+  if (space === 0) return null
   const writer = new PackWriter()
-  writer.renew(room)
+  writer.renew(space)
   return writeCommonFrame(writer, odd) ? writer.bytes.subarray(0, writer.at) : null
 }
 
-const wordOf = (one: Frame): string =>
+const ackOf = (one: Frame): string =>
   one.type === 'request' ? `request ${one.request.type}` : one.type === 'reply' ? `reply ${one.reply.type}` : one.type
 
 test('whatever is encoded is decoded, as what it was', () => {
@@ -104,16 +104,16 @@ test('whatever is encoded is decoded, as what it was', () => {
   fc.assert(
     fc.property(oddFrame, (odd) => {
       const bytes = encoded(odd)
-      ;(bytes === null ? refused : accepted).add(wordOf(odd))
+      ;(bytes === null ? refused : accepted).add(ackOf(odd))
       for (const body of [bytes, writtenShort(odd)])
         if (body !== null) expect(plain(decodeFrame(Buffer.from(body)))).toEqual(plain(odd))
     }),
     { numRuns: 20_000 },
   )
-  const words = ['write', 'read', 'list', 'members', 'settings', 'compare', 'exchange', 'tree', 'handoff', 'probe']
-  for (const word of words) {
-    expect(accepted).toContain(`request ${word}`)
-    expect(refused).toContain(`request ${word}`)
+  const acks = ['write', 'read', 'list', 'members', 'settings', 'compare', 'exchange', 'tree', 'handoff', 'probe']
+  for (const ack of acks) {
+    expect(accepted).toContain(`request ${ack}`)
+    expect(refused).toContain(`request ${ack}`)
   }
 })
 

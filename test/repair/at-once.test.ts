@@ -1,9 +1,9 @@
 // How many partitions are exchanged side by side: several where that only fills waits, one where clients would wait behind them.
 
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { Rests } from '../../src/repair/turns.ts'
-import { A, keyIn, TURNING_CLOCK, version, write } from '../replica/memory-home.ts'
-import { exchangingHomes } from './exchanging-homes.ts'
+import { RepairThrottle } from '../../src/repair/throttle.ts'
+import { A, keyIn, TURNING_CLOCK, version, write } from '../replica/memory-primary.ts'
+import { syncingPrimaries } from './syncing-primaries.ts'
 
 const KEYS = 200
 
@@ -19,11 +19,11 @@ interface Round {
 async function openQuestions({ mergeMs, wayMs = 300, clientsUntil }: Round): Promise<number[]> {
   let nowMs = 0
   const clock = { ...TURNING_CLOCK, monotonic: () => nowMs }
-  const [x, y] = await exchangingHomes(['x', 'y'], { clock, partitions: 64 })
+  const [x, y] = await syncingPrimaries(['x', 'y'], { clock, partitions: 64 })
   for (let i = 0; i < KEYS; i++)
-    await x!.receive(keyIn(x!.directory, i), write(version({ life: A, counter: i + 1 }, 'text')))
-  const merge = y!.replica.mergeExchanged.bind(y!.replica)
-  vi.spyOn(y!.replica, 'mergeExchanged').mockImplementation((...args) => {
+    await x!.receive(keyIn(x!.clusterView, i), write(version({ actor: A, counter: i + 1 }, 'text')))
+  const merge = y!.replica.mergeSynced.bind(y!.replica)
+  vi.spyOn(y!.replica, 'mergeSynced').mockImplementation((...args) => {
     nowMs += mergeMs
     return merge(...args)
   })
@@ -32,7 +32,7 @@ async function openQuestions({ mergeMs, wayMs = 300, clientsUntil }: Round): Pro
   x!.onRequest = async ({ type }) => {
     if (type !== 'exchange') return
     counts.push(++open)
-    if (counts.length < clientsUntil) await y!.replica.look(keyIn(y!.directory, 0), false)
+    if (counts.length < clientsUntil) await y!.replica.localRead(keyIn(y!.clusterView, 0), false)
     await new Promise(setImmediate)
     if (--open === 0) nowMs += wayMs
   }
@@ -62,7 +62,7 @@ it('stays one where an answer takes seconds', async () => {
 
 it('is three again where only one of them saw that it should be less', async () => {
   const spy = vi
-    .spyOn(Rests.prototype, 'atOnce', 'get')
+    .spyOn(RepairThrottle.prototype, 'atOnce', 'get')
     .mockReturnValue(3)
     .mockReturnValueOnce(3)
     .mockReturnValueOnce(1)

@@ -3,22 +3,22 @@
 import { expect, test } from 'vitest'
 import { HintDelivery } from '../../src/repair/hint-delivery.ts'
 import { fakePeers } from '../link/fake-peers.ts'
-import { A, keyIn, memoryHomes, version, write } from '../replica/memory-home.ts'
+import { A, keyIn, memoryPrimaries, version, write } from '../replica/memory-primary.ts'
 
 /** Three hints for `y`; after each turn how many were delivered in all, and whether it goes on at once. */
 async function turns(
   count: number,
   { bytesGranted = 1_000_000, takes = (_key: string): boolean => true, concurrency = 1 },
 ): Promise<[number, boolean][]> {
-  const [home] = await memoryHomes(['x', 'y', 'z'])
+  const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   for (let i = 1; i <= 3; i++) {
-    const key = keyIn(home!.directory, i)
-    home!.storage.hints.add('y', key, 'siblings', write(version({ life: A, counter: i }, 'value')))
+    const key = keyIn(primary!.clusterView, i)
+    primary!.storage.hints.add('y', key, 'siblings', write(version({ actor: A, counter: i }, 'value')))
   }
   const passedOver: string[] = []
   const delivery = new HintDelivery({
     self: 'x',
-    storage: home!.storage,
+    storage: primary!.storage,
     peers: fakePeers(() => ({ reply: { type: 'handoff', bytesGranted }, storage: 'y', time: 0 })),
     send: (hint) => Promise.resolve(takes(hint.key)),
     budgetMs: 1000,

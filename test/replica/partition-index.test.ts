@@ -9,13 +9,13 @@ import { PackedMemtable } from '../../src/storage/packed-memtable.ts'
 const PARTITION = 3
 
 function recordOf(counter: number): KeyRecord {
-  const dot = { life: 'aaaaaaaaaaaaaaaa', counter }
+  const dot = { actor: 'aaaaaaaaaaaaaaaa', counter }
   const content = { contentType: 'text/plain', meta: [], bytes: Buffer.alloc(counter % 40) }
   return {
-    versions: [{ dot, stamp: counter, deadlineMs: null, tag: null, content }],
+    versions: [{ dot, timestamp: counter, expiresAtMs: null, token: null, content }],
     past: DotSet.empty(),
     span: null,
-    deadTags: [],
+    tokenTombstones: [],
   }
 }
 

@@ -4,32 +4,32 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { Dot } from '../../src/core/causality/dot.ts'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
-import type { View } from '../../src/core/causality/view.ts'
+import type { KeyState } from '../../src/core/causality/key-state.ts'
 import type { KeyName } from '../../src/replica/replica.ts'
 import { CrashDisk } from '../storage/crash-disk.ts'
 import { openStorage } from '../storage/fixture.ts'
-import { bring, claims, logEnd, named, REPAIR, replicaOn, rotten } from './home-on-disk.ts'
-import { A, B, version, write } from './memory-home.ts'
+import { bring, claims, logEnd, named, REPAIR, replicaOn, rotten } from './primary-on-disk.ts'
+import { A, B, version, write } from './memory-primary.ts'
 
 interface Write {
   readonly name: KeyName
   readonly dot: Dot
-  readonly view: View
+  readonly keyState: KeyState
 }
 
 /** Of two keys through two lives, each blind or over the one before it; in the order in which they come to this home, if they do. */
 const arrivals: fc.Arbitrary<Write[]> = fc
-  .array(fc.record({ key: fc.constantFrom('k', 'l'), life: fc.constantFrom(A, B), isBlind: fc.boolean() }), {
+  .array(fc.record({ key: fc.constantFrom('k', 'l'), actor: fc.constantFrom(A, B), isBlind: fc.boolean() }), {
     minLength: 2,
     maxLength: 7,
   })
   .chain((puts) => {
     const contexts = new Map<string, DotSet | undefined>()
-    const writes = puts.map(({ key, life, isBlind }, i) => {
-      const dot = { life, counter: i + 1 }
-      const view = write(version(dot, 'a value'), isBlind ? undefined : contexts.get(key))
-      contexts.set(key, view.seen)
-      return { name: named(key), dot, view }
+    const writes = puts.map(({ key, actor, isBlind }, i) => {
+      const dot = { actor, counter: i + 1 }
+      const keyState = write(version(dot, 'a value'), isBlind ? undefined : contexts.get(key))
+      contexts.set(key, keyState.seen)
+      return { name: named(key), dot, keyState }
     })
     return fc.shuffledSubarray(writes, { minLength: 2 })
   })
@@ -39,16 +39,16 @@ async function expectNothingForgotten(writes: readonly Write[], lost: number): P
   const storage = await openStorage(disk)
   const replica = replicaOn(storage)
   const batches = []
-  for (const { name, view } of writes) {
+  for (const { name, keyState } of writes) {
     batches.push(logEnd(disk))
-    await replica.write(name, view, REPAIR)
+    await replica.write(name, keyState, REPAIR)
   }
   // Damage in the last batch would be a torn tail.
   await bring(replica, named('last'), 100)
   const { name: file, size } = batches[lost] as { name: string; size: number }
   const again = await openStorage(CrashDisk.of(rotten(disk.image(), file, size)))
-  expect(again.recovery.damaged).toHaveLength(1)
-  await replicaOn(again).rebuildAfterDamage('epoch')
+  expect(again.recovery.corrupted).toHaveLength(1)
+  await replicaOn(again).rebuildAfterCorruption('epoch')
   for (const { name, dot } of writes) {
     const isIntact = writes.findLastIndex((other) => other.name.key === name.key) !== lost
     if (isIntact) expect(claims(again, name, dot), `${name.key}: ${dot.counter}`).toBe(claims(storage, name, dot))
@@ -56,11 +56,11 @@ async function expectNothingForgotten(writes: readonly Write[], lost: number): P
 }
 
 test('a write that came after the one that superseded it stays superseded', async () => {
-  const [first, second, other] = [A, B, B].map((life, i) => ({ life, counter: i + 1 })) as [Dot, Dot, Dot]
+  const [first, second, other] = [A, B, B].map((actor, i) => ({ actor, counter: i + 1 })) as [Dot, Dot, Dot]
   const writes = [
-    { name: named('l'), dot: other, view: write(version(other, 'of another key')) },
-    { name: named('k'), dot: second, view: write(version(second, 'second'), DotSet.of(first)) },
-    { name: named('k'), dot: first, view: write(version(first, 'first')) },
+    { name: named('l'), dot: other, keyState: write(version(other, 'of another key')) },
+    { name: named('k'), dot: second, keyState: write(version(second, 'second'), DotSet.of(first)) },
+    { name: named('k'), dot: first, keyState: write(version(first, 'first')) },
   ]
   await expectNothingForgotten(writes, 0)
 })

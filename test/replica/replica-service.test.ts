@@ -2,23 +2,23 @@
 
 import { expect, test } from 'vitest'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
-import { lastLifeOf, lifeOf } from '../../src/core/causality/life.ts'
+import { lastActorOf, actorOf } from '../../src/core/causality/actor.ts'
 import { DEFAULT_BUCKET } from '../../src/core/membership/bucket-settings.ts'
-import { UNSETTLED } from '../../src/core/membership/directory.ts'
-import { agesIn } from '../../src/core/membership/eras.ts'
+import { NOT_FINALIZED } from '../../src/core/membership/cluster-view.ts'
+import { epochBoundsIn } from '../../src/core/membership/actor-epochs.ts'
 import { ReplicaService } from '../../src/replica/replica-service.ts'
 import type { KeyName, WriteResult } from '../../src/replica/replica.ts'
-import { A, keyIn, memoryHomes, version, write } from './memory-home.ts'
+import { A, keyIn, memoryPrimaries, version, write } from './memory-primary.ts'
 
-const view = write(version({ life: A, counter: 1 }, 'value'))
+const keyState = write(version({ actor: A, counter: 1 }, 'value'))
 
 async function written(asker: string, settingsVersion: number, place: (key: KeyName) => KeyName): Promise<WriteResult> {
-  const [home] = await memoryHomes(['x', 'y', 'z'], { bucket: DEFAULT_BUCKET, version: settingsVersion })
-  const { directory, replica, storage } = home!
-  const service = new ReplicaService({ directory: () => directory, replica, storage, serving: () => true })
-  const basis = { membersDigest: directory.membersDigest, settingsVersion }
-  const key = place(keyIn(directory, 1))
-  const result = await service.write(asker, key, view, basis, { intent: 'client', durable: false })
+  const [primary] = await memoryPrimaries(['x', 'y', 'z'], { bucket: DEFAULT_BUCKET, version: settingsVersion })
+  const { clusterView, replica, storage } = primary!
+  const service = new ReplicaService({ clusterView: () => clusterView, replica, storage, serving: () => true })
+  const basis = { membersDigest: clusterView.membersDigest, settingsVersion }
+  const key = place(keyIn(clusterView, 1))
+  const result = await service.write(asker, key, keyState, basis, { intent: 'client', durable: false })
   expect(storage.memtable.totalKeys).toBe(result.type === 'refused' ? 0 : 1)
   return result
 }
@@ -31,16 +31,16 @@ async function asked(settingsVersion: number, place: (key: KeyName) => KeyName =
 test('a write on the settings in force is taken', async () => expect(await asked(7)).toBe('written'))
 
 test('while the settings are being settled, two nodes that both wait for the result agree on nothing', async () =>
-  expect(await asked(UNSETTLED)).toBe('stale-settings'))
+  expect(await asked(NOT_FINALIZED)).toBe('stale-settings'))
 
 // By a write-back, say: then only the hint brings what was replaced in it.
 test('what was merged away in a hint counts as received, also where the rest of it came before', async () => {
-  const [home] = await memoryHomes(['x', 'y', 'z'])
-  const { directory, replica, storage } = home!
-  const key = keyIn(directory, 1)
-  const gone = DotSet.of({ life: A, counter: 1 })
-  const later = write(version({ life: A, counter: 2 }, 'value'), gone)
-  const options = { intent: 'handoff', conflict: 'siblings', durable: false, tellContext: false } as const
+  const [primary] = await memoryPrimaries(['x', 'y', 'z'])
+  const { clusterView, replica, storage } = primary!
+  const key = keyIn(clusterView, 1)
+  const gone = DotSet.of({ actor: A, counter: 1 })
+  const later = write(version({ actor: A, counter: 2 }, 'value'), gone)
+  const options = { intent: 'handoff', conflict: 'siblings', durable: false, returnContext: false } as const
   await replica.write(key, later, options)
   expect(storage.clockOf(key.partition).toString()).toBe('{aaaa:2}')
   await replica.write(key, later, { ...options, mergedAway: gone })
@@ -57,9 +57,9 @@ test.each([
   ['x', 'itself', true],
   ['y', 'another home', false],
   ['w', 'no home', true],
-])('asked by %s, %s, it tells its context: %s', async (asker, _, told) => {
+])('asked by %s, %s, it tells its context: %s', async (asker, _, reported) => {
   const result = await written(asker, 7, (key) => key)
-  expect(result.type === 'written' && result.context !== null).toBe(told)
+  expect(result.type === 'written' && result.context !== null).toBe(reported)
 })
 
 test.each([
@@ -70,34 +70,37 @@ test.each([
   [6, 'too-late', 'too-late', 'written'],
   // A new disk takes it with the rest; any other has it closed.
   [5, 'too-late', 'written', 'written'],
-] as const)('a write of era %i: of a client %s, healing %s, known %s', async (era, ofClient, healing, known) => {
-  const dot = { life: lifeOf(era, Buffer.alloc(8, 1)), counter: 1 }
-  const outcome = async (intent: 'client' | 'repair', isKnown: boolean): Promise<string> => {
-    const [home] = await memoryHomes(['x', 'y', 'z'])
-    const { replica, storage } = home!
-    const directory = { ...home!.directory, ages: agesIn(9) }
-    const service = new ReplicaService({ directory: () => directory, replica, storage, serving: () => true })
-    const key = keyIn(directory, 1)
-    if (isKnown) replica.joinClock(key.partition, DotSet.of(dot))
-    const basis = { membersDigest: directory.membersDigest, settingsVersion: 0 }
-    const options = { intent, durable: false }
-    const result = await service.write('y', key, write(version(dot, 'late')), basis, options)
-    if (intent === 'client') {
-      const held = await service.hint(key, write(version(dot, 'late')), basis, 'y', options)
-      expect(held.type === 'refused' ? held.reason : 'written').toBe(ofClient)
+] as const)(
+  'a write of era %i: of a client %s, healing %s, known %s',
+  async (epoch, ofClient, repairOptions, known) => {
+    const dot = { actor: actorOf(epoch, Buffer.alloc(8, 1)), counter: 1 }
+    const outcome = async (intent: 'client' | 'repair', isKnown: boolean): Promise<string> => {
+      const [primary] = await memoryPrimaries(['x', 'y', 'z'])
+      const { replica, storage } = primary!
+      const directory = { ...primary!.clusterView, epochBounds: epochBoundsIn(9) }
+      const service = new ReplicaService({ clusterView: () => directory, replica, storage, serving: () => true })
+      const key = keyIn(directory, 1)
+      if (isKnown) replica.joinClock(key.partition, DotSet.of(dot))
+      const basis = { membersDigest: directory.membersDigest, settingsVersion: 0 }
+      const options = { intent, durable: false }
+      const result = await service.write('y', key, write(version(dot, 'late')), basis, options)
+      if (intent === 'client') {
+        const held = await service.hint(key, write(version(dot, 'late')), basis, 'y', options)
+        expect(held.type === 'refused' ? held.reason : 'written').toBe(ofClient)
+      }
+      return result.type === 'refused' ? result.reason : result.type
     }
-    return result.type === 'refused' ? result.reason : result.type
-  }
-  expect(await outcome('client', false)).toBe(ofClient)
-  expect(await outcome('repair', false)).toBe(healing)
-  expect(await outcome('repair', true)).toBe(known)
-})
+    expect(await outcome('client', false)).toBe(ofClient)
+    expect(await outcome('repair', false)).toBe(repairOptions)
+    expect(await outcome('repair', true)).toBe(known)
+  },
+)
 
 test('a home that has not heard that lives are closed lacks nothing of them', async () => {
-  const [home] = await memoryHomes(['x', 'y', 'z'])
-  const key = keyIn(home!.directory, 1)
-  const context = DotSet.closedUpTo(lastLifeOf(3))
-  expect(home!.replica.missing(key, context).isEmpty).toBe(true)
-  context.add({ life: A, counter: 1 })
-  expect(home!.replica.missing(key, context).equals(DotSet.of({ life: A, counter: 1 }))).toBe(true)
+  const [primary] = await memoryPrimaries(['x', 'y', 'z'])
+  const key = keyIn(primary!.clusterView, 1)
+  const context = DotSet.retiredUpTo(lastActorOf(3))
+  expect(primary!.replica.missing(key, context).isEmpty).toBe(true)
+  context.add({ actor: A, counter: 1 })
+  expect(primary!.replica.missing(key, context).equals(DotSet.of({ actor: A, counter: 1 }))).toBe(true)
 })

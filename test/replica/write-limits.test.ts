@@ -1,75 +1,76 @@
 // What a home refuses of a client's write, and how much it takes until then.
 
 import { describe, expect, test } from 'vitest'
-import { deadTagsOf } from '../../src/core/causality/attempts.ts'
+import { tokenTombstonesOf } from '../../src/core/causality/attempts.ts'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
 import type { Dot } from '../../src/core/causality/dot.ts'
 import { hybridFromMs } from '../../src/core/causality/hybrid-clock.ts'
 import { type KeyRecord, mergeIntoRecord } from '../../src/core/causality/record.ts'
 import type { Version } from '../../src/core/causality/version.ts'
-import { type View, writeView } from '../../src/core/causality/view.ts'
+import { type KeyState, writeKeyState } from '../../src/core/causality/key-state.ts'
 import type { RefusalReason } from '../../src/protocol/messages.ts'
 import { reasonToRefuse } from '../../src/replica/write-limits.ts'
-import { A, B, NOW_MS, version } from './memory-home.ts'
+import { A, B, NOW_MS, version } from './memory-primary.ts'
 
 const LIMITS = { siblingsMax: 10, siblingBytesMax: 1 << 20, clockBoundMs: 500 }
 const TIME = { wallMs: NOW_MS, time: hybridFromMs(NOW_MS) }
-const TAG = { id: '7777777777777777', fingerprint: '11111111', basis: 0, replaces: false }
+const TOKEN = { id: '7777777777777777', fingerprint: '11111111', basis: 0, replaces: false }
 
 function at(ms: number, of: Version): Version {
-  return { ...of, stamp: hybridFromMs(ms) }
+  return { ...of, timestamp: hybridFromMs(ms) }
 }
 
-function reasonFor(view: View): RefusalReason | null {
-  const merged = mergeIntoRecord(undefined, DotSet.empty(), view, 'siblings')
-  return reasonToRefuse(LIMITS, false, { before: undefined, merged, view }, TIME)
+function reasonFor(keyState: KeyState): RefusalReason | null {
+  const merged = mergeIntoRecord(undefined, DotSet.empty(), keyState, 'siblings')
+  return reasonToRefuse(LIMITS, false, { before: undefined, merged, keyState }, TIME)
 }
 
 /** How many of these, each by a client that saw nothing, are taken until one is refused. */
-function room(versions: readonly Version[]): number {
+function space(versions: readonly Version[]): number {
   let record: KeyRecord | undefined
   for (const [count, each] of versions.entries()) {
-    const view = writeView(each, DotSet.empty(), [])
-    const merged = mergeIntoRecord(record, DotSet.empty(), view, 'siblings')
-    if (reasonToRefuse(LIMITS, false, { before: record, merged, view }, TIME) !== null) return count
+    const keyState = writeKeyState(each, DotSet.empty(), [])
+    const merged = mergeIntoRecord(record, DotSet.empty(), keyState, 'siblings')
+    if (reasonToRefuse(LIMITS, false, { before: record, merged, keyState }, TIME) !== null) return count
     record = merged.record ?? undefined
   }
   return versions.length
 }
 
 describe('a time beyond the clock bound', () => {
-  const own = version({ life: A, counter: 1 }, 'v')
-  const other = at(NOW_MS + 501, version({ life: B, counter: 1 }, 'w', TAG))
+  const own = version({ actor: A, counter: 1 }, 'v')
+  const other = at(NOW_MS + 501, version({ actor: B, counter: 1 }, 'w', TOKEN))
 
   test('of the write', () => {
-    expect(reasonFor(writeView(at(NOW_MS + 500, own), DotSet.empty(), []))).toBeNull()
-    expect(reasonFor(writeView(at(NOW_MS + 501, own), DotSet.empty(), []))).toBe('clock-ahead')
+    expect(reasonFor(writeKeyState(at(NOW_MS + 500, own), DotSet.empty(), []))).toBeNull()
+    expect(reasonFor(writeKeyState(at(NOW_MS + 501, own), DotSet.empty(), []))).toBe('clock-ahead')
   })
   test('of a tag in its context, which nobody would ever forget', () => {
     const seen = DotSet.of(other.dot)
-    expect(reasonFor(writeView(at(NOW_MS, own), seen, deadTagsOf([other], true)))).toBe('clock-ahead')
-    expect(reasonFor(writeView(at(NOW_MS, own), seen, deadTagsOf([at(NOW_MS, other)], true)))).toBeNull()
+    expect(reasonFor(writeKeyState(at(NOW_MS, own), seen, tokenTombstonesOf([other], true)))).toBe('clock-ahead')
+    expect(reasonFor(writeKeyState(at(NOW_MS, own), seen, tokenTombstonesOf([at(NOW_MS, other)], true)))).toBeNull()
   })
 })
 
 describe('a key has room for', () => {
-  const dots = Array.from({ length: 100 }, (_, i) => ({ life: A, counter: i + 1 }))
+  const dots = Array.from({ length: 100 }, (_, i) => ({ actor: A, counter: i + 1 }))
 
-  test('so many siblings', () => expect(room(dots.map((dot) => version(dot, 'v')))).toBe(10))
+  test('so many siblings', () => expect(space(dots.map((dot) => version(dot, 'v')))).toBe(10))
   test('four times as many deletions', () =>
-    expect(room(dots.map((dot) => ({ ...version(dot, 'v'), content: null })))).toBe(40))
-  test('and as many more attempts of one write', () => expect(room(dots.map((dot) => version(dot, 'v', TAG)))).toBe(41))
+    expect(space(dots.map((dot) => ({ ...version(dot, 'v'), content: null })))).toBe(40))
+  test('and as many more attempts of one write', () =>
+    expect(space(dots.map((dot) => version(dot, 'v', TOKEN)))).toBe(41))
 })
 
 // Found by a review: one after the other could become large, until no frame held them together.
 test('siblings grow beyond what they may take together neither by another one nor by what replaces one of them', () => {
   const large = 'x'.repeat(LIMITS.siblingBytesMax / 2 + 1)
-  const dotOf = (counter: number): Dot => ({ life: A, counter })
+  const dotOf = (counter: number): Dot => ({ actor: A, counter })
   let record: KeyRecord | undefined
   const put = (counter: number, text: string, seen: DotSet = DotSet.empty()): RefusalReason | null => {
-    const view = writeView(version(dotOf(counter), text), seen, [])
-    const merged = mergeIntoRecord(record, DotSet.empty(), view, 'siblings')
-    const reason = reasonToRefuse(LIMITS, false, { before: record, merged, view }, TIME)
+    const keyState = writeKeyState(version(dotOf(counter), text), seen, [])
+    const merged = mergeIntoRecord(record, DotSet.empty(), keyState, 'siblings')
+    const reason = reasonToRefuse(LIMITS, false, { before: record, merged, keyState }, TIME)
     if (reason === null) record = merged.record ?? undefined
     return reason
   }

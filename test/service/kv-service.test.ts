@@ -123,11 +123,11 @@ test('a draining node serves only what arrived before the drain', async () => {
 
 test('a context that is too large to seal fails a read but not a write', async () => {
   const seen = DotSet.empty()
-  for (let i = 0; i < 1000; i++) seen.add({ life: i.toString(16).padStart(16, 'a'), counter: 1 })
-  const told = { context: { seen, stamp: 0, tags: [] }, receipt: node.receipt() }
-  node.nextGet = { type: 'not-found', ...told }
-  const version = { life: 'a'.repeat(16), counter: 1 }
-  node.nextPut = { type: 'stored', created: true, version, siblings: 1, etag: null, ...told }
-  expect(await service.get(KEY)).toEqual({ type: 'context-too-large', receipt: told.receipt })
+  for (let i = 0; i < 1000; i++) seen.add({ actor: i.toString(16).padStart(16, 'a'), counter: 1 })
+  const reported = { context: { seen, timestamp: 0, tokenTombstones: [] }, receipt: node.receipt() }
+  node.nextGet = { type: 'not-found', ...reported }
+  const version = { actor: 'a'.repeat(16), counter: 1 }
+  node.nextPut = { type: 'stored', created: true, version, siblings: 1, etag: null, ...reported }
+  expect(await service.get(KEY)).toEqual({ type: 'context-too-large', receipt: reported.receipt })
   expect(await service.put({ ...KEY, content: content() })).toMatchObject({ type: 'stored', context: null })
 })

@@ -27,7 +27,7 @@ describe('crash points', () => {
     '%s: everything promised is there, nothing is invented, and it goes on',
     { timeout: 120_000 },
     async (workload) => {
-      const { operations, figures } = await judge.survey(workload)
+      const { operations, metrics } = await judge.baseline(workload)
       const all = await judge.points(workload)
       const points = await judge.points(workload, SAMPLES[workload])
       const failures: string[] = []
@@ -39,12 +39,12 @@ describe('crash points', () => {
       expect(points.length).toBe(SAMPLES[workload])
       process.stdout.write(`${workload}: ${points.length} of ${all.length} crashes, ${operations.length} operations\n`)
       expect(operations.length).toBeGreaterThan(100)
-      if (OF_HINTS.has(workload)) expect(figures['hints delivered']).toBeGreaterThan(0)
+      if (OF_HINTS.has(workload)) expect(metrics['hints delivered']).toBeGreaterThan(0)
       if (OF_MEMBERS.has(workload)) return
       // Enough to be worth its name, and of every kind of operation.
       expect(operations.length).toBeGreaterThan(200)
       expect(all.length).toBeGreaterThan(1500)
-      expect(figures['checkpoints']).toBeGreaterThanOrEqual(3)
+      expect(metrics['checkpoints']).toBeGreaterThanOrEqual(3)
       for (const kind of ['list', 'open', 'read', 'append', 'sync', 'truncate', 'rename', 'remove', 'sync-directory'])
         if (kind !== 'truncate' || (workload !== 'filling' && workload !== 'large'))
           expect(operations.some((operation) => operation.startsWith(kind))).toBe(true)
@@ -52,7 +52,7 @@ describe('crash points', () => {
   )
 
   test('with one variant at each, every operation is still crashed before and after, and in all manners', async () => {
-    const { operations } = await judge.survey('records')
+    const { operations } = await judge.baseline('records')
     const points = await judge.points('records', Infinity, 1)
     expect(points.map(({ operation, moment }) => `${moment} ${operation}`)).toEqual(
       operations.flatMap((_, i) => [`before ${i + 1}`, `after ${i + 1}`]),
@@ -80,14 +80,14 @@ describe('crash points', () => {
       },
     }
     const workload = new StorageWorkload(script)
-    const survey = await workload.survey()
-    expect(survey.operations.filter((operation) => operation.startsWith('open log-'))).toHaveLength(segments)
-    const appends = survey.operations.flatMap((operation, i) =>
+    const baseline = await workload.baseline()
+    expect(baseline.operations.filter((operation) => operation.startsWith('open log-'))).toHaveLength(segments)
+    const appends = baseline.operations.flatMap((operation, i) =>
       operation.startsWith('append-synced 6') ? [i + 1] : [],
     )
     expect(appends).toHaveLength(CHANGES)
     // From the operation that follows the append before (it may begin a segment) to the own append.
-    const began = survey.operations.findIndex((operation) => operation === 'rename manifest.tmp manifest') + 2
+    const began = baseline.operations.findIndex((operation) => operation === 'rename manifest.tmp manifest') + 2
     const isEarly = (operation: number, moment: Moment): boolean => {
       const next = appends.findIndex((append) => operation < append || (operation === append && moment === 'before'))
       const before = next > 0 ? (appends[next - 1] as number) : began
@@ -95,10 +95,10 @@ describe('crash points', () => {
     }
     const objected: string[] = []
     const early: string[] = []
-    for (const point of pointsOf(workload.name, survey)) {
+    for (const point of pointsOf(workload.name, baseline)) {
       if (point.variant !== 'power-least') continue
       if (isEarly(point.operation, point.moment)) early.push(nameOf(point))
-      const what = await survey.judge(point)
+      const what = await baseline.judge(point)
       if (what === null) continue
       expect(what).toContain('was promised')
       objected.push(nameOf(point))
@@ -121,7 +121,7 @@ describe('crash points', () => {
     const point = { workload: 'records', operation: 17, moment: 'after', variant: 'power-any-order-1' } as const
     expect(pointNamed(nameOf(point))).toEqual(point)
     expect(pointNamed('records:17')).toBeNull()
-    const result = { workload: 'records', figures: { changes: 3 }, operations: 9, variants: 1, points: 4, failures: [] }
+    const result = { workload: 'records', metrics: { changes: 3 }, operations: 9, variants: 1, points: 4, failures: [] }
     const failed = { ...result, failures: [{ point, operation: 'list', what: 'gone' }] }
     expect(tableOf([result, failed])).toMatch(/records +9 +1 +4 +1/)
     expect(tableOf([failed])).toContain('--crash-points --point records:17:after:power-any-order-1')

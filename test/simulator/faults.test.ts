@@ -1,9 +1,9 @@
 // Faults do what they are counted for, and the report does not hide one that never came.
 
 import { expect, test } from 'vitest'
-import { DEFAULT_HEALING } from '../../src/node/options.ts'
-import { DiskKinds } from '../../src/simulator/faults/disk-kinds.ts'
-import { Means } from '../../src/simulator/faults/means.ts'
+import { DEFAULT_REPAIR_OPTIONS } from '../../src/node/options.ts'
+import { DiskFaultKinds } from '../../src/simulator/faults/disk-faults.ts'
+import { FaultContext } from '../../src/simulator/faults/fault-context.ts'
 import { Report } from '../../src/simulator/report.ts'
 import { runSeed } from '../../src/simulator/run.ts'
 import { planOf } from '../../src/simulator/seed-plan.ts'
@@ -14,10 +14,10 @@ import { Scene } from './checkers/scene.ts'
 test('a disk that is slow for a while stays full for as long as it was to be', async () => {
   const { world } = await Scene.open({ disks: true })
   const { cluster } = world
-  const means = new Means(world, new Stability(() => cluster.time.now))
+  const context = new FaultContext(world, new Stability(() => cluster.time.now))
   for (const host of cluster.hosts) host.serving = host.name === 'node-0'
   const { disk } = cluster.host('node-0')
-  const kinds = new DiskKinds(means)
+  const kinds = new DiskFaultKinds(context)
   const faults = Promise.all([kinds.fill(1000), kinds.slow(100), kinds.fill(100)])
   expect([...world.faults]).toEqual([
     ['full-disk', 1],
@@ -26,7 +26,7 @@ test('a disk that is slow for a while stays full for as long as it was to be', a
   await cluster.time.runFor(500)
   expect(disk.faults.meanMs).toBe(NO_DISK_FAULTS.meanMs)
   expect(disk.faults.capacityBytes).toBeLessThan(Infinity)
-  await cluster.time.settle(faults)
+  await cluster.time.runToCompletion(faults)
   expect(disk.faults).toEqual(NO_DISK_FAULTS)
 })
 
@@ -41,7 +41,9 @@ test(
       ownLevels: false,
       faults: ['failed-read', 'isolate'],
     } as const
-    const result = await runSeed(1, { plan: { ...plan, buckets: plan.buckets.slice(0, 2), healing: DEFAULT_HEALING } })
+    const result = await runSeed(1, {
+      plan: { ...plan, buckets: plan.buckets.slice(0, 2), repairOptions: DEFAULT_REPAIR_OPTIONS },
+    })
     expect(result.violations).toEqual([])
     expect(result.effects['reads failed']).toBeGreaterThan(0)
     expect(new Report([result, result]).text).toMatch(/^ +wipe +0$/m)

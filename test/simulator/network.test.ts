@@ -23,7 +23,7 @@ async function connected(seed: number = 1): Promise<{
   let far: Connection | undefined
   const chunks: Uint8Array[] = []
   let closed: Error | true | undefined
-  await time.settle(
+  await time.runToCompletion(
     network.transport('far', farProcess).listen('far:1', (connection) => {
       far = connection
       connection.onData = (bytes) => chunks.push(bytes)
@@ -32,7 +32,9 @@ async function connected(seed: number = 1): Promise<{
       }
     }),
   )
-  const near = await time.settle(network.transport('near', new SimulatedProcess(time, 'near')).connect('far:1', 1000))
+  const near = await time.runToCompletion(
+    network.transport('near', new SimulatedProcess(time, 'near')).connect('far:1', 1000),
+  )
   if (far === undefined) throw new Error('not accepted')
   return { time, network, near, far, farProcess, received: () => Buffer.concat(chunks), closed: () => closed }
 }
@@ -90,7 +92,7 @@ describe('partitions', () => {
     const { time, network } = await connected()
     network.cut('far', 'near')
     const attempt = network.transport('near', new SimulatedProcess(time, 'near')).connect('far:1', 300)
-    await expect(time.settle(attempt)).rejects.toMatchObject({ code: 'unreachable' })
+    await expect(time.runToCompletion(attempt)).rejects.toMatchObject({ code: 'unreachable' })
   })
 })
 
@@ -126,7 +128,7 @@ describe('broken connections', () => {
       await time.runFor(1000)
       expect(nearClosed).toBe(how === 'reset')
       const attempt = network.transport('near', new SimulatedProcess(time, 'near')).connect('far:1', 300)
-      await expect(time.settle(attempt)).rejects.toMatchObject({ code: 'unreachable' })
+      await expect(time.runToCompletion(attempt)).rejects.toMatchObject({ code: 'unreachable' })
     }
   })
 })

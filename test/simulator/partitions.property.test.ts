@@ -3,7 +3,7 @@
 
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { run, type Schedule, schedule, storyOf } from './schedules.ts'
+import { run, type Schedule, schedule, scenarioOf } from './schedules.ts'
 
 /** The same ones each time, so that a change is blamed for nothing else; whoever looks for more gives another seed, and minutes. */
 const { QUORATE_SCHEDULES_SEED: seed = '20260101', QUORATE_SCHEDULES_MINUTES: minutes } = process.env
@@ -30,7 +30,7 @@ describe('partitions', () => {
       const { counterexample, counterexamplePath } = await fc.check(property, again)
       const [given] = counterexample ?? found.counterexample ?? []
       const path = counterexamplePath ?? found.counterexamplePath
-      expect.fail(`${given ? await storyOf(given) : ''}\n\nreplay: seed ${found.seed}, path '${path}'`)
+      expect.fail(`${given ? await scenarioOf(given) : ''}\n\nreplay: seed ${found.seed}, path '${path}'`)
     },
   )
 })

@@ -1,9 +1,9 @@
 // The picture of a history: what the wiretap hears is what was said, and the file needs no other and cannot be broken by what is in it.
 import { expect, it } from 'vitest'
-import { tell } from '../../scripts/shrink.ts'
+import { report } from '../../scripts/shrink.ts'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
 import type { Version } from '../../src/core/causality/version.ts'
-import { encodeView, writeView } from '../../src/core/causality/view.ts'
+import { encodeKeyState, writeKeyState } from '../../src/core/causality/key-state.ts'
 import { partitionId } from '../../src/core/ring/partition.ts'
 import { joinFrames } from '../../src/link/framing.ts'
 import { encodeFrame } from '../../src/protocol/codec.ts'
@@ -27,7 +27,7 @@ it('shows who said what to whom, and when', async () => {
   await runSeed(seed, {
     activeUntilMs: 2500,
     onEvent: (at, text) => events.push({ at, text }),
-    onWorld: ({ cluster }) => (cluster.network.onDelivered = (delivery) => wiretap.hear(delivery)),
+    onWorld: ({ cluster }) => (cluster.network.onDelivered = (delivery) => wiretap.capture(delivery)),
   })
   const nodes = Array.from({ length: plan.nodes }, (_, number) => `node-${number}`)
   expect(
@@ -52,32 +52,32 @@ it('shows who said what to whom, and when', async () => {
 })
 
 it('hears nothing in what was damaged on its way, whichever bit it is', () => {
-  const dot = { life: '00001aaaaaaaaaaa', counter: 1 }
+  const dot = { actor: '00001aaaaaaaaaaa', counter: 1 }
   const content = { contentType: 'text/plain', meta: [['write', 'c1-1'] as const], bytes: Buffer.from('value') }
-  const version: Version = { dot, stamp: 1, content, deadlineMs: null, tag: null }
+  const version: Version = { dot, timestamp: 1, content, expiresAtMs: null, token: null }
   const request: Request = {
     ...{ type: 'write', intent: 'client', bucket: 'b', key: 'k', partition: partitionId(1, 3) },
-    ...{ view: encodeView(writeView(version, DotSet.empty(), [])), hintFor: null, durable: true },
+    ...{ keyState: encodeKeyState(writeKeyState(version, DotSet.empty(), [])), hintFor: null, durable: true },
     ...{ membersDigest: '0123456789abcdef', settingsVersion: 0 },
   }
   const sent = joinFrames([encodeFrame({ type: 'request', id: 1, budgetMs: 100, time: 1, trace: null, request })])
   const heardOf = (bytes: Uint8Array): string[] => {
     const kinds: string[] = []
-    const way = { from: 'node-0', to: 'node-1', way: '#1', sentAt: 1, cameAt: 2 }
-    new Wiretap(({ kind }) => kinds.push(kind)).hear({ ...way, bytes })
+    const route = { from: 'node-0', to: 'node-1', route: '#1', sentAt: 1, cameAt: 2 }
+    new Wiretap(({ kind }) => kinds.push(kind)).capture({ ...route, bytes })
     return kinds
   }
   expect(heardOf(sent)).toEqual(['write'])
   for (let bit = 8 * LENGTH_BYTES; bit < 8 * sent.length; bit++) {
-    const damaged = Buffer.from(sent)
-    damaged[bit >> 3] = (damaged[bit >> 3] ?? 0) ^ (1 << (bit & 7))
-    expect(heardOf(damaged), `bit ${bit}`).toEqual(['other'])
+    const corrupted = Buffer.from(sent)
+    corrupted[bit >> 3] = (corrupted[bit >> 3] ?? 0) ^ (1 << (bit & 7))
+    expect(heardOf(corrupted), `bit ${bit}`).toEqual(['other'])
   }
 })
 
 it('tells of who joins, and of nodes that are down; how the founders came is left out', async () => {
   const plan = { ...planOf(1), memory: false }
-  const { nodes, events } = await tell(1, {
+  const { nodes, events } = await report(1, {
     plan,
     work: async ({ world: { cluster } }) => {
       cluster.start(cluster.add())
@@ -85,17 +85,17 @@ it('tells of who joins, and of nodes that are down; how the founders came is lef
       cluster.crash(cluster.host('node-1'), 'silent', false)
       cluster.start(cluster.host('node-1'))
       await cluster.untilServing()
-      const twin = cluster.twinOf(cluster.host('node-0'))
-      cluster.start(twin)
-      cluster.crash(twin, 'reset', false)
+      const clone = cluster.cloneOf(cluster.host('node-0'))
+      cluster.start(clone)
+      cluster.crash(clone, 'reset', false)
     },
   })
-  const founders = Array.from({ length: plan.nodes }, (_, number) => `node-${number}`)
-  const newcomer = `node-${plan.nodes}`
-  expect(nodes).toEqual([...founders, newcomer, 'node-0-twin-1'])
+  const initialMembers = Array.from({ length: plan.nodes }, (_, number) => `node-${number}`)
+  const joiningNode = `node-${plan.nodes}`
+  expect(nodes).toEqual([...initialMembers, joiningNode, 'node-0-twin-1'])
   expect(events.map(({ text }) => text).filter((text) => /^(start|serving|crash|net crash) /.test(text))).toEqual([
-    `start ${newcomer}#1`,
-    `serving ${newcomer}#1`,
+    `start ${joiningNode}#1`,
+    `serving ${joiningNode}#1`,
     'crash node-1 silent',
     'start node-1#2',
     'serving node-1#2',
@@ -122,10 +122,10 @@ it('shows on the lane of a node when it is down and when it only starts, and say
   for (const [, x, y, text] of words) ends.set(Number(y) - 3, `${nameAt(Number(x) - 6)} ${text}`)
   ends.set(Number(/class="lane" .*?y2="([\d.]+)"/.exec(html)?.[1]), 'the end')
   const gaps = [...html.matchAll(/<line class="(down|starting)" x1="([\d.]+)" y1="([\d.]+)" x2="\2" y2="([\d.]+)"/g)]
-  const told = gaps.map(
+  const reported = gaps.map(
     ([, state, x, y1, y2]) => `${nameAt(Number(x))} ${state}: ${ends.get(Number(y1))} to ${ends.get(Number(y2))}`,
   )
-  expect(told.toSorted()).toEqual([
+  expect(reported.toSorted()).toEqual([
     'node-0 down: node-0 crash reset to node-0 start',
     'node-0 starting: node-0 start to node-0 serving',
     'node-1 down: node-1 fatal the disk failed to the end',

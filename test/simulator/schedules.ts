@@ -4,7 +4,7 @@
 import fc from 'fast-check'
 import type { Level } from '../../src/core/membership/bucket-settings.ts'
 import { DEFAULT_BUCKET } from '../../src/core/membership/bucket-settings.ts'
-import { DEFAULT_HEALING, type Healing } from '../../src/node/options.ts'
+import { DEFAULT_REPAIR_OPTIONS, type RepairOptions } from '../../src/node/options.ts'
 import { runSeed, type SeedResult, type Stage } from '../../src/simulator/run.ts'
 import { planOf, type SeedPlan } from '../../src/simulator/seed-plan.ts'
 import type { Host } from '../../src/simulator/simulated-cluster.ts'
@@ -66,11 +66,11 @@ export const schedule: fc.Arbitrary<Schedule> = fc.record({
   steps: fc.array(step, { minLength: 1, maxLength: 25, size: 'max' }),
 })
 
-const HABITS = ['careful', 'blind', 'stale'] as const
+const STRATEGIES = ['careful', 'blind', 'stale'] as const
 
 function planFor({ nodes, n, r, w, conflict, sloppy, off }: Schedule): SeedPlan {
-  const healing: Healing = { ...DEFAULT_HEALING, ...(off !== 'nothing' && { [off]: false }) }
-  const settings = { ...DEFAULT_BUCKET, n, r, w, conflict, sloppy: sloppy && healing.handoff }
+  const repairOptions: RepairOptions = { ...DEFAULT_REPAIR_OPTIONS, ...(off !== 'nothing' && { [off]: false }) }
+  const settings = { ...DEFAULT_BUCKET, n, r, w, conflict, sloppy: sloppy && repairOptions.handoff }
   return {
     ...planOf(1),
     seed: 1,
@@ -79,8 +79,8 @@ function planFor({ nodes, n, r, w, conflict, sloppy, off }: Schedule): SeedPlan 
     memory: false,
     secrets: [],
     buckets: [{ name: 'b', settings, keys: ['k0', 'k1'] }],
-    healing,
-    habits: HABITS,
+    repairOptions,
+    strategies: STRATEGIES,
     faults: [],
     lossesMax: 0,
     clockOffsetMsMax: 20,
@@ -136,7 +136,7 @@ async function play({ world, observation, clients, faults }: Stage, steps: reado
         const client = clients[one.client]
         open++
         const done = client?.perform(one.do, bucket, bucket.keys[one.key] ?? 'k0').finally(() => open--)
-        if (one.wait && done) await cluster.time.settle(done)
+        if (one.wait && done) await cluster.time.runToCompletion(done)
         else await cluster.time.runFor(0.2)
       }
     }
@@ -145,7 +145,7 @@ async function play({ world, observation, clients, faults }: Stage, steps: reado
 }
 
 /** A line for the settings, one for each step, what clients asked and got on the way, and what was violated. */
-export async function storyOf(given: Schedule): Promise<string> {
+export async function scenarioOf(given: Schedule): Promise<string> {
   const { nodes, n, r, w, conflict, sloppy, off, steps } = given
   const lines = [`${nodes} nodes, N=${n} R=${r} W=${w}, ${conflict}${sloppy ? ', sloppy' : ''}, ${off} switched off`]
   for (const one of steps) lines.push(`  ${textOf(one, nodes)}`)
@@ -171,6 +171,6 @@ function textOf(one: Step, nodes: number): string {
     case 'restart':
       return `${one.do} ${node(one.host)}`
     default:
-      return `c${one.client} (${HABITS[one.client]}): ${one.do} k${one.key}${one.wait ? '' : ', and go on at once'}`
+      return `c${one.client} (${STRATEGIES[one.client]}): ${one.do} k${one.key}${one.wait ? '' : ', and go on at once'}`
   }
 }

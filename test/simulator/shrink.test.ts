@@ -3,14 +3,14 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { runSeed } from '../../src/simulator/run.ts'
 import { planOf } from '../../src/simulator/seed-plan.ts'
-import { type Ending, Shrinker, type Story } from '../../src/simulator/shrink.ts'
-import type { Doings } from '../../src/simulator/world.ts'
+import { type Ending, Shrinker, type Scenario } from '../../src/simulator/shrink.ts'
+import type { Actions } from '../../src/simulator/world.ts'
 
 const PLAN = { ...planOf(1), nodes: 5, buckets: [] }
 const FAULTS = 18
 const OPERATIONS = 60
 
-function doingsOf({ leftOut }: Story): Doings {
+function actionsOf({ leftOut }: Scenario): Actions {
   const faults = new Set(Array.from({ length: FAULTS }, (_, number) => number)).difference(leftOut.faults)
   const all = Array.from({ length: OPERATIONS }, (_, number) => `c${number % 4}:${Math.floor(number / 4)}`)
   return { faults, operations: new Set(all).difference(leftOut.operations) }
@@ -18,16 +18,16 @@ function doingsOf({ leftOut }: Story): Doings {
 
 /** Fails as long as all of these are done, on so many nodes at least. */
 function failsWith(faults: readonly number[], operations: readonly string[], nodes: number) {
-  return (story: Story): Ending => {
-    const done = doingsOf(story)
+  return (scenario: Scenario): Ending => {
+    const done = actionsOf(scenario)
     const isThere =
       faults.every((fault) => done.faults.has(fault)) && operations.every((one) => done.operations.has(one))
-    const violation = isThere && story.plan.nodes >= nodes ? { guarantee: 'G1', at: 400, what: 'lost' } : null
+    const violation = isThere && scenario.plan.nodes >= nodes ? { guarantee: 'G1', at: 400, what: 'lost' } : null
     return { violation, done }
   }
 }
 
-const WHOLE: Story = { plan: PLAN, leftOut: { faults: new Set(), operations: new Set() }, activeUntilMs: 1000 }
+const WHOLE: Scenario = { plan: PLAN, leftOut: { faults: new Set(), operations: new Set() }, activeUntilMs: 1000 }
 
 describe('shrinking', () => {
   it('leaves exactly what is needed', async () => {
@@ -39,34 +39,34 @@ describe('shrinking', () => {
     await fc.assert(
       fc.asyncProperty(needed, async ({ faults, operations, nodes }) => {
         const names = operations.map((number) => `c${number % 4}:${Math.floor(number / 4)}`)
-        const tell = failsWith(faults, names, nodes)
-        const shrinker = new Shrinker(WHOLE, tell(WHOLE), {
-          tell: (story) => Promise.resolve(tell(story)),
+        const play = failsWith(faults, names, nodes)
+        const shrinker = new Shrinker(WHOLE, play(WHOLE), {
+          play: (scenario) => Promise.resolve(play(scenario)),
           triesMax: 1000,
           onProgress: () => {},
         })
-        const story = await shrinker.shrink()
-        expect(tell(story).violation).not.toBeNull()
-        expect([...doingsOf(story).faults].toSorted()).toEqual(faults.toSorted())
-        expect([...doingsOf(story).operations].toSorted()).toEqual(names.toSorted())
-        expect([story.plan.nodes, story.activeUntilMs]).toEqual([nodes, 400])
+        const scenario = await shrinker.shrink()
+        expect(play(scenario).violation).not.toBeNull()
+        expect([...actionsOf(scenario).faults].toSorted()).toEqual(faults.toSorted())
+        expect([...actionsOf(scenario).operations].toSorted()).toEqual(names.toSorted())
+        expect([scenario.plan.nodes, scenario.activeUntilMs]).toEqual([nodes, 400])
       }),
     )
   })
 
   it('ends after so many tries with what fails', async () => {
-    const tell = failsWith([3, 9], ['c1:4', 'c2:7'], 3)
-    const shrinker = new Shrinker(WHOLE, tell(WHOLE), {
-      tell: (story) => Promise.resolve(tell(story)),
+    const play = failsWith([3, 9], ['c1:4', 'c2:7'], 3)
+    const shrinker = new Shrinker(WHOLE, play(WHOLE), {
+      play: (scenario) => Promise.resolve(play(scenario)),
       triesMax: 12,
       onProgress: () => {},
     })
-    expect(tell(await shrinker.shrink()).violation).not.toBeNull()
+    expect(play(await shrinker.shrink()).violation).not.toBeNull()
     expect(shrinker.tries).toBeLessThanOrEqual(14)
   })
 
   it('of a seed leaves the others what they were', async () => {
-    const eventsOf = async (leftOut: Doings): Promise<string[]> => {
+    const eventsOf = async (leftOut: Actions): Promise<string[]> => {
       const events: string[] = []
       await runSeed(7, { leftOut, activeUntilMs: 5000, onEvent: (_at, event) => events.push(event) })
       return events.slice(0, events.indexOf('everything is mended'))

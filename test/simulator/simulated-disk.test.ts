@@ -17,8 +17,8 @@ class Machine {
     this.port = this.disk.attach(this.process)
   }
 
-  run<T>(story: (disk: Disk) => Promise<T>): Promise<T> {
-    return this.time.settle(story(this.port))
+  run<T>(scenario: (disk: Disk) => Promise<T>): Promise<T> {
+    return this.time.runToCompletion(scenario(this.port))
   }
 
   restart(how: 'power-cut' | 'kill'): void {
@@ -168,9 +168,9 @@ describe('a failing disk', () => {
       }
       await disk.syncDirectory()
     })
-    const damage = machine.disk.misplaceBeforeLastSync()
-    expect(damage?.name).toBe('log')
-    const at = (damage?.position ?? 0) / 512
+    const corruption = machine.disk.misplaceBeforeLastSync()
+    expect(corruption?.name).toBe('log')
+    const at = (corruption?.position ?? 0) / 512
     const content = await machine.content('log')
     const found = [0, 1, 2].map((i) => content.slice(512 * i, 512 * (i + 1)))
     expect(found[at]).toBe('\0'.repeat(512))
@@ -181,13 +181,13 @@ describe('a failing disk', () => {
   test('bit rot changes exactly one bit, before and after a crash', async () => {
     const machine = new Machine(6)
     await machine.run((disk) => written(disk, 'log', 'x'.repeat(1000)))
-    const damage = machine.disk.rot()
-    expect(damage?.name).toBe('log')
+    const corruption = machine.disk.rot()
+    expect(corruption?.name).toBe('log')
     for (const how of ['kill', 'power-cut'] as const) {
       machine.restart(how)
       const content = await machine.content('log')
       expect(content.replaceAll('x', '')).toHaveLength(1)
-      expect(content[damage?.position ?? 0]).not.toBe('x')
+      expect(content[corruption?.position ?? 0]).not.toBe('x')
     }
   })
 

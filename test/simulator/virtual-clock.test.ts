@@ -37,7 +37,7 @@ describe('virtual time', () => {
   test('a thousand seconds of sleep pass at once', async () => {
     const time = new VirtualTime()
     const { clock } = new SimulatedProcess(time, 'node')
-    await time.settle(sleep(clock, 500_000))
+    await time.runToCompletion(sleep(clock, 500_000))
     expect(time.now).toBe(500_000)
   })
 
@@ -55,7 +55,7 @@ describe('virtual time', () => {
     const time = new VirtualTime()
     expect(await time.runUntilCondition(() => false, 100)).toBe(false)
     expect(time.now).toBe(100)
-    await expect(time.settle(new Promise(() => {}), 100)).rejects.toThrow('pending')
+    await expect(time.runToCompletion(new Promise(() => {}), 100)).rejects.toThrow('pending')
   })
 })
 

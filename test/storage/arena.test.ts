@@ -28,7 +28,7 @@ class Owner {
     this.arena = new Arena(
       {
         sizeAt: (buffer, offset) => buffer.readUInt32LE(offset),
-        clean: (ref, buffer, offset, bytes) => {
+        compact: (ref, buffer, offset, bytes) => {
           const held = this.refs.get(buffer.readUInt32LE(offset + 4))
           if (held?.ref !== ref) return
           held.ref = this.arena.survive(bytes)
@@ -63,7 +63,7 @@ class Owner {
     ids.pop()
     this.refs.delete(id)
     this.arena.free(held.ref, held.bytes)
-    this.arena.tidy(held.bytes)
+    this.arena.compactSome(held.bytes)
   }
 
   /** Identities of what is held and is not as it was written. */
@@ -97,11 +97,11 @@ it('keeps every item whole, wherever cleaning moves it', () => {
         expect(owner.spoiled).toEqual([])
         expect(owner.arena.liveBytes).toBe(owner.liveBytes)
         moved += owner.moved
-        const most = Math.max(0, ...[...owner.refs.values()].map(({ bytes }) => bytes))
+        const max = Math.max(0, ...[...owner.refs.values()].map(({ bytes }) => bytes))
         for (let left = owner.refs.size; left > 0; left--) owner.free(left)
         expect(owner.arena.liveBytes).toBe(0)
         // Segments in use: that being filled, that of survivors, that being cleaned, spare ones; of a small arena they are small.
-        expect(owner.arena.bytes).toBeLessThan(6 * (1 << 20) + most)
+        expect(owner.arena.bytes).toBeLessThan(6 * (1 << 20) + max)
       },
     ),
     { numRuns: 300 },

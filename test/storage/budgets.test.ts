@@ -23,7 +23,7 @@ function memory(bytesMax: number, collect: (() => void) | null = null): { budget
   const state: Process = { data: 0, garbage: 0, kept: 0, rest: 100 * MIB }
   const budget = new MemoryBudget({
     bytesMax,
-    collect,
+    collectGarbage: collect,
     dataBytes: () => state.data,
     processMemory: () => {
       const buffers = state.data + state.garbage
@@ -146,7 +146,12 @@ describe('memory', () => {
 
   test('is for data alone where nobody tells what is resident', () => {
     let data = 999
-    const budget = new MemoryBudget({ bytesMax: 1000, dataBytes: () => data, processMemory: null, collect: null })
+    const budget = new MemoryBudget({
+      bytesMax: 1000,
+      dataBytes: () => data,
+      processMemory: null,
+      collectGarbage: null,
+    })
     expect(budget.isFullAt(0)).toBe(false)
     data = 1000
     expect(budget.isFullAt(0)).toBe(true)
@@ -194,7 +199,7 @@ describe('disk', () => {
     await file.truncate(770)
     await budget.ask()
     expect(budget.isFullAt(state.now)).toBe(false)
-    expect(budget.figures).toMatchObject({ usedBytes: 770, reserveBytes: 150 })
+    expect(budget.metrics).toMatchObject({ usedBytes: 770, reserveBytes: 150 })
   })
 
   test('asks the file system at most once a second, and again after something was removed', async () => {
@@ -217,7 +222,7 @@ describe('disk', () => {
     const { crash, state, budget } = await budgetOf(10, null)
     crash.space = () => Promise.reject(new Error('ENOSYS'))
     await budget.ask()
-    expect([budget.isFullAt(state.now), budget.size, budget.figures.freeBytes]).toEqual([false, Infinity, 0])
+    expect([budget.isFullAt(state.now), budget.size, budget.metrics.freeBytes]).toEqual([false, Infinity, 0])
   })
 
   test('counts what is in files: written, cut, renamed, removed, and found', async () => {

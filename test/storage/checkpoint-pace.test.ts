@@ -12,10 +12,10 @@ async function isDone(promise: Promise<void>): Promise<boolean> {
 
 describe('the pace of checkpoints', () => {
   it('is free while the log is idle, and a few bytes for each byte of log while it is busy', async () => {
-    const log = { isBusy: false }
-    const pace = new CheckpointPace(log)
+    const wal = { isBusy: false }
+    const pace = new CheckpointPace(wal)
     expect(await isDone(pace.spent(50 * MIB, () => false))).toBe(true)
-    log.isBusy = true
+    wal.isBusy = true
     const spent = pace.spent(MIB, () => false)
     pace.synced(MIB / 8, 0)
     expect(await isDone(spent)).toBe(false)

@@ -88,7 +88,7 @@ export class CrashDisk implements Disk {
     })
   }
 
-  #handle(name: string, file: SimulatedFile, isLog: boolean): DiskFile {
+  #handle(name: string, file: SimulatedFile, isWal: boolean): DiskFile {
     const append = (chunks: readonly Uint8Array[]): Promise<void> =>
       this.#operate('append', name, () => {
         const length = chunks.reduce((sum, chunk) => sum + chunk.length, 0)
@@ -104,7 +104,7 @@ export class CrashDisk implements Disk {
         return file.size
       },
       // Two operations even in a log: death may come between them.
-      append: (chunks) => (isLog ? append(chunks).then(sync) : append(chunks)),
+      append: (chunks) => (isWal ? append(chunks).then(sync) : append(chunks)),
       read: (position, length) => this.#operate('read', name, () => file.read(position, length)),
       sync,
       truncate: (size) => this.#operate('truncate', name, () => file.truncate(size)),

@@ -85,14 +85,14 @@ async function startThatDies(disk: CrashDisk, dieAt: number): Promise<Storage | 
   return storage
 }
 
-const AFTERMATHS = [
+const CRASH_EFFECTS = [
   ['killed', 'killed'],
   ['killed', 'power cut'],
   ['power cut', 'power cut'],
 ] as const
 
 describe.each(Object.entries(RUNS))('%s', (_, begin) => {
-  test.each(AFTERMATHS)('one start dies (%s), then the next one (%s)', { timeout: 120_000 }, async (...hows) => {
+  test.each(CRASH_EFFECTS)('one start dies (%s), then the next one (%s)', { timeout: 120_000 }, async (...hows) => {
     let deaths = 0
     for (let [first, isOver] = [1, false]; !isOver; first++) {
       for (let [second, isLast] = [1, false]; !isLast; second++) {
@@ -109,7 +109,7 @@ describe.each(Object.entries(RUNS))('%s', (_, begin) => {
           else contents = [contentOf(storage)]
         }
         const storage = await openStorage(disk, OPTIONS)
-        expect(storage.recovery.damaged, where).toEqual([])
+        expect(storage.recovery.corrupted, where).toEqual([])
         expect(contents, where).toContain(contentOf(storage))
       }
     }
@@ -124,7 +124,7 @@ describe.each(Object.entries(RUNS))('%s', (_, begin) => {
       await expect(openStorage(disk, OPTIONS)).rejects.toThrow('the disk is full')
       disk.capacity = Infinity
       const storage = await openStorage(disk, OPTIONS)
-      expect(storage.recovery.damaged, `died at ${first}`).toEqual([])
+      expect(storage.recovery.corrupted, `died at ${first}`).toEqual([])
       expect(contents, `died at ${first}`).toContain(contentOf(storage))
     }
   })
@@ -163,14 +163,14 @@ function cut(image: Image, name: string, size: number): Image {
   return new Map(image).set(name, (image.get(name) as Uint8Array).slice(0, size))
 }
 
-async function found(image: Image): Promise<{ readonly keys: string; readonly damage: readonly string[] }> {
+async function found(image: Image): Promise<{ readonly keys: string; readonly corruption: readonly string[] }> {
   const { memtable, recovery } = await openStorage(CrashDisk.of(image))
   return {
     keys: [...memtable.scan(16, null)]
       .map(({ key }) => key)
       .sort()
       .join(''),
-    damage: recovery.damaged.map(({ what }) => what),
+    corruption: recovery.corrupted.map(({ what }) => what),
   }
 }
 
@@ -178,7 +178,7 @@ describe('a segment that is not named', () => {
   test('tells the last batch where the one before has lost it', async () => {
     const { image, ends } = await unnamed()
     for (let size = ends[2] as number; size <= (ends[3] as number); size++)
-      expect(await found(cut(image, FIRST, size))).toEqual({ keys: 'abc', damage: [] })
+      expect(await found(cut(image, FIRST, size))).toEqual({ keys: 'abc', corruption: [] })
   })
 
   test('does not vouch for the batch that it was to repeat: a torn one was never told to be durable', async () => {
@@ -186,15 +186,15 @@ describe('a segment that is not named', () => {
     const bytes = (image.get(SECOND) as Uint8Array).length
     for (let size = 0; size < bytes; size++)
       for (const kept of [ends[2] as number, (ends[3] as number) - 1])
-        expect(await found(cut(cut(image, FIRST, kept), SECOND, size))).toEqual({ keys: 'ab', damage: [] })
+        expect(await found(cut(cut(image, FIRST, kept), SECOND, size))).toEqual({ keys: 'ab', corruption: [] })
   })
 
   test('vouches for those before it', async () => {
     const { image, ends } = await unnamed()
     const torn = cut(cut(image, FIRST, ends[1] as number), SECOND, HEADER_BYTES)
-    expect(await found(torn)).toEqual({ keys: 'a', damage: ['batches 2 to 2 are missing'] })
+    expect(await found(torn)).toEqual({ keys: 'a', corruption: ['batches 2 to 2 are missing'] })
     const hole = new Map(image).set(FIRST, Uint8Array.from(image.get(FIRST) as Uint8Array).fill(0, ends[1], ends[2]))
-    expect(await found(hole)).toEqual({ keys: 'ac', damage: ['batches 2 to 2 are missing'] })
+    expect(await found(hole)).toEqual({ keys: 'ac', corruption: ['batches 2 to 2 are missing'] })
   })
 
   test('which a running log began repeats nothing, and vouches for all before it', async () => {
@@ -206,11 +206,14 @@ describe('a segment that is not named', () => {
     storage.putRecord(16, 'b', 'c', Buffer.alloc(150), [])
     await turns(2)
     const image = disk.image()
-    expect(await found(image)).toEqual({ keys: 'ab', damage: [] })
+    expect(await found(image)).toEqual({ keys: 'ab', corruption: [] })
     const { length } = image.get(FIRST) as Uint8Array
     const rotten = new Map(image).set(FIRST, Uint8Array.from(image.get(FIRST) as Uint8Array).fill(0, length - 20))
-    expect(await found(rotten)).toEqual({ keys: 'a', damage: ['batches 2 to 2 are missing'] })
-    expect(await found(cut(image, FIRST, length - 20))).toEqual({ keys: 'a', damage: ['batches 2 to 2 are missing'] })
+    expect(await found(rotten)).toEqual({ keys: 'a', corruption: ['batches 2 to 2 are missing'] })
+    expect(await found(cut(image, FIRST, length - 20))).toEqual({
+      keys: 'a',
+      corruption: ['batches 2 to 2 are missing'],
+    })
   })
 
   test('that is named vouches for all before it', async () => {
@@ -218,7 +221,7 @@ describe('a segment that is not named', () => {
     const disk = CrashDisk.of(before)
     await openStorage(disk)
     const torn = cut(cut(disk.image(), FIRST, ends[2] as number), SECOND, HEADER_BYTES)
-    expect(await found(torn)).toEqual({ keys: 'ab', damage: ['batches 3 to 3 are missing'] })
+    expect(await found(torn)).toEqual({ keys: 'ab', corruption: ['batches 3 to 3 are missing'] })
   })
 
   test('does not stand in for the one that is named and missing', async () => {
@@ -226,10 +229,10 @@ describe('a segment that is not named', () => {
     const without = new Map(before)
     without.delete(FIRST)
     let disk = CrashDisk.of(without)
-    expect((await found(without)).damage).toEqual(['the newest segment is missing'])
+    expect((await found(without)).corruption).toEqual(['the newest segment is missing'])
     for (let start = 0; start < 3; start++) {
       disk = await dieUnnamed(disk)
-      expect((await found(disk.image())).damage, `${start + 1} died`).not.toEqual([])
+      expect((await found(disk.image())).corruption, `${start + 1} died`).not.toEqual([])
     }
   })
 
@@ -239,6 +242,6 @@ describe('a segment that is not named', () => {
     const storage = await openStorage(disk)
     const logs = [...disk.names].filter(([name]) => name.startsWith('log-'))
     expect(logs.map(([name]) => name)).toEqual([FIRST, 'log-00000003'])
-    expect(storage.stats).toMatchObject({ segments: 2, logBytes: logs.reduce((sum, [, { size }]) => sum + size, 0) })
+    expect(storage.stats).toMatchObject({ segments: 2, walBytes: logs.reduce((sum, [, { size }]) => sum + size, 0) })
   })
 })

@@ -6,27 +6,27 @@ import { DotSet } from '../../src/core/causality/dot-set.ts'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import type { Storage } from '../../src/storage/storage.ts'
 import { CrashDisk } from './crash-disk.ts'
-import { contentOf, LIFE, openStorage, OTHER_LIFE, viewOf } from './fixture.ts'
+import { contentOf, ACTOR, openStorage, OTHER_ACTOR, keyStateOf } from './fixture.ts'
 
 function change(storage: Storage, random: SeededRandom): void {
   const partition = random.pick([16, 35, 51])
   const key = `k${random.integer(0, 12)}`
-  const dot = { life: random.pick([LIFE, OTHER_LIFE]), counter: random.integer(1, 60) }
+  const dot = { actor: random.pick([ACTOR, OTHER_ACTOR]), counter: random.integer(1, 60) }
   const address = { bucket: 'b', key, partition }
   const target = random.pick(['n1', 'n2', 'n3'])
   const kind = random.integer(0, 20)
   if (kind < 9)
     storage.putRecord(partition, 'b', key, Buffer.alloc(random.pick([1, 30, 700, 6000]), random.integer(0, 255)), [dot])
   else if (kind < 12) storage.putRecord(partition, 'b', key, null, random.chance(0.5) ? [dot] : [])
-  else if (kind < 14) storage.joinClock(partition, DotSet.of(dot, { life: LIFE, counter: dot.counter + 1 }))
+  else if (kind < 14) storage.joinClock(partition, DotSet.of(dot, { actor: ACTOR, counter: dot.counter + 1 }))
   else if (kind < 16) storage.setCatalog(key, random.chance(0.7) ? random.bytes(9) : null)
-  else if (kind < 18) storage.hints.add(target, address, 'siblings', viewOf(dot.counter, [], dot.life))
+  else if (kind < 18) storage.hints.add(target, address, 'siblings', keyStateOf(dot.counter, [], dot.actor))
   else if (kind < 19) for (const hint of storage.hints.next(target, 1)) storage.hints.remove(hint)
   else storage.hints.dropTarget(target)
 }
 
 /** Lets the storage work until it has nothing left to do or its process is dead. */
-async function settle(turns: number): Promise<void> {
+async function complete(turns: number): Promise<void> {
   for (let i = 0; i < turns; i++) await Promise.resolve()
 }
 
@@ -48,10 +48,10 @@ async function history(seed: number): Promise<{ crashes: number; checkpoints: nu
     void openStorage(disk, { ...options, seed: random.uint32() }).then((storage) => {
       opened = storage
     })
-    await settle(4000)
+    await complete(4000)
     const storage = opened as Storage | null
     if (storage) {
-      expect(storage.recovery.damaged, `seed ${seed}, run ${run}`).toEqual([])
+      expect(storage.recovery.corrupted, `seed ${seed}, run ${run}`).toEqual([])
       if (identity !== null) expect(storage.identity).toBe(identity)
       identity = storage.identity
       const content = contentOf(storage)
@@ -70,12 +70,12 @@ async function history(seed: number): Promise<{ crashes: number; checkpoints: nu
         const index = possible.length - 1
         if (random.chance(0.5))
           void storage.synced(storage.lastLsn).then(() => alive && (synced = Math.max(synced, index)))
-        if (random.chance(0.4)) await settle(random.integer(1, 60))
+        if (random.chance(0.4)) await complete(random.integer(1, 60))
       }
       if (random.chance(0.3)) {
         void storage.close().then(() => alive && (synced = possible.length - 1))
-        await settle(4000)
-      } else await settle(random.pick([400, random.integer(0, 7), random.integer(0, 7)]))
+        await complete(4000)
+      } else await complete(random.pick([400, random.integer(0, 7), random.integer(0, 7)]))
       totals.checkpoints += storage.stats.checkpoints
     }
     alive = false
@@ -124,11 +124,11 @@ describe('crashes', () => {
           done = true
         }
         void run()
-        await settle(3000)
+        await complete(3000)
         const chance = how.endsWith('lost') ? undefined : new SeededRandom(`${how} at ${dieAt}`)
         const left = how === 'killed' ? CrashDisk.of(disk.image()) : disk.powerCut(chance)
         const storage = await openStorage(left)
-        expect(storage.recovery.damaged, `died at ${dieAt}`).toEqual([])
+        expect(storage.recovery.corrupted, `died at ${dieAt}`).toEqual([])
         expect(contents.lastIndexOf(contentOf(storage)), `died at ${dieAt}`).toBeGreaterThanOrEqual(synced)
         expect([...left.names.keys()].filter((name) => name.endsWith('.tmp'))).toEqual([])
         if (done) return
@@ -157,7 +157,7 @@ describe('crashes', () => {
     expect(content).toContain(Buffer.from('two').toString('hex'))
     await second.synced(second.putRecord(16, 'b', 'other', Buffer.from('x'), []))
     const third = await openStorage(disk.powerCut())
-    expect(third.recovery.damaged).toEqual([])
+    expect(third.recovery.corrupted).toEqual([])
     expect(contentOf(third)).toBe(contentOf(second))
   })
 })

@@ -3,11 +3,11 @@
 
 import { whole } from '../../src/core/bytes.ts'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
-import { encodeView } from '../../src/core/causality/view.ts'
+import { encodeKeyState } from '../../src/core/causality/key-state.ts'
 import { contentOf } from '../../src/simulator/crash-points/content.ts'
 import type { Storage } from '../../src/storage/storage.ts'
 import { CrashDisk, type Image } from './crash-disk.ts'
-import { LIFE, openStorage, OTHER_LIFE, viewOf } from './fixture.ts'
+import { ACTOR, openStorage, OTHER_ACTOR, keyStateOf } from './fixture.ts'
 
 /** What is stored where. */
 export type Cells = ReadonlyMap<string, Buffer>
@@ -80,19 +80,19 @@ type Change = (storage: Storage) => void
 
 /** Each inner list is one batch. */
 function changesOf(round: number, seed: number): readonly (readonly Change[])[] {
-  const dot = (counter: number, life = LIFE): { life: string; counter: number } => ({
-    life,
+  const dot = (counter: number, actor = ACTOR): { actor: string; counter: number } => ({
+    actor,
     counter: 10 * round + counter,
   })
   const value = (name: string): Buffer => Buffer.from(`value ${name} of round ${round} in ${seed}`)
   const hint = (storage: Storage, counter: number): void => {
-    storage.hints.add('n2', { bucket: 'b', key: 'k1', partition: 16 }, 'siblings', viewOf(10 * round + counter))
+    storage.hints.add('n2', { bucket: 'b', key: 'k1', partition: 16 }, 'siblings', keyStateOf(10 * round + counter))
   }
   return [
     [(storage) => storage.putRecord(16, 'b', 'k1', value('one'), [dot(1)])],
     [
       (storage) => storage.setCatalog('members', value('members')),
-      (storage) => storage.putRecord(900, 'b', `only ${round}`, value('only'), [dot(1, OTHER_LIFE)]),
+      (storage) => storage.putRecord(900, 'b', `only ${round}`, value('only'), [dot(1, OTHER_ACTOR)]),
     ],
     [(storage) => hint(storage, 3)],
     [(storage) => storage.putRecord(35, 'b', 'k2', value('two'), [dot(2)])],
@@ -100,7 +100,7 @@ function changesOf(round: number, seed: number): readonly (readonly Change[])[] 
     [(storage) => storage.putRecord(16, 'b', 'k1', value('three'), [dot(6)]), (storage) => hint(storage, 7)],
     [
       (storage) =>
-        storage.hints.add('n3', { bucket: 'b', key: `h${round}`, partition: 16 }, 'lww', viewOf(10 * round + 8)),
+        storage.hints.add('n3', { bucket: 'b', key: `h${round}`, partition: 16 }, 'lww', keyStateOf(10 * round + 8)),
     ],
     [(storage) => storage.putRecord(35, 'b', 'k2', null, [dot(9)])],
     [
@@ -121,7 +121,7 @@ function crowdOf(round: number, seed: number): readonly (readonly Change[])[] {
       const value = Buffer.from(
         `one of many, ${partition}, of round ${round} in ${seed}${' '.repeat(60 + 20 * round)}.`,
       )
-      storage.putRecord(partition, 'b', 'crowd', value, [{ life: LIFE, counter: 1000 + 10 * round + i }])
+      storage.putRecord(partition, 'b', 'crowd', value, [{ actor: ACTOR, counter: 1000 + 10 * round + i }])
     },
   ])
 }
@@ -224,8 +224,8 @@ export function cellsOf(storage: Storage): Map<string, Buffer> {
   }
   for (const name of storage.catalogNames('')) cells.set(`catalog ${name}`, Buffer.from(storage.catalog(name) ?? []))
   for (const target of storage.hints.targets()) {
-    for (const { partition, bucket, key, view } of storage.hints.next(target, Infinity))
-      cells.set(`hint ${target} ${partition} ${bucket}/${key}`, Buffer.from(encodeView(view)))
+    for (const { partition, bucket, key, keyState } of storage.hints.next(target, Infinity))
+      cells.set(`hint ${target} ${partition} ${bucket}/${key}`, Buffer.from(encodeKeyState(keyState)))
   }
   return cells
 }

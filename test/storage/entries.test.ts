@@ -8,12 +8,12 @@ import { encodeRecord } from '../../src/core/causality/record.ts'
 import { encodeRecordEntry, type Entry } from '../../src/storage/entries.ts'
 import { EntryReader } from '../../src/storage/entry-reader.ts'
 import { FRAME_HEADER_BYTES, FrameBuilder } from '../../src/storage/frames.ts'
-import { LIFE, OTHER_LIFE } from './fixture.ts'
+import { ACTOR, OTHER_ACTOR } from './fixture.ts'
 
 /** A record that names its dot. */
 function steady(dot: Dot): Buffer {
-  const version = { dot, stamp: 1, deadlineMs: null, tag: null, content: null }
-  return encodeRecord({ versions: [version], past: DotSet.empty(), span: null, deadTags: [] })
+  const version = { dot, timestamp: 1, expiresAtMs: null, token: null, content: null }
+  return encodeRecord({ versions: [version], past: DotSet.empty(), span: null, tokenTombstones: [] })
 }
 
 interface Put {
@@ -25,7 +25,7 @@ interface Put {
   readonly seen?: readonly Dot[] | null | undefined
 }
 
-const DOT = fc.record({ life: fc.constantFrom(LIFE, OTHER_LIFE), counter: fc.constantFrom(1, 2, 200, 2 ** 40) })
+const DOT = fc.record({ actor: fc.constantFrom(ACTOR, OTHER_ACTOR), counter: fc.constantFrom(1, 2, 200, 2 ** 40) })
 const PUT: fc.Arbitrary<Put> = fc.record({
   partition: fc.constantFrom(0, 5, 300, 1_048_575),
   bucket: fc.constantFrom('b', 'a bucket', ''),
@@ -79,7 +79,7 @@ describe('record entries', () => {
   })
 
   it('are refused when a dot counts from 0: no clock with it could be written again', () => {
-    const put = { partition: 5, bucket: 'b', key: 'k', record: null, received: [{ life: LIFE, counter: 0 }] }
+    const put = { partition: 5, bucket: 'b', key: 'k', record: null, received: [{ actor: ACTOR, counter: 0 }] }
     expect(() => decoded(encoded([put]), 1)).toThrow(MalformedBytes)
   })
 
@@ -87,9 +87,9 @@ describe('record entries', () => {
     fc.assert(
       fc.property(fc.array(PUT, { minLength: 1, maxLength: 4 }), fc.nat(), fc.nat(255), (puts, at, mask) => {
         const body = encoded(puts)
-        const harmed = Buffer.from(body)
-        harmed[at % body.length] = (harmed[at % body.length] as number) ^ mask
-        for (const bytes of [harmed, body.subarray(0, at % body.length)]) {
+        const affected = Buffer.from(body)
+        affected[at % body.length] = (affected[at % body.length] as number) ^ mask
+        for (const bytes of [affected, body.subarray(0, at % body.length)]) {
           try {
             decoded(bytes, puts.length)
           } catch (error) {
@@ -104,12 +104,12 @@ describe('record entries', () => {
   it('cost little beside the key and the record', () => {
     const put = (counter: number, received: readonly Dot[]): Put => ({
       ...{ partition: 16_000, bucket: 'a long name of a bucket', key: 'k0000000000', received },
-      record: steady({ life: LIFE, counter }),
+      record: steady({ actor: ACTOR, counter }),
     })
-    const record = steady({ life: LIFE, counter: 6 }).length
+    const record = steady({ actor: ACTOR, counter: 6 }).length
     const alone = encoded([put(5, [])]).length
     expect(encoded([put(5, []), put(6, [])]).length - alone).toBe(11 + record + 3)
-    expect(encoded([put(5, []), put(6, [{ life: LIFE, counter: 6 }])]).length - alone).toBe(11 + record + 3)
-    expect(encoded([put(5, []), put(6, [{ life: LIFE, counter: 7 }])]).length - alone).toBe(11 + record + 3 + 10)
+    expect(encoded([put(5, []), put(6, [{ actor: ACTOR, counter: 6 }])]).length - alone).toBe(11 + record + 3)
+    expect(encoded([put(5, []), put(6, [{ actor: ACTOR, counter: 7 }])]).length - alone).toBe(11 + record + 3 + 10)
   })
 })

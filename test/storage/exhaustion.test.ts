@@ -3,14 +3,14 @@ import { expect, it, vi } from 'vitest'
 import { encodeRecord } from '../../src/core/causality/record.ts'
 import { Arena } from '../../src/storage/arena.ts'
 import { PackedMemtable } from '../../src/storage/packed-memtable.ts'
-import { LIFE, openStorage, viewOf } from './fixture.ts'
+import { ACTOR, openStorage, keyStateOf } from './fixture.ts'
 
 const record = (counter: number): Buffer =>
   encodeRecord({
-    versions: viewOf(counter).versions,
-    past: viewOf(counter).seen.subtract(viewOf(counter).seen),
+    versions: keyStateOf(counter).versions,
+    past: keyStateOf(counter).seen.subtract(keyStateOf(counter).seen),
     span: null,
-    deadTags: [],
+    tokenTombstones: [],
   })
 
 it('a storage whose arena has hardly any numbers left is full, and takes deletions', async () => {
@@ -21,7 +21,7 @@ it('a storage whose arena has hardly any numbers left is full, and takes deletio
 })
 
 it('allocate leaves the reserved numbers to cleaning', () => {
-  const arena = new Arena({ sizeAt: () => 262_148, clean: () => {} })
+  const arena = new Arena({ sizeAt: () => 262_148, compact: () => {} })
   let taken = 0
   let takenWhenFull = Infinity
   // Virtual memory only: nothing is written into it. 16,383 values of 256 KiB are 4.0 GiB, not 16.
@@ -43,7 +43,7 @@ it('putRecord that throws has changed nothing', async () => {
     throw new RangeError('the arena has no room for another segment')
   })
   const lsn = storage.lastLsn
-  const dot = { life: LIFE, counter: 1 }
+  const dot = { actor: ACTOR, counter: 1 }
   expect(() => storage.putRecord(19, 'b', 'k', record(1), [dot])).toThrow(RangeError)
   expect.soft(storage.clockOf(19).has(dot)).toBe(false)
   expect.soft(storage.lastLsn).toBe(lsn)
@@ -54,7 +54,7 @@ it('a cleaning step that fails for want of memory does not lose the item that it
   const live = new Set<number>()
   const arena: Arena = new Arena({
     sizeAt: (buffer, offset) => buffer.readUInt32LE(offset),
-    clean: (ref, buffer, offset, bytes) => {
+    compact: (ref, buffer, offset, bytes) => {
       if (!live.has(ref)) return
       if (fail) {
         fail = false
@@ -79,7 +79,7 @@ it('a cleaning step that fails for want of memory does not lose the item that it
     live.delete(refs[i] as number)
     arena.free(refs[i] as number, 1024)
     try {
-      arena.tidy(1024)
+      arena.compactSome(1024)
     } catch {
       failed++
     }

@@ -9,7 +9,7 @@ import { SimulatedProcess } from '../../src/simulator/simulated-process.ts'
 import { VirtualTime } from '../../src/simulator/virtual-clock.ts'
 import { Storage } from '../../src/storage/storage.ts'
 import { SILENT_LOGGER } from '../../src/telemetry/log.ts'
-import { LIFE } from './fixture.ts'
+import { ACTOR } from './fixture.ts'
 
 const PARTITIONS = [0, 17, 4000]
 const SYNCS_MAX = 400
@@ -33,7 +33,7 @@ class Machine {
     this.#process?.kill()
     const process = new SimulatedProcess(this.time, 'storage')
     this.#process = process
-    return this.time.settle(
+    return this.time.runToCompletion(
       Storage.open({
         disk: this.disk.attach(process),
         clock: process.clock,
@@ -56,9 +56,9 @@ class Machine {
       const partition = PARTITIONS[counter % PARTITIONS.length] as number
       try {
         const lsn = storage.putRecord(partition, 'b', `k${counter % 5}`, Buffer.alloc(150, counter), [
-          { life: LIFE, counter },
+          { actor: ACTOR, counter },
         ])
-        await this.time.settle(storage.synced(lsn))
+        await this.time.runToCompletion(storage.synced(lsn))
         this.acknowledged.add(counter)
       } catch {
         return
@@ -68,7 +68,7 @@ class Machine {
 
   lostBy(storage: Storage): number[] {
     return [...this.acknowledged].filter(
-      (counter) => !storage.clockOf(PARTITIONS[counter % PARTITIONS.length] as number).has({ life: LIFE, counter }),
+      (counter) => !storage.clockOf(PARTITIONS[counter % PARTITIONS.length] as number).has({ actor: ACTOR, counter }),
     )
   }
 }
@@ -94,7 +94,7 @@ async function failAt(failing: number, writesBetween: number): Promise<boolean> 
     machine.powerCut()
     const storage = await machine.start()
     const where = `sync ${failing} fails, ${writesBetween} writes later the power is cut (${cut + 1})`
-    expect(storage.recovery.damaged, where).toEqual([])
+    expect(storage.recovery.corrupted, where).toEqual([])
     expect(machine.lostBy(storage), where).toEqual([])
   }
   return syncs >= failing

@@ -4,7 +4,7 @@ import { whole } from '../../src/core/bytes.ts'
 import type { Clock } from '../../src/ports/clock.ts'
 import type { Disk } from '../../src/ports/disk.ts'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
-import { type View, writeView } from '../../src/core/causality/view.ts'
+import { type KeyState, writeKeyState } from '../../src/core/causality/key-state.ts'
 import type { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import { SeededRandom as Seeded } from '../../src/simulator/seeded-random.ts'
 import { Storage, type StorageOptions } from '../../src/storage/storage.ts'
@@ -20,8 +20,8 @@ export const CLOCK: Clock = {
   },
 }
 
-export const LIFE = 'a1b2c3d4e5f60718'
-export const OTHER_LIFE = '0011223344556677'
+export const ACTOR = 'a1b2c3d4e5f60718'
+export const OTHER_ACTOR = '0011223344556677'
 
 export function openStorage(
   disk: Disk | null,
@@ -56,22 +56,22 @@ export function contentOf(storage: Storage): string {
     lines.push(`${name}=${Buffer.from(storage.catalog(name) ?? []).toString('hex')}`)
   for (const target of storage.hints.targets()) {
     for (const hint of storage.hints.next(target, Infinity)) {
-      const dots = hint.view.versions.map((v) => `${v.dot.life}-${v.dot.counter}`)
+      const dots = hint.keyState.versions.map((v) => `${v.dot.actor}-${v.dot.counter}`)
       lines.push(
-        `for ${target} ${hint.partition} ${hint.bucket}/${hint.key} ${hint.conflict} ${dots} ${hint.view.seen} ${hint.mergedAway}`,
+        `for ${target} ${hint.partition} ${hint.bucket}/${hint.key} ${hint.conflict} ${dots} ${hint.keyState.seen} ${hint.mergedAway}`,
       )
     }
   }
   return lines.join('\n')
 }
 
-export function viewOf(counter: number, seen: readonly number[] = [], life: string = LIFE): View {
+export function keyStateOf(counter: number, seen: readonly number[] = [], actor: string = ACTOR): KeyState {
   const version = {
-    dot: { life, counter },
-    stamp: 1000 + counter,
-    deadlineMs: null,
-    tag: null,
+    dot: { actor, counter },
+    timestamp: 1000 + counter,
+    expiresAtMs: null,
+    token: null,
     content: { contentType: 'text/plain', meta: [], bytes: Buffer.from(`value ${counter}`) },
   }
-  return writeView(version, DotSet.of(...seen.map((c) => ({ life, counter: c }))), [])
+  return writeKeyState(version, DotSet.of(...seen.map((c) => ({ actor, counter: c }))), [])
 }

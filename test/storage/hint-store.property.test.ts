@@ -6,11 +6,11 @@ import fc from 'fast-check'
 import { test } from 'vitest'
 import { formatDot } from '../../src/core/causality/dot.ts'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
-import { mergeViews, type View } from '../../src/core/causality/view.ts'
+import { mergeKeyStates, type KeyState } from '../../src/core/causality/key-state.ts'
 import type { Hint } from '../../src/storage/hint-store.ts'
 import type { Storage } from '../../src/storage/storage.ts'
 import { CrashDisk } from './crash-disk.ts'
-import { openStorage, viewOf } from './fixture.ts'
+import { openStorage, keyStateOf } from './fixture.ts'
 
 const TARGETS = ['n1', 'n2'] as const
 const KEYS = ['a', 'b', 'ab'] as const
@@ -46,7 +46,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 interface Held {
   readonly target: Target
   readonly key: Key
-  readonly view: View
+  readonly keyState: KeyState
   /** Whatever came for it. */
   readonly came: DotSet
 }
@@ -61,17 +61,17 @@ const addressOf = (key: Key): { bucket: string; key: string; partition: number }
   partition: 16,
 })
 
-function textOf(key: string, { versions, seen }: View, mergedAway: DotSet): string {
+function textOf(key: string, { versions, seen }: KeyState, mergedAway: DotSet): string {
   return `${key}: ${versions.map(({ dot }) => formatDot(dot)).join()} of ${seen} without ${mergedAway}`
 }
 
-const dotsOf = ({ versions }: View): DotSet => DotSet.of(...versions.map(({ dot }) => dot))
+const dotsOf = ({ versions }: KeyState): DotSet => DotSet.of(...versions.map(({ dot }) => dot))
 
 /** All that the store says of what it holds. */
 function contentOf({ hints }: Storage): string[] {
   const held = hints.targets().toSorted()
   const lines = held.flatMap((of) =>
-    hints.next(of, Infinity).map(({ key, view, mergedAway }) => `${of} ${textOf(key, view, mergedAway)}`),
+    hints.next(of, Infinity).map(({ key, keyState, mergedAway }) => `${of} ${textOf(key, keyState, mergedAway)}`),
   )
   // Every way to ask agrees.
   equal(hints.count, lines.length)
@@ -84,7 +84,7 @@ function contentOf({ hints }: Storage): string[] {
   equal(hints.holdsBucket('b'), lines.length > 0)
   for (const key of KEYS)
     for (const hint of hints.get(addressOf(key)))
-      ok(lines.includes(`${hint.target} ${textOf(key, hint.view, hint.mergedAway)}`))
+      ok(lines.includes(`${hint.target} ${textOf(key, hint.keyState, hint.mergedAway)}`))
   return lines
 }
 
@@ -92,7 +92,7 @@ function contentOfModel(model: Model): string[] {
   return TARGETS.flatMap((of) =>
     [...model.values()]
       .filter((one) => one.target === of)
-      .map(({ key, view, came }) => `${of} ${textOf(key, view, came.subtract(dotsOf(view)))}`),
+      .map(({ key, keyState, came }) => `${of} ${textOf(key, keyState, came.subtract(dotsOf(keyState)))}`),
   )
 }
 
@@ -112,22 +112,22 @@ class Play {
     const { hints } = this.#storage
     switch (one.do) {
       case 'add': {
-        const view = viewOf(one.counter, one.over === one.counter || one.over === 0 ? [] : [one.over])
-        ok(hints.add(one.target, addressOf(one.key), 'siblings', view).held)
+        const keyState = keyStateOf(one.counter, one.over === one.counter || one.over === 0 ? [] : [one.over])
+        ok(hints.add(one.target, addressOf(one.key), 'siblings', keyState).held)
         const name = nameOf(one.target, one.key)
         const held = this.model.get(name)
-        const united = held ? mergeViews(held.view, view, 'siblings') : view
-        const came = dotsOf(view).union(held?.came ?? DotSet.empty())
-        this.model.set(name, { target: one.target, key: one.key, view: united, came })
+        const united = held ? mergeKeyStates(held.keyState, keyState, 'siblings') : keyState
+        const came = dotsOf(keyState).union(held?.came ?? DotSet.empty())
+        this.model.set(name, { target: one.target, key: one.key, keyState: united, came })
         break
       }
       case 'remove':
         this.#remove(one.target, one.nth, one.stale)
         break
       case 'drop': {
-        const doomed = [...this.model].filter(([, held]) => held.target === one.target)
-        equal(hints.dropTarget(one.target)?.count ?? 0, doomed.length)
-        for (const [name] of doomed) this.model.delete(name)
+        const obsolete = [...this.model].filter(([, held]) => held.target === one.target)
+        equal(hints.dropTarget(one.target)?.count ?? 0, obsolete.length)
+        for (const [name] of obsolete) this.model.delete(name)
         break
       }
       case 'hand on':
@@ -158,9 +158,9 @@ class Play {
     equal(hints.handOn(given, [other]), false)
     const name = nameOf(other, held.key)
     const there = this.model.get(name)
-    const view = there ? mergeViews(there.view, held.view, 'siblings') : held.view
+    const keyState = there ? mergeKeyStates(there.keyState, held.keyState, 'siblings') : held.keyState
     const came = held.came.union(there?.came ?? DotSet.empty())
-    this.model.set(name, { target: other, key: held.key, view, came })
+    this.model.set(name, { target: other, key: held.key, keyState, came })
     // It is there before it goes from here.
     this.#since.push(contentOfModel(this.model))
     this.model.delete(nameOf(of, held.key))
@@ -172,12 +172,12 @@ class Play {
     if (!given) return
     // It grows between being given out and being delivered: then it stays.
     const name = nameOf(of, given.key as Key)
-    const grown = viewOf(99, [])
+    const grown = keyStateOf(99, [])
     const before = this.model.get(name)
-    if (isStale && before && !before.view.seen.has(grown.versions[0]!.dot)) {
+    if (isStale && before && !before.keyState.seen.has(grown.versions[0]!.dot)) {
       hints.add(of, addressOf(given.key as Key), 'siblings', grown)
       const came = before.came.union(dotsOf(grown))
-      this.model.set(name, { ...before, view: mergeViews(before.view, grown, 'siblings'), came })
+      this.model.set(name, { ...before, keyState: mergeKeyStates(before.keyState, grown, 'siblings'), came })
       equal(hints.remove(given), null)
       return
     }

@@ -2,28 +2,28 @@ import { describe, expect, it } from 'vitest'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
 import type { Hint, HintStore } from '../../src/storage/hint-store.ts'
 import { CrashDisk } from './crash-disk.ts'
-import { contentOf, LIFE, openStorage, OTHER_LIFE, viewOf } from './fixture.ts'
+import { contentOf, ACTOR, openStorage, OTHER_ACTOR, keyStateOf } from './fixture.ts'
 
 const address = (key: string): { bucket: string; key: string; partition: number } => ({
   bucket: 'b',
   key,
   partition: 16,
 })
-const countersOf = (hint: Hint | undefined): number[] => hint?.view.versions.map((v) => v.dot.counter) ?? []
+const countersOf = (hint: Hint | undefined): number[] => hint?.keyState.versions.map((v) => v.dot.counter) ?? []
 
 async function withClock(): Promise<{ hints: HintStore; joinClock: (counter: number) => void }> {
   const storage = await openStorage(null)
-  return { hints: storage.hints, joinClock: (counter) => storage.joinClock(16, DotSet.of({ life: LIFE, counter })) }
+  return { hints: storage.hints, joinClock: (counter) => storage.joinClock(16, DotSet.of({ actor: ACTOR, counter })) }
 }
 
 describe('hint store', () => {
   it('merges what is held for one target and key, and keeps its place and age', async () => {
     const { hints } = await openStorage(null)
-    hints.add('n2', address('a'), 'siblings', viewOf(1))
-    hints.add('n2', address('b'), 'siblings', viewOf(2))
+    hints.add('n2', address('a'), 'siblings', keyStateOf(1))
+    hints.add('n2', address('b'), 'siblings', keyStateOf(2))
     const [first] = hints.next('n2', Infinity)
-    hints.add('n2', address('a'), 'siblings', viewOf(5, [1]))
-    hints.add('n2', address('a'), 'siblings', viewOf(7, [], OTHER_LIFE))
+    hints.add('n2', address('a'), 'siblings', keyStateOf(5, [1]))
+    hints.add('n2', address('a'), 'siblings', keyStateOf(7, [], OTHER_ACTOR))
     const [merged, second] = hints.next('n2', Infinity)
     expect([merged?.key, second?.key]).toEqual(['a', 'b'])
     expect(countersOf(merged)).toEqual([7, 5])
@@ -35,12 +35,12 @@ describe('hint store', () => {
   it('tells how old the lives are of what it holds, and takes what it read back for the oldest', async () => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk)
-    const [early, late] = [LIFE, OTHER_LIFE].sort() as [string, string]
+    const [early, late] = [ACTOR, OTHER_ACTOR].sort() as [string, string]
     const before = '0000000000000000'
-    storage.hints.add('n2', address('a'), 'siblings', viewOf(1, [], late))
-    expect([before, early, late].map((life) => storage.hints.holdsUpTo(life))).toEqual([false, false, true])
-    storage.hints.add('n2', address('a'), 'siblings', viewOf(1, [], early))
-    expect([before, early, late].map((life) => storage.hints.holdsUpTo(life))).toEqual([false, true, true])
+    storage.hints.add('n2', address('a'), 'siblings', keyStateOf(1, [], late))
+    expect([before, early, late].map((actor) => storage.hints.holdsUpTo(actor))).toEqual([false, false, true])
+    storage.hints.add('n2', address('a'), 'siblings', keyStateOf(1, [], early))
+    expect([before, early, late].map((actor) => storage.hints.holdsUpTo(actor))).toEqual([false, true, true])
     await storage.close()
     const again = await openStorage(disk)
     expect(again.hints.holdsUpTo(before)).toBe(true)
@@ -49,25 +49,25 @@ describe('hint store', () => {
 
   it('answers a repeated write with the change that holds it', async () => {
     const { hints } = await openStorage(new CrashDisk())
-    const first = hints.add('n2', address('a'), 'siblings', viewOf(1))
-    expect(hints.add('n2', address('a'), 'siblings', viewOf(1))).toEqual(first)
+    const first = hints.add('n2', address('a'), 'siblings', keyStateOf(1))
+    expect(hints.add('n2', address('a'), 'siblings', keyStateOf(1))).toEqual(first)
   })
 
   // Found by a review: no home's clock ever held them, and what is in no clock is never forgotten.
   it('keeps the dots of versions that gave way to others, and not of what these had merely seen', async () => {
     const { hints, joinClock } = await withClock()
     const mergedAway = (): string => `${hints.next('n2', Infinity)[0]?.mergedAway}`
-    hints.add('n2', address('a'), 'siblings', viewOf(3, [1]))
+    hints.add('n2', address('a'), 'siblings', keyStateOf(3, [1]))
     expect(mergedAway()).toBe('{}')
-    hints.add('n2', address('a'), 'siblings', viewOf(5, [1, 2, 3]))
+    hints.add('n2', address('a'), 'siblings', keyStateOf(5, [1, 2, 3]))
     expect(mergedAway()).toBe('{0718:3}')
     // Late, and replaced by what is held already.
-    const late = hints.add('n2', address('a'), 'siblings', viewOf(2))
+    const late = hints.add('n2', address('a'), 'siblings', keyStateOf(2))
     expect(mergedAway()).toBe('{0718:2-3}')
-    expect(hints.add('n2', address('a'), 'siblings', viewOf(2))).toEqual(late)
+    expect(hints.add('n2', address('a'), 'siblings', keyStateOf(2))).toEqual(late)
     // A home's own clock tells the others.
     joinClock(5)
-    hints.add('n2', address('a'), 'siblings', viewOf(7, [5]))
+    hints.add('n2', address('a'), 'siblings', keyStateOf(7, [5]))
     expect(mergedAway()).toBe('{0718:2-3}')
   })
 
@@ -75,21 +75,21 @@ describe('hint store', () => {
     const { hints } = await openStorage(null)
     const all = Array.from({ length: 400 }, (_, i) => i + 1)
     for (let counter = 1; counter < 400; counter += 2) {
-      hints.add('n2', address('told'), 'siblings', viewOf(counter, all.slice(0, counter)))
-      hints.add('n2', address('untold'), 'siblings', viewOf(counter, counter > 1 ? [counter - 2] : []))
+      hints.add('n2', address('told'), 'siblings', keyStateOf(counter, all.slice(0, counter)))
+      hints.add('n2', address('untold'), 'siblings', keyStateOf(counter, counter > 1 ? [counter - 2] : []))
     }
-    const [told, untold] = hints.next('n2', Infinity).map(({ mergedAway }) => mergedAway)
-    expect(told?.intervalCount).toBeLessThan(70)
-    expect(told?.has({ life: LIFE, counter: 397 })).toBe(true)
-    expect(untold?.intervalCount).toBe(199)
+    const [reported, unreported] = hints.next('n2', Infinity).map(({ mergedAway }) => mergedAway)
+    expect(reported?.intervalCount).toBeLessThan(70)
+    expect(reported?.has({ actor: ACTOR, counter: 397 })).toBe(true)
+    expect(unreported?.intervalCount).toBe(199)
   })
 
   it('removes only what has not changed since it was given out', async () => {
     const { hints } = await openStorage(null)
-    hints.add('n2', address('a'), 'siblings', viewOf(1))
+    hints.add('n2', address('a'), 'siblings', keyStateOf(1))
     const [given] = hints.next('n2', Infinity)
     if (!given) return expect.unreachable()
-    hints.add('n2', address('a'), 'siblings', viewOf(2))
+    hints.add('n2', address('a'), 'siblings', keyStateOf(2))
     expect(hints.remove(given)).toBeNull()
     const [current] = hints.next('n2', Infinity)
     if (!current) return expect.unreachable()
@@ -97,28 +97,28 @@ describe('hint store', () => {
     expect(hints.remove(current)).toBeNull()
     expect([hints.count, hints.bytes, hints.targets()]).toEqual([0, 0, []])
     // The same write again is another hint.
-    hints.add('n2', address('a'), 'siblings', viewOf(1))
+    hints.add('n2', address('a'), 'siblings', keyStateOf(1))
     expect(hints.remove(given)).toBeNull()
   })
 
   it('refuses beyond its budget, and takes again when there is room', async () => {
     const { hints } = await openStorage(null, { hintBytesMax: 400 })
     let held = 0
-    while (hints.add('n2', address(`k${held}`), 'siblings', viewOf(held + 1)).held) held++
+    while (hints.add('n2', address(`k${held}`), 'siblings', keyStateOf(held + 1)).held) held++
     expect(held).toBeGreaterThan(1)
     expect(hints.bytes).toBeLessThanOrEqual(400)
     expect(hints.count).toBe(held)
     const [oldest] = hints.next('n2', 1)
     if (!oldest) return expect.unreachable()
     hints.remove(oldest)
-    expect(hints.add('n3', address('k'), 'siblings', viewOf(1)).held).toBe(true)
+    expect(hints.add('n3', address('k'), 'siblings', keyStateOf(1)).held).toBe(true)
   })
 
   // Found by a review: writes that nobody superseded here were merged until no frame could carry them.
   it('merges no more into a hint than a frame carries, but always what makes it smaller', async () => {
     const { hints } = await openStorage(null)
     const add = (counter: number, seen: number[] = []): boolean =>
-      hints.add('n2', address('a'), 'siblings', viewOf(counter, seen), 60).held
+      hints.add('n2', address('a'), 'siblings', keyStateOf(counter, seen), 60).held
     const taken = [1, 3, 5, 7, 9].filter((counter) => add(counter))
     expect(taken.length).toBeGreaterThan(1)
     expect(taken.length).toBeLessThan(5)
@@ -129,8 +129,8 @@ describe('hint store', () => {
 
   it('gives pages, the oldest first, and all targets of a key', async () => {
     const { hints } = await openStorage(null)
-    for (let i = 0; i < 10; i++) hints.add('n2', address(`k${i}`), 'siblings', viewOf(i + 1))
-    hints.add('n1', address('k3'), 'lww', viewOf(50))
+    for (let i = 0; i < 10; i++) hints.add('n2', address(`k${i}`), 'siblings', keyStateOf(i + 1))
+    hints.add('n1', address('k3'), 'lww', keyStateOf(50))
     const pages: string[][] = []
     for (let after: number | undefined = 0; ;) {
       const page = hints.next('n2', 350, after)
@@ -162,11 +162,11 @@ describe('hint store', () => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk)
     const { hints } = storage
-    for (let i = 0; i < 6; i++) hints.add('n2', address(`k${i}`), 'siblings', viewOf(i + 1))
-    hints.add('n2', address('k2'), 'siblings', viewOf(40))
+    for (let i = 0; i < 6; i++) hints.add('n2', address(`k${i}`), 'siblings', keyStateOf(i + 1))
+    hints.add('n2', address('k2'), 'siblings', keyStateOf(40))
     const [, second] = hints.next('n2', Infinity)
     if (second) hints.remove(second)
-    hints.add('n3', address('k0'), 'siblings', viewOf(9))
+    hints.add('n3', address('k0'), 'siblings', keyStateOf(9))
     hints.dropTarget('n3')
     await storage.synced(storage.lastLsn)
     const again = await openStorage(disk.powerCut())

@@ -7,27 +7,32 @@ import { decodeRecord, type KeyRecord, splitRecord } from '../../src/core/causal
 import type { Version } from '../../src/core/causality/version.ts'
 import type { Storage } from '../../src/storage/storage.ts'
 import { CrashDisk } from './crash-disk.ts'
-import { contentOf, LIFE, openStorage, OTHER_LIFE } from './fixture.ts'
+import { contentOf, ACTOR, openStorage, OTHER_ACTOR } from './fixture.ts'
 
 const KEYS = 12
 const BYTES = 200_000
 const OPTIONS = { segmentBytesMax: 64 << 20 }
 
-function version(life: string, counter: number, bytes: Buffer | null): Version {
+function version(actor: string, counter: number, bytes: Buffer | null): Version {
   const content = bytes && { contentType: 'text/plain', meta: [], bytes }
-  return { dot: { life, counter }, stamp: 1000 + counter, deadlineMs: null, tag: null, content }
+  return { dot: { actor, counter }, timestamp: 1000 + counter, expiresAtMs: null, token: null, content }
 }
 
-const record = (...versions: Version[]): KeyRecord => ({ versions, past: DotSet.empty(), span: null, deadTags: [] })
+const record = (...versions: Version[]): KeyRecord => ({
+  versions,
+  past: DotSet.empty(),
+  span: null,
+  tokenTombstones: [],
+})
 
 /** Small ones, enough for segments of full size; then large values, each with a deletion behind it, so that they lie inside a record. */
 async function filled(disk: CrashDisk): Promise<Storage> {
   const storage = await openStorage(disk, OPTIONS)
   for (let i = 0; i < 9000; i++)
-    storage.putRecord(16, 'b', `f${i}`, splitRecord(record(version(LIFE, i + 1, Buffer.alloc(1500, 1)))), [])
+    storage.putRecord(16, 'b', `f${i}`, splitRecord(record(version(ACTOR, i + 1, Buffer.alloc(1500, 1)))), [])
   for (let i = 0; i < KEYS; i++) {
-    const value = version(OTHER_LIFE, i + 1, Buffer.alloc(BYTES, 65 + i))
-    storage.putRecord(16, 'b', `k${i}`, splitRecord(record(value, version(LIFE, 20_000 + i, null))), [])
+    const value = version(OTHER_ACTOR, i + 1, Buffer.alloc(BYTES, 65 + i))
+    storage.putRecord(16, 'b', `k${i}`, splitRecord(record(value, version(ACTOR, 20_000 + i, null))), [])
   }
   await storage.synced(storage.lastLsn)
   return storage
@@ -46,7 +51,7 @@ function collect(storage: Storage): void {
 /** Writes over all memory that was given back. */
 function bustle(storage: Storage): void {
   for (let i = 0; i < 20_000; i++) {
-    const value = version(LIFE, 30_000 + i, Buffer.alloc(100 + (i % 7) * 4, 2))
+    const value = version(ACTOR, 30_000 + i, Buffer.alloc(100 + (i % 7) * 4, 2))
     storage.putRecord(16, 'b', `g${i % 3000}`, splitRecord(record(value)), [])
   }
 }
@@ -70,7 +75,7 @@ describe('large values', () => {
     await storage.synced(storage.lastLsn)
     expect(wrongIn(storage)).toEqual([])
     const again = await openStorage(disk.powerCut())
-    expect(again.recovery).toMatchObject({ damaged: [], tornBytes: 0 })
+    expect(again.recovery).toMatchObject({ corrupted: [], tornBytes: 0 })
     expect(wrongIn(again)).toEqual([])
   })
 
@@ -81,13 +86,19 @@ describe('large values', () => {
     let held = 0
     disk.delay = (operation) => (operation === 'append' && held++ === 0 ? gate.promise : Promise.resolve())
     collect(storage)
-    const innocent = storage.putRecord(16, 'b', 'innocent', splitRecord(record(version(LIFE, 1, Buffer.from('x')))), [])
+    const innocent = storage.putRecord(
+      16,
+      'b',
+      'innocent',
+      splitRecord(record(version(ACTOR, 1, Buffer.from('x')))),
+      [],
+    )
     await expect.poll(() => held).toBeGreaterThan(0)
     bustle(storage)
     gate.resolve()
     await storage.synced(innocent)
     const again = await openStorage(disk.powerCut())
-    expect(again.recovery.damaged).toEqual([])
+    expect(again.recovery.corrupted).toEqual([])
     expect(again.memtable.has(16, 'b', 'innocent')).toBe(true)
     expect(wrongIn(again)).toEqual([])
   })
@@ -96,14 +107,14 @@ describe('large values', () => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk, { segmentBytesMax: 64 << 20, checkpointBytesMin: 1 << 20 })
     const put = (to: Storage, i: number, counter: number): number =>
-      to.putRecord(16, 'b', `k${i}`, splitRecord(record(version(LIFE, counter, Buffer.alloc(5 << 20, counter)))), [])
+      to.putRecord(16, 'b', `k${i}`, splitRecord(record(version(ACTOR, counter, Buffer.alloc(5 << 20, counter)))), [])
     for (let i = 0; i < 4; i++) put(storage, i, i + 1)
     await Promise.resolve()
     storage.putRecord(16, 'b', 'k0', null, [])
     const content = contentOf(storage)
     await storage.close()
     const again = await openStorage(disk)
-    expect([contentOf(again), again.recovery.damaged]).toEqual([content, []])
+    expect([contentOf(again), again.recovery.corrupted]).toEqual([content, []])
     const last = put(again, 9, 99)
     disk.fault = (operation) => {
       if (operation === 'append' || operation === 'sync') throw Object.assign(new Error('EIO'), { code: 'EIO' })
@@ -112,7 +123,7 @@ describe('large values', () => {
     await again.close()
     disk.fault = () => {}
     const third = await openStorage(disk.powerCut())
-    expect([contentOf(third), third.recovery.damaged]).toEqual([content, []])
+    expect([contentOf(third), third.recovery.corrupted]).toEqual([content, []])
     expect(whole(third.memtable.get(16, 'b', 'k3')?.bytes ?? Buffer.alloc(0)).length).toBeGreaterThan(5 << 20)
   })
 })

@@ -5,17 +5,17 @@ import { describe, expect, test } from 'vitest'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import type { Storage } from '../../src/storage/storage.ts'
 import { CrashDisk, type Image } from './crash-disk.ts'
-import { contentOf, LIFE, openStorage } from './fixture.ts'
+import { contentOf, ACTOR, openStorage } from './fixture.ts'
 
 const PARTITIONS = [0, 16, 17, 35, 51, 67, 83, 99, 4000, 65_535]
 const OPTIONS = { segmentBytesMax: 4000, checkpointBytesMin: 1500 }
-const AFTERMATHS = ['killed', 'least', 'some', 'others'] as const
+const CRASH_EFFECTS = ['killed', 'least', 'some', 'others'] as const
 
 let counter = 0
 
 async function overwrite(storage: Storage, from: number, count: number): Promise<void> {
   for (let i = from; i < from + count; i++) {
-    const dot = { life: LIFE, counter: ++counter }
+    const dot = { actor: ACTOR, counter: ++counter }
     const partition = PARTITIONS[i % PARTITIONS.length] as number
     await storage.synced(storage.putRecord(partition, 'b', `k${i % 3}`, Buffer.alloc(200, i), [dot]))
   }
@@ -50,7 +50,8 @@ async function spareIn(image: Image, content: string): Promise<string[]> {
     const without = new Map(image)
     without.delete(name)
     const storage = await openStorage(CrashDisk.of(without), OPTIONS)
-    if (storage.recovery.damaged.length === 0 && contentOf(storage) === content && name !== 'manifest') spare.push(name)
+    if (storage.recovery.corrupted.length === 0 && contentOf(storage) === content && name !== 'manifest')
+      spare.push(name)
   }
   return spare
 }
@@ -58,7 +59,7 @@ async function spareIn(image: Image, content: string): Promise<string[]> {
 async function leftOver(image: Image): Promise<string[]> {
   const disk = CrashDisk.of(image)
   const storage = await openStorage(disk, OPTIONS)
-  expect(storage.recovery.damaged).toEqual([])
+  expect(storage.recovery.corrupted).toEqual([])
   await round(storage, disk)
   const left = disk.image()
   const odd = [...left.keys()].filter((name) => !/^(manifest|log-\d{8}|checkpoint-\d{8})$/.test(name))
@@ -94,7 +95,7 @@ describe('left over', () => {
     expect(await spareIn(after, contentOf(storage))).toEqual([old])
   })
 
-  test.each(AFTERMATHS)('is nothing after a crash at any operation: %s', { timeout: 120_000 }, async (how) => {
+  test.each(CRASH_EFFECTS)('is nothing after a crash at any operation: %s', { timeout: 120_000 }, async (how) => {
     const image = await begun()
     const whole = CrashDisk.of(image)
     await work(whole, true)

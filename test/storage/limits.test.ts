@@ -73,7 +73,7 @@ describe.each([
       expect(disk.used).toBeLessThan(BYTES)
     }
     expect(count).toBeGreaterThan(60)
-    expect(storage.room).toMatchObject({ full: true, fullReason: 'disk' })
+    expect(storage.capacity).toMatchObject({ full: true, fullReason: 'disk' })
     expect(disk.used).toBeGreaterThan(0.5 * BYTES)
     for (let key = 0; key < count; key += 2) {
       await remove(storage, key)
@@ -81,8 +81,8 @@ describe.each([
     }
     await clock.pass(10_000)
     expect(storage.isFull).toBe(false)
-    const told = lines.map(({ message }) => message.split(':')[0]).filter((message) => message?.includes('storage'))
-    expect(told).toEqual(['the storage is full', 'the storage has room again'])
+    const reported = lines.map(({ message }) => message.split(':')[0]).filter((message) => message?.includes('storage'))
+    expect(reported).toEqual(['the storage is full', 'the storage has room again'])
     const content = contentOf(storage)
     await storage.close()
     const again = await openStorage(disk, SMALL)
@@ -114,7 +114,7 @@ describe('a disk that refuses an append', () => {
       // Reads go on, and what is told to be synced is.
       for (let key = 0; key < 24; key++) expect(storage.memtable.has(16 + (key % 8), 'b', `k${key}`)).toBe(true)
       const afterCut = await openStorage(disk.powerCut(), SMALL)
-      expect(afterCut.recovery.damaged).toEqual([])
+      expect(afterCut.recovery.corrupted).toEqual([])
       for (const key of synced) expect(afterCut.memtable.has(16 + (key % 8), 'b', `k${key}`)).toBe(true)
       if (isFull) expect(storage.isFull).toBe(true)
       isFull = false
@@ -125,7 +125,7 @@ describe('a disk that refuses an append', () => {
       await put(storage, 99)
       await storage.close()
       const again = await openStorage(disk, SMALL)
-      expect(again.recovery).toMatchObject({ wasClean: true, damaged: [], keys: 25 })
+      expect(again.recovery).toMatchObject({ wasClean: true, corrupted: [], keys: 25 })
       await again.close()
     }
     expect(refused).toBeGreaterThan(100)
@@ -144,7 +144,7 @@ describe('a disk that refuses an append', () => {
       await storage.close()
       expect(lines.map(({ level }) => level)).toEqual(['warn'])
       const again = await openStorage(disk.powerCut(), {})
-      expect(again.recovery).toMatchObject({ wasClean: false, damaged: [], keys: 1 })
+      expect(again.recovery).toMatchObject({ wasClean: false, corrupted: [], keys: 1 })
     },
   )
 
@@ -158,12 +158,12 @@ describe('a disk that refuses an append', () => {
     const lost = put(storage, 2)
     lost.catch(() => {})
     await clock.pass(2000)
-    expect(storage.room.lacks).toMatchObject({ log: true, disk: true })
+    expect(storage.capacity.exceeded).toMatchObject({ log: true, disk: true })
     expect(lines.map(({ level }) => level)).toEqual(['warn'])
     const closed = storage.close()
     await expect(lost).rejects.toMatchObject({ code: 'storage-failed' })
     await expect(closed).rejects.toMatchObject({ code: 'storage-failed' })
     const again = await openStorage(CrashDisk.of(disk.image()), {})
-    expect(again.recovery).toMatchObject({ damaged: [], keys: 1 })
+    expect(again.recovery).toMatchObject({ corrupted: [], keys: 1 })
   })
 })

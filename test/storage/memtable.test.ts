@@ -35,13 +35,13 @@ function ordered(model: Map<string, Change>): string[] {
 }
 
 /** Larger ones in two places now and then: the tail in a buffer of its own, or in one that is not to be kept. */
-function recordOf(size: number, mark: number, random: SeededRandom): Buffer | Split {
-  const bytes = Buffer.alloc(size, mark)
+function recordOf(size: number, marker: number, random: SeededRandom): Buffer | Split {
+  const bytes = Buffer.alloc(size, marker)
   if (size < 5000 || random.chance(0.5)) return bytes
   const head = random.integer(1, 40)
   const tail = random.chance(0.5)
     ? Buffer.from(bytes.subarray(head))
-    : Buffer.alloc(100_000, mark).subarray(0, size - head)
+    : Buffer.alloc(100_000, marker).subarray(0, size - head)
   return new Split(bytes.subarray(0, head), tail.length === size - head ? tail : bytes.subarray(head))
 }
 
@@ -81,15 +81,15 @@ describe('memtable', () => {
   })
 
   it('sifts what lies in a range and is wanted, like a filter over everything', () => {
-    const word = fc.integer({ min: 0, max: 0xffff_ffff })
+    const ack = fc.integer({ min: 0, max: 0xffff_ffff })
     fc.assert(
-      fc.property(fc.array(CHANGE, { maxLength: 60 }), word, word, fc.nat(20), (changes, one, other, least) => {
+      fc.property(fc.array(CHANGE, { maxLength: 60 }), ack, ack, fc.nat(20), (changes, one, other, min) => {
         const table = new PackedMemtable()
         for (const change of changes) apply(table, new Map(), { ...change, size: change.size ?? 0 })
         const range = { from: Math.min(one, other), to: Math.max(one, other) }
-        const sifted = [...table.sift(1, range, (_buffer, _at, bytes) => bytes >= least)]
+        const sifted = [...table.sift(1, range, (_buffer, _at, bytes) => bytes >= min)]
         const wanted = [...table.scan(1, null)].filter(
-          ({ hash, bytes }) => hash.hi >= range.from && hash.hi <= range.to && bytes.length >= least,
+          ({ hash, bytes }) => hash.hi >= range.from && hash.hi <= range.to && bytes.length >= min,
         )
         expect(sifted.map((entry) => entry && shown(entry))).toEqual(wanted.map(shown))
       }),
@@ -233,14 +233,14 @@ describe('memtable', () => {
       const seed = 20 + steps
       const random = new SeededRandom(seed)
       const table = new PackedMemtable()
-      const model = new Map<string, { readonly size: number; readonly mark: number; readonly lsn: number }>()
+      const model = new Map<string, { readonly size: number; readonly marker: number; readonly lsn: number }>()
       const check = (key: string): void => {
         const held = model.get(key)
         const entry = table.peek(key.length, 'b', key)
         expect(entry?.bytes.length, `seed ${seed}, ${key}`).toBe(held?.size)
         if (!entry || !held) return
         expect(entry.lsn).toBe(held.lsn)
-        expect(whole(entry.bytes).every((byte) => byte === held.mark)).toBe(true)
+        expect(whole(entry.bytes).every((byte) => byte === held.marker)).toBe(true)
       }
       for (let step = 1; step <= steps; step++) {
         // Most keys go away in the second half, and memory with them.
@@ -249,8 +249,8 @@ describe('memtable', () => {
         const isGoing = random.chance(0.15) || Number(key.slice(1)) > last
         if (isGoing) expect(table.remove(key.length, 'b', key), `seed ${seed}, step ${step}`).toBe(model.delete(key))
         else {
-          const held = { size: random.pick(sizes), mark: step % 251, lsn: step }
-          table.put(key.length, 'b', key, recordOf(held.size, held.mark, random), step)
+          const held = { size: random.pick(sizes), marker: step % 251, lsn: step }
+          table.put(key.length, 'b', key, recordOf(held.size, held.marker, random), step)
           model.set(key, held)
         }
         if (step % 16 === 0) check(`k${random.integer(0, keys)}`)

@@ -6,8 +6,8 @@ import { DotSet } from '../../src/core/causality/dot-set.ts'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import type { Storage } from '../../src/storage/storage.ts'
 import { CrashDisk } from './crash-disk.ts'
-import { contentOf, LIFE, openStorage, viewOf } from './fixture.ts'
-import { checkpointsOf, filled, OPTIONS, PARTITIONS, settle } from './ranges.ts'
+import { contentOf, ACTOR, openStorage, keyStateOf } from './fixture.ts'
+import { checkpointsOf, filled, OPTIONS, PARTITIONS, complete } from './ranges.ts'
 
 type Step = readonly [kind: number, partition: number, key: number, size: number]
 
@@ -20,12 +20,12 @@ const STEP: fc.Arbitrary<Step> = fc.tuple(
 
 function apply(storage: Storage, [kind, partition, index, size]: Step, counter: number): void {
   const key = `k${index}`
-  const dot = { life: LIFE, counter }
+  const dot = { actor: ACTOR, counter }
   if (kind < 8) storage.putRecord(partition, 'b', key, Buffer.alloc(size, counter), [dot])
   else if (kind < 11) storage.putRecord(partition, 'b', key, null, [])
   else if (kind < 13) storage.joinClock(partition, DotSet.of(dot))
   else if (kind === 13) storage.setCatalog(key, size > 100 ? null : Buffer.alloc(size, counter))
-  else if (kind === 14) storage.hints.add('n2', { bucket: 'b', key, partition }, 'siblings', viewOf(counter))
+  else if (kind === 14) storage.hints.add('n2', { bucket: 'b', key, partition }, 'siblings', keyStateOf(counter))
   else for (const hint of storage.hints.next('n2', 1)) storage.hints.remove(hint)
 }
 
@@ -43,7 +43,7 @@ async function live(disk: CrashDisk, steps: readonly Step[], dieAt: number, clos
   disk.dieAt = dieAt
   const run = async (): Promise<void> => {
     const storage = await openStorage(disk, OPTIONS)
-    expect(storage.recovery.damaged).toEqual([])
+    expect(storage.recovery.corrupted).toEqual([])
     contents.push(contentOf(storage))
     for (const [i, step] of steps.entries()) {
       const before = storage.lastLsn
@@ -58,7 +58,7 @@ async function live(disk: CrashDisk, steps: readonly Step[], dieAt: number, clos
   }
   const failures: unknown[] = []
   void run().catch((error: unknown) => failures.push(error))
-  await settle(4000)
+  await complete(4000)
   expect(failures).toEqual([])
   isAlive = false
   return { disk, contents, synced }
@@ -72,17 +72,17 @@ describe('ranges', () => {
         fc.array(fc.array(STEP, { minLength: 5, maxLength: 60 }), { minLength: 1, maxLength: 4 }),
         fc.integer({ min: 5, max: 400 }),
         fc.option(fc.nat()),
-        async (lives, dieAt, seed) => {
+        async (actors, dieAt, seed) => {
           let disk = new CrashDisk()
-          for (const [i, steps] of lives.entries()) {
-            const isLast = i === lives.length - 1
+          for (const [i, steps] of actors.entries()) {
+            const isLast = i === actors.length - 1
             const lived = await live(disk, steps, isLast ? dieAt : Infinity, i % 2 === 0)
             files = Math.max(files, checkpointsOf(lived.disk).length)
             const random = new SeededRandom(seed ?? 1)
             disk = seed === null ? CrashDisk.of(lived.disk.image()) : lived.disk.powerCut(random)
             if (!isLast || lived.contents.length === 0) continue
             const again = await openStorage(disk)
-            expect(again.recovery.damaged).toEqual([])
+            expect(again.recovery.corrupted).toEqual([])
             expect(lived.contents.lastIndexOf(contentOf(again))).toBeGreaterThanOrEqual(lived.synced)
           }
         },
@@ -94,15 +94,15 @@ describe('ranges', () => {
 
   it('are replaced one by one, and the log with them', async () => {
     const { disk, storage } = await filled()
-    await settle(4000)
+    await complete(4000)
     expect(checkpointsOf(disk).length).toBeGreaterThan(5)
-    expect(storage.stats.logBytes).toBeLessThan(12_000)
+    expect(storage.stats.walBytes).toBeLessThan(12_000)
     const before = checkpointsOf(disk)
     await storage.synced(storage.putRecord(16, 'b', 'k', Buffer.alloc(6000), []))
-    await settle(4000)
+    await complete(4000)
     expect(checkpointsOf(disk).filter((name) => before.includes(name)).length).toBeLessThan(before.length)
     const again = await openStorage(disk.powerCut())
-    expect(again.recovery.damaged).toEqual([])
+    expect(again.recovery.corrupted).toEqual([])
     expect(contentOf(again)).toBe(contentOf(storage))
   })
 
@@ -116,25 +116,25 @@ describe('ranges', () => {
       const key = `k${String(index).padStart(10, '0')}`
       const counter = (counters.get(index % 64) ?? 0) + 1
       counters.set(index % 64, counter)
-      const dot = { life: LIFE, counter }
+      const dot = { actor: ACTOR, counter }
       storage.putRecord(16 * (index % 64) + 3, 'bucket', key, Buffer.alloc(123, counter), [dot])
     }
     const used = (): number => [...disk.names.values()].reduce((sum, file) => sum + file.size, 0)
     for (let i = 0; i < KEYS; i++) put(i)
     await storage.synced(storage.lastLsn)
-    let most = 0
+    let max = 0
     for (let round = 0; round < 2000; round++) {
       for (let i = 0; i < 20; i++) put(random.integer(0, KEYS))
       await storage.synced(storage.lastLsn)
-      await settle(30)
-      if (round > 200) most = Math.max(most, used())
+      await complete(30)
+      if (round > 200) max = Math.max(max, used())
     }
-    expect(most / (KEYS * 111)).toBeLessThan(2)
-    await settle(4000)
+    expect(max / (KEYS * 111)).toBeLessThan(2)
+    await complete(4000)
     for (let i = 0; i < KEYS; i++)
       storage.putRecord(16 * (i % 64) + 3, 'bucket', `k${String(i).padStart(10, '0')}`, null, [])
     await storage.synced(storage.lastLsn)
-    await settle(20_000)
+    await complete(20_000)
     expect(used()).toBeLessThan(40_000)
   })
 })

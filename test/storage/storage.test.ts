@@ -7,18 +7,18 @@ import { systemError } from '../../src/simulator/simulated-file.ts'
 import { FORMAT_VERSION, HEADER_BYTES } from '../../src/storage/file-header.ts'
 import { type Line, remember } from '../lines.ts'
 import { CrashDisk } from './crash-disk.ts'
-import { contentOf, LIFE, openStorage, OTHER_LIFE, viewOf } from './fixture.ts'
+import { contentOf, ACTOR, openStorage, OTHER_ACTOR, keyStateOf } from './fixture.ts'
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
-const dot = (counter: number): { life: string; counter: number } => ({ life: LIFE, counter })
+const dot = (counter: number): { actor: string; counter: number } => ({ actor: ACTOR, counter })
 
 describe('storage', () => {
   it('gives back after a clean shutdown what it was given', async () => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk)
-    expect(storage.recovery).toMatchObject({ isNew: true, damaged: [], tornBytes: 0, keys: 0 })
+    expect(storage.recovery).toMatchObject({ isNew: true, corrupted: [], tornBytes: 0, keys: 0 })
     storage.putRecord(16, 'b', 'k', Buffer.from('one'), [dot(1)])
-    storage.putRecord(16, 'b', 'big', Buffer.alloc(100_000, 7), [dot(2), { life: OTHER_LIFE, counter: 5 }])
+    storage.putRecord(16, 'b', 'big', Buffer.alloc(100_000, 7), [dot(2), { actor: OTHER_ACTOR, counter: 5 }])
     storage.putRecord(35, 'b', 'gone', Buffer.from('x'), [dot(1)])
     storage.putRecord(35, 'b', 'gone', null, [])
     storage.putRecord(35, '', 'clé\0🔑', Buffer.alloc(0), [])
@@ -28,16 +28,23 @@ describe('storage', () => {
     storage.setCatalog('filling/1', Buffer.alloc(0))
     storage.setCatalog('dropped', Buffer.from('x'))
     storage.setCatalog('dropped', null)
-    storage.hints.add('n2', { bucket: 'b', key: 'k', partition: 16 }, 'siblings', viewOf(1))
-    storage.hints.add('n2', { bucket: 'b', key: 'k', partition: 16 }, 'siblings', viewOf(2, [1]))
-    storage.hints.add('n3', { bucket: 'b', key: 'k', partition: 16 }, 'lww', viewOf(1))
+    storage.hints.add('n2', { bucket: 'b', key: 'k', partition: 16 }, 'siblings', keyStateOf(1))
+    storage.hints.add('n2', { bucket: 'b', key: 'k', partition: 16 }, 'siblings', keyStateOf(2, [1]))
+    storage.hints.add('n3', { bucket: 'b', key: 'k', partition: 16 }, 'lww', keyStateOf(1))
     const content = contentOf(storage)
     await storage.close()
 
     const again = await openStorage(disk)
     expect(contentOf(again)).toBe(content)
     expect(again.identity).toBe(storage.identity)
-    expect(again.recovery).toMatchObject({ isNew: false, wasClean: true, damaged: [], tornBytes: 0, keys: 3, hints: 2 })
+    expect(again.recovery).toMatchObject({
+      isNew: false,
+      wasClean: true,
+      corrupted: [],
+      tornBytes: 0,
+      keys: 3,
+      hints: 2,
+    })
     const big = again.memtable.get(16, 'b', 'big')?.bytes ?? Buffer.alloc(0)
     expect(whole(big).equals(Buffer.alloc(100_000, 7))).toBe(true)
     await again.close()
@@ -51,7 +58,7 @@ describe('storage', () => {
     const again = await openStorage(disk.powerCut())
     expect(contentOf(again)).toBe(content)
     expect(again.identity).toBe(storage.identity)
-    expect(again.recovery).toMatchObject({ isNew: false, wasClean: false, damaged: [], tornBytes: 0 })
+    expect(again.recovery).toMatchObject({ isNew: false, wasClean: false, corrupted: [], tornBytes: 0 })
   })
 
   it('has its identity on the disk before it is open', async () => {
@@ -66,7 +73,7 @@ describe('storage', () => {
     const lsn = storage.putRecord(16, 'b', 'k', Buffer.from('one'), [dot(1)])
     expect([storage.durable, storage.lastLsn, storage.syncedLsn]).toEqual([false, lsn, lsn])
     await storage.synced(lsn)
-    storage.hints.add('n2', { bucket: 'b', key: 'k', partition: 16 }, 'siblings', viewOf(1))
+    storage.hints.add('n2', { bucket: 'b', key: 'k', partition: 16 }, 'siblings', keyStateOf(1))
     expect(storage.hints.count).toBe(1)
     await storage.close()
     expect(() => storage.putRecord(16, 'b', 'k', null, [])).toThrow('closed')
@@ -144,13 +151,13 @@ describe('storage', () => {
     const content = contentOf(storage)
     for (const torn of [0, 5]) {
       const image = disk.powerCut().image()
-      const log = image.get('log-00000001') as Uint8Array
-      image.set('log-00000001', Buffer.concat([log, Buffer.alloc(torn, 1), Buffer.alloc(5000)]))
+      const wal = image.get('log-00000001') as Uint8Array
+      image.set('log-00000001', Buffer.concat([wal, Buffer.alloc(torn, 1), Buffer.alloc(5000)]))
       const copy = CrashDisk.of(image)
       const again = await openStorage(copy)
       expect(contentOf(again)).toBe(content)
-      expect(again.recovery).toMatchObject({ wasClean: false, damaged: [], tornBytes: torn })
-      expect(copy.image().get('log-00000001')).toEqual(log)
+      expect(again.recovery).toMatchObject({ wasClean: false, corrupted: [], tornBytes: torn })
+      expect(copy.image().get('log-00000001')).toEqual(wal)
     }
   })
 
@@ -199,7 +206,9 @@ describe('storage', () => {
   it('leaves nothing behind of an entry that can not be encoded', async () => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk)
-    expect(() => storage.putRecord(16, 'b', 'k', Buffer.from('x'), [{ life: 'short', counter: 1 }])).toThrow(RangeError)
+    expect(() => storage.putRecord(16, 'b', 'k', Buffer.from('x'), [{ actor: 'short', counter: 1 }])).toThrow(
+      RangeError,
+    )
     expect(() => storage.putRecord(16, 'b', 'k', Buffer.from('x'), [dot(0)])).toThrow(RangeError)
     storage.putRecord(16, 'b', 'good', Buffer.from('x'), [dot(1)])
     const content = contentOf(storage)
@@ -223,17 +232,17 @@ describe('storage', () => {
     for (const disk of [null, new CrashDisk()]) {
       const lines: Line[] = []
       const storage = await openStorage(disk, { bytesMax: 1000, logger: remember(lines) })
-      const told = (): string[] => lines.map(({ level, message }) => `${level} ${message.split(':')[0]}`)
+      const reported = (): string[] => lines.map(({ level, message }) => `${level} ${message.split(':')[0]}`)
       for (const key of ['k1', 'k2', 'k3', 'k4']) {
         await storage.synced(storage.putRecord(16, 'b', key, Buffer.alloc(400), []))
         // Who writes asks; where there is a log, each sync asks too.
         if (disk === null) expect(storage.isFull).toBe(key > 'k2')
       }
-      expect(told()).toEqual(['warn the storage is full'])
+      expect(reported()).toEqual(['warn the storage is full'])
       expect(lines[0]?.fields).toMatchObject({ why: 'the budget for memory is used up', memory: { bytesMax: 1000 } })
       for (const key of ['k1', 'k2', 'k3', 'k4']) await storage.synced(storage.putRecord(16, 'b', key, null, []))
       if (disk === null) expect(storage.isFull).toBe(false)
-      expect(told()).toEqual(['warn the storage is full', 'info the storage has room again'])
+      expect(reported()).toEqual(['warn the storage is full', 'info the storage has room again'])
       await storage.close()
     }
   })
@@ -269,7 +278,7 @@ describe('storage', () => {
     before.putRecord(0, 'b', 'k', Buffer.from('kept'), [])
     await before.close()
     const after = await openStorage(inFormat(disk, 4, HEADER_BYTES))
-    expect(after.recovery).toMatchObject({ damaged: [], wasClean: true, keys: 1 })
+    expect(after.recovery).toMatchObject({ corrupted: [], wasClean: true, keys: 1 })
     await after.close()
   })
 })

@@ -5,7 +5,7 @@ import { QuorateError } from '../../src/errors.ts'
 import { histogramText } from '../../src/telemetry/histogram-text.ts'
 import { createLogger } from '../../src/telemetry/logger.ts'
 import { createMetrics, type MetricsSource } from '../../src/telemetry/metrics.ts'
-import { delayRecorder, processFigures } from '../../src/telemetry/process-figures.ts'
+import { delayRecorder, processMetrics } from '../../src/telemetry/process-metrics.ts'
 
 const REPAIR: ReturnType<MetricsSource['repairStatus']> = {
   rounds: 4,
@@ -126,7 +126,7 @@ test('the process has its memory and its delays, whether the node has started or
     ...{ name: 'n', version: '1', readiness: () => ({ ready: false }) },
     ...{ hints: closed, peers: closed, repairStatus: closed, ring: closed, stats: closed },
   }
-  const text = await createMetrics(source, () => processFigures(memory, delays)).scrape()
+  const text = await createMetrics(source, () => processMetrics(memory, delays)).scrape()
   for (const line of [
     'quorate_process_heap_used_bytes 3',
     'quorate_process_external_bytes 2',
@@ -202,8 +202,10 @@ test('fields that are unlisted, absent or not finite are not exported', async ()
 })
 
 test('histogram text escapes labels', () => {
-  const figures = { bounds: [1], counts: [0, 0], count: 0, sum: 0 }
-  expect(histogramText('x', 'h', [{ labels: { a: '"\\\n' }, figures }])).toContain('x_count{a="\\"\\\\\\n"} 0\n')
+  const metrics = { bounds: [1], counts: [0, 0], count: 0, sum: 0 }
+  expect(histogramText('x', 'h', [{ labels: { a: '"\\\n' }, histogram: metrics }])).toContain(
+    'x_count{a="\\"\\\\\\n"} 0\n',
+  )
 })
 
 test('the logger writes JSON lines and masks secrets', () => {

@@ -24,7 +24,7 @@ app.put<{ Params: { key: string } }>('/v1/kv/:bucket/:key', (request, reply) => 
     .code(isNew ? 201 : 204)
     .send()
 })
-app.get('/v1/stats', (_request, reply) => reply.send({ process: watch.figures() }))
+app.get('/v1/stats', (_request, reply) => reply.send({ process: watch.metrics() }))
 await app.listen({ host: '127.0.0.1', port: 0 })
 const bound = app.server.address()
 process.send?.(bound !== null && typeof bound === 'object' ? bound.port : 0)

@@ -2,10 +2,10 @@
 // what is asked and which window counts; knows nothing of how many keys there should be.
 
 import { watchEventLoop } from '../../../src/http/event-loop-watch.ts'
-import type { LatencyFigures } from '../../../src/telemetry/latency.ts'
+import type { LatencyHistogram } from '../../../src/telemetry/latency.ts'
 import type { Task } from '../parts/dialects.ts'
 import { checked, type Driver, type RunResult } from '../parts/driver.ts'
-import { percentileOf, windowOf } from '../parts/figures.ts'
+import { percentileOf, windowOf } from '../parts/metrics.ts'
 import type { Versions } from '../parts/versions.ts'
 
 export interface Steady {
@@ -33,7 +33,7 @@ export async function steadyDelay(
   versions: Versions,
   keys: number,
   mix: Mix,
-  delays: () => Promise<LatencyFigures>,
+  delays: () => Promise<LatencyHistogram>,
 ): Promise<Steady> {
   const { ratePerSecond } = mix
   const run = async (seconds: number): Promise<RunResult> => {
@@ -47,8 +47,8 @@ export async function steadyDelay(
   const answers = await run(mix.seconds)
   watch.stop()
   const window = windowOf(before, await delays())
-  const own = watch.figures().eventLoopDelaySeconds
-  const ms = (figures: LatencyFigures, percentile: number): number => percentileOf(figures, percentile) * 1000
+  const own = watch.metrics().eventLoopDelaySeconds
+  const ms = (costModel: LatencyHistogram, percentile: number): number => percentileOf(costModel, percentile) * 1000
   return {
     ...{ p999Ms: ms(window, 99.9), maxMs: ms(window, 100), samples: window.count, answers },
     ...{ ownP999Ms: ms(own, 99.9), ownMaxMs: ms(own, 100) },

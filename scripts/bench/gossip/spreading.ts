@@ -15,7 +15,7 @@ export interface Spreading {
 
 const QUIET_MS = 5000
 
-const tableOf = ({ node }: Host): MemberTable => node?.rooms?.membership.table as MemberTable
+const tableOf = ({ node }: Host): MemberTable => node?.components?.membership.table as MemberTable
 
 /** `host` hears that clients find another one elsewhere now: the smallest change that there is. `gone` can not say otherwise. */
 export async function spread(cluster: SimulatedCluster, host: Host, gone: Host, number: number): Promise<Spreading> {
@@ -28,21 +28,21 @@ export async function spread(cluster: SimulatedCluster, host: Host, gone: Host, 
   const rounds = new Map<string, number>()
   let last: { readonly from: string; readonly to: string } | null = null
   // It is told before the receiver reads it: what came of it is there at the next.
-  const look = (): void => {
+  const poll = (): void => {
     if (last === null || rounds.has(last.to) || !knows(cluster.host(last.to))) return
     rounds.set(last.to, (rounds.get(last.from) ?? 0) + 1)
   }
   network.onDelivered = (delivery) => {
-    look()
+    poll()
     last = delivery
   }
   const row = tableOf(host).member(gone.name)
   const moved = row && tableOf(host).announce({ ...row, clientAddress })
   if (moved === undefined || moved === 'unknown-member') throw new Error(`${gone.name} is no member`)
-  host.node?.rooms?.membership.receive(gone.name, { type: 'formed', table: moved })
+  host.node?.components?.membership.receive(gone.name, { type: 'formed', table: moved })
   rounds.set(host.name, 0)
   if (!(await time.runUntilCondition(() => hosts.every(knows)))) throw new Error('not all heard of the change')
-  look()
+  poll()
   const ms = time.now - from
   network.onDelivered = null
   await time.runUntil(from + QUIET_MS)
@@ -51,6 +51,6 @@ export async function spread(cluster: SimulatedCluster, host: Host, gone: Host, 
 
 /** Everything that nodes have said to each other. */
 export function bytesOf({ hosts }: SimulatedCluster): number {
-  const sent = hosts.flatMap(({ node }) => [...(node?.rooms?.links.counters.sent.values() ?? [])])
+  const sent = hosts.flatMap(({ node }) => [...(node?.components?.links.counters.sent.values() ?? [])])
   return sent.reduce((sum, { bytes }) => sum + bytes, 0)
 }

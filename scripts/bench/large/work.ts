@@ -2,10 +2,10 @@
 // nothing. Invariant: every answer is checked, and every value that is read compared with what was written.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import type { LatencyFigures } from '../../../src/telemetry/latency.ts'
+import type { LatencyHistogram } from '../../../src/telemetry/latency.ts'
 import type { Cluster } from '../../torture/cluster.ts'
 import { type Answer, kvPath } from '../../torture/http-client.ts'
-import { delaysOf, percentileOf, windowOf } from '../parts/figures.ts'
+import { delaysOf, percentileOf, windowOf } from '../parts/metrics.ts'
 
 const LARGE_KEYS = 5
 const SMALL_KEYS = 50
@@ -15,7 +15,7 @@ const PAUSE_MS = 2
 export const PHASES = ['small alone', 'large written', 'large read'] as const
 export type Phase = (typeof PHASES)[number]
 
-export interface Figures {
+export interface Metrics {
   readonly largePerSecond: number
   /** Of small requests, ms. */
   readonly small: { readonly p50: number; readonly p99: number; readonly max: number }
@@ -51,7 +51,7 @@ export class Work {
   }
 
   /** Small requests one after the other through the first node; large ones likewise through all in turn. */
-  async run(phase: Phase): Promise<Figures> {
+  async run(phase: Phase): Promise<Metrics> {
     const before = await this.#delays()
     const end = performance.now() + this.#seconds * 1000
     const latencies: number[] = []
@@ -73,7 +73,7 @@ export class Work {
       }
     }
     await Promise.all([small(), largeOnes()])
-    const windows = (await this.#delays()).map((after, node) => windowOf(before[node] as LatencyFigures, after))
+    const windows = (await this.#delays()).map((after, node) => windowOf(before[node] as LatencyHistogram, after))
     const worst = (percentile: number): number =>
       Math.max(...windows.map((window) => 1000 * percentileOf(window, percentile)))
     latencies.sort((a, b) => a - b)
@@ -85,7 +85,7 @@ export class Work {
     }
   }
 
-  #delays(): Promise<LatencyFigures[]> {
+  #delays(): Promise<LatencyHistogram[]> {
     return Promise.all(this.#cluster.nodes.map(async (node) => delaysOf(await this.#cluster.json(node, '/v1/stats'))))
   }
 

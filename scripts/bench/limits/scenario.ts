@@ -7,7 +7,7 @@ import { checked, Driver, type RunResult } from '../parts/driver.ts'
 import type { Task } from '../parts/dialects.ts'
 import { KEY_BYTES, VALUE_BYTES } from '../parts/key-space.ts'
 import { residentOf } from '../parts/proc.ts'
-import { megabytes, say, whole } from '../parts/report.ts'
+import { megabytes, printStatus, whole } from '../parts/report.ts'
 import { BUCKET, QuorateServer } from '../parts/servers.ts'
 import type { Session } from '../parts/session.ts'
 import { loading } from '../parts/tasks.ts'
@@ -46,7 +46,7 @@ export interface Outcome {
 
 const BACK_SECONDS_MAX = 180
 const PROBES_PER_SECOND = 40
-const PATIENCE_MS = 500
+const TIMEOUT_MS = 500
 
 export async function play(session: Session, scenario: Scenario): Promise<Outcome> {
   const { budgetBytes, valueCopies, holdSeconds } = scenario
@@ -56,13 +56,13 @@ export async function play(session: Session, scenario: Scenario): Promise<Outcom
   const driver = new Driver(node.port, dialect, node.pace)
   const prober = new Driver(node.port, dialect, { connections: 2, depth: 4 })
   const greatest = sampling(session, node, scenario)
-  say(`${scenario.name}: ${whole(keys)} keys of ${whole(valueCopies * VALUE_BYTES)} bytes`)
+  printStatus(`${scenario.name}: ${whole(keys)} keys of ${whole(valueCopies * VALUE_BYTES)} bytes`)
 
   const probing = new Probes(dialect, keys)
   const probes = prober.run(probing.next, { ratePerSecond: PROBES_PER_SECOND })
   const load = checked('load', await driver.run(loading(0, keys, null)))
   const [stored, refused] = [dialect.stored, dialect.refused]
-  say(`loaded: ${whole(stored)} stored, ${whole(refused)} refused, ${whole(load.perSecond)}/s`)
+  printStatus(`loaded: ${whole(stored)} stored, ${whole(refused)} refused, ${whole(load.perSecond)}/s`)
   const endAt = performance.now() + holdSeconds * 1000
   let next = keys
   const mix = (): Task | null => {
@@ -72,17 +72,19 @@ export async function play(session: Session, scenario: Scenario): Promise<Outcom
   const hold = checked('at the limit', await driver.run(mix))
   probing.isOver = true
   const probed = checked('reads and deletions meanwhile', await probes)
-  say(`at the limit: ${whole(hold.perSecond)}/s, ${whole(dialect.refused - refused)} refused`)
+  printStatus(`at the limit: ${whole(hold.perSecond)}/s, ${whole(dialect.refused - refused)} refused`)
 
-  const doomed = [...halfOf(dialect.fates)]
+  const obsolete = [...halfOf(dialect.fates)]
   let at = 0
-  checked('deletions', await driver.run(() => (at < doomed.length ? deleting(doomed[at++] as number) : null)))
+  checked('deletions', await driver.run(() => (at < obsolete.length ? deleting(obsolete[at++] as number) : null)))
   const deletedAt = performance.now()
-  say(`${whole(doomed.length)} deleted`)
+  printStatus(`${whole(obsolete.length)} deleted`)
   const backSeconds = await takesAgain(driver, dialect, () => next++, deletedAt)
-  say(backSeconds === null ? 'no write was taken again' : `writes are taken again after ${backSeconds.toFixed(1)} s`)
+  printStatus(
+    backSeconds === null ? 'no write was taken again' : `writes are taken again after ${backSeconds.toFixed(1)} s`,
+  )
   const before = dialect.stored
-  const until = Math.min(next + Math.floor(doomed.length / 4), 2 * keys - 1)
+  const until = Math.min(next + Math.floor(obsolete.length / 4), 2 * keys - 1)
   checked('writes again', await driver.run(() => (next < until ? putting(next++) : null)))
   const takenAgain = dialect.stored - before
   let key = 0
@@ -92,11 +94,11 @@ export async function play(session: Session, scenario: Scenario): Promise<Outcom
   if (!node.isRunning) throw new Error('the node has ended')
   driver.close()
   prober.close()
-  const figures = greatest()
+  const metrics = greatest()
   await node.stop()
   return {
     ...{ scenario, stored, refused, load, hold, probes: probed, backSeconds, takenAgain, valuesRead: read.tasks },
-    ...figures,
+    ...metrics,
   }
 }
 
@@ -167,7 +169,7 @@ async function takesAgain(
     const seconds = (performance.now() - from) / 1000
     if (dialect.stored > before) return seconds
     if (seconds > BACK_SECONDS_MAX) return null
-    await delay(PATIENCE_MS)
+    await delay(TIMEOUT_MS)
   }
 }
 
@@ -183,7 +185,7 @@ function sampling(
     const disk = diskUsage(node.dataDir)
     residentMax = Math.max(residentMax, resident)
     diskMax = Math.max(diskMax, disk)
-    if (++count % 5 === 0) say(`  resident ${megabytes(resident)} MB, data directory ${megabytes(disk)} MB`)
+    if (++count % 5 === 0) printStatus(`  resident ${megabytes(resident)} MB, data directory ${megabytes(disk)} MB`)
   }, 1000)
   session.onEnd(() => clearInterval(timer))
   return () => {

@@ -32,32 +32,32 @@ export interface Measured {
   readonly goneSeconds: number
 }
 
-export interface Terms {
+export interface Params {
   readonly keys: number
   readonly ttlSeconds: number
-  readonly say: (line: string) => void
+  readonly printStatus: (line: string) => void
 }
 
-export async function measureGrowth(server: Server, dialect: Dialect, terms: Terms): Promise<Measured> {
-  const { keys, ttlSeconds } = terms
-  const say = (line: string): void => terms.say(`${server.name}: ${line}`)
+export async function measureGrowth(server: Server, dialect: Dialect, params: Params): Promise<Measured> {
+  const { keys, ttlSeconds } = params
+  const printStatus = (line: string): void => params.printStatus(`${server.name}: ${line}`)
   const driver = new Driver(server.port, dialect, server.pace)
   const run = async (what: string, next: () => Task | null): Promise<number> =>
     checked(`${server.name}, ${what}`, await driver.run(next)).perSecond
   const growth = async (live: number, empty: Rest): Promise<Growth> => {
     const rest = await atRest(server.pid, REST_SECONDS_MAX)
     const bytesPerKey = (rest.rss - empty.rss) / live
-    say(`${bytesPerKey.toFixed(1)} bytes for each of ${live} keys${rest.isQuiet ? '' : ' (not at rest)'}`)
+    printStatus(`${bytesPerKey.toFixed(1)} bytes for each of ${live} keys${rest.isQuiet ? '' : ' (not at rest)'}`)
     return { ...rest, live, bytesPerKey, anonymousPerKey: (rest.anonymous - empty.anonymous) / live }
   }
   try {
     await warmUp(run, keys)
     await untilKeys(server, 0)
     const empty = await atRest(server.pid, REST_SECONDS_MAX)
-    say(`empty, ${(empty.rss / 1e6).toFixed(1)} MB after ${empty.waitedSeconds.toFixed(0)} s`)
+    printStatus(`empty, ${(empty.rss / 1e6).toFixed(1)} MB after ${empty.waitedSeconds.toFixed(0)} s`)
 
     const loadedPerSecond = await run('load', loading(0, keys, ttlSeconds))
-    say(`loaded, ${loadedPerSecond.toFixed(0)}/s`)
+    printStatus(`loaded, ${loadedPerSecond.toFixed(0)}/s`)
     await mustHold(server, keys)
     const loaded = await growth(keys, empty)
     await run(
@@ -69,7 +69,7 @@ export async function measureGrowth(server: Server, dialect: Dialect, terms: Ter
       'churn',
       each(keys, (index) => churn(index, ttlSeconds)),
     )
-    say(`churned, ${churnedPerSecond.toFixed(0)}/s`)
+    printStatus(`churned, ${churnedPerSecond.toFixed(0)}/s`)
     const from = performance.now()
     // The deadline of the last one, and what clocks may differ by.
     await delay((EXPIRY_SECONDS + 1) * 1000)

@@ -4,14 +4,14 @@
 // took, and the medians of both.
 
 import { createHash } from 'node:crypto'
-import { median } from '../parts/figures.ts'
+import { median } from '../parts/metrics.ts'
 import { closeSync, fdatasyncSync, ftruncateSync, openSync, rmSync, writeSync } from 'node:fs'
 
 const BATCH = Buffer.alloc(16 << 10, 'b')
 const FILE_BYTES_MAX = 64 << 20
 /** Between two, so that it takes little of the disk from what is measured. */
 const PAUSE_MS = 10
-const TELL_MS = 1000
+const REPORT_MS = 1000
 /** Takes a good half of a millisecond, so one core in a hundred. */
 const WORK = Buffer.alloc(256 << 10, 'w')
 const WORK_EACH = 5
@@ -20,12 +20,12 @@ const [path = ''] = process.argv.slice(2)
 const file = openSync(path, 'w')
 let written = 0
 let slowestMs = 0
-let told = performance.now()
+let reported = performance.now()
 let ticks = 0
 let workMs: number[] = []
 let appendMs: number[] = []
 
-export interface Told {
+export interface Reported {
   readonly slowestMs: number
   /** Of an append, usually. */
   readonly appendMs: number
@@ -53,13 +53,13 @@ const tick = (): void => {
   slowestMs = Math.max(slowestMs, now - from)
   appendMs.push(now - from)
   if (ticks++ % WORK_EACH === 0) work()
-  if (now - told >= TELL_MS) {
-    const tell: Told = { slowestMs, appendMs: median(appendMs), workMs: median(workMs) }
-    process.send?.(tell)
+  if (now - reported >= REPORT_MS) {
+    const report: Reported = { slowestMs, appendMs: median(appendMs), workMs: median(workMs) }
+    process.send?.(report)
     slowestMs = 0
     workMs = []
     appendMs = []
-    told = now
+    reported = now
   }
   setTimeout(tick, PAUSE_MS)
 }

@@ -1,6 +1,6 @@
 // What each second of an overwriting run had, and what windows of ten of them say. Pure.
 
-import { median } from '../parts/figures.ts'
+import { median } from '../parts/metrics.ts'
 
 export interface Second {
   readonly perSecond: number

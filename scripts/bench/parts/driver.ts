@@ -122,15 +122,15 @@ export class Driver {
     let open = this.#lines.length
     this.#more = (line) => {
       // Several at a time: one write for each would be most of the work.
-      if (line.underWay.length > depth / 2) return
+      if (line.inProgress.length > depth / 2) return
       const now = performance.now()
-      while (!isOver && line.underWay.length < depth) {
+      while (!isOver && line.inProgress.length < depth) {
         const task = next()
         if (task === null) isOver = true
         else this.#put(line, task, now)
       }
       line.flush()
-      if (isOver && line.underWay.length === 0 && !line.isDone) {
+      if (isOver && line.inProgress.length === 0 && !line.isDone) {
         line.isDone = true
         if (--open === 0) done()
       }
@@ -151,8 +151,8 @@ export class Driver {
         const task = next()
         if (task === null) {
           clearInterval(timer)
-          if (this.#lines.every((line) => line.underWay.length === 0)) done()
-          else this.#more = () => this.#lines.every((line) => line.underWay.length === 0) && done()
+          if (this.#lines.every((line) => line.inProgress.length === 0)) done()
+          else this.#more = () => this.#lines.every((line) => line.inProgress.length === 0) && done()
           break
         }
         this.#put(this.#lines[at++ % this.#lines.length] as Line, task, due())
@@ -167,7 +167,7 @@ export class Driver {
   }
 
   #put(line: Line, task: Task, dueAt: number): void {
-    line.underWay.push({ task, dueAt })
+    line.inProgress.push({ task, dueAt })
     line.add((target, at) => this.#dialect.write(target, at, task))
   }
 
@@ -176,7 +176,7 @@ export class Driver {
     const broken = (error: Error): void => this.#fail?.(error)
     let now = 0
     const reader = this.#dialect.reader((status, bytes, from, to, headAt) => {
-      const { task, dueAt } = line.underWay.shift() ?? {}
+      const { task, dueAt } = line.inProgress.shift() ?? {}
       if (task === undefined || dueAt === undefined) throw new Error('an answer that nobody asked for')
       const ms = now - dueAt
       this.#latencies.record(Math.max(1, Math.round(ms * 1e6)))
@@ -211,21 +211,21 @@ export class Driver {
 /** One connection and what waits on it. */
 class Line {
   readonly socket: Socket
-  readonly underWay: { readonly task: Task; readonly dueAt: number }[] = []
+  readonly inProgress: { readonly task: Task; readonly dueAt: number }[] = []
   isDone = false
   readonly #bytes: number
-  readonly #leastRoom: number
+  readonly #leastSpace: number
   #buffer: Buffer | null = null
   #used = 0
 
-  constructor(socket: Socket, bytes: number, leastRoom: number) {
+  constructor(socket: Socket, bytes: number, leastSpace: number) {
     this.socket = socket
     this.#bytes = bytes
-    this.#leastRoom = leastRoom
+    this.#leastSpace = leastSpace
   }
 
   add(write: (target: Buffer, at: number) => number): void {
-    if (this.#buffer !== null && this.#used + this.#leastRoom > this.#bytes) this.flush()
+    if (this.#buffer !== null && this.#used + this.#leastSpace > this.#bytes) this.flush()
     this.#buffer ??= Buffer.allocUnsafe(this.#bytes)
     this.#used = write(this.#buffer, this.#used)
   }

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import { cpuSeconds } from '../quorum/processes.ts'
-import { median } from './figures.ts'
+import { median } from './metrics.ts'
 
 export interface Resident {
   /** VmRSS. */

@@ -28,6 +28,6 @@ export function megabytes(bytes: number): string {
 }
 
 /** Progress goes beside the result, which alone stands on standard output. */
-export function say(line: string): void {
+export function printStatus(line: string): void {
   process.stderr.write(`${line}\n`)
 }

@@ -11,8 +11,8 @@ import { NodeProcess } from '../../torture/node-process.ts'
 import { freePorts } from '../../torture/ports.ts'
 import { until } from '../../torture/waiting.ts'
 import { type Dialect, QuorateDialect, RedisDialect, type Replacing } from './dialects.ts'
-import { delaysOf } from './figures.ts'
-import type { LatencyFigures } from '../../../src/telemetry/latency.ts'
+import { delaysOf } from './metrics.ts'
+import type { LatencyHistogram } from '../../../src/telemetry/latency.ts'
 import type { Pace } from './driver.ts'
 import type { Session } from './session.ts'
 
@@ -117,7 +117,7 @@ export class QuorateServer implements Server {
   }
 
   /** How late its event loop was, since it began. */
-  async delays(): Promise<LatencyFigures> {
+  async delays(): Promise<LatencyHistogram> {
     return delaysOf(await this.#ask('GET', '/v1/stats'))
   }
 
@@ -181,8 +181,8 @@ export class RedisServer implements Server {
       'redis-server answers',
       () =>
         child.exitCode === null &&
-        redisSays(server.port, 'PING').then(
-          (said) => said === '+PONG',
+        redisReports(server.port, 'PING').then(
+          (reported) => reported === '+PONG',
           () => false,
         ),
       10_000,
@@ -203,7 +203,7 @@ export class RedisServer implements Server {
   }
 
   async keys(): Promise<number> {
-    return Number((await redisSays(this.port, 'DBSIZE')).slice(1))
+    return Number((await redisReports(this.port, 'DBSIZE')).slice(1))
   }
 
   async stop(): Promise<void> {
@@ -217,7 +217,7 @@ export class RedisServer implements Server {
 }
 
 /** The first line of the answer to an inline command. */
-function redisSays(port: number, command: string): Promise<string> {
+function redisReports(port: number, command: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host: '127.0.0.1', port }, () => socket.write(`${command}\r\n`))
     let heard = ''

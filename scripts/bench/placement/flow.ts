@@ -3,7 +3,7 @@
 
 interface Edge {
   readonly to: number
-  room: number
+  capacity: number
   readonly cost: number
   /** The edge that takes back what went over this one. */
   readonly back: number
@@ -26,9 +26,9 @@ export class FlowNetwork {
     return this.#from.push([]) - 1
   }
 
-  edge(from: number, to: number, room: number, cost: number): void {
+  edge(from: number, to: number, capacity: number, cost: number): void {
     const at = this.#edges.length
-    this.#edges.push({ to, room, cost, back: at + 1 }, { to: from, room: 0, cost: -cost, back: at })
+    this.#edges.push({ to, capacity, cost, back: at + 1 }, { to: from, capacity: 0, cost: -cost, back: at })
     this.#from[from]?.push(at)
     this.#from[to]?.push(at + 1)
   }
@@ -56,9 +56,9 @@ export class FlowNetwork {
       const node = queue[at] as number
       waits[node] = 0
       for (const index of this.#from[node] ?? []) {
-        const { to, room, cost } = this.#edges[index] as Edge
+        const { to, capacity, cost } = this.#edges[index] as Edge
         const distance = (distances[node] as number) + cost
-        if (room === 0 || distance >= (distances[to] as number)) continue
+        if (capacity === 0 || distance >= (distances[to] as number)) continue
         distances[to] = distance
         if (waits[to] === 0) queue.push(to)
         waits[to] = 1
@@ -67,19 +67,19 @@ export class FlowNetwork {
     return distances
   }
 
-  #push(search: Search, node: number, most: number): number {
+  #push(search: Search, node: number, max: number): number {
     const { distances, tried, onWay, sink } = search
-    if (node === sink) return most
+    if (node === sink) return max
     onWay[node] = 1
     const edges = this.#from[node] ?? []
     for (; (tried[node] as number) < edges.length; tried[node]!++) {
       const edge = this.#edges[edges[tried[node] as number] as number] as Edge
-      if (edge.room === 0 || onWay[edge.to] === 1) continue
+      if (edge.capacity === 0 || onWay[edge.to] === 1) continue
       if ((distances[edge.to] as number) !== (distances[node] as number) + edge.cost) continue
-      const pushed = this.#push(search, edge.to, Math.min(most, edge.room))
+      const pushed = this.#push(search, edge.to, Math.min(max, edge.capacity))
       if (pushed === 0) continue
-      edge.room -= pushed
-      ;(this.#edges[edge.back] as Edge).room += pushed
+      edge.capacity -= pushed
+      ;(this.#edges[edge.back] as Edge).capacity += pushed
       onWay[node] = 0
       return pushed
     }

@@ -1,12 +1,12 @@
 // What no placement can better: the largest share that is attainable, and the fewest homes that have to move. By flows, with no
 // knowledge of how placement goes about it.
 
-import { type Holder, zoneBounds } from '../../../src/core/ring/shares.ts'
+import { type RingMember, zoneBounds } from '../../../src/core/ring/shares.ts'
 import { FlowNetwork } from './flow.ts'
 
 interface Loads {
-  readonly least: number
-  readonly most: number
+  readonly min: number
+  readonly max: number
 }
 
 /** More than all moves together. */
@@ -17,29 +17,29 @@ const WANTED = 1e6
  * that cannot be. `before`: by partition, names.
  */
 export function leastMoves(
-  holders: readonly Holder[],
+  ringMembers: readonly RingMember[],
   n: number,
   loads: readonly Loads[],
   before: readonly ReadonlySet<string>[],
 ): number | null {
   const network = new FlowNetwork()
   const [source, sink] = [network.node(), network.node()]
-  const bounds = zoneBounds(holders, n)
+  const bounds = zoneBounds(ringMembers, n)
   let wanted = 0
-  const bounded = (from: number, to: number, { least, most }: Loads): void => {
-    wanted += least
-    network.edge(from, to, least, -WANTED)
-    network.edge(from, to, most - least, 0)
+  const bounded = (from: number, to: number, { min, max }: Loads): void => {
+    wanted += min
+    network.edge(from, to, min, -WANTED)
+    network.edge(from, to, max - min, 0)
   }
-  const members = holders.map(() => network.node())
+  const members = ringMembers.map(() => network.node())
   for (const [index, member] of members.entries()) bounded(member, sink, loads[index] as Loads)
-  for (const homes of before) {
+  for (const primaries of before) {
     const partition = network.node()
     network.edge(source, partition, n, 0)
     const zones = new Map([...bounds.keys()].map((zone) => [zone, network.node()]))
     for (const [zone, node] of zones) bounded(partition, node, bounds.get(zone) as Loads)
-    for (const [index, { name, zone }] of holders.entries())
-      network.edge(zones.get(zone) as number, members[index] as number, 1, homes.has(name) ? 0 : 1)
+    for (const [index, { name, zone }] of ringMembers.entries())
+      network.edge(zones.get(zone) as number, members[index] as number, 1, primaries.has(name) ? 0 : 1)
   }
   const { amount, cost } = network.run(source, sink)
   const moves = cost + wanted * WANTED
@@ -47,14 +47,16 @@ export function leastMoves(
 }
 
 /** The least L for which no holder needs more than L partitions for each unit of his weight. */
-export function attainableShare(holders: readonly Holder[], partitions: number, n: number): number {
+export function attainableShare(ringMembers: readonly RingMember[], partitions: number, n: number): number {
   const nobody = Array.from({ length: partitions }, () => new Set<string>())
   const isEnough = (share: number): boolean => {
-    const loads = holders.map(({ weight }) => ({ least: 0, most: Math.min(partitions, Math.floor(share * weight)) }))
-    return leastMoves(holders, n, loads, nobody) !== null
+    const loads = ringMembers.map(({ weight }) => ({ min: 0, max: Math.min(partitions, Math.floor(share * weight)) }))
+    return leastMoves(ringMembers, n, loads, nobody) !== null
   }
   const candidates = [
-    ...new Set(holders.flatMap(({ weight }) => Array.from({ length: partitions }, (_, load) => (load + 1) / weight))),
+    ...new Set(
+      ringMembers.flatMap(({ weight }) => Array.from({ length: partitions }, (_, load) => (load + 1) / weight)),
+    ),
   ].sort((a, b) => a - b)
   let [below, above] = [-1, candidates.length - 1]
   while (above - below > 1) {

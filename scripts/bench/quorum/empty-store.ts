@@ -9,13 +9,13 @@ import { join } from 'node:path'
 import { fastify } from 'fastify'
 import type { BareAnswers } from './load-plan.ts'
 
-const [folder = '', told = '{"get":{},"put":{}}'] = process.argv.slice(2)
+const [folder = '', reported = '{"get":{},"put":{}}'] = process.argv.slice(2)
 // From our own process.
-const headers = JSON.parse(told) as BareAnswers
+const headers = JSON.parse(reported) as BareAnswers
 const values = new Map<string, Buffer>()
 
-const ROOM_AHEAD = Buffer.alloc(256 << 10)
-/** As in src/storage/gathering.ts. */
+const SPACE_AHEAD = Buffer.alloc(256 << 10)
+/** As in src/storage/group-commit.ts. */
 const GATHER = { least: 4, withinMs: 3 }
 
 /** Appends in groups; `done` is called when the entry is durable. */
@@ -63,8 +63,8 @@ class AppendOnly {
     const at = this.#at
     for (const { length } of entries) this.#at += length
     if (this.#at > this.#end) {
-      entries.push(ROOM_AHEAD)
-      this.#end = this.#at + ROOM_AHEAD.length
+      entries.push(SPACE_AHEAD)
+      this.#end = this.#at + SPACE_AHEAD.length
     }
     const batch = Buffer.concat(entries)
     write(this.#file, batch, 0, batch.length, at, (error) => {

@@ -90,10 +90,10 @@ export async function compare(
   bare: Bare,
   cluster: Servers,
   operations: readonly Operation[],
-  terms: { readonly rounds: number; readonly seconds: number; readonly warmUp: number },
+  params: { readonly rounds: number; readonly seconds: number; readonly warmUp: number },
   onRound: (operation: Operation, bare: Rate, quorate: Rate) => void,
 ): Promise<Comparison[]> {
-  const { rounds, seconds, warmUp } = terms
+  const { rounds, seconds, warmUp } = params
   // The same requests for all: a bare server that answers with a context gets it back.
   const plan = (operation: Operation, servers: Servers, until: LoadPlan['until']): LoadPlan => ({
     ...{ ...PLAN, operation, ports: servers.ports, until },

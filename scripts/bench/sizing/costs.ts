@@ -1,6 +1,6 @@
 // From totals to costs: what was measured of records of two sizes, as so much for each record and so much for each byte. Pure.
 
-import type { Cost, RequestCost } from '../../../src/core/capacity/measured.ts'
+import type { Cost, RequestCost } from '../../../src/capacity/measured.ts'
 
 /** So many records with so many bytes of keys and values together came to this. */
 export interface Total {

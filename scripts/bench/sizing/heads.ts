@@ -1,12 +1,12 @@
 // Bytes of HTTP that come and go beside a value, for a client that says what is needed and no more. Counts them on a connection of its own.
 
-import type { Figures } from '../../../src/core/capacity/measured.ts'
+import type { CostModel } from '../../../src/capacity/measured.ts'
 import { HttpConnection } from '../quorum/http-connection.ts'
 
 const PATH = '/v1/kv/heads/key-12345'
 const LINE_ENDS = '\r\n\r\n'.length
 
-export async function headBytes(port: number): Promise<Figures['clientBytes']> {
+export async function headBytes(port: number): Promise<CostModel['clientBytes']> {
   const connection = await HttpConnection.open(port)
   const exchange = (lines: readonly string[], body: Buffer | null): Promise<{ bytes: number; head: string }> =>
     new Promise((resolve, reject) => {

@@ -22,7 +22,7 @@ import type { Total } from './costs.ts'
 const TOGETHER = 64
 const PAUSE_MS_MIN = 2
 const PARTITIONS = 1024
-const LIFE = '0123456789abcdef'
+const ACTOR = '0123456789abcdef'
 
 export interface Kept {
   /** Most that was in use, and what the system wrote, as multiples of the keys and values held, and written. */
@@ -92,7 +92,7 @@ class Records {
   readonly #sizes: Uint32Array
   readonly #counters = new Map<number, number>()
   readonly #value: Buffer
-  readonly #stamp = hybridFromMs(Date.now())
+  readonly #timestamp = hybridFromMs(Date.now())
 
   constructor(storage: Storage, keys: number, valueBytes: number) {
     this.#storage = storage
@@ -105,11 +105,11 @@ class Records {
     const partition = partitionOfHash(keyHash('sizing', key), PARTITIONS)
     const counter = (this.#counters.get(partition) ?? 0) + 1
     this.#counters.set(partition, counter)
-    const dot = { life: LIFE, counter }
+    const dot = { actor: ACTOR, counter }
     const bytes = this.#value.subarray(0, Math.round((this.#value.length / 2) * (0.5 + Math.random())))
     const content = { contentType: 'application/octet-stream', meta: [], bytes }
-    const version = { dot, stamp: this.#stamp, deadlineMs: null, tag: null, content }
-    const record = encodeRecord({ versions: [version], past: DotSet.empty(), span: null, deadTags: [] })
+    const version = { dot, timestamp: this.#timestamp, expiresAtMs: null, token: null, content }
+    const record = encodeRecord({ versions: [version], past: DotSet.empty(), span: null, tokenTombstones: [] })
     const size = key.length + bytes.length
     this.bytes += size - (this.#sizes[index] ?? 0)
     this.written += size

@@ -2,9 +2,9 @@
 // runs, in turns, so that a slow moment of the machine meets all; prints nothing.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { readTraffic, writeTraffic } from '../../../src/core/capacity/traffic.ts'
+import { readTraffic, writeTraffic } from '../../../src/capacity/traffic.ts'
 import type { Cluster } from '../../torture/cluster.ts'
-import { median } from '../parts/figures.ts'
+import { median } from '../parts/metrics.ts'
 import type { LoadPlan } from '../quorum/load-plan.ts'
 import { checked, type Operation } from '../quorum/measure.ts'
 import { cpuSeconds, type Load } from '../quorum/processes.ts'
@@ -18,7 +18,7 @@ export interface Measured extends Request {
   readonly frameBytes: number
 }
 
-export interface Terms {
+export interface FleetParams {
   readonly keys: number
   /** Of each run. */
   readonly operations: number
@@ -51,7 +51,7 @@ export async function requestsOf(
   cluster: Cluster,
   load: Load,
   sizes: readonly number[],
-  terms: Terms,
+  params: FleetParams,
 ): Promise<readonly Measured[]> {
   const runs: Run[] = []
   for (const valueBytes of sizes) {
@@ -60,16 +60,16 @@ export async function requestsOf(
       await setCopies(cluster, bucket, copies)
       const ports = cluster.nodes.map((node) => node.plan.clientPort)
       const plan = {
-        ...{ bucket, ports, connections: 64, keys: terms.keys, valueBytes, headers: {} },
+        ...{ bucket, ports, connections: 64, keys: params.keys, valueBytes, headers: {} },
         ...{ ratePerSecond: null, contexts: true, strict: true },
       }
-      const filling: LoadPlan = { ...plan, operation: 'put', until: 'each-key-once' }
-      checked(filling, await load.run(filling))
+      const bootstrapping: LoadPlan = { ...plan, operation: 'put', until: 'each-key-once' }
+      checked(bootstrapping, await load.run(bootstrapping))
       for (const operation of OPERATIONS) {
         // A read asks R copies, a write all.
         const asked = operation === 'put' ? copies : Math.floor(copies / 2) + 1
-        const keyBytes = `key-${terms.keys - 1}`.length
-        const measured = { ...plan, operation, until: { operations: terms.operations } }
+        const keyBytes = `key-${params.keys - 1}`.length
+        const measured = { ...plan, operation, until: { operations: params.operations } }
         runs.push({
           operation,
           plan: measured,
@@ -82,10 +82,10 @@ export async function requestsOf(
       }
     }
   }
-  for (const { plan } of runs) await load.run({ ...plan, until: { operations: terms.warmUp } })
+  for (const { plan } of runs) await load.run({ ...plan, until: { operations: params.warmUp } })
   const pids = cluster.nodes.map((node) => node.pid ?? 0)
   const idle = await idleCores(pids)
-  for (let round = 0; round < terms.rounds; round++) {
+  for (let round = 0; round < params.rounds; round++) {
     for (const { plan, cpu, traffic } of runs) {
       const before = { cpu: cpuSeconds(pids), traffic: await trafficOf(cluster) }
       const { operations, seconds } = checked(plan, await load.run(plan))

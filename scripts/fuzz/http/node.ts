@@ -41,10 +41,10 @@ export class WatchedNode {
       child.once('exit', (code, signal) => resolve(`exit status ${code}, signal ${signal}`)),
     )
     return new Promise((resolve, reject) => {
-      let said = ''
+      let reported = ''
       child.stdout?.on('data', (chunk: Buffer) => {
-        said += chunk.toString()
-        const port = /^ready \S+ http:\/\/[^:]+:(\d+)/m.exec(said)?.[1]
+        reported += chunk.toString()
+        const port = /^ready \S+ http:\/\/[^:]+:(\d+)/m.exec(reported)?.[1]
         if (port !== undefined) resolve(new WatchedNode(child, Number(port), exited))
       })
       let complaints = ''

@@ -2,7 +2,7 @@
 // heard of it. Knows as much of JSON Schema as the routes use. Invariant: method and path are an operation's, whatever else is wrong.
 
 import fc from 'fast-check'
-import { fieldText } from '../doors/context-doors.ts'
+import { fieldText } from '../harnesses/context-harnesses.ts'
 import { type Asked, oddText } from './requests.ts'
 
 interface Schema {

@@ -3,9 +3,9 @@
 
 import fc from 'fast-check'
 import { HEADERS } from '../../../src/http/header-schemas.ts'
-import { fieldText, headText } from '../doors/context-doors.ts'
+import { fieldText, headText } from '../harnesses/context-harnesses.ts'
 
-export interface Talk {
+export interface Conversation {
   /** What goes over one connection before it is half-closed. */
   readonly bytes: Buffer
   /** Of well-formed requests, in order; null: mutated, so nobody knows. */
@@ -145,10 +145,10 @@ function chunked(content: Buffer, pieces: readonly number[]): Buffer[] {
 }
 
 /** Several in one go: pipelined. */
-export function talksOf(asked: fc.Arbitrary<Asked>): fc.Arbitrary<Talk> {
+export function conversationsOf(asked: fc.Arbitrary<Asked>): fc.Arbitrary<Conversation> {
   return fc.array(written(asked), { minLength: 1, maxLength: 12 }).map((requests) => {
     const last = requests.findIndex(({ isLast }) => isLast)
-    const said = last < 0 ? requests : requests.slice(0, last + 1)
-    return { bytes: Buffer.concat(said.map(({ bytes }) => bytes)), methods: said.map((one) => one.method) }
+    const reported = last < 0 ? requests : requests.slice(0, last + 1)
+    return { bytes: Buffer.concat(reported.map(({ bytes }) => bytes)), methods: reported.map((one) => one.method) }
   })
 }

@@ -5,21 +5,21 @@ import { request as httpRequest, Agent } from 'node:http'
 import { relative } from 'node:path'
 import fc from 'fast-check'
 import { corpusOf, keep } from '../corpus.ts'
-import { Dice } from '../dice.ts'
+import { Rng } from '../rng.ts'
 import { CPU_MS_MAX, type Failure } from '../engine.ts'
 import { minimised } from '../minimise.ts'
 import { mutated } from '../mutate.ts'
 import { judgeAnswers } from './answers.ts'
 import { WatchedNode } from './node.ts'
 import { nearlyRight, operationsOf } from './operations.ts'
-import { oddRequest, type Talk, talksOf } from './requests.ts'
-import { talk } from './talk.ts'
+import { oddRequest, type Conversation, conversationsOf } from './requests.ts'
+import { conversation } from './conversation.ts'
 
 export interface HttpOptions {
   readonly executions: number
   readonly seconds: number
   readonly seed: number
-  readonly say: (line: string) => void
+  readonly printStatus: (line: string) => void
   /** Whether what fails is written to the corpus. */
   readonly keeps?: boolean
   /** Said before all else (default: the corpus). */
@@ -28,10 +28,10 @@ export interface HttpOptions {
 
 /** Connections at a time. */
 const ABREAST = 12
-const TALKS = 60
+const CONVERSATIONS = 60
 /** Each time cut at another place. */
 const REPLAYS = 20
-const MUTATIONS_PER_TALK = 4
+const MUTATIONS_PER_CONVERSATION = 4
 const POOL_MAX = 3000
 /** Beyond what the keys and values stored take: the young generation, and what the allocator keeps. */
 const GROWTH_MIB_MAX = 200
@@ -50,113 +50,113 @@ export async function fuzzHttp(options: HttpOptions): Promise<number> {
 }
 
 /** One kept talk again. */
-export function replayHttp(bytes: Buffer, say: HttpOptions['say']): Promise<number> {
+export function replayHttp(bytes: Buffer, printStatus: HttpOptions['printStatus']): Promise<number> {
   const samples = Array.from({ length: REPLAYS }, () => bytes)
-  return fuzzHttp({ executions: 0, seconds: 0, seed: 1, say, keeps: false, samples })
+  return fuzzHttp({ executions: 0, seconds: 0, seed: 1, printStatus, keeps: false, samples })
 }
 
 class HttpFuzz {
   readonly #node: WatchedNode
   readonly #options: HttpOptions
-  readonly #dice: Dice
+  readonly #rng: Rng
   readonly #pool: Buffer[]
   readonly #statuses = new Map<string, number>()
   readonly #failures = new Map<string, Failure>()
   readonly #probeMs: number[] = []
   /** Of the last while: among them is what stalled. */
-  #lately: Talk[] = []
+  #recent: Conversation[] = []
   #executions = 0
-  #talks = 0
+  #conversations = 0
   #worstStallMs = 0
   #unconfirmed = 0
 
   constructor(node: WatchedNode, options: HttpOptions) {
     this.#node = node
     this.#options = options
-    this.#dice = new Dice(options.seed)
+    this.#rng = new Rng(options.seed)
     this.#pool = [...(options.samples ?? corpusOf('http').map(({ bytes }) => bytes))]
   }
 
   async run(): Promise<number> {
-    const { executions, seconds, seed, say } = this.#options
+    const { executions, seconds, seed, printStatus } = this.#options
     const node = this.#node
-    say(`http: seed ${seed}, ${executions} requests, a node on port ${node.port}`)
+    printStatus(`http: seed ${seed}, ${executions} requests, a node on port ${node.port}`)
     const began = performance.now()
-    const talks = talksOf(fc.oneof(oddRequest, nearlyRight(await operationsOf(node.port))))
+    const conversations = conversationsOf(fc.oneof(oddRequest, nearlyRight(await operationsOf(node.port))))
     const descriptors = node.descriptors
     let resident = node.residentMiB
-    for (const bytes of this.#pool.slice()) await this.#talk({ bytes, methods: null })
-    await this.#lookForStalls()
+    for (const bytes of this.#pool.slice()) await this.#conversation({ bytes, methods: null })
+    await this.#pollForStalls()
     const probing = this.#probe()
     let warmedUp = false
-    let told = began
+    let reported = began
     while (this.#executions < executions && performance.now() - began < seconds * 1000 && node.exit === null) {
-      await this.#batch(talks)
-      await this.#lookForStalls()
+      await this.#batch(conversations)
+      await this.#pollForStalls()
       if (!warmedUp && this.#executions > executions / 5 && node.exit === null) {
         warmedUp = true
         resident = node.residentMiB
       }
-      if (performance.now() - told > 30_000) {
-        told = performance.now()
-        say(`http: ${this.#executions} of ${executions}`)
+      if (performance.now() - reported > 30_000) {
+        reported = performance.now()
+        printStatus(`http: ${this.#executions} of ${executions}`)
       }
     }
     await probing.end()
     if (node.exit !== null) this.#fail('died', node.exit, await this.#deadly())
     else await this.#judgeProcess(resident, descriptors)
-    this.#tell((performance.now() - began) / 1000)
+    this.#report((performance.now() - began) / 1000)
     return this.#failures.size
   }
 
-  async #batch(talks: fc.Arbitrary<Talk>): Promise<void> {
-    const waiting: Talk[] = []
-    for (const honest of fc.sample(talks, { numRuns: TALKS, seed: this.#dice.next() | 0 })) {
+  async #batch(conversations: fc.Arbitrary<Conversation>): Promise<void> {
+    const waiting: Conversation[] = []
+    for (const honest of fc.sample(conversations, { numRuns: CONVERSATIONS, seed: this.#rng.next() | 0 })) {
       waiting.push(honest)
-      for (let left = MUTATIONS_PER_TALK; left > 0; left--) {
-        const base = this.#pool.length === 0 || this.#dice.chance(0.6) ? honest.bytes : this.#dice.pick(this.#pool)
-        const other = this.#pool.length === 0 ? honest.bytes : this.#dice.pick(this.#pool)
-        waiting.push({ bytes: mutated(base, other, this.#dice), methods: null })
+      for (let left = MUTATIONS_PER_CONVERSATION; left > 0; left--) {
+        const base = this.#pool.length === 0 || this.#rng.chance(0.6) ? honest.bytes : this.#rng.pick(this.#pool)
+        const other = this.#pool.length === 0 ? honest.bytes : this.#rng.pick(this.#pool)
+        waiting.push({ bytes: mutated(base, other, this.#rng), methods: null })
       }
     }
     const one = async (): Promise<void> => {
       for (let next = waiting.pop(); next !== undefined && this.#node.exit === null; next = waiting.pop())
-        await this.#talk(next)
+        await this.#conversation(next)
     }
     await Promise.all(Array.from({ length: ABREAST }, one))
   }
 
-  async #talk(said: Talk): Promise<void> {
-    this.#lately.push(said)
-    this.#talks++
-    const { kinds, wrong } = await this.#judge(said)
-    this.#executions += said.methods?.length ?? 1
+  async #conversation(reported: Conversation): Promise<void> {
+    this.#recent.push(reported)
+    this.#conversations++
+    const { kinds, wrong } = await this.#judge(reported)
+    this.#executions += reported.methods?.length ?? 1
     let isNew = false
     for (const kind of kinds) {
       const times = this.#statuses.get(kind) ?? 0
       this.#statuses.set(kind, times + 1)
       isNew ||= times < 20
     }
-    if (isNew || this.#dice.chance(0.01)) {
-      if (this.#pool.length < POOL_MAX) this.#pool.push(said.bytes)
-      else this.#pool[this.#dice.below(POOL_MAX)] = said.bytes
+    if (isNew || this.#rng.chance(0.01)) {
+      if (this.#pool.length < POOL_MAX) this.#pool.push(reported.bytes)
+      else this.#pool[this.#rng.below(POOL_MAX)] = reported.bytes
     }
     if (wrong === null || this.#failures.size >= FAILURES_MAX || this.#failures.has(shapeOf(wrong))) return
     // Who is dead answers nobody: that is one failure, not one for each who asked.
     if ((await this.#node.watched()) === null) return
-    this.#fail(wrong, wrong, said.bytes)
+    this.#fail(wrong, wrong, reported.bytes)
     const again = async (bytes: Buffer): Promise<boolean> =>
       this.#node.exit === null && shapeOf((await this.#judge({ bytes, methods: null })).wrong ?? '') === shapeOf(wrong)
-    if (await again(said.bytes)) this.#fail(wrong, wrong, await minimised(said.bytes, again))
+    if (await again(reported.bytes)) this.#fail(wrong, wrong, await minimised(reported.bytes, again))
   }
 
   async #judge({
     bytes,
     methods,
-  }: Talk): Promise<{ readonly kinds: readonly string[]; readonly wrong: string | null }> {
-    const cut = this.#dice.below(bytes.length + 1)
-    const pieces = this.#dice.chance(0.5) ? [bytes] : [bytes.subarray(0, cut), bytes.subarray(cut)]
-    const { heard, end } = await talk(this.#node.port, pieces)
+  }: Conversation): Promise<{ readonly kinds: readonly string[]; readonly wrong: string | null }> {
+    const cut = this.#rng.below(bytes.length + 1)
+    const pieces = this.#rng.chance(0.5) ? [bytes] : [bytes.subarray(0, cut), bytes.subarray(cut)]
+    const { heard, end } = await conversation(this.#node.port, pieces)
     const { statuses, ends, wrong } = judgeAnswers(heard, methods)
     const kind = methods === null ? 'mutated' : 'grammar'
     const kinds = statuses.length === 0 ? [`${kind} ${end}`] : statuses.map((status) => `${kind} ${status}`)
@@ -169,32 +169,32 @@ class HttpFuzz {
 
   #fail(what: string, detail: string, bytes: Buffer): void {
     const signature = shapeOf(what)
-    this.#failures.set(signature, { door: 'talk', bytes, signature: `talk ${signature}`, detail })
+    this.#failures.set(signature, { harness: 'talk', bytes, signature: `talk ${signature}`, detail })
   }
 
-  async #lookForStalls(): Promise<void> {
+  async #pollForStalls(): Promise<void> {
     const watched = await this.#node.watched()
     if (watched === null) return
-    const lately = this.#lately
-    this.#lately = []
+    const recent = this.#recent
+    this.#recent = []
     const worst = Math.max(0, ...watched.stalls.map(([, cpuMs]) => cpuMs))
     if (worst <= CPU_MS_MAX) {
       this.#worstStallMs = Math.max(this.#worstStallMs, worst)
       return
     }
     // Which of them was it? One after the other; what stalls every time stalls.
-    for (const said of lately) {
+    for (const reported of recent) {
       let least = Infinity
       for (let again = 0; again < STALL_TRIES && least > CPU_MS_MAX; again++) {
-        this.#lately = [said]
-        await talk(this.#node.port, [said.bytes])
+        this.#recent = [reported]
+        await conversation(this.#node.port, [reported.bytes])
         const then = await this.#node.watched()
         if (then === null) return
         least = Math.min(least, then.worstMs)
       }
       this.#worstStallMs = Math.max(this.#worstStallMs, least === Infinity ? 0 : least)
       if (least > CPU_MS_MAX)
-        return this.#fail('stalls the event loop', `${least.toFixed(0)} ms of CPU time in one turn`, said.bytes)
+        return this.#fail('stalls the event loop', `${least.toFixed(0)} ms of CPU time in one turn`, reported.bytes)
     }
     this.#unconfirmed++
   }
@@ -203,8 +203,8 @@ class HttpFuzz {
   async #deadly(): Promise<Buffer> {
     const node = await WatchedNode.start()
     try {
-      for (const { bytes } of this.#lately) {
-        await talk(node.port, [bytes])
+      for (const { bytes } of this.#recent) {
+        await conversation(node.port, [bytes])
         if ((await node.watched()) === null) return bytes
       }
       return Buffer.alloc(0)
@@ -254,7 +254,7 @@ class HttpFuzz {
     const left = node.descriptors
     const grown = node.residentMiB - resident
     const { heapUsed = 0, arrayBuffers = 0 } = (await node.watched()) ?? {}
-    this.#options.say(
+    this.#options.printStatus(
       `http: resident ${resident} MiB after a fifth, ${node.residentMiB} MiB at the end (heap ${heapUsed >> 20}, ` +
         `buffers ${arrayBuffers >> 20}); descriptors ${descriptors} before, ${left} after`,
     )
@@ -263,28 +263,28 @@ class HttpFuzz {
     if (/defect/.test(node.log)) this.#fail('the node logged a defect', node.log.slice(-3000), Buffer.alloc(0))
   }
 
-  #tell(seconds: number): void {
-    const { say, seed, executions, keeps = true } = this.#options
+  #report(seconds: number): void {
+    const { printStatus, seed, executions, keeps = true } = this.#options
     const sorted = this.#probeMs.toSorted((a, b) => a - b)
     const at = (share: number): string => (sorted[Math.floor(share * (sorted.length - 1))] ?? NaN).toFixed(1)
     const rate = Math.round(this.#executions / seconds)
-    say(
-      `http: ${this.#executions} requests on ${this.#talks} connections in ${seconds.toFixed(0)} s (${rate} a second)`,
+    printStatus(
+      `http: ${this.#executions} requests on ${this.#conversations} connections in ${seconds.toFixed(0)} s (${rate} a second)`,
     )
     const ordered = [...this.#statuses].sort((a, b) => b[1] - a[1])
-    say(`  ${ordered.map(([kind, times]) => `${kind}: ${times}`).join(', ')}`)
-    say(`  /healthz beside it: ${sorted.length} times, p50 ${at(0.5)} ms, p99 ${at(0.99)} ms, most ${at(1)} ms`)
-    say(
+    printStatus(`  ${ordered.map(([kind, times]) => `${kind}: ${times}`).join(', ')}`)
+    printStatus(`  /healthz beside it: ${sorted.length} times, p50 ${at(0.5)} ms, p99 ${at(0.99)} ms, most ${at(1)} ms`)
+    printStatus(
       `  busiest turn: ${this.#worstStallMs.toFixed(0)} ms of CPU time; ${this.#unconfirmed} longer ones did not repeat`,
     )
     for (const failure of this.#failures.values()) {
-      say(`FAILED http ${failure.signature}\n  ${failure.detail.slice(0, 1500)}`)
+      printStatus(`FAILED http ${failure.signature}\n  ${failure.detail.slice(0, 1500)}`)
       // What has no bytes came of all of them together.
       const isKept = keeps && failure.bytes.length > 0
       const again = isKept
         ? `--replay ${relative(process.cwd(), keep('http', failure))}`
         : `http --seed ${seed} --executions ${executions}`
-      if (executions > 0) say(`  again: npm run fuzz -- ${again}`)
+      if (executions > 0) printStatus(`  again: npm run fuzz -- ${again}`)
     }
   }
 }

@@ -33,7 +33,7 @@ export async function observeCluster(facts: Facts, main: string): Promise<void> 
   await probe.request('readiness before joining', 'GET /readyz')
   await cluster.startNodes(cluster.nodes.slice(1), '--zone', 'a')
   await first.ready()
-  await cluster.settled()
+  await cluster.untilStable()
   await cluster.whole()
 
   addOpenApi(facts, await cluster.json<unknown>(first, '/openapi.json'))
@@ -70,7 +70,7 @@ export async function observeCluster(facts: Facts, main: string): Promise<void> 
   await probe.command('cluster --json')
   await observeStatus()
   await cluster.startNodes([down], '--zone', 'a')
-  await cluster.settled()
+  await cluster.untilStable()
   await cluster.quiet()
   await observeStatus()
 
@@ -86,7 +86,7 @@ export async function observeCluster(facts: Facts, main: string): Promise<void> 
   await until(`${joining.name} has left`, () => !joining.running, WITHIN_MS)
   facts.add('commands', `quorate start, after leaving -> exit ${joining.exit?.code}`)
   cluster.nodes = cluster.nodes.filter((node) => node !== joining)
-  await cluster.settled()
+  await cluster.untilStable()
   await observeStatus()
 
   const lost = cluster.nodes.slice(1)
@@ -113,7 +113,7 @@ async function seenDown(cluster: Cluster, down: readonly NodeProcess[]): Promise
 /** A key whose preference list includes all of these members. */
 async function keyOn(cluster: Cluster, members: readonly string[]): Promise<string> {
   for (let index = 0; index < 1000; index++) {
-    const primaries = await cluster.homesOf('probe', `placed-${index}`)
+    const primaries = await cluster.primariesOf('probe', `placed-${index}`)
     if (members.every((name) => primaries.includes(name))) return `placed-${index}`
   }
   throw new Error(`no key is placed on ${members.join(' and ')}`)

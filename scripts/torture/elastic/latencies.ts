@@ -2,7 +2,7 @@
 // unnoticed, and what as an outage. Invariant: a request belongs to the window in which it was due.
 
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks'
-import { median } from '../../bench/parts/figures.ts'
+import { median } from '../../bench/parts/metrics.ts'
 
 const WINDOW_MS = 2000
 /** A window with fewer has no 99th percentile. */

@@ -21,7 +21,7 @@ const CONTEXT = /\r\nquorate-context: *([\w-]+)/i
 const STRICT = 'guarantee="strict"'
 const READ_ALL = 'Quorate-R: all\r\n'
 
-export interface LoadParts {
+export interface LoadDeps {
   /** Whom clients know: also who has just died, or is about to leave. */
   readonly nodes: () => readonly NodeProcess[]
   readonly ledger: Ledger
@@ -39,24 +39,24 @@ interface Outcome {
 
 export class SteadyLoad {
   readonly latencies: Latencies = new Latencies()
-  readonly #parts: LoadParts
+  readonly #deps: LoadDeps
   readonly #connections = new Connections()
   readonly #avoidedUntil = new Map<NodeProcess, number>()
-  readonly #underWay = new Set<Promise<void>>()
+  readonly #inProgress = new Set<Promise<void>>()
   readonly #filler: string
   #timer: NodeJS.Timeout | null = null
   #turn = 0
 
-  constructor(parts: LoadParts) {
-    this.#parts = parts
-    this.#filler = 'quorate '.repeat(Math.ceil(parts.valueBytes / 8))
+  constructor(deps: LoadDeps) {
+    this.#deps = deps
+    this.#filler = 'quorate '.repeat(Math.ceil(deps.valueBytes / 8))
   }
 
   /** Every key once. */
   async fill(atOnce: number): Promise<void> {
     let next = 0
     const writer = async (): Promise<void> => {
-      while (next < this.#parts.ledger.keys) await this.#write(next++)
+      while (next < this.#deps.ledger.keys) await this.#write(next++)
     }
     await Promise.all(Array.from({ length: atOnce }, writer))
   }
@@ -81,8 +81,8 @@ export class SteadyLoad {
         const due = from + (sent * 1000) / ratePerSecond
         if (due > now) break
         const request = this.#one().then(() => this.latencies.note(due, performance.now() - due))
-        this.#underWay.add(request)
-        void request.finally(() => this.#underWay.delete(request))
+        this.#inProgress.add(request)
+        void request.finally(() => this.#inProgress.delete(request))
       }
     }, 1)
   }
@@ -94,12 +94,12 @@ export class SteadyLoad {
 
   /** Whatever is under way now: before that nobody knows how long it took. */
   async answered(): Promise<void> {
-    await Promise.all(this.#underWay)
+    await Promise.all(this.#inProgress)
   }
 
   /** Every key once more, at all its replicas. */
   async check(atOnce: number): Promise<void> {
-    const { ledger, verdict } = this.#parts
+    const { ledger, verdict } = this.#deps
     let next = 0
     const reader = async (): Promise<void> => {
       while (next < ledger.keys) {
@@ -119,14 +119,14 @@ export class SteadyLoad {
   }
 
   #one(): Promise<void> {
-    const { random, ledger } = this.#parts
+    const { random, ledger } = this.#deps
     const key = random.integer(0, ledger.keys)
     const free = random.chance(0.5) ? ledger.free(key) : null
     return free === null ? this.#read(key) : this.#write(free)
   }
 
   async #read(key: number): Promise<void> {
-    const { ledger, verdict } = this.#parts
+    const { ledger, verdict } = this.#deps
     const wanted = ledger.freshNow(key)
     const { answer } = await this.#ask(`GET ${pathOf(key)}`, '', null)
     if (answer === null) return
@@ -138,7 +138,7 @@ export class SteadyLoad {
   }
 
   async #write(key: number): Promise<void> {
-    const { ledger, valueBytes } = this.#parts
+    const { ledger, valueBytes } = this.#deps
     const { number, context } = ledger.begin(key)
     const body = Buffer.from(`${number}\n${this.#filler}`.slice(0, valueBytes), 'latin1')
     const known = context === null ? '' : `Quorate-Context: ${context}\r\n`
@@ -151,7 +151,7 @@ export class SteadyLoad {
 
   /** Through one node after the other, until one gives a result. */
   async #ask(what: string, headers: string, body: Buffer | null): Promise<Outcome> {
-    const { verdict } = this.#parts
+    const { verdict } = this.#deps
     const giveUpAt = performance.now() + GIVE_UP_MS
     const tried = new Set<NodeProcess>()
     let isUnsure = false
@@ -186,7 +186,7 @@ export class SteadyLoad {
 
   /** In turn; null: all were tried. */
   #pick(tried: ReadonlySet<NodeProcess>): NodeProcess | null {
-    const left = this.#parts.nodes().filter((node) => !tried.has(node))
+    const left = this.#deps.nodes().filter((node) => !tried.has(node))
     const now = performance.now()
     const well = left.filter((node) => (this.#avoidedUntil.get(node) ?? 0) <= now)
     const candidates = well.length > 0 ? well : left
@@ -197,7 +197,7 @@ export class SteadyLoad {
   #numberIn(key: number, { status, body }: Answer): number {
     if (status === 404) return 0
     if (status !== 300) return numberOf(body.toString('latin1', 0, 12))
-    const { ledger, verdict } = this.#parts
+    const { ledger, verdict } = this.#deps
     const { siblings } = JSON.parse(body.toString()) as { readonly siblings: readonly { readonly text?: string }[] }
     const numbers = siblings.map(({ text = '' }) => numberOf(text))
     // Whoever never heard what became of a write overwrites what was before it, and it may surface beside that.

@@ -13,7 +13,7 @@ interface Transfers {
   readonly nodes: readonly { readonly node: string; readonly progress: { readonly bytes: number } | null }[]
 }
 
-const LOOK_MS = 1000
+const POLL_MS = 1000
 
 export class Movement {
   readonly #cluster: Cluster
@@ -22,7 +22,7 @@ export class Movement {
   readonly #seen = new Map<string, number>()
   #bytes = 0
   #isOver = false
-  #looking: Promise<void> = Promise.resolve()
+  #checking: Promise<void> = Promise.resolve()
 
   private constructor(cluster: Cluster, before: Ring) {
     this.#cluster = cluster
@@ -31,16 +31,16 @@ export class Movement {
 
   static async begin(cluster: Cluster): Promise<Movement> {
     const movement = new Movement(cluster, await ringOf(cluster))
-    await movement.#look()
+    await movement.#poll()
     movement.#bytes = 0
-    movement.#looking = movement.#lookAgainAndAgain()
+    movement.#checking = movement.#pollRepeatedly()
     return movement
   }
 
   /** `bytesHeld`: of all keys, each once. */
   async end(bytesHeld: number): Promise<{ readonly bytes: number; readonly least: number }> {
     this.#isOver = true
-    await this.#looking
+    await this.#checking
     const { partitions, members } = await ringOf(this.#cluster)
     const owned = new Map(this.#before.members.map((member) => [member.name, member.owned]))
     const more = members.reduce((sum, member) => sum + Math.max(0, member.owned - (owned.get(member.name) ?? 0)), 0)
@@ -51,14 +51,14 @@ export class Movement {
     this.#isOver = true
   }
 
-  async #lookAgainAndAgain(): Promise<void> {
+  async #pollRepeatedly(): Promise<void> {
     while (!this.#isOver) {
-      await delay(LOOK_MS)
-      await this.#look()
+      await delay(POLL_MS)
+      await this.#poll()
     }
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const answer = await this.#cluster.http.tryCall(this.#cluster.node(0).url, 'GET', '/v1/transfers')
     if (answer?.status !== 200) return
     const { nodes } = JSON.parse(answer.body.toString()) as Transfers

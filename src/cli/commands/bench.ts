@@ -5,7 +5,7 @@ import type { Command } from 'commander'
 import { quote } from '../../config/messages.ts'
 import { IS_CLONE, PROJECT_FOLDER } from '../clone.ts'
 import { runCloneScript } from '../clone-script.ts'
-import { print, say, type CommandIo } from '../command-io.ts'
+import { print, printStatus, type CommandIo } from '../command-io.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
 import { addLoadFlags, runLoad } from '../load-command.ts'
 import { nodeFlags } from '../node-command.ts'
@@ -34,7 +34,7 @@ export function register(command: Command, io: CommandIo): void {
       if (name !== undefined) return runNamed(name, args, hasOptions)
       if (hasOptions || nodeFlags(command).url !== undefined) return runLoad(command, io)
       await print(io, `${benchmarks().join('\n')}\n`)
-      say(io, `"quorate bench <name>" runs one of these; ${USE_URL}`)
+      printStatus(io, `"quorate bench <name>" runs one of these; ${USE_URL}`)
     })
 }
 

@@ -4,10 +4,10 @@ import type { Command } from 'commander'
 import { parseBoolean, parseDuration, unquote } from '../../config/units.ts'
 import { DEFAULT_BUCKET } from '../../core/membership/bucket-settings.ts'
 import { expectJson, jsonBody } from '../answers.ts'
-import { printJson, say, warn, type CommandIo } from '../command-io.ts'
+import { printJson, printStatus, warn, type CommandIo } from '../command-io.ts'
 import { printFacts, printTable, type Cell } from '../display.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
-import { numberAt, textAt, viewsAt } from '../json-view.ts'
+import { numberAt, textAt, objectsAt } from '../json-object.ts'
 import type { NodeClient } from '../node-client.ts'
 import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
 import { settingsOf, warnAboutBucket } from '../replica-shortage.ts'
@@ -48,21 +48,22 @@ export function register(command: Command, io: CommandIo): void {
           )
         if (pairs.length > 0) await warnAboutBucket(node, io, bucket, numberAt(settings, 'n') ?? 0)
         if ((pairs.length === 0 && VERBS.test(bucket)) || PROPERTIES.some((name) => bucket.startsWith(`${name}=`)))
-          say(io, `these are the settings of a bucket named ${quote(bucket)}; ${USAGE}`)
+          printStatus(io, `these are the settings of a bucket named ${quote(bucket)}; ${USAGE}`)
       })
     })
 }
 
 async function listBuckets(node: NodeClient, io: CommandIo, json: boolean): Promise<void> {
   const answer = await node.ask('GET', '/v1/buckets')
-  const buckets = viewsAt(expectJson(answer, 'buckets', json), 'buckets')
+  const buckets = objectsAt(expectJson(answer, 'buckets', json), 'buckets')
   if (json) return printJson(io, jsonBody(answer))
   const rows = buckets.map((one) => {
     const settings = settingsOf(one)
     return [textAt(one, 'name') ?? textAt(one, 'bucket'), ...LISTED.map((name) => cell(settings.get(name)))]
   })
   await printTable(io, ['bucket', ...LISTED], rows)
-  if (rows.length === 0) say(io, 'no bucket is configured; buckets that use the default settings are not listed')
+  if (rows.length === 0)
+    printStatus(io, 'no bucket is configured; buckets that use the default settings are not listed')
 }
 
 function cell(value: unknown): Cell {

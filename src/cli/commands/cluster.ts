@@ -3,12 +3,12 @@
 import type { Command } from 'commander'
 import { unquote } from '../../config/units.ts'
 import { expectJson, jsonBody } from '../answers.ts'
-import { printJson, say, warn, type CommandIo } from '../command-io.ts'
+import { printJson, printStatus, warn, type CommandIo } from '../command-io.ts'
 import { confirm, isInteractive } from '../confirm.ts'
 import { formatAge, printTable, type Cell } from '../display.ts'
 import { CommandError, EXIT, NoAnswerError } from '../exit-status.ts'
 import { followChange } from '../follow-change.ts'
-import { numberAt, textAt, textsAt, view, type View, viewsAt } from '../json-view.ts'
+import { numberAt, textAt, textsAt, jsonObject, type JsonObject, objectsAt } from '../json-object.ts'
 import { findMember, isReachable, unknownMember } from '../members.ts'
 import { addNodeFlags, nodeFlags, type NodeFlags, withNode } from '../node-command.ts'
 import type { NodeClient } from '../node-client.ts'
@@ -47,10 +47,12 @@ export function register(command: Command, io: CommandIo): void {
           .map(([name, zone]) => ({ name, zone })),
         leave,
         remove,
-        replace: replace.map((pair) => halves('replace', pair)).map(([name, newcomer]) => ({ name, with: newcomer })),
+        replace: replace
+          .map((pair) => halves('replace', pair))
+          .map(([name, joiningNode]) => ({ name, with: joiningNode })),
         set,
       }
-      const members = viewsAt(await change(plan, io, 'POST', '/v1/cluster/plan', body), 'members')
+      const members = objectsAt(await change(plan, io, 'POST', '/v1/cluster/plan', body), 'members')
       for (const { name } of body.join) {
         if (members.some((one) => textAt(one, 'name') === name && (numberAt(one, 'before') ?? 0) > 0))
           warn(io, `--join ${name} has no effect: it is a member already`)
@@ -65,7 +67,7 @@ export function register(command: Command, io: CommandIo): void {
       const flags = nodeFlags(leave)
       // Only a node itself can say that it leaves; any other one knows where it is.
       if (member === undefined) return void (await change(leave, io, 'POST', LEAVE, null))
-      const { url, isAsked, isDown } = await whereabouts(flags, io, member)
+      const { url, isAsked, isDown } = await statusText(flags, io, member)
       await change(leave, io, 'POST', LEAVE, { name: member }, { ...flags, url }).catch((error: unknown) => {
         throw error instanceof NoAnswerError ? cannotLeave(member, isDown, error) : error
       })
@@ -159,7 +161,7 @@ async function showMembers(command: Command, io: CommandIo): Promise<void> {
       if (isAwaited(command)) await followChange(node, io, false)
       return
     }
-    const members = viewsAt(cluster, 'members')
+    const members = objectsAt(cluster, 'members')
     const rows = members.map((member) => [
       textAt(member, 'name'),
       coloured(textAt(member, 'status') ?? '?', textAt(member, 'reachableFrom') === 'others'),
@@ -174,19 +176,22 @@ async function showMembers(command: Command, io: CommandIo): Promise<void> {
     ])
     await printTable(io, HEAD, rows)
     const id = textAt(cluster, 'id') ?? '?'
-    say(
+    printStatus(
       io,
       `cluster ${textAt(cluster, 'name') ?? '?'} (${id}), ${members.length} members, ${numberAt(cluster, 'partitions') ?? '?'} partitions`,
     )
     const under = cluster.get('change')
-    if (under !== null && under !== undefined) say(io, changing(view(under)))
-    for (const replacement of viewsAt(cluster, 'replacements'))
-      say(io, `${textAt(replacement, 'member')} goes once ${textAt(replacement, 'with')} is here: start it with --join`)
+    if (under !== null && under !== undefined) printStatus(io, changing(jsonObject(under)))
+    for (const replacement of objectsAt(cluster, 'replacements'))
+      printStatus(
+        io,
+        `${textAt(replacement, 'member')} goes once ${textAt(replacement, 'with')} is here: start it with --join`,
+      )
     if (isAwaited(command)) await followChange(node, io, false)
   })
 }
 
-function changing(change: View): string {
+function changing(change: JsonObject): string {
   const who = (name: string, verb: string): string[] => {
     const names = textsAt(change, name)
     return names.length > 0 ? [`${names.join(', ')} ${names.length > 1 ? verb : `${verb}s`}`] : []
@@ -196,7 +201,7 @@ function changing(change: View): string {
 }
 
 /** `isAsked`: it is the very node that the flags name. */
-async function whereabouts(
+async function statusText(
   flags: NodeFlags,
   io: CommandIo,
   name: string,
@@ -229,7 +234,7 @@ function change(
   path: string,
   body: unknown,
   flags: NodeFlags = nodeFlags(command),
-): Promise<View> {
+): Promise<JsonObject> {
   return withNode(flags, io, (node) => changeThrough(node, command, io, method, path, body))
 }
 
@@ -240,7 +245,7 @@ async function changeThrough(
   method: 'POST' | 'PATCH',
   path: string,
   body: unknown,
-): Promise<View> {
+): Promise<JsonObject> {
   const { json = false } = nodeFlags(command)
   const sent = body === null ? {} : { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
   const answer = await node.ask(method, path, sent)
@@ -252,18 +257,18 @@ async function changeThrough(
   return plan
 }
 
-async function showPlan(io: CommandIo, plan: View): Promise<void> {
-  const rows = viewsAt(plan, 'members').map((member) => [
+async function showPlan(io: CommandIo, plan: JsonObject): Promise<void> {
+  const rows = objectsAt(plan, 'members').map((member) => [
     textAt(member, 'name'),
     numberAt(member, 'before'),
     numberAt(member, 'after'),
   ])
   await printTable(io, ['name', 'partitions now', 'then'], rows)
-  const [moved, homes, risk] = ['homesMoved', 'homes', 'quorumsAtRisk'].map((name) => numberAt(plan, name) ?? 0)
+  const [moved, primaries, risk] = ['homesMoved', 'homes', 'quorumsAtRisk'].map((name) => numberAt(plan, name) ?? 0)
   const lost = risk ? `; ${risk} partitions lack too many of theirs: ${textsAt(plan, 'away').join(', ')}` : ''
-  say(
+  printStatus(
     io,
-    `${moved} of ${homes} copies of partitions move${lost}${plan.get('needsForce') === true ? '; needs --force' : ''}`,
+    `${moved} of ${primaries} copies of partitions move${lost}${plan.get('needsForce') === true ? '; needs --force' : ''}`,
   )
 }
 

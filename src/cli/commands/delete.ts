@@ -2,10 +2,10 @@
 
 import type { Command } from 'commander'
 import { expectSuccess, receiptOf } from '../answers.ts'
-import { printJson, say, type CommandIo } from '../command-io.ts'
+import { printJson, printStatus, type CommandIo } from '../command-io.ts'
 import { context, entityTag } from '../flag-values.ts'
 import { addKeyFlags, keyHeaders, keyQuery, type KeyFlags } from '../key-flags.ts'
-import { answerFacts, tellWrite } from '../key-report.ts'
+import { answerFacts, reportWrite } from '../key-report.ts'
 import { kvPath } from '../node-client.ts'
 import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
 
@@ -24,10 +24,10 @@ export function register(command: Command, io: CommandIo): void {
       await withNode(nodeFlags(command), io, async (node) => {
         const headers = { ...keyHeaders(flags), 'if-match': flags.ifMatch }
         const answer = await node.ask('DELETE', kvPath(bucket, key), { query: keyQuery(flags), headers })
-        tellWrite(io, answer, flags, json)
+        reportWrite(io, answer, flags, json)
         expectSuccess(answer, json)
         if (json) await printJson(io, answerFacts(answer))
-        else if (!flags.quiet && receiptOf(answer)?.['superseded'] === 0) say(io, 'nothing was there')
+        else if (!flags.quiet && receiptOf(answer)?.['superseded'] === 0) printStatus(io, 'nothing was there')
       })
     })
 }

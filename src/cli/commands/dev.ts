@@ -10,7 +10,7 @@ import { defaultMemoryBudget } from '../../config/memory-default.ts'
 import { MASK } from '../../config/messages.ts'
 import { parseBoolean, parseDuration } from '../../config/units.ts'
 import { ChildNode, type ChildNodePlan, type Exit } from '../child-node.ts'
-import { print, say, styled, warn, type CommandIo } from '../command-io.ts'
+import { print, printStatus, styled, warn, type CommandIo } from '../command-io.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
 import { portsInUse } from '../free-ports.ts'
 import { integer } from '../flag-values.ts'
@@ -145,7 +145,7 @@ async function runCluster(nodePlans: readonly ChildNodePlan[], io: CommandIo, fl
         `the cluster did not serve within ${flags.readyWithin} s; the logs:\n${tails(nodes)}`,
       )
     }
-    for (const node of nodes) void node.exited.then((exit) => stopping || tellExit(node, exit, io))
+    for (const node of nodes) void node.exited.then((exit) => stopping || printExit(node, exit, io))
     await print(io, `${lines.join('\n')}\n`)
     await print(io, tryNext(nodes, lines, flags.memory ?? false))
     await Promise.race([asked.promise, Promise.all(nodes.map((node) => node.exited))])
@@ -161,7 +161,7 @@ async function runCluster(nodePlans: readonly ChildNodePlan[], io: CommandIo, fl
     unwatch()
     process.off('SIGINT', onSignal).off('SIGTERM', onSignal).off('SIGHUP', onSignal)
     const killed = alive.filter((_, index) => exits[index]?.signal === 'SIGKILL').map((node) => node.plan.name)
-    if (killed.length > 0) say(io, `${killed.join(', ')} did not end in time and had to be killed`)
+    if (killed.length > 0) printStatus(io, `${killed.join(', ')} did not end in time and had to be killed`)
   }
 }
 
@@ -173,9 +173,9 @@ function tails(nodes: readonly ChildNode[]): string {
   return nodes.map((node) => `${node.plan.logFile}\n${node.logTail().replaceAll(/^/gm, '  ')}`).join('\n')
 }
 
-function tellExit(node: ChildNode, { code, signal }: Exit, io: CommandIo): void {
+function printExit(node: ChildNode, { code, signal }: Exit, io: CommandIo): void {
   const how = signal === null ? `ended with exit status ${code}` : `was ended by ${signal}`
-  say(
+  printStatus(
     io,
     styled(
       io.stderr,
@@ -183,7 +183,7 @@ function tellExit(node: ChildNode, { code, signal }: Exit, io: CommandIo): void 
       `${node.plan.name} (pid ${node.pid}) ${how}; its log is ${shortPath(node.plan.logFile)}`,
     ),
   )
-  say(io, `  it comes back by: ${COMMAND} start ${withoutSecrets(node.plan.args).map(quoted).join(' ')}`)
+  printStatus(io, `  it comes back by: ${COMMAND} start ${withoutSecrets(node.plan.args).map(quoted).join(' ')}`)
 }
 
 function withoutSecrets(args: readonly string[]): string[] {

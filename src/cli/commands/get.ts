@@ -2,13 +2,13 @@
 
 import type { Command } from 'commander'
 import { expectSuccess, jsonBody } from '../answers.ts'
-import { printJson, printValue, say, warn, type CommandIo } from '../command-io.ts'
+import { printJson, printValue, printStatus, warn, type CommandIo } from '../command-io.ts'
 import { formatSize, printTable } from '../display.ts'
 import { context } from '../flag-values.ts'
 import { decodeHeader } from '../header-text.ts'
-import { listAt, textAt, view, viewsAt, type View } from '../json-view.ts'
+import { listAt, textAt, jsonObject, objectsAt, type JsonObject } from '../json-object.ts'
 import { addKeyFlags, keyHeaders, keyQuery, type KeyFlags } from '../key-flags.ts'
-import { answerFacts, tellAnswer, valueFields } from '../key-report.ts'
+import { answerFacts, printAnswer, valueFields } from '../key-report.ts'
 import { kvPath, type Answer } from '../node-client.ts'
 import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
 import { quote } from '../terminal-text.ts'
@@ -29,7 +29,7 @@ export function register(command: Command, io: CommandIo): void {
       await withNode(nodeFlags(command), io, async (node) => {
         const query = { ...keyQuery(flags), sibling: flags.sibling }
         const answer = await node.ask('GET', kvPath(bucket, key), { query, headers: keyHeaders(flags) })
-        if (answer.status >= 400) tellAnswer(io, answer, flags)
+        if (answer.status >= 400) printAnswer(io, answer, flags)
         expectSuccess(answer, json)
         await (answer.status === 300 ? showSiblings : showValue)(io, answer, flags, json)
       })
@@ -39,13 +39,13 @@ export function register(command: Command, io: CommandIo): void {
 async function showValue(io: CommandIo, answer: Answer, flags: GetFlags, json: boolean): Promise<void> {
   if (json) return printJson(io, { ...answerFacts(answer), ...valueFields(answer.body) })
   await printValue(io, answer.body)
-  tellAnswer(io, answer, flags)
+  printAnswer(io, answer, flags)
 }
 
 async function showSiblings(io: CommandIo, answer: Answer, flags: GetFlags, json: boolean): Promise<void> {
-  const body = view(jsonBody(answer))
+  const body = jsonObject(jsonBody(answer))
   if (json) return printJson(io, { ...answerFacts(answer), siblings: listAt(body, 'siblings') })
-  const siblings = viewsAt(body, 'siblings')
+  const siblings = objectsAt(body, 'siblings')
   const rows = siblings.map((one) => [
     textAt(one, 'version'),
     decodeHeader(textAt(one, 'contentType') ?? ''),
@@ -53,17 +53,17 @@ async function showSiblings(io: CommandIo, answer: Answer, flags: GetFlags, json
     preview(one),
   ])
   await printTable(io, ['version', 'content type', 'last modified', 'value'], rows)
-  tellAnswer(io, answer, flags)
+  printAnswer(io, answer, flags)
   if (flags.quiet) return
-  say(
+  printStatus(
     io,
     `${siblings.length} siblings: concurrent writes that nobody has reconciled. "--sibling <version>" prints one;`,
   )
-  say(io, 'a put with --context (above) replaces all of them.')
+  printStatus(io, 'a put with --context (above) replaces all of them.')
 }
 
 /** One line that a table can hold: control characters escaped, long values cut. */
-function preview(sibling: View): string {
+function preview(sibling: JsonObject): string {
   const text = textAt(sibling, 'text')
   if (text !== null) {
     const quoted = quote(text)

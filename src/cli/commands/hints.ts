@@ -2,9 +2,9 @@
 
 import type { Command } from 'commander'
 import { expectJson, jsonBody } from '../answers.ts'
-import { printJson, say, type CommandIo } from '../command-io.ts'
+import { printJson, printStatus, type CommandIo } from '../command-io.ts'
 import { formatAge, formatSize, printTable } from '../display.ts'
-import { flagAt, numberAt, textAt, viewsAt } from '../json-view.ts'
+import { flagAt, numberAt, textAt, objectsAt } from '../json-object.ts'
 import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
 
 export function register(command: Command, io: CommandIo): void {
@@ -14,7 +14,7 @@ export function register(command: Command, io: CommandIo): void {
       const answer = await node.ask('GET', '/v1/hints')
       const hints = expectJson(answer, 'targets', json)
       if (json) return printJson(io, jsonBody(answer))
-      const rows = viewsAt(hints, 'targets').map((target) => [
+      const rows = objectsAt(hints, 'targets').map((target) => [
         textAt(target, 'node'),
         numberAt(target, 'hints'),
         formatSize(numberAt(target, 'bytes') ?? 0),
@@ -23,7 +23,7 @@ export function register(command: Command, io: CommandIo): void {
       ])
       await printTable(io, ['for', 'hints', 'bytes', 'oldest', 'reachable'], rows)
       const used = `${formatSize(numberAt(hints, 'bytes') ?? 0)} of ${formatSize(numberAt(hints, 'bytesMax') ?? 0)}`
-      say(io, `${numberAt(hints, 'hints') ?? 0} hints, ${used}`)
+      printStatus(io, `${numberAt(hints, 'hints') ?? 0} hints, ${used}`)
     })
   })
 }

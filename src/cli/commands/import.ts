@@ -7,7 +7,7 @@ import type { Readable } from 'node:stream'
 import { InvalidArgumentError, type Command } from 'commander'
 import type { Level } from '../../core/membership/bucket-settings.ts'
 import type { BulkPut, PutResult } from '../bulk-put.ts'
-import { print, printJson, say, warn, type CommandIo } from '../command-io.ts'
+import { print, printJson, printStatus, warn, type CommandIo } from '../command-io.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
 import { unreadableFile } from '../file-errors.ts'
 import { integer, level, secondsUpTo, ttl } from '../flag-values.ts'
@@ -140,7 +140,7 @@ class Import {
   async run(): Promise<void> {
     // Whoever ends it now must know it then.
     if (this.#flags.run === undefined)
-      say(this.#io, `run ${this.#run}: if it is interrupted, go on with --run ${this.#run}`)
+      printStatus(this.#io, `run ${this.#run}: if it is interrupted, go on with --run ${this.#run}`)
     const startedAt = performance.now()
     const progress = await startProgress(this.#io, this.#flags.quiet ?? false)
     const items = this.#items()
@@ -206,9 +206,10 @@ class Import {
       )
     }
     if (failed === 0 && this.#broken === null) return
-    for (const [reason, count] of [...this.#reasons].slice(0, 10)) say(this.#io, `  ${count} × ${reason}`)
-    if (this.#broken !== null) say(this.#io, `  the input is broken: ${this.#broken}`)
-    if (failed >= this.#flags.failuresMax) say(this.#io, `  stopped at --failures-max ${this.#flags.failuresMax}`)
+    for (const [reason, count] of [...this.#reasons].slice(0, 10)) printStatus(this.#io, `  ${count} × ${reason}`)
+    if (this.#broken !== null) printStatus(this.#io, `  the input is broken: ${this.#broken}`)
+    if (failed >= this.#flags.failuresMax)
+      printStatus(this.#io, `  stopped at --failures-max ${this.#flags.failuresMax}`)
     throw new CommandError(
       EXIT.failed,
       `import incomplete; run it again with --run ${this.#run}: what is stored is not written twice`,
@@ -253,6 +254,6 @@ class Import {
     // Reasons that name a key would grow without end.
     if (known !== undefined || this.#reasons.size < 100) this.#reasons.set(result.reason, (known ?? 0) + 1)
     if (this.#counts.failed > 3 || this.#bulk.hasNoNode) return
-    say(this.#io, `${typeof what === 'string' ? what : `key ${quote(what.key)}`}: ${result.reason}`)
+    printStatus(this.#io, `${typeof what === 'string' ? what : `key ${quote(what.key)}`}: ${result.reason}`)
   }
 }

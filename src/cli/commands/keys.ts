@@ -2,10 +2,10 @@
 
 import type { Command } from 'commander'
 import { expectJson } from '../answers.ts'
-import { print, say, warn, type CommandIo } from '../command-io.ts'
+import { print, printStatus, warn, type CommandIo } from '../command-io.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
 import { integer } from '../flag-values.ts'
-import { flagAt, textAt, textsAt } from '../json-view.ts'
+import { flagAt, textAt, textsAt } from '../json-object.ts'
 import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
 import { quote, quoteIfNeeded } from '../terminal-text.ts'
 
@@ -41,7 +41,7 @@ export function register(command: Command, io: CommandIo): void {
           const query = { prefix: flags.prefix, limit: Math.min(left, PAGE_KEYS_MAX), cursor }
           const answer = await node.ask('GET', path, { query })
           if (answer.status !== 200 && count > 0 && !flags.quiet)
-            say(io, `${count} keys so far; go on with --cursor ${cursor ?? ''}`)
+            printStatus(io, `${count} keys so far; go on with --cursor ${cursor ?? ''}`)
           const page = expectJson(answer, 'keys', json)
           const keys = textsAt(page, 'keys')
           const more = flagAt(page, 'more')
@@ -58,7 +58,7 @@ export function register(command: Command, io: CommandIo): void {
           left -= keys.length
           if (!more || left <= 0) {
             if (!flags.quiet)
-              say(io, more ? `${count} keys; there are more: --cursor ${cursor ?? ''}` : `${count} keys`)
+              printStatus(io, more ? `${count} keys; there are more: --cursor ${cursor ?? ''}` : `${count} keys`)
             return
           }
         }

@@ -2,13 +2,13 @@
 // cannot be had, also after it has said what can.
 
 import type { Command } from 'commander'
-import { lossOfOne } from '../../core/capacity/loss.ts'
-import { NODES_MAX, type Plan, planFor, type Question, shareOf } from '../../core/capacity/plan.ts'
+import { lossOfOne } from '../../capacity/loss.ts'
+import { NODES_MAX, type Plan, planFor, type CapacityQuery, shareOf } from '../../capacity/plan.ts'
 import { alternativesTo } from '../capacity-alternatives.ts'
 import { lossJson, planJson, questionJson } from '../capacity-json.ts'
-import { addCapacityFlags, type CapacityFlags, questionOf, usualOptions } from '../capacity-question.ts'
+import { addCapacityFlags, type CapacityFlags, queryOf, usualOptions } from '../capacity-query.ts'
 import { lossesOf, percent, printPlan, RESOURCE_NAMES } from '../capacity-report.ts'
-import { printJson, say, type CommandIo } from '../command-io.ts'
+import { printJson, printStatus, type CommandIo } from '../command-io.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
 
 export function register(command: Command, io: CommandIo): void {
@@ -16,22 +16,22 @@ export function register(command: Command, io: CommandIo): void {
     .option('--json', 'print JSON')
     .action(async (flags: CapacityFlags) => {
       const { json = false } = command.optsWithGlobals<{ readonly json?: boolean }>()
-      const question = questionOf(flags)
-      const answer = planFor(question)
+      const query = queryOf(flags)
+      const answer = planFor(query)
       if (answer.type !== 'plan') {
-        const why = answer.type === 'no-copies' ? whyNoCopies(question) : WHY_NO_NODES
+        const why = answer.type === 'no-copies' ? whyNoCopies(query) : WHY_NO_NODES
         throw new CommandError(
           EXIT.failed,
           why,
-          json ? { question: questionJson(question), plan: null, why: answer.type } : undefined,
+          json ? { question: questionJson(query), plan: null, why: answer.type } : undefined,
         )
       }
       const { plan } = answer
-      const loss = lossOfOne(plan, question)
-      const alternatives = alternativesTo(question)
+      const loss = lossOfOne(plan, query)
+      const alternatives = alternativesTo(query)
       if (json) {
         await printJson(io, {
-          question: questionJson(question),
+          question: questionJson(query),
           plan: planJson(plan),
           loss: loss && lossJson(loss),
           alternatives: alternatives.map((other) => ({
@@ -41,33 +41,34 @@ export function register(command: Command, io: CommandIo): void {
         })
       } else {
         const usual = usualOptions(flags)
-        if (usual !== '') for (const line of [`Taken as usual for ${flags.useCase}: ${usual}`, '']) say(io, line)
-        await printPlan(io, question, plan, loss, alternatives)
+        if (usual !== '')
+          for (const line of [`Taken as usual for ${flags.useCase}: ${usual}`, '']) printStatus(io, line)
+        await printPlan(io, query, plan, loss, alternatives)
       }
-      const shortcoming = shortcomingOf(question, plan)
+      const shortcoming = shortcomingOf(query, plan)
       if (shortcoming !== null) throw new CommandError(EXIT.failed, `\n${shortcoming}`)
     })
 }
 
 const WHY_NO_NODES = `It takes more than ${NODES_MAX} nodes, which no cluster has had yet: give each more of what it lacks.`
 
-function whyNoCopies(question: Question): string {
-  const { zones, safety } = question
+function whyNoCopies(query: CapacityQuery): string {
+  const { zones, safety } = query
   const { loseZones } = safety
-  if (loseZones * 2 < zones) return `No number of copies up to 15 bears that${lossesOf(question)}.`
+  if (loseZones * 2 < zones) return `No number of copies up to 15 bears that${lossesOf(query)}.`
   const zone = zones === 1 ? 'In one zone' : `Of ${zones} zones`
   return `${zone} the loss of ${loseZones} may take half of the copies or more, and no quorum is left; it takes ${2 * loseZones + 1} zones.`
 }
 
 /** Null: it does all that was asked for. */
-function shortcomingOf(question: Question, plan: Plan): string | null {
+function shortcomingOf(query: CapacityQuery, plan: Plan): string | null {
   const { fleet, fits, keepsQuorums, load, limits, tightest } = plan
-  const fewest = planFor({ ...question, nodes: null })
+  const fewest = planFor({ ...query, nodes: null })
   const takes = fewest.type === 'plan' ? `; it takes ${fewest.plan.fleet.nodes} nodes` : ''
   if (!fits) {
     const used = percent(shareOf(load, limits, tightest))
     return `Not enough: ${fleet.nodes} nodes would use ${used} of their ${RESOURCE_NAMES[tightest]}${takes}.`
   }
   if (keepsQuorums) return null
-  return `Too few copies: ${fleet.copies} on ${fleet.nodes} nodes keep no quorum${lossesOf(question)}.`
+  return `Too few copies: ${fleet.copies} on ${fleet.nodes} nodes keep no quorum${lossesOf(query)}.`
 }

@@ -9,7 +9,7 @@ import { CommandError, EXIT } from '../exit-status.ts'
 import { unreadableFile } from '../file-errors.ts'
 import { context, entityTag, headerText, ttl } from '../flag-values.ts'
 import { addKeyFlags, keyHeaders, keyQuery, type KeyFlags } from '../key-flags.ts'
-import { answerFacts, tellWrite, valueFields } from '../key-report.ts'
+import { answerFacts, reportWrite, valueFields } from '../key-report.ts'
 import { kvPath } from '../node-client.ts'
 import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
 import { quote } from '../terminal-text.ts'
@@ -75,7 +75,7 @@ export function register(command: Command, io: CommandIo): void {
           },
           body: bytes,
         })
-        tellWrite(io, answer, flags, json)
+        reportWrite(io, answer, flags, json)
         expectSuccess(answer, json)
         if (!json) return answer.body.length > 0 ? printValue(io, answer.body) : undefined
         const stored = answer.status === 300 ? jsonBody(answer) : valueFields(answer.body)

@@ -3,10 +3,10 @@
 
 import type { Command } from 'commander'
 import { expectJson, jsonBody, lookUp } from '../answers.ts'
-import { printJson, say, warn, type CommandIo } from '../command-io.ts'
+import { printJson, printStatus, warn, type CommandIo } from '../command-io.ts'
 import { formatAge, formatSize, printFacts, printTable } from '../display.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
-import { flagAt, numberAt, textAt, textsAt, viewsAt, type View } from '../json-view.ts'
+import { flagAt, numberAt, textAt, textsAt, objectsAt, type JsonObject } from '../json-object.ts'
 import { isConnected } from '../members.ts'
 import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
 import { escapeText } from '../terminal-text.ts'
@@ -23,7 +23,7 @@ export function register(command: Command, io: CommandIo): void {
         const repair = expectJson(answer, 'rounds', json)
         if (json) await printJson(io, jsonBody(answer))
         else await showRepair(io, repair)
-        if (cluster !== null) reportSkipped(io, node.origin, viewsAt(cluster, 'members'))
+        if (cluster !== null) reportSkipped(io, node.origin, objectsAt(cluster, 'members'))
         const failed = textsAt(repair, 'failed')
         if (failed.length > 0)
           throw new CommandError(EXIT.failed, `this round failed with ${escapeText(failed.join('; '))}`)
@@ -32,8 +32,9 @@ export function register(command: Command, io: CommandIo): void {
 }
 
 /** Throws if the node has peers and reaches none of them. */
-function reportSkipped(io: CommandIo, origin: string, members: readonly View[]): void {
-  if (members.length === 1) return say(io, 'this node is the only member, so it has no peer to compare replicas with')
+function reportSkipped(io: CommandIo, origin: string, members: readonly JsonObject[]): void {
+  if (members.length === 1)
+    return printStatus(io, 'this node is the only member, so it has no peer to compare replicas with')
   const skipped = members.filter((member) => !isConnected(member)).map((member) => textAt(member, 'name') ?? '?')
   if (skipped.length === 0) return
   const names = escapeText(skipped.join(', '))
@@ -45,7 +46,7 @@ function reportSkipped(io: CommandIo, origin: string, members: readonly View[]):
   )
 }
 
-async function showRepair(io: CommandIo, repair: View): Promise<void> {
+async function showRepair(io: CommandIo, repair: JsonObject): Promise<void> {
   const count = (name: string): number => numberAt(repair, name) ?? 0
   await printFacts(io, [
     ['running', flagAt(repair, 'running')],
@@ -60,7 +61,7 @@ async function showRepair(io: CommandIo, repair: View): Promise<void> {
     ['bytes received', formatSize(count('bytesReceived'))],
     ['oldest comparison', formatAge(numberAt(repair, 'oldestComparisonMs'))],
   ])
-  const peers = viewsAt(repair, 'peers')
+  const peers = objectsAt(repair, 'peers')
   if (peers.length > 0) {
     const rows = peers.map((peer) => [
       textAt(peer, 'node'),
@@ -71,5 +72,5 @@ async function showRepair(io: CommandIo, repair: View): Promise<void> {
     await printTable(io, ['peer', 'last round', 'differing', 'error'], rows)
   }
   const error = textAt(repair, 'lastError')
-  if (error !== null) say(io, `last error: ${error}`)
+  if (error !== null) printStatus(io, `last error: ${error}`)
 }

@@ -2,10 +2,10 @@
 
 import type { Command } from 'commander'
 import { expectJson, jsonBody } from '../answers.ts'
-import { printJson, say, type CommandIo } from '../command-io.ts'
+import { printJson, printStatus, type CommandIo } from '../command-io.ts'
 import { printFacts, printTable } from '../display.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
-import { numberAt, textAt, textsAt, viewsAt, type View } from '../json-view.ts'
+import { numberAt, textAt, textsAt, objectsAt, type JsonObject } from '../json-object.ts'
 import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
 
 export function register(command: Command, io: CommandIo): void {
@@ -36,8 +36,8 @@ function keyPath(first: string, second: string | undefined): string {
   return `/v1/ring/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`
 }
 
-async function showRing(io: CommandIo, ring: View): Promise<void> {
-  const members = viewsAt(ring, 'members')
+async function showRing(io: CommandIo, ring: JsonObject): Promise<void> {
+  const members = objectsAt(ring, 'members')
   const owned = members.map((member) => numberAt(member, 'owned') ?? 0)
   const mean = owned.reduce((sum, count) => sum + count, 0) / Math.max(1, owned.length)
   const rows = members.map((member, index) => [
@@ -48,14 +48,14 @@ async function showRing(io: CommandIo, ring: View): Promise<void> {
   ])
   await printTable(io, ['member', 'first', 'holds', 'share'], rows)
   const largest = mean > 0 ? (Math.max(...owned) / mean).toFixed(3) : '-'
-  say(
+  printStatus(
     io,
     `${numberAt(ring, 'partitions') ?? '?'} partitions, n=${numberAt(ring, 'n') ?? '?'}; the largest share is ${largest} of the mean`,
   )
 }
 
-async function showKey(io: CommandIo, key: View): Promise<void> {
-  const states = viewsAt(key, 'replicas').map((one) => `${textAt(one, 'node') ?? '?'} ${textAt(one, 'state') ?? '?'}`)
+async function showKey(io: CommandIo, key: JsonObject): Promise<void> {
+  const states = objectsAt(key, 'replicas').map((one) => `${textAt(one, 'node') ?? '?'} ${textAt(one, 'state') ?? '?'}`)
   await printFacts(io, [
     ['hash', textAt(key, 'hash')],
     ['partition', numberAt(key, 'partition')],

@@ -12,7 +12,7 @@ import { styled, type CommandIo } from '../command-io.ts'
 import type { ComposedNode } from '../compose-node.ts'
 import { tuneEngine } from '../engine-flags.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
-import { collectWhenQuiet } from '../idle-collection.ts'
+import { collectGarbageWhenIdle } from '../idle-gc.ts'
 import { onNpmGone } from '../npm-parent.ts'
 import { addSettingFlags, configurationOf } from '../setting-flags.ts'
 import { packageVersion } from '../version.ts'
@@ -39,7 +39,7 @@ export function register(command: Command, io: CommandIo): void {
       // A closed pipe or a full disk behind stdout or stderr must not end the node.
       const { stdout, stderr } = standardOutputs()
       io.stderr.on('error', () => {})
-      const collection = collectWhenQuiet()
+      const collection = collectGarbageWhenIdle()
       try {
         const node = await explained(composeNode(configuration, packageVersion(), stderr))
         await runNode(node, configuration, io, { stdout, stderr }, flags.withParent ?? false)

@@ -5,37 +5,41 @@ import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import { DotSet } from './dot-set.ts'
 import { hybridFromMs, type HybridTime, timestampAfter } from './hybrid-clock.ts'
 import {
-  type DeadTag,
-  decodeDeadTags,
-  encodeDeadTags,
+  type TokenTombstone,
+  decodeTokenTombstones,
+  encodeTokenTombstones,
   IDEMPOTENCY_WINDOW_MS,
-  latestTags,
-  tagsSince,
-  uniteDeadTags,
+  latestTombstones,
+  tombstonesSince,
+  uniteTokenTombstones,
 } from './attempts.ts'
 
 export interface CausalContext {
   /** Every dot that the holder has seen of this key. */
   readonly seen: DotSet
   /** The greatest stamp among what was seen; a write under this context gets a later one. */
-  readonly stamp: HybridTime
+  readonly timestamp: HybridTime
   /**
    * Tags of the versions that were seen, and of those which these had superseded: they are dead wherever a write under this context comes.
    * A home that a partition keeps from hearing of the one would take another attempt of the other for a sibling.
    */
-  readonly tags: readonly DeadTag[]
+  readonly tokenTombstones: readonly TokenTombstone[]
 }
 
-export const EMPTY_CONTEXT: CausalContext = { seen: DotSet.empty(), stamp: 0, tags: [] }
+export const EMPTY_CONTEXT: CausalContext = { seen: DotSet.empty(), timestamp: 0, tokenTombstones: [] }
 
 /** Beside the tags of the versions seen, those of superseded writes go along until there are so many in all; some 30 characters each. */
-export const CONTEXT_TAGS_MAX = 32
+export const CONTEXT_TOMBSTONES_MAX = 32
 
 const WINDOW: HybridTime = hybridFromMs(IDEMPOTENCY_WINDOW_MS)
 
 /** Of these tags, all of superseded writes, those that a context with this stamp carries: the latest, and as long as a client may retry. */
-export function tagsToCarry(tags: readonly DeadTag[], stamp: HybridTime, max: number): readonly DeadTag[] {
-  return latestTags(tagsSince(tags, stamp - WINDOW), Math.max(0, max))
+export function tombstonesToCarry(
+  tokenTombstones: readonly TokenTombstone[],
+  timestamp: HybridTime,
+  max: number,
+): readonly TokenTombstone[] {
+  return latestTombstones(tombstonesSince(tokenTombstones, timestamp - WINDOW), Math.max(0, max))
 }
 
 /** Longest token in characters. */
@@ -65,8 +69,8 @@ export function sealContext(context: CausalContext, bucket: string, key: string,
 
 function encodeToFit(context: CausalContext): ByteWriter {
   let bytes = encode(context)
-  for (let max = context.tags.length >> 1; charsOf(bytes) > CONTEXT_TOKEN_MAX; max >>= 1) {
-    bytes = encode({ ...context, tags: latestTags(context.tags, max) })
+  for (let max = context.tokenTombstones.length >> 1; charsOf(bytes) > CONTEXT_TOKEN_MAX; max >>= 1) {
+    bytes = encode({ ...context, tokenTombstones: latestTombstones(context.tokenTombstones, max) })
     if (max === 0) break
   }
   return bytes
@@ -99,31 +103,31 @@ export function openContext(token: string, bucket: string, key: string, sealer: 
 function encode(context: CausalContext): ByteWriter {
   const writer = new ByteWriter(64)
   writer.u8(FORMAT)
-  writer.varint(context.stamp)
+  writer.varint(context.timestamp)
   context.seen.encode(writer)
-  encodeDeadTags(writer, context.tags, context.seen.lives())
+  encodeTokenTombstones(writer, context.tokenTombstones, context.seen.actors())
   while (writer.length % 3 !== 0) writer.u8(0)
   return writer
 }
 
 function decode(reader: ByteReader): CausalContext | null {
   if (reader.u8() !== FORMAT) return null
-  const stamp = reader.varint()
+  const timestamp = reader.varint()
   // What is written under it gets a later stamp, which must be a number still.
-  if (!Number.isSafeInteger(timestampAfter(stamp))) return null
+  if (!Number.isSafeInteger(timestampAfter(timestamp))) return null
   const seen = DotSet.decode(reader)
-  const tags = decodeDeadTags(reader, seen.lives())
+  const tokenTombstones = decodeTokenTombstones(reader, seen.actors())
   if (reader.remaining > 2) return null
   while (reader.remaining > 0) if (reader.u8() !== 0) return null
-  return { seen, stamp, tags }
+  return { seen, timestamp, tokenTombstones }
 }
 
 /** What a client knows that got both. */
 export function uniteContexts(a: CausalContext, b: CausalContext): CausalContext {
   return {
     seen: a.seen.union(b.seen),
-    stamp: Math.max(a.stamp, b.stamp),
-    tags: uniteDeadTags(a.tags, b.tags),
+    timestamp: Math.max(a.timestamp, b.timestamp),
+    tokenTombstones: uniteTokenTombstones(a.tokenTombstones, b.tokenTombstones),
   }
 }
 

@@ -3,17 +3,17 @@
 
 import { type ByteReader, type ByteWriter, MalformedBytes } from '../bytes.ts'
 import type { WordHash } from '../word-hash.ts'
-import { type Life, LIFE_BYTES } from './dot.ts'
-import { NONE_CLOSED } from './life.ts'
-import type { Lives } from './lives.ts'
+import { type Actor, ACTOR_BYTES } from './dot.ts'
+import { NONE_RETIRED } from './actor.ts'
+import type { ActorList } from './actor-list.ts'
 
 /**
  * Where results are built before their size is known: what is cut from it has its exact size, where an array that grows has room for
  * seventeen numbers and costs twice as much.
  */
-export const built: { closed: Life; readonly lives: Life[]; readonly ends: number[]; readonly bounds: number[] } = {
-  closed: NONE_CLOSED,
-  lives: [],
+export const built: { retired: Actor; readonly actors: Actor[]; readonly ends: number[]; readonly bounds: number[] } = {
+  retired: NONE_RETIRED,
+  actors: [],
   ends: [],
   bounds: [],
 }
@@ -42,22 +42,22 @@ export function sameNumbers(a: readonly number[], b: readonly number[]): boolean
 /** What is closed is told as a first life without intervals. */
 export function encodeLists(
   writer: ByteWriter,
-  closed: Life,
-  lives: Lives,
+  retired: Actor,
+  actors: ActorList,
   ends: readonly number[],
   bounds: readonly number[],
 ): void {
-  if (closed === NONE_CLOSED) {
-    writer.varint(lives.length)
+  if (retired === NONE_RETIRED) {
+    writer.varint(actors.length)
   } else {
-    writer.varint(lives.length + 1)
-    writer.life(closed)
+    writer.varint(actors.length + 1)
+    writer.actor(retired)
     writer.varint(0)
   }
   let at = 0
-  for (let i = 0; i < lives.length; i++) {
+  for (let i = 0; i < actors.length; i++) {
     const end = ends[i] as number
-    writer.life(lives[i] as Life)
+    writer.actor(actors[i] as Actor)
     writer.varint((end - at) / 2)
     let previous = 0
     for (; at < end; at += 2) {
@@ -72,22 +72,22 @@ export function encodeLists(
 
 /** Into `built`; returns how many lives. */
 export function decodeLists(reader: ByteReader): number {
-  const entries = reader.count(LIFE_BYTES + 1)
-  built.closed = NONE_CLOSED
-  let previous = NONE_CLOSED
+  const entries = reader.count(ACTOR_BYTES + 1)
+  built.retired = NONE_RETIRED
+  let previous = NONE_RETIRED
   let count = 0
   let last = 0
   for (let i = 0; i < entries; i++) {
-    const life = reader.life()
-    if (life <= previous) throw new MalformedBytes('lives out of order')
-    previous = life
+    const actor = reader.actor()
+    if (actor <= previous) throw new MalformedBytes('lives out of order')
+    previous = actor
     const intervals = reader.count(2)
     if (intervals === 0) {
       if (i > 0) throw new MalformedBytes('empty life')
-      built.closed = life
+      built.retired = actor
       continue
     }
-    built.lives[count] = life
+    built.actors[count] = actor
     last = decodeIntervals(reader, intervals, built.bounds, last)
     built.ends[count++] = last
   }
@@ -112,19 +112,19 @@ function decodeIntervals(reader: ByteReader, count: number, into: number[], at: 
 
 export function hashLists(
   hash: WordHash,
-  closed: Life,
-  lives: Lives,
+  retired: Actor,
+  actors: ActorList,
   ends: readonly number[],
   bounds: readonly number[],
 ): void {
   // No set has fewer than no lives.
-  if (closed !== NONE_CLOSED) {
+  if (retired !== NONE_RETIRED) {
     hash.add(-1, -1)
-    hash.addLife(closed)
+    hash.addActor(retired)
   }
-  hash.add(lives.length, bounds.length)
-  for (const life of lives) hash.addLife(life)
+  hash.add(actors.length, bounds.length)
+  for (const actor of actors) hash.addActor(actor)
   // With one interval each it is clear where those of a life end.
-  if (bounds.length !== 2 * lives.length) for (const end of ends) hash.add(end, 0)
+  if (bounds.length !== 2 * actors.length) for (const end of ends) hash.add(end, 0)
   for (let i = 0; i < bounds.length; i += 2) hash.addNumbers(bounds[i] as number, bounds[i + 1] as number)
 }

@@ -1,15 +1,15 @@
 // A set of dots: partition clocks, contexts and pasts are all of this kind. For each life a list of intervals, so that a clock
 // without gaps costs one interval a life however many writes it covers (Gonçalves et al., DAIS 2015, "bitmapped version vectors").
-// Lives that are closed (core/membership/eras.ts) are one word for all of them: `closed`, up to which every life is covered whole.
-// Invariant: lives ascend, all are beyond `closed`, and none has an empty list, so equal sets are equal structures and equal bytes.
+// Lives that are closed (core/membership/actor-epochs.ts) are one word for all of them: `retired`, up to which every life is covered whole.
+// Invariant: lives ascend, all are beyond `retired`, and none has an empty list, so equal sets are equal structures and equal bytes.
 
 import type { ByteReader, ByteWriter } from '../bytes.ts'
 import type { WordHash } from '../word-hash.ts'
-import type { Dot, Life } from './dot.ts'
+import type { Dot, Actor } from './dot.ts'
 import { built, decodeLists, encodeLists, hashLists, NO_ENDS, sameNumbers, sharedEnds } from './dot-lists.ts'
 import * as intervals from './intervals.ts'
-import { NONE_CLOSED } from './life.ts'
-import { type Lives, NO_LIVES, placeFrom, placeOf, sameLives, sharedLives } from './lives.ts'
+import { NONE_RETIRED } from './actor.ts'
+import { type ActorList, NO_ACTORS, placeFrom, placeOf, sameActors, sharedActors } from './actor-list.ts'
 import { Span } from './span.ts'
 
 /** Bounds, from which on moving them in place is cheaper than a copy. */
@@ -20,30 +20,30 @@ const MANY = 64
  * their own cost a dozen, and a clone shares them until one of the two changes.
  */
 export class DotSet {
-  #lives: Lives
+  #actors: ActorList
   /** Where the intervals of the life at the same place end in `#bounds`; they begin where those before end. Never changed in place. */
   #ends: readonly number[]
   #bounds: number[]
-  /** See `closed`. */
-  #closed: Life
+  /** See `retired`. */
+  #retired: Actor
   /** Whether `#bounds` is shared with no other set. */
   #isOwn: boolean
 
-  private constructor(lives: Lives, ends: readonly number[], bounds: number[], closed: Life, isOwn: boolean) {
-    this.#lives = lives
+  private constructor(actors: ActorList, ends: readonly number[], bounds: number[], retired: Actor, isOwn: boolean) {
+    this.#actors = actors
     this.#ends = ends
     this.#bounds = bounds
-    this.#closed = closed
+    this.#retired = retired
     this.#isOwn = isOwn
   }
 
   static empty(): DotSet {
-    return new DotSet(NO_LIVES, NO_ENDS, [], NONE_CLOSED, true)
+    return new DotSet(NO_ACTORS, NO_ENDS, [], NONE_RETIRED, true)
   }
 
   /** Every dot of every life up to this one. */
-  static closedUpTo(last: Life): DotSet {
-    return new DotSet(NO_LIVES, NO_ENDS, [], last, true)
+  static retiredUpTo(last: Actor): DotSet {
+    return new DotSet(NO_ACTORS, NO_ENDS, [], last, true)
   }
 
   static of(...dots: readonly Dot[]): DotSet {
@@ -53,23 +53,23 @@ export class DotSet {
   }
 
   get isEmpty(): boolean {
-    return this.#lives.length === 0 && this.#closed === NONE_CLOSED
+    return this.#actors.length === 0 && this.#retired === NONE_RETIRED
   }
 
   /** Every life up to this one, in order, is in the set with all its dots; '' where that is said of none. */
-  get closed(): Life {
-    return this.#closed
+  get retired(): Actor {
+    return this.#retired
   }
 
   /** Without the lives that are closed. */
   open(): DotSet {
-    if (this.#closed === NONE_CLOSED) return this
-    return new DotSet(this.#lives, this.#ends, this.#bounds.slice(), NONE_CLOSED, true)
+    if (this.#retired === NONE_RETIRED) return this
+    return new DotSet(this.#actors, this.#ends, this.#bounds.slice(), NONE_RETIRED, true)
   }
 
   /** Number of lives (not of dots), without those that are closed. */
-  get lifeCount(): number {
-    return this.#lives.length
+  get actorCount(): number {
+    return this.#actors.length
   }
 
   /** Number of intervals over all lives; what a clock costs. */
@@ -82,20 +82,20 @@ export class DotSet {
   }
 
   has(dot: Dot): boolean {
-    if (dot.life <= this.#closed) return true
-    const at = placeOf(this.#lives, dot.life)
+    if (dot.actor <= this.#retired) return true
+    const at = placeOf(this.#actors, dot.actor)
     return at >= 0 && intervals.contains(this.#bounds, this.#start(at), this.#ends[at] as number, dot.counter)
   }
 
   /** Adds in place; returns whether it was new. O(log n) where it extends an interval, as in-order arrivals do. */
   add(dot: Dot): boolean {
-    const { life, counter } = dot
-    if (life <= this.#closed) return false
-    const at = placeOf(this.#lives, life)
+    const { actor, counter } = dot
+    if (actor <= this.#retired) return false
+    const at = placeOf(this.#actors, actor)
     if (at < 0) {
       const place = ~at
       const start = this.#start(place)
-      this.#lives = sharedLives(this.#lives.toSpliced(place, 0, life), this.#lives.length + 1)
+      this.#actors = sharedActors(this.#actors.toSpliced(place, 0, actor), this.#actors.length + 1)
       this.#ends = this.#ends.toSpliced(place, 0, start)
       this.#insert(place, start, counter)
       return true
@@ -150,10 +150,10 @@ export class DotSet {
 
   /** Takes the place of this set; nobody else uses it. */
   #become(other: DotSet): void {
-    this.#lives = other.#lives
+    this.#actors = other.#actors
     this.#ends = other.#ends
     this.#bounds = other.#bounds
-    this.#closed = other.#closed
+    this.#retired = other.#retired
     this.#isOwn = true
   }
 
@@ -173,7 +173,7 @@ export class DotSet {
 
   clone(): DotSet {
     this.#isOwn = false
-    return new DotSet(this.#lives, this.#ends, this.#bounds, this.#closed, false)
+    return new DotSet(this.#actors, this.#ends, this.#bounds, this.#retired, false)
   }
 
   union(other: DotSet): DotSet {
@@ -181,13 +181,13 @@ export class DotSet {
   }
 
   #united(other: DotSet): DotSet {
-    const mine = this.#lives
-    const theirs = other.#lives
-    const closed = laterOf(this.#closed, other.#closed)
+    const mine = this.#actors
+    const theirs = other.#actors
+    const retired = laterOf(this.#retired, other.#retired)
     let count = 0
     let last = 0
-    let i = beyond(mine, closed)
-    let j = beyond(theirs, closed)
+    let i = beyond(mine, retired)
+    let j = beyond(theirs, retired)
     while (i < mine.length || j < theirs.length) {
       const a = mine[i]
       const b = theirs[j]
@@ -198,16 +198,16 @@ export class DotSet {
       const otherStart = isTheirs ? other.#start(j) : 0
       const otherEnd = isTheirs ? (other.#ends[j++] as number) : 0
       last = intervals.appendUnion(built.bounds, last, this.#bounds, start, end, other.#bounds, otherStart, otherEnd)
-      built.lives[count] = (isMine ? a : b) as Life
+      built.actors[count] = (isMine ? a : b) as Actor
       built.ends[count++] = last
     }
-    return DotSet.#built(count, last, closed)
+    return DotSet.#built(count, last, retired)
   }
 
   /** What stands in `built`. */
-  static #built(count: number, last: number, closed: Life): DotSet {
-    const lives = sharedLives(built.lives, count)
-    return new DotSet(lives, sharedEnds(built.ends, count, last), built.bounds.slice(0, last), closed, true)
+  static #built(count: number, last: number, retired: Actor): DotSet {
+    const actors = sharedActors(built.actors, count)
+    return new DotSet(actors, sharedEnds(built.ends, count, last), built.bounds.slice(0, last), retired, true)
   }
 
   /**
@@ -218,9 +218,9 @@ export class DotSet {
     let count = 0
     let last = 0
     let j = 0
-    for (let i = beyond(this.#lives, other.#closed); i < this.#lives.length; i++) {
-      const life = this.#lives[i] as Life
-      const place = placeFrom(other.#lives, j, life)
+    for (let i = beyond(this.#actors, other.#retired); i < this.#actors.length; i++) {
+      const actor = this.#actors[i] as Actor
+      const place = placeFrom(other.#actors, j, actor)
       const start = this.#start(i)
       const end = this.#ends[i] as number
       let otherStart = 0
@@ -242,24 +242,24 @@ export class DotSet {
         otherEnd,
       )
       if (last === before) continue
-      built.lives[count] = life
+      built.actors[count] = actor
       built.ends[count++] = last
     }
-    return DotSet.#built(count, last, this.#closed > other.#closed ? this.#closed : NONE_CLOSED)
+    return DotSet.#built(count, last, this.#retired > other.#retired ? this.#retired : NONE_RETIRED)
   }
 
   intersect(other: DotSet): DotSet {
     // Exact this way round: what is taken away has no closed lives.
-    const [less, more] = this.#closed <= other.#closed ? [this, other] : [other, this]
+    const [less, more] = this.#retired <= other.#retired ? [this, other] : [other, this]
     return less.subtract(less.subtract(more))
   }
 
   isSubsetOf(other: DotSet): boolean {
-    if (this.#closed > other.#closed) return false
+    if (this.#retired > other.#retired) return false
     if (this.#bounds === other.#bounds) return true
     let j = 0
-    for (let i = beyond(this.#lives, other.#closed); i < this.#lives.length; i++) {
-      const place = placeFrom(other.#lives, j, this.#lives[i] as Life)
+    for (let i = beyond(this.#actors, other.#retired); i < this.#actors.length; i++) {
+      const place = placeFrom(other.#actors, j, this.#actors[i] as Actor)
       if (place < 0) return false
       j = place + 1
       const end = this.#ends[i] as number
@@ -273,12 +273,12 @@ export class DotSet {
   /** Whether it is within `other` and the one dot: the same as asking a copy of `other` with the dot added, without the copy. */
   isSubsetWith(other: DotSet, dot: Dot): boolean {
     const { counter } = dot
-    if (this.#closed > other.#closed) return false
+    if (this.#retired > other.#retired) return false
     let j = 0
-    for (let i = beyond(this.#lives, other.#closed); i < this.#lives.length; i++) {
-      const life = this.#lives[i] as Life
-      const place = placeFrom(other.#lives, j, life)
-      if (place < 0 && life !== dot.life) return false
+    for (let i = beyond(this.#actors, other.#retired); i < this.#actors.length; i++) {
+      const actor = this.#actors[i] as Actor
+      const place = placeFrom(other.#actors, j, actor)
+      if (place < 0 && actor !== dot.actor) return false
       const otherStart = place < 0 ? 0 : other.#start(place)
       const otherEnd = place < 0 ? 0 : (other.#ends[place] as number)
       if (place >= 0) j = place + 1
@@ -286,7 +286,7 @@ export class DotSet {
         const lo = this.#bounds[at] as number
         const hi = this.#bounds[at + 1] as number
         const isCovered =
-          life === dot.life && lo <= counter && counter <= hi
+          actor === dot.actor && lo <= counter && counter <= hi
             ? intervals.covers(other.#bounds, otherStart, otherEnd, lo, counter - 1) &&
               intervals.covers(other.#bounds, otherStart, otherEnd, counter + 1, hi)
             : intervals.covers(other.#bounds, otherStart, otherEnd, lo, hi)
@@ -297,10 +297,10 @@ export class DotSet {
   }
 
   equals(other: DotSet): boolean {
-    if (this.#closed !== other.#closed) return false
+    if (this.#retired !== other.#retired) return false
     return (
       this.#bounds === other.#bounds ||
-      (sameLives(this.#lives, other.#lives) &&
+      (sameActors(this.#actors, other.#actors) &&
         sameNumbers(this.#ends, other.#ends) &&
         sameNumbers(this.#bounds, other.#bounds))
     )
@@ -311,9 +311,9 @@ export class DotSet {
     let count = 0
     let last = 0
     let j = 0
-    for (let i = 0; i < span.lives.length; i++) {
-      const life = span.lives[i] as Life
-      const place = placeFrom(this.#lives, j, life)
+    for (let i = 0; i < span.actors.length; i++) {
+      const actor = span.actors[i] as Actor
+      const place = placeFrom(this.#actors, j, actor)
       if (place < 0) continue
       j = place + 1
       const before = last
@@ -321,38 +321,38 @@ export class DotSet {
       const end = this.#ends[place] as number
       last = intervals.appendClipped(built.bounds, last, this.#bounds, start, end, span.tops[i] as number)
       if (last === before) continue
-      built.lives[count] = life
+      built.actors[count] = actor
       built.ends[count++] = last
     }
-    return DotSet.#built(count, last, this.#closed)
+    return DotSet.#built(count, last, this.#retired)
   }
 
   /** The highest counter of each life that is not closed. */
   tops(): Span {
     const tops = this.#ends.slice()
     for (let i = 0; i < tops.length; i++) tops[i] = this.#bounds[(tops[i] as number) - 1] as number
-    return new Span(this.#lives, tops)
+    return new Span(this.#actors, tops)
   }
 
   /** In order, without those that are closed. */
-  lives(): Lives {
-    return this.#lives
+  actors(): ActorList {
+    return this.#actors
   }
 
   /** The intervals of one life, flat; empty when the life is not in the set. */
-  of(life: Life): readonly number[] {
-    const at = placeOf(this.#lives, life)
+  of(actor: Actor): readonly number[] {
+    const at = placeOf(this.#actors, actor)
     return at < 0 ? [] : this.#bounds.slice(this.#start(at), this.#ends[at])
   }
 
   /** Every dot, in order, but for those of closed lives. For tests and small sets only. */
   dots(): Dot[] {
     const dots: Dot[] = []
-    for (const life of this.#lives) {
-      const list = this.of(life)
+    for (const actor of this.#actors) {
+      const list = this.of(actor)
       for (let i = 0; i < list.length; i += 2) {
         for (let counter = list[i] as number; counter <= (list[i + 1] as number); counter++)
-          dots.push({ life, counter })
+          dots.push({ actor, counter })
       }
     }
     return dots
@@ -360,40 +360,40 @@ export class DotSet {
 
   /** Canonical: lives ascending; intervals as (gap before, length − 1) so that a base costs two small varints. */
   encode(writer: ByteWriter): void {
-    encodeLists(writer, this.#closed, this.#lives, this.#ends, this.#bounds)
+    encodeLists(writer, this.#retired, this.#actors, this.#ends, this.#bounds)
   }
 
   static decode(reader: ByteReader): DotSet {
     const count = decodeLists(reader)
-    return DotSet.#built(count, count === 0 ? 0 : (built.ends[count - 1] as number), built.closed)
+    return DotSet.#built(count, count === 0 ? 0 : (built.ends[count - 1] as number), built.retired)
   }
 
   /** Equal sets, and but for collisions only those, leave equal hashes. */
   hashInto(hash: WordHash): void {
-    hashLists(hash, this.#closed, this.#lives, this.#ends, this.#bounds)
+    hashLists(hash, this.#retired, this.#actors, this.#ends, this.#bounds)
   }
 
   /** For traces and messages: `≤00012:all a1b2:1-7,9`. Of a life its end: all of an era begin alike. */
   toString(): string {
-    const parts: string[] = this.#closed === NONE_CLOSED ? [] : [`≤${this.#closed.slice(0, 5)}:all`]
-    for (const life of this.#lives) {
-      const list = this.of(life)
+    const parts: string[] = this.#retired === NONE_RETIRED ? [] : [`≤${this.#retired.slice(0, 5)}:all`]
+    for (const actor of this.#actors) {
+      const list = this.of(actor)
       const ranges: string[] = []
       for (let i = 0; i < list.length; i += 2)
         ranges.push(list[i] === list[i + 1] ? `${list[i]}` : `${list[i]}-${list[i + 1]}`)
-      parts.push(`${life.slice(-4)}:${ranges.join(',')}`)
+      parts.push(`${actor.slice(-4)}:${ranges.join(',')}`)
     }
     return `{${parts.join(' ')}}`
   }
 }
 
-function laterOf(a: Life, b: Life): Life {
+function laterOf(a: Actor, b: Actor): Actor {
   return a > b ? a : b
 }
 
 /** Where the lives begin that are later than this one. */
-function beyond(lives: Lives, closed: Life): number {
-  if (closed === NONE_CLOSED) return 0
-  const at = placeOf(lives, closed)
+function beyond(actors: ActorList, retired: Actor): number {
+  if (retired === NONE_RETIRED) return 0
+  const at = placeOf(actors, retired)
   return at < 0 ? ~at : at + 1
 }

@@ -4,25 +4,25 @@
 // cover is taken out whenever the record is touched); what the key knows is H = K ∪ past ∪ dots(S).
 
 import { ByteReader, ByteWriter, MalformedBytes, Split } from '../bytes.ts'
-import { sameDot, type Dot, type Life, LIFE_BYTES } from './dot.ts'
+import { sameDot, type Dot, type Actor, ACTOR_BYTES } from './dot.ts'
 import { DotSet } from './dot-set.ts'
 import { hybridFromMs } from './hybrid-clock.ts'
-import { NONE_CLOSED } from './life.ts'
-import { type Lives, placeOf, sharedLives } from './lives.ts'
+import { NONE_RETIRED } from './actor.ts'
+import { type ActorList, placeOf, sharedActors } from './actor-list.ts'
 import { Span } from './span.ts'
 import { decodeDot, decodeSteady, encodeSteady, isSteady, looksSteady, STEADY } from './steady-record.ts'
-import { compareByStamp, type Version } from './version.ts'
+import { compareByTimestamp, type Version } from './version.ts'
 import {
-  type DeadTag,
-  deadTagsOf,
-  decodeDeadTags,
-  encodeDeadTags,
-  sameDeadTags,
-  tagsSince,
-  uniteDeadTags,
+  type TokenTombstone,
+  tokenTombstonesOf,
+  decodeTokenTombstones,
+  encodeTokenTombstones,
+  sameTokenTombstones,
+  tombstonesSince,
+  uniteTokenTombstones,
   writesOf,
 } from './attempts.ts'
-import { type Conflict, decodeVersions, encodeVersions, holds, meet, type View } from './view.ts'
+import { type Conflict, decodeVersions, encodeVersions, holds, mergeVersions, type KeyState } from './key-state.ts'
 
 export interface KeyRecord {
   /** In dot order. */
@@ -30,19 +30,19 @@ export interface KeyRecord {
   readonly past: DotSet
   /** Null when stripped: then the span is that of the versions' own dots. */
   readonly span: Span | null
-  readonly deadTags: readonly DeadTag[]
+  readonly tokenTombstones: readonly TokenTombstone[]
 }
 
 // Shared, since records are never changed.
 const NO_DOTS: DotSet = DotSet.empty()
-const NO_TAGS: readonly DeadTag[] = []
+const NO_TOKEN_TOMBSTONES: readonly TokenTombstone[] = []
 const NO_VERSIONS: readonly Version[] = []
 
-export const EMPTY_RECORD: KeyRecord = { versions: [], past: NO_DOTS, span: null, deadTags: NO_TAGS }
+export const EMPTY_RECORD: KeyRecord = { versions: [], past: NO_DOTS, span: null, tokenTombstones: NO_TOKEN_TOMBSTONES }
 
 /** A stripped record with nothing in it: no reason to keep it. */
-export function isVacant(record: KeyRecord): boolean {
-  return record.versions.length === 0 && record.past.isEmpty && record.deadTags.length === 0
+export function isEmptyRecord(record: KeyRecord): boolean {
+  return record.versions.length === 0 && record.past.isEmpty && record.tokenTombstones.length === 0
 }
 
 function spanOf(record: KeyRecord): Span {
@@ -52,7 +52,7 @@ function spanOf(record: KeyRecord): Span {
 function versionSpan(versions: readonly Version[]): Span {
   const [first] = versions
   if (first === undefined || versions.length > 1) return Span.of(versions.map(({ dot }) => dot))
-  return new Span([first.dot.life], [first.dot.counter])
+  return new Span([first.dot.actor], [first.dot.counter])
 }
 
 /** The part of its context that a record leaves to the clock to say. */
@@ -68,8 +68,8 @@ export function contextOf(record: KeyRecord, clock: DotSet): DotSet {
   return context
 }
 
-export function viewOf(record: KeyRecord, clock: DotSet): View {
-  return { versions: record.versions, seen: contextOf(record, clock), deadTags: record.deadTags }
+export function keyStateOf(record: KeyRecord, clock: DotSet): KeyState {
+  return { versions: record.versions, seen: contextOf(record, clock), tokenTombstones: record.tokenTombstones }
 }
 
 /** Whether the replica knows the dot for this key: it holds it, or what superseded it, or it was collected on proof. */
@@ -96,12 +96,13 @@ export interface Merged {
 export function mergeIntoRecord(
   record: KeyRecord | undefined,
   clock: DotSet,
-  view: View,
+  keyState: KeyState,
   conflict: Conflict,
   alsoSuperseded?: DotSet,
 ): Merged {
-  const overwrite = alsoSuperseded === undefined ? mergeOverwrite(record ?? EMPTY_RECORD, clock, view, conflict) : null
-  return overwrite ?? mergeAny(record, clock, view, conflict, alsoSuperseded)
+  const overwrite =
+    alsoSuperseded === undefined ? mergeOverwrite(record ?? EMPTY_RECORD, clock, keyState, conflict) : null
+  return overwrite ?? mergeAny(record, clock, keyState, conflict, alsoSuperseded)
 }
 
 /**
@@ -109,20 +110,20 @@ export function mergeIntoRecord(
  * else. Equal to `mergeAny`: the arriving version is not known here, so it survives (in `lww` as the greater one); the held one is seen
  * there, so it does not; no tag can die; a version remains and a dot was received, so the record is kept and changed.
  */
-export function mergeOverwrite(mine: KeyRecord, clock: DotSet, view: View, conflict: Conflict): Merged | null {
-  const [version] = view.versions
+export function mergeOverwrite(mine: KeyRecord, clock: DotSet, keyState: KeyState, conflict: Conflict): Merged | null {
+  const [version] = keyState.versions
   const [held] = mine.versions
-  if (version === undefined || view.versions.length > 1 || mine.versions.length > 1) return null
-  if (version.tag !== null || view.deadTags.length > 0 || mine.deadTags.length > 0) return null
+  if (version === undefined || keyState.versions.length > 1 || mine.versions.length > 1) return null
+  if (version.token !== null || keyState.tokenTombstones.length > 0 || mine.tokenTombstones.length > 0) return null
   if (held !== undefined) {
-    if (held.tag !== null || sameDot(held.dot, version.dot)) return null
-    if (conflict === 'lww' ? compareByStamp(version, held) <= 0 : !view.seen.has(held.dot)) return null
+    if (held.token !== null || sameDot(held.dot, version.dot)) return null
+    if (conflict === 'lww' ? compareByTimestamp(version, held) <= 0 : !keyState.seen.has(held.dot)) return null
   }
   if (clock.has(version.dot) || mine.past.has(version.dot)) return null
   const received = [version.dot]
-  const past = pastAfter(mine.past, view.seen, clock, received)
-  const span = spanAfter(mine, view.seen, view.versions, clock)
-  const record = { versions: view.versions, past, span, deadTags: NO_TAGS }
+  const past = pastAfter(mine.past, keyState.seen, clock, received)
+  const span = spanAfter(mine, keyState.seen, keyState.versions, clock)
+  const record = { versions: keyState.versions, past, span, tokenTombstones: NO_TOKEN_TOMBSTONES }
   return { record, received, stored: true, refused: NO_REFUSED, changed: true }
 }
 
@@ -132,51 +133,55 @@ const NO_REFUSED: readonly Dot[] = []
 export function mergeAny(
   record: KeyRecord | undefined,
   clock: DotSet,
-  view: View,
+  keyState: KeyState,
   conflict: Conflict,
   alsoSuperseded: DotSet | undefined,
 ): Merged {
   const mine = record ?? EMPTY_RECORD
   const mineKnows = { has: (dot: Dot): boolean => knows(mine, clock, dot) }
   const theirsKnow = alsoSuperseded
-    ? { has: (dot: Dot): boolean => view.seen.has(dot) || alsoSuperseded.has(dot) }
-    : view.seen
-  const tags = { mine: mine.deadTags, theirs: view.deadTags }
+    ? { has: (dot: Dot): boolean => keyState.seen.has(dot) || alsoSuperseded.has(dot) }
+    : keyState.seen
+  const tombstones = { mine: mine.tokenTombstones, theirs: keyState.tokenTombstones }
   // What was superseded here within a tag's window has left its dead tag in the record. Where there is none, what the clock covers is old,
   // or the record was lost: the clock's word is taken for this copy, but no dead tag and no stub may carry it to the others.
   const isOld = ({ dot }: Version): boolean => mineKnows.has(dot) && !holds(mine.versions, dot)
-  if (record === undefined && view.versions.length > 0 && view.versions.every(isOld)) return refusedAll(view)
-  let arriving = view.versions
-  let standing = mine.versions
+  if (record === undefined && keyState.versions.length > 0 && keyState.versions.every(isOld))
+    return refusedAll(keyState)
+  let arriving = keyState.versions
+  let surviving = mine.versions
   if (record === undefined || conflict === 'lww') arriving = arriving.filter((version) => !isOld(version))
-  const isStale = conflict === 'lww' && arriving.length === 0 && view.versions.length > 0
+  const isStale = conflict === 'lww' && arriving.length === 0 && keyState.versions.length > 0
   // In `lww` the timestamp decides only among versions that neither side has dropped: a dropped one lost to a greater one, which may
   // have been purged since. If each side has dropped what the other holds, both keep theirs until `Replica.settle` picks one.
   if (alsoSuperseded && conflict === 'lww' && !isStale)
-    standing = standing.filter(({ dot }) => !alsoSuperseded.has(dot) || holds(view.versions, dot))
-  const { versions, deadTags } = isStale
+    surviving = surviving.filter(({ dot }) => !alsoSuperseded.has(dot) || holds(keyState.versions, dot))
+  const { versions, tokenTombstones } = isStale
     ? {
-        versions: standing,
-        deadTags: uniteDeadTags(uniteDeadTags(mine.deadTags, view.deadTags), deadTagsOf(view.versions, false)),
+        versions: surviving,
+        tokenTombstones: uniteTokenTombstones(
+          uniteTokenTombstones(mine.tokenTombstones, keyState.tokenTombstones),
+          tokenTombstonesOf(keyState.versions, false),
+        ),
       }
-    : meet(standing, mineKnows, arriving, theirsKnow, tags, conflict)
+    : mergeVersions(surviving, mineKnows, arriving, theirsKnow, tombstones, conflict)
 
   const received: Dot[] = []
   const refused: Dot[] = []
   let stored = false
-  for (const { dot } of view.versions) {
+  for (const { dot } of keyState.versions) {
     if (!holds(versions, dot)) refused.push(dot)
     if (clock.has(dot)) continue
     received.push(dot)
     if (!mineKnows.has(dot)) stored = true
   }
-  const past = pastAfter(mine.past, view.seen, clock, received)
-  const next: KeyRecord = { versions, past, span: spanAfter(mine, view.seen, versions, clock), deadTags }
-  const kept = isVacant(next) ? null : next
+  const past = pastAfter(mine.past, keyState.seen, clock, received)
+  const next: KeyRecord = { versions, past, span: spanAfter(mine, keyState.seen, versions, clock), tokenTombstones }
+  const kept = isEmptyRecord(next) ? null : next
   return { record: kept, received, stored, refused, changed: received.length > 0 || !sameRecord(record, kept) }
 }
 
-function refusedAll({ versions }: View): Merged {
+function refusedAll({ versions }: KeyState): Merged {
   return { record: null, received: [], stored: false, refused: versions.map(({ dot }) => dot), changed: false }
 }
 
@@ -193,15 +198,15 @@ function pastAfter(past: DotSet, seen: DotSet, clock: DotSet, received: readonly
 
 /** Null where the span says no more than the versions themselves, as it is for a key that one life overwrites again and again. */
 function spanAfter(mine: KeyRecord, seen: DotSet, versions: readonly Version[], clock: DotSet): Span | null {
-  const span = spanOf(mine).raised(seen.tops()).beyond(clock.closed)
-  for (let i = 0; i < span.lives.length; i++) {
-    if (!isTop(versions, span.lives[i] as Life, span.tops[i] as number)) return span
+  const span = spanOf(mine).raised(seen.tops()).beyond(clock.retired)
+  for (let i = 0; i < span.actors.length; i++) {
+    if (!isTop(versions, span.actors[i] as Actor, span.tops[i] as number)) return span
   }
   return null
 }
 
-function isTop(versions: readonly Version[], life: Life, top: number): boolean {
-  for (const { dot } of versions) if (dot.counter === top && dot.life === life) return true
+function isTop(versions: readonly Version[], actor: Actor, top: number): boolean {
+  for (const { dot } of versions) if (dot.counter === top && dot.actor === actor) return true
   return false
 }
 
@@ -212,34 +217,42 @@ function sameRecord(a: KeyRecord | undefined, b: KeyRecord | null): boolean {
     a.versions.every((v, i) => sameDot(v.dot, (b.versions[i] as Version).dot)) &&
     spanOf(a).equals(spanOf(b)) &&
     a.past.equals(b.past) &&
-    sameDeadTags(a.deadTags, b.deadTags)
+    sameTokenTombstones(a.tokenTombstones, b.tokenTombstones)
   )
 }
 
 /**
  * Shrinks a record to what is still needed: the span to the versions' own dots once every home's reported clock (`stable`, their
  * intersection) has the whole context, and the past to what the own clock lacks. Returns the same object when nothing shrinks, null
- * when nothing is left. `forgetTagsBeforeMs`: earlier dead tags, in a record that is stable, are forgotten.
+ * when nothing is left. `forgetTokensBeforeMs`: earlier dead tags, in a record that is stable, are forgotten.
  * That every home has the versions alone is not enough: what a version with a dead tag, or the loser of last-writer-wins, had
  * superseded is in the context, and in the past of no version that is still held.
  */
-export function strip(record: KeyRecord, clock: DotSet, stable: DotSet, forgetTagsBeforeMs: number): KeyRecord | null {
-  if (record.span === null && record.past.isEmpty && record.deadTags.length === 0) return record
+export function strip(
+  record: KeyRecord,
+  clock: DotSet,
+  stable: DotSet,
+  forgetTokensBeforeMs: number,
+): KeyRecord | null {
+  if (record.span === null && record.past.isEmpty && record.tokenTombstones.length === 0) return record
   const past = record.past.subtract(clock)
-  const settled = record.versions.every((v) => stable.has(v.dot)) && contextOf(record, clock).isSubsetOf(stable)
-  const deadTags =
-    settled && past.isEmpty ? tagsSince(record.deadTags, hybridFromMs(forgetTagsBeforeMs)) : record.deadTags
-  const span = settled ? null : record.span
-  if (span === record.span && past.equals(record.past) && deadTags.length === record.deadTags.length) return record
-  const next: KeyRecord = { versions: record.versions, past, span, deadTags }
-  return isVacant(next) ? null : next
+  const stableVersions = record.versions.every((v) => stable.has(v.dot)) && contextOf(record, clock).isSubsetOf(stable)
+  const tokenTombstones =
+    stableVersions && past.isEmpty
+      ? tombstonesSince(record.tokenTombstones, hybridFromMs(forgetTokensBeforeMs))
+      : record.tokenTombstones
+  const span = stableVersions ? null : record.span
+  if (span === record.span && past.equals(record.past) && tokenTombstones.length === record.tokenTombstones.length)
+    return record
+  const next: KeyRecord = { versions: record.versions, past, span, tokenTombstones }
+  return isEmptyRecord(next) ? null : next
 }
 
 /** Undoes stripping before a clock is given up after damage: the record again says by itself all that it had seen. */
 export function unstrip(record: KeyRecord, clock: DotSet): KeyRecord {
   const context = contextOf(record, clock)
   const past = context.subtract(DotSet.of(...record.versions.map((v) => v.dot)))
-  return { versions: record.versions, past, span: context.tops(), deadTags: record.deadTags }
+  return { versions: record.versions, past, span: context.tops(), tokenTombstones: record.tokenTombstones }
 }
 
 /**
@@ -248,7 +261,7 @@ export function unstrip(record: KeyRecord, clock: DotSet): KeyRecord {
  * idempotent write can: its tag stays behind, dead.
  * Returns the same object when there is nothing to collect.
  */
-export function collect(
+export function purge(
   record: KeyRecord,
   clock: DotSet,
   stable: DotSet,
@@ -264,16 +277,16 @@ export function collect(
     past: NO_DOTS,
     versions: record.versions.filter((version) => !spent.includes(version)),
     span: spanOf(record),
-    deadTags: uniteDeadTags(record.deadTags, deadTagsOf(spent, true)),
+    tokenTombstones: uniteTokenTombstones(record.tokenTombstones, tokenTombstonesOf(spent, true)),
   }
-  return isVacant(next) ? null : next
+  return isEmptyRecord(next) ? null : next
 }
 
 // ── bytes: of a steady record as steady-record.ts says; of any other: flags | lives | [span] | [past] | [dead tags] | versions ───────────────────────────────────────────────────────────────
 
 const SPAN = 1
 const PAST = 2
-const DEAD_TAGS = 4
+const TOKEN_TOMBSTONES = 4
 
 const scratch = new ByteWriter()
 
@@ -290,37 +303,37 @@ export function splitRecord(record: KeyRecord): Buffer | Split {
 }
 
 function write(record: KeyRecord): void {
-  const { versions, past, span, deadTags } = record
+  const { versions, past, span, tokenTombstones } = record
   const writer = scratch
   writer.begin()
   const [only] = versions
-  if (only && versions.length === 1 && !span && past.isEmpty && deadTags.length === 0 && isSteady(only)) {
+  if (only && versions.length === 1 && !span && past.isEmpty && tokenTombstones.length === 0 && isSteady(only)) {
     encodeSteady(writer, only)
     return
   }
-  writer.u8((span ? SPAN : 0) | (past.isEmpty ? 0 : PAST) | (deadTags.length > 0 ? DEAD_TAGS : 0))
-  const lives = livesOf(record)
-  writer.varint(lives.length)
-  for (const life of lives) writer.life(life)
-  if (span && lives === span.lives) for (const top of span.tops) writer.varint(top)
-  else if (span) for (const life of lives) writer.varint(span.top(life))
+  writer.u8((span ? SPAN : 0) | (past.isEmpty ? 0 : PAST) | (tokenTombstones.length > 0 ? TOKEN_TOMBSTONES : 0))
+  const actors = actorsOf(record)
+  writer.varint(actors.length)
+  for (const actor of actors) writer.actor(actor)
+  if (span && actors === span.actors) for (const top of span.tops) writer.varint(top)
+  else if (span) for (const actor of actors) writer.varint(span.top(actor))
   if (!past.isEmpty) past.encode(writer)
-  if (deadTags.length > 0) encodeDeadTags(writer, deadTags, lives)
-  encodeVersions(writer, versions, lives, NONE_CLOSED)
+  if (tokenTombstones.length > 0) encodeTokenTombstones(writer, tokenTombstones, actors)
+  encodeVersions(writer, versions, actors, NONE_RETIRED)
 }
 
 /** The table that versions and span refer to: every life of the versions and of the span, in order. */
-function livesOf({ versions, span }: KeyRecord): Lives {
+function actorsOf({ versions, span }: KeyRecord): ActorList {
   const [first] = versions
-  if (first && versions.length === 1 && span === null) return [first.dot.life]
-  if (span && areAmong(versions, span.lives)) return span.lives
-  return [...new Set([...(span?.lives ?? []), ...versions.map(({ dot }) => dot.life)])].sort()
+  if (first && versions.length === 1 && span === null) return [first.dot.actor]
+  if (span && areAmong(versions, span.actors)) return span.actors
+  return [...new Set([...(span?.actors ?? []), ...versions.map(({ dot }) => dot.actor)])].sort()
 }
 
-const decodedLives: Life[] = []
+const decodedActors: Actor[] = []
 
-function areAmong(versions: readonly Version[], lives: Lives): boolean {
-  for (const { dot } of versions) if (placeOf(lives, dot.life) < 0) return false
+function areAmong(versions: readonly Version[], actors: ActorList): boolean {
+  for (const { dot } of versions) if (placeOf(actors, dot.actor) < 0) return false
   return true
 }
 
@@ -328,21 +341,22 @@ function areAmong(versions: readonly Version[], lives: Lives): boolean {
 export function decodeRecord(bytes: Uint8Array | Split): KeyRecord {
   const reader = new ByteReader(bytes)
   const flags = reader.u8()
-  if (flags >= STEADY) return { versions: [decodeSteady(flags, reader)], past: NO_DOTS, span: null, deadTags: NO_TAGS }
-  if (flags > (SPAN | PAST | DEAD_TAGS)) throw new MalformedBytes('unknown record flags')
-  const count = reader.count(LIFE_BYTES)
+  if (flags >= STEADY)
+    return { versions: [decodeSteady(flags, reader)], past: NO_DOTS, span: null, tokenTombstones: NO_TOKEN_TOMBSTONES }
+  if (flags > (SPAN | PAST | TOKEN_TOMBSTONES)) throw new MalformedBytes('unknown record flags')
+  const count = reader.count(ACTOR_BYTES)
   for (let i = 0; i < count; i++) {
-    const life = reader.life()
-    if (i > 0 && life <= (decodedLives[i - 1] as Life)) throw new MalformedBytes('lives out of order')
-    decodedLives[i] = life
+    const actor = reader.actor()
+    if (i > 0 && actor <= (decodedActors[i - 1] as Actor)) throw new MalformedBytes('lives out of order')
+    decodedActors[i] = actor
   }
-  const lives = sharedLives(decodedLives, count)
-  const span = flags & SPAN ? decodeSpan(reader, lives) : null
+  const actors = sharedActors(decodedActors, count)
+  const span = flags & SPAN ? decodeSpan(reader, actors) : null
   const past = flags & PAST ? DotSet.decode(reader) : NO_DOTS
-  const deadTags = flags & DEAD_TAGS ? decodeDeadTags(reader, lives) : NO_TAGS
-  const versions = decodeVersions(reader, lives, NONE_CLOSED)
+  const tokenTombstones = flags & TOKEN_TOMBSTONES ? decodeTokenTombstones(reader, actors) : NO_TOKEN_TOMBSTONES
+  const versions = decodeVersions(reader, actors, NONE_RETIRED)
   reader.end()
-  return { versions, past, span, deadTags }
+  return { versions, past, span, tokenTombstones }
 }
 
 /** The dot of the one version of a steady record; null where the bytes have another form, or none. */
@@ -354,12 +368,12 @@ export function ownDotOf(bytes: Uint8Array | Split): Dot | null {
 }
 
 /** A counter for each life of the table; 0 where the life is in the table for a version only. */
-function decodeSpan(reader: ByteReader, lives: Lives): Span {
+function decodeSpan(reader: ByteReader, actors: ActorList): Span {
   const tops: number[] = []
-  for (let i = 0; i < lives.length; i++) tops.push(reader.varint())
-  if (!tops.includes(0)) return new Span(lives, tops)
+  for (let i = 0; i < actors.length; i++) tops.push(reader.varint())
+  if (!tops.includes(0)) return new Span(actors, tops)
   return new Span(
-    lives.filter((_, i) => tops[i] !== 0),
+    actors.filter((_, i) => tops[i] !== 0),
     tops.filter((top) => top !== 0),
   )
 }

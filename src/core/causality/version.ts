@@ -2,13 +2,13 @@
 // Invariant: immutable; two versions with the same dot are the same version.
 
 import { type ByteReader, type ByteWriter, MalformedBytes } from '../bytes.ts'
-import { compareDots, type Dot, type Life } from './dot.ts'
+import { compareDots, type Dot, type Actor } from './dot.ts'
 import type { HybridTime } from './hybrid-clock.ts'
-import { NONE_CLOSED } from './life.ts'
-import { type Lives, placeOf } from './lives.ts'
+import { NONE_RETIRED } from './actor.ts'
+import { type ActorList, placeOf } from './actor-list.ts'
 
 /** The mark that every attempt of one idempotent write shares. */
-export interface Mark {
+export interface IdempotencyToken {
   /** Hash of (bucket, key, idempotency key): 16 hex digits. */
   readonly id: string
   /** Hash of the body and what belongs to it, 8 hex digits: another body under the same id is a client's mistake. */
@@ -16,7 +16,7 @@ export interface Mark {
 }
 
 /** The mark as one attempt carries it. */
-export interface Tag extends Mark {
+export interface AttemptToken extends IdempotencyToken {
   /** The greatest stamp in the attempt's context: what is later it has not seen. */
   readonly basis: HybridTime
   /** Where it was coordinated a live value was found; decides the status that a retry is answered with. */
@@ -32,28 +32,28 @@ export interface Content {
 
 export interface Version {
   readonly dot: Dot
-  readonly stamp: HybridTime
+  readonly timestamp: HybridTime
   /** Absolute expiry in milliseconds since the epoch, or null. From then on the version is its own deletion. */
-  readonly deadlineMs: number | null
-  readonly tag: Tag | null
+  readonly expiresAtMs: number | null
+  readonly token: AttemptToken | null
   /** Null: a deletion. */
   readonly content: Content | null
 }
 
 /** A client sees it: neither a deletion nor expired at `nowMs`. */
 export function isLive(version: Version, nowMs: number): boolean {
-  return version.content !== null && (version.deadlineMs === null || version.deadlineMs > nowMs)
+  return version.content !== null && (version.expiresAtMs === null || version.expiresAtMs > nowMs)
 }
 
 /** The order of last-writer-wins: (stamp, dot). */
-export function compareByStamp(a: Version, b: Version): number {
-  return a.stamp - b.stamp || compareDots(a.dot, b.dot)
+export function compareByTimestamp(a: Version, b: Version): number {
+  return a.timestamp - b.timestamp || compareDots(a.dot, b.dot)
 }
 
 /** 0 if there are no versions. */
 export function greatestTimestamp(versions: readonly Version[]): HybridTime {
   let greatest = 0
-  for (const { stamp } of versions) if (stamp > greatest) greatest = stamp
+  for (const { timestamp } of versions) if (timestamp > greatest) greatest = timestamp
   return greatest
 }
 
@@ -85,38 +85,38 @@ export function contentTypeOf(code: number): string | undefined {
 
 export const NO_META: Content['meta'] = []
 
-const DELETION = 1
-const DEADLINE = 2
-const TAGGED = 4
+const TOMBSTONE = 1
+const EXPIRES = 2
+const HAS_TOKEN = 4
 const META = 8
 const REPLACES = 16
-const KNOWN_FLAGS = DELETION | DEADLINE | TAGGED | META | REPLACES
+const KNOWN_FLAGS = TOMBSTONE | EXPIRES | HAS_TOKEN | META | REPLACES
 
 /**
- * `lives` is the table of the enclosing format; a dot costs an index and a counter. Lives up to `closed` need not be in it, and then are
+ * `actors` is the table of the enclosing format; a dot costs an index and a counter. Lives up to `retired` need not be in it, and then are
  * told behind an index beyond the last. Throws `RangeError` where any other is not.
  */
-export function encodeVersion(writer: ByteWriter, version: Version, lives: Lives, closed: Life): void {
+export function encodeVersion(writer: ByteWriter, version: Version, actors: ActorList, retired: Actor): void {
   const { content } = version
   const meta = content !== null && content.meta.length > 0
   writer.u8(
-    (content === null ? DELETION : 0) |
-      (version.deadlineMs === null ? 0 : DEADLINE) |
-      (version.tag === null ? 0 : TAGGED) |
+    (content === null ? TOMBSTONE : 0) |
+      (version.expiresAtMs === null ? 0 : EXPIRES) |
+      (version.token === null ? 0 : HAS_TOKEN) |
       (meta ? META : 0) |
-      (version.tag?.replaces ? REPLACES : 0),
+      (version.token?.replaces ? REPLACES : 0),
   )
-  const { life } = version.dot
-  const place = placeOf(lives, life)
-  writer.varint(place < 0 && life <= closed ? lives.length : place)
-  if (place < 0) writer.life(life)
+  const { actor } = version.dot
+  const place = placeOf(actors, actor)
+  writer.varint(place < 0 && actor <= retired ? actors.length : place)
+  if (place < 0) writer.actor(actor)
   writer.varint(version.dot.counter)
-  writer.varint(version.stamp)
-  if (version.deadlineMs !== null) writer.varint(version.deadlineMs)
-  if (version.tag !== null) {
-    writer.hex(version.tag.id, 8)
-    writer.hex(version.tag.fingerprint, 4)
-    writer.varint(version.tag.basis)
+  writer.varint(version.timestamp)
+  if (version.expiresAtMs !== null) writer.varint(version.expiresAtMs)
+  if (version.token !== null) {
+    writer.hex(version.token.id, 8)
+    writer.hex(version.token.fingerprint, 4)
+    writer.varint(version.token.basis)
   }
   if (content === null) return
   const code = codeOfContentType(content.contentType)
@@ -133,29 +133,29 @@ export function encodeVersion(writer: ByteWriter, version: Version, lives: Lives
 }
 
 /** Values are views on the input, not copies. */
-export function decodeVersion(reader: ByteReader, lives: readonly Life[], closed: Life): Version {
+export function decodeVersion(reader: ByteReader, actors: readonly Actor[], retired: Actor): Version {
   const flags = reader.u8()
   if ((flags & ~KNOWN_FLAGS) !== 0) throw new MalformedBytes('unknown version flags')
   const place = reader.varint()
-  const life = place === lives.length && closed !== NONE_CLOSED ? reader.life() : lives[place]
-  if (life === undefined || (place === lives.length && life > closed)) throw new MalformedBytes('life out of table')
+  const actor = place === actors.length && retired !== NONE_RETIRED ? reader.actor() : actors[place]
+  if (actor === undefined || (place === actors.length && actor > retired)) throw new MalformedBytes('life out of table')
   const counter = reader.varint()
   if (counter === 0) throw new MalformedBytes('counter 0')
-  const stamp = reader.varint()
-  const deadlineMs = flags & DEADLINE ? reader.varint() : null
+  const timestamp = reader.varint()
+  const expiresAtMs = flags & EXPIRES ? reader.varint() : null
   const replaces = (flags & REPLACES) !== 0
-  if (replaces && !(flags & TAGGED)) throw new MalformedBytes('a flag without its tag')
-  const tag =
-    flags & TAGGED ? { id: reader.hex(8), fingerprint: reader.hex(4), basis: reader.varint(), replaces } : null
+  if (replaces && !(flags & HAS_TOKEN)) throw new MalformedBytes('a flag without its tag')
+  const token =
+    flags & HAS_TOKEN ? { id: reader.hex(8), fingerprint: reader.hex(4), basis: reader.varint(), replaces } : null
   let content: Content | null = null
-  if (!(flags & DELETION)) {
+  if (!(flags & TOMBSTONE)) {
     const code = reader.u8()
     const contentType = code === 0 ? reader.text() : contentTypeOf(code - 1)
     if (contentType === undefined) throw new MalformedBytes('unknown content type code')
     const meta = flags & META ? decodeMeta(reader) : NO_META
     content = { contentType, meta, bytes: reader.bytes() }
   }
-  return { dot: { life, counter }, stamp, deadlineMs, tag, content }
+  return { dot: { actor, counter }, timestamp, expiresAtMs, token, content }
 }
 
 function decodeMeta(reader: ByteReader): Content['meta'] {

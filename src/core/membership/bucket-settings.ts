@@ -2,7 +2,7 @@
 // Invariant: merging is commutative, associative and idempotent; a higher revision wins, ties by the greater encoding.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
-import type { Conflict } from '../causality/view.ts'
+import type { Conflict } from '../causality/key-state.ts'
 
 /** A replica count: a number, or relative to the N in force. */
 export type Level = number | 'one' | 'quorum' | 'all'

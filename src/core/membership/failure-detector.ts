@@ -5,45 +5,45 @@
 // Invariants: nobody but a member itself ends a suspicion of it; being unreachable takes nothing away from a member.
 
 /** Ever worse for the same incarnation. */
-const STANDINGS = ['alive', 'suspected', 'unreachable'] as const
-export type Standing = (typeof STANDINGS)[number]
+const LIVENESS_STATES = ['alive', 'suspected', 'unreachable'] as const
+export type Liveness = (typeof LIVENESS_STATES)[number]
 
 /** What is said of a member. The greater one of two is the later: by incarnation, then by standing, then by how many say so. */
-export interface Rumour {
+export interface Rumor {
   readonly member: string
-  readonly standing: Standing
+  readonly liveness: Liveness
   /** Only the member itself counts it up, to refute what is said of it. */
   readonly incarnation: number
   /** Who suspects it, each on his own; ascending. Empty otherwise. */
-  readonly accusers: readonly string[]
+  readonly confirmers: readonly string[]
 }
 
 /** So many accusers beyond the first make the wait as short as it gets. */
 const CONFIRMATIONS = 3
 
-export interface SuspicionTerms {
-  readonly leastMs: number
+export interface SuspicionParams {
+  readonly minMs: number
   /** While there is one accuser, though there could be more. */
-  readonly mostMs: number
+  readonly maxMs: number
 }
 
-interface Known extends Rumour {
+interface Known extends Rumor {
   /** When it came to be suspected, as this node knows it. */
   readonly since: number
 }
 
 export class FailureDetector {
   readonly #self: string
-  readonly #terms: SuspicionTerms
+  readonly #params: SuspicionParams
   #members: ReadonlySet<string> = new Set()
   readonly #known = new Map<string, Known>()
   /** Told by `news` the next time. */
-  #news: Rumour[] = []
+  #news: Rumor[] = []
   #incarnation = 0
 
-  constructor(self: string, terms: SuspicionTerms) {
+  constructor(self: string, params: SuspicionParams) {
     this.#self = self
-    this.#terms = terms
+    this.#params = params
   }
 
   /** All members, this node among them: what is said of others is not listened to. */
@@ -52,78 +52,79 @@ export class FailureDetector {
     for (const name of this.#known.keys()) if (!this.#members.has(name)) this.#known.delete(name)
   }
 
-  standingOf(member: string): Standing {
-    return this.#known.get(member)?.standing ?? 'alive'
+  livenessOf(member: string): Liveness {
+    return this.#known.get(member)?.liveness ?? 'alive'
   }
 
   /** What is to be told to the member itself, so that it can refute it; null: nothing bad. */
-  complaintOf(member: string): Rumour | null {
+  suspicionOf(member: string): Rumor | null {
     const known = this.#known.get(member)
-    return known === undefined || known.standing === 'alive' ? null : rumourOf(known)
+    return known === undefined || known.liveness === 'alive' ? null : rumorOf(known)
   }
 
   /** This node looked for the member and found nobody who reaches it. */
-  accuse(member: string, now: number): void {
+  suspect(member: string, now: number): void {
     const known = this.#known.get(member)
-    if (known?.standing === 'unreachable') return
-    this.hear({ member, standing: 'suspected', incarnation: known?.incarnation ?? 0, accusers: [this.#self] }, now)
+    if (known?.liveness === 'unreachable') return
+    this.receive({ member, liveness: 'suspected', incarnation: known?.incarnation ?? 0, confirmers: [this.#self] }, now)
   }
 
-  hear(rumour: Rumour, now: number): void {
-    if (rumour.member === this.#self) return this.#answer(rumour)
-    if (!this.#members.has(rumour.member)) return
-    const known = this.#known.get(rumour.member)
-    const heard = known === undefined ? rumour : merged(known, rumour)
+  receive(rumor: Rumor, now: number): void {
+    if (rumor.member === this.#self) return this.#answer(rumor)
+    if (!this.#members.has(rumor.member)) return
+    const known = this.#known.get(rumor.member)
+    const heard = known === undefined ? rumor : merged(known, rumor)
     if (known !== undefined && heard === known) return
-    const isOngoing = known?.standing === 'suspected' && known.incarnation === heard.incarnation
-    this.#known.set(rumour.member, { ...heard, since: isOngoing ? known.since : now })
-    this.#news.push(rumourOf(heard))
+    const isOngoing = known?.liveness === 'suspected' && known.incarnation === heard.incarnation
+    this.#known.set(rumor.member, { ...heard, since: isOngoing ? known.since : now })
+    this.#news.push(rumorOf(heard))
   }
 
   /** Whoever has not refuted in time what is said of him is unreachable. */
   expire(now: number): void {
     for (const known of [...this.#known.values()]) {
-      if (known.standing === 'suspected' && now - known.since >= this.#waitMs(known.accusers.length))
-        this.hear({ ...rumourOf(known), standing: 'unreachable', accusers: [] }, now)
+      if (known.liveness === 'suspected' && now - known.since >= this.#waitMs(known.confirmers.length))
+        this.receive({ ...rumorOf(known), liveness: 'unreachable', confirmers: [] }, now)
     }
   }
 
   /** What came to be known here since the last time, and others may not have heard. */
-  news(): readonly Rumour[] {
+  news(): readonly Rumor[] {
     const news = this.#news
     this.#news = []
     return news
   }
 
   /** I am here. */
-  #answer({ standing, incarnation }: Rumour): void {
+  #answer({ liveness, incarnation }: Rumor): void {
     // It may be of an earlier life of this process, which counted further.
-    const beyond = standing === 'alive' ? incarnation : incarnation + 1
+    const beyond = liveness === 'alive' ? incarnation : incarnation + 1
     this.#incarnation = Math.max(this.#incarnation, beyond)
-    if (standing === 'alive') return
+    if (liveness === 'alive') return
     // Also to what was refuted before: whoever still says so has not heard of it.
-    this.#news.push({ member: this.#self, standing: 'alive', incarnation: this.#incarnation, accusers: [] })
+    this.#news.push({ member: this.#self, liveness: 'alive', incarnation: this.#incarnation, confirmers: [] })
   }
 
-  #waitMs(accusers: number): number {
-    const { leastMs, mostMs } = this.#terms
+  #waitMs(confirmers: number): number {
+    const { minMs, maxMs } = this.#params
     // All but the accused and the first accuser.
     const possible = Math.min(CONFIRMATIONS, this.#members.size - 2)
-    if (possible <= 0) return leastMs
-    const share = Math.log(accusers) / Math.log(possible + 1)
-    return Math.max(leastMs, mostMs - (mostMs - leastMs) * share)
+    if (possible <= 0) return minMs
+    const share = Math.log(confirmers) / Math.log(possible + 1)
+    return Math.max(minMs, maxMs - (maxMs - minMs) * share)
   }
 }
 
 /** `known` itself where the rumour adds nothing. */
-function merged<T extends Rumour>(known: T, rumour: Rumour): T | Rumour {
+function merged<T extends Rumor>(known: T, rumor: Rumor): T | Rumor {
   const later =
-    rumour.incarnation - known.incarnation || STANDINGS.indexOf(rumour.standing) - STANDINGS.indexOf(known.standing)
-  if (later !== 0) return later > 0 ? rumour : known
-  const accusers = [...new Set([...known.accusers, ...rumour.accusers])].sort().slice(0, CONFIRMATIONS + 1)
-  return accusers.length > known.accusers.length ? { ...rumour, accusers } : known
+    rumor.incarnation - known.incarnation ||
+    LIVENESS_STATES.indexOf(rumor.liveness) - LIVENESS_STATES.indexOf(known.liveness)
+  if (later !== 0) return later > 0 ? rumor : known
+  const confirmers = [...new Set([...known.confirmers, ...rumor.confirmers])].sort().slice(0, CONFIRMATIONS + 1)
+  return confirmers.length > known.confirmers.length ? { ...rumor, confirmers } : known
 }
 
-function rumourOf({ member, standing, incarnation, accusers }: Rumour): Rumour {
-  return { member, standing, incarnation, accusers }
+function rumorOf({ member, liveness, incarnation, confirmers }: Rumor): Rumor {
+  return { member, liveness, incarnation, confirmers }
 }

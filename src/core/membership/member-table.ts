@@ -18,11 +18,11 @@ import {
 } from './identity.ts'
 import type { Identity } from './identity.ts'
 import type { Change } from './changes.ts'
-import { Eras } from './eras.ts'
+import { ActorEpochs } from './actor-epochs.ts'
 import { Transitions } from './transitions.ts'
 
 /** What the founders settled; no node changes it alone. */
-export interface ClusterTerms {
+export interface ClusterParams {
   readonly clusterName: string
   /** Q */
   readonly partitions: number
@@ -45,31 +45,31 @@ const DEFAULTS_BYTES_MAX = 16_384
 
 export class MemberTable {
   readonly clusterId: string
-  readonly terms: ClusterTerms
+  readonly params: ClusterParams
   /** By name, ascending. */
   readonly members: readonly Member[]
   readonly transitions: Transitions
-  readonly eras: Eras
+  readonly epochs: ActorEpochs
   readonly #byName: ReadonlyMap<string, Member>
   #digest: string | null = null
-  #exchangeDigest: string | null = null
+  #syncDigest: string | null = null
   #revision: string | null = null
   #bytes: Buffer | null = null
 
   /** `members` in any order, each name once; those that the transitions do not know are left out. */
   constructor(
     clusterId: string,
-    terms: ClusterTerms,
+    params: ClusterParams,
     members: readonly Member[],
     transitions: Transitions,
-    eras: Eras = Eras.FIRST,
+    epochs: ActorEpochs = ActorEpochs.FIRST,
   ) {
     this.clusterId = clusterId
-    this.terms = terms
+    this.params = params
     const { names } = transitions
     this.members = members.filter(({ name }) => names.has(name)).sort((a, b) => compareText(a.name, b.name))
     this.transitions = transitions
-    this.eras = eras.among(names)
+    this.epochs = epochs.among(names)
     this.#byName = new Map(this.members.map((member) => [member.name, member]))
     if (this.#byName.size !== this.members.length) throw new RangeError('a member name occurs twice')
   }
@@ -80,8 +80,8 @@ export class MemberTable {
   }
 
   /** Like `digest`, and equal only within one era: what comparisons of replicas are built on. */
-  get exchangeDigest(): string {
-    return (this.#exchangeDigest ??= hexOf(hashOfFields([this.digest, String(this.eras.current)])))
+  get syncDigest(): string {
+    return (this.#syncDigest ??= hexOf(hashOfFields([this.digest, String(this.epochs.current)])))
   }
 
   /** 16 hex digits; equal iff two tables are, to the last word in them: what gossip compares. */
@@ -90,13 +90,18 @@ export class MemberTable {
   }
 
   /** The table that a cluster starts with. */
-  static founded(clusterId: string, terms: ClusterTerms, founders: readonly Identity[]): MemberTable {
-    const holders = founders.map(({ name, weight, zone }) => ({ name, weight, zone }))
+  static formed(clusterId: string, params: ClusterParams, initialMembers: readonly Identity[]): MemberTable {
+    const ringMembers = initialMembers.map(({ name, weight, zone }) => ({ name, weight, zone }))
     return new MemberTable(
       clusterId,
-      terms,
-      founders.map((founder) => ({ ...identityOf(founder), since: 0, generation: 1, addressVersion: 1 })),
-      Transitions.founded({ holders: holders.sort((a, b) => compareText(a.name, b.name)) }),
+      params,
+      initialMembers.map((initialMember) => ({
+        ...identityOf(initialMember),
+        since: 0,
+        generation: 1,
+        addressVersion: 1,
+      })),
+      Transitions.formed({ ringMembers: ringMembers.sort((a, b) => compareText(a.name, b.name)) }),
     )
   }
 
@@ -130,10 +135,10 @@ export class MemberTable {
       return mine === undefined || compareMembers(theirs, mine) > 0
     })
     const transitions = this.transitions.merge(other.transitions)
-    const eras = this.eras.merge(other.eras)
-    if (later.length === 0 && transitions === this.transitions) return this.#in(eras).#concluded()
+    const epochs = this.epochs.merge(other.epochs)
+    if (later.length === 0 && transitions === this.transitions) return this.#in(epochs).#concluded()
     const members = new Map([...this.members, ...later].map((member) => [member.name, member]))
-    const merged = new MemberTable(this.clusterId, this.terms, [...members.values()], transitions, eras).#concluded()
+    const merged = new MemberTable(this.clusterId, this.params, [...members.values()], transitions, epochs).#concluded()
     return merged.revision === this.revision ? this : merged
   }
 
@@ -142,43 +147,43 @@ export class MemberTable {
     const changed = this.members.filter((member) => older.member(member.name) !== member)
     // A table has at least one member.
     const some = changed.length > 0 ? changed : this.members.slice(0, 1)
-    return new MemberTable(this.clusterId, this.terms, some, this.transitions.since(older.transitions), this.eras)
+    return new MemberTable(this.clusterId, this.params, some, this.transitions.since(older.transitions), this.epochs)
   }
 
   /** With these transitions in place of its own, which they go on from. */
   moved(transitions: Transitions): MemberTable {
     if (transitions === this.transitions) return this
-    return new MemberTable(this.clusterId, this.terms, this.members, transitions, this.eras)
+    return new MemberTable(this.clusterId, this.params, this.members, transitions, this.epochs)
   }
 
-  /** `name` has done what the current era asks of it: see `eras.ts`. */
-  endEra(name: string): MemberTable {
-    const eras = this.eras.say(name, this.exchangeDigest)
-    if (eras === this.eras) return this
-    return this.#in(eras).#concluded()
+  /** `name` has done what the current era asks of it: see `actor-epochs.ts`. */
+  endEpoch(name: string): MemberTable {
+    const epochs = this.epochs.acknowledge(name, this.syncDigest)
+    if (epochs === this.epochs) return this
+    return this.#in(epochs).#concluded()
   }
 
-  #in(eras: Eras): MemberTable {
-    if (eras === this.eras) return this
-    const table = new MemberTable(this.clusterId, this.terms, this.members, this.transitions, eras)
+  #in(epochs: ActorEpochs): MemberTable {
+    if (epochs === this.epochs) return this
+    const table = new MemberTable(this.clusterId, this.params, this.members, this.transitions, epochs)
     table.#digest = this.#digest
     return table
   }
 
   /** No era ends while members come or go: who holds what must be clear to all. */
   #concluded(): MemberTable {
-    if (!this.eras.isEnding || this.transitions.step !== 'settled') return this
-    return this.#in(this.eras.concluded(this.names, this.exchangeDigest))
+    if (!this.epochs.isEnding || this.transitions.step !== 'settled') return this
+    return this.#in(this.epochs.concluded(this.names, this.syncDigest))
   }
 
   /** `by`, who holds data, takes somebody in: from the next transition on he holds some, too. */
-  invite(by: string, newcomer: Identity, change: Change & { readonly type: 'join' }): MemberTable {
+  invite(by: string, joiningNode: Identity, change: Change & { readonly type: 'join' }): MemberTable {
     const { transitions } = this
-    const since = transitions.rosters.length
-    const member: Member = { ...identityOf(newcomer), since, generation: 1, addressVersion: 1 }
-    const others = this.members.filter(({ name }) => name !== newcomer.name)
-    const { clusterId, terms, eras } = this
-    return new MemberTable(clusterId, terms, [...others, member], transitions.propose(by, change), eras)
+    const since = transitions.layouts.length
+    const member: Member = { ...identityOf(joiningNode), since, generation: 1, addressVersion: 1 }
+    const others = this.members.filter(({ name }) => name !== joiningNode.name)
+    const { clusterId, params, epochs } = this
+    return new MemberTable(clusterId, params, [...others, member], transitions.propose(by, change), epochs)
   }
 
   /**
@@ -197,10 +202,10 @@ export class MemberTable {
     const announced: Member = { ...identityOf(identity), since: known.since, generation, addressVersion }
     return new MemberTable(
       this.clusterId,
-      this.terms,
+      this.params,
       this.members.map((member) => (member.name === name ? announced : member)),
-      same ? this.transitions : this.transitions.unsay(name),
-      this.eras,
+      same ? this.transitions : this.transitions.retract(name),
+      this.epochs,
     )
   }
 
@@ -213,13 +218,13 @@ export class MemberTable {
     const writer = new ByteWriter(512 + 160 * this.members.length)
     writer.u8(FORMAT)
     writeUuid(writer, this.clusterId)
-    writer.text(this.terms.clusterName)
-    writer.varint(this.terms.partitions)
-    writer.text(this.terms.defaults)
+    writer.text(this.params.clusterName)
+    writer.varint(this.params.partitions)
+    writer.text(this.params.defaults)
     writer.varint(this.members.length)
     for (const member of this.members) writer.raw(rowOf(member))
     this.transitions.write(writer)
-    this.eras.write(writer)
+    this.epochs.write(writer)
     return writer.finish()
   }
 
@@ -228,7 +233,7 @@ export class MemberTable {
     const reader = new ByteReader(bytes)
     if (reader.u8() !== FORMAT) throw new MalformedBytes('unknown format of a member table')
     const clusterId = readUuid(reader)
-    const terms = readTerms(reader)
+    const params = readParams(reader)
     const count = reader.count(24)
     if (count < 1 || count > MEMBERS_MAX) throw new MalformedBytes('not a number of members')
     const members: Member[] = []
@@ -240,9 +245,9 @@ export class MemberTable {
       members.push({ ...identity, since, generation: reader.varint(), addressVersion: reader.varint() })
     }
     const transitions = Transitions.read(reader)
-    const eras = Eras.read(reader)
+    const epochs = ActorEpochs.read(reader)
     reader.end()
-    const table = new MemberTable(clusterId, terms, members, transitions, eras)
+    const table = new MemberTable(clusterId, params, members, transitions, epochs)
     if (!table.encode().equals(bytes)) throw new MalformedBytes('a member table in another spelling')
     return table
   }
@@ -250,8 +255,8 @@ export class MemberTable {
   #sameCluster(other: MemberTable): boolean {
     return (
       this.clusterId === other.clusterId &&
-      sameTerms(this.terms, other.terms) &&
-      this.transitions.isOneWith(other.transitions)
+      sameParams(this.params, other.params) &&
+      this.transitions.hasSameOrigin(other.transitions)
     )
   }
 }
@@ -271,12 +276,12 @@ function identityOf({ name, storage, peerAddress, clientAddress, weight, zone }:
   return { name, storage, peerAddress, clientAddress, weight, zone }
 }
 
-export function sameTerms(a: ClusterTerms, b: ClusterTerms): boolean {
+export function sameParams(a: ClusterParams, b: ClusterParams): boolean {
   return a.clusterName === b.clusterName && a.partitions === b.partitions && a.defaults === b.defaults
 }
 
 /** The cluster's name, Q and defaults, as they stand in tables and founding views. Throws `MalformedBytes`. */
-export function readTerms(reader: ByteReader): ClusterTerms {
+export function readParams(reader: ByteReader): ClusterParams {
   const clusterName = readText(reader, CLUSTER_NAME_BYTES_MAX)
   const partitions = reader.varint()
   if (!isPartitionCount(partitions)) throw new MalformedBytes('not a number of partitions')

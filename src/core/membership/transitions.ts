@@ -15,11 +15,20 @@
 import { invariant } from '../../errors.ts'
 import type { ByteReader, ByteWriter } from '../bytes.ts'
 import { memoByIdentity } from '../memo.ts'
-import type { Roster } from '../ring/placement.ts'
-import type { Holder } from '../ring/shares.ts'
-import { areSame, type Change, heirOf, inOrder, removedBy, ripeAmong, rosterAfter, textOf } from './changes.ts'
-import { Lineage } from './lineage.ts'
-import { encodeFacts, type Facts, type Proposal, readFacts, type Word } from './transition-facts.ts'
+import type { RingLayout } from '../ring/placement.ts'
+import type { RingMember } from '../ring/shares.ts'
+import {
+  areSame,
+  type Change,
+  replacementOf,
+  inOrder,
+  removedBy,
+  readyChanges,
+  layoutAfter,
+  textOf,
+} from './changes.ts'
+import { LayoutHistory } from './layout-history.ts'
+import { encodeFacts, type Facts, type Proposal, readFacts, type Acknowledgement } from './transition-facts.ts'
 
 export type Step = 'settled' | 'gathering' | 'switching'
 
@@ -28,53 +37,54 @@ let lastRead: Transitions | null = null
 
 export class Transitions {
   readonly #facts: Facts
-  readonly #lineage: Lineage
+  readonly #layoutHistory: LayoutHistory
   #names: ReadonlySet<string> | null = null
   #bytes: Buffer | null = null
   /** With the transition under way. */
   readonly #joining: readonly string[]
   /** After each settled transition; the first are the founders. */
-  readonly rosters: readonly Roster[]
+  readonly layouts: readonly RingLayout[]
   readonly step: Step
   /** Of the transition under way. */
   readonly changes: readonly Change[]
   /** What will be once it is settled; the last roster where nothing is under way. */
-  readonly next: Roster
+  readonly next: RingLayout
   /**
    * Whose word is waited for in each step: who holds data and who will, but not who is gone. Once they have all everything, nobody waits for
    * those whom the next transition removes.
    */
-  readonly parties: readonly string[]
+  readonly participants: readonly string[]
   /** Equal iff two members ask, answer and store alike. */
   readonly digest: string
 
   constructor(facts: Facts) {
-    const { founders, agreed, settled, proposals } = facts
-    let lineage = Lineage.of(founders)
-    const rosters = [lineage.roster]
-    for (const changes of agreed.slice(0, settled)) rosters.push((lineage = lineage.after(changes)).roster)
-    this.#lineage = lineage
-    const now = lineage.roster
-    const gathered = proposals.filter(({ transition }) => transition === settled + 1).map(({ change }) => change)
-    this.changes = agreed[settled] ?? ripeAmong(inOrder(gathered), now)
-    this.step = agreed.length > settled ? 'switching' : this.changes.length > 0 ? 'gathering' : 'settled'
-    this.rosters = rosters
-    this.next = rosterAfter(now, this.changes)
+    const { initialMembers, agreed, committed, proposals } = facts
+    let layoutHistory = LayoutHistory.of(initialMembers)
+    const layouts = [layoutHistory.layout]
+    for (const changes of agreed.slice(0, committed))
+      layouts.push((layoutHistory = layoutHistory.after(changes)).layout)
+    this.#layoutHistory = layoutHistory
+    const now = layoutHistory.layout
+    const streamed = proposals.filter(({ transition }) => transition === committed + 1).map(({ change }) => change)
+    this.changes = agreed[committed] ?? readyChanges(inOrder(streamed), now)
+    this.step = agreed.length > committed ? 'switching' : this.changes.length > 0 ? 'gathering' : 'settled'
+    this.layouts = layouts
+    this.next = layoutAfter(now, this.changes)
     // Who comes and leaves with the same set never holds data, but may stand in for those who do: he goes when he has handed that on.
     this.#joining = this.changes.flatMap(({ type, name }) => (type === 'join' ? [name] : []))
-    const holding = [...now.holders, ...this.next.holders].map(({ name }) => name)
+    const holding = [...now.ringMembers, ...this.next.ringMembers].map(({ name }) => name)
     const names = [...new Set([...holding, ...(this.step === 'switching' ? this.#joining : [])])]
     this.#facts = facts
     const isWaitedFor = ({ type, name }: Change): boolean =>
-      type !== 'remove' || this.step === 'settled' || (this.step === 'gathering' && !this.hasAll(name))
+      type !== 'remove' || this.step === 'settled' || (this.step === 'gathering' && !this.hasAllData(name))
     const later = proposals.flatMap(({ change }) => (isWaitedFor(change) ? [] : [change]))
     const gone = removedBy([...this.changes, ...later], now)
-    this.parties = names.filter((name) => !gone.has(name))
+    this.participants = names.filter((name) => !gone.has(name))
     this.digest = this.#digestIn(this.step)
   }
 
-  static founded(founders: Roster): Transitions {
-    return new Transitions({ founders, agreed: [], settled: 0, proposals: [], words: new Map() })
+  static formed(initialMembers: RingLayout): Transitions {
+    return new Transitions({ initialMembers, agreed: [], committed: 0, proposals: [], acks: new Map() })
   }
 
   /**
@@ -82,11 +92,11 @@ export class Transitions {
    * comes, or has left, has no word to give, and could add to a set that the others have agreed on. `areInReach`: all others whose word counts.
    */
   propose(by: string, change: Change, areInReach: boolean = true): Transitions {
-    const { proposals, settled } = this.#facts
+    const { proposals, committed } = this.#facts
     invariant(this.mayPropose(by), `${by} holds no data`)
-    const isAdded = change.type === 'remove' && areInReach && !this.hasAll(change.name)
-    const isLate = this.step === 'switching' || (!isAdded && this.#wordOf(by) !== null)
-    const least = settled + (isLate ? 2 : 1)
+    const isAdded = change.type === 'remove' && areInReach && !this.hasAllData(change.name)
+    const isLate = this.step === 'switching' || (!isAdded && this.#ackOf(by) !== null)
+    const least = committed + (isLate ? 2 : 1)
     const joins = proposals.flatMap((other) =>
       other.change.type === 'join' && other.change.name === change.name ? [other.transition] : [],
     )
@@ -106,7 +116,7 @@ export class Transitions {
   /** Removals that wait, though this transition waits for who is gone: to be proposed again. */
   get overdueRemovals(): readonly Change[] {
     const isOverdue = ({ transition, change: { type, name } }: Proposal): boolean =>
-      type === 'remove' && transition > this.#facts.settled + 1 && this.waitingFor.includes(name)
+      type === 'remove' && transition > this.#facts.committed + 1 && this.waitingFor.includes(name)
     if (this.step !== 'gathering') return []
     return this.#facts.proposals.filter(isOverdue).map(({ change }) => change)
   }
@@ -119,43 +129,43 @@ export class Transitions {
   /** The others gather for a set that does without him. */
   isTakenOut(name: string): boolean {
     const isRemoved = this.changes.some((change) => change.type === 'remove' && change.name === name)
-    return this.step === 'gathering' && isRemoved && !this.parties.includes(name)
+    return this.step === 'gathering' && isRemoved && !this.participants.includes(name)
   }
 
   /** What `name` had is lost with its storage: it is to say anew that it has all. */
-  unsay(name: string): Transitions {
-    const word = this.#wordOf(name)
-    if (word === null || this.step !== 'gathering') return this
-    return this.#with({ words: new Map(this.#facts.words).set(name, { ...word, of: '', revision: word.revision + 1 }) })
+  retract(name: string): Transitions {
+    const ack = this.#ackOf(name)
+    if (ack === null || this.step !== 'gathering') return this
+    return this.#with({ acks: new Map(this.#facts.acks).set(name, { ...ack, of: '', revision: ack.revision + 1 }) })
   }
 
   /** Whether all are gathering for a transition of which the older ones knew nothing; not for one more change in it. */
   isBegunSince(older: Transitions): boolean {
-    return this.step === 'gathering' && (older.step === 'settled' || older.rosters.length < this.rosters.length)
+    return this.step === 'gathering' && (older.step === 'settled' || older.layouts.length < this.layouts.length)
   }
 
   /** Whose word is missing for this step. */
   get waitingFor(): readonly string[] {
-    const isSaid = (name: string): boolean =>
-      this.step === 'gathering' ? this.hasAll(name) : this.#wordOf(name)?.step === 'has-heard'
-    return this.step === 'settled' ? [] : this.parties.filter((name) => !isSaid(name))
+    const isAcknowledged = (name: string): boolean =>
+      this.step === 'gathering' ? this.hasAllData(name) : this.#ackOf(name)?.step === 'saw-cutover'
+    return this.step === 'settled' ? [] : this.participants.filter((name) => !isAcknowledged(name))
   }
 
   /** By changes that are under way or wait for their turn. */
   get leaving(): readonly string[] {
-    const going = ripeAmong(this.#coming, this.next).filter(({ type }) => type === 'leave' || type === 'remove')
+    const going = readyChanges(this.#coming, this.next).filter(({ type }) => type === 'leave' || type === 'remove')
     return [...new Set(going.map(({ name }) => name))]
   }
 
   /** Who goes once somebody is here who takes his place, and who that is. */
-  get awaitedHeirs(): ReadonlyMap<string, string> {
-    const ripe = new Set(ripeAmong(this.#coming, this.next))
-    const waiting = this.#coming.filter((change) => !ripe.has(change))
-    return new Map(waiting.map((change) => [change.name, heirOf(change) ?? '']))
+  get awaitedReplacements(): ReadonlyMap<string, string> {
+    const ready = new Set(readyChanges(this.#coming, this.next))
+    const waiting = this.#coming.filter((change) => !ready.has(change))
+    return new Map(waiting.map((change) => [change.name, replacementOf(change) ?? '']))
   }
 
   /** Of those who hold data, by changes that wait for their turn, the last ones last. */
-  get awaitedTraits(): readonly Holder[] {
+  get awaitedAttributes(): readonly RingMember[] {
     const inTurn = this.#facts.proposals.toSorted((a, b) => a.transition - b.transition)
     return inTurn.flatMap(({ change }) => (change.type === 'set' ? [change] : []))
   }
@@ -165,19 +175,19 @@ export class Transitions {
   }
 
   /** Whether it has everything that these changes make it hold, by its own word. */
-  hasAll(name: string): boolean {
-    const word = this.#wordOf(name)
-    return word !== null && (word.step === 'has-heard' || word.of === this.#digestIn('gathering'))
+  hasAllData(name: string): boolean {
+    const ack = this.#ackOf(name)
+    return ack !== null && (ack.step === 'saw-cutover' || ack.of === this.#digestIn('gathering'))
   }
 
   #digestIn(step: Step): string {
-    return this.#lineage.digestWith(step, this.changes)
+    return this.#layoutHistory.digestWith(step, this.changes)
   }
 
   /** It has nothing to hold any more once this transition is settled. Who is to hold something with the next one has nothing yet. */
   isLeaving(name: string): boolean {
-    const isHolder = this.next.holders.some((holder) => holder.name === name)
-    return this.step === 'switching' && (this.#holdsNow(name) || this.#joining.includes(name)) && !isHolder
+    const isRingMember = this.next.ringMembers.some((ringMember) => ringMember.name === name)
+    return this.step === 'switching' && (this.#holdsNow(name) || this.#joining.includes(name)) && !isRingMember
   }
 
   /** Who only comes, or has left, could add to a set of changes that the others have agreed on. */
@@ -186,36 +196,38 @@ export class Transitions {
   }
 
   #holdsNow(name: string): boolean {
-    return this.rosters.at(-1)?.holders.some((holder) => holder.name === name) === true
+    return this.layouts.at(-1)?.ringMembers.some((ringMember) => ringMember.name === name) === true
   }
 
-  #wordOf(name: string): Word | null {
-    const word = this.#facts.words.get(name)
-    return word !== undefined && word.transition === this.#facts.settled + 1 ? word : null
+  #ackOf(name: string): Acknowledgement | null {
+    const ack = this.#facts.acks.get(name)
+    return ack !== undefined && ack.transition === this.#facts.committed + 1 ? ack : null
   }
 
   /** `name` has all that the changes make it hold, in gathering, or has heard that everybody has, in switching. */
-  say(name: string): Transitions {
-    const { words, settled } = this.#facts
-    const before = this.#wordOf(name)
-    const step = this.step === 'switching' ? 'has-heard' : 'has-all'
+  acknowledge(name: string): Transitions {
+    const { acks, committed } = this.#facts
+    const before = this.#ackOf(name)
+    const step = this.step === 'switching' ? 'saw-cutover' : 'has-all-data'
     if (this.step === 'settled' || (before?.step === step && before.of === this.digest)) return this
-    const word = { transition: settled + 1, step, of: this.digest, revision: (before?.revision ?? 0) + 1 } as const
-    return this.#with({ words: new Map(words).set(name, word) })
+    const ack = { transition: committed + 1, step, of: this.digest, revision: (before?.revision ?? 0) + 1 } as const
+    return this.#with({ acks: new Map(acks).set(name, ack) })
   }
 
   /** Whether both speak of one history. Two halves that each removed the other by force do not. */
-  isOneWith(other: Transitions): boolean {
+  hasSameOrigin(other: Transitions): boolean {
     if (this.#hasChangesOf(other)) return true
     const [mine, theirs] = [this.#facts, other.#facts]
     const common = Math.min(mine.agreed.length, theirs.agreed.length)
     // Who has settled a transition went on from it as it was.
     const isCommon = mine.agreed.slice(0, common).every((changes, i) => {
       const more = withMoreGone(changes, theirs.agreed[i])
-      const isKept = (of: Facts): boolean => i >= of.settled || of.agreed[i]?.length === more?.length
+      const isKept = (of: Facts): boolean => i >= of.committed || of.agreed[i]?.length === more?.length
       return more !== null && isKept(mine) && isKept(theirs)
     })
-    return isCommon && JSON.stringify(mine.founders.holders) === JSON.stringify(theirs.founders.holders)
+    return (
+      isCommon && JSON.stringify(mine.initialMembers.ringMembers) === JSON.stringify(theirs.initialMembers.ringMembers)
+    )
   }
 
   /** Whether both differ in their words at most, as nearly all do that meet. */
@@ -223,43 +235,45 @@ export class Transitions {
     const [mine, theirs] = [this.#facts.proposals, other.#facts.proposals]
     const isTheirs = ({ transition, change }: Proposal, i: number): boolean =>
       theirs[i]?.transition === transition && textOf(theirs[i].change) === textOf(change)
-    const isAsFar = this.#lineage === other.#lineage && this.digest === other.digest
+    const isAsFar = this.#layoutHistory === other.#layoutHistory && this.digest === other.digest
     return isAsFar && mine.length === theirs.length && mine.every(isTheirs)
   }
 
   /** Both must be one. */
   merge(other: Transitions): Transitions {
     const [mine, theirs] = [this.#facts, other.#facts]
-    const later = [...theirs.words].filter(([name, word]) => {
-      const known = mine.words.get(name)
-      return known === undefined || compareWords(word, known) > 0
+    const later = [...theirs.acks].filter(([name, ack]) => {
+      const known = mine.acks.get(name)
+      return known === undefined || compareAcks(ack, known) > 0
     })
     if (later.length === 0 && this.#hasChangesOf(other)) return this
-    const words = new Map([...mine.words, ...later])
+    const acks = new Map([...mine.acks, ...later])
     const agreed = (theirs.agreed.length > mine.agreed.length ? theirs : mine).agreed.map(
       (changes, i) => withMoreGone(mine.agreed[i] ?? changes, theirs.agreed[i]) ?? changes,
     )
-    const settled = Math.max(mine.settled, theirs.settled)
+    const committed = Math.max(mine.committed, theirs.committed)
     // What was to become of who has gone by then must not meet who has come back under his name.
     const openOf = ({ proposals, ...facts }: Facts): readonly Proposal[] =>
-      facts.settled === settled || proposals.length === 0
+      facts.committed === committed || proposals.length === 0
         ? proposals
-        : new Transitions(normal({ ...facts, agreed, settled, proposals })).#withoutVainChanges().#facts.proposals
-    return this.#with({ agreed, settled, proposals: [...openOf(mine), ...openOf(theirs)], words })
+        : new Transitions(normal({ ...facts, agreed, committed, proposals })).#withoutMootChanges().#facts.proposals
+    return this.#with({ agreed, committed, proposals: [...openOf(mine), ...openOf(theirs)], acks })
   }
 
   /** These without the words that an older one has: by `merge` it becomes what these are. */
   since(older: Transitions): Transitions {
-    const known = older.#facts.words
-    const words = new Map([...this.#facts.words].filter(([name, word]) => known.get(name) !== word))
-    return words.size === this.#facts.words.size ? this : new Transitions({ ...this.#facts, words })
+    const known = older.#facts.acks
+    const acks = new Map([...this.#facts.acks].filter(([name, ack]) => known.get(name) !== ack))
+    return acks.size === this.#facts.acks.size ? this : new Transitions({ ...this.#facts, acks })
   }
 
   /** Everybody who is or will be a member, also by changes that wait for their turn. */
   get names(): ReadonlySet<string> {
     if (this.#names !== null) return this.#names
     const joining = this.#facts.proposals.flatMap(({ change }) => (change.type === 'join' ? [change.name] : []))
-    const known = [this.rosters.at(-1) as Roster, this.next].flatMap(({ holders }) => holders.map(({ name }) => name))
+    const known = [this.layouts.at(-1) as RingLayout, this.next].flatMap(({ ringMembers }) =>
+      ringMembers.map(({ name }) => name),
+    )
     return (this.#names = new Set([...known, ...this.#joining, ...joining]))
   }
 
@@ -283,29 +297,29 @@ export class Transitions {
   }
 
   static #following(facts: Facts): Transitions {
-    return new Transitions(normal(facts)).#withoutVainChanges().#concluded()
+    return new Transitions(normal(facts)).#withoutMootChanges().#concluded()
   }
 
   /** What was to become of who has gone meanwhile: nobody is to wait for it, and it is not meant for who comes back under his name. */
-  #withoutVainChanges(): Transitions {
+  #withoutMootChanges(): Transitions {
     const { names } = this
-    const isVain = ({ change }: Proposal): boolean => !names.has(change.name)
+    const isMoot = ({ change }: Proposal): boolean => !names.has(change.name)
     const { proposals } = this.#facts
-    if (!proposals.some(isVain)) return this
-    return new Transitions({ ...this.#facts, proposals: proposals.filter((proposal) => !isVain(proposal)) })
+    if (!proposals.some(isMoot)) return this
+    return new Transitions({ ...this.#facts, proposals: proposals.filter((proposal) => !isMoot(proposal)) })
   }
 
   #concluded(): Transitions {
-    const { agreed, settled, words } = this.#facts
-    const all = (step: Word['step']): boolean =>
-      this.parties.every((name) => {
-        const word = words.get(name)
-        if (word === undefined || word.transition < settled + 1) return false
-        if (word.transition > settled + 1 || word.step === 'has-heard') return true
-        return step === 'has-all' && word.of === this.digest
+    const { agreed, committed, acks } = this.#facts
+    const all = (step: Acknowledgement['step']): boolean =>
+      this.participants.every((name) => {
+        const ack = acks.get(name)
+        if (ack === undefined || ack.transition < committed + 1) return false
+        if (ack.transition > committed + 1 || ack.step === 'saw-cutover') return true
+        return step === 'has-all-data' && ack.of === this.digest
       })
-    if (this.step === 'gathering' && all('has-all')) return this.#with({ agreed: [...agreed, this.changes] })
-    if (this.step === 'switching' && all('has-heard')) return this.#with({ settled: settled + 1 })
+    if (this.step === 'gathering' && all('has-all-data')) return this.#with({ agreed: [...agreed, this.changes] })
+    if (this.step === 'switching' && all('saw-cutover')) return this.#with({ committed: committed + 1 })
     return this
   }
 }
@@ -345,6 +359,6 @@ function withMoreGone(one: readonly Change[], other: readonly Change[] = one): r
   return there.length > 0 ? other : one
 }
 
-function compareWords(a: Word, b: Word): number {
+function compareAcks(a: Acknowledgement, b: Acknowledgement): number {
   return a.transition - b.transition || a.revision - b.revision
 }

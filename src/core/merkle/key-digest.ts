@@ -5,29 +5,29 @@ import type { Hash64 } from '../hash64.ts'
 import type { KeyHash } from '../ring/key-hash.ts'
 import { WordHash } from '../word-hash.ts'
 
-interface NamedTag {
+interface DigestedTombstone {
   readonly id: string
-  readonly dot: { readonly life: string; readonly counter: number }
-  readonly kills: boolean
+  readonly dot: { readonly actor: string; readonly counter: number }
+  readonly supersedesDuplicates: boolean
 }
 
 /** `dots`: of the versions, in one order on all nodes. Ids of tags and lives are 16 hex digits. */
 export function keyDigest(
   hash: KeyHash,
-  versions: readonly { readonly dot: NamedTag['dot'] }[],
-  deadTags: readonly NamedTag[],
+  versions: readonly { readonly dot: DigestedTombstone['dot'] }[],
+  tokenTombstones: readonly DigestedTombstone[],
 ): Hash64 {
   const digest = new WordHash()
   digest.add(hash.hi, hash.lo)
-  digest.add(versions.length, deadTags.length)
+  digest.add(versions.length, tokenTombstones.length)
   for (const { dot } of versions) {
-    digest.addLife(dot.life)
+    digest.addActor(dot.actor)
     digest.addNumbers(dot.counter, 0)
   }
-  for (const { id, dot, kills } of deadTags) {
-    digest.addLife(id)
-    digest.addLife(dot.life)
-    digest.addNumbers(dot.counter, kills ? 1 : 0)
+  for (const { id, dot, supersedesDuplicates } of tokenTombstones) {
+    digest.addActor(id)
+    digest.addActor(dot.actor)
+    digest.addNumbers(dot.counter, supersedesDuplicates ? 1 : 0)
   }
   return digest.finish()
 }

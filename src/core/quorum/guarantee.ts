@@ -18,9 +18,9 @@ export interface WriteFacts {
   readonly bucketR: number
   readonly bucketW: number
   /** Homes that acknowledged. */
-  readonly homesHolding: number
+  readonly primariesHolding: number
   /** Hints that were counted toward W. */
-  readonly standIns: number
+  readonly fallbackCount: number
 }
 
 export interface ReadFacts {
@@ -28,31 +28,31 @@ export interface ReadFacts {
   readonly requestR: number
   readonly bucketW: number
   /** Complete homes whose replies were counted. */
-  readonly homesCounted: number
+  readonly primariesCounted: number
   /** Fallbacks that were counted toward R. */
-  readonly standIns: number
+  readonly fallbackCount: number
   /** Homes known to hold all that is returned: they agreed, or acknowledged a write-back. */
-  readonly homesHolding: number
+  readonly primariesHolding: number
 }
 
 /**
  * On how many homes a result must be before it may be called strict; `r` is the bucket's for a write, the request's
  * for a read.
  */
-export function strictHomesNeeded(n: number, r: number, bucketW: number): number {
+export function strictPrimariesNeeded(n: number, r: number, bucketW: number): number {
   return Math.max(n - r + 1, bucketW)
 }
 
 export function writeGuarantee(facts: WriteFacts): Guarantee {
-  if (facts.standIns > 0) return 'sloppy'
+  if (facts.fallbackCount > 0) return 'sloppy'
   const overlaps = facts.requestW + facts.bucketR > facts.n
-  const needed = strictHomesNeeded(facts.n, facts.bucketR, facts.bucketW)
-  return overlaps && facts.homesHolding >= needed ? 'strict' : 'eventual'
+  const needed = strictPrimariesNeeded(facts.n, facts.bucketR, facts.bucketW)
+  return overlaps && facts.primariesHolding >= needed ? 'strict' : 'eventual'
 }
 
 export function readGuarantee(facts: ReadFacts): Guarantee {
-  if (facts.standIns > 0) return 'sloppy'
-  const overlaps = facts.requestR + facts.bucketW > facts.n && facts.homesCounted >= facts.requestR
-  const needed = strictHomesNeeded(facts.n, facts.requestR, facts.bucketW)
-  return overlaps && facts.homesHolding >= needed ? 'strict' : 'eventual'
+  if (facts.fallbackCount > 0) return 'sloppy'
+  const overlaps = facts.requestR + facts.bucketW > facts.n && facts.primariesCounted >= facts.requestR
+  const needed = strictPrimariesNeeded(facts.n, facts.requestR, facts.bucketW)
+  return overlaps && facts.primariesHolding >= needed ? 'strict' : 'eventual'
 }

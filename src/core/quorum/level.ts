@@ -18,7 +18,7 @@ export function resolveQuorum(level: Level, n: number): number | 'bad-quorum' {
 }
 
 /** What a bucket's setting means now: a cluster with fewer members than its n can give no more than all of them. */
-export function quorumInForce(level: Level, n: number): number {
+export function effectiveQuorum(level: Level, n: number): number {
   const resolved = resolveQuorum(level, n)
   return resolved === 'bad-quorum' ? n : resolved
 }

@@ -3,9 +3,9 @@
 // Invariants: one replica counts once; a filling home counts in no R; "not found" is said only on the word of complete
 // homes, so a fallback counts only toward a live value, which it need not itself have.
 
-export interface ReadTerms {
+export interface ReadParams {
   /** The N homes. */
-  readonly homes: readonly string[]
+  readonly primaries: readonly string[]
   /** Who may stand in, in order; only consulted when `sloppy`. */
   readonly fallbacks: readonly string[]
   /** R, 1..N. */
@@ -16,7 +16,7 @@ export interface ReadTerms {
 export type ReadEvent<Reason extends string = string> =
   | { readonly type: 'sent'; readonly replica: string }
   /** A home's answer. */
-  | { readonly type: 'answered'; readonly replica: string; readonly filling: boolean }
+  | { readonly type: 'answered'; readonly replica: string; readonly bootstrapping: boolean }
   /** A fallback's answer from its hints, empty or not. */
   | { readonly type: 'stood-in'; readonly replica: string }
   | { readonly type: 'refused'; readonly replica: string; readonly reason: Reason }
@@ -42,7 +42,7 @@ interface ReadEntry<Reason> {
 }
 
 export interface ReadTally<Reason extends string = string> {
-  readonly terms: ReadTerms
+  readonly params: ReadParams
   readonly closed: boolean
   readonly replicas: readonly ReadEntry<Reason>[]
 }
@@ -50,8 +50,8 @@ export interface ReadTally<Reason extends string = string> {
 export interface ReadCounts {
   /** Who counts toward R: complete homes first, then fallbacks in order of their answers, never more than N in all. */
   readonly counted: readonly string[]
-  readonly homes: number
-  readonly standIns: number
+  readonly primaries: number
+  readonly fallbackCount: number
   /** For the receipt: all answers, also those that count in no R. */
   readonly replied: number
 }
@@ -62,8 +62,8 @@ export type ReadVerdict<Reason extends string = string> =
   /** `reason`: where all that were asked refused for one reason. */
   | { readonly state: 'lost'; readonly counts: ReadCounts; readonly reason: Reason | null }
 
-export function beginRead<Reason extends string = string>(terms: ReadTerms): ReadTally<Reason> {
-  return { terms, closed: false, replicas: [] }
+export function beginRead<Reason extends string = string>(params: ReadParams): ReadTally<Reason> {
+  return { params, closed: false, replicas: [] }
 }
 
 /** Events of strangers are ignored, and so is all that follows a replica's answer. */
@@ -71,15 +71,15 @@ export function tallyRead<Reason extends string>(
   tally: ReadTally<Reason>,
   event: ReadEvent<Reason>,
 ): ReadTally<Reason> {
-  if (event.type === 'deadline') return { terms: tally.terms, closed: true, replicas: tally.replicas }
-  const { homes, fallbacks } = tally.terms
-  const isHome = homes.includes(event.replica)
+  if (event.type === 'deadline') return { params: tally.params, closed: true, replicas: tally.replicas }
+  const { primaries, fallbacks } = tally.params
+  const isPrimary = primaries.includes(event.replica)
   const belongs =
     event.type === 'answered'
-      ? isHome
+      ? isPrimary
       : event.type === 'stood-in'
         ? fallbacks.includes(event.replica)
-        : isHome || fallbacks.includes(event.replica)
+        : isPrimary || fallbacks.includes(event.replica)
   if (!belongs) return tally
   const state = stateAfter(event)
   const index = indexOf(tally, event.replica)
@@ -93,7 +93,7 @@ export function tallyRead<Reason extends string>(
     state,
     reason: event.type === 'refused' ? event.reason : null,
   }
-  return { terms: tally.terms, closed: tally.closed, replicas }
+  return { params: tally.params, closed: tally.closed, replicas }
 }
 
 function indexOf({ replicas }: ReadTally, name: string): number {
@@ -104,8 +104,8 @@ function indexOf({ replicas }: ReadTally, name: string): number {
 /** `live`: whether the merge of all answers so far leaves a live value; without one, fallbacks count for nothing. */
 export function readVerdict<Reason extends string>(tally: ReadTally<Reason>, live: boolean): ReadVerdict<Reason> {
   const counts = readCounts(tally, live)
-  if (counts.counted.length >= tally.terms.required) return { state: 'met', counts }
-  if (!tally.closed && mostPossible(tally, live) >= tally.terms.required) return { state: 'pending', counts }
+  if (counts.counted.length >= tally.params.required) return { state: 'met', counts }
+  if (!tally.closed && mostPossible(tally, live) >= tally.params.required) return { state: 'pending', counts }
   const asked = tally.replicas.filter(({ state }) => state !== 'unreachable')
   const [first] = asked
   const unanimous = asked.every(({ state, reason }) => state === 'refused' && reason === first?.reason)
@@ -115,33 +115,35 @@ export function readVerdict<Reason extends string>(tally: ReadTally<Reason>, liv
 export function readCounts(tally: ReadTally, live: boolean): ReadCounts {
   const counted: string[] = []
   let replied = 0
-  let standIns = 0
+  let fallbackCount = 0
   for (const { replica, state } of tally.replicas) {
     if (state === 'complete') counted.push(replica)
-    if (state === 'stood-in') standIns++
+    if (state === 'stood-in') fallbackCount++
     if (isAnswer(state)) replied++
   }
-  const homes = counted.length
-  if (standIns > 0 && tally.terms.sloppy && live) {
-    const most = homes + placesOfAbsent(tally)
+  const primaries = counted.length
+  if (fallbackCount > 0 && tally.params.sloppy && live) {
+    const most = primaries + placesOfAbsent(tally)
     for (const { replica, state } of tally.replicas) {
       if (state === 'stood-in' && counted.length < most) counted.push(replica)
     }
   }
-  return { counted, homes, standIns: counted.length - homes, replied }
+  return { counted, primaries, fallbackCount: counted.length - primaries, replied }
 }
 
 /** How many more replies the read needs: what `readVerdict` compares, without the names. */
 export function repliesMissing(tally: ReadTally, live: boolean): number {
   let complete = 0
-  let standIns = 0
+  let fallbackCount = 0
   for (const { state } of tally.replicas) {
     if (state === 'complete') complete++
-    else if (state === 'stood-in') standIns++
+    else if (state === 'stood-in') fallbackCount++
   }
   const counted =
-    standIns > 0 && tally.terms.sloppy && live ? complete + Math.min(standIns, placesOfAbsent(tally)) : complete
-  return Math.max(0, tally.terms.required - counted)
+    fallbackCount > 0 && tally.params.sloppy && live
+      ? complete + Math.min(fallbackCount, placesOfAbsent(tally))
+      : complete
+  return Math.max(0, tally.params.required - counted)
 }
 
 /**
@@ -149,31 +151,31 @@ export function repliesMissing(tally: ReadTally, live: boolean): number {
  * it.
  */
 function placesOfAbsent(tally: ReadTally): number {
-  let places = tally.terms.homes.length
+  let places = tally.params.primaries.length
   for (const { state } of tally.replicas) if (state === 'complete' || state === 'filling') places--
   return places
 }
 
 function mostPossible(tally: ReadTally, live: boolean): number {
-  const { homes, fallbacks, sloppy } = tally.terms
-  let openHomes = 0
+  const { primaries, fallbacks, sloppy } = tally.params
+  let openPrimaries = 0
   let complete = 0
-  for (const home of homes) {
-    const state = stateOf(tally, home)
-    if (isOpen(state)) openHomes++
+  for (const primary of primaries) {
+    const state = stateOf(tally, primary)
+    if (isOpen(state)) openPrimaries++
     else if (state === 'complete') complete++
   }
-  if (!sloppy) return complete + openHomes
+  if (!sloppy) return complete + openPrimaries
   let openFallbacks = 0
-  let stoodIn = 0
+  let fallbackAnswers = 0
   for (const fallback of fallbacks) {
     const state = stateOf(tally, fallback)
     if (isOpen(state)) openFallbacks++
-    else if (state === 'stood-in') stoodIn++
+    else if (state === 'stood-in') fallbackAnswers++
   }
   // An answer still to come may bring the live value that lets fallbacks count.
-  if (!live && openHomes + openFallbacks === 0) return complete
-  return complete + openHomes + Math.min(placesOfAbsent(tally) - openHomes, stoodIn + openFallbacks)
+  if (!live && openPrimaries + openFallbacks === 0) return complete
+  return complete + openPrimaries + Math.min(placesOfAbsent(tally) - openPrimaries, fallbackAnswers + openFallbacks)
 }
 
 function stateOf(tally: ReadTally, name: string): ReadState | undefined {
@@ -189,7 +191,7 @@ function stateAfter(event: Exclude<ReadEvent, { type: 'deadline' }>): ReadState 
     case 'sent':
       return 'in-flight'
     case 'answered':
-      return event.filling ? 'filling' : 'complete'
+      return event.bootstrapping ? 'filling' : 'complete'
     default:
       return event.type
   }

@@ -5,11 +5,11 @@
 // Each home is one slot. Its own acknowledgement fills it, or, when sloppy, one hint held for it by a node that fills
 // no other: a hint is removed once delivered, so a home and the hint for it are one copy in the end, never two.
 
-export interface WriteTerms {
+export interface WriteParams {
   /** Everybody who should hold it: the N homes; where homes move, the old and the new ones. */
-  readonly homes: readonly string[]
+  readonly primaries: readonly string[]
   /** Where homes move: W is to be met among the old ones and among the new ones (joint consensus, Ongaro 2014, section 4.3). */
-  readonly moving?: Moving
+  readonly moving?: PendingPrimaries
   /** Who may hold hints, in order; only consulted when `sloppy`. */
   readonly fallbacks: readonly string[]
   /** W, 1..N. */
@@ -19,7 +19,7 @@ export interface WriteTerms {
   readonly durable: boolean
 }
 
-export interface Moving {
+export interface PendingPrimaries {
   /** Those who answer reads; the first W is for them, and counts are of them. */
   readonly readers: readonly string[]
   readonly others: readonly string[]
@@ -59,7 +59,7 @@ type ReplicaEntry<Reason> = ReplicaState<Reason> & {
 }
 
 export interface WriteTally<Reason extends string = string> {
-  readonly terms: WriteTerms
+  readonly params: WriteParams
   readonly closed: boolean
   /** In order of first mention; replicas that nothing is known of are absent. */
   readonly replicas: readonly ReplicaEntry<Reason>[]
@@ -69,15 +69,15 @@ export interface WriteCounts {
   /** Slots filled: what is compared with W. */
   readonly acknowledged: number
   /** Homes among the replies that count. */
-  readonly homes: number
+  readonly primaries: number
   /** Slots that only a hint fills. */
-  readonly standIns: number
+  readonly fallbackCount: number
   /** For the receipt: acknowledgements of any kind, hints among them, and synced ones. */
   readonly replied: number
   readonly hinted: number
   readonly durable: number
   /** Of homes alone. */
-  readonly durableHomes: number
+  readonly durablePrimaries: number
 }
 
 export type WriteVerdict<Reason extends string = string> =
@@ -94,8 +94,8 @@ export type WriteVerdict<Reason extends string = string> =
       readonly reasons: readonly Reason[]
     }
 
-export function beginWrite<Reason extends string = string>(terms: WriteTerms): WriteTally<Reason> {
-  return { terms, closed: false, replicas: [] }
+export function beginWrite<Reason extends string = string>(params: WriteParams): WriteTally<Reason> {
+  return { params, closed: false, replicas: [] }
 }
 
 /** Events of strangers are ignored: only homes acknowledge, only fallbacks hint, and only for homes. */
@@ -103,15 +103,15 @@ export function tallyWrite<Reason extends string>(
   tally: WriteTally<Reason>,
   event: WriteEvent<Reason>,
 ): WriteTally<Reason> {
-  if (event.type === 'deadline') return { terms: tally.terms, closed: true, replicas: tally.replicas }
-  if (!belongs(tally.terms, event)) return tally
+  if (event.type === 'deadline') return { params: tally.params, closed: true, replicas: tally.replicas }
+  if (!belongs(tally.params, event)) return tally
   const index = indexOf(tally, event.replica)
   const before = tally.replicas[index]
   const after = next(before, event)
   if (after === before) return tally
   const replicas = tally.replicas.slice()
   replicas[before === undefined ? replicas.length : index] = after
-  return { terms: tally.terms, closed: tally.closed, replicas }
+  return { params: tally.params, closed: tally.closed, replicas }
 }
 
 function indexOf({ replicas }: WriteTally, name: string): number {
@@ -120,7 +120,7 @@ function indexOf({ replicas }: WriteTally, name: string): number {
 }
 
 export function writeVerdict<Reason extends string>(tally: WriteTally<Reason>): WriteVerdict<Reason> {
-  const { moving, required } = tally.terms
+  const { moving, required } = tally.params
   if (moving === undefined) return verdictAmongAll(tally)
   const own = verdictAmongAll(among(tally, moving.readers, required))
   const theirs = verdictAmongAll(among(tally, moving.others, moving.othersRequired))
@@ -131,22 +131,22 @@ export function writeVerdict<Reason extends string>(tally: WriteTally<Reason>): 
 
 /** As if these were all the homes. */
 function among<Reason extends string>(
-  { terms, closed, replicas }: WriteTally<Reason>,
-  homes: readonly string[],
+  { params, closed, replicas }: WriteTally<Reason>,
+  primaries: readonly string[],
   required: number,
 ): WriteTally<Reason> {
-  const { fallbacks, sloppy, durable } = terms
+  const { fallbacks, sloppy, durable } = params
   const counts = (entry: ReplicaEntry<Reason>): boolean =>
     entry.state === 'hinted'
-      ? homes.includes(entry.hintFor)
-      : homes.includes(entry.replica) || fallbacks.includes(entry.replica)
-  return { terms: { homes, fallbacks, required, sloppy, durable }, closed, replicas: replicas.filter(counts) }
+      ? primaries.includes(entry.hintFor)
+      : primaries.includes(entry.replica) || fallbacks.includes(entry.replica)
+  return { params: { primaries, fallbacks, required, sloppy, durable }, closed, replicas: replicas.filter(counts) }
 }
 
 function verdictAmongAll<Reason extends string>(tally: WriteTally<Reason>): WriteVerdict<Reason> {
   const counts = writeCounts(tally)
-  if (counts.acknowledged >= tally.terms.required) return { state: 'met', counts }
-  if (!tally.closed && counts.acknowledged + stillPossible(tally) >= tally.terms.required) {
+  if (counts.acknowledged >= tally.params.required) return { state: 'met', counts }
+  if (!tally.closed && counts.acknowledged + stillPossible(tally) >= tally.params.required) {
     return { state: 'pending', counts }
   }
   return lost(tally, counts)
@@ -178,27 +178,35 @@ export function mayProveNotApplied(tally: WriteTally): boolean {
 }
 
 export function writeCounts(tally: WriteTally): WriteCounts {
-  const { sloppy, durable: mustBeDurable } = tally.terms
-  let homes = 0
+  const { sloppy, durable: mustBeDurable } = tally.params
+  let primaries = 0
   let replied = 0
   let hinted = 0
   let durable = 0
-  let durableHomes = 0
+  let durablePrimaries = 0
   for (const entry of tally.replicas) {
     if (entry.state !== 'acknowledged' && entry.state !== 'hinted') continue
     replied++
     if (entry.state === 'hinted') hinted++
     if (entry.durable) durable++
-    if (entry.durable && entry.state === 'acknowledged') durableHomes++
-    if (entry.state === 'acknowledged' && (entry.durable || !mustBeDurable)) homes++
+    if (entry.durable && entry.state === 'acknowledged') durablePrimaries++
+    if (entry.state === 'acknowledged' && (entry.durable || !mustBeDurable)) primaries++
   }
-  const standIns = sloppy && hinted > 0 ? slotsOfHints(tally) : 0
-  return { acknowledged: homes + standIns, homes, standIns, replied, hinted, durable, durableHomes }
+  const fallbackCount = sloppy && hinted > 0 ? slotsOfHints(tally) : 0
+  return {
+    acknowledged: primaries + fallbackCount,
+    primaries,
+    fallbackCount,
+    replied,
+    hinted,
+    durable,
+    durablePrimaries,
+  }
 }
 
 /** Slots that only hints fill: a home's own word takes its slot before a hint does. */
-function slotsOfHints({ terms, replicas }: WriteTally): number {
-  const counts = ({ durable }: { readonly durable: boolean }): boolean => durable || !terms.durable
+function slotsOfHints({ params, replicas }: WriteTally): number {
+  const counts = ({ durable }: { readonly durable: boolean }): boolean => durable || !params.durable
   const slots = new Set(replicas.map((entry) => (entry.state === 'hinted' && counts(entry) ? entry.hintFor : null)))
   for (const entry of replicas) if (entry.state === 'acknowledged' && counts(entry)) slots.delete(entry.replica)
   slots.delete(null)
@@ -206,16 +214,16 @@ function slotsOfHints({ terms, replicas }: WriteTally): number {
 }
 
 function belongs<Reason extends string>(
-  { homes, fallbacks }: WriteTerms,
+  { primaries, fallbacks }: WriteParams,
   event: Exclude<WriteEvent<Reason>, { type: 'deadline' }>,
 ): boolean {
   switch (event.type) {
     case 'acknowledged':
-      return homes.includes(event.replica)
+      return primaries.includes(event.replica)
     case 'hinted':
-      return fallbacks.includes(event.replica) && homes.includes(event.hintFor)
+      return fallbacks.includes(event.replica) && primaries.includes(event.hintFor)
     default:
-      return homes.includes(event.replica) || fallbacks.includes(event.replica)
+      return primaries.includes(event.replica) || fallbacks.includes(event.replica)
   }
 }
 
@@ -252,27 +260,27 @@ function next<Reason extends string>(
 
 /** How many more slots could be filled by replicas that have not concluded. */
 function stillPossible(tally: WriteTally): number {
-  const { homes, fallbacks, sloppy } = tally.terms
+  const { primaries, fallbacks, sloppy } = tally.params
   let byThemselves = 0
   let absent = 0
-  for (const home of homes) {
-    const entry = entryOf(tally, home)
-    if (entry?.state === 'acknowledged' || (sloppy && isHintedFor(tally, home))) continue
+  for (const primary of primaries) {
+    const entry = entryOf(tally, primary)
+    if (entry?.state === 'acknowledged' || (sloppy && isHintedFor(tally, primary))) continue
     if (isOpen(entry)) byThemselves++
     else if (entry.state !== 'refused' || entry.absent) absent++
   }
   if (!sloppy || absent === 0) return byThemselves
-  let holders = 0
-  for (const fallback of fallbacks) if (isOpen(entryOf(tally, fallback))) holders++
-  return byThemselves + Math.min(absent, holders)
+  let ringMembers = 0
+  for (const fallback of fallbacks) if (isOpen(entryOf(tally, fallback))) ringMembers++
+  return byThemselves + Math.min(absent, ringMembers)
 }
 
 function entryOf(tally: WriteTally, name: string): ReplicaEntry<string> | undefined {
   return tally.replicas[indexOf(tally, name)]
 }
 
-function isHintedFor(tally: WriteTally, home: string): boolean {
-  for (const entry of tally.replicas) if (entry.state === 'hinted' && entry.hintFor === home) return true
+function isHintedFor(tally: WriteTally, primary: string): boolean {
+  for (const entry of tally.replicas) if (entry.state === 'hinted' && entry.hintFor === primary) return true
   return false
 }
 

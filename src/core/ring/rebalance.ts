@@ -3,11 +3,11 @@
 // Whatever changes an outcome here is a change of format: see `VERSION` in `placement.ts`.
 
 import { invariant } from '../../errors.ts'
-import type { Draw } from './draw.ts'
-import { type Bounds, fairShares, type Holder, zoneBounds } from './shares.ts'
+import type { DeterministicRng } from './deterministic-rng.ts'
+import { type Bounds, fairShares, type RingMember, zoneBounds } from './shares.ts'
 
 /** For each partition its homes: indexes into the holders. As many as n, or as there are holders. */
-export type Homes = readonly (readonly number[])[]
+export type Primaries = readonly (readonly number[])[]
 
 /** In the place of a home that is no holder any more. */
 export const GONE = -1
@@ -26,45 +26,45 @@ export class Rebalance {
   readonly #zoneBounds: readonly Bounds[]
   readonly #shares: readonly Bounds[]
   readonly #n: number
-  readonly #draw: Draw
+  readonly #rng: DeterministicRng
   readonly #before: (readonly number[])[] = []
-  readonly #homes: number[][] = []
+  readonly #primaries: number[][] = []
   /** By member: its partitions, in no order. */
   readonly #held: number[][]
   /** By partition: how many of its homes came with this very change. */
-  readonly #newcomers: number[] = []
-  #newcomersInAll = 0
+  readonly #joiningNodes: number[] = []
+  #joiningNodesInAll = 0
   /** What `#freely` found, as long as it holds. */
   readonly #reachable = new Map<number, ReadonlySet<number>>()
 
-  constructor(holders: readonly Holder[], partitions: number, n: number, draw: Draw) {
-    const bounds = zoneBounds(holders, n)
+  constructor(ringMembers: readonly RingMember[], partitions: number, n: number, rng: DeterministicRng) {
+    const bounds = zoneBounds(ringMembers, n)
     const zones = [...bounds.keys()]
-    this.#members = [...holders.keys()]
-    this.#zones = holders.map(({ zone }) => zones.indexOf(zone))
+    this.#members = [...ringMembers.keys()]
+    this.#zones = ringMembers.map(({ zone }) => zones.indexOf(zone))
     this.#zoneBounds = [...bounds.values()]
-    this.#shares = fairShares(holders, partitions, n)
+    this.#shares = fairShares(ringMembers, partitions, n)
     this.#n = n
-    this.#draw = draw
-    this.#held = holders.map(() => [])
+    this.#rng = rng
+    this.#held = ringMembers.map(() => [])
   }
 
   /** `before`: the homes so far, as members of now or `GONE`. */
-  from(before: Homes): Homes {
-    for (const [partition, homes] of before.entries()) {
-      this.#before.push(homes)
-      this.#newcomers.push(0)
-      this.#homes.push(homes.filter((home) => home !== GONE))
-      for (const home of this.#homes[partition] as number[]) this.#give(home, partition)
+  from(before: Primaries): Primaries {
+    for (const [partition, primaries] of before.entries()) {
+      this.#before.push(primaries)
+      this.#joiningNodes.push(0)
+      this.#primaries.push(primaries.filter((primary) => primary !== GONE))
+      for (const primary of this.#primaries[partition] as number[]) this.#give(primary, partition)
     }
     for (let partition = 0; partition < before.length; partition++) this.#dropSurplus(partition)
-    for (const partition of this.#draw.shuffled(before.length)) this.#fill(partition)
+    for (const partition of this.#rng.shuffled(before.length)) this.#fill(partition)
     // What can be had for nothing comes first; then most of what is left takes one move each.
     while (this.#even(0, 0));
     while (this.#even(0, 1));
     while (this.#even(SLACK, Infinity));
     for (const partition of before.keys()) this.#takeBack(partition)
-    return this.#homes
+    return this.#primaries
   }
 
   #heldBy(member: number): number[] {
@@ -77,31 +77,31 @@ export class Rebalance {
 
   /** How many partitions it has above its fair share; below 0 it lacks some. */
   #surplus(member: number): number {
-    return this.#heldBy(member).length - this.#share(member).most
+    return this.#heldBy(member).length - this.#share(member).max
   }
 
   /** How many partitions it has above its least share. */
   #spare(member: number): number {
-    return this.#heldBy(member).length - this.#share(member).least
+    return this.#heldBy(member).length - this.#share(member).min
   }
 
   #boundsOf(member: number): Bounds {
     return this.#zoneBounds[this.#zones[member] as number] as Bounds
   }
 
-  #inZoneOf(member: number, homes: readonly number[]): number {
+  #inZoneOf(member: number, primaries: readonly number[]): number {
     const zone = this.#zones[member]
     let count = 0
-    for (const home of homes) if (this.#zones[home] === zone) count++
+    for (const primary of primaries) if (this.#zones[primary] === zone) count++
     return count
   }
 
   /** Whether every place is taken, or is for a zone that must have some. */
-  #isFull(homes: readonly number[], places: number): boolean {
-    let left = places - homes.length
-    for (const [zone, { least }] of this.#zoneBounds.entries()) {
-      let lacking = least
-      for (const home of homes) if (this.#zones[home] === zone) lacking--
+  #isFull(primaries: readonly number[], places: number): boolean {
+    let left = places - primaries.length
+    for (const [zone, { min }] of this.#zoneBounds.entries()) {
+      let lacking = min
+      for (const primary of primaries) if (this.#zones[primary] === zone) lacking--
       if (lacking > 0) left -= lacking
     }
     return left < 0
@@ -109,25 +109,27 @@ export class Rebalance {
 
   /** Homes that are too many for their zone, or for n, or in the way of another zone's least. */
   #dropSurplus(partition: number): void {
-    const homes = this.#homes[partition] as number[]
+    const primaries = this.#primaries[partition] as number[]
     for (;;) {
-      const crowded = homes.filter((home) => this.#inZoneOf(home, homes) > this.#boundsOf(home).most)
-      if (crowded.length === 0 && !this.#isFull(homes, this.#n)) return
+      const crowded = primaries.filter((primary) => this.#inZoneOf(primary, primaries) > this.#boundsOf(primary).max)
+      if (crowded.length === 0 && !this.#isFull(primaries, this.#n)) return
       const able =
-        crowded.length > 0 ? crowded : homes.filter((home) => this.#inZoneOf(home, homes) > this.#boundsOf(home).least)
-      const [most] = able.sort((a, b) => this.#surplus(b) - this.#surplus(a))
-      this.#replace(partition, most as number, null)
+        crowded.length > 0
+          ? crowded
+          : primaries.filter((primary) => this.#inZoneOf(primary, primaries) > this.#boundsOf(primary).min)
+      const [max] = able.sort((a, b) => this.#surplus(b) - this.#surplus(a))
+      this.#replace(partition, max as number, null)
     }
   }
 
   /** Takes in whom the partition lacks, by chance among those who lack partitions, so that no two members share more than others do. */
   #fill(partition: number): void {
-    const homes = this.#homes[partition] as number[]
-    while (homes.length < this.#n) {
-      const isFree = !this.#isFull(homes, this.#n - 1)
+    const primaries = this.#primaries[partition] as number[]
+    while (primaries.length < this.#n) {
+      const isFree = !this.#isFull(primaries, this.#n - 1)
       const fitting = this.#members.filter((member) => {
-        const { least, most } = this.#boundsOf(member)
-        return !homes.includes(member) && this.#inZoneOf(member, homes) < (isFree ? most : least)
+        const { min, max } = this.#boundsOf(member)
+        return !primaries.includes(member) && this.#inZoneOf(member, primaries) < (isFree ? max : min)
       })
       const chosen =
         this.#oneOf(fitting, (member) => -this.#spare(member)) ??
@@ -136,25 +138,25 @@ export class Rebalance {
         // Whoever comes has too many then: evened out later.
         this.#oneOf(fitting, () => 1)
       invariant(chosen !== null, 'there are as many who may be homes as homes are wanted')
-      homes.push(chosen)
+      primaries.push(chosen)
       this.#give(chosen, partition)
     }
   }
 
   /** By chance, as likely as it lacks partitions; null where nobody lacks any. */
   #oneOf(members: readonly number[], lackOf: (member: number) => number): number | null {
-    const lacks = members.map((member) => Math.max(0, lackOf(member)))
-    const sum = lacks.reduce((all, one) => all + one, 0)
+    const misses = members.map((member) => Math.max(0, lackOf(member)))
+    const sum = misses.reduce((all, one) => all + one, 0)
     if (sum === 0) return null
-    let left = this.#draw.below(sum)
-    return members[lacks.findIndex((lack) => (left -= lack) < 0)] as number
+    let left = this.#rng.below(sum)
+    return members[misses.findIndex((lack) => (left -= lack) < 0)] as number
   }
 
-  #mayReplace(homes: readonly number[], home: number, member: number): boolean {
-    if (homes.includes(member)) return false
-    if (this.#zones[home] === this.#zones[member]) return true
-    const mayLeave = this.#inZoneOf(home, homes) > this.#boundsOf(home).least
-    return mayLeave && this.#inZoneOf(member, homes) < this.#boundsOf(member).most
+  #mayReplace(primaries: readonly number[], primary: number, member: number): boolean {
+    if (primaries.includes(member)) return false
+    if (this.#zones[primary] === this.#zones[member]) return true
+    const mayLeave = this.#inZoneOf(primary, primaries) > this.#boundsOf(primary).min
+    return mayLeave && this.#inZoneOf(member, primaries) < this.#boundsOf(member).max
   }
 
   /**
@@ -188,25 +190,27 @@ export class Rebalance {
 
   /** A home that need not have gone comes back for a newcomer, if loads can be evened out again without moving anything else. */
   #takeBack(partition: number): void {
-    if (this.#newcomers[partition] === 0) return
-    const homes = this.#homes[partition] as readonly number[]
+    if (this.#joiningNodes[partition] === 0) return
+    const primaries = this.#primaries[partition] as readonly number[]
     for (const old of this.#before[partition] as readonly number[]) {
-      if (old === GONE || homes.includes(old)) continue
-      const newcomer = homes.find((home) => !this.#wasHome(home, partition) && this.#mayReplace(homes, home, old))
-      if (newcomer === undefined) continue
-      const [isFull, isShort] = [this.#surplus(old) >= 0, this.#spare(newcomer) <= 0]
-      if (isFull && isShort && !this.#freely(old).has(newcomer)) continue
+      if (old === GONE || primaries.includes(old)) continue
+      const joiningNode = primaries.find(
+        (primary) => !this.#wasPrimary(primary, partition) && this.#mayReplace(primaries, primary, old),
+      )
+      if (joiningNode === undefined) continue
+      const [isFull, isShort] = [this.#surplus(old) >= 0, this.#spare(joiningNode) <= 0]
+      if (isFull && isShort && !this.#freely(old).has(joiningNode)) continue
       const givers = isFull ? [old] : this.#members.filter((member) => member === old || this.#spare(member) > 0)
       const takers = isShort
-        ? [newcomer]
-        : this.#members.filter((member) => member === newcomer || this.#surplus(member) < 0)
+        ? [joiningNode]
+        : this.#members.filter((member) => member === joiningNode || this.#surplus(member) < 0)
       if (!givers.some((giver) => takers.some((taker) => this.#freely(giver).has(taker)))) continue
-      this.#replace(partition, newcomer, old)
+      this.#replace(partition, joiningNode, old)
       const path = givers.some((giver) => takers.includes(giver)) ? [] : this.#path(givers, takers, 0)
       if (path) {
         this.#walk(path)
         this.#reachable.clear()
-      } else this.#replace(partition, old, newcomer)
+      } else this.#replace(partition, old, joiningNode)
     }
   }
 
@@ -261,11 +265,11 @@ export class Rebalance {
   #direct(givers: readonly number[], takers: readonly number[]): Hop | null {
     for (const from of givers) {
       const held = this.#heldBy(from)
-      const first = this.#draw.below(Math.max(1, held.length))
+      const first = this.#rng.below(Math.max(1, held.length))
       for (let i = 0; i < held.length; i++) {
         const partition = held[(first + i) % held.length] as number
-        const homes = this.#homes[partition] as number[]
-        for (const to of takers) if (this.#mayReplace(homes, from, to)) return { partition, from, to }
+        const primaries = this.#primaries[partition] as number[]
+        for (const to of takers) if (this.#mayReplace(primaries, from, to)) return { partition, from, to }
       }
     }
     return null
@@ -274,34 +278,34 @@ export class Rebalance {
   /** To members that were not reached yet. `isMove`: those by which one more home moves than without them. */
   *#hopsFrom(from: number, isMove: boolean, reached: ReadonlyMap<number, Hop | null>): IterableIterator<Hop> {
     const held = this.#heldBy(from)
-    const first = this.#draw.below(Math.max(1, held.length))
-    if (!isMove && this.#newcomersInAll === 0) return
+    const first = this.#rng.below(Math.max(1, held.length))
+    if (!isMove && this.#joiningNodesInAll === 0) return
     // Two at once in one partition could crowd a zone.
     const onTheWay = pathTo(reached.get(from) ?? null, reached).map((hop) => hop.partition)
     for (let i = 0; i < held.length && reached.size < this.#members.length; i++) {
       const partition = held[(first + i) % held.length] as number
-      if (!isMove && this.#newcomers[partition] === 0) continue
-      const isNewcomer = !this.#wasHome(from, partition)
-      if (isMove && isNewcomer) continue
+      if (!isMove && this.#joiningNodes[partition] === 0) continue
+      const isJoiningNode = !this.#wasPrimary(from, partition)
+      if (isMove && isJoiningNode) continue
       if (onTheWay.includes(partition)) continue
-      const homes = this.#homes[partition] as number[]
+      const primaries = this.#primaries[partition] as number[]
       for (const to of this.#members) {
-        if (reached.has(to) || (isNewcomer || this.#wasHome(to, partition)) === isMove) continue
-        if (this.#mayReplace(homes, from, to)) yield { partition, from, to }
+        if (reached.has(to) || (isJoiningNode || this.#wasPrimary(to, partition)) === isMove) continue
+        if (this.#mayReplace(primaries, from, to)) yield { partition, from, to }
       }
     }
   }
 
   /** In the same place, which is as good as any other. */
-  #replace(partition: number, home: number, member: number | null): void {
-    const homes = this.#homes[partition] as number[]
-    const at = homes.indexOf(home)
-    if (member === null) homes.splice(at, 1)
-    else homes[at] = member
-    const held = this.#heldBy(home)
+  #replace(partition: number, primary: number, member: number | null): void {
+    const primaries = this.#primaries[partition] as number[]
+    const at = primaries.indexOf(primary)
+    if (member === null) primaries.splice(at, 1)
+    else primaries[at] = member
+    const held = this.#heldBy(primary)
     held[held.indexOf(partition)] = held.at(-1) as number
     held.pop()
-    this.#count(home, partition, -1)
+    this.#count(primary, partition, -1)
     if (member !== null) this.#give(member, partition)
   }
 
@@ -310,13 +314,13 @@ export class Rebalance {
     this.#count(member, partition, 1)
   }
 
-  #count(home: number, partition: number, by: 1 | -1): void {
-    if (this.#wasHome(home, partition)) return
-    this.#newcomers[partition] = (this.#newcomers[partition] as number) + by
-    this.#newcomersInAll += by
+  #count(primary: number, partition: number, by: 1 | -1): void {
+    if (this.#wasPrimary(primary, partition)) return
+    this.#joiningNodes[partition] = (this.#joiningNodes[partition] as number) + by
+    this.#joiningNodesInAll += by
   }
 
-  #wasHome(member: number, partition: number): boolean {
+  #wasPrimary(member: number, partition: number): boolean {
     return (this.#before[partition] as readonly number[]).includes(member)
   }
 }

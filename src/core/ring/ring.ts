@@ -7,17 +7,17 @@ import { compareHash64, hash64 } from '../hash64.ts'
 import { isPartitionCount, keyHash, partitionOfHash } from './key-hash.ts'
 import { partitionId, partitionOf, replicationOf, REPLICAS_MAX } from './partition.ts'
 import type { PartitionId } from './partition.ts'
-import { placementBytes, placementOf, type Roster } from './placement.ts'
+import { placementBytes, placementOf, type RingLayout } from './placement.ts'
 
 /** Where the ring is going. */
-export interface Ahead {
-  readonly roster: Roster
+export interface PendingLayout {
+  readonly layout: RingLayout
   /** Whether its homes have everything already, and answer reads. */
   readonly isRead: boolean
 }
 
 /** Whom an operation on one partition asks. */
-export interface Homes {
+export interface Primaries {
   /** Who answers reads: as many as n, or as there are members. */
   readonly readers: readonly string[]
   /** Where homes move: all others-to-be (or that were), among whom a write must meet its quorum as well. Null: nothing moves. */
@@ -30,28 +30,28 @@ export class Ring {
   /** Sorted. */
   readonly members: readonly string[]
   /** Null: nothing changes. */
-  readonly ahead: Ahead | null
-  readonly #history: readonly Roster[]
+  readonly pending: PendingLayout | null
+  readonly #history: readonly RingLayout[]
   // Made on first use: most n of the 15, and of those in use most fallbacks, are never asked for.
   /** By n, then by partition. */
-  readonly #homes: (readonly PlacedPartition[] | undefined)[] = []
+  readonly #primaries: (readonly PlacedPartition[] | undefined)[] = []
   readonly #fallbacks = new Map<PartitionId, readonly string[]>()
   /** By n, then by member: partition numbers. */
   readonly #owned = new Map<number, ReadonlyMap<string, readonly number[]>>()
 
   /** `history`: who held data, from the founding on; the last one is in force. */
-  constructor(history: readonly Roster[], partitions: number, ahead: Ahead | null = null) {
+  constructor(history: readonly RingLayout[], partitions: number, pending: PendingLayout | null = null) {
     invariant(isPartitionCount(partitions), `Q must be a power of two, got ${partitions}`)
     this.partitions = partitions
-    const holders = [...(history.at(-1)?.holders ?? []), ...(ahead?.roster.holders ?? [])]
-    this.members = [...new Set(holders.map(({ name }) => name))].sort()
+    const ringMembers = [...(history.at(-1)?.ringMembers ?? []), ...(pending?.layout.ringMembers ?? [])]
+    this.members = [...new Set(ringMembers.map(({ name }) => name))].sort()
     this.#history = history
-    this.ahead = ahead
+    this.pending = pending
   }
 
   /** The ring of a cluster founded by these members. */
-  static ofFounders(names: readonly string[], partitions: number): Ring {
-    return new Ring([{ holders: names.toSorted().map((name) => ({ name, weight: 1, zone: '' })) }], partitions)
+  static ofInitialLayout(names: readonly string[], partitions: number): Ring {
+    return new Ring([{ ringMembers: names.toSorted().map((name) => ({ name, weight: 1, zone: '' })) }], partitions)
   }
 
   /** How many rosters have been in force; what receipts show as `ring`. */
@@ -60,8 +60,8 @@ export class Ring {
   }
 
   /** Somebody is to hold data who holds none yet. */
-  get hasNewcomers(): boolean {
-    return this.members.length > (this.#history.at(-1)?.holders.length ?? 0)
+  get hasJoiningNodes(): boolean {
+    return this.members.length > (this.#history.at(-1)?.ringMembers.length ?? 0)
   }
 
   /** Where keys of this replication factor lie by the roster in force: see `placementBytes`. */
@@ -70,9 +70,9 @@ export class Ring {
   }
 
   /** The smaller of n and the number of those who answer reads. */
-  nInForce(n: number): number {
-    const roster = this.ahead?.isRead ? this.ahead.roster : this.#history.at(-1)
-    return Math.min(n, roster?.holders.length ?? 0)
+  effectiveN(n: number): number {
+    const layout = this.pending?.isRead ? this.pending.layout : this.#history.at(-1)
+    return Math.min(n, layout?.ringMembers.length ?? 0)
   }
 
   /** Where a key of a bucket with replication factor n lives. */
@@ -81,12 +81,12 @@ export class Ring {
   }
 
   /** Everybody who holds the partition: those who answer reads first. */
-  homes(id: PartitionId): readonly string[] {
+  primaries(id: PartitionId): readonly string[] {
     return this.#placed(id).all
   }
 
   /** The same, by what is asked of them. */
-  quorumsOf(id: PartitionId): Homes {
+  quorumsOf(id: PartitionId): Primaries {
     return this.#placed(id)
   }
 
@@ -97,18 +97,22 @@ export class Ring {
   }
 
   #placedFor(n: number): readonly PlacedPartition[] {
-    const known = this.#homes[n]
+    const known = this.#primaries[n]
     if (known !== undefined) return known
     invariant(n >= 1 && n <= REPLICAS_MAX, `replication factor ${n}`)
     const now = this.#namesOf(this.#history, n)
-    const next = this.ahead && this.#namesOf([...this.#history, this.ahead.roster], n)
-    const [readers, others] = this.ahead?.isRead && next ? [next, now] : [now, next]
-    return (this.#homes[n] = readers.map((homes, partition) => placed(homes, others?.[partition] ?? homes)))
+    const next = this.pending && this.#namesOf([...this.#history, this.pending.layout], n)
+    const [readers, others] = this.pending?.isRead && next ? [next, now] : [now, next]
+    return (this.#primaries[n] = readers.map((primaries, partition) =>
+      placed(primaries, others?.[partition] ?? primaries),
+    ))
   }
 
-  #namesOf(history: readonly Roster[], n: number): readonly (readonly string[])[] {
-    const holders = history.at(-1)?.holders ?? []
-    return placementOf(history, this.partitions, n).map((homes) => homes.map((home) => holders[home]?.name as string))
+  #namesOf(history: readonly RingLayout[], n: number): readonly (readonly string[])[] {
+    const ringMembers = history.at(-1)?.ringMembers ?? []
+    return placementOf(history, this.partitions, n).map((primaries) =>
+      primaries.map((primary) => ringMembers[primary]?.name as string),
+    )
   }
 
   /**
@@ -118,11 +122,11 @@ export class Ring {
   fallbacks(id: PartitionId): readonly string[] {
     const known = this.#fallbacks.get(id)
     if (known) return known
-    const homes = this.homes(id)
+    const primaries = this.primaries(id)
     // Who leaves would have to hand over what it keeps for others as well.
-    const staying = this.ahead === null ? this.members : this.ahead.roster.holders.map(({ name }) => name)
+    const staying = this.pending === null ? this.members : this.pending.layout.ringMembers.map(({ name }) => name)
     const ranked = staying
-      .filter((member) => !homes.includes(member))
+      .filter((member) => !primaries.includes(member))
       .map((member) => ({ member, rank: hash64(member, BigInt(partitionOf(id))) }))
       .sort((a, b) => compareHash64(a.rank, b.rank))
     const fallbacks = ranked.map(({ member }) => member)
@@ -130,25 +134,25 @@ export class Ring {
     return fallbacks
   }
 
-  isHome(id: PartitionId, member: string): boolean {
-    return this.homes(id).includes(member)
+  isPrimary(id: PartitionId, member: string): boolean {
+    return this.primaries(id).includes(member)
   }
 
   /** Whether it is to be a home, and others still have what it needs. */
   isArriving(id: PartitionId, member: string): boolean {
     const { readers, others } = this.#placed(id)
-    return this.ahead?.isRead === false && others?.includes(member) === true && !readers.includes(member)
+    return this.pending?.isRead === false && others?.includes(member) === true && !readers.includes(member)
   }
 
   /** Whether it is a home still when everybody has come to his place. */
   isStaying(id: PartitionId, member: string): boolean {
     const { readers, others } = this.#placed(id)
-    return (this.ahead?.isRead === false ? (others ?? readers) : readers).includes(member)
+    return (this.pending?.isRead === false ? (others ?? readers) : readers).includes(member)
   }
 
   /** Whether it holds nothing any more when everybody has come to his place. */
   isGoing(member: string): boolean {
-    return this.ahead !== null && !this.ahead.roster.holders.some(({ name }) => name === member)
+    return this.pending !== null && !this.pending.layout.ringMembers.some(({ name }) => name === member)
   }
 
   /** The numbers (0..Q−1) of the partitions of which `member` is a home for replication factor n, ascending. */
@@ -161,17 +165,17 @@ export class Ring {
   #ownedFor(n: number): ReadonlyMap<string, readonly number[]> {
     const owned = new Map<string, number[]>(this.members.map((member) => [member, []]))
     for (const [partition, { all }] of this.#placedFor(n).entries())
-      for (const home of all) owned.get(home)?.push(partition)
+      for (const primary of all) owned.get(primary)?.push(partition)
     return owned
   }
 }
 
-interface PlacedPartition extends Homes {
+interface PlacedPartition extends Primaries {
   readonly all: readonly string[]
 }
 
 function placed(readers: readonly string[], others: readonly string[]): PlacedPartition {
-  const isMoving = readers.length !== others.length || others.some((home) => !readers.includes(home))
+  const isMoving = readers.length !== others.length || others.some((primary) => !readers.includes(primary))
   if (!isMoving) return { readers, others: null, all: readers }
   return { readers, others, all: [...new Set([...readers, ...others])] }
 }

@@ -1,11 +1,11 @@
 // What would be fair: how many partitions each member should hold by its weight, and how many homes of one partition each zone may have.
-// Pure arithmetic on a roster. Invariant: whole numbers between `least` and `most` always exist that add up and can be placed, since the
+// Pure arithmetic on a roster. Invariant: whole numbers between `min` and `max` always exist that add up and can be placed, since the
 // exact shares between them can (integrality of flows).
 
 import { invariant } from '../../errors.ts'
 
 /** Somebody who holds data. */
-export interface Holder {
+export interface RingMember {
   readonly name: string
   /** Relative to the others: twice the weight, twice the data. Above 0. */
   readonly weight: number
@@ -15,17 +15,17 @@ export interface Holder {
 
 /** Both ends included. */
 export interface Bounds {
-  readonly least: number
-  readonly most: number
+  readonly min: number
+  readonly max: number
 }
 
 /**
  * By zone: how many of the n homes of each partition may lie in it. As evenly as the zones' sizes allow, so n homes lie in as many
  * zones as there are, and the loss of one takes as few copies as possible. `n` is at most the number of holders.
  */
-export function zoneBounds(holders: readonly Holder[], n: number): ReadonlyMap<string, Bounds> {
+export function zoneBounds(ringMembers: readonly RingMember[], n: number): ReadonlyMap<string, Bounds> {
   const sizes = new Map<string, number>()
-  for (const { zone } of holders) sizes.set(zone, (sizes.get(zone) ?? 0) + 1)
+  for (const { zone } of ringMembers) sizes.set(zone, (sizes.get(zone) ?? 0) + 1)
   const placedAt = (level: number): number => sizes.values().reduce((sum, size) => sum + Math.min(size, level), 0)
   let level = 0
   while (level < n && placedAt(level + 1) <= n) level++
@@ -33,7 +33,7 @@ export function zoneBounds(holders: readonly Holder[], n: number): ReadonlyMap<s
   return new Map(
     [...sizes].map(([zone, size]) => [
       zone,
-      { least: Math.min(size, level), most: Math.min(size, isExact ? level : level + 1) },
+      { min: Math.min(size, level), max: Math.min(size, isExact ? level : level + 1) },
     ]),
   )
 }
@@ -42,16 +42,16 @@ export function zoneBounds(holders: readonly Holder[], n: number): ReadonlyMap<s
  * By holder: how many of the Q partitions it should be a home of. By weight, but nobody holds a partition twice, and no zone more or
  * less than its bounds; what one cannot take is shared by the others.
  */
-export function fairShares(holders: readonly Holder[], partitions: number, n: number): readonly Bounds[] {
-  invariant(n <= holders.length, `${n} homes of ${holders.length} holders`)
-  const zones = zoneBounds(holders, n)
-  const members = Map.groupBy(holders, ({ zone }) => zone)
+export function fairShares(ringMembers: readonly RingMember[], partitions: number, n: number): readonly Bounds[] {
+  invariant(n <= ringMembers.length, `${n} homes of ${ringMembers.length} holders`)
+  const zones = zoneBounds(ringMembers, n)
+  const members = Map.groupBy(ringMembers, ({ zone }) => zone)
   const shareAt = (weight: number, level: number): number => Math.min(partitions, weight * level)
   const zoneAt = (zone: string, level: number): number =>
     (members.get(zone) ?? []).reduce((sum, { weight }) => sum + shareAt(weight, level), 0)
   const boundedAt = (zone: string, level: number): number => {
-    const { least, most } = zones.get(zone) as Bounds
-    return Math.min(most * partitions, Math.max(least * partitions, zoneAt(zone, level)))
+    const { min, max } = zones.get(zone) as Bounds
+    return Math.min(max * partitions, Math.max(min * partitions, zoneAt(zone, level)))
   }
   const level = levelOf(partitions, n * partitions, (at) =>
     zones.keys().reduce((sum, zone) => sum + boundedAt(zone, at), 0),
@@ -62,9 +62,9 @@ export function fairShares(holders: readonly Holder[], partitions: number, n: nu
       return [zone, share === zoneAt(zone, level) ? level : levelOf(partitions, share, (at) => zoneAt(zone, at))]
     }),
   )
-  return holders.map(({ weight, zone }) => {
+  return ringMembers.map(({ weight, zone }) => {
     const share = shareAt(weight, levels.get(zone) as number)
-    return { least: Math.floor(share + ROUNDING), most: Math.ceil(share - ROUNDING) }
+    return { min: Math.floor(share + ROUNDING), max: Math.ceil(share - ROUNDING) }
   })
 }
 

@@ -6,12 +6,12 @@ import type { FastifyInstance, FastifySchema } from 'fastify'
 import { Type } from 'typebox'
 import type { NodeApi } from '../../node/api.ts'
 import { checkNames } from '../../service/checks.ts'
-import type { ProcessFigures } from '../../telemetry/process-figures.ts'
+import type { ProcessMetrics } from '../../telemetry/process-metrics.ts'
 import { COMMON_PROBLEMS, jsonDoc, problemDocs, type ResponseDoc } from '../docs.ts'
 import { throwIfRejected } from '../failures.ts'
 import { sendJson } from '../json-reply.ts'
 import type { KeyParams } from '../key-target.ts'
-import { checkPairs, FORWARDED, tellMembers } from '../member-links.ts'
+import { checkPairs, FORWARDED, forwardToMembers } from '../member-links.ts'
 import type { ProblemCode } from '../problems.ts'
 import { readFlag } from '../request-headers.ts'
 import { DevLinksJson, type DevLinksShape, KeyPath, LinksSetJson, RingQuery, type RingQueryShape } from '../schemas.ts'
@@ -40,7 +40,7 @@ function schema(
   }
 }
 
-export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: () => ProcessFigures): void {
+export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: () => ProcessMetrics): void {
   app.get(
     '/v1/cluster',
     {
@@ -50,7 +50,7 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
         jsonDoc('The cluster and its members, as this node knows them.', ClusterJson),
       ),
     },
-    async (_request, reply) => sendJson(reply, await node.surveyCluster()),
+    async (_request, reply) => sendJson(reply, await node.pollCluster()),
   )
   app.get<{ Querystring: RingQueryShape }>(
     '/v1/ring',
@@ -84,7 +84,7 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
     async (request, reply) => {
       const { bucket, key } = request.params
       throwIfRejected(checkNames(bucket, key))
-      return sendJson(reply, await node.surveyPlace(bucket, key))
+      return sendJson(reply, await node.pollPlacement(bucket, key))
     },
   )
   app.get(
@@ -161,7 +161,7 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
         node.cluster().members.map(({ name }) => name),
       )
       setLinks(links)
-      const unreached = isForwarded ? [] : await tellMembers(node, links)
+      const unreached = isForwarded ? [] : await forwardToMembers(node, links)
       return sendJson(reply, { ...links, unreached })
     },
   )

@@ -50,9 +50,9 @@ function responses(
   ...problems: readonly ProblemCode[]
 ): Record<number, ResponseDoc> {
   const docs = problemDocs(...KEY_PROBLEMS, ...problems)
-  const told = headerDocs('Quorate-Receipt', 'Quorate-Explain')
+  const reported = headerDocs('Quorate-Receipt', 'Quorate-Explain')
   for (const [status, doc] of Object.entries(docs))
-    docs[Number(status)] = { ...doc, headers: { ...told, ...doc.headers, ...MORE[Number(status)] } }
+    docs[Number(status)] = { ...doc, headers: { ...reported, ...doc.headers, ...MORE[Number(status)] } }
   return { ...docs, ...own }
 }
 

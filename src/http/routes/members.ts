@@ -29,15 +29,15 @@ const only = { additionalProperties: false }
 /** Where keys would lie is computed in one go. */
 const listOf = <T extends TSchema>(item: T): Type.TOptional<Type.TArray<T>> =>
   Type.Optional(Type.Array(item, { maxItems: 100 }))
-const traits = { weight: Type.Optional(weight), zone: Type.Optional(Type.Union([zone, Type.Null()])) }
+const attributes = { weight: Type.Optional(weight), zone: Type.Optional(Type.Union([zone, Type.Null()])) }
 
 const planBody = Type.Object(
   {
-    join: listOf(Type.Object({ name: Type.String(newName), ...traits }, only)),
+    join: listOf(Type.Object({ name: Type.String(newName), ...attributes }, only)),
     leave: listOf(name),
     remove: listOf(name),
     replace: listOf(Type.Object({ name, with: Type.String(newName) }, only)),
-    set: listOf(Type.Object({ name, ...traits }, only)),
+    set: listOf(Type.Object({ name, ...attributes }, only)),
   },
   only,
 )
@@ -52,7 +52,7 @@ const replacement = Type.String({
   description: 'The node that takes its place: started now or later, with `--join`.',
 })
 const replaceBody = Type.Object({ with: replacement, force }, only)
-const traitsBody = Type.Object(traits, only)
+const attributesBody = Type.Object(attributes, only)
 const MemberPath: TSchema = Type.Object({ member: name })
 
 interface OfMember {
@@ -83,7 +83,7 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
   }
 
   /** What is not said stays as it is, or as it was asked to become. */
-  const setting = (member: string, { weight, zone }: Static<typeof traitsBody>): Change => {
+  const setting = (member: string, { weight, zone }: Static<typeof attributesBody>): Change => {
     const known = node.cluster().members.find((one) => one.name === member)
     if (!known) throw unknownMember(member)
     return {
@@ -95,17 +95,19 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
   }
 
   /** Who is not in reach can hand over nothing. */
-  const replacing = (member: string, heir: string, isForced: boolean): Change => {
-    const { members, change: underWay } = node.cluster()
+  const replacing = (member: string, replacement: string, isForced: boolean): Change => {
+    const { members, change: inProgress } = node.cluster()
     const place = members.find((one) => one.name === member)
     if (!place) throw unknownMember(member)
-    if (members.some((one) => one.name === heir) && underWay?.joining.includes(heir) !== true)
+    if (members.some((one) => one.name === replacement) && inProgress?.joining.includes(replacement) !== true)
       throw new Refusal(
         'member-exists',
-        `${heir} is already a member and holds data; name a new node, or let ${member} leave or remove it without a replacement`,
+        `${replacement} is already a member and holds data; name a new node, or let ${member} leave or remove it without a replacement`,
       )
     const isGone = place.status === 'unreachable' && place.reachableFrom !== 'others'
-    return isGone ? { type: 'remove', name: member, isForced, heir } : { type: 'leave', name: member, heir }
+    return isGone
+      ? { type: 'remove', name: member, isForced, replacement }
+      : { type: 'leave', name: member, replacement }
   }
 
   app.post<{ Body: Static<typeof planBody> }>(
@@ -121,8 +123,8 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
         ...join.map(({ name, weight = 1, zone }) => ({ type: 'join', name, weight, zone: zone ?? '' }) as const),
         ...leave.map((member) => ({ type: 'leave', name: member }) as const),
         ...remove.map((member) => ({ type: 'remove', name: member, isForced: true }) as const),
-        ...replace.map(({ name: member, with: heir }) => replacing(member, heir, true)),
-        ...set.map(({ name, ...said }) => setting(name, said)),
+        ...replace.map(({ name: member, with: replacement }) => replacing(member, replacement, true)),
+        ...set.map(({ name, ...reported }) => setting(name, reported)),
       ]
       return change(reply, changes, false)
     },
@@ -173,13 +175,13 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
     },
     ({ params: { member }, body }, reply) => change(reply, [replacing(member, body.with, body.force === true)], true),
   )
-  app.patch<OfMember & { Body: Static<typeof traitsBody> }>(
+  app.patch<OfMember & { Body: Static<typeof attributesBody> }>(
     '/v1/cluster/members/:member',
     {
       schema: {
         ...schema('setMember', 'Changes how much data a member holds, or its zone'),
         params: MemberPath,
-        body: traitsBody,
+        body: attributesBody,
       },
     },
     ({ params: { member }, body }, reply) => change(reply, [setting(member, body)], true),

@@ -1,8 +1,8 @@
 // G11: an operation succeeds within its deadline while its coordinator reaches enough nodes, and is answered within its deadline in any
 // case. Knows who was left alone (`stability.ts`); grants the links some time to find that out.
 
-import { quorumInForce, resolveQuorum } from '../../core/quorum/level.ts'
-import { homesOf } from '../holdings.ts'
+import { effectiveQuorum, resolveQuorum } from '../../core/quorum/level.ts'
+import { primariesOf } from '../holdings.ts'
 import type { ObservedFailure } from '../observed.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { clockOf, type Stability } from '../stability.ts'
@@ -11,7 +11,7 @@ import { isMovingSince, type World } from '../world.ts'
 /** Detection (500 ms), a dial's back-off, a handshake: what a link needs after a fault is over. */
 const REACTION_MS = 4000
 
-const SAYS_NO: ReadonlySet<string> = new Set([
+const FINAL_REFUSALS: ReadonlySet<string> = new Set([
   'refused:too-many-siblings',
   'refused:clock-ahead',
   'refused:idempotency-mismatch',
@@ -23,15 +23,15 @@ export function checkAvailability(world: World, stability: Stability, failure: O
   if (outcome.type !== 'quorum-not-met' && outcome.type !== 'not-serving') return
   if (!world.disksTrusted || options.timeoutMs < 1000) return
   // A home that is there and says no to this very write has answered.
-  if (outcome.type === 'quorum-not-met' && outcome.replicas.some(({ answer }) => SAYS_NO.has(answer))) return
+  if (outcome.type === 'quorum-not-met' && outcome.replicas.some(({ answer }) => FINAL_REFUSALS.has(answer))) return
   const since = failure.startedAt - REACTION_MS
   const clear = world.cluster.hosts
     .map(({ name }) => name)
-    .filter((name) => stability.isWayClearSince(failure.host, name, since) && world.cluster.host(name).serving)
+    .filter((name) => stability.isRouteClearSince(failure.host, name, since) && world.cluster.host(name).serving)
   if (!clear.includes(failure.host)) return
   // Who leaves answers no clients any more, and stays as long as it has something that full homes do not take.
   const { node } = world.cluster.host(failure.host)
-  if (outcome.type === 'not-serving' && node?.rooms?.membership.leaving.includes(failure.host)) return
+  if (outcome.type === 'not-serving' && node?.components?.membership.leaving.includes(failure.host)) return
   // That another's clock is right again only he can tell.
   const isAccuser = ({ name }: Host): boolean => !clear.includes(name) && stability.wasEverTroubled(clockOf(name))
   if (outcome.type === 'not-serving' && [...world.cluster.everyHost].some(isAccuser)) return
@@ -41,11 +41,14 @@ export function checkAvailability(world: World, stability: Stability, failure: O
     world.violations.add('G11', `${failure.host} does not serve though nothing is wrong with it: ${outcome.detail}`)
     return
   }
-  const homes = homesOf(world.cluster, key)
-  const complete = homes.filter((home) => clear.includes(home) && !failure.fillingAtStart.has(home)).length
-  const present = homes.filter((home) => clear.includes(home)).length
+  const primaries = primariesOf(world.cluster, key)
+  const complete = primaries.filter(
+    (primary) => clear.includes(primary) && !failure.bootstrappingAtStart.has(primary),
+  ).length
+  const present = primaries.filter((primary) => clear.includes(primary)).length
   const level = (asked: typeof options.r, byDefault: typeof key.settings.r): number => {
-    const resolved = asked === undefined ? quorumInForce(byDefault, homes.length) : resolveQuorum(asked, homes.length)
+    const resolved =
+      asked === undefined ? effectiveQuorum(byDefault, primaries.length) : resolveQuorum(asked, primaries.length)
     return resolved === 'bad-quorum' ? Infinity : resolved
   }
   const r = level(options.r, key.settings.r)

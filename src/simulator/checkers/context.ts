@@ -3,7 +3,7 @@
 
 import { formatDot } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
-import type { View } from '../../core/causality/view.ts'
+import type { KeyState } from '../../core/causality/key-state.ts'
 import type { KeyHistory, WriteRecord } from '../history.ts'
 import type { ObservedRead, ObservedWrite } from '../observed.ts'
 import type { World } from '../world.ts'
@@ -49,16 +49,16 @@ export function checkShownContext(world: World, read: ObservedRead): void {
 }
 
 /** What left the coordinator for a write whose client gave its context. */
-export function checkSent(world: World, key: KeyHistory, write: WriteRecord, view: View): void {
-  const [version] = view.versions
+export function checkSent(world: World, key: KeyHistory, write: WriteRecord, keyState: KeyState): void {
+  const [version] = keyState.versions
   if (!version || write.context === null) return
   // A reissued write also supersedes its own earlier attempt.
-  const reissued = key.conflict === 'lww' ? write.dots.filter((dot) => view.seen.has(dot)) : []
+  const reissued = key.conflict === 'lww' ? write.dots.filter((dot) => keyState.seen.has(dot)) : []
   const expected = write.context.union(DotSet.of(version.dot, ...reissued))
-  if (!view.seen.equals(expected)) {
+  if (!keyState.seen.equals(expected)) {
     world.violations.add(
       'G2',
-      `${describe(write)} of ${key.name} goes out as superseding ${view.seen}, its context was ${write.context}`,
+      `${describe(write)} of ${key.name} goes out as superseding ${keyState.seen}, its context was ${write.context}`,
     )
   }
 }

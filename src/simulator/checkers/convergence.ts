@@ -13,45 +13,47 @@ import type { World } from '../world.ts'
 export function whatDiffers(world: World, whole: boolean): string | null {
   const { cluster } = world
   const away = cluster.hosts.find((host) => !host.serving)
-  if (away) return `${away.name} does not serve: ${away.fatal ?? away.node?.rooms?.membership.waitingFor ?? 'starting'}`
-  const ring = cluster.hosts[0]?.node?.rooms?.membership.ring
+  if (away)
+    return `${away.name} does not serve: ${away.fatal ?? away.node?.components?.membership.waitingFor ?? 'starting'}`
+  const ring = cluster.hosts[0]?.node?.components?.membership.ring
   if (!ring) return 'no ring'
   const partitions = new Set<number>()
   for (const { name, node } of cluster.hosts) {
-    const rooms = node?.rooms
-    if (!rooms) return `${name} has no storage`
-    if (rooms.storage.hints.count > 0) {
-      const [target = ''] = rooms.storage.hints.targets()
-      const keys = rooms.storage.hints.next(target, 1 << 20).map((hint) => `${hint.bucket}/${hint.key}`)
-      return `${name} holds ${rooms.storage.hints.count} hints, for ${target} ${keys.join()}`
+    const components = node?.components
+    if (!components) return `${name} has no storage`
+    if (components.storage.hints.count > 0) {
+      const [target = ''] = components.storage.hints.targets()
+      const keys = components.storage.hints.next(target, 1 << 20).map((hint) => `${hint.bucket}/${hint.key}`)
+      return `${name} holds ${components.storage.hints.count} hints, for ${target} ${keys.join()}`
     }
-    if (rooms.filling.isActive) return `${name} is filling`
+    if (components.bootstrap.isActive) return `${name} is filling`
     // Equal data may have needed no exchange: until the links are up again a read's quorum is not in reach.
-    const unlinked = cluster.hosts.find((other) => other.name !== name && !rooms.links.reachable(other.name))
+    const unlinked = cluster.hosts.find((other) => other.name !== name && !components.links.reachable(other.name))
     if (unlinked) return `${name} has no link to ${unlinked.name}`
-    for (const partition of rooms.storage.partitions()) {
+    for (const partition of components.storage.partitions()) {
       partitions.add(partition)
-      if (!ring.isHome(partition, name)) return `${name} holds data of partition ${partition}, of which it is no home`
+      if (!ring.isPrimary(partition, name))
+        return `${name} holds data of partition ${partition}, of which it is no home`
     }
   }
   if (cluster.isChanging) return 'members come or go'
   for (const partition of [...partitions].sort((a, b) => a - b)) {
-    const homes = ring.homes(partition)
-    const [first, ...others] = homes.map((home) => ({
-      home,
-      contents: contentsOf(storageAt(world, home), partition, whole),
+    const primaries = ring.primaries(partition)
+    const [first, ...others] = primaries.map((primary) => ({
+      primary,
+      contents: contentsOf(storageAt(world, primary), partition, whole),
     }))
     for (const other of others) {
       if (first && other.contents !== first.contents) {
-        return `partition ${partition}: ${first.home} holds ${first.contents}, ${other.home} ${other.contents}`
+        return `partition ${partition}: ${first.primary} holds ${first.contents}, ${other.primary} ${other.contents}`
       }
     }
     if (!whole) continue
-    for (const home of homes) {
-      const rooms = cluster.host(home).node?.rooms
-      const kept = rooms?.indexes.tree(partition).rootHex
-      const anew = recomputedRoot(storageAt(world, home), partition, ring.partitions)
-      if (kept !== anew) return `partition ${partition}: the tree of ${home} says ${kept}, its data ${anew}`
+    for (const primary of primaries) {
+      const components = cluster.host(primary).node?.components
+      const kept = components?.indexes.tree(partition).rootHex
+      const anew = recomputedRoot(storageAt(world, primary), partition, ring.partitions)
+      if (kept !== anew) return `partition ${partition}: the tree of ${primary} says ${kept}, its data ${anew}`
     }
   }
   return null
@@ -76,7 +78,7 @@ export function whatStays(world: World): string | null {
 }
 
 function storageAt(world: World, host: string): Storage {
-  const storage = world.cluster.host(host).node?.rooms?.storage
+  const storage = world.cluster.host(host).node?.components?.storage
   if (!storage) throw new RangeError(`${host} has no storage`)
   return storage
 }
@@ -84,14 +86,18 @@ function storageAt(world: World, host: string): Storage {
 function contentsOf(storage: Storage, partition: number, withClock: boolean): string {
   const records: string[] = []
   for (const entry of storage.memtable.scan(partition, null)) {
-    const { versions, deadTags } = decodeRecord(entry.bytes)
+    const { versions, tokenTombstones } = decodeRecord(entry.bytes)
     // A stub of pure past says nothing to anybody.
-    if (versions.length === 0 && (deadTags.length === 0 || !withClock)) continue
+    if (versions.length === 0 && (tokenTombstones.length === 0 || !withClock)) continue
     const shown = versions.map(
-      (v) => `${formatDot(v.dot)}${v.content ? '' : '†'}${v.deadlineMs === null ? '' : `@${v.deadlineMs}`}`,
+      (v) => `${formatDot(v.dot)}${v.content ? '' : '†'}${v.expiresAtMs === null ? '' : `@${v.expiresAtMs}`}`,
     )
-    const tags = withClock ? deadTags.map(({ id, dot, kills }) => `${kills ? '|' : '?'}${id}@${formatDot(dot)}`) : []
-    records.push(`${entry.bucket}/${entry.key}=${shown.join('+')}${tags.join('')}`)
+    const tokens = withClock
+      ? tokenTombstones.map(
+          ({ id, dot, supersedesDuplicates }) => `${supersedesDuplicates ? '|' : '?'}${id}@${formatDot(dot)}`,
+        )
+      : []
+    records.push(`${entry.bucket}/${entry.key}=${shown.join('+')}${tokens.join('')}`)
   }
   return `[${records.join(' ')}]${withClock ? storage.clockOf(partition).toString() : ''}`
 }

@@ -6,7 +6,7 @@ import { type Dot, formatDot } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { REPLICAS_MAX } from '../../core/ring/partition.ts'
 import type { Storage } from '../../storage/storage.ts'
-import { hintHolds, homeKnows, homesOf, recordAt, storageOf } from '../holdings.ts'
+import { hintHolds, primaryKnows, primariesOf, recordAt, storageOf } from '../holdings.ts'
 import type { KeyHistory, WriteRecord } from '../history.ts'
 import type { ObservedWrite } from '../observed.ts'
 import type { Host, SimulatedCluster } from '../simulated-cluster.ts'
@@ -23,7 +23,7 @@ interface Watched {
   /** In which of its runs a home was found to hold it. Within one run a home loses nothing but what is destroyed. */
   readonly heldIn: Map<string, number>
   /** All homes hold it, in the runs that were under way then. */
-  settledIn: number
+  stableIn: number
   isLost: boolean
 }
 
@@ -41,7 +41,7 @@ export class Copies {
   note({ key, write, outcome }: ObservedWrite): void {
     if (!write || !outcome.version || (key.settings.durability === 'memory' && !this.#world.plan.memory)) return
     const { required } = outcome.receipt
-    this.#watched.push({ key, write, dot: outcome.version, required, heldIn: new Map(), settledIn: -1, isLost: false })
+    this.#watched.push({ key, write, dot: outcome.version, required, heldIn: new Map(), stableIn: -1, isLost: false })
   }
 
   /** `isWhole`: nothing that was destroyed is still to be repaired. */
@@ -55,12 +55,12 @@ export class Copies {
     for (const watched of this.#watched) watched.required = Math.min(watched.required, members)
     for (const watched of this.#watched) {
       const { key } = watched
-      if (watched.settledIn === this.#changes || key.suspended || watched.isLost) continue
-      const homes = homesOf(cluster, key)
+      if (watched.stableIn === this.#changes || key.suspended || watched.isLost) continue
+      const primaries = primariesOf(cluster, key)
       // No node runs that could tell.
-      if (homes.length === 0) return
-      const inClocks = homes.filter((home) => this.#isInClock(cluster.host(home), watched))
-      if (inClocks.length === homes.length) watched.settledIn = this.#changes
+      if (primaries.length === 0) return
+      const inClocks = primaries.filter((primary) => this.#isInClock(cluster.host(primary), watched))
+      if (inClocks.length === primaries.length) watched.stableIn = this.#changes
       if (inClocks.length >= watched.required || !isWhole) continue
       const holding = cluster.hosts.filter(({ name }) => inClocks.includes(name) || this.#holds(name, watched))
       if (holding.length >= watched.required) continue
@@ -74,19 +74,19 @@ export class Copies {
 
   #isInClock(host: Host, watched: Watched): boolean {
     const { key, dot, heldIn } = watched
-    const rooms = host.node?.rooms
+    const components = host.node?.components
     const run = runOf(host)
     if (heldIn.get(host.name) === run) return true
     const storage = storageOf(host)
     if (!storage?.clockOf(key.partition).has(dot)) return false
     heldIn.set(host.name, run)
-    if (rooms && !rooms.filling.isFilling(key.partition)) this.#expectHeld(host, watched, storage)
+    if (components && !components.bootstrap.isBootstrapping(key.partition)) this.#expectHeld(host, watched, storage)
     return true
   }
 
   #holds(name: string, { key, dot }: Watched): boolean {
     const storage = storageOf(this.#world.cluster.host(name))
-    return storage !== undefined && (homeKnows(storage, key, dot) || hintHolds(storage, key, dot))
+    return storage !== undefined && (primaryKnows(storage, key, dot) || hintHolds(storage, key, dot))
   }
 
   #expectHeld(host: Host, { key, write, dot }: Watched, storage: Storage): void {
@@ -110,11 +110,11 @@ export class Copies {
 
 /** Who has everything that he is to hold, as whoever knows of the fewest says. */
 function membersOf({ hosts }: SimulatedCluster): number {
-  const rings = hosts.flatMap(({ node }) => node?.rooms?.membership.ring ?? [])
-  return Math.min(...rings.map((ring) => ring.nInForce(REPLICAS_MAX)))
+  const rings = hosts.flatMap(({ node }) => node?.components?.membership.ring ?? [])
+  return Math.min(...rings.map((ring) => ring.effectiveN(REPLICAS_MAX)))
 }
 
 /** Negative: it is over. */
 function runOf(host: Host): number {
-  return host.node?.rooms ? host.starts : -host.starts
+  return host.node?.components ? host.starts : -host.starts
 }

@@ -3,7 +3,7 @@
 
 import { formatDot, type Dot } from '../../core/causality/dot.ts'
 import type { Storage } from '../../storage/storage.ts'
-import { hintHolds, homeKnows, homesOf, storageOf, storagesSince } from '../holdings.ts'
+import { hintHolds, primaryKnows, primariesOf, storageOf, storagesSince } from '../holdings.ts'
 import type { KeyHistory } from '../history.ts'
 import type { ObservedWrite } from '../observed.ts'
 import { recovered } from '../recovered.ts'
@@ -43,9 +43,12 @@ export class Durability {
     const { key, outcome, startedAt, options } = observed
     const dot = outcome.version
     if (!dot || !disksTrusted || key.suspended) return
-    const homes = homesOf(cluster, key)
+    const primaries = primariesOf(cluster, key)
     // A retry of what every home has long known, and nobody keeps by name any more (seed 610688).
-    if (homes.some((home) => dot.life <= (storageOf(cluster.host(home))?.clockOf(key.partition).closed ?? ''))) return
+    if (
+      primaries.some((primary) => dot.actor <= (storageOf(cluster.host(primary))?.clockOf(key.partition).retired ?? ''))
+    )
+      return
     const holders: string[] = []
     let sure = 0
     let isDestroyed = false
@@ -54,13 +57,13 @@ export class Durability {
     for (const host of cluster.everyHost) {
       const ran = storagesSince(host, startedAt)
       for (const storage of ran.length === 0 && mayBeOld ? keptBy(host) : ran) {
-        const asHome = homes.includes(host.name) && homeKnows(storage, key, dot)
-        if (!asHome && !hintHolds(storage, key, dot)) continue
+        const asPrimary = primaries.includes(host.name) && primaryKnows(storage, key, dot)
+        if (!asPrimary && !hintHolds(storage, key, dot)) continue
         holders.push(host.name)
         // It acknowledged, and what it had is gone since: that is the injector's to allow.
-        isDestroyed ||= host.departed.some((run) => run.storage === storage && run.harms < host.disk.harms)
-        const entry = asHome ? storage.memtable.peek(key.partition, key.bucket, key.key) : undefined
-        if (asHome ? entry === undefined || entry.lsn <= storage.syncedLsn : storage.lastLsn <= storage.syncedLsn)
+        isDestroyed ||= host.departed.some((run) => run.storage === storage && run.dataLosses < host.disk.dataLosses)
+        const entry = asPrimary ? storage.memtable.peek(key.partition, key.bucket, key.key) : undefined
+        if (asPrimary ? entry === undefined || entry.lsn <= storage.syncedLsn : storage.lastLsn <= storage.syncedLsn)
           sure++
         break
       }
@@ -88,7 +91,7 @@ export class Durability {
   async finish(): Promise<void> {
     for (const { key, dot, what, required, at, images } of this.#samples) {
       const holding: string[] = []
-      for (const [name, image] of images) if (await holdsOnPlatter(image, key, dot)) holding.push(name)
+      for (const [name, image] of images) if (await holdsOnDisk(image, key, dot)) holding.push(name)
       if (holding.length < required) {
         this.#world.violations.add(
           'G1',
@@ -102,10 +105,10 @@ export class Durability {
 /** What is on the disk of a host that is down. */
 function keptBy({ departed, disk }: Host): readonly Storage[] {
   const last = departed.at(-1)
-  return last?.harms === disk.harms ? [last.storage] : []
+  return last?.dataLosses === disk.dataLosses ? [last.storage] : []
 }
 
-async function holdsOnPlatter(image: DiskImage, key: KeyHistory, dot: Dot): Promise<boolean> {
+async function holdsOnDisk(image: DiskImage, key: KeyHistory, dot: Dot): Promise<boolean> {
   const storage = await recovered(image)
-  return homeKnows(storage, key, dot) || hintHolds(storage, key, dot)
+  return primaryKnows(storage, key, dot) || hintHolds(storage, key, dot)
 }

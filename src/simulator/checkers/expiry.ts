@@ -1,6 +1,6 @@
 // G15: an expiry is at most the clock bound early or late, and never turns back between strict reads.
 
-import type { View } from '../../core/causality/view.ts'
+import type { KeyState } from '../../core/causality/key-state.ts'
 import type { KeyHistory, WriteRecord } from '../history.ts'
 import type { ObservedRead } from '../observed.ts'
 import type { World } from '../world.ts'
@@ -18,7 +18,7 @@ export function checkExpiry(world: World, read: ObservedRead): void {
   for (const write of key.writes) {
     if (write.ttlMs === null || write.attempts.size === 0) continue
     // A retried attempt has a deadline of its own.
-    if (shown.has(write) && world.clocksTrusted && !write.tagged) {
+    if (shown.has(write) && world.clocksTrusted && !write.hasToken) {
       const latest =
         Math.min(write.lastEndedAt === 0 || write.fate !== 'acknowledged' ? Infinity : write.lastEndedAt) + write.ttlMs
       if (read.startedAt > latest + expirySlackMs(world)) {
@@ -48,12 +48,14 @@ export function checkExpiry(world: World, read: ObservedRead): void {
 /** In `lww`: another write may have taken its place, or it has several attempts, each with an expiry of its own. */
 function mayHaveLost(key: KeyHistory, write: WriteRecord): boolean {
   return (
-    write.attempts.size > 1 || write.tagged || key.writes.some((other) => other !== write && other.stamp >= write.stamp)
+    write.attempts.size > 1 ||
+    write.hasToken ||
+    key.writes.some((other) => other !== write && other.timestamp >= write.timestamp)
   )
 }
 
 /** A tombstone that no client asked for records an expiry. */
-export function noteExpiryTombstones(key: KeyHistory, { versions }: View): void {
+export function noteExpiryTombstones(key: KeyHistory, { versions }: KeyState): void {
   for (const version of versions)
     if (version.content === null && !key.writeOf(version)) key.expiryTombstones.add(version.dot)
 }

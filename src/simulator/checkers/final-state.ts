@@ -63,7 +63,7 @@ export function checkFinalRead(
 /** Every version that any node stores, hints included. */
 export function checkStored(world: World, observation: Observation): void {
   for (const { name, node } of world.cluster.hosts) {
-    const storage = node?.rooms?.storage
+    const storage = node?.components?.storage
     if (!storage) continue
     for (const partition of storage.partitions()) {
       for (const entry of storage.memtable.scan(partition, null)) {

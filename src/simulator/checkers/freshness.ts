@@ -17,7 +17,7 @@ export function checkFreshness(world: World, read: ObservedRead): void {
   if (isTrusted) {
     const versions = outcome.type === 'found' ? outcome.versions : []
     const answer = { versions, seen, startedAt: read.startedAt, endedAt: read.endedAt }
-    const { missing, risen } = judge(key, read.strictAtStart, answer, expirySlackMs(world), read.toldAtStart)
+    const { missing, risen } = judge(key, read.strictAtStart, answer, expirySlackMs(world), read.reportedAtStart)
     const what = `a strict read of ${key.name} through ${read.host} (${read.startedAt.toFixed(1)}–${read.endedAt.toFixed(1)})`
     for (const write of missing) world.violations.add('G9', `${what} misses ${describe(write)}`)
     for (const { write, by, version } of risen) {
@@ -33,7 +33,7 @@ export function checkFreshness(world: World, read: ObservedRead): void {
       const { dot } = version
       if (comesLate(key, version)) key.late.add(dot)
       key.strict.add(dot)
-      key.told.add(dot)
+      key.reported.add(dot)
     }
   }
   if (seen && isTrusted && !read.options.context) {
@@ -43,12 +43,12 @@ export function checkFreshness(world: World, read: ObservedRead): void {
 }
 
 /** A DELETE of whatever is there that writes nothing has said, as a read would, that nothing is there. */
-export function checkNothingToDelete(world: World, deletion: ObservedWrite): void {
-  const { key, outcome, options, host, startedAt, endedAt } = deletion
+export function checkNothingToDelete(world: World, tombstone: ObservedWrite): void {
+  const { key, outcome, options, host, startedAt, endedAt } = tombstone
   if (typeof options.context === 'object' || outcome.receipt.guarantee !== 'strict') return
-  if (!isOwedFreshness(world, deletion)) return
+  if (!isOwedFreshness(world, tombstone)) return
   const answer = { versions: [], seen: key.seenBy(outcome.context), startedAt, endedAt }
-  for (const write of judge(key, deletion.strictAtStart, answer, expirySlackMs(world)).missing)
+  for (const write of judge(key, tombstone.strictAtStart, answer, expirySlackMs(world)).missing)
     world.violations.add('G9', `a strict delete of ${key.name} through ${host} found nothing, not ${describe(write)}`)
 }
 
@@ -74,6 +74,6 @@ export function joinStrictWrite(write: ObservedWrite): void {
   if (attempt) {
     if (comesLate(key, attempt)) key.late.add(attempt.dot)
     key.joinStrict(attempt.seen)
-    key.told.add(attempt.dot)
+    key.reported.add(attempt.dot)
   }
 }

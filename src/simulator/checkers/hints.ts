@@ -2,9 +2,9 @@
 // stand-in's crash. Compares what each host holds from tick to tick. Reads only.
 
 import { formatDot } from '../../core/causality/dot.ts'
-import { decodeView } from '../../core/causality/view.ts'
+import { decodeKeyState } from '../../core/causality/key-state.ts'
 import type { StoredHint } from '../../storage/entries.ts'
-import { homeKnows, homesOf, storageOf } from '../holdings.ts'
+import { primaryKnows, primariesOf, storageOf } from '../holdings.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { isMovingSince, type World } from '../world.ts'
 
@@ -14,7 +14,7 @@ interface Seen {
 }
 
 /** Until whoever was away has heard of the last change. */
-const SETTLING_MS = 5000
+const STABILIZING_MS = 5000
 
 export class HintsKept {
   readonly #world: World
@@ -27,10 +27,10 @@ export class HintsKept {
   /** `isWhole`: nothing that was destroyed is still to be repaired. */
   tick(isWhole: boolean): void {
     // While members come and go hints go on to whoever is a home, perhaps over some who were; what is acknowledged is `copies.ts`'s to count.
-    const areHomesFixed = !isMovingSince(this.#world, this.#world.cluster.time.now - SETTLING_MS)
-    if (!isWhole || !this.#world.disksTrusted || !areHomesFixed) return this.#seen.clear()
+    const arePrimariesFixed = !isMovingSince(this.#world, this.#world.cluster.time.now - STABILIZING_MS)
+    if (!isWhole || !this.#world.disksTrusted || !arePrimariesFixed) return this.#seen.clear()
     for (const host of this.#world.cluster.hosts) {
-      const storage = host.node?.rooms?.storage
+      const storage = host.node?.components?.storage
       if (!storage) continue
       const before = this.#seen.get(host.name)
       if (storage.hints.count === 0 && !before?.hints.size) continue
@@ -38,7 +38,7 @@ export class HintsKept {
       this.#seen.set(host.name, { run: host.starts, hints })
       for (const [name, hint] of before?.hints ?? []) {
         const now = hints.get(name)
-        if (now?.view === hint.view) continue
+        if (now?.keyState === hint.keyState) continue
         const isLeft = before?.run === host.starts || this.#wasSynced(host, hint)
         if (isLeft) this.#expectKnown(host, hint, now)
       }
@@ -54,23 +54,25 @@ export class HintsKept {
   #expectKnown(host: Host, hint: StoredHint, now: StoredHint | undefined): void {
     const { cluster, history, violations } = this.#world
     const key = history.of(hint.bucket, hint.key)
-    const home = storageOf(cluster.host(hint.target))
-    if (key.suspended || key.settings.durability === 'memory' || home === undefined) return
+    const primary = storageOf(cluster.host(hint.target))
+    if (key.suspended || key.settings.durability === 'memory' || primary === undefined) return
     // No home any more, and was away while it became none: what waited for it has gone on to those that are (seed 580356).
-    if (!homesOf(cluster, key).includes(hint.target)) return
-    const held = now && decodeView(now.view).seen
-    const lost = decodeView(hint.view).versions.filter(({ dot }) => !held?.has(dot) && !homeKnows(home, key, dot))
+    if (!primariesOf(cluster, key).includes(hint.target)) return
+    const held = now && decodeKeyState(now.keyState).seen
+    const lost = decodeKeyState(hint.keyState).versions.filter(
+      ({ dot }) => !held?.has(dot) && !primaryKnows(primary, key, dot),
+    )
     if (lost.length > 0)
       violations.add(
         'G1',
         `${host.name} no longer holds the hint for ${hint.target} of ${key.name}, which lacks ${lost.map(({ dot }) => formatDot(dot)).join()}`,
       )
     // G5: what was overwritten while it waited may have come to no home, and its key's past would name it for ever.
-    const untold = hint.mergedAway.subtract(home.clockOf(key.partition))
-    if (now === undefined && !untold.isEmpty)
+    const unreported = hint.mergedAway.subtract(primary.clockOf(key.partition))
+    if (now === undefined && !unreported.isEmpty)
       violations.add(
         'G5',
-        `${hint.target} got ${host.name}'s hint of ${key.name}, and does not count ${untold} as received`,
+        `${hint.target} got ${host.name}'s hint of ${key.name}, and does not count ${unreported} as received`,
       )
   }
 }

@@ -22,7 +22,7 @@ export interface Judgement {
 }
 
 /**
- * `slackMs`: how wrong clocks may be when something expires. `told`: writes of the join that were themselves acknowledged or shown, and
+ * `slackMs`: how wrong clocks may be when something expires. `reported`: writes of the join that were themselves acknowledged or shown, and
  * not only named by a later one's context: whoever holds such a write knows which idempotent writes died with it, whatever their attempt.
  */
 export function judge(
@@ -30,7 +30,7 @@ export function judge(
   join: DotSet,
   answer: Answer,
   slackMs: number,
-  told: DotSet | null = null,
+  reported: DotSet | null = null,
 ): Judgement {
   const shown = new Set(answer.versions.map((version) => key.writeOf(version)))
   const missing = key.writes.filter(
@@ -52,7 +52,7 @@ export function judge(
       by.fate !== 'void' && by.attempts.size > 0 && by.startedAt <= answer.endedAt
     const isGone = (other: WriteRecord): boolean => hasLeft(key, other, mayHaveBeen, isSpent)
     const by = key.writes.find(
-      (other) => other.isIn(join) && supersedes(key, other, write, version, { join, told, isGone }),
+      (other) => other.isIn(join) && supersedes(key, other, write, version, { join, reported, isGone }),
     )
     if (by) risen.push({ version, write, by })
   }
@@ -90,25 +90,25 @@ function isExplained(
 function takesPlaceOf(key: KeyHistory, other: WriteRecord, write: WriteRecord): boolean {
   if (other.covers(write)) return true
   if (key.conflict === 'siblings') return false
-  return other.stamp >= write.leastStamp
+  return other.timestamp >= write.leastTimestamp
 }
 
 /** Where the last writer wins: something greater, whoever knew of it, may be gone without having met this one. */
-export function comesLate(key: KeyHistory, { dot, stamp }: Pick<Version, 'dot' | 'stamp'>): boolean {
+export function comesLate(key: KeyHistory, { dot, timestamp }: Pick<Version, 'dot' | 'timestamp'>): boolean {
   if (key.conflict !== 'lww' || key.strict.has(dot)) return false
   const isSpent = ({ kind, ttlMs }: WriteRecord): boolean => kind === 'delete' || ttlMs !== null
   const wasSent = ({ fate }: WriteRecord): boolean => fate !== 'void'
   return key.writes.some(
     (other) =>
       wasSent(other) &&
-      [...other.attempts.values()].some((attempt) => attempt.stamp > stamp) &&
+      [...other.attempts.values()].some((attempt) => attempt.timestamp > timestamp) &&
       hasLeft(key, other, wasSent, isSpent),
   )
 }
 
 interface Grounds {
   readonly join: DotSet
-  readonly told: DotSet | null
+  readonly reported: DotSet | null
   /** It, or what superseded it, was deleted or has expired, and is perhaps collected. */
   readonly isGone: (write: WriteRecord) => boolean
 }
@@ -127,17 +127,17 @@ function supersedes(
   other: WriteRecord,
   write: WriteRecord,
   version: Version,
-  { join, told, isGone }: Grounds,
+  { join, reported, isGone }: Grounds,
 ): boolean {
   if (other === write) return false
   for (const attempt of other.attempts.values()) {
     if (!join.has(attempt.dot)) continue
     if (attempt.seen.has(version.dot)) return true
     // In `siblings` buckets a write dies with all its attempts; in `lww` ones a later attempt counts at its own time.
-    if (key.conflict === 'siblings' && told?.has(attempt.dot) && write.isNamedIn(attempt.seen)) return true
+    if (key.conflict === 'siblings' && reported?.has(attempt.dot) && write.isNamedIn(attempt.seen)) return true
     // A greater stamp counts where the two meet: what is deleted or expired is collected, and then a hint that no home has seen comes
     // too late to meet it. (The deletion had not seen it either.)
-    if (key.conflict === 'lww' && attempt.stamp > version.stamp) {
+    if (key.conflict === 'lww' && attempt.timestamp > version.timestamp) {
       const haveMet = key.strict.has(version.dot) && !key.late.has(version.dot)
       if (haveMet || !isGone(other)) return true
     }

@@ -1,8 +1,8 @@
 // Listing: a key that was acknowledged before the first page and lives throughout is listed exactly once; nothing is listed that nobody
 // wrote. Judged where listing and writing quorums overlap.
 
-import { quorumInForce } from '../../core/quorum/level.ts'
-import { homesOf } from '../holdings.ts'
+import { effectiveQuorum } from '../../core/quorum/level.ts'
+import { primariesOf } from '../holdings.ts'
 import type { KeyHistory } from '../history.ts'
 import type { World } from '../world.ts'
 
@@ -14,9 +14,10 @@ export interface ListExpectation {
 /** Taken before the first page: keys that are live for certain if nobody touches them. */
 export function expectListed(world: World, bucket: string): ListExpectation[] {
   return world.history.ofBucket(bucket).flatMap((key) => {
-    const homes = homesOf(world.cluster, key)
+    const primaries = primariesOf(world.cluster, key)
     const overlap =
-      quorumInForce(key.settings.r, homes.length) + quorumInForce(key.settings.w, homes.length) > homes.length
+      effectiveQuorum(key.settings.r, primaries.length) + effectiveQuorum(key.settings.w, primaries.length) >
+      primaries.length
     if (!overlap || key.suspended || !world.disksTrusted) return []
     const calm = key.writes.every((write) => write.fate === 'acknowledged' && write.open === 0 && write.ttlMs === null)
     const safe = key.conflict === 'siblings' || key.writes.every((write) => write.kind === 'put')

@@ -3,22 +3,22 @@
 // partition while he counts as one of its homes. Reads only.
 
 import type { PartitionId } from '../../core/ring/partition.ts'
-import type { Roster } from '../../core/ring/placement.ts'
+import type { RingLayout } from '../../core/ring/placement.ts'
 import type { Host } from '../simulated-cluster.ts'
 import type { World } from '../world.ts'
 
 export function checkPlacements({ cluster, plan, disksTrusted, violations }: World): void {
   if (plan.memory || !disksTrusted) return
   for (const behind of cluster.hosts) {
-    const known = behind.node?.rooms?.membership.table?.transitions
+    const known = behind.node?.components?.membership.table?.transitions
     // Who has lost his disk has lost what he had heard; he reads nothing by it, since nobody answers who knows better.
-    if (!known || !behind.serving || behind.disk.harms > 0) continue
-    const readFrom = known.rosters.length - (known.step === 'switching' ? 0 : 1)
-    const holdsIn = ({ holders }: Roster): boolean => holders.some(({ name }) => name === behind.name)
+    if (!known || !behind.serving || behind.disk.dataLosses > 0) continue
+    const readFrom = known.layouts.length - (known.step === 'switching' ? 0 : 1)
+    const holdsIn = ({ ringMembers }: RingLayout): boolean => ringMembers.some(({ name }) => name === behind.name)
     for (const ahead of cluster.hosts) {
-      const there = ahead.node?.rooms?.membership.table?.transitions
-      if (!there || there.rosters.length - 1 <= readFrom) continue
-      if (there.rosters.slice(readFrom).every(holdsIn) && !there.removed.has(behind.name))
+      const there = ahead.node?.components?.membership.table?.transitions
+      if (!there || there.layouts.length - 1 <= readFrom) continue
+      if (there.layouts.slice(readFrom).every(holdsIn) && !there.removed.has(behind.name))
         violations.add('G12', `${ahead.name} has retired ring ${readFrom + 1}, and ${behind.name} still reads from it`)
     }
   }
@@ -26,6 +26,6 @@ export function checkPlacements({ cluster, plan, disksTrusted, violations }: Wor
 
 /** When a host begins to remove a partition. The other homes mostly make up for one that is too early. */
 export function checkDrop({ violations }: World, { name, node }: Host, partition: PartitionId): void {
-  if (node?.rooms?.membership.ring?.isHome(partition, name) === true)
+  if (node?.components?.membership.ring?.isPrimary(partition, name) === true)
     violations.add('G12', `${name} drops partition ${partition}, of which it is a home still`)
 }

@@ -4,9 +4,9 @@
 
 import { type Dot, formatDot } from '../../core/causality/dot.ts'
 import type { ExplainEntry, Receipt } from '../../coordinator/operations.ts'
-import { strictHomesNeeded } from '../../core/quorum/guarantee.ts'
-import { quorumInForce, resolveQuorum } from '../../core/quorum/level.ts'
-import { homeKnows, homesOf, storagesSince } from '../holdings.ts'
+import { strictPrimariesNeeded } from '../../core/quorum/guarantee.ts'
+import { effectiveQuorum, resolveQuorum } from '../../core/quorum/level.ts'
+import { primaryKnows, primariesOf, storagesSince } from '../holdings.ts'
 import type { ObservedRead, ObservedWrite } from '../observed.ts'
 import { isMovingSince, type World } from '../world.ts'
 
@@ -17,18 +17,18 @@ const WRITTEN: ReadonlySet<string> = new Set(['stored', 'already'])
 interface Placement {
   readonly isMoving: boolean
   /** While homes move: all there are. */
-  readonly homes: readonly string[]
-  readonly isHome: (entry: ExplainEntry) => boolean
+  readonly primaries: readonly string[]
+  readonly isPrimary: (entry: ExplainEntry) => boolean
 }
 
 function placementOf(world: World, { key, startedAt }: ObservedRead | ObservedWrite): Placement {
   const { cluster } = world
   if (isMovingSince(world, startedAt)) {
-    const homes = [...cluster.everyHost].map(({ name }) => name)
-    return { isMoving: true, homes, isHome: ({ role }) => role === 'home' }
+    const primaries = [...cluster.everyHost].map(({ name }) => name)
+    return { isMoving: true, primaries, isPrimary: ({ role }) => role === 'home' }
   }
-  const homes = homesOf(cluster, key)
-  return { isMoving: false, homes, isHome: ({ node }) => homes.includes(node) }
+  const primaries = primariesOf(cluster, key)
+  return { isMoving: false, primaries, isPrimary: ({ node }) => primaries.includes(node) }
 }
 
 function nodesThat(
@@ -42,40 +42,43 @@ function nodesThat(
 export function checkReadReceipt(world: World, read: ObservedRead): void {
   const { key, outcome, options } = read
   const { receipt, explain } = outcome
-  const { isMoving, homes, isHome } = placementOf(world, read)
-  const say = (what: string): void =>
+  const { isMoving, primaries, isPrimary } = placementOf(world, read)
+  const report = (what: string): void =>
     world.violations.add(
       'G7',
       `a ${receipt.guarantee} read of ${key.name} through ${read.host} ${what}: ${text(receipt)}`,
     )
   const r =
-    options.r === undefined ? quorumInForce(key.settings.r, homes.length) : resolveQuorum(options.r, homes.length)
-  if (!isMoving && (receipt.n !== homes.length || receipt.required !== r)) say(`had n=${homes.length} and R=${r}`)
-  if (receipt.replied < receipt.required) say('counts fewer than R')
-  if (outcome.type === 'not-found' && receipt.hinted > 0) say('counts fallbacks for a "not found"')
+    options.r === undefined
+      ? effectiveQuorum(key.settings.r, primaries.length)
+      : resolveQuorum(options.r, primaries.length)
+  if (!isMoving && (receipt.n !== primaries.length || receipt.required !== r))
+    report(`had n=${primaries.length} and R=${r}`)
+  if (receipt.replied < receipt.required) report('counts fewer than R')
+  if (outcome.type === 'not-found' && receipt.hinted > 0) report('counts fallbacks for a "not found"')
   if (explain) {
-    const complete = nodesThat(explain, ANSWERED, isHome)
-    const standIns = nodesThat(explain, ANSWERED, (entry) => !isHome(entry))
-    if (receipt.hinted > standIns.size) say(`counts ${receipt.hinted} fallbacks, ${standIns.size} answered`)
+    const complete = nodesThat(explain, ANSWERED, isPrimary)
+    const fallbacks = nodesThat(explain, ANSWERED, (entry) => !isPrimary(entry))
+    if (receipt.hinted > fallbacks.size) report(`counts ${receipt.hinted} fallbacks, ${fallbacks.size} answered`)
     if (receipt.replied - receipt.hinted > complete.size)
-      say(`counts more homes than answered (${[...complete].join()})`)
+      report(`counts more homes than answered (${[...complete].join()})`)
   }
   // A home that was filling all the time, or away, can have counted in nothing.
-  const able = homes.filter((home) => {
-    const host = world.cluster.host(home)
-    const filling = host.node?.rooms?.filling.isFilling(key.partition)
+  const able = primaries.filter((primary) => {
+    const host = world.cluster.host(primary)
+    const bootstrapping = host.node?.components?.bootstrap.isBootstrapping(key.partition)
     const running = storagesSince(host, read.startedAt).length > 0
-    return running && !(filling && read.fillingAtStart.has(home))
+    return running && !(bootstrapping && read.bootstrappingAtStart.has(primary))
   })
-  if (receipt.replied - receipt.hinted > able.length) say(`counts more homes than were complete (${able.join()})`)
+  if (receipt.replied - receipt.hinted > able.length) report(`counts more homes than were complete (${able.join()})`)
   if (receipt.guarantee !== 'strict') return
-  const bucketW = quorumInForce(key.settings.w, receipt.n)
-  if (receipt.hinted > 0 || receipt.required + bucketW <= receipt.n) say('cannot be strict')
+  const bucketW = effectiveQuorum(key.settings.w, receipt.n)
+  if (receipt.hinted > 0 || receipt.required + bucketW <= receipt.n) report('cannot be strict')
   if (outcome.type !== 'found' || key.suspended || !world.disksTrusted) return
-  const needed = strictHomesNeeded(receipt.n, receipt.required, bucketW)
+  const needed = strictPrimariesNeeded(receipt.n, receipt.required, bucketW)
   for (const version of outcome.versions) {
-    const holding = holdersOf(world, read, homes, version.dot)
-    if (holding.length < needed) say(`shows ${formatDot(version.dot)}, which only ${holding.join()} know(s)`)
+    const holding = holdersOf(world, read, primaries, version.dot)
+    if (holding.length < needed) report(`shows ${formatDot(version.dot)}, which only ${holding.join()} know(s)`)
   }
 }
 
@@ -84,33 +87,36 @@ export function checkWriteReceipt(world: World, observed: ObservedWrite): void {
   const { receipt, explain } = outcome
   const dot = outcome.version
   if (!dot) return
-  const { isMoving, homes, isHome } = placementOf(world, observed)
-  const say = (what: string): void =>
+  const { isMoving, primaries, isPrimary } = placementOf(world, observed)
+  const report = (what: string): void =>
     world.violations.add(
       'G7',
       `a ${receipt.guarantee} ${outcome.type} of ${key.name} (${write?.id ?? '?'}, ${formatDot(dot)}) through ${observed.host} ${what}: ${text(receipt)}`,
     )
   const w =
-    options.w === undefined ? quorumInForce(key.settings.w, homes.length) : resolveQuorum(options.w, homes.length)
-  if (!isMoving && (receipt.n !== homes.length || receipt.required !== w)) say(`had n=${homes.length} and W=${w}`)
-  if (receipt.replied < receipt.required) say('counts fewer than W')
+    options.w === undefined
+      ? effectiveQuorum(key.settings.w, primaries.length)
+      : resolveQuorum(options.w, primaries.length)
+  if (!isMoving && (receipt.n !== primaries.length || receipt.required !== w))
+    report(`had n=${primaries.length} and W=${w}`)
+  if (receipt.replied < receipt.required) report('counts fewer than W')
   if (explain) {
-    const written = nodesThat(explain, WRITTEN, isHome)
-    const hinted = nodesThat(explain, new Set(['hinted']), (entry) => !isHome(entry))
-    if (receipt.hinted > hinted.size) say(`counts ${receipt.hinted} hints, ${hinted.size} are held`)
+    const written = nodesThat(explain, WRITTEN, isPrimary)
+    const hinted = nodesThat(explain, new Set(['hinted']), (entry) => !isPrimary(entry))
+    if (receipt.hinted > hinted.size) report(`counts ${receipt.hinted} hints, ${hinted.size} are held`)
     if (receipt.replied > written.size + hinted.size)
-      say(`counts ${receipt.replied} replies, ${written.size + hinted.size} came`)
+      report(`counts ${receipt.replied} replies, ${written.size + hinted.size} came`)
     if (options.sloppy === false && receipt.hinted > 0 && written.size < receipt.required)
-      say('counts hints for a write that is not sloppy')
+      report('counts hints for a write that is not sloppy')
   }
-  if (receipt.durable > receipt.replied) say('has more durable replies than replies')
+  if (receipt.durable > receipt.replied) report('has more durable replies than replies')
   if (receipt.guarantee !== 'strict' || !world.disksTrusted || key.suspended) return
-  const bucketW = quorumInForce(key.settings.w, receipt.n)
-  const bucketR = quorumInForce(key.settings.r, receipt.n)
-  if (receipt.required + bucketR <= receipt.n) say('cannot be strict')
-  const holding = holdersOf(world, observed, homes, dot)
-  if (holding.length < strictHomesNeeded(receipt.n, bucketR, bucketW))
-    say(`is known only to ${holding.join() || 'nobody'} of its homes`)
+  const bucketW = effectiveQuorum(key.settings.w, receipt.n)
+  const bucketR = effectiveQuorum(key.settings.r, receipt.n)
+  if (receipt.required + bucketR <= receipt.n) report('cannot be strict')
+  const holding = holdersOf(world, observed, primaries, dot)
+  if (holding.length < strictPrimariesNeeded(receipt.n, bucketR, bucketW))
+    report(`is known only to ${holding.join() || 'nobody'} of its homes`)
 }
 
 /** Of these nodes; one that holds it only for another is no holder. */
@@ -121,7 +127,7 @@ function holdersOf(
   dot: Dot,
 ): string[] {
   return nodes.filter((node) =>
-    storagesSince(cluster.host(node), startedAt).some((storage) => homeKnows(storage, key, dot)),
+    storagesSince(cluster.host(node), startedAt).some((storage) => primaryKnows(storage, key, dot)),
   )
 }
 

@@ -2,10 +2,10 @@
 // key becomes unwritable. That the greater timestamp is what reads return is checked in `freshness.ts` and `final-state.ts`.
 
 import { compareDots, formatDot } from '../../core/causality/dot.ts'
-import type { View } from '../../core/causality/view.ts'
-import { quorumInForce } from '../../core/quorum/level.ts'
+import type { KeyState } from '../../core/causality/key-state.ts'
+import { effectiveQuorum } from '../../core/quorum/level.ts'
 import type { KeyHistory, WriteRecord } from '../history.ts'
-import { homeKnows, homesOf, recordAt, storageOf } from '../holdings.ts'
+import { primaryKnows, primariesOf, recordAt, storageOf } from '../holdings.ts'
 import type { ObservedFailure, ObservedWrite } from '../observed.ts'
 import { ALL_CLOCKS, type Stability } from '../stability.ts'
 import type { World } from '../world.ts'
@@ -19,15 +19,15 @@ export function checkWriteOrder(world: World, { key, write, outcome, startedAt, 
   if (key.conflict !== 'lww' || !write || !outcome.version || outcome.receipt.guarantee !== 'strict') return
   const attempt = write.attempts.get(formatDot(outcome.version))
   // A retry reports an earlier attempt, which is ordered by when it was made.
-  if (!attempt || attempt.sentAt === null || (write.tagged && startedAt > write.startedAt)) return
-  write.strictAck ??= { at: endedAt, stamp: attempt.stamp, dot: attempt.dot }
+  if (!attempt || attempt.sentAt === null || (write.hasToken && startedAt > write.startedAt)) return
+  write.strictAck ??= { at: endedAt, timestamp: attempt.timestamp, dot: attempt.dot }
   const { n } = outcome.receipt
-  if (2 * quorumInForce(key.settings.w, n) <= n || !isJudged(world, key, startedAt)) return
+  if (2 * effectiveQuorum(key.settings.w, n) <= n || !isJudged(world, key, startedAt)) return
   for (const earlier of key.writes) {
     const ack = earlier.strictAck
     if (!ack || earlier.fate !== 'acknowledged' || ack.at >= startedAt) continue
-    if ((ack.stamp - attempt.stamp || compareDots(ack.dot, attempt.dot)) < 0) continue
-    if (!isNotPurged(world, key, earlier, ack.stamp)) continue
+    if ((ack.timestamp - attempt.timestamp || compareDots(ack.dot, attempt.dot)) < 0) continue
+    if (!isNotPurged(world, key, earlier, ack.timestamp)) continue
     world.violations.add(
       'G16',
       `${describe(write)} of ${key.name} is acknowledged as strict and loses to ${describe(earlier)}, which ended before it began`,
@@ -36,13 +36,13 @@ export function checkWriteOrder(world: World, { key, write, outcome, startedAt, 
 }
 
 /** In `lww` a version that leaves a coordinator must have a greater timestamp than the stored versions that its context has seen. */
-export function checkTimestamp(world: World, key: KeyHistory, write: WriteRecord, view: View): void {
-  const [version] = view.versions
+export function checkTimestamp(world: World, key: KeyHistory, write: WriteRecord, keyState: KeyState): void {
+  const [version] = keyState.versions
   if (!version || key.conflict !== 'lww' || !isJudged(world, key, write.startedAt)) return
   for (const seen of key.writes) {
-    for (const { dot, stamp } of seen.attempts.values()) {
-      if (seen === write || stamp < version.stamp || !seen.names(view.seen, dot)) continue
-      if (seen.strictAck?.stamp !== stamp || !isNotPurged(world, key, seen, stamp)) continue
+    for (const { dot, timestamp } of seen.attempts.values()) {
+      if (seen === write || timestamp < version.timestamp || !seen.names(keyState.seen, dot)) continue
+      if (seen.strictAck?.timestamp !== timestamp || !isNotPurged(world, key, seen, timestamp)) continue
       world.violations.add(
         'G16',
         `${describe(write)} of ${key.name} has no later timestamp than ${describe(seen)}, which it saw`,
@@ -56,19 +56,19 @@ export function checkWritable(world: World, stability: Stability, failure: Obser
   const { key, outcome, options, host, startedAt } = failure
   const answers = outcome.type === 'quorum-not-met' ? outcome.replicas.map(({ answer }) => answer) : []
   if (outcome.type !== 'clock-ahead' && !answers.includes('refused:clock-ahead')) return
-  if (options.timeoutMs < 1000 || failure.fillingAtStart.size > 0 || !isJudged(world, key, startedAt)) return
+  if (options.timeoutMs < 1000 || failure.bootstrappingAtStart.size > 0 || !isJudged(world, key, startedAt)) return
   const since = startedAt - REACTION_MS
-  const homes = homesOf(world.cluster, key)
+  const primaries = primariesOf(world.cluster, key)
   if (
     !stability.isClearSince(ALL_CLOCKS, since) ||
-    !homes.every((home) => stability.isWayClearSince(host, home, since))
+    !primaries.every((primary) => stability.isRouteClearSince(host, primary, since))
   )
     return
   // A client may have seen a version that no primary has now: a hint still holds it, or a lost disk did.
   const context = 'context' in options && typeof options.context === 'object' ? options.context : null
-  const storages = homes.flatMap((home) => storageOf(world.cluster.host(home)) ?? [])
+  const storages = primaries.flatMap((primary) => storageOf(world.cluster.host(primary)) ?? [])
   const seenDots = key.writes.flatMap(({ dots }) => dots).filter((dot) => context?.seen.has(dot))
-  if (seenDots.some((dot) => !storages.some((storage) => homeKnows(storage, key, dot)))) return
+  if (seenDots.some((dot) => !storages.some((storage) => primaryKnows(storage, key, dot)))) return
   world.violations.add(
     'G16',
     `a ${failure.kind} of ${key.name} through ${host} is refused for its timestamp: ${JSON.stringify(outcome)}`,
@@ -80,14 +80,14 @@ function isJudged({ disksTrusted }: World, key: KeyHistory, startedAt: number): 
 }
 
 /** False if the write is a tombstone or has a TTL, and a primary has purged it: a smaller timestamp then wins. */
-function isNotPurged(world: World, key: KeyHistory, write: WriteRecord, stamp: number): boolean {
+function isNotPurged(world: World, key: KeyHistory, write: WriteRecord, timestamp: number): boolean {
   const mayBePurged = key.writes.some(
-    (other) => other.stamp >= stamp && (other.kind === 'delete' || other.ttlMs !== null),
+    (other) => other.timestamp >= timestamp && (other.kind === 'delete' || other.ttlMs !== null),
   )
   if (!mayBePurged) return true
-  return homesOf(world.cluster, key).every((home) => {
-    const storage = storageOf(world.cluster.host(home))
+  return primariesOf(world.cluster, key).every((primary) => {
+    const storage = storageOf(world.cluster.host(primary))
     if (!storage || !write.isIn(storage.clockOf(key.partition))) return true
-    return recordAt(storage, key)?.versions.some((version) => version.stamp >= stamp) === true
+    return recordAt(storage, key)?.versions.some((version) => version.timestamp >= timestamp) === true
   })
 }

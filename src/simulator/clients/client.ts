@@ -8,7 +8,7 @@ import type { KeyOptions, PutOptions } from '../../coordinator/operations.ts'
 import { type KeyHistory, WriteRecord } from '../history.ts'
 import type { Observation } from '../observation.ts'
 import type { SeededRandom } from '../seeded-random.ts'
-import { type Habit, losesDisks, type PlannedBucket } from '../seed-plan.ts'
+import { type ContextStrategy, losesDisks, type PlannedBucket } from '../seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { valueFor } from '../values.ts'
 import { wait } from '../virtual-clock.ts'
@@ -22,23 +22,23 @@ export class Client {
   readonly #index: number
   /** Of the operation that is under way: each has a stream of its own, so that none changes another's draws. */
   #random: SeededRandom
-  readonly #habit: Habit
+  readonly #strategy: ContextStrategy
   readonly #memory: Memory
   readonly #requests: Requests
   /** With their idempotency keys: what may be sent again. */
   readonly #repeatable: PutRequest[] = []
-  #home: Host
+  #primary: Host
   #sequence = 0
 
-  constructor(world: World, observation: Observation, index: number, habit: Habit) {
+  constructor(world: World, observation: Observation, index: number, strategy: ContextStrategy) {
     this.name = `c${index}`
     this.#world = world
-    this.#habit = habit
+    this.#strategy = strategy
     this.#index = index
     this.#random = world.cluster.random.fork(`client ${index}`)
-    this.#memory = new Memory(habit)
+    this.#memory = new Memory(strategy)
     this.#requests = new Requests(this.name, world, observation, this.#memory)
-    this.#home = this.#random.pick(world.cluster.hosts)
+    this.#primary = this.#random.pick(world.cluster.hosts)
   }
 
   get operations(): number {
@@ -92,7 +92,7 @@ export class Client {
   #choose(): { bucket: PlannedBucket; key: string } {
     const { buckets, skew } = this.#world.plan
     const first = buckets[0] as PlannedBucket
-    if (this.#habit === 'session' && this.#random.chance(0.6)) return { bucket: first, key: `own-${this.name}` }
+    if (this.#strategy === 'session' && this.#random.chance(0.6)) return { bucket: first, key: `own-${this.name}` }
     const { hot } = this.#world.load ?? {}
     const hotBucket = buckets.find(({ name }) => name === hot?.bucket)
     if (hot && hotBucket && this.#random.chance(0.8)) return { bucket: hotBucket, key: hot.key }
@@ -106,8 +106,8 @@ export class Client {
   /** Mostly the same coordinator; another one when that does not serve. */
   #coordinator(): Host | null {
     const { cluster } = this.#world
-    if (!this.#home.serving || this.#random.chance(0.25)) this.#home = this.#random.pick(cluster.hosts)
-    return this.#home.serving ? this.#home : (cluster.serving[0] ?? null)
+    if (!this.#primary.serving || this.#random.chance(0.25)) this.#primary = this.#random.pick(cluster.hosts)
+    return this.#primary.serving ? this.#primary : (cluster.serving[0] ?? null)
   }
 
   // ── operations ───────────────────────────────────────────────────────────────────────────────────────────────────
@@ -174,7 +174,7 @@ export class Client {
       startedAt: cluster.time.now,
       ttlMs: given.ttlMs ?? null,
       context: context === null ? null : (context?.seen ?? EMPTY),
-      tagged: given.idempotencyKey !== undefined,
+      hasToken: given.idempotencyKey !== undefined,
     })
     key.note(write)
     const { valueBytes } = this.#world.load ?? {}
@@ -193,7 +193,7 @@ export class Client {
     // What became of a write that may be sent again matters most before and after it is.
     const repeated = this.#repeatable.length > 0 && this.#random.chance(0.12)
     const key = repeated ? this.#random.pick(this.#repeatable).key : this.#world.history.of(bucket.name, name)
-    const carries = this.#habit === 'session' || this.#random.chance(0.25)
+    const carries = this.#strategy === 'session' || this.#random.chance(0.25)
     const context = carries ? this.#memory.contextOf(key) : null
     const through = this.#coordinator()
     if (!through || key.quiet) return
@@ -246,16 +246,16 @@ export class Client {
     // What expired a while ago has been collected, and must not come back.
     const spent = this.#repeatable.filter(({ write }) => write.ttlMs !== null && write.startedAt + write.ttlMs < now)
     const request = this.#random.pick(spent.length > 0 && this.#random.chance(0.5) ? spent : this.#repeatable)
-    const looks = this.#random.chance(0.5)
-    const look = async (): Promise<void> => {
+    const polls = this.#random.chance(0.5)
+    const poll = async (): Promise<void> => {
       const through = this.#coordinator()
-      if (looks && through && !request.key.quiet)
+      if (polls && through && !request.key.quiet)
         await this.#requests.get(request.key, this.#options(request.key), through)
     }
-    await look()
+    await poll()
     tally(this.#world.operations, 'retry with its idempotency key')
     await this.#send(request)
-    await look()
+    await poll()
   }
 
   async #list(bucket: PlannedBucket): Promise<void> {

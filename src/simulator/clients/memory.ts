@@ -4,7 +4,7 @@
 import { type CausalContext, uniteContexts } from '../../core/causality/context-token.ts'
 import type { KeyHistory } from '../history.ts'
 import type { SeededRandom } from '../seeded-random.ts'
-import type { Habit } from '../seed-plan.ts'
+import type { ContextStrategy } from '../seed-plan.ts'
 
 interface Remembered {
   context: CausalContext | null
@@ -16,11 +16,11 @@ interface Remembered {
 const EARLIER_MAX = 30
 
 export class Memory {
-  readonly #habit: Habit
+  readonly #strategy: ContextStrategy
   readonly #remembered = new Map<string, Remembered>()
 
-  constructor(habit: Habit) {
-    this.#habit = habit
+  constructor(strategy: ContextStrategy) {
+    this.#strategy = strategy
   }
 
   /** What was seen last. */
@@ -36,7 +36,7 @@ export class Memory {
   /** What a write says that its client has seen. */
   contextToWriteOn(key: KeyHistory, random: SeededRandom): CausalContext | 'latest' | null {
     const { context, earlier } = this.#of(key)
-    switch (this.#habit) {
+    switch (this.#strategy) {
       case 'blind':
         return null
       case 'latest':
@@ -51,7 +51,7 @@ export class Memory {
   learn(key: KeyHistory, context: CausalContext | null): void {
     if (!context) return
     const known = this.#of(key)
-    known.context = known.context && this.#habit === 'session' ? uniteContexts(known.context, context) : context
+    known.context = known.context && this.#strategy === 'session' ? uniteContexts(known.context, context) : context
     if (known.earlier.length < EARLIER_MAX) known.earlier.push(context)
   }
 

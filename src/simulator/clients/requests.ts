@@ -35,7 +35,7 @@ type Answer = Found | NotFound | Stored | Deleted
 const ANSWERS: ReadonlySet<string> = new Set<Answer['type']>(['found', 'not-found', 'stored', 'deleted'])
 
 /** How long beyond its time-out a client waits before it gives the connection up. */
-const PATIENCE_MS = 2500
+const TIMEOUT_MS = 2500
 /** The timers of requests are coarse. */
 const LATE_MS = 100
 const LIST_TIMEOUT_MS = 1500
@@ -84,7 +84,7 @@ export class Requests {
     const id = `${this.#client}-x${this.count}`
     const context = given.context === undefined || given.context === 'latest' ? null : given.context.seen
     const startedAt = this.#world.cluster.time.now
-    const write = new WriteRecord({ id, kind: 'delete', startedAt, ttlMs: null, context, tagged: false })
+    const write = new WriteRecord({ id, kind: 'delete', startedAt, ttlMs: null, context, hasToken: false })
     key.noteAsked(write)
     const options = { ...given, trace: id }
     const start = (coordinator: Coordinator): Promise<Deleted | Failure> => coordinator.delete(options)
@@ -159,7 +159,7 @@ export class Requests {
       const check = (): void => {
         if (isOver) return
         if (host.node !== node) return resolve(null)
-        const late = cluster.time.now - startedAt > timeoutMs + PATIENCE_MS
+        const late = cluster.time.now - startedAt > timeoutMs + TIMEOUT_MS
         if (!late) return void cluster.time.after(20, check)
         if (this.#observation.stability.isClearSince(host.name, startedAt - 1000)) {
           violations.add(

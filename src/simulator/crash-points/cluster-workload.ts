@@ -1,18 +1,18 @@
 // A story of whole nodes, one of which is crashed at every operation of its disk while clients write. Decides where it is crashed; what happens
-// is each story's own (`cluster-stories.ts`); that nothing acknowledged is missing and nothing invented, and that the replicas become one, is
+// is each story's own (`cluster-scenarios.ts`); that nothing acknowledged is missing and nothing invented, and that the replicas become one, is
 // judged by the simulator's own checkers. Invariant: up to the crash every run of it is the same.
 
 import { invariant } from '../../errors.ts'
 import { runSeed, type Stage } from '../run.ts'
 import type { SeedPlan } from '../seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
-import { aftermathOf, variantsAt } from './aftermath.ts'
-import { type CrashPoint, type Moment, nameOf, type Survey, type Workload } from './points.ts'
+import { crashEffectOf, variantsAt } from './crash-effect.ts'
+import { type CrashPoint, type Moment, nameOf, type Baseline, type Workload } from './points.ts'
 
-export interface ClusterStory {
+export interface ClusterScenario {
   readonly name: string
   readonly plan: SeedPlan
-  tell(stage: Stage, telling: Telling): Promise<void>
+  play(stage: Stage, run: ScenarioRun): Promise<void>
 }
 
 const DOWN_MS = 150
@@ -22,52 +22,52 @@ const LEFT_OUT: ReadonlySet<string> = new Set(['killed-twice', 'power-2', 'power
 
 export class ClusterWorkload implements Workload {
   readonly name: string
-  readonly #story: ClusterStory
+  readonly #scenario: ClusterScenario
 
-  constructor(story: ClusterStory) {
-    this.name = story.name
-    this.#story = story
+  constructor(scenario: ClusterScenario) {
+    this.name = scenario.name
+    this.#scenario = scenario
   }
 
-  async survey(): Promise<Survey> {
+  async baseline(): Promise<Baseline> {
     const operations: string[] = []
-    const telling = new Telling(this.#story, null, operations)
-    const wrong = await telling.told()
+    const run = new ScenarioRun(this.#scenario, null, operations)
+    const wrong = await run.finished()
     invariant(wrong === null, `the story ends well without a crash: ${wrong}`)
     return {
       operations,
-      figures: telling.figures,
+      metrics: run.metrics,
       variantsAt: (operation: number, moment: Moment) =>
         variantsAt(operations[operation - 1] ?? '', moment).filter((variant) => !LEFT_OUT.has(variant)),
-      judge: (point) => new Telling(this.#story, point, []).told(),
+      judge: (point) => new ScenarioRun(this.#scenario, point, []).finished(),
     }
   }
 }
 
 /** The story, told once. */
-export class Telling {
-  readonly figures: Record<string, number> = { checkpoints: 0 }
+export class ScenarioRun {
+  readonly metrics: Record<string, number> = { checkpoints: 0 }
   /** What the story itself finds. */
   readonly wrong: string[] = []
-  readonly #story: ClusterStory
+  readonly #scenario: ClusterScenario
   readonly #point: CrashPoint | null
   readonly #operations: string[]
   #crashed = false
   #secondIn = 0
 
-  constructor(story: ClusterStory, point: CrashPoint | null, operations: string[]) {
-    this.#story = story
+  constructor(scenario: ClusterScenario, point: CrashPoint | null, operations: string[]) {
+    this.#scenario = scenario
     this.#point = point
     this.#operations = operations
   }
 
-  async told(): Promise<string | null> {
-    const { plan } = this.#story
+  async finished(): Promise<string | null> {
+    const { plan } = this.#scenario
     const { violations, operationCount } = await runSeed(plan.seed, {
       plan,
-      work: (stage) => this.#story.tell(stage, this),
+      work: (stage) => this.#scenario.play(stage, this),
     })
-    this.figures['client operations'] = operationCount
+    this.metrics['client operations'] = operationCount
     if (this.#point && !this.#crashed) this.wrong.push(`the story has no operation ${this.#point.operation}`)
     const found = [...violations.map(({ guarantee, what }) => `${guarantee}: ${what}`), ...this.wrong]
     return found.length > 0 ? found.slice(0, 3).join(' | ') : null
@@ -79,14 +79,14 @@ export class Telling {
     const random = world.cluster.random.fork(point ? nameOf(point) : 'no crash')
     const crash = (what: string): void => {
       world.cluster.crash(host, 'reset', false)
-      const { leave } = aftermathOf(point?.variant ?? 'killed')
+      const { leave } = crashEffectOf(point?.variant ?? 'killed')
       leave(host.disk, random, what)
       void faults.operator.backAfter(host, DOWN_MS)
     }
     const strike = (what: string): void => {
       if (point === null || this.#crashed || this.#operations.length !== point.operation) return
       this.#crashed = true
-      if (aftermathOf(point.variant).twice) this.#secondIn = random.integer(1, START_OPERATIONS)
+      if (crashEffectOf(point.variant).twice) this.#secondIn = random.integer(1, START_OPERATIONS)
       crash(what)
     }
     host.disk.beforeOperation = (what): void => {
@@ -100,9 +100,9 @@ export class Telling {
   }
 
   unwatch(host: Host): void {
-    this.figures['checkpoints'] = Math.max(
-      this.figures['checkpoints'] ?? 0,
-      host.node?.rooms?.storage.stats.checkpoints ?? 0,
+    this.metrics['checkpoints'] = Math.max(
+      this.metrics['checkpoints'] ?? 0,
+      host.node?.components?.storage.stats.checkpoints ?? 0,
     )
     host.disk.beforeOperation = null
     host.disk.afterOperation = null

@@ -3,7 +3,7 @@
 
 import { whole } from '../../core/bytes.ts'
 import { hash } from 'node:crypto'
-import { encodeView } from '../../core/causality/view.ts'
+import { encodeKeyState } from '../../core/causality/key-state.ts'
 import type { Storage } from '../../storage/storage.ts'
 
 export function contentOf(storage: Storage): string {
@@ -20,8 +20,8 @@ function linesOf(storage: Storage): string[] {
   for (const name of storage.catalogNames('')) lines.push(`catalog ${name} ${shown(storage.catalog(name) ?? NOTHING)}`)
   for (const target of storage.hints.targets()) {
     // In the order in which they will be delivered.
-    for (const { partition, bucket, key, conflict, view } of storage.hints.next(target, Infinity))
-      lines.push(`for ${target} ${partition} ${bucket}/${key} ${conflict} ${shown(encodeView(view))}`)
+    for (const { partition, bucket, key, conflict, keyState } of storage.hints.next(target, Infinity))
+      lines.push(`for ${target} ${partition} ${bucket}/${key} ${conflict} ${shown(encodeKeyState(keyState))}`)
   }
   return lines
 }

@@ -14,11 +14,11 @@ export interface CrashPoint {
 }
 
 /** A workload that has been run once without a crash. */
-export interface Survey {
+export interface Baseline {
   /** Every operation of the disk, in order, as the disk tells it. */
   readonly operations: readonly string[]
   /** That the workload does what it is about. */
-  readonly figures: Readonly<Record<string, number>>
+  readonly metrics: Readonly<Record<string, number>>
   /** Variants that make a difference there. */
   variantsAt(operation: number, moment: Moment): readonly string[]
   /** Runs it again up to the point, crashes it there, and returns what is wrong with what comes after; null: nothing. */
@@ -27,17 +27,17 @@ export interface Survey {
 
 export interface Workload {
   readonly name: string
-  survey(): Promise<Survey>
+  baseline(): Promise<Baseline>
 }
 
 /** Before and after every operation; of the variants there at most so many, drawn anew for each and always the same. */
-export function pointsOf(workload: string, survey: Survey, variantsMax: number = Infinity): CrashPoint[] {
+export function pointsOf(workload: string, baseline: Baseline, variantsMax: number = Infinity): CrashPoint[] {
   const random = new SeededRandom(`variants of ${workload}`)
   const some = (all: readonly string[]): readonly string[] =>
     all.length <= variantsMax ? all : random.shuffle(all).slice(0, variantsMax)
-  return survey.operations.flatMap((_, index) =>
+  return baseline.operations.flatMap((_, index) =>
     (['before', 'after'] as const).flatMap((moment) =>
-      some(survey.variantsAt(index + 1, moment)).map((variant): CrashPoint => ({
+      some(baseline.variantsAt(index + 1, moment)).map((variant): CrashPoint => ({
         workload,
         operation: index + 1,
         moment,

@@ -6,13 +6,13 @@
 import type { Dot } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { splitRecord } from '../../core/causality/record.ts'
-import { type View, writeView } from '../../core/causality/view.ts'
+import { type KeyState, writeKeyState } from '../../core/causality/key-state.ts'
 import type { Storage } from '../../storage/storage.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import type { ScriptStage, StorageScript } from './storage-script.ts'
 
 const PARTITIONS = [3, 17, 511, 1023] as const
-const LIVES = ['a1b2c3d4e5f60718', '0011223344556677'] as const
+const ACTORS = ['a1b2c3d4e5f60718', '0011223344556677'] as const
 const GROWING = 40
 
 export const STORAGE_SCRIPTS: readonly StorageScript[] = [
@@ -118,8 +118,8 @@ async function large(stage: ScriptStage): Promise<void> {
     const dot = dots()
     const bytes = Buffer.alloc(random.pick([300, 66_000, 120_000]), dot.counter)
     const content = { contentType: 'text/plain', meta: [], bytes }
-    const versions = [{ dot, stamp: 1000 + dot.counter, deadlineMs: null, tag: null, content }]
-    const record = splitRecord({ versions, past: DotSet.empty(), span: null, deadTags: [] })
+    const versions = [{ dot, timestamp: 1000 + dot.counter, expiresAtMs: null, token: null, content }]
+    const record = splitRecord({ versions, past: DotSet.empty(), span: null, tokenTombstones: [] })
     storage.putRecord(partition, 'b', key, record, [dot])
   }
   await stage.open()
@@ -139,7 +139,12 @@ async function hints(stage: ScriptStage): Promise<void> {
   const add = (storage: Storage): void => {
     // Few keys: most are merged into a hint that is held already.
     const address = { bucket: 'b', key: `k${random.integer(0, 5)}`, partition: random.pick(PARTITIONS) }
-    storage.hints.add(target(), address, random.pick(['siblings', 'siblings', 'lww'] as const), viewOf(random, dots()))
+    storage.hints.add(
+      target(),
+      address,
+      random.pick(['siblings', 'siblings', 'lww'] as const),
+      keyStateOf(random, dots()),
+    )
   }
   const deliver = (storage: Storage): void => {
     for (const hint of storage.hints.next(target(), 1)) storage.hints.remove(hint)
@@ -184,24 +189,24 @@ async function several(stage: ScriptStage, change: (storage: Storage) => void, c
 
 function counted(random: SeededRandom): () => Dot {
   let counter = 0
-  return () => ({ life: random.pick(LIVES), counter: ++counter })
+  return () => ({ actor: random.pick(ACTORS), counter: ++counter })
 }
 
 function blob(random: SeededRandom): Buffer {
   return Buffer.from(random.bytes(random.pick([1, 30, 700, 2500, 6000])))
 }
 
-function viewOf(random: SeededRandom, dot: Dot): View {
+function keyStateOf(random: SeededRandom, dot: Dot): KeyState {
   const version = {
     dot,
-    stamp: 1000 + dot.counter,
-    deadlineMs: null,
-    tag: null,
+    timestamp: 1000 + dot.counter,
+    expiresAtMs: null,
+    token: null,
     content: { contentType: 'text/plain', meta: [], bytes: random.bytes(random.pick([5, 200, 900])) },
   }
   // Some supersede what came before, so that hints do not only grow.
-  const seen = random.chance(0.5) ? LIVES.map((life) => [life, dot.counter - 1] as const) : []
+  const seen = random.chance(0.5) ? ACTORS.map((actor) => [actor, dot.counter - 1] as const) : []
   const set = DotSet.empty()
-  for (const [life, last] of seen) for (let counter = 1; counter <= last; counter++) set.add({ life, counter })
-  return writeView(version, set, [])
+  for (const [actor, last] of seen) for (let counter = 1; counter <= last; counter++) set.add({ actor, counter })
+  return writeKeyState(version, set, [])
 }

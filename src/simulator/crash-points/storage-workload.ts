@@ -2,13 +2,13 @@
 // no damage is invented, nothing is left over, and the storage goes on. Knows no script. Invariant: judging a point twice says the same.
 
 import type { Storage } from '../../storage/storage.ts'
-import { aftermathOf, variantsAt } from './aftermath.ts'
+import { crashEffectOf, variantsAt } from './crash-effect.ts'
 import { contentOf, differenceOf } from './content.ts'
-import { type CrashPoint, type Moment, nameOf, type Survey, type Workload } from './points.ts'
+import { type CrashPoint, type Moment, nameOf, type Baseline, type Workload } from './points.ts'
 import { ScriptStage, type StorageScript } from './storage-script.ts'
 
 /** Simulated; everything here takes a few hundred milliseconds. */
-const PATIENCE_MS = 600_000
+const TIMEOUT_MS = 600_000
 /** A start has about so many operations: where a second crash comes. */
 const START_OPERATIONS = 45
 const PARTITION = 77
@@ -22,14 +22,14 @@ export class StorageWorkload implements Workload {
     this.#script = script
   }
 
-  async survey(): Promise<Survey> {
+  async baseline(): Promise<Baseline> {
     const contents: string[] = []
     const stage = new ScriptStage(this.#script, contents)
-    await stage.time.settle(this.#script.run(stage), PATIENCE_MS)
+    await stage.time.runToCompletion(this.#script.run(stage), TIMEOUT_MS)
     const count = (what: RegExp): number => stage.operations.filter((operation) => what.test(operation)).length
     return {
       operations: stage.operations,
-      figures: {
+      metrics: {
         changes: stage.made,
         checkpoints: stage.checkpoints,
         writes: count(/^append/),
@@ -51,7 +51,7 @@ export class StorageWorkload implements Workload {
       isDead = true
       stage.crash('nothing')
       const random = stage.random.fork(nameOf(point))
-      aftermathOf(point.variant).leave(disk, random, what)
+      crashEffectOf(point.variant).leave(disk, random, what)
     }
     disk.beforeOperation = (what): void => {
       stage.operations.push(what)
@@ -61,20 +61,20 @@ export class StorageWorkload implements Workload {
     void this.#script.run(stage).then(() => {
       isOver = true
     })
-    await time.runUntilCondition(() => isDead || isOver, PATIENCE_MS)
+    await time.runUntilCondition(() => isDead || isOver, TIMEOUT_MS)
     disk.beforeOperation = null
     disk.afterOperation = null
     if (!isDead) return `the script has no operation ${point.operation}`
     try {
       await this.#crashAgain(stage, point)
-      return await this.#goOn(stage, contents)
+      return await this.#resume(stage, contents)
     } catch (error) {
       return error instanceof Error ? (error.stack ?? error.message).split('\n').slice(0, 3).join(' | ') : String(error)
     }
   }
 
   async #crashAgain(stage: ScriptStage, point: CrashPoint): Promise<void> {
-    const { twice, leave } = aftermathOf(point.variant)
+    const { twice, leave } = crashEffectOf(point.variant)
     if (!twice) return
     const random = stage.random.fork(`${nameOf(point)} again`)
     let left = random.integer(1, START_OPERATIONS)
@@ -92,15 +92,15 @@ export class StorageWorkload implements Workload {
     // Its end, too, may be where it dies.
     const run = stage.start().then((storage) => storage.close())
     run.then(end, end)
-    await stage.time.runUntilCondition(() => isDead || isOver, PATIENCE_MS)
+    await stage.time.runUntilCondition(() => isDead || isOver, TIMEOUT_MS)
     stage.disk.beforeOperation = null
     stage.crash('nothing')
     if (!isDead) await run
   }
 
-  async #goOn(stage: ScriptStage, contents: readonly string[]): Promise<string | null> {
+  async #resume(stage: ScriptStage, contents: readonly string[]): Promise<string | null> {
     const { time } = stage
-    const storage = await time.settle(stage.start(), PATIENCE_MS)
+    const storage = await time.runToCompletion(stage.start(), TIMEOUT_MS)
     const found = contentOf(storage)
     // The last change may have been made and not been counted yet.
     const index = contents.lastIndexOf(found, stage.made)
@@ -113,11 +113,11 @@ export class StorageWorkload implements Workload {
     if (stage.identity !== null && storage.identity !== stage.identity) return 'another identity'
     const wrong = wrongWith(stage, storage)
     if (wrong !== null) return wrong
-    await time.settle(work(storage), PATIENCE_MS)
+    await time.runToCompletion(work(storage), TIMEOUT_MS)
     const expected = contentOf(storage)
-    await time.settle(storage.close(), PATIENCE_MS)
+    await time.runToCompletion(storage.close(), TIMEOUT_MS)
     stage.crash('nothing')
-    const again = await time.settle(stage.start(), PATIENCE_MS)
+    const again = await time.runToCompletion(stage.start(), TIMEOUT_MS)
     if (!again.recovery.wasClean) return 'closed, and not clean at the next start'
     const after = contentOf(again)
     if (after !== expected) return `gone on and closed, then ${differenceOf(after, expected)}`
@@ -128,8 +128,8 @@ export class StorageWorkload implements Workload {
 }
 
 function wrongWith({ disk }: ScriptStage, { recovery }: Storage): string | null {
-  const [damage] = recovery.damaged
-  if (damage) return `damage is reported: ${damage.file} at ${damage.offset}: ${damage.what}`
+  const [corruption] = recovery.corrupted
+  if (corruption) return `damage is reported: ${corruption.file} at ${corruption.offset}: ${corruption.what}`
   const odd = [...disk.snapshot().keys()].filter((name) => name.endsWith('.tmp') || name.startsWith('quarantine-'))
   return odd.length > 0 ? `${odd.join()} left over` : null
 }

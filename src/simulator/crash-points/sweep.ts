@@ -3,15 +3,15 @@
 
 import { SIMULATE } from '../describe.ts'
 import { SeededRandom } from '../seeded-random.ts'
-import { CLUSTER_STORIES } from './cluster-stories.ts'
+import { CLUSTER_SCENARIOS } from './cluster-scenarios.ts'
 import { ClusterWorkload } from './cluster-workload.ts'
-import { type CrashPoint, nameOf, pointsOf, type Survey, type Workload } from './points.ts'
+import { type CrashPoint, nameOf, pointsOf, type Baseline, type Workload } from './points.ts'
 import { STORAGE_SCRIPTS } from './storage-scripts.ts'
 import { StorageWorkload } from './storage-workload.ts'
 
 export const WORKLOADS: readonly Workload[] = [
   ...STORAGE_SCRIPTS.map((script) => new StorageWorkload(script)),
-  ...CLUSTER_STORIES.map((story) => new ClusterWorkload(story)),
+  ...CLUSTER_SCENARIOS.map((scenario) => new ClusterWorkload(scenario)),
 ]
 
 export interface PointFailure {
@@ -22,7 +22,7 @@ export interface PointFailure {
 
 export interface WorkloadResult {
   readonly workload: string
-  readonly figures: Readonly<Record<string, number>>
+  readonly metrics: Readonly<Record<string, number>>
   readonly operations: number
   readonly variants: number
   readonly points: number
@@ -34,31 +34,31 @@ const WORDS_MAX = 300
 
 /** Judges points of any workload; each workload is surveyed once. */
 export class Judge {
-  readonly #surveys = new Map<string, Promise<Survey>>()
+  readonly #baselines = new Map<string, Promise<Baseline>>()
 
-  survey(name: string): Promise<Survey> {
-    let survey = this.#surveys.get(name)
-    if (!survey) {
+  baseline(name: string): Promise<Baseline> {
+    let baseline = this.#baselines.get(name)
+    if (!baseline) {
       const workload = WORKLOADS.find((candidate) => candidate.name === name)
       if (!workload)
         throw new RangeError(`no workload ${name}; there are: ${WORKLOADS.map((known) => known.name).join(', ')}`)
-      this.#surveys.set(name, (survey = workload.survey()))
+      this.#baselines.set(name, (baseline = workload.baseline()))
     }
-    return survey
+    return baseline
   }
 
   /** All of a workload, or so many of them, drawn evenly and always the same. */
   async points(name: string, most: number = Infinity, variantsMax: number = Infinity): Promise<readonly CrashPoint[]> {
-    const all = pointsOf(name, await this.survey(name), variantsMax)
+    const all = pointsOf(name, await this.baseline(name), variantsMax)
     return all.length <= most ? all : new SeededRandom(`sample of ${name}`).shuffle(all).slice(0, most)
   }
 
   async judge(point: CrashPoint): Promise<PointFailure | null> {
-    const survey = await this.survey(point.workload)
-    const what = await survey.judge(point)
+    const baseline = await this.baseline(point.workload)
+    const what = await baseline.judge(point)
     return what === null
       ? null
-      : { point, operation: survey.operations[point.operation - 1] ?? 'none', what: what.slice(0, WORDS_MAX) }
+      : { point, operation: baseline.operations[point.operation - 1] ?? 'none', what: what.slice(0, WORDS_MAX) }
   }
 }
 
@@ -69,7 +69,7 @@ export function replayOf(point: CrashPoint, command: string = SIMULATE): string 
 export function tableOf(results: readonly WorkloadResult[], command: string = SIMULATE): string {
   const head = ['workload', 'I/O points', 'variants', 'crashes', 'failures']
   const row = (name: string, of: readonly WorkloadResult[]): string[] => {
-    const sum = (figure: (result: WorkloadResult) => number): number => of.reduce((all, one) => all + figure(one), 0)
+    const sum = (metric: (result: WorkloadResult) => number): number => of.reduce((all, one) => all + metric(one), 0)
     const variants = Math.max(0, ...of.map((result) => result.variants))
     return [
       name,
@@ -82,9 +82,9 @@ export function tableOf(results: readonly WorkloadResult[], command: string = SI
   const lines = rows.map((cells) =>
     cells.map((cell, i) => (i === 0 ? cell.padEnd(widths[i] ?? 0) : cell.padStart(widths[i] ?? 0))).join('  '),
   )
-  for (const { workload, figures } of results) {
-    const told = Object.entries(figures).map(([figure, count]) => `${count} ${figure}`)
-    lines.push(`${workload}: ${told.join(', ')}`)
+  for (const { workload, metrics } of results) {
+    const reported = Object.entries(metrics).map(([metric, count]) => `${count} ${metric}`)
+    lines.push(`${workload}: ${reported.join(', ')}`)
   }
   for (const { failures } of results) {
     for (const { point, operation, what } of failures.slice(0, SHOWN_MAX))

@@ -30,7 +30,7 @@ export async function attack(
     } catch {
       break
     }
-    for (const bytes of sayings(random, plan)) connection.write(bytes)
+    for (const bytes of payloads(random, plan)) connection.write(bytes)
     await new Promise<void>((resolve) => {
       connection.onClose = () => resolve()
       void process.after(STAY_MS, resolve)
@@ -40,7 +40,7 @@ export async function attack(
   process.kill()
 }
 
-function sayings(random: SeededRandom, plan: SeedPlan): Uint8Array[] {
+function payloads(random: SeededRandom, plan: SeedPlan): Uint8Array[] {
   const hello: HelloFrame = {
     type: 'hello',
     version: random.pick([PROTOCOL_VERSION, 0, 99]),
@@ -78,7 +78,7 @@ function sayings(random: SeededRandom, plan: SeedPlan): Uint8Array[] {
     case 5:
       return [framed(hello), framed(hello)]
     default:
-      return [damaged(random, framed(hello)), damaged(random, framed(proof))]
+      return [corrupted(random, framed(hello)), corrupted(random, framed(proof))]
   }
 }
 
@@ -90,7 +90,7 @@ function framed(frame: Frame): Uint8Array {
   return Buffer.concat([head, body])
 }
 
-function damaged(random: SeededRandom, bytes: Uint8Array): Uint8Array {
+function corrupted(random: SeededRandom, bytes: Uint8Array): Uint8Array {
   const copy = bytes.slice()
   for (let i = 0; i < 3; i++) copy[random.integer(HEAD_BYTES, copy.length)] = random.integer(0, 256)
   return copy

@@ -5,19 +5,19 @@ import type { FaultKind } from '../seed-plan.ts'
 import type { Stability } from '../stability.ts'
 import { wait } from '../virtual-clock.ts'
 import type { World } from '../world.ts'
-import { BucketKinds } from './bucket-kinds.ts'
-import { ClockKinds } from './clock-kinds.ts'
-import { DestructiveKinds } from './destructive-kinds.ts'
-import { DiskKinds } from './disk-kinds.ts'
-import { LoadKinds } from './load-kinds.ts'
+import { BucketFaultKinds } from './bucket-faults.ts'
+import { ClockFaultKinds } from './clock-faults.ts'
+import { DestructiveFaultKinds } from './destructive-faults.ts'
+import { DiskFaultKinds } from './disk-faults.ts'
+import { LoadFaultKinds } from './load-faults.ts'
 import type { Losses } from './losses.ts'
-import { Means } from './means.ts'
-import { MemberKinds } from './member-kinds.ts'
-import { NetworkKinds } from './network-kinds.ts'
+import { FaultContext } from './fault-context.ts'
+import { MemberFaultKinds } from './member-faults.ts'
+import { NetworkFaultKinds } from './network-faults.ts'
 import { bridge, isolate, oneWay, ring, split } from './network-shapes.ts'
 import type { Operator } from './operator.ts'
-import { ProcessKinds } from './process-kinds.ts'
-import { TwinKind } from './twin-kind.ts'
+import { ProcessFaultKinds } from './process-faults.ts'
+import { CloneFaultKind } from './clone-fault.ts'
 
 /** From its beginning to its end; one that is impossible now ends at once, without a note. */
 type Fault = (durationMs: number) => Promise<void>
@@ -29,16 +29,16 @@ const LONG_MS = 6000
  * What these are to show, nearly any other fault excuses or prevents. So the first of each in a seed has the cluster to itself: those before
  * it get some time to end, and none begins meanwhile.
  */
-const FIRST_ALONE: ReadonlySet<FaultKind> = new Set(['long-split', 'twin'])
+const FIRST_ALONE: ReadonlySet<FaultKind> = new Set(['long-split', 'clone'])
 const CALMING_MS_MAX = 2000
 
 export class FaultInjector {
-  readonly #means: Means
+  readonly #context: FaultContext
   readonly #faults: Readonly<Record<FaultKind, Fault>>
 
   constructor(world: World, stability: Stability) {
-    this.#means = new Means(world, stability)
-    this.#faults = faultsWith(this.#means)
+    this.#context = new FaultContext(world, stability)
+    this.#faults = faultsWith(this.#context)
     // One that ends again before it serves is still the same trouble.
     const down = new Set<string>()
     world.cluster.onEnd.push(({ name }) => {
@@ -52,20 +52,20 @@ export class FaultInjector {
   }
 
   get losses(): Losses {
-    return this.#means.losses
+    return this.#context.losses
   }
 
   get operator(): Operator {
-    return this.#means.operator
+    return this.#context.operator
   }
 
   get count(): number {
-    return this.#means.count
+    return this.#context.count
   }
 
   /** Injects until told to stop; resolves when the last fault has been mended. */
   async run(until: () => boolean): Promise<void> {
-    const { world, time } = this.#means
+    const { world, time } = this.#context
     const when = world.cluster.random.fork('times of faults')
     const notYetAlone = new Set(FIRST_ALONE)
     const running = new Set<Promise<void>>()
@@ -73,11 +73,11 @@ export class FaultInjector {
       await wait(time, when.exponential(world.plan.meanFaultIntervalMs))
       if (until()) break
       if (world.leftOut.faults.has(number)) continue
-      this.#means.begin(number)
+      this.#context.begin(number)
       world.begun.faults.add(number)
       // One that is impossible now gives way to another.
       for (let attempt = 0, before = this.count; attempt < 5 && this.count === before; attempt++) {
-        const kind = this.#means.random.pick(world.plan.faults)
+        const kind = this.#context.random.pick(world.plan.faults)
         if (kind === 'long-split' && world.faults.has(kind)) continue
         const isAlone = notYetAlone.delete(kind)
         if (isAlone) await Promise.race([Promise.all(running), wait(time, CALMING_MS_MAX)])
@@ -91,22 +91,22 @@ export class FaultInjector {
   }
 
   async #inject(kind: FaultKind): Promise<void> {
-    const { world, random } = this.#means
+    const { world, random } = this.#context
     const durationMs = 50 + random.exponential(world.plan.meanFaultDurationMs)
     return this.#faults[kind](durationMs)
   }
 }
 
-function faultsWith(means: Means): Readonly<Record<FaultKind, Fault>> {
-  const processes = new ProcessKinds(means)
-  const clocks = new ClockKinds(means)
-  const network = new NetworkKinds(means)
-  const disks = new DiskKinds(means)
-  const destructive = new DestructiveKinds(means)
-  const load = new LoadKinds(means)
-  const members = new MemberKinds(means, network)
-  const buckets = new BucketKinds(means)
-  const twins = new TwinKind(means)
+function faultsWith(context: FaultContext): Readonly<Record<FaultKind, Fault>> {
+  const processes = new ProcessFaultKinds(context)
+  const clocks = new ClockFaultKinds(context)
+  const network = new NetworkFaultKinds(context)
+  const disks = new DiskFaultKinds(context)
+  const destructive = new DestructiveFaultKinds(context)
+  const load = new LoadFaultKinds(context)
+  const members = new MemberFaultKinds(context, network)
+  const buckets = new BucketFaultKinds(context)
+  const clones = new CloneFaultKind(context)
   const lossy = { dropFrame: 0.02, duplicateFrame: 0.05, reorderFrame: 0.05, delayMsMax: 80 }
   return {
     kill: (ms) => processes.down('kill', 'reset', false, ms),
@@ -123,7 +123,7 @@ function faultsWith(means: Means): Readonly<Record<FaultKind, Fault>> {
 
     isolate: (ms) => network.cut('isolate', isolate, ms),
     split: (ms) => network.cut('split', split, ms),
-    'long-split': () => network.partFromHomes(LONG_MS),
+    'long-split': () => network.partFromPrimaries(LONG_MS),
     ring: (ms) => network.cut('ring', ring, ms),
     bridge: (ms) => network.cut('bridge', bridge, ms),
     'one-way': (ms) => network.cut('one-way', oneWay, ms),
@@ -132,7 +132,7 @@ function faultsWith(means: Means): Readonly<Record<FaultKind, Fault>> {
     'lossy-network': (ms) => network.lossy('lossy-network', lossy, ms),
     duplicates: (ms) => network.lossy('duplicates', { duplicateFrame: 0.3, delayMsMax: 2 }, ms),
     resets: (ms) => network.lossy('resets', { reset: 0.01 }, ms),
-    'damaged-bytes': (ms) => network.lossy('damaged-bytes', { damage: 0.02 }, ms),
+    'corrupted-bytes': (ms) => network.lossy('corrupted-bytes', { corruption: 0.02 }, ms),
     'refused-connections': (ms) => network.lossy('refused-connections', { refuse: 0.5, reset: 0.003 }, ms),
     'broken-link': () => network.breakLink(),
     fragments: (ms) => network.fragments(ms),
@@ -150,15 +150,15 @@ function faultsWith(means: Means): Readonly<Record<FaultKind, Fault>> {
     'failed-read': (ms) => destructive.failReads(ms),
     'lost-record': () => destructive.loseRecord(),
     'old-disk': (ms) => destructive.oldDisk(ms),
-    twin: () => twins.twin(),
+    clone: () => clones.clone(),
 
     join: () => members.join(),
     leave: () => members.leave(),
     replace: () => members.replace(),
     reweigh: () => members.reweigh(),
-    'split-minds': (ms) => members.splitMinds(ms),
+    'split-minds': (ms) => members.splitTables(ms),
 
-    settings: () => buckets.settle(),
+    settings: () => buckets.configure(),
 
     burst: (ms) => load.burst(ms),
     'hot-key': (ms) => load.hotKey(ms),

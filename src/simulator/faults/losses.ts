@@ -3,7 +3,7 @@
 
 import { formatDot } from '../../core/causality/dot.ts'
 import type { Storage } from '../../storage/storage.ts'
-import { homeKnows, homesOf, recordAt } from '../holdings.ts'
+import { primaryKnows, primariesOf, recordAt } from '../holdings.ts'
 import type { KeyHistory } from '../history.ts'
 import type { Host } from '../simulated-cluster.ts'
 import type { World } from '../world.ts'
@@ -78,7 +78,7 @@ export class Losses {
   tick(): void {
     const { cluster, history, trace } = this.#world
     if (this.#lost.size === 0 && this.#suspended.size === 0) return
-    const isUp = cluster.hosts.every((host) => host.serving && host.node?.rooms?.filling.isActive === false)
+    const isUp = cluster.hosts.every((host) => host.serving && host.node?.components?.bootstrap.isActive === false)
     if (!isUp) return
     for (const key of this.#suspended) {
       if (!this.#isEverywhere(key)) continue
@@ -98,11 +98,11 @@ export class Losses {
   /** Every home knows every acknowledged write, and holds what any of them holds. */
   #isEverywhere(key: KeyHistory): boolean {
     const { cluster } = this.#world
-    const storages = homesOf(cluster, key).map((home) => cluster.host(home).node?.rooms?.storage)
+    const storages = primariesOf(cluster, key).map((primary) => cluster.host(primary).node?.components?.storage)
     return storages.every((storage) => {
       if (!storage) return false
       if (key.suspended && storages.some((other) => other && heldAt(other, key) !== heldAt(storage, key))) return false
-      return key.writes.every((write) => write.acknowledgedDots.every((dot) => homeKnows(storage, key, dot)))
+      return key.writes.every((write) => write.acknowledgedDots.every((dot) => primaryKnows(storage, key, dot)))
     })
   }
 }

@@ -47,7 +47,7 @@ export class Operator {
 
   /** A node whose budget is used up takes few hints: its operator starts it again with a larger one. */
   enlarge(host: Host): void {
-    const storage = host.node?.rooms?.storage
+    const storage = host.node?.components?.storage
     if (!host.serving || !storage?.isFull || storage.stats.bytes > BYTES_ENOUGH || this.#world.plan.memory) return
     this.#world.trace(`enlarge ${host.name}`)
     this.#world.cluster.crash(host, 'reset', false)
@@ -55,7 +55,7 @@ export class Operator {
   }
 
   /** The end of all faults, for the proof that what was broken heals. */
-  mendAll(): void {
+  clearAllFaults(): void {
     const { cluster } = this.#world
     cluster.network.faults = NO_NETWORK_FAULTS
     cluster.network.healAll()

@@ -20,7 +20,7 @@ import type { Edit, Json, MergeFunction } from './merge-function.ts'
 import type { MergeLaws } from './merge-laws.ts'
 import type { MergeLedger } from './merge-ledger.ts'
 
-export interface MergeParts {
+export interface MergeDeps {
   readonly world: World
   readonly observation: Observation
   readonly merging: MergeFunction
@@ -44,16 +44,16 @@ const LOAD_RATE = 0.8
 
 export class MergeClient {
   readonly name: string
-  readonly #parts: MergeParts
+  readonly #deps: MergeDeps
   readonly #requests: Requests
   readonly #random: SeededRandom
   #writes = 0
 
-  constructor(parts: MergeParts, index: number) {
+  constructor(deps: MergeDeps, index: number) {
     this.name = `c${index}`
-    this.#parts = parts
-    this.#random = parts.world.cluster.random.fork(`merging client ${index}`)
-    this.#requests = new Requests(this.name, parts.world, parts.observation, new Memory('careful'))
+    this.#deps = deps
+    this.#random = deps.world.cluster.random.fork(`merging client ${index}`)
+    this.#requests = new Requests(this.name, deps.world, deps.observation, new Memory('careful'))
   }
 
   get operations(): number {
@@ -70,18 +70,18 @@ export class MergeClient {
   }
 
   #pause(meanMs: number): Promise<void> {
-    const { cluster, load } = this.#parts.world
+    const { cluster, load } = this.#deps.world
     return wait(cluster.time, this.#random.exponential(meanMs) * (load?.pace ?? 1))
   }
 
   #choose(): KeyHistory {
-    const { world, keys } = this.#parts
+    const { world, keys } = this.#deps
     const hot = keys.find(({ key }) => key === world.load?.hot?.key)
     return hot && this.#random.chance(LOAD_RATE) ? hot : this.#random.pick(keys)
   }
 
   /** Reads, merges, and writes what came of it where it was more than one; the value as this client now sees it, or null. */
-  async settle(key: KeyHistory, host: Host): Promise<Json | null> {
+  async reconcile(key: KeyHistory, host: Host): Promise<Json | null> {
     const read = await this.#read(key, host)
     if (read === null) return null
     if (read.siblings > 1) await this.#write(this.#newWrite(key, this.#nextId(), read), read, read.value, key, host)
@@ -89,7 +89,7 @@ export class MergeClient {
   }
 
   async #edit(key: KeyHistory, host: Host): Promise<void> {
-    const { world, merging, ledger } = this.#parts
+    const { world, merging, ledger } = this.#deps
     const isBlind = world.load?.isBlind && this.#random.chance(LOAD_RATE)
     const read = isBlind ? { value: merging.initial, siblings: 0, context: null } : await this.#read(key, host)
     if (read === null) return
@@ -107,7 +107,7 @@ export class MergeClient {
 
   /** Null: the read failed. */
   async #read(key: KeyHistory, host: Host): Promise<Read | null> {
-    const { merging, laws, ledger, world } = this.#parts
+    const { merging, laws, ledger, world } = this.#deps
     const outcome = await this.#requests.get(key, this.#options(key), host)
     if (outcome === null) return null
     const { context } = outcome
@@ -125,9 +125,9 @@ export class MergeClient {
   }
 
   #newWrite(key: KeyHistory, id: string, { context }: Read): WriteRecord {
-    const startedAt = this.#parts.world.cluster.time.now
+    const startedAt = this.#deps.world.cluster.time.now
     const seen = context?.seen ?? DotSet.empty()
-    const write = new WriteRecord({ id, kind: 'put', startedAt, ttlMs: null, context: seen, tagged: false })
+    const write = new WriteRecord({ id, kind: 'put', startedAt, ttlMs: null, context: seen, hasToken: false })
     key.note(write)
     return write
   }
@@ -144,7 +144,7 @@ export class MergeClient {
   }
 
   #serving(): Host | null {
-    const { serving } = this.#parts.world.cluster
+    const { serving } = this.#deps.world.cluster
     return serving.length > 0 ? this.#random.pick(serving) : null
   }
 }

@@ -29,8 +29,8 @@ export class MergeReport {
     return (
       this.#laws.hold &&
       this.#results.every(
-        ({ seed, lost, restless, failure }) =>
-          failure === null && lost.length === 0 && restless.length === 0 && seed.violations.length === 0,
+        ({ seed, lost, notConverged, failure }) =>
+          failure === null && lost.length === 0 && notConverged.length === 0 && seed.violations.length === 0,
       )
     )
   }
@@ -57,19 +57,19 @@ export class MergeReport {
   }
 
   #convergence(): string[] {
-    const restless = this.#results.flatMap((result) =>
-      result.restless.map((one) => ({ ...one, seed: result.seed.seed })),
+    const notConverged = this.#results.flatMap((result) =>
+      result.notConverged.map((one) => ({ ...one, seed: result.seed.seed })),
     )
-    const converges = this.#laws.hold && restless.length === 0
+    const converges = this.#laws.hold && notConverged.length === 0
     const lines = [`converges  ${converges ? 'yes' : 'NO'}`]
     for (const law of LAWS) {
       const verdict = this.#laws.verdicts.get(law)
       if (verdict) lines.push(...describeLaw(law, verdict))
     }
-    const [first] = restless
+    const [first] = notConverged
     if (first) {
       lines.push(
-        `  NO   ${restless.length} keys did not come to one value after all edits had ended; seed ${first.seed}, ${first.key}:`,
+        `  NO   ${notConverged.length} keys did not come to one value after all edits had ended; seed ${first.seed}, ${first.key}:`,
       )
       for (const value of first.values.slice(0, 3)) lines.push(`         ${show(value)}`)
     } else lines.push('  yes  after all edits had ended every client came to one value, and it stayed')
@@ -109,7 +109,7 @@ function describeLaw(law: Law, { tried, broken, smallest }: LawVerdict): string[
   return [
     `  NO   ${LAW_TEXT[law]}: broken ${broken} times of ${tried}; the smallest, of siblings`,
     ...siblings.map((sibling, i) => `         #${i + 1} ${show(sibling)}`),
-    ...ways.map((way, i) => `       ${way}: ${show(values[i] as Json)}`),
+    ...ways.map((route, i) => `       ${route}: ${show(values[i] as Json)}`),
   ]
 }
 

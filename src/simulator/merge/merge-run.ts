@@ -18,12 +18,12 @@ export interface MergeResult {
   readonly operations: number
   readonly lost: readonly LostEdit[]
   /** Keys whose value did not come to rest. */
-  readonly restless: readonly Restless[]
+  readonly notConverged: readonly NotConverged[]
   /** The user's code could not go on. */
   readonly failure: MergeFailed | null
 }
 
-export interface Restless {
+export interface NotConverged {
   readonly key: string
   /** What clients made of it, though nobody changed it any more. */
   readonly values: readonly Json[]
@@ -52,7 +52,7 @@ class MergeRun {
   readonly #laws: MergeLaws
   readonly #ledger = new MergeLedger()
   readonly #lost: LostEdit[] = []
-  readonly #restless: Restless[] = []
+  readonly #notConverged: NotConverged[] = []
   #clients: readonly MergeClient[] = []
   #failure: MergeFailed | null = null
 
@@ -67,7 +67,7 @@ class MergeRun {
       ledger: this.#ledger,
       operations: this.#clients.reduce((sum, { operations }) => sum + operations, 0),
       lost: this.#lost,
-      restless: this.#restless,
+      notConverged: this.#notConverged,
       failure: this.#failure,
     }
   }
@@ -76,8 +76,8 @@ class MergeRun {
     const { cluster, history } = world
     const ledger = this.#ledger
     const keys = KEYS.map((key) => history.of(BUCKET, key))
-    const parts = { world, observation, merging: this.#merging, laws: this.#laws, ledger, keys }
-    this.#clients = Array.from({ length: CLIENTS }, (_, i) => new MergeClient(parts, i))
+    const deps = { world, observation, merging: this.#merging, laws: this.#laws, ledger, keys }
+    this.#clients = Array.from({ length: CLIENTS }, (_, i) => new MergeClient(deps, i))
     const limit = cluster.time.now + ACTIVE_MS_MAX
     const isFull = (): boolean => ledger.edits.length >= EDITS_MIN && faults.count >= world.plan.faultsMin
     const enough = (): boolean => this.#failure !== null || cluster.time.now >= limit || isFull()
@@ -103,18 +103,18 @@ class MergeRun {
     const different = new Map<string, Json>()
     let final: Json | null = null
     for (let round = 0; round < CALM_ROUNDS; round++) {
-      const settled = this.#clients.map((client, i) => {
+      const stable = this.#clients.map((client, i) => {
         const host = cluster.serving[(i + round) % cluster.serving.length]
-        return host ? client.settle(key, host) : Promise.resolve(null)
+        return host ? client.reconcile(key, host) : Promise.resolve(null)
       })
-      for (const value of await cluster.time.settle(Promise.all(settled))) {
+      for (const value of await cluster.time.runToCompletion(Promise.all(stable))) {
         if (value === null) continue
         final = value
         different.set(canonical(value), value)
       }
       await cluster.time.runFor(500)
     }
-    if (different.size > 1) this.#restless.push({ key: key.name, values: [...different.values()] })
+    if (different.size > 1) this.#notConverged.push({ key: key.name, values: [...different.values()] })
     if (final !== null) this.#lost.push(...this.#ledger.lostFrom(key, final, this.#merging))
   }
 

@@ -5,28 +5,28 @@ import { describe, expect, test } from 'vitest'
 import { ByteReader, ByteWriter, MalformedBytes } from '../../../src/core/bytes.ts'
 import { decodeRecord, encodeRecord, type KeyRecord, ownDotOf } from '../../../src/core/causality/record.ts'
 import { expiryOf } from '../../../src/core/causality/steady-record.ts'
-import { decodeView, encodeView } from '../../../src/core/causality/view.ts'
-import { NOTHING_DIGEST, sameVersions, viewDigest } from '../../../src/core/causality/view-digest.ts'
-import { anyDeadTags, anyDotSet, anyVersions, anyView, LIVES, spanFrom } from './arbitraries.ts'
+import { decodeKeyState, encodeKeyState } from '../../../src/core/causality/key-state.ts'
+import { NOTHING_DIGEST, sameVersions, keyStateDigest } from '../../../src/core/causality/key-state-digest.ts'
+import { anyTokenTombstones, anyDotSet, anyVersions, anyKeyState, ACTORS, spanFrom } from './arbitraries.ts'
 
 const anyRecord: fc.Arbitrary<KeyRecord> = fc
   .record({
     versions: anyVersions,
     past: anyDotSet,
-    span: fc.option(fc.dictionary(fc.constantFrom(...LIVES), fc.integer({ min: 1, max: 99 }))),
-    deadTags: anyDeadTags,
+    span: fc.option(fc.dictionary(fc.constantFrom(...ACTORS), fc.integer({ min: 1, max: 99 }))),
+    tokenTombstones: anyTokenTombstones,
   })
   .map((record) => ({ ...record, span: record.span && spanFrom(record.span) }))
 
 /** Every truncation, and every byte in turn with another value. */
-function* damages(bytes: Buffer): Generator<Buffer> {
+function* corruptions(bytes: Buffer): Generator<Buffer> {
   for (let length = 0; length < bytes.length; length++) yield bytes.subarray(0, length)
   yield Buffer.concat([bytes, Buffer.of(0)])
   for (let at = 0; at < bytes.length; at++) {
     for (const flip of [0x01, 0x80, 0xff]) {
-      const damaged = Buffer.from(bytes)
-      damaged[at]! ^= flip
-      yield damaged
+      const corrupted = Buffer.from(bytes)
+      corrupted[at]! ^= flip
+      yield corrupted
     }
   }
 }
@@ -52,7 +52,7 @@ describe('records and views as bytes', () => {
         expect(back.versions).toEqual(record.versions)
         expect(back.past.equals(record.past)).toBe(true)
         expect(back.span).toEqual(record.span)
-        expect(back.deadTags).toEqual(record.deadTags)
+        expect(back.tokenTombstones).toEqual(record.tokenTombstones)
       }),
       { numRuns: 500 },
     )
@@ -63,13 +63,13 @@ describe('records and views as bytes', () => {
       fc.property(anyRecord, fc.nat(9), (record, offset) => {
         const bytes = encodeRecord(record)
         const [only] = record.versions
-        const isPlain = record.past.isEmpty && record.span === null && record.deadTags.length === 0
+        const isPlain = record.past.isEmpty && record.span === null && record.tokenTombstones.length === 0
         const alone = isPlain && record.versions.length === 1 ? only : undefined
         const dot = ownDotOf(bytes)
         if (dot !== null) expect(dot).toEqual(alone?.dot)
         const expiry = expiryOf(Buffer.concat([Buffer.alloc(offset), bytes]), offset)
-        if (expiry === Infinity) expect(alone?.deadlineMs).toBeNull()
-        else if (expiry >= 0) expect(expiry).toBe(alone?.deadlineMs)
+        if (expiry === Infinity) expect(alone?.expiresAtMs).toBeNull()
+        else if (expiry >= 0) expect(expiry).toBe(alone?.expiresAtMs)
         else expect(dot === null || alone?.content === null).toBe(true)
       }),
       { numRuns: 500 },
@@ -78,15 +78,15 @@ describe('records and views as bytes', () => {
 
   test('a view comes back, and equal views are equal bytes and digests', () => {
     fc.assert(
-      fc.property(anyView, (view) => {
-        const bytes = encodeView(view)
-        const back = decodeView(bytes)
-        expect(back.versions).toEqual(view.versions)
-        expect(back.seen.equals(view.seen)).toBe(true)
-        expect(back.deadTags).toEqual(view.deadTags)
-        expect(encodeView(back)).toEqual(bytes)
-        expect(viewDigest(back)).toBe(viewDigest(view))
-        expect(sameVersions(back, view)).toBe(true)
+      fc.property(anyKeyState, (keyState) => {
+        const bytes = encodeKeyState(keyState)
+        const back = decodeKeyState(bytes)
+        expect(back.versions).toEqual(keyState.versions)
+        expect(back.seen.equals(keyState.seen)).toBe(true)
+        expect(back.tokenTombstones).toEqual(keyState.tokenTombstones)
+        expect(encodeKeyState(back)).toEqual(bytes)
+        expect(keyStateDigest(back)).toBe(keyStateDigest(keyState))
+        expect(sameVersions(back, keyState)).toBe(true)
       }),
       { numRuns: 500 },
     )
@@ -94,43 +94,45 @@ describe('records and views as bytes', () => {
 
   test('digests tell views apart by what they hold, what is dead and what was seen', () => {
     fc.assert(
-      fc.property(anyView, anyView, (a, b) => {
+      fc.property(anyKeyState, anyKeyState, (a, b) => {
         const isSame = sameVersions(a, b) && a.seen.equals(b.seen)
-        expect(viewDigest(a) === viewDigest(b)).toBe(isSame)
+        expect(keyStateDigest(a) === keyStateDigest(b)).toBe(isSame)
       }),
     )
     fc.assert(
-      fc.property(anyView, (view) => {
-        fc.pre(view.deadTags.length > 0)
-        const deadTags = view.deadTags.map((tag, i) => (i === 0 ? { ...tag, kills: !tag.kills } : tag))
-        expect(viewDigest({ ...view, deadTags })).not.toBe(viewDigest(view))
+      fc.property(anyKeyState, (keyState) => {
+        fc.pre(keyState.tokenTombstones.length > 0)
+        const tokenTombstones = keyState.tokenTombstones.map((token, i) =>
+          i === 0 ? { ...token, supersedesDuplicates: !token.supersedesDuplicates } : token,
+        )
+        expect(keyStateDigest({ ...keyState, tokenTombstones })).not.toBe(keyStateDigest(keyState))
       }),
     )
-    expect(viewDigest(null)).toBe(NOTHING_DIGEST)
+    expect(keyStateDigest(null)).toBe(NOTHING_DIGEST)
   })
 
   test('any truncation or altered byte is MalformedBytes or another well-formed value', () => {
     fc.assert(
-      fc.property(anyRecord, anyView, (record, view) => {
-        for (const bytes of damages(encodeRecord(record))) expectHarmless(bytes, decodeRecord, encodeRecord)
-        for (const bytes of damages(encodeView(view))) expectHarmless(bytes, decodeView, encodeView)
+      fc.property(anyRecord, anyKeyState, (record, keyState) => {
+        for (const bytes of corruptions(encodeRecord(record))) expectHarmless(bytes, decodeRecord, encodeRecord)
+        for (const bytes of corruptions(encodeKeyState(keyState))) expectHarmless(bytes, decodeKeyState, encodeKeyState)
       }),
       { numRuns: 15 },
     )
   })
 
   test('a record whose lives are out of order or twice in the table is refused', () => {
-    const table = (...lives: string[]): Buffer => Buffer.from(`000${lives.length}${lives.join('')}00`, 'hex')
-    expect(decodeRecord(table(LIVES[0], LIVES[1])).versions).toEqual([])
-    expect(() => decodeRecord(table(LIVES[1], LIVES[0]))).toThrow(MalformedBytes)
-    expect(() => decodeRecord(table(LIVES[0], LIVES[0]))).toThrow(MalformedBytes)
+    const table = (...actors: string[]): Buffer => Buffer.from(`000${actors.length}${actors.join('')}00`, 'hex')
+    expect(decodeRecord(table(ACTORS[0], ACTORS[1])).versions).toEqual([])
+    expect(() => decodeRecord(table(ACTORS[1], ACTORS[0]))).toThrow(MalformedBytes)
+    expect(() => decodeRecord(table(ACTORS[0], ACTORS[0]))).toThrow(MalformedBytes)
   })
 
   test('noise is MalformedBytes or well-formed too', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (noise) => {
         expectHarmless(Buffer.from(noise), decodeRecord, encodeRecord)
-        expectHarmless(Buffer.from(noise), decodeView, encodeView)
+        expectHarmless(Buffer.from(noise), decodeKeyState, encodeKeyState)
       }),
       { numRuns: 3000 },
     )
@@ -138,13 +140,13 @@ describe('records and views as bytes', () => {
 
   test('a view that holds a version which it has not seen is refused', () => {
     fc.assert(
-      fc.property(anyView, (view) => {
-        const last = view.versions.at(-1)
+      fc.property(anyKeyState, (keyState) => {
+        const last = keyState.versions.at(-1)
         if (!last) return
-        view.seen.remove(last.dot)
-        const isLifeKnown = view.seen.of(last.dot.life).length > 0
-        if (isLifeKnown) expect(() => decodeView(encodeView(view))).toThrow(MalformedBytes)
-        else expect(() => encodeView(view)).toThrow(RangeError)
+        keyState.seen.remove(last.dot)
+        const isActorKnown = keyState.seen.of(last.dot.actor).length > 0
+        if (isActorKnown) expect(() => decodeKeyState(encodeKeyState(keyState))).toThrow(MalformedBytes)
+        else expect(() => encodeKeyState(keyState)).toThrow(RangeError)
       }),
     )
   })
@@ -202,11 +204,11 @@ describe('the bytes beneath', () => {
   test('a life is written as its hex is', () => {
     fc.assert(
       fc.property(fc.uint8Array({ minLength: 8, maxLength: 8 }), (bytes) => {
-        expect(write((writer) => writer.life(Buffer.from(bytes).toString('hex')))).toEqual(Buffer.from(bytes))
+        expect(write((writer) => writer.actor(Buffer.from(bytes).toString('hex')))).toEqual(Buffer.from(bytes))
       }),
     )
     for (const bad of ['00', 'zz00000000000000', 'A000000000000000', '00000000000000000'])
-      expect(() => write((writer) => writer.life(bad))).toThrow(RangeError)
+      expect(() => write((writer) => writer.actor(bad))).toThrow(RangeError)
   })
 
   const write = (put: (writer: ByteWriter) => void): Buffer => {

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest'
 import { ByteWriter } from '../../../src/core/bytes.ts'
 import {
   type CausalContext,
-  CONTEXT_TAGS_MAX,
+  CONTEXT_TOMBSTONES_MAX,
   CONTEXT_TOKEN_MAX,
   contextTokenLength,
   EMPTY_CONTEXT,
@@ -12,14 +12,14 @@ import {
   SEAL_CHARS,
   sealContext,
   type Sealer,
-  tagsToCarry,
+  tombstonesToCarry,
   uniteContexts,
 } from '../../../src/core/causality/context-token.ts'
 import { IDEMPOTENCY_WINDOW_MS } from '../../../src/core/causality/attempts.ts'
 import { formatDot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { hybridFromMs } from '../../../src/core/causality/hybrid-clock.ts'
-import { anyDeadTags, anyDotSet } from './arbitraries.ts'
+import { anyTokenTombstones, anyDotSet } from './arbitraries.ts'
 
 const sealer: Sealer = {
   seal: (bucket, key, payload) =>
@@ -32,8 +32,8 @@ const sealer: Sealer = {
 
 const anyContext: fc.Arbitrary<CausalContext> = fc.record({
   seen: anyDotSet,
-  stamp: fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER - 2 }),
-  tags: anyDeadTags,
+  timestamp: fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER - 2 }),
+  tokenTombstones: anyTokenTombstones,
 })
 
 const ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
@@ -46,7 +46,7 @@ describe('a context token', () => {
         expect(token.length).toBe(contextTokenLength(context))
         const opened = openContext(token, bucket, key, sealer)!
         expect(opened.seen.equals(context.seen)).toBe(true)
-        expect([opened.stamp, opened.tags]).toEqual([context.stamp, context.tags])
+        expect([opened.timestamp, opened.tokenTombstones]).toEqual([context.timestamp, context.tokenTombstones])
         expect(Buffer.from(token, 'base64url').toString('base64url')).toBe(token)
         expect(openContext(token, `${bucket}x`, key, sealer)).toBeNull()
         expect(openContext(token, bucket, `${key}x`, sealer)).toBeNull()
@@ -78,14 +78,14 @@ describe('a context token', () => {
       const payload = writer.finish().toString('base64url')
       return payload + sealer.seal('b', 'k', payload)
     }
-    const token = (format: number, stamp: number, rest: number[]): string =>
+    const token = (format: number, timestamp: number, rest: number[]): string =>
       sealed((writer) => {
         writer.u8(format)
-        writer.varint(stamp)
+        writer.varint(timestamp)
         writer.raw(Uint8Array.from([0, 0, ...rest]))
       })
     // A format, a stamp of one byte, two counts: two zeros make it two groups of three.
-    expect(openContext(token(3, 7, [0, 0]), 'b', 'k', sealer)).toEqual({ ...EMPTY_CONTEXT, stamp: 7 })
+    expect(openContext(token(3, 7, [0, 0]), 'b', 'k', sealer)).toEqual({ ...EMPTY_CONTEXT, timestamp: 7 })
     expect(openContext(token(4, 7, [0, 0]), 'b', 'k', sealer)).toBeNull()
     for (const rest of [[], [0], [0, 1], [1, 0], [0, 0, 0, 0, 0]])
       expect(openContext(token(3, 7, rest), 'b', 'k', sealer), String(rest)).toBeNull()
@@ -94,13 +94,18 @@ describe('a context token', () => {
   })
 
   test('as many siblings as a bucket allows fit, each with the tag of its idempotent write', () => {
-    const lives = ['1', '2', '3', '4', '5'].map((digit) => digit.repeat(16))
-    const tags = Array.from({ length: 100 }, (_, i) => ({
-      ...{ id: String(i).padStart(16, '0'), fingerprint: 'f'.repeat(8), replaces: i % 2 === 0, kills: i % 3 > 0 },
+    const actors = ['1', '2', '3', '4', '5'].map((digit) => digit.repeat(16))
+    const tokenTombstones = Array.from({ length: 100 }, (_, i) => ({
+      ...{
+        id: String(i).padStart(16, '0'),
+        fingerprint: 'f'.repeat(8),
+        replaces: i % 2 === 0,
+        supersedesDuplicates: i % 3 > 0,
+      },
       // Other keys of the partition took the counters between.
-      ...{ dot: { life: lives[i % 5] as string, counter: 1 + i * 300 }, stamp: 2 ** 52 - i },
+      ...{ dot: { actor: actors[i % 5] as string, counter: 1 + i * 300 }, timestamp: 2 ** 52 - i },
     }))
-    const context = { seen: DotSet.of(...tags.map(({ dot }) => dot)), stamp: 2 ** 52, tags }
+    const context = { seen: DotSet.of(...tokenTombstones.map(({ dot }) => dot)), timestamp: 2 ** 52, tokenTombstones }
     expect(sealContext(context, 'b', 'k', sealer)).not.toBeNull()
   })
 
@@ -114,14 +119,19 @@ describe('a context token', () => {
   })
 
   test('the earliest tags are left out where they do not fit, so that what is stored can be read', () => {
-    const tags = Array.from({ length: 300 }, (_, i) => ({
-      ...{ id: String(i).padStart(16, '0'), fingerprint: 'f'.repeat(8), replaces: false, kills: i % 2 > 0 },
-      ...{ dot: { life: '1'.repeat(16), counter: 1 + 2 * i }, stamp: 2 ** 51 + i },
+    const tokenTombstones = Array.from({ length: 300 }, (_, i) => ({
+      ...{
+        id: String(i).padStart(16, '0'),
+        fingerprint: 'f'.repeat(8),
+        replaces: false,
+        supersedesDuplicates: i % 2 > 0,
+      },
+      ...{ dot: { actor: '1'.repeat(16), counter: 1 + 2 * i }, timestamp: 2 ** 51 + i },
     }))
-    const context = { seen: DotSet.of(...tags.map(({ dot }) => dot)), stamp: 2 ** 52, tags }
+    const context = { seen: DotSet.of(...tokenTombstones.map(({ dot }) => dot)), timestamp: 2 ** 52, tokenTombstones }
     const opened = openContext(sealContext(context, 'b', 'k', sealer)!, 'b', 'k', sealer)
-    expect(opened?.tags.length).toBeGreaterThan(50)
-    expect(opened?.tags).toEqual(tags.slice(-(opened?.tags.length ?? 0)))
+    expect(opened?.tokenTombstones.length).toBeGreaterThan(50)
+    expect(opened?.tokenTombstones).toEqual(tokenTombstones.slice(-(opened?.tokenTombstones.length ?? 0)))
     expect(opened?.seen.equals(context.seen)).toBe(true)
     expect(contextTokenLength(context)).toBeLessThanOrEqual(CONTEXT_TOKEN_MAX)
   })
@@ -129,17 +139,24 @@ describe('a context token', () => {
   test('of superseded writes the latest tags are carried, and none that nobody may retry any more', () => {
     const now = hybridFromMs(1_700_000_000_000)
     const day = hybridFromMs(IDEMPOTENCY_WINDOW_MS)
-    const tags = Array.from({ length: 40 }, (_, i) => ({
-      ...{ id: String(i).padStart(16, '0'), fingerprint: 'f'.repeat(8), replaces: false, kills: i % 2 > 0 },
-      ...{ dot: { life: '1'.repeat(16), counter: 1 + i }, stamp: now - day + i - 20 },
+    const tokenTombstones = Array.from({ length: 40 }, (_, i) => ({
+      ...{
+        id: String(i).padStart(16, '0'),
+        fingerprint: 'f'.repeat(8),
+        replaces: false,
+        supersedesDuplicates: i % 2 > 0,
+      },
+      ...{ dot: { actor: '1'.repeat(16), counter: 1 + i }, timestamp: now - day + i - 20 },
     }))
-    expect(tagsToCarry(tags, now, 40)).toEqual(tags.slice(20))
-    expect(tagsToCarry(tags, now - 30, CONTEXT_TAGS_MAX)).toEqual(tags.slice(-CONTEXT_TAGS_MAX))
+    expect(tombstonesToCarry(tokenTombstones, now, 40)).toEqual(tokenTombstones.slice(20))
+    expect(tombstonesToCarry(tokenTombstones, now - 30, CONTEXT_TOMBSTONES_MAX)).toEqual(
+      tokenTombstones.slice(-CONTEXT_TOMBSTONES_MAX),
+    )
   })
 
   test('what would not fit is not truncated', () => {
     const seen = DotSet.empty()
-    for (let i = 1; i <= 400; i++) seen.add({ life: i.toString(16).padStart(16, '0'), counter: i })
+    for (let i = 1; i <= 400; i++) seen.add({ actor: i.toString(16).padStart(16, '0'), counter: i })
     expect(sealContext({ ...EMPTY_CONTEXT, seen }, 'b', 'k', sealer)).toBeNull()
     expect(contextTokenLength({ ...EMPTY_CONTEXT, seen })).toBeGreaterThan(CONTEXT_TOKEN_MAX)
   })
@@ -149,13 +166,13 @@ describe('a context token', () => {
       fc.property(anyContext, anyContext, (a, b) => {
         const both = uniteContexts(a, b)
         expect(both.seen.equals(a.seen.union(b.seen))).toBe(true)
-        expect(both.stamp).toBe(Math.max(a.stamp, b.stamp))
-        const attempts = (tags: CausalContext['tags']): Set<string> =>
-          new Set(tags.map(({ id, dot }) => `${id} ${formatDot(dot)}`))
-        expect(attempts(both.tags)).toEqual(attempts([...a.tags, ...b.tags]))
-        expect(both.tags).toHaveLength(attempts(both.tags).size)
+        expect(both.timestamp).toBe(Math.max(a.timestamp, b.timestamp))
+        const attempts = (tokenTombstones: CausalContext['tokenTombstones']): Set<string> =>
+          new Set(tokenTombstones.map(({ id, dot }) => `${id} ${formatDot(dot)}`))
+        expect(attempts(both.tokenTombstones)).toEqual(attempts([...a.tokenTombstones, ...b.tokenTombstones]))
+        expect(both.tokenTombstones).toHaveLength(attempts(both.tokenTombstones).size)
         expect(openContext(sealContext(both, 'b', 'k', sealer)!, 'b', 'k', sealer)).not.toBeNull()
-        expect(attempts(uniteContexts(b, a).tags)).toEqual(attempts(both.tags))
+        expect(attempts(uniteContexts(b, a).tokenTombstones)).toEqual(attempts(both.tokenTombstones))
       }),
     )
   })

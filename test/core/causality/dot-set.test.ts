@@ -4,7 +4,7 @@ import { ByteReader, ByteWriter, MalformedBytes } from '../../../src/core/bytes.
 import { formatDot, parseDot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import * as intervals from '../../../src/core/causality/intervals.ts'
-import { anyDot, anyDots, LIVES, spanFrom } from './arbitraries.ts'
+import { anyDot, anyDots, ACTORS, spanFrom } from './arbitraries.ts'
 
 const names = (set: DotSet): Set<string> => new Set(set.dots().map(formatDot))
 const naive = (dots: readonly Parameters<typeof formatDot>[0][]): Set<string> => new Set(dots.map(formatDot))
@@ -24,8 +24,8 @@ function decoded(bytes: Uint8Array): DotSet {
 
 /** Sorted, disjoint, never adjacent, no empty life. */
 function expectNormal(set: DotSet): void {
-  for (const life of set.lives()) {
-    const list = set.of(life)
+  for (const actor of set.actors()) {
+    const list = set.of(actor)
     expect(list.length).toBeGreaterThan(0)
     for (let i = 0; i < list.length; i += 2) {
       expect(list[i + 1]).toBeGreaterThanOrEqual(list[i]!)
@@ -80,23 +80,23 @@ describe('a set of dots is a set', () => {
   })
 
   test('clipping keeps what a span covers; tops are the highest counters', () => {
-    const spans = fc.dictionary(fc.constantFrom(...LIVES), fc.nat(26))
+    const spans = fc.dictionary(fc.constantFrom(...ACTORS), fc.nat(26))
     fc.assert(
       fc.property(anyDots, spans, (dots, limits) => {
         const span = spanFrom(limits)
-        const expected = dots.filter(({ life, counter }) => counter <= (limits[life] ?? 0))
+        const expected = dots.filter(({ actor, counter }) => counter <= (limits[actor] ?? 0))
         const clipped = DotSet.of(...dots).clip(span)
         expect(names(clipped)).toEqual(naive(expected))
         expectNormal(clipped)
         const tops = DotSet.of(...dots).tops()
-        const highest = (life: string): number =>
-          Math.max(0, ...dots.filter((dot) => dot.life === life).map(({ counter }) => counter))
-        for (const life of LIVES) expect(tops.top(life)).toBe(highest(life))
+        const highest = (actor: string): number =>
+          Math.max(0, ...dots.filter((dot) => dot.actor === actor).map(({ counter }) => counter))
+        for (const actor of ACTORS) expect(tops.top(actor)).toBe(highest(actor))
         const raised = span.raised(tops)
-        for (const life of LIVES) expect(raised.top(life)).toBe(Math.max(limits[life] ?? 0, highest(life)))
+        for (const actor of ACTORS) expect(raised.top(actor)).toBe(Math.max(limits[actor] ?? 0, highest(actor)))
         expect(raised.equals(tops.raised(span))).toBe(true)
-        expect(raised.lives.toSorted()).toEqual(raised.lives)
-        expect(raised.equals(span)).toBe(LIVES.every((life) => raised.top(life) === span.top(life)))
+        expect(raised.actors.toSorted()).toEqual(raised.actors)
+        expect(raised.equals(span)).toBe(ACTORS.every((actor) => raised.top(actor) === span.top(actor)))
       }),
     )
   })
@@ -142,7 +142,7 @@ describe('a set of dots is a set', () => {
 
   test('with many lives is the same as with few', () => {
     const many = fc.record({
-      life: fc.integer({ min: 1, max: 40 }).map((n) => n.toString(16).padStart(16, '0')),
+      actor: fc.integer({ min: 1, max: 40 }).map((n) => n.toString(16).padStart(16, '0')),
       counter: fc.integer({ min: 1, max: 6 }),
     })
     fc.assert(
@@ -152,7 +152,7 @@ describe('a set of dots is a set', () => {
         for (const [set, expected] of [
           [x.union(y), m.union(n)],
           [x.subtract(y), m.difference(n)],
-          [x.clip(y.tops()), naive(a.filter(({ life, counter }) => counter <= y.tops().top(life)))],
+          [x.clip(y.tops()), naive(a.filter(({ actor, counter }) => counter <= y.tops().top(actor)))],
         ] as const) {
           expect(names(set)).toEqual(expected)
           expectNormal(set)
@@ -167,8 +167,8 @@ describe('a set of dots is a set', () => {
   test('a clock without gaps costs one interval a life, in whatever order dots came', () => {
     fc.assert(
       fc.property(fc.shuffledSubarray([1, 2, 3, 4, 5, 6, 7, 8, 9], { minLength: 9 }), (order) => {
-        const set = DotSet.of(...order.map((counter) => ({ life: LIVES[0], counter })))
-        expect([set.intervalCount, set.lifeCount]).toEqual([1, 1])
+        const set = DotSet.of(...order.map((counter) => ({ actor: ACTORS[0], counter })))
+        expect([set.intervalCount, set.actorCount]).toEqual([1, 1])
       }),
     )
     const union: number[] = []
@@ -178,14 +178,14 @@ describe('a set of dots is a set', () => {
 })
 
 describe('closed lives', () => {
-  const [first, middle] = LIVES
-  const anySet = fc.record({ closed: fc.constantFrom('', first, middle), dots: anyDots }).map(({ closed, dots }) => {
-    const set = DotSet.closedUpTo(closed)
+  const [first, middle] = ACTORS
+  const anySet = fc.record({ retired: fc.constantFrom('', first, middle), dots: anyDots }).map(({ retired, dots }) => {
+    const set = DotSet.retiredUpTo(retired)
     for (const dot of dots) set.add(dot)
     return set
   })
   // With one counter that is never named, so that a closed life is more than all that can be named of it.
-  const universe = LIVES.flatMap((life) => Array.from({ length: 25 }, (_, i) => ({ life, counter: i + 1 })))
+  const universe = ACTORS.flatMap((actor) => Array.from({ length: 25 }, (_, i) => ({ actor, counter: i + 1 })))
   const all = (holds: (dot: (typeof universe)[number]) => boolean): boolean => universe.every(holds)
 
   test('are in a set with all their dots, whatever becomes of it', () => {
@@ -197,14 +197,14 @@ describe('closed lives', () => {
         expect(a.isSubsetWith(b, dot)).toBe(a.isSubsetOf(b.union(DotSet.of(dot))))
         expect(a.equals(b)).toBe(all((d) => a.has(d) === b.has(d)))
         const rest = a.subtract(b)
-        if (a.closed <= b.closed) expect(all((d) => rest.has(d) === (a.has(d) && !b.has(d)))).toBe(true)
+        if (a.retired <= b.retired) expect(all((d) => rest.has(d) === (a.has(d) && !b.has(d)))).toBe(true)
         else expect(all((d) => (rest.has(d) ? a.has(d) : !a.has(d) || b.has(d)))).toBe(true)
         const clipped = a.clip(b.tops())
-        const isWithin = (d: (typeof universe)[number]): boolean => d.counter <= b.tops().top(d.life)
-        expect(all((d) => clipped.has(d) === (a.has(d) && (d.life <= a.closed || isWithin(d))))).toBe(true)
+        const isWithin = (d: (typeof universe)[number]): boolean => d.counter <= b.tops().top(d.actor)
+        expect(all((d) => clipped.has(d) === (a.has(d) && (d.actor <= a.retired || isWithin(d))))).toBe(true)
         for (const set of [a.union(b), a.intersect(b), rest, clipped]) {
           expectNormal(set)
-          expect(set.lives().every((life) => life > set.closed)).toBe(true)
+          expect(set.actors().every((actor) => actor > set.retired)).toBe(true)
           expect(decoded(encoded(set)).equals(set)).toBe(true)
         }
         const added = a.clone()
@@ -216,8 +216,8 @@ describe('closed lives', () => {
 
   test('cost a set no more than one', () => {
     const many = DotSet.of(...universe)
-    expect(encoded(many.union(DotSet.closedUpTo(middle))).length).toBeLessThan(encoded(many).length)
-    expect(encoded(DotSet.closedUpTo(middle))).toEqual(Buffer.from(`01${middle}00`, 'hex'))
+    expect(encoded(many.union(DotSet.retiredUpTo(middle))).length).toBeLessThan(encoded(many).length)
+    expect(encoded(DotSet.retiredUpTo(middle))).toEqual(Buffer.from(`01${middle}00`, 'hex'))
   })
 })
 
@@ -235,7 +235,7 @@ describe('a set of dots as bytes', () => {
 
   test('is canonical: whatever is read is written the same, and all else is MalformedBytes', () => {
     fc.assert(
-      fc.property(fc.oneof(fc.uint8Array({ maxLength: 40 }), damaged()), (bytes) => {
+      fc.property(fc.oneof(fc.uint8Array({ maxLength: 40 }), corrupted()), (bytes) => {
         let set: DotSet
         try {
           set = decoded(bytes)
@@ -251,24 +251,24 @@ describe('a set of dots as bytes', () => {
   })
 
   test('refuses lives out of order, adjacent intervals, empty lives, counters beyond 2^53', () => {
-    const life = (n: number): string => n.toString(16).padStart(16, '0')
+    const actor = (n: number): string => n.toString(16).padStart(16, '0')
     for (const hex of [
-      `02${life(2)}010000${life(1)}010000`,
-      `02${life(1)}010000${life(1)}010000`,
-      `02${life(1)}010000${life(2)}00`,
-      `02${life(1)}00${life(1)}010000`,
-      `01${life(1)}0200000000`,
-      `01${life(1)}01ffffffffffffff0f00`,
-      `01${life(1)}018000`,
+      `02${actor(2)}010000${actor(1)}010000`,
+      `02${actor(1)}010000${actor(1)}010000`,
+      `02${actor(1)}010000${actor(2)}00`,
+      `02${actor(1)}00${actor(1)}010000`,
+      `01${actor(1)}0200000000`,
+      `01${actor(1)}01ffffffffffffff0f00`,
+      `01${actor(1)}018000`,
       `ffffffffffffff7f`,
     ]) {
       expect(() => decoded(Buffer.from(hex, 'hex'))).toThrow(MalformedBytes)
     }
-    expect(() => encoded(DotSet.of({ life: 'A0B1C2D3E4F50617', counter: 1 }))).toThrow(RangeError)
+    expect(() => encoded(DotSet.of({ actor: 'A0B1C2D3E4F50617', counter: 1 }))).toThrow(RangeError)
   })
 })
 
-function damaged(): fc.Arbitrary<Uint8Array> {
+function corrupted(): fc.Arbitrary<Uint8Array> {
   return fc.tuple(anyDots, fc.nat(), fc.nat(255)).map(([dots, at, byte]) => {
     const bytes = Buffer.from(encoded(DotSet.of(...dots)))
     bytes[at % bytes.length] = byte

@@ -20,9 +20,9 @@ describe('hybrid time', () => {
         for (const { op, wall: wallMs, time } of events) {
           greatestWall = Math.max(greatestWall, wallMs)
           if (op === 'tick') {
-            const stamp = clock.tick(wallMs, time, BOUND_MS)
-            expect(stamp).toBeGreaterThan(last)
-            expect(stamp).toBeGreaterThan(time)
+            const timestamp = clock.tick(wallMs, time, BOUND_MS)
+            expect(timestamp).toBeGreaterThan(last)
+            expect(timestamp).toBeGreaterThan(time)
           } else if (op === 'observe') {
             const isTaken = clock.observe(time, wallMs, BOUND_MS)
             expect(isTaken).toBe(time <= hybridFromMs(wallMs + BOUND_MS))

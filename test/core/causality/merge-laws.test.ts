@@ -2,7 +2,11 @@
 
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { areTwins, isDoomed, withoutTwins } from '../../../src/core/causality/attempts.ts'
+import {
+  areDuplicateAttempts,
+  isObsoleteAttempt,
+  withoutDuplicateAttempts,
+} from '../../../src/core/causality/attempts.ts'
 import { formatDot, sameDot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import {
@@ -15,15 +19,21 @@ import {
   mergeOverwrite,
   strip,
   unstrip,
-  viewOf,
+  keyStateOf,
 } from '../../../src/core/causality/record.ts'
-import { type Conflict, EMPTY_VIEW, mergeViews, type View, writeView } from '../../../src/core/causality/view.ts'
-import { anyDots, histories, LIVES, viewsOfHistory, type Written } from './arbitraries.ts'
+import {
+  type Conflict,
+  EMPTY_KEY_STATE,
+  mergeKeyStates,
+  type KeyState,
+  writeKeyState,
+} from '../../../src/core/causality/key-state.ts'
+import { anyDots, histories, ACTORS, keyStatesOfHistory, type Written } from './arbitraries.ts'
 
-const told = (view: View): unknown => ({
-  versions: view.versions.map((v) => `${formatDot(v.dot)}@${v.stamp}`),
-  seen: view.seen.toString(),
-  deadTags: view.deadTags,
+const reported = (keyState: KeyState): unknown => ({
+  versions: keyState.versions.map((v) => `${formatDot(v.dot)}@${v.timestamp}`),
+  seen: keyState.seen.toString(),
+  tokenTombstones: keyState.tokenTombstones,
 })
 
 const plain = ({ record, ...merged }: Merged): unknown => ({
@@ -31,41 +41,41 @@ const plain = ({ record, ...merged }: Merged): unknown => ({
   record: record && {
     ...record,
     past: record.past.toString(),
-    span: record.span && [record.span.lives, record.span.tops],
+    span: record.span && [record.span.actors, record.span.tops],
   },
 })
 
-function expectLaws([a, b, c]: readonly [View, View, View], conflict: Conflict): void {
-  const merge = (x: View, y: View): View => mergeViews(x, y, conflict)
-  expect(told(merge(a, b))).toEqual(told(merge(b, a)))
-  expect(told(merge(merge(a, b), c))).toEqual(told(merge(a, merge(b, c))))
-  expect(told(merge(a, a))).toEqual(told(a))
-  expect(told(merge(merge(a, b), b))).toEqual(told(merge(a, b)))
-  expect(told(merge(a, EMPTY_VIEW))).toEqual(told(a))
+function expectLaws([a, b, c]: readonly [KeyState, KeyState, KeyState], conflict: Conflict): void {
+  const merge = (x: KeyState, y: KeyState): KeyState => mergeKeyStates(x, y, conflict)
+  expect(reported(merge(a, b))).toEqual(reported(merge(b, a)))
+  expect(reported(merge(merge(a, b), c))).toEqual(reported(merge(a, merge(b, c))))
+  expect(reported(merge(a, a))).toEqual(reported(a))
+  expect(reported(merge(merge(a, b), b))).toEqual(reported(merge(a, b)))
+  expect(reported(merge(a, EMPTY_KEY_STATE))).toEqual(reported(a))
 }
 
 describe.each(['siblings', 'lww'] as const)('merging %s', (conflict) => {
   test('is commutative, associative and idempotent', () => {
     fc.assert(
-      fc.property(viewsOfHistory(conflict), (views) => expectLaws(views, conflict)),
+      fc.property(keyStatesOfHistory(conflict), (keyStates) => expectLaws(keyStates, conflict)),
       { numRuns: 3000 },
     )
   })
 
   test('into a record is the same as merging views, and keeps what a home promises', () => {
     fc.assert(
-      fc.property(viewsOfHistory(conflict), fc.array(fc.nat(2), { maxLength: 6 }), (views, order) => {
+      fc.property(keyStatesOfHistory(conflict), fc.array(fc.nat(2), { maxLength: 6 }), (keyStates, order) => {
         let record: KeyRecord | undefined
         const clock = DotSet.empty()
-        let whole = EMPTY_VIEW
+        let whole = EMPTY_KEY_STATE
         for (const i of order) {
-          const view = views[i]!
-          const before = JSON.stringify([told(view), clock.toString()])
-          const merged = mergeIntoRecord(record, clock, view, conflict)
-          expect(JSON.stringify([told(view), clock.toString()])).toBe(before)
-          whole = mergeViews(whole, view, conflict)
+          const keyState = keyStates[i]!
+          const before = JSON.stringify([reported(keyState), clock.toString()])
+          const merged = mergeIntoRecord(record, clock, keyState, conflict)
+          expect(JSON.stringify([reported(keyState), clock.toString()])).toBe(before)
+          whole = mergeKeyStates(whole, keyState, conflict)
           for (const dot of merged.received) expect(clock.add(dot)).toBe(true)
-          for (const { dot } of view.versions) {
+          for (const { dot } of keyState.versions) {
             const isHeld = merged.record?.versions.some((v) => sameDot(v.dot, dot)) ?? false
             expect(merged.refused.some((refused) => sameDot(refused, dot))).toBe(!isHeld)
             expect(clock.has(dot)).toBe(true)
@@ -74,8 +84,8 @@ describe.each(['siblings', 'lww'] as const)('merging %s', (conflict) => {
           record = merged.record ?? undefined
           if (!record) continue
           expect(record.past.intersect(clock).isEmpty).toBe(true)
-          expect(told(viewOf(record, clock))).toEqual(told(whole))
-          const again = mergeIntoRecord(record, clock, view, conflict)
+          expect(reported(keyStateOf(record, clock))).toEqual(reported(whole))
+          const again = mergeIntoRecord(record, clock, keyState, conflict)
           expect([again.changed, again.stored]).toEqual([false, false])
         }
       }),
@@ -87,26 +97,27 @@ describe.each(['siblings', 'lww'] as const)('merging %s', (conflict) => {
     let taken = 0
     fc.assert(
       fc.property(
-        viewsOfHistory(conflict),
+        keyStatesOfHistory(conflict),
         fc.array(fc.tuple(fc.nat(2), fc.nat(3), fc.boolean()), { maxLength: 8 }),
         anyDots,
-        (views, steps, others) => {
+        (keyStates, steps, others) => {
           let record: KeyRecord | undefined
           // Other keys of the partition have dots of the same lives.
           const clock = DotSet.of(...others.map((dot) => ({ ...dot, counter: dot.counter + 3 })))
           let counter = 100
           for (const [from, kind, isKnown] of steps) {
-            let view = views[from]!
+            let keyState = keyStates[from]!
             if (kind > 0) {
-              const context = kind === 1 || !record ? view.seen : viewOf(record, clock).seen
-              const stamp = Math.max(0, ...[...view.versions, ...(record?.versions ?? [])].map((v) => v.stamp)) + 1
-              const dot = { life: LIVES[from]!, counter: ++counter }
-              view = writeView({ dot, stamp, deadlineMs: null, tag: null, content: null }, context, [])
+              const context = kind === 1 || !record ? keyState.seen : keyStateOf(record, clock).seen
+              const timestamp =
+                Math.max(0, ...[...keyState.versions, ...(record?.versions ?? [])].map((v) => v.timestamp)) + 1
+              const dot = { actor: ACTORS[from]!, counter: ++counter }
+              keyState = writeKeyState({ dot, timestamp, expiresAtMs: null, token: null, content: null }, context, [])
             }
             // A context may name what this home lacks, or has long had.
-            if (isKnown) clock.addAll(view.seen.subtract(DotSet.of(...view.versions.map((v) => v.dot))))
-            const short = mergeOverwrite(record ?? EMPTY_RECORD, clock, view, conflict)
-            const merged = mergeAny(record, clock, view, conflict, undefined)
+            if (isKnown) clock.addAll(keyState.seen.subtract(DotSet.of(...keyState.versions.map((v) => v.dot))))
+            const short = mergeOverwrite(record ?? EMPTY_RECORD, clock, keyState, conflict)
+            const merged = mergeAny(record, clock, keyState, conflict, undefined)
             if (short) {
               taken++
               expect(plain(short)).toEqual(plain(merged))
@@ -123,9 +134,9 @@ describe.each(['siblings', 'lww'] as const)('merging %s', (conflict) => {
 
   test('after damage a record says by itself what it had seen; stripped, it says no less than its versions', () => {
     fc.assert(
-      fc.property(viewsOfHistory(conflict), ([view]) => {
+      fc.property(keyStatesOfHistory(conflict), ([keyState]) => {
         const clock = DotSet.empty()
-        const { record, received } = mergeIntoRecord(undefined, clock, view, conflict)
+        const { record, received } = mergeIntoRecord(undefined, clock, keyState, conflict)
         for (const dot of received) clock.add(dot)
         if (!record) return
         const context = contextOf(record, clock)
@@ -143,21 +154,21 @@ describe.each(['siblings', 'lww'] as const)('merging %s', (conflict) => {
 
 test('siblings: the versions of a view are never ordered by what either saw, and twins show as one', () => {
   fc.assert(
-    fc.property(viewsOfHistory('siblings'), (views) => {
-      for (const view of views) {
-        const shown = withoutTwins(view.versions)
-        for (const a of shown) for (const b of shown) expect(a !== b && areTwins(a, b)).toBe(false)
+    fc.property(keyStatesOfHistory('siblings'), (keyStates) => {
+      for (const keyState of keyStates) {
+        const shown = withoutDuplicateAttempts(keyState.versions)
+        for (const a of shown) for (const b of shown) expect(a !== b && areDuplicateAttempts(a, b)).toBe(false)
         for (const one of shown) {
           // Attempts of more than the window may reach two writes: they count for the first.
-          const attempts = view.versions.filter((other) =>
-            other.tag ? shown.find((write) => areTwins(write, other)) === one : other === one,
+          const attempts = keyState.versions.filter((other) =>
+            other.token ? shown.find((write) => areDuplicateAttempts(write, other)) === one : other === one,
           )
-          const deadlines = attempts.flatMap(({ deadlineMs }) => deadlineMs ?? [])
-          expect(one.deadlineMs).toBe(deadlines.length === 0 ? null : Math.min(...deadlines))
+          const deadlines = attempts.flatMap(({ expiresAtMs }) => expiresAtMs ?? [])
+          expect(one.expiresAtMs).toBe(deadlines.length === 0 ? null : Math.min(...deadlines))
         }
-        for (const version of view.versions) {
-          expect(view.seen.has(version.dot)).toBe(true)
-          expect(isDoomed(version, view.deadTags)).toBe(false)
+        for (const version of keyState.versions) {
+          expect(keyState.seen.has(version.dot)).toBe(true)
+          expect(isObsoleteAttempt(version, keyState.tokenTombstones)).toBe(false)
         }
       }
     }),
@@ -166,23 +177,23 @@ test('siblings: the versions of a view are never ordered by what either saw, and
 
 test('siblings: whatever is gone is followed by what lives: by who had seen it, or by who replaced its write', () => {
   fc.assert(
-    fc.property(histories('siblings'), ({ views, writes }) => {
-      const all = views.reduce((union, view) => mergeViews(union, view, 'siblings'))
+    fc.property(histories('siblings'), ({ keyStates, writes }) => {
+      const all = keyStates.reduce((union, keyState) => mergeKeyStates(union, keyState, 'siblings'))
       const heard = writes.filter(({ version }) => all.seen.has(version.dot))
       const followersOf = ({ version }: Written): Written[] => {
-        const { tag } = version
+        const { token } = version
         return heard.filter(({ version: other, context }) => {
           if (context.has(version.dot)) return true
           const wasSeen = heard.some((one) => one.context.has(other.dot))
-          return wasSeen && areTwins(version, other) && (tag?.basis ?? 0) < other.stamp
+          return wasSeen && areDuplicateAttempts(version, other) && (token?.basis ?? 0) < other.timestamp
         })
       }
-      const lives = new Set<Written>(
+      const actors = new Set<Written>(
         heard.filter(({ version }) => all.versions.some((v) => sameDot(v.dot, version.dot))),
       )
       const reached = new Set<Written>()
       const reaches = (one: Written): boolean => {
-        if (lives.has(one)) return true
+        if (actors.has(one)) return true
         if (reached.has(one)) return false
         reached.add(one)
         return followersOf(one).some(reaches)
@@ -199,11 +210,11 @@ test('siblings: whatever is gone is followed by what lives: by who had seen it, 
 test('lww: without the "+1" a version beats its own successor (T15)', () => {
   const supersedes = (later: number): boolean => {
     const result = fc.check(
-      fc.property(viewsOfHistory('lww', later), ([a, b]) => {
+      fc.property(keyStatesOfHistory('lww', later), ([a, b]) => {
         // What is left after merging is nothing that the other side had seen and dropped.
-        const both = mergeViews(a, b, 'lww')
+        const both = mergeKeyStates(a, b, 'lww')
         for (const { dot } of both.versions) {
-          const [heldByA, heldByB] = [a, b].map((view) => view.versions.some((v) => sameDot(v.dot, dot)))
+          const [heldByA, heldByB] = [a, b].map((keyState) => keyState.versions.some((v) => sameDot(v.dot, dot)))
           expect((a.seen.has(dot) && !heldByA) || (b.seen.has(dot) && !heldByB)).toBe(false)
         }
       }),

@@ -3,9 +3,9 @@
 
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { RULES } from './home.ts'
+import { RULES } from './model-replica.ts'
 import { World } from './naive-model.ts'
-import { DELETIONS, EVERYTHING, LOST_DISKS, steps } from './schedules.ts'
+import { TOMBSTONES, EVERYTHING, LOST_DISKS, steps } from './schedules.ts'
 import { travelsByContext, VARIANTS } from './variants.ts'
 
 const runs = Number(process.env.CAUSALITY_RUNS ?? 1200)
@@ -35,7 +35,7 @@ describe('homes beside whole histories', () => {
 
   test('lww: every home shows the greatest event of what it has heard', { timeout: 3_600_000 }, () => {
     fc.assert(
-      fc.property(steps({ ...EVERYTHING, collect: 0, delete: 1 }), (schedule) => new World(RULES, 'lww').run(schedule)),
+      fc.property(steps({ ...EVERYTHING, purge: 0, delete: 1 }), (schedule) => new World(RULES, 'lww').run(schedule)),
       { numRuns: Math.ceil(runs / 4), ...replay },
     )
   })
@@ -43,7 +43,7 @@ describe('homes beside whole histories', () => {
 
 describe('the model notices', () => {
   test.each(VARIANTS)('%s', (name, rules) => {
-    const weights = /T7|T8/.test(name) ? DELETIONS : /T12|T13|T19/.test(name) ? LOST_DISKS : EVERYTHING
+    const weights = /T7|T8/.test(name) ? TOMBSTONES : /T12|T13|T19/.test(name) ? LOST_DISKS : EVERYTHING
     const result = fc.check(
       fc.property(steps(weights, /T4|T13/.test(name) ? 2 : 1), (schedule) => new World(rules).run(schedule)),
       { numRuns: 20_000, endOnFailure: true, seed: 1 },

@@ -4,29 +4,38 @@
 
 import { compareDots, type Dot, formatDot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
-import { EMPTY_VIEW, mergeViews, type Conflict, type View } from '../../../src/core/causality/view.ts'
+import { EMPTY_KEY_STATE, mergeKeyStates, type Conflict, type KeyState } from '../../../src/core/causality/key-state.ts'
 import type { Step } from './schedules.ts'
-import { Home, homesNamed, put, type Report, type Rules, type Snapshot, type Table, version } from './home.ts'
+import {
+  ModelReplica,
+  primariesNamed,
+  put,
+  type Report,
+  type Rules,
+  type Snapshot,
+  type Table,
+  version,
+} from './model-replica.ts'
 
 interface Event {
   readonly id: string
   readonly dot: Dot
   readonly key: string
-  readonly isDeletion: boolean
-  readonly stamp: number
+  readonly isTombstone: boolean
+  readonly timestamp: number
   readonly past: ReadonlySet<string>
 }
 
 /** What a client holds for a key, in both worlds. */
 interface Session {
   readonly seen: DotSet
-  readonly stamp: number
+  readonly timestamp: number
   readonly known: ReadonlySet<string>
 }
 
 interface Message {
   readonly event: Event
-  readonly view: View
+  readonly keyState: KeyState
   readonly target: number
   table: Table
   readonly acks: Map<string, number>
@@ -34,7 +43,7 @@ interface Message {
 
 interface PendingRead {
   readonly key: string
-  view: View
+  keyState: KeyState
   known: Set<string>
   readonly asked: Set<number>
   readonly mustHold: ReadonlySet<string>
@@ -47,17 +56,17 @@ interface SnapshotInFlight {
 }
 
 const KEYS = ['x', 'y'] as const
-const LIVES = ['aaaaaaaaaaaaaaaa', 'bbbbbbbbbbbbbbbb', 'cccccccccccccccc'] as const
+const ACTORS = ['aaaaaaaaaaaaaaaa', 'bbbbbbbbbbbbbbbb', 'cccccccccccccccc'] as const
 
 export class World {
-  readonly homes: Home[]
+  readonly primaries: ModelReplica[]
   readonly #conflict: Conflict
   readonly #events = new Map<string, Event>()
   /** For each home, what it has heard of. */
   #known: Set<string>[]
   readonly #acknowledged = new Set<string>()
   /** Events that a deletion, collected somewhere on proof, had covered; a context may name them though its holder saw them not. */
-  readonly #collected = new Set<string>()
+  readonly #purged = new Set<string>()
   readonly #sessions = new Map<string, Session[]>(KEYS.map((key) => [key, []]))
   readonly #messages: Message[] = []
   readonly #reads: PendingRead[] = []
@@ -66,12 +75,12 @@ export class World {
   readonly #counters = new Map<string, number>()
   #tick = 0
   #wiped = false
-  #damaged = false
+  #corrupted = false
 
   constructor(rules?: Rules, conflict: Conflict = 'siblings') {
-    this.homes = homesNamed(['r0', 'r1', 'r2'], rules, conflict)
+    this.primaries = primariesNamed(['r0', 'r1', 'r2'], rules, conflict)
     this.#conflict = conflict
-    this.#known = this.homes.map(() => new Set())
+    this.#known = this.primaries.map(() => new Set())
   }
 
   run(steps: readonly Step[]): void {
@@ -101,9 +110,9 @@ export class World {
         this.#beginRead(KEYS[step.key]!, step.first)
         return this.#endRead(this.#reads.length - 1, step.second)
       case 'begin-read':
-        return this.#beginRead(KEYS[step.key]!, step.home)
+        return this.#beginRead(KEYS[step.key]!, step.primary)
       case 'end-read':
-        if (this.#reads.length > 0) this.#endRead(step.at % this.#reads.length, step.home)
+        if (this.#reads.length > 0) this.#endRead(step.at % this.#reads.length, step.primary)
         return
       case 'ask-snapshot':
         if (step.from !== step.to) this.#ask(step.from, step.to)
@@ -116,32 +125,32 @@ export class World {
         return
       }
       case 'report': {
-        const reporting = this.homes[step.home]
-        return this.#report(reporting ? [reporting] : this.homes)
+        const reporting = this.primaries[step.primary]
+        return this.#report(reporting ? [reporting] : this.primaries)
       }
-      case 'tend':
-        return this.#tend(step.home, KEYS[step.key]!)
+      case 'prune':
+        return this.#prune(step.primary, KEYS[step.key]!)
       case 'wipe':
         if (!this.#wiped && this.#mayLose()) {
           this.#wiped = true
-          this.homes[step.home]!.wipe()
-          this.#known[step.home] = new Set()
+          this.primaries[step.primary]!.wipe()
+          this.#known[step.primary] = new Set()
         }
         return
-      case 'damage':
-        if (!this.#damaged && this.#mayLose()) {
-          this.#damaged = true
+      case 'corrupt':
+        if (!this.#corrupted && this.#mayLose()) {
+          this.#corrupted = true
           const lost = KEYS.filter((_, i) => (step.keys >> i) & 1)
-          this.homes[step.home]!.damage(lost)
-          const known = [...this.#known[step.home]!].filter((id) => !lost.some((key) => key === this.#event(id).key))
-          this.#known[step.home] = new Set(known)
+          this.primaries[step.primary]!.corruption(lost)
+          const known = [...this.#known[step.primary]!].filter((id) => !lost.some((key) => key === this.#event(id).key))
+          this.#known[step.primary] = new Set(known)
         }
     }
   }
 
   /** W − 1 lost disks between two completed repairs. */
   #mayLose(): boolean {
-    if (this.homes.some((home) => home.isFilling)) return false
+    if (this.primaries.some((primary) => primary.isBootstrapping)) return false
     return [...this.#acknowledged].every((id) => this.#known.filter((known) => known.has(id)).length >= 2)
   }
 
@@ -152,118 +161,118 @@ export class World {
     const sessions = this.#sessions.get(key)!
     const session =
       step.session < 0 ? undefined : sessions[sessions.length - 1 - (step.session % Math.max(1, sessions.length))]
-    const life = LIVES[step.life]!
-    const counter = (this.#counters.get(life) ?? 0) + 1
-    this.#counters.set(life, counter)
+    const actor = ACTORS[step.actor]!
+    const counter = (this.#counters.get(actor) ?? 0) + 1
+    this.#counters.set(actor, counter)
     this.#tick += 1
     // Clocks of coordinators differ: blind writes may carry stamps out of order.
-    const stamp = Math.max(this.#tick + step.life * 7, (session?.stamp ?? 0) + 1)
-    const isDeletion = step.op === 'delete'
-    const value = version(life, counter, isDeletion ? null : `${life[0]}${counter}`, { stamp })
+    const timestamp = Math.max(this.#tick + step.actor * 7, (session?.timestamp ?? 0) + 1)
+    const isTombstone = step.op === 'delete'
+    const value = version(actor, counter, isTombstone ? null : `${actor[0]}${counter}`, { timestamp })
     const id = formatDot(value.dot)
-    const event: Event = { id, dot: value.dot, key, isDeletion, stamp, past: session?.known ?? new Set() }
+    const event: Event = { id, dot: value.dot, key, isTombstone, timestamp, past: session?.known ?? new Set() }
     this.#events.set(id, event)
-    const view = put(value, session?.seen)
+    const keyState = put(value, session?.seen)
     const acks = new Map<string, number>()
-    const table = new Map(this.homes.map((home) => [home.name, home.storage] as const))
-    let seen = this.homes[0]!.rules.answer(session?.seen ?? DotSet.empty(), value, NOBODY, key)
-    this.homes.forEach((home, target) => {
-      const message: Message = { event, view, target, table, acks }
-      const isSentNow = ((step.homes >> target) & 1) === 1
-      if (isSentNow && this.#deliver(message)) seen = home.rules.answer(seen, value, home, key)
+    const table = new Map(this.primaries.map((primary) => [primary.name, primary.storage] as const))
+    let seen = this.primaries[0]!.rules.answer(session?.seen ?? DotSet.empty(), value, NOBODY, key)
+    this.primaries.forEach((primary, target) => {
+      const message: Message = { event, keyState, target, table, acks }
+      const isSentNow = ((step.primaries >> target) & 1) === 1
+      if (isSentNow && this.#deliver(message)) seen = primary.rules.answer(seen, value, primary, key)
       else this.#messages.push(message)
     })
     if (acks.size === 0) return
     const known = new Set([...event.past, id])
     this.#claimsOnly(key, seen, known, 'an answer')
-    sessions.push({ seen, stamp, known })
+    sessions.push({ seen, timestamp, known })
   }
 
   /** Returns whether the home took it. */
   #deliver(message: Message): boolean {
-    const { event, view, target, acks } = message
-    const home = this.homes[target]!
-    const ack = home.receive(event.key, view, message.table)
+    const { event, keyState, target, acks } = message
+    const primary = this.primaries[target]!
+    const ack = primary.receive(event.key, keyState, message.table)
     if (ack === null) {
       // The coordinator learns of the new storage: what the old one had acknowledged is void.
-      message.table = new Map(home.table)
-      for (const [name, storage] of acks) if (home.table.get(name) !== storage) acks.delete(name)
+      message.table = new Map(primary.table)
+      for (const [name, storage] of acks) if (primary.table.get(name) !== storage) acks.delete(name)
       return false
     }
     for (const id of event.past) this.#known[target]!.add(id)
     this.#known[target]!.add(event.id)
-    acks.set(home.name, ack.storage)
+    acks.set(primary.name, ack.storage)
     if (acks.size >= 2) this.#acknowledged.add(event.id)
     return true
   }
 
   // ── reading ──────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  #beginRead(key: string, home: number): void {
+  #beginRead(key: string, primary: number): void {
     const mustHold = new Set([...this.#acknowledged].filter((id) => this.#event(id).key === key))
-    const read: PendingRead = { key, view: EMPTY_VIEW, known: new Set(), asked: new Set(), mustHold }
+    const read: PendingRead = { key, keyState: EMPTY_KEY_STATE, known: new Set(), asked: new Set(), mustHold }
     this.#reads.push(read)
-    this.#askHome(read, home)
+    this.#askPrimary(read, primary)
   }
 
-  #askHome(read: PendingRead, home: number): void {
-    const view = this.homes[home]!.look(read.key)
-    if (view === null) return
-    read.view = mergeViews(read.view, view, this.#conflict)
-    for (const id of this.#knownOf(home, read.key)) read.known.add(id)
-    read.asked.add(home)
+  #askPrimary(read: PendingRead, primary: number): void {
+    const keyState = this.primaries[primary]!.check(read.key)
+    if (keyState === null) return
+    read.keyState = mergeKeyStates(read.keyState, keyState, this.#conflict)
+    for (const id of this.#knownOf(primary, read.key)) read.known.add(id)
+    read.asked.add(primary)
   }
 
-  #endRead(at: number, home: number): void {
+  #endRead(at: number, primary: number): void {
     const read = this.#reads[at]!
-    if (!read.asked.has(home)) this.#askHome(read, home)
+    if (!read.asked.has(primary)) this.#askPrimary(read, primary)
     this.#reads.splice(at, 1)
     if (read.asked.size < 2) return
     for (let round = 0; ; round++) {
       const refused = [...read.asked].flatMap((h) => {
-        const there = this.homes[h]!
-        if (there.isFilling) return []
-        const dots = there.repair(read.key, read.view)
+        const there = this.primaries[h]!
+        if (there.isBootstrapping) return []
+        const dots = there.repair(read.key, read.keyState)
         for (const id of read.known) this.#known[h]!.add(id)
         return dots
       })
       if (refused.length === 0) break
       if (round > 3) throw new Error('a read does not come to an end')
       const without = {
-        ...read.view,
-        versions: read.view.versions.filter((v) => !refused.some((dot) => compareDots(dot, v.dot) === 0)),
+        ...read.keyState,
+        versions: read.keyState.versions.filter((v) => !refused.some((dot) => compareDots(dot, v.dot) === 0)),
       }
-      read.view = without
-      for (const h of read.asked) this.#askHome(read, h)
+      read.keyState = without
+      for (const h of read.asked) this.#askPrimary(read, h)
     }
     for (const id of read.mustHold)
       if (!read.known.has(id)) throw new Error(`a strict read of ${read.key} misses ${id}`)
-    this.#same(`a read of ${read.key}`, read.view, read.known)
-    this.#claimsOnly(read.key, read.view.seen, read.known, 'a read')
-    const stamp = read.view.versions.reduce((greatest, v) => Math.max(greatest, v.stamp), 0)
-    this.#sessions.get(read.key)!.push({ seen: read.view.seen, stamp, known: new Set(read.known) })
+    this.#same(`a read of ${read.key}`, read.keyState, read.known)
+    this.#claimsOnly(read.key, read.keyState.seen, read.known, 'a read')
+    const timestamp = read.keyState.versions.reduce((greatest, v) => Math.max(greatest, v.timestamp), 0)
+    this.#sessions.get(read.key)!.push({ seen: read.keyState.seen, timestamp, known: new Set(read.known) })
   }
 
   // ── healing ──────────────────────────────────────────────────────────────────────────────────────────────────────
 
   #ask(from: number, to: number): void {
-    const snapshot = this.homes[from]!.snapshotFor(this.homes[to]!)
+    const snapshot = this.primaries[from]!.snapshotFor(this.primaries[to]!)
     this.#snapshots.push({ to, snapshot, known: new Set(this.#known[from]) })
   }
 
   #take({ to, snapshot, known }: SnapshotInFlight): void {
-    if (!this.homes[to]!.takeSnapshot(snapshot)) return
+    if (!this.primaries[to]!.takeSnapshot(snapshot)) return
     for (const id of known) this.#known[to]!.add(id)
   }
 
-  #report(homes: readonly Home[]): void {
-    for (const home of homes) {
-      const report = home.report()
-      if (report) this.#reports.set(report.home, report)
+  #report(primaries: readonly ModelReplica[]): void {
+    for (const primary of primaries) {
+      const report = primary.report()
+      if (report) this.#reports.set(report.primary, report)
     }
   }
 
-  #exchangeAll(): void {
+  #syncAll(): void {
     for (let round = 0; round < 2; round++) {
       for (let from = 0; from < 3; from++) {
         for (let to = 0; to < 3; to++) {
@@ -276,31 +285,32 @@ export class World {
     }
   }
 
-  #tend(at: number, key: string): void {
-    for (const dot of this.homes[at]!.tend(key, [...this.#reports.values()])) {
+  #prune(at: number, key: string): void {
+    for (const dot of this.primaries[at]!.prune(key, [...this.#reports.values()])) {
       const event = this.#event(formatDot(dot))
-      for (const id of [event.id, ...event.past]) this.#collected.add(id)
+      for (const id of [event.id, ...event.past]) this.#purged.add(id)
     }
   }
 
   /** Faults are over: full exchanges until nothing changes; then all agree, and nothing acknowledged is missing. */
   #heal(): void {
-    this.#exchangeAll()
+    this.#syncAll()
     for (const message of this.#messages) while (!this.#deliver(message));
     this.#compare()
-    this.#exchangeAll()
+    this.#syncAll()
     for (let round = 0; round < 2; round++) {
-      this.#report(this.homes)
-      for (const at of this.homes.keys()) for (const key of KEYS) this.#tend(at, key)
+      this.#report(this.primaries)
+      for (const at of this.primaries.keys()) for (const key of KEYS) this.#prune(at, key)
       this.#compare()
     }
-    const [first, ...others] = this.homes
-    for (const home of this.homes) if (home.isFilling) throw new Error(`${home.name} is still filling`)
+    const [first, ...others] = this.primaries
+    for (const primary of this.primaries)
+      if (primary.isBootstrapping) throw new Error(`${primary.name} is still filling`)
     for (const other of others) {
       if (!other.clock.equals(first!.clock)) throw new Error(`clocks differ: ${first!.clock} and ${other.clock}`)
       for (const key of KEYS) {
-        const [a, b] = [first!.look(key)!, other.look(key)!]
-        const dots = (view: View): string => view.versions.map((v) => formatDot(v.dot)).join()
+        const [a, b] = [first!.check(key)!, other.check(key)!]
+        const dots = (keyState: KeyState): string => keyState.versions.map((v) => formatDot(v.dot)).join()
         if (dots(a) !== dots(b)) throw new Error(`${key} differs: ${dots(a)} and ${dots(b)}`)
         // What only a lost disk held, and a client had seen, blocks collection until its life is closed: clumsy, and safe.
         const isProvable = a.seen.isSubsetOf(first!.clock)
@@ -319,49 +329,49 @@ export class World {
     return this.#events.get(id)!
   }
 
-  #knownOf(home: number, key: string): string[] {
-    return [...this.#known[home]!].filter((id) => this.#event(id).key === key)
+  #knownOf(primary: number, key: string): string[] {
+    return [...this.#known[primary]!].filter((id) => this.#event(id).key === key)
   }
 
   #compare(): void {
-    this.homes.forEach((home, i) => {
+    this.primaries.forEach((primary, i) => {
       for (const key of KEYS) {
-        const record = home.records.get(key)
+        const record = primary.records.get(key)
         for (const { dot } of record?.versions ?? []) {
-          if (!home.clock.has(dot))
-            throw new Error(`${home.name} holds ${formatDot(dot)} of ${key}, which its clock lacks`)
+          if (!primary.clock.has(dot))
+            throw new Error(`${primary.name} holds ${formatDot(dot)} of ${key}, which its clock lacks`)
         }
-        const view = home.look(key)
-        if (view === null) continue
-        this.#same(`${home.name} of ${key}`, view, new Set(this.#knownOf(i, key)))
-        this.#claimsOnly(key, view.seen, this.#known[i]!, home.name)
+        const keyState = primary.check(key)
+        if (keyState === null) continue
+        this.#same(`${primary.name} of ${key}`, keyState, new Set(this.#knownOf(i, key)))
+        this.#claimsOnly(key, keyState.seen, this.#known[i]!, primary.name)
       }
     })
   }
 
   /** Live versions are the live maximal events; deletions may have been collected, but none is held that is superseded. */
-  #same(who: string, view: View, known: ReadonlySet<string>): void {
+  #same(who: string, keyState: KeyState, known: ReadonlySet<string>): void {
     const superseded = new Set<string>()
     for (const id of known) for (const before of this.#event(id).past) superseded.add(before)
     let maximal = [...known].filter((id) => !superseded.has(id))
     if (this.#conflict === 'lww' && maximal.length > 1) {
       const greatest = (a: string, b: string): string => {
         const [x, y] = [this.#event(a), this.#event(b)]
-        return (x.stamp - y.stamp || compareDots(x.dot, y.dot)) > 0 ? a : b
+        return (x.timestamp - y.timestamp || compareDots(x.dot, y.dot)) > 0 ? a : b
       }
       maximal = [maximal.reduce(greatest)]
     }
-    const name = (id: string): string => (this.#event(id).isDeletion ? '' : id)
+    const name = (id: string): string => (this.#event(id).isTombstone ? '' : id)
     const expected = maximal.map(name).filter(Boolean).sort().join()
-    const actual = view.versions
+    const actual = keyState.versions
       .filter((v) => v.content !== null)
       .map((v) => formatDot(v.dot))
       .sort()
       .join()
     if (expected !== actual) throw new Error(`${who} shows {${actual}}, and {${expected}} is right`)
-    for (const { dot, content } of view.versions) {
+    for (const { dot, content } of keyState.versions) {
       // A deletion that another home collected on proof is in no context from there: it may stand beside a later one for a while.
-      if (content === null && this.#collected.has(formatDot(dot))) continue
+      if (content === null && this.#purged.has(formatDot(dot))) continue
       if (!maximal.includes(formatDot(dot))) throw new Error(`${who} holds ${formatDot(dot)}, which is superseded`)
     }
   }
@@ -371,7 +381,7 @@ export class World {
     // Under last-writer-wins a loser may be named: it gave way to a version with a greater stamp, whoever saw it.
     if (this.#conflict === 'lww') return
     for (const event of this.#events.values()) {
-      if (event.key !== key || known.has(event.id) || this.#collected.has(event.id)) continue
+      if (event.key !== key || known.has(event.id) || this.#purged.has(event.id)) continue
       if (seen.has(event.dot)) {
         throw new Error(`${who} claims to have seen ${event.id} of ${key}`)
       }
@@ -380,4 +390,4 @@ export class World {
 }
 
 /** Stands for a home that did not acknowledge. */
-const NOBODY = new Home('nobody', [])
+const NOBODY = new ModelReplica('nobody', [])

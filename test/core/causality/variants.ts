@@ -1,9 +1,9 @@
 // The naive rules that look right and are not, one function each. Scenarios show what each does; the random model must notice them all.
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { contextOf, mergeIntoRecord } from '../../../src/core/causality/record.ts'
-import { RULES, type Rules } from './home.ts'
+import { RULES, type Rules } from './model-replica.ts'
 
-const dotsOf = (versions: readonly { readonly dot: { readonly life: string; readonly counter: number } }[]): DotSet =>
+const dotsOf = (versions: readonly { readonly dot: { readonly actor: string; readonly counter: number } }[]): DotSet =>
   DotSet.of(...versions.map((v) => v.dot))
 
 /** T1 */
@@ -23,9 +23,9 @@ export const plainVectors: Rules = {
   ...RULES,
   contextOf: (record, clock) => {
     const exact = contextOf(record, clock)
-    const { lives, tops } = exact.tops()
-    for (const [at, life] of lives.entries())
-      for (let counter = 1; counter < (tops[at] as number); counter++) exact.add({ life, counter })
+    const { actors, tops } = exact.tops()
+    for (const [at, actor] of actors.entries())
+      for (let counter = 1; counter < (tops[at] as number); counter++) exact.add({ actor, counter })
     return exact
   },
 }
@@ -33,30 +33,31 @@ export const plainVectors: Rules = {
 /** T4 */
 export const contextIntoClock: Rules = {
   ...RULES,
-  advance: (clock, view, merged) => RULES.advance(clock, view, merged).union(view.seen),
+  advance: (clock, keyState, merged) => RULES.advance(clock, keyState, merged).union(keyState.seen),
 }
 
 /** T5 */
 export const siblingAlone: Rules = {
   ...RULES,
-  pieces: (view) => (view.versions.length < 2 ? [view] : view.versions.map((one) => ({ ...view, versions: [one] }))),
+  pieces: (keyState) =>
+    keyState.versions.length < 2 ? [keyState] : keyState.versions.map((one) => ({ ...keyState, versions: [one] })),
 }
 
 /** T6 */
 export const wholeContextInAnswer: Rules = {
   ...RULES,
-  answer: (asked, version, home, key) => {
-    const record = home.records.get(key)
+  answer: (asked, version, primary, key) => {
+    const record = primary.records.get(key)
     const answer = asked.union(DotSet.of(version.dot))
-    if (record) answer.addAll(contextOf(record, home.clock))
+    if (record) answer.addAll(contextOf(record, primary.clock))
     return answer
   },
 }
 
 /** T7 */
-export const collectedOnTheDot: Rules = {
+export const purgedOnTheDot: Rules = {
   ...RULES,
-  collect: (record, clock, stable, isSpent) => {
+  purge: (record, clock, stable, isSpent) => {
     const gone = record.versions.filter((v) => isSpent(v) && stable.has(v.dot))
     if (gone.length === 0) return record
     const versions = record.versions.filter((v) => !gone.includes(v))
@@ -65,42 +66,48 @@ export const collectedOnTheDot: Rules = {
 }
 
 /** T8 */
-export const collectedOnOwnClock: Rules = { ...RULES, stable: (home) => home.clock }
+export const purgedOnOwnClock: Rules = { ...RULES, stable: (primary) => primary.clock }
 
 /** T10 */
 export const acknowledgedByDeadDisk: Rules = { ...RULES, refusesForReplacedStorage: false }
 
 /** T12 */
-export const filledFromOne: Rules = { ...RULES, fillFrom: 1 }
-export const filledFromOldSnapshot: Rules = { ...RULES, snapshotOfFillOnly: false }
-export const readWhileFilling: Rules = { ...RULES, fillingIsRead: true }
+export const bootstrappedFromOne: Rules = { ...RULES, bootstrapFrom: 1 }
+export const bootstrappedFromOldSnapshot: Rules = { ...RULES, snapshotOfBootstrapOnly: false }
+export const readWhileBootstrapping: Rules = { ...RULES, bootstrappingIsRead: true }
 
 /** T13 */
-export const damagedClockKept: Rules = { ...RULES, afterDamage: (kept, clock) => ({ clock, records: new Map(kept) }) }
-export const damagedWithoutUnstrip: Rules = {
+export const corruptedClockKept: Rules = {
   ...RULES,
-  afterDamage: (kept) => ({
+  afterCorruption: (kept, clock) => ({ clock, records: new Map(kept) }),
+}
+export const corruptedWithoutUnstrip: Rules = {
+  ...RULES,
+  afterCorruption: (kept) => ({
     clock: dotsOf([...kept.values()].flatMap((record) => record.versions)),
     records: new Map(kept),
   }),
 }
 
 /** T20: an expired attempt is collected like any version. */
-export const collectedWithItsTag: Rules = {
+export const purgedWithItsToken: Rules = {
   ...RULES,
-  collect: (record, ...rest) => {
-    const kept = RULES.collect(record, ...rest)
-    return kept && { ...kept, deadTags: record.deadTags }
+  purge: (record, ...rest) => {
+    const kept = RULES.purge(record, ...rest)
+    return kept && { ...kept, tokenTombstones: record.tokenTombstones }
   },
 }
 
 /** T21: a tag that has died once is dead for ever. */
 export const deadForEver: Rules = {
   ...RULES,
-  merge: (record, clock, view, conflict, alsoSuperseded) => {
-    const stamp = Math.max(0, ...view.versions.map((version) => version.stamp))
-    const ageless = record && { ...record, deadTags: record.deadTags.map((tag) => ({ ...tag, stamp })) }
-    return RULES.merge(ageless, clock, view, conflict, alsoSuperseded)
+  merge: (record, clock, keyState, conflict, alsoSuperseded) => {
+    const timestamp = Math.max(0, ...keyState.versions.map((version) => version.timestamp))
+    const ageless = record && {
+      ...record,
+      tokenTombstones: record.tokenTombstones.map((token) => ({ ...token, timestamp })),
+    }
+    return RULES.merge(ageless, clock, keyState, conflict, alsoSuperseded)
   },
 }
 
@@ -110,7 +117,7 @@ export const strippedOnTheDots: Rules = {
   strip: (record, clock, stable) => {
     if (!record.versions.every((v) => stable.has(v.dot))) return record
     const next = { ...record, span: null, past: record.past.subtract(clock) }
-    return next.versions.length === 0 && next.past.isEmpty && next.deadTags.length === 0 ? null : next
+    return next.versions.length === 0 && next.past.isEmpty && next.tokenTombstones.length === 0 ? null : next
   },
 }
 
@@ -131,12 +138,12 @@ export const VARIANTS: readonly [string, Rules][] = [
   ['T4 a context that enters the clock', contextIntoClock],
   ['T5 one sibling repaired with the context of all', siblingAlone],
   ["T6 the replica's whole context in the put's answer", wholeContextInAnswer],
-  ['T7 a deletion collected on its dot alone', collectedOnTheDot],
-  ['T8 a deletion collected on the own clock', collectedOnOwnClock],
-  ['T12 a storage filled from one peer', filledFromOne],
-  ['T12 a storage filled from a snapshot taken before the wipe', filledFromOldSnapshot],
-  ['T12 a storage that is read while it fills', readWhileFilling],
-  ['T13 damage with the clock kept', damagedClockKept],
-  ['T13 damage without unstripping', damagedWithoutUnstrip],
+  ['T7 a deletion collected on its dot alone', purgedOnTheDot],
+  ['T8 a deletion collected on the own clock', purgedOnOwnClock],
+  ['T12 a storage filled from one peer', bootstrappedFromOne],
+  ['T12 a storage filled from a snapshot taken before the wipe', bootstrappedFromOldSnapshot],
+  ['T12 a storage that is read while it fills', readWhileBootstrapping],
+  ['T13 damage with the clock kept', corruptedClockKept],
+  ['T13 damage without unstripping', corruptedWithoutUnstrip],
   ['T19 a part of the records taken by a storage that did not ask for it', partForAnybody],
 ]

@@ -7,7 +7,7 @@ import type { Identity } from '../../../src/core/membership/identity.ts'
 import { MemberTable } from '../../../src/core/membership/member-table.ts'
 
 const CLUSTER = '00000000-0000-8000-8000-000000000001'
-const TERMS = { clusterName: 'c', partitions: 8, defaults: '{}' }
+const PARAMS = { clusterName: 'c', partitions: 8, defaults: '{}' }
 const NAMES = ['node-0', 'node-1', 'node-2'] as const
 
 const identity = (name: string, storage: number, address: number): Identity => ({
@@ -39,9 +39,9 @@ test('says of each name what was last heard, whatever comes late, twice or not a
   fc.assert(
     fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
       const announced = NAMES.map((name, i) => [identity(name, 100 + i, 0)])
-      const founded = MemberTable.founded(CLUSTER, TERMS, announced.flat())
-      const nodes: Known[] = NAMES.map(() => ({ table: founded, heard: [0, 0, 0] }))
-      const told: { readonly bytes: Uint8Array; readonly heard: readonly number[] }[] = []
+      const formed = MemberTable.formed(CLUSTER, PARAMS, announced.flat())
+      const nodes: Known[] = NAMES.map(() => ({ table: formed, heard: [0, 0, 0] }))
+      const reported: { readonly bytes: Uint8Array; readonly heard: readonly number[] }[] = []
       const arrive = (node: Known, bytes: Uint8Array, heard: readonly number[]): void => {
         const merged = node.table.merge(MemberTable.decode(bytes))
         if (merged === 'foreign-cluster') throw new Error('not one cluster')
@@ -64,9 +64,9 @@ test('says of each name what was last heard, whatever comes late, twice or not a
           node.heard[one.name] = all.push(current) - 1
         } else if (one.do === 'tell') {
           const { table, heard } = nodes[one.from] as Known
-          told.push({ bytes: table.encode(), heard: [...heard] })
+          reported.push({ bytes: table.encode(), heard: [...heard] })
         } else {
-          const message = told[one.which % Math.max(1, told.length)]
+          const message = reported[one.which % Math.max(1, reported.length)]
           if (message) arrive(nodes[one.at] as Known, message.bytes, message.heard)
         }
         check()

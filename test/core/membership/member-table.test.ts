@@ -3,11 +3,11 @@ import { describe, expect, test } from 'vitest'
 import { MalformedBytes } from '../../../src/core/bytes.ts'
 import type { Change } from '../../../src/core/membership/changes.ts'
 import { MemberTable } from '../../../src/core/membership/member-table.ts'
-import type { ClusterTerms, Member } from '../../../src/core/membership/member-table.ts'
+import type { ClusterParams, Member } from '../../../src/core/membership/member-table.ts'
 import { Transitions } from '../../../src/core/membership/transitions.ts'
 
 const CLUSTER = '00000000-0000-8000-8000-000000000001'
-const TERMS = { clusterName: 'größe', partitions: 1024, defaults: '{"n":3}' }
+const PARAMS = { clusterName: 'größe', partitions: 1024, defaults: '{"n":3}' }
 const NAMES = ['node-0', 'node-1', 'node-2']
 
 const storage = (number: number): string => `00000000-0000-4000-8000-${String(number).padStart(12, '0')}`
@@ -25,11 +25,11 @@ const someMember = (name: string): fc.Arbitrary<Member> =>
     peerAddress: someAddress,
     clientAddress: someAddress,
   })
-const founders = (names: readonly string[]): Transitions =>
-  Transitions.founded({ holders: names.map((name) => ({ name, weight: 1, zone: '' })) })
-const tableOf = (terms: ClusterTerms, members: readonly Member[], clusterId = CLUSTER): MemberTable =>
-  new MemberTable(clusterId, terms, members, founders(members.map(({ name }) => name)))
-const someTable = fc.tuple(...NAMES.map(someMember)).map((members) => tableOf(TERMS, members))
+const initialMembers = (names: readonly string[]): Transitions =>
+  Transitions.formed({ ringMembers: names.map((name) => ({ name, weight: 1, zone: '' })) })
+const tableOf = (params: ClusterParams, members: readonly Member[], clusterId = CLUSTER): MemberTable =>
+  new MemberTable(clusterId, params, members, initialMembers(members.map(({ name }) => name)))
+const someTable = fc.tuple(...NAMES.map(someMember)).map((members) => tableOf(PARAMS, members))
 const someName = fc.constantFrom(...NAMES)
 const someChange: fc.Arbitrary<Change> = fc.oneof(
   fc.record({
@@ -38,7 +38,7 @@ const someChange: fc.Arbitrary<Change> = fc.oneof(
     weight: fc.constant(2),
     zone: fc.constant('a'),
   }),
-  fc.record({ type: fc.constant('leave' as const), name: someName, heir: fc.constantFrom('x', 'y') }),
+  fc.record({ type: fc.constant('leave' as const), name: someName, replacement: fc.constantFrom('x', 'y') }),
   fc.record({ type: fc.constant('leave' as const), name: someName }),
   fc.record({ type: fc.constant('remove' as const), name: someName, isForced: fc.boolean() }),
 )
@@ -47,10 +47,10 @@ const changingTables = fc
   .tuple(someTable, fc.array(fc.tuple(someName, fc.option(someChange), fc.boolean()), { maxLength: 8 }))
   .map(([table, steps]) => {
     const states = [table]
-    for (const [by, change, isOfEra] of steps) {
+    for (const [by, change, isOfEpoch] of steps) {
       const now = states.at(-1) as MemberTable
       const { transitions } = now
-      if (change === null) states.push(isOfEra ? now.endEra(by) : now.moved(transitions.say(by)))
+      if (change === null) states.push(isOfEpoch ? now.endEpoch(by) : now.moved(transitions.acknowledge(by)))
       else if (transitions.mayPropose(by)) states.push(now.moved(transitions.propose(by, change)))
     }
     return states
@@ -77,9 +77,9 @@ describe('merging tables', () => {
   })
 
   test('lets the higher generation win, with its addresses, then the greater storage', () => {
-    const founded = MemberTable.founded(
+    const formed = MemberTable.formed(
       CLUSTER,
-      TERMS,
+      PARAMS,
       NAMES.map((name) => ({
         name,
         storage: storage(9),
@@ -89,7 +89,7 @@ describe('merging tables', () => {
         zone: '',
       })),
     )
-    const moved = founded.announce({
+    const moved = formed.announce({
       name: 'node-1',
       storage: storage(9),
       peerAddress: 'far:1',
@@ -97,7 +97,7 @@ describe('merging tables', () => {
       weight: 1,
       zone: '',
     })
-    const renewed = founded.announce({
+    const renewed = formed.announce({
       name: 'node-1',
       storage: storage(2),
       peerAddress: 'new:1',
@@ -105,7 +105,7 @@ describe('merging tables', () => {
       weight: 1,
       zone: '',
     })
-    const rival = founded.announce({
+    const duplicate = formed.announce({
       name: 'node-1',
       storage: storage(3),
       peerAddress: 'a:3',
@@ -113,26 +113,26 @@ describe('merging tables', () => {
       weight: 1,
       zone: '',
     })
-    if (typeof moved === 'string' || typeof renewed === 'string' || typeof rival === 'string')
+    if (typeof moved === 'string' || typeof renewed === 'string' || typeof duplicate === 'string')
       throw new Error('unknown')
-    expect(merged(founded, moved).member('node-1')?.peerAddress).toBe('far:1')
-    expect(merged(moved, founded).member('node-1')?.peerAddress).toBe('far:1')
+    expect(merged(formed, moved).member('node-1')?.peerAddress).toBe('far:1')
+    expect(merged(moved, formed).member('node-1')?.peerAddress).toBe('far:1')
     expect(merged(moved, renewed).member('node-1')).toEqual(renewed.member('node-1'))
-    expect(merged(rival, renewed).storageOf('node-1')).toBe(storage(3))
-    expect(moved.digest).toBe(founded.digest)
-    expect(renewed.digest).not.toBe(founded.digest)
+    expect(merged(duplicate, renewed).storageOf('node-1')).toBe(storage(3))
+    expect(moved.digest).toBe(formed.digest)
+    expect(renewed.digest).not.toBe(formed.digest)
   })
 
   test('is refused between clusters', () => {
-    const table = MemberTable.founded(CLUSTER, TERMS, [
+    const table = MemberTable.formed(CLUSTER, PARAMS, [
       { name: 'a', storage: storage(1), peerAddress: '', clientAddress: '', weight: 1, zone: '' },
     ])
     const others = [
-      tableOf(TERMS, table.members, CLUSTER.replace(/1$/, '2')),
-      tableOf({ ...TERMS, partitions: 64 }, table.members),
-      tableOf({ ...TERMS, defaults: '{}' }, table.members),
-      tableOf(TERMS, [{ ...table.members[0]!, name: 'b' }]),
-      tableOf(TERMS, [...table.members, { ...table.members[0]!, name: 'b' }]),
+      tableOf(PARAMS, table.members, CLUSTER.replace(/1$/, '2')),
+      tableOf({ ...PARAMS, partitions: 64 }, table.members),
+      tableOf({ ...PARAMS, defaults: '{}' }, table.members),
+      tableOf(PARAMS, [{ ...table.members[0]!, name: 'b' }]),
+      tableOf(PARAMS, [...table.members, { ...table.members[0]!, name: 'b' }]),
     ]
     for (const other of others) {
       expect(table.merge(other)).toBe('foreign-cluster')
@@ -152,7 +152,7 @@ test('news bring an older table up to the newer one', () => {
 })
 
 describe('announcing', () => {
-  const table = MemberTable.founded(CLUSTER, TERMS, [
+  const table = MemberTable.formed(CLUSTER, PARAMS, [
     { name: 'a', storage: storage(1), peerAddress: 'h:1', clientAddress: 'h:2', weight: 1, zone: '' },
   ])
 
@@ -180,8 +180,8 @@ describe('the digest', () => {
   })
 })
 
-function withoutEras({ clusterId, terms, members, transitions }: MemberTable): Buffer {
-  return new MemberTable(clusterId, terms, members, transitions).encode()
+function withoutEpochs({ clusterId, params, members, transitions }: MemberTable): Buffer {
+  return new MemberTable(clusterId, params, members, transitions).encode()
 }
 
 describe('the bytes of a table', () => {
@@ -199,7 +199,7 @@ describe('the bytes of a table', () => {
         const bytes = table.encode()
         const cut = bytes.subarray(0, at % bytes.length)
         // Eras come last, and a table without any is whole.
-        if (!cut.equals(withoutEras(table))) expect(() => MemberTable.decode(cut)).toThrow(MalformedBytes)
+        if (!cut.equals(withoutEpochs(table))) expect(() => MemberTable.decode(cut)).toThrow(MalformedBytes)
         expect(() => MemberTable.decode(Buffer.concat([bytes, Buffer.from([byte])]))).toThrow(MalformedBytes)
         const altered = Buffer.from(bytes)
         altered[at % bytes.length] = byte

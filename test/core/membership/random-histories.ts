@@ -1,6 +1,6 @@
 // Histories of a model by chance, one a seed, until one ends badly.
 
-import { Draw } from '../../../src/core/ring/draw.ts'
+import { DeterministicRng } from '../../../src/core/ring/deterministic-rng.ts'
 
 const STEPS = 400
 
@@ -8,7 +8,7 @@ const STEPS = 400
 interface Model {
   step(): void
   /** All that is under way comes to its end. */
-  settle(): void
+  commit(): void
 }
 
 interface Histories<M> {
@@ -24,11 +24,11 @@ export function firstFailure<M extends Model>(
   { seeds, from = 1, onEnd }: Histories<M>,
 ): { readonly seed: number; readonly why: string } | null {
   for (let seed = from; seed < from + seeds; seed++) {
-    const draw = new Draw(seed)
+    const draw = new DeterministicRng(seed)
     const model = make((limit) => draw.below(limit))
     try {
       for (let i = 0; i < STEPS; i++) model.step()
-      model.settle()
+      model.commit()
     } catch (error) {
       return { seed, why: String(error) }
     }

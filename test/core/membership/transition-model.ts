@@ -4,7 +4,7 @@
 
 import type { Change } from '../../../src/core/membership/changes.ts'
 import { Transitions } from '../../../src/core/membership/transitions.ts'
-import { placementOf, type Roster } from '../../../src/core/ring/placement.ts'
+import { placementOf, type RingLayout } from '../../../src/core/ring/placement.ts'
 
 /** Ways to break the rules, each of which must be found. */
 export type Mutant =
@@ -19,8 +19,8 @@ interface Node {
   transitions: Transitions
   readonly held: Set<number>
   /** Old homes that gave all they have, since these changes are known. */
-  exchanged: Set<string>
-  exchangedFor: string
+  synced: Set<string>
+  syncedFor: string
   /** For good, and nothing of it is left. */
   isGone: boolean
 }
@@ -56,7 +56,7 @@ export class TransitionModel {
   readonly #r: number
   readonly #w: number
   readonly #nodes: Node[] = []
-  readonly #homes = new Map<string, string[]>()
+  readonly #primaries = new Map<string, string[]>()
   #operations: Operation[] = []
   readonly #acknowledged = new Set<number>()
   /** By a read that has ended; a disk that is lost may take with it what was not acknowledged. */
@@ -81,12 +81,12 @@ export class TransitionModel {
     this.#r = r
     this.#w = w
     const names = Array.from({ length: 2 + random(4) }, () => `n${this.#named++}`)
-    const founded = Transitions.founded({ holders: names.map((name) => ({ name, weight: 1, zone: '' })) })
-    for (const name of names) this.#add(name, founded)
+    const formed = Transitions.formed({ ringMembers: names.map((name) => ({ name, weight: 1, zone: '' })) })
+    for (const name of names) this.#add(name, formed)
   }
 
   #add(name: string, transitions: Transitions): void {
-    this.#nodes.push({ name, transitions, held: new Set(), exchanged: new Set(), exchangedFor: '', isGone: false })
+    this.#nodes.push({ name, transitions, held: new Set(), synced: new Set(), syncedFor: '', isGone: false })
   }
 
   #one<T>(list: readonly T[]): T {
@@ -103,21 +103,21 @@ export class TransitionModel {
 
   /** Throws where somebody does not see what he must. */
   step(): void {
-    const dice = this.#random(100)
-    if (dice < 3) this.#change()
-    else if (dice < 25) this.#gossip()
-    else if (dice < 40) this.#begin()
-    else if (dice < 75 && this.#operations.length > 0) this.#advance(this.#one(this.#operations))
-    else this.#tend(this.#one(this.#alive))
+    const rng = this.#random(100)
+    if (rng < 3) this.#change()
+    else if (rng < 25) this.#gossip()
+    else if (rng < 40) this.#begin()
+    else if (rng < 75 && this.#operations.length > 0) this.#advance(this.#one(this.#operations))
+    else this.#prune(this.#one(this.#alive))
   }
 
   /** Until nothing is under way any more. */
-  settle(): void {
+  commit(): void {
     for (let rounds = 0; rounds < 300; rounds++) {
       const holding = this.#alive.filter((node) => this.#holds(node))
       if (this.#awaited.length > 0 && holding.length > 0) this.#join(this.#one(holding))
-      for (const node of this.#alive) for (const other of this.#alive) this.#hear(node, other)
-      for (const node of this.#alive) for (let i = 0; i < N + 1; i++) this.#tend(node)
+      for (const node of this.#alive) for (const other of this.#alive) this.#receive(node, other)
+      for (const node of this.#alive) for (let i = 0; i < N + 1; i++) this.#prune(node)
       if (this.#alive.every(({ transitions }) => transitions.step === 'settled')) {
         this.#operations = []
         const reader = this.#one(this.#alive.filter((node) => this.#belongs(node)))
@@ -130,12 +130,12 @@ export class TransitionModel {
   }
 
   #holds({ name, transitions }: Node): boolean {
-    return transitions.rosters.at(-1)?.holders.some((holder) => holder.name === name) === true
+    return transitions.layouts.at(-1)?.ringMembers.some((ringMember) => ringMember.name === name) === true
   }
 
   #belongs({ name, transitions }: Node): boolean {
-    return [transitions.rosters.at(-1) as Roster, transitions.next].some(({ holders }) =>
-      holders.some((holder) => holder.name === name),
+    return [transitions.layouts.at(-1) as RingLayout, transitions.next].some(({ ringMembers }) =>
+      ringMembers.some((ringMember) => ringMember.name === name),
     )
   }
 
@@ -144,13 +144,13 @@ export class TransitionModel {
     // Who holds data may not have heard of it yet.
     if (holding.length === 0) return
     const { name: by, transitions } = this.#one(holding)
-    const { holders } = transitions.next
+    const { ringMembers } = transitions.next
     const kind = this.#random(5)
-    const member = this.#one(holders).name
-    const isRoom = this.#nodes.length + this.#awaited.length < 9
-    const heir = isRoom && this.#random(4) === 0 ? `n${this.#named}` : null
+    const member = this.#one(ringMembers).name
+    const isSpace = this.#nodes.length + this.#awaited.length < 9
+    const replacement = isSpace && this.#random(4) === 0 ? `n${this.#named}` : null
     let change: Change | null = null
-    if (kind === 0) change = { type: 'leave', name: member, ...(heir && { heir }) }
+    if (kind === 0) change = { type: 'leave', name: member, ...(replacement && { replacement }) }
     else if (kind === 1) change = { type: 'set', name: member, weight: 1 + this.#random(4), zone: '' }
     else if (kind === 2 && this.#mayLose(member) && holding.some(({ name }) => name !== member)) {
       this.#node(member).isGone = true
@@ -159,10 +159,10 @@ export class TransitionModel {
       this.#shown.clear()
       this.#operations = this.#operations.filter(({ at }) => !at.isGone)
       this.done.losses++
-      change = { type: 'remove', name: member, isForced: true, ...(heir && { heir }) }
-    } else if (isRoom || this.#awaited.length > 0) return this.#join(this.#node(by))
+      change = { type: 'remove', name: member, isForced: true, ...(replacement && { replacement }) }
+    } else if (isSpace || this.#awaited.length > 0) return this.#join(this.#node(by))
     if (change === null) return
-    if ('heir' in change) this.#awaited.push(`n${this.#named++}`)
+    if ('replacement' in change) this.#awaited.push(`n${this.#named++}`)
     const proposer = this.#node(by).isGone ? this.#one(holding.filter(({ isGone }) => !isGone)) : this.#node(by)
     proposer.transitions = proposer.transitions.propose(proposer.name, change)
   }
@@ -171,9 +171,9 @@ export class TransitionModel {
   #join(asked: Node): void {
     const isAwaited = this.#awaited.length > 0
     const name = this.#awaited.shift() ?? `n${this.#named++}`
-    const place = this.#one(asked.transitions.next.holders).name
+    const place = this.#one(asked.transitions.next.ringMembers).name
     if (!isAwaited && this.#random(2) === 0)
-      asked.transitions = asked.transitions.propose(asked.name, { type: 'leave', name: place, heir: name })
+      asked.transitions = asked.transitions.propose(asked.name, { type: 'leave', name: place, replacement: name })
     asked.transitions = asked.transitions.propose(asked.name, { type: 'join', name, weight: 1, zone: '' })
     this.#add(name, asked.transitions)
   }
@@ -185,67 +185,68 @@ export class TransitionModel {
       ({ transitions: { step, digest, next } }) =>
         step === 'settled' &&
         digest === first?.transitions.digest &&
-        next.holders.every(({ name }) => !this.#node(name).isGone),
+        next.ringMembers.every(({ name }) => !this.#node(name).isGone),
     )
     this.#isWhole ||= isWhole
-    const isShared = this.#alive.every(({ transitions: { rosters, next } }) =>
-      [rosters.at(-1), next].every((roster) => (roster?.holders.length ?? 0) > 1),
+    const isShared = this.#alive.every(({ transitions: { layouts, next } }) =>
+      [layouts.at(-1), next].every((layout) => (layout?.ringMembers.length ?? 0) > 1),
     )
     return this.#w >= 2 && this.#isWhole && isShared && !this.#node(member).isGone
   }
 
   #gossip(): void {
-    this.#hear(this.#one(this.#alive), this.#one(this.#alive))
+    this.#receive(this.#one(this.#alive), this.#one(this.#alive))
   }
 
-  #hear(node: Node, from: Node): void {
-    const before = node.transitions.rosters.length
+  #receive(node: Node, from: Node): void {
+    const before = node.transitions.layouts.length
     node.transitions = node.transitions.merge(from.transitions)
-    this.done.transitions += node.transitions.rosters.length - before
+    this.done.transitions += node.transitions.layouts.length - before
   }
 
   // ── a member's own work ──────────────────────────────────────────────────────────────────────────────────────────
 
-  #tend(node: Node): void {
+  #prune(node: Node): void {
     const { transitions, name } = node
     const { now, next, digest } = this.#planOf(node)
-    if (node.exchangedFor !== digest) [node.exchanged, node.exchangedFor] = [new Set(), digest]
+    if (node.syncedFor !== digest) [node.synced, node.syncedFor] = [new Set(), digest]
     if (![...now, ...next].includes(name)) node.held.clear()
     if (transitions.step === 'settled') return
-    const givers = now.filter((home) => home !== name && transitions.parties.includes(home))
-    const isMoving = !(now.length === next.length && now.every((home) => next.includes(home)))
-    const wanted = isMoving && next.includes(name) ? givers.filter((home) => !node.exchanged.has(home)) : []
+    const givers = now.filter((primary) => primary !== name && transitions.participants.includes(primary))
+    const isMoving = !(now.length === next.length && now.every((primary) => next.includes(primary)))
+    const wanted = isMoving && next.includes(name) ? givers.filter((primary) => !node.synced.has(primary)) : []
     const [giver] = wanted
-    const isEnough = this.#mutant === 'filled before all old homes were asked' && node.exchanged.size > 0
+    const isEnough = this.#mutant === 'filled before all old homes were asked' && node.synced.size > 0
     if (transitions.step === 'gathering' && giver !== undefined && !isEnough) {
       const other = this.#node(giver)
       if (other.isGone) return
       if (other.transitions.digest !== transitions.digest) return this.#meet(node, other)
       for (const write of other.held) node.held.add(write)
-      node.exchanged.add(giver)
+      node.synced.add(giver)
       return
     }
-    node.transitions = transitions.say(name)
+    node.transitions = transitions.acknowledge(name)
   }
 
   #meet(one: Node, other: Node): void {
-    this.#hear(one, other)
-    this.#hear(other, one)
+    this.#receive(one, other)
+    this.#receive(other, one)
   }
 
   // ── requests ─────────────────────────────────────────────────────────────────────────────────────────────────────
 
   #planOf({ transitions }: Node): Plan {
-    const homesAfter = (rosters: readonly Roster[]): string[] => {
-      const name = JSON.stringify(rosters.map(({ holders, successors }) => [holders, ...(successors ?? [])]))
-      const holders = rosters.at(-1)?.holders ?? []
-      const homes =
-        this.#homes.get(name) ?? Array.from(placementOf(rosters, 1, N)[0] ?? [], (home) => holders[home]?.name ?? '')
-      this.#homes.set(name, homes)
-      return homes
+    const primariesAfter = (layouts: readonly RingLayout[]): string[] => {
+      const name = JSON.stringify(layouts.map(({ ringMembers, successors }) => [ringMembers, ...(successors ?? [])]))
+      const ringMembers = layouts.at(-1)?.ringMembers ?? []
+      const primaries =
+        this.#primaries.get(name) ??
+        Array.from(placementOf(layouts, 1, N)[0] ?? [], (primary) => ringMembers[primary]?.name ?? '')
+      this.#primaries.set(name, primaries)
+      return primaries
     }
-    const now = homesAfter(transitions.rosters)
-    const next = transitions.step === 'settled' ? now : homesAfter([...transitions.rosters, transitions.next])
+    const now = primariesAfter(transitions.layouts)
+    const next = transitions.step === 'settled' ? now : primariesAfter([...transitions.layouts, transitions.next])
     const { digest, step } = transitions
     const isEarly = this.#mutant === 'reads go to new homes that lack something'
     const readers = step === 'switching' || (isEarly && step === 'gathering') ? next : now
@@ -261,29 +262,29 @@ export class TransitionModel {
 
   #start(type: Operation['type'], at: Node): void {
     const required = this.#acknowledged.union(this.#shown)
-    const parts = { answered: new Set<string>(), holding: new Set<string>(), found: new Set<number>() }
-    this.#operations.push({ type, at, id: this.#writes++, required, plan: this.#planOf(at), ...parts })
+    const deps = { answered: new Set<string>(), holding: new Set<string>(), found: new Set<number>() }
+    this.#operations.push({ type, at, id: this.#writes++, required, plan: this.#planOf(at), ...deps })
   }
 
   /** One message of it, to one home and back; which of them is chance. */
   #advance(operation: Operation): void {
     const { type, at, plan, answered, holding, found } = operation
     const target = this.#one([...new Set([...plan.now, ...plan.next])])
-    const home = this.#node(target)
-    if (home.isGone) {
+    const primary = this.#node(target)
+    if (primary.isGone) {
       // Nobody answers: perhaps the others are enough.
       if (this.#random(20) === 0) this.#operations = this.#operations.filter((one) => one !== operation)
       return
     }
-    const isOfOneMind = home.transitions.digest === plan.digest && at.transitions.digest === plan.digest
+    const isOfOneMind = primary.transitions.digest === plan.digest && at.transitions.digest === plan.digest
     if (!isOfOneMind && this.#mutant !== 'anybody answers anybody') {
-      this.#meet(at, home)
+      this.#meet(at, primary)
       operation.plan = this.#planOf(at)
       for (const set of [answered, holding, found]) set.clear()
       return
     }
     if (type === 'write') {
-      home.held.add(operation.id)
+      primary.held.add(operation.id)
       holding.add(target)
       if (!this.#isHeld(plan, holding, this.#w)) return
       this.#acknowledged.add(operation.id)
@@ -294,15 +295,18 @@ export class TransitionModel {
     if (this.#countIn(plan.readers, answered) < Math.min(this.#r, plan.readers.length)) {
       if (!plan.readers.includes(target)) return
       answered.add(target)
-      for (const write of home.held) found.add(write)
+      for (const write of primary.held) found.add(write)
       return
     }
     // What is told must stay to be seen: so many homes must hold it that no later reader asks none of them.
-    for (const write of found) home.held.add(write)
+    for (const write of found) primary.held.add(write)
     holding.add(target)
-    const seenBy = (homes: readonly string[]): number => Math.max(1, homes.length - this.#r + 1)
+    const seenBy = (primaries: readonly string[]): number => Math.max(1, primaries.length - this.#r + 1)
     const isKept = [plan.now, this.#mutant === 'what is read is not written back to new homes' ? plan.now : plan.next]
-    if (!isKept.every((homes) => this.#countIn(homes, holding) >= Math.min(homes.length, seenBy(homes)))) return
+    if (
+      !isKept.every((primaries) => this.#countIn(primaries, holding) >= Math.min(primaries.length, seenBy(primaries)))
+    )
+      return
     const required = operation.required.intersection(this.#acknowledged.union(this.#shown))
     const missing = [...required.difference(found)]
     if (missing.length > 0)
@@ -314,11 +318,11 @@ export class TransitionModel {
     this.#operations = this.#operations.filter((one) => one !== operation)
   }
 
-  #countIn(homes: readonly string[], among: ReadonlySet<string>): number {
-    return homes.filter((home) => among.has(home)).length
+  #countIn(primaries: readonly string[], among: ReadonlySet<string>): number {
+    return primaries.filter((primary) => among.has(primary)).length
   }
 
   #isHeld({ now, next }: Plan, holding: ReadonlySet<string>, least: number): boolean {
-    return [now, next].every((homes) => this.#countIn(homes, holding) >= Math.min(least, homes.length))
+    return [now, next].every((primaries) => this.#countIn(primaries, holding) >= Math.min(least, primaries.length))
   }
 }

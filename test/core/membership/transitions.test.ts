@@ -6,116 +6,127 @@ import type { Change } from '../../../src/core/membership/changes.ts'
 import { Transitions } from '../../../src/core/membership/transitions.ts'
 
 test('while one leaves, a newcomer whose turn is next does not', () => {
-  const holders = ['a', 'b', 'c', 'd'].map((name) => ({ name, weight: 1, zone: '' }))
-  let now = Transitions.founded({ holders }).propose('a', { type: 'leave', name: 'd' })
-  for (const name of now.parties) now = now.say(name)
+  const ringMembers = ['a', 'b', 'c', 'd'].map((name) => ({ name, weight: 1, zone: '' }))
+  let now = Transitions.formed({ ringMembers }).propose('a', { type: 'leave', name: 'd' })
+  for (const name of now.participants) now = now.acknowledge(name)
   now = now.propose('a', { type: 'join', name: 'e', weight: 1, zone: '' })
   expect(now.step).toBe('switching')
   expect([...now.names].sort()).toEqual(['a', 'b', 'c', 'd', 'e'])
   expect([...now.names].filter((name) => now.isLeaving(name))).toEqual(['d'])
 })
 
-const founded = (...names: readonly string[]): Transitions =>
-  Transitions.founded({ holders: names.map((name) => ({ name, weight: 1, zone: '' })) })
+const formed = (...names: readonly string[]): Transitions =>
+  Transitions.formed({ ringMembers: names.map((name) => ({ name, weight: 1, zone: '' })) })
 const set = (weight: number): Change => ({ type: 'set', name: 'c', weight, zone: '' })
 const join: Change = { type: 'join', name: 'd', weight: 1, zone: '' }
 
-function settled(from: Transitions): Transitions {
+function committed(from: Transitions): Transitions {
   let now = from
-  for (let words = 0; now.step !== 'settled' && words < 50; words++) for (const name of now.parties) now = now.say(name)
+  for (let acks = 0; now.step !== 'settled' && acks < 50; acks++)
+    for (const name of now.participants) now = now.acknowledge(name)
   return now
 }
 
 // Found by torture: every word worked out all rosters anew, and a change took the longer the more there had been.
 test('what is settled is worked out once, also where it comes in bytes', () => {
-  let before = founded('a', 'b', 'c')
-  for (let weight = 2; weight < 20; weight++) before = settled(before.propose('a', set(weight)))
+  let before = formed('a', 'b', 'c')
+  for (let weight = 2; weight < 20; weight++) before = committed(before.propose('a', set(weight)))
   const writer = new ByteWriter()
   before.propose('a', join).write(writer)
   const after = before.merge(Transitions.read(new ByteReader(writer.finish())))
   expect(after.step).toBe('gathering')
-  expect(after.rosters.at(-1)).toBe(before.rosters.at(-1))
+  expect(after.layouts.at(-1)).toBe(before.layouts.at(-1))
 })
 
 test('two histories from the same founders do not mix', () => {
-  const [light, heavy] = [2, 3].map((weight) => settled(founded('a', 'b', 'c').propose('a', set(weight)))) as [
+  const [light, heavy] = [2, 3].map((weight) => committed(formed('a', 'b', 'c').propose('a', set(weight)))) as [
     Transitions,
     Transitions,
   ]
-  const weights = [light, heavy, light].map((one) => one.propose('a', join).next.holders[2]?.weight)
+  const weights = [light, heavy, light].map((one) => one.propose('a', join).next.ringMembers[2]?.weight)
   expect(weights).toEqual([2, 3, 2])
-  expect(light.isOneWith(heavy)).toBe(false)
+  expect(light.hasSameOrigin(heavy)).toBe(false)
 })
 
 // The following were found by a review.
 test('of traits that were asked for one after the other the last ones stay, also where one comes again', () => {
-  let now = founded('a', 'b', 'c').propose('a', join).say('a')
+  let now = formed('a', 'b', 'c').propose('a', join).acknowledge('a')
   for (const weight of [2, 1, 2]) now = now.propose('a', set(weight))
   expect(
-    settled(now)
-      .rosters.at(-1)
-      ?.holders.find(({ name }) => name === 'c')?.weight,
+    committed(now)
+      .layouts.at(-1)
+      ?.ringMembers.find(({ name }) => name === 'c')?.weight,
   ).toBe(2)
 })
 
 test('a newcomer whose turn is next can be removed', () => {
-  const now = founded('a', 'b', 'c')
+  const now = formed('a', 'b', 'c')
     .propose('a', join)
-    .say('a')
+    .acknowledge('a')
     .propose('a', { type: 'join', name: 'e', weight: 1, zone: '' })
     .propose('a', { type: 'remove', name: 'e', isForced: false })
   expect(
-    settled(now)
-      .rosters.at(-1)
-      ?.holders.map(({ name }) => name),
+    committed(now)
+      .layouts.at(-1)
+      ?.ringMembers.map(({ name }) => name),
   ).toEqual(['a', 'b', 'c', 'd'])
 })
 
 test('who has lost his disk is to say anew that he has all', () => {
-  let now = founded('a', 'b', 'c').propose('a', join).say('d').say('a').say('b')
-  now = now.unsay('d').say('c')
+  let now = formed('a', 'b', 'c').propose('a', join).acknowledge('d').acknowledge('a').acknowledge('b')
+  now = now.retract('d').acknowledge('c')
   expect([now.step, now.waitingFor]).toEqual(['gathering', ['d']])
-  expect(now.merge(now.say('d')).step).toBe('switching')
+  expect(now.merge(now.acknowledge('d')).step).toBe('switching')
 })
 
 // Found by the simulator (seed 561640), when a removal was only for the last of them.
 test('who was let into two transitions, and has died, holds up neither', () => {
-  const before = founded('a', 'b', 'c')
-  const late = before.propose('a', set(2)).say('a').propose('a', join)
+  const before = formed('a', 'b', 'c')
+  const late = before.propose('a', set(2)).acknowledge('a').propose('a', join)
   const both = before.propose('b', join).merge(late)
   const now = both.propose('b', { type: 'remove', name: 'd', isForced: true })
   expect(
-    settled(now)
-      .rosters.at(-1)
-      ?.holders.map(({ name }) => name),
+    committed(now)
+      .layouts.at(-1)
+      ?.ringMembers.map(({ name }) => name),
   ).toEqual(['a', 'b', 'c'])
 })
 
 // The following were found by a review, too.
 test('who is gone is waited for no more, also where he had said his word and others still gather', () => {
   const removal: Change = { type: 'remove', name: 'b', isForced: false }
-  const now = founded('a', 'b', 'c').propose('a', join).say('a').say('b').say('c').propose('a', removal)
-  expect([now.changes, now.parties, now.waitingFor]).toEqual([[join], ['a', 'c', 'd'], ['d']])
-  expect(settled(now.say('d')).rosters.map(({ holders }) => holders.length)).toEqual([3, 4, 3])
+  const now = formed('a', 'b', 'c')
+    .propose('a', join)
+    .acknowledge('a')
+    .acknowledge('b')
+    .acknowledge('c')
+    .propose('a', removal)
+  expect([now.changes, now.participants, now.waitingFor]).toEqual([[join], ['a', 'c', 'd'], ['d']])
+  expect(committed(now.acknowledge('d')).layouts.map(({ ringMembers }) => ringMembers.length)).toEqual([3, 4, 3])
 })
 
 test('a newcomer that dies before it has all is given nothing, whoever has said his word', () => {
   const removal: Change = { type: 'remove', name: 'd', isForced: true }
-  const now = founded('a', 'b', 'c').propose('a', join).say('a').say('b').say('c').propose('a', removal)
+  const now = formed('a', 'b', 'c')
+    .propose('a', join)
+    .acknowledge('a')
+    .acknowledge('b')
+    .acknowledge('c')
+    .propose('a', removal)
   expect(now.changes).toEqual([join, removal])
   expect(
-    settled(now)
-      .rosters.at(-1)
-      ?.holders.map(({ name }) => name),
+    committed(now)
+      .layouts.at(-1)
+      ?.ringMembers.map(({ name }) => name),
   ).toEqual(['a', 'b', 'c'])
 })
 
 test('who was away, and knows of a leave that was asked for twice, sends nobody away who has come back', () => {
   const leave: Change = { type: 'leave', name: 'd' }
-  let before = founded('a', 'b', 'c', 'd').propose('a', leave)
-  for (const name of before.parties) before = before.say(name)
+  let before = formed('a', 'b', 'c', 'd').propose('a', leave)
+  for (const name of before.participants) before = before.acknowledge(name)
   const away = before.propose('b', leave)
-  const back = settled(away).propose('a', join)
+  const back = committed(away).propose('a', join)
   expect(back.changes).toEqual([join])
   expect(back.merge(away).digest).toBe(back.digest)
   expect(away.merge(back).digest).toBe(back.digest)
@@ -123,40 +134,40 @@ test('who was away, and knows of a leave that was asked for twice, sends nobody 
 
 test('two halves that each gave up the other have two histories', () => {
   const remove = (name: string): Change => ({ type: 'remove', name, isForced: true })
-  const before = founded('a', 'b', 'c', 'd').propose('a', set(2)).say('a').say('c').say('d')
-  const left = settled(before.say('b').propose('a', remove('c')).propose('a', remove('d')))
-  const right = settled(before.propose('c', remove('b')).propose('c', remove('a')))
-  expect([left.isOneWith(right), right.isOneWith(left)]).toEqual([false, false])
-  expect([left.isOneWith(before), before.isOneWith(right)]).toEqual([true, true])
+  const before = formed('a', 'b', 'c', 'd').propose('a', set(2)).acknowledge('a').acknowledge('c').acknowledge('d')
+  const left = committed(before.acknowledge('b').propose('a', remove('c')).propose('a', remove('d')))
+  const right = committed(before.propose('c', remove('b')).propose('c', remove('a')))
+  expect([left.hasSameOrigin(right), right.hasSameOrigin(left)]).toEqual([false, false])
+  expect([left.hasSameOrigin(before), before.hasSameOrigin(right)]).toEqual([true, true])
 })
 
 test('who dies before he has all is given nothing, once it is sure that nobody has heard otherwise', () => {
   const removal: Change = { type: 'remove', name: 'c', isForced: false }
   const leave: Change = { type: 'leave', name: 'd' }
-  const before = founded('a', 'b', 'c', 'd', 'e').propose('a', leave).say('a').say('b').say('d')
-  const waiting = before.propose('a', removal, false).say('e')
+  const before = formed('a', 'b', 'c', 'd', 'e').propose('a', leave).acknowledge('a').acknowledge('b').acknowledge('d')
+  const waiting = before.propose('a', removal, false).acknowledge('e')
   expect([waiting.step, waiting.changes, waiting.waitingFor]).toEqual(['gathering', [leave], ['c']])
   // Somebody had: then it stands.
-  expect(waiting.merge(before.say('c').say('e')).step).toBe('switching')
+  expect(waiting.merge(before.acknowledge('c').acknowledge('e')).step).toBe('switching')
   expect(waiting.overdueRemovals).toEqual([removal])
   const sure = waiting.propose('a', removal)
   expect([sure.changes, sure.overdueRemovals]).toEqual([[removal, leave], []])
   expect(['c', 'd'].map((name) => sure.isTakenOut(name))).toEqual([true, false])
-  expect(settled(sure).rosters.map(({ holders }) => holders.length)).toEqual([5, 3])
+  expect(committed(sure).layouts.map(({ ringMembers }) => ringMembers.length)).toEqual([5, 3])
 })
 
 test('whose place waits for an heir is a party until the heir comes', () => {
-  const now = founded('a', 'b', 'c').propose('a', { type: 'remove', name: 'b', isForced: false, heir: 'f' })
-  expect([now.step, now.parties]).toEqual(['settled', ['a', 'b', 'c']])
+  const now = formed('a', 'b', 'c').propose('a', { type: 'remove', name: 'b', isForced: false, replacement: 'f' })
+  expect([now.step, now.participants]).toEqual(['settled', ['a', 'b', 'c']])
 })
 
 // Found by the simulator (seed 810695): he was gone before anybody asked, with what he had kept for homes that were away.
 test('who comes and leaves with one set is waited for until he is free', () => {
-  let now = founded('a', 'b', 'c').propose('a', join).propose('a', { type: 'leave', name: 'd' })
-  for (const name of now.parties) now = now.say(name)
+  let now = formed('a', 'b', 'c').propose('a', join).propose('a', { type: 'leave', name: 'd' })
+  for (const name of now.participants) now = now.acknowledge(name)
   expect([now.step, now.isLeaving('d'), now.names.has('d')]).toEqual(['switching', true, true])
-  for (const name of ['a', 'b', 'c']) now = now.say(name)
+  for (const name of ['a', 'b', 'c']) now = now.acknowledge(name)
   expect(now.waitingFor).toEqual(['d'])
-  now = now.say('d')
+  now = now.acknowledge('d')
   expect([now.step, now.names.has('d')]).toEqual(['settled', false])
 })

@@ -10,7 +10,7 @@ import { keyHash, leafOfHash } from '../../../src/core/ring/key-hash.ts'
 type Data = ReadonlyMap<string, string> // key → dots, as `a1,b1`
 
 function keyDigest(bucket: string, key: string, dots: string): ReturnType<typeof digestOf> {
-  const versions = dots.split(',').map((dot) => ({ dot: { life: dot[0]!.repeat(16), counter: Number(dot.slice(1)) } }))
+  const versions = dots.split(',').map((dot) => ({ dot: { actor: dot[0]!.repeat(16), counter: Number(dot.slice(1)) } }))
   return digestOf(keyHash(bucket, key), versions, [])
 }
 
@@ -116,18 +116,18 @@ describe('a tree', () => {
 
 test('a key is told by its name, its dots and its dead tags, each in order', () => {
   const [a, b] = ['aaaaaaaaaaaaaaaa', 'bbbbbbbbbbbbbbbb']
-  const dot = (life: string, counter: number): { dot: { life: string; counter: number } } => ({
-    dot: { life, counter },
+  const dot = (actor: string, counter: number): { dot: { actor: string; counter: number } } => ({
+    dot: { actor, counter },
   })
   const dead = (
     id: string,
     counter: number,
-    kills = true,
-  ): ReturnType<typeof dot> & { id: string; kills: boolean } => ({
-    ...{ id, kills },
+    supersedesDuplicates = true,
+  ): ReturnType<typeof dot> & { id: string; supersedesDuplicates: boolean } => ({
+    ...{ id, supersedesDuplicates },
     ...dot(b, counter),
   })
-  const told = [
+  const reported = [
     digestOf(keyHash('b', 'k'), [], [dead(a, 1)]),
     digestOf(keyHash('b', 'l'), [], [dead(a, 1)]),
     digestOf(keyHash('b', 'k'), [dot(a, 1)], []),
@@ -142,15 +142,16 @@ test('a key is told by its name, its dots and its dead tags, each in order', () 
     digestOf(keyHash('b', 'k'), [dot(a, 2 ** 32 + 1)], []),
     digestOf(keyHash('b', 'k'), [dot(a, 2 ** 33 + 1)], []),
   ]
-  for (const half of ['hi', 'lo'] as const) expect(new Set(told.map((digest) => digest[half])).size).toBe(told.length)
-  expect(digestOf(keyHash('b', 'k'), [dot(a, 1)], [])).toEqual(told[2])
+  for (const half of ['hi', 'lo'] as const)
+    expect(new Set(reported.map((digest) => digest[half])).size).toBe(reported.length)
+  expect(digestOf(keyHash('b', 'k'), [dot(a, 1)], [])).toEqual(reported[2])
 })
 
 test('digests of neighbouring names and counters spread over both halves', () => {
   const seen = { hi: new Set<number>(), lo: new Set<number>() }
   const bits = { hi: new Uint32Array(32), lo: new Uint32Array(32) }
   for (let i = 0; i < 20_000; i++) {
-    const digest = digestOf({ hi: i % 10, lo: 7 }, [{ dot: { life: 'aaaaaaaaaaaaaaaa', counter: 1 + i } }], [])
+    const digest = digestOf({ hi: i % 10, lo: 7 }, [{ dot: { actor: 'aaaaaaaaaaaaaaaa', counter: 1 + i } }], [])
     for (const half of ['hi', 'lo'] as const) {
       seen[half].add(digest[half])
       for (let bit = 0; bit < 32; bit++) bits[half][bit]! += (digest[half] >>> bit) & 1

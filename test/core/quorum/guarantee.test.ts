@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
-import { readGuarantee, strictHomesNeeded, writeGuarantee } from '../../../src/core/quorum/guarantee.ts'
-import { quorumInForce, resolveQuorum } from '../../../src/core/quorum/level.ts'
+import { readGuarantee, strictPrimariesNeeded, writeGuarantee } from '../../../src/core/quorum/guarantee.ts'
+import { effectiveQuorum, resolveQuorum } from '../../../src/core/quorum/level.ts'
 
 const upTo = (limit: number): number[] => Array.from({ length: limit }, (_, i) => i + 1)
 
@@ -15,18 +15,18 @@ describe('two operations that both say strict', () => {
       const readsOn: number[] = []
       const readsCount: number[] = []
       for (const requestW of upTo(n)) {
-        for (let homesHolding = requestW; homesHolding <= n; homesHolding++) {
-          const facts = { n, requestW, bucketR, bucketW, homesHolding, standIns: 0 }
-          if (writeGuarantee(facts) === 'strict') writesOn.push(homesHolding)
+        for (let primariesHolding = requestW; primariesHolding <= n; primariesHolding++) {
+          const facts = { n, requestW, bucketR, bucketW, primariesHolding, fallbackCount: 0 }
+          if (writeGuarantee(facts) === 'strict') writesOn.push(primariesHolding)
         }
       }
       for (const requestR of upTo(n)) {
-        for (let homesCounted = requestR; homesCounted <= n; homesCounted++) {
-          for (const homesHolding of upTo(n)) {
-            const facts = { n, requestR, bucketW, homesCounted, homesHolding, standIns: 0 }
+        for (let primariesCounted = requestR; primariesCounted <= n; primariesCounted++) {
+          for (const primariesHolding of upTo(n)) {
+            const facts = { n, requestR, bucketW, primariesCounted, primariesHolding, fallbackCount: 0 }
             if (readGuarantee(facts) !== 'strict') continue
-            readsOn.push(homesHolding)
-            readsCount.push(homesCounted)
+            readsOn.push(primariesHolding)
+            readsCount.push(primariesCounted)
           }
         }
       }
@@ -46,37 +46,37 @@ describe('two operations that both say strict', () => {
 })
 
 describe('what a receipt says', () => {
-  const write = { n: 3, requestW: 2, bucketR: 2, bucketW: 2, homesHolding: 2, standIns: 0 }
-  const read = { n: 3, requestR: 2, bucketW: 2, homesCounted: 2, homesHolding: 2, standIns: 0 }
+  const write = { n: 3, requestW: 2, bucketR: 2, bucketW: 2, primariesHolding: 2, fallbackCount: 0 }
+  const read = { n: 3, requestR: 2, bucketW: 2, primariesCounted: 2, primariesHolding: 2, fallbackCount: 0 }
 
   test('of a write', () => {
     expect(writeGuarantee(write)).toBe('strict')
-    expect(writeGuarantee({ ...write, standIns: 1, homesHolding: 1 })).toBe('sloppy')
-    expect(writeGuarantee({ ...write, requestW: 1, homesHolding: 1 })).toBe('eventual')
+    expect(writeGuarantee({ ...write, fallbackCount: 1, primariesHolding: 1 })).toBe('sloppy')
+    expect(writeGuarantee({ ...write, requestW: 1, primariesHolding: 1 })).toBe('eventual')
     // Heard by three homes, but W=1 promised no more than one.
-    expect(writeGuarantee({ ...write, requestW: 1, homesHolding: 3 })).toBe('eventual')
+    expect(writeGuarantee({ ...write, requestW: 1, primariesHolding: 3 })).toBe('eventual')
     expect(writeGuarantee({ ...write, bucketR: 1 })).toBe('eventual')
-    expect(writeGuarantee({ ...write, bucketR: 1, requestW: 3, homesHolding: 3 })).toBe('strict')
+    expect(writeGuarantee({ ...write, bucketR: 1, requestW: 3, primariesHolding: 3 })).toBe('strict')
     // A read at R=1 may say strict where the bucket's W is all: W=2 does not satisfy it.
     expect(writeGuarantee({ ...write, bucketW: 3 })).toBe('eventual')
   })
 
   test('of a read', () => {
     expect(readGuarantee(read)).toBe('strict')
-    expect(readGuarantee({ ...read, standIns: 1 })).toBe('sloppy')
-    expect(readGuarantee({ ...read, requestR: 1, homesCounted: 1 })).toBe('eventual')
+    expect(readGuarantee({ ...read, fallbackCount: 1 })).toBe('sloppy')
+    expect(readGuarantee({ ...read, requestR: 1, primariesCounted: 1 })).toBe('eventual')
     // Without the write-back, the newest version is on one home only.
-    expect(readGuarantee({ ...read, homesHolding: 1 })).toBe('eventual')
-    expect(readGuarantee({ ...read, requestR: 3, homesCounted: 2 })).toBe('eventual')
+    expect(readGuarantee({ ...read, primariesHolding: 1 })).toBe('eventual')
+    expect(readGuarantee({ ...read, requestR: 3, primariesCounted: 2 })).toBe('eventual')
     // R=3 with W=1: N−R+1 = 1 home holds it, and every strict read asks all three.
-    expect(readGuarantee({ ...read, requestR: 3, bucketW: 1, homesCounted: 3, homesHolding: 1 })).toBe('strict')
+    expect(readGuarantee({ ...read, requestR: 3, bucketW: 1, primariesCounted: 3, primariesHolding: 1 })).toBe('strict')
   })
 
   test('on how many homes', () => {
-    expect(strictHomesNeeded(3, 2, 2)).toBe(2)
-    expect(strictHomesNeeded(3, 1, 3)).toBe(3)
-    expect(strictHomesNeeded(5, 5, 1)).toBe(1)
-    expect(strictHomesNeeded(5, 2, 2)).toBe(4)
+    expect(strictPrimariesNeeded(3, 2, 2)).toBe(2)
+    expect(strictPrimariesNeeded(3, 1, 3)).toBe(3)
+    expect(strictPrimariesNeeded(5, 5, 1)).toBe(1)
+    expect(strictPrimariesNeeded(5, 2, 2)).toBe(4)
   })
 })
 
@@ -90,8 +90,8 @@ describe('levels', () => {
   })
 
   test('of a bucket shrink with a small cluster instead of failing', () => {
-    expect(quorumInForce(2, 1)).toBe(1)
-    expect(quorumInForce(2, 3)).toBe(2)
-    expect(quorumInForce('quorum', 2)).toBe(2)
+    expect(effectiveQuorum(2, 1)).toBe(1)
+    expect(effectiveQuorum(2, 3)).toBe(2)
+    expect(effectiveQuorum('quorum', 2)).toBe(2)
   })
 })

@@ -1,19 +1,19 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { beginRead, readCounts, readVerdict, tallyRead } from '../../../src/core/quorum/read-tally.ts'
-import type { ReadEvent, ReadTally, ReadTerms } from '../../../src/core/quorum/read-tally.ts'
+import type { ReadEvent, ReadTally, ReadParams } from '../../../src/core/quorum/read-tally.ts'
 
-const TERMS: ReadTerms = { homes: ['a', 'b', 'c'], fallbacks: ['d', 'e'], required: 2, sloppy: true }
-const STRICT: ReadTerms = { ...TERMS, sloppy: false }
+const PARAMS: ReadParams = { primaries: ['a', 'b', 'c'], fallbacks: ['d', 'e'], required: 2, sloppy: true }
+const STRICT: ReadParams = { ...PARAMS, sloppy: false }
 
 // a+ answered, a~ answered while filling, d> stood in, a! refused, a? failed, a/ unreachable, a. sent, | deadline.
-function event(word: string): ReadEvent {
-  const replica = word[0] ?? ''
-  switch (word[1] ?? '|') {
+function event(behaviour: string): ReadEvent {
+  const replica = behaviour[0] ?? ''
+  switch (behaviour[1] ?? '|') {
     case '+':
-      return { type: 'answered', replica, filling: false }
+      return { type: 'answered', replica, bootstrapping: false }
     case '~':
-      return { type: 'answered', replica, filling: true }
+      return { type: 'answered', replica, bootstrapping: true }
     case '>':
       return { type: 'stood-in', replica }
     case '!':
@@ -29,13 +29,13 @@ function event(word: string): ReadEvent {
   }
 }
 
-function played(transcript: string, terms: ReadTerms = TERMS): ReadTally {
-  const words = transcript.split(' ').filter((word) => word !== '')
-  return words.reduce((tally, word) => tallyRead(tally, event(word)), beginRead(terms))
+function played(transcript: string, params: ReadParams = PARAMS): ReadTally {
+  const answers = transcript.split(' ').filter((behaviour) => behaviour !== '')
+  return answers.reduce((tally, behaviour) => tallyRead(tally, event(behaviour)), beginRead(params))
 }
 
-const verdict = (transcript: string, live: boolean, terms: ReadTerms = TERMS): string =>
-  readVerdict(played(transcript, terms), live).state
+const verdict = (transcript: string, live: boolean, params: ReadParams = PARAMS): string =>
+  readVerdict(played(transcript, params), live).state
 
 describe('a read', () => {
   test.each([
@@ -72,7 +72,12 @@ describe('a read', () => {
   })
 
   test('names the replicas that count, homes first', () => {
-    expect(readCounts(played('a/ d> b+ c~'), true)).toEqual({ counted: ['b', 'd'], homes: 1, standIns: 1, replied: 3 })
+    expect(readCounts(played('a/ d> b+ c~'), true)).toEqual({
+      counted: ['b', 'd'],
+      primaries: 1,
+      fallbackCount: 1,
+      replied: 3,
+    })
     expect(readCounts(played('d> e> a+ b+ c+'), true).counted).toEqual(['a', 'b', 'c'])
   })
 
@@ -86,15 +91,15 @@ describe('a read', () => {
   })
 })
 
-const anyWords = fc.array(
+const anyAnswers = fc.array(
   fc
     .tuple(fc.constantFrom('a', 'b', 'c', 'd', 'e'), fc.constantFrom('+', '~', '>', '!', '?', '/', '.'))
     .map((w) => w.join('')),
   { maxLength: 24 },
 )
-const anyTerms = fc.record({
-  homes: fc.constant(TERMS.homes),
-  fallbacks: fc.constant(TERMS.fallbacks),
+const anyParams = fc.record({
+  primaries: fc.constant(PARAMS.primaries),
+  fallbacks: fc.constant(PARAMS.fallbacks),
   required: fc.integer({ min: 1, max: 3 }),
   sloppy: fc.boolean(),
 })
@@ -102,13 +107,13 @@ const anyTerms = fc.record({
 describe('whatever arrives, in whatever order', () => {
   test('never counts a replica that did not answer, was filling, or twice; nor more than N', () => {
     fc.assert(
-      fc.property(anyWords, anyTerms, fc.boolean(), (words, terms, live) => {
-        const { counted } = readCounts(played(words.join(' '), terms), live)
+      fc.property(anyAnswers, anyParams, fc.boolean(), (answers, params, live) => {
+        const { counted } = readCounts(played(answers.join(' '), params), live)
         expect(new Set(counted).size).toBe(counted.length)
-        expect(counted.length).toBeLessThanOrEqual(terms.homes.length)
+        expect(counted.length).toBeLessThanOrEqual(params.primaries.length)
         for (const name of counted) {
-          if (terms.homes.includes(name)) expect(words).toContain(`${name}+`)
-          else expect(terms.sloppy && live && words.includes(`${name}>`)).toBe(true)
+          if (params.primaries.includes(name)) expect(answers).toContain(`${name}+`)
+          else expect(params.sloppy && live && answers.includes(`${name}>`)).toBe(true)
         }
       }),
     )
@@ -116,16 +121,16 @@ describe('whatever arrives, in whatever order', () => {
 
   test('met stays met while a live value stays live, and lost means that nobody open could help', () => {
     fc.assert(
-      fc.property(anyWords, anyTerms, (words, terms) => {
-        let [tally, met] = [beginRead(terms), false]
-        for (const word of words) {
-          tally = tallyRead(tally, event(word))
+      fc.property(anyAnswers, anyParams, (answers, params) => {
+        let [tally, met] = [beginRead(params), false]
+        for (const behaviour of answers) {
+          tally = tallyRead(tally, event(behaviour))
           const { state } = readVerdict(tally, false)
           if (state === 'lost') {
-            const best = [...terms.homes, ...terms.fallbacks].reduce((best, name) => {
+            const best = [...params.primaries, ...params.fallbacks].reduce((best, name) => {
               const known = best.replicas.find(({ replica }) => replica === name)
               if (known !== undefined && known.state !== 'in-flight') return best
-              return tallyRead(best, event(terms.homes.includes(name) ? `${name}+` : `${name}>`))
+              return tallyRead(best, event(params.primaries.includes(name) ? `${name}+` : `${name}>`))
             }, tally)
             const open =
               best.replicas.length > tally.replicas.length || tally.replicas.some((e) => e.state === 'in-flight')

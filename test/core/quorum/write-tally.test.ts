@@ -7,26 +7,32 @@ import {
   writeCounts,
   writeVerdict,
 } from '../../../src/core/quorum/write-tally.ts'
-import type { WriteEvent, WriteTally, WriteTerms } from '../../../src/core/quorum/write-tally.ts'
+import type { WriteEvent, WriteTally, WriteParams } from '../../../src/core/quorum/write-tally.ts'
 
-const TERMS: WriteTerms = { homes: ['a', 'b', 'c'], fallbacks: ['d', 'e'], required: 2, sloppy: true, durable: true }
-const STRICT: WriteTerms = { ...TERMS, sloppy: false }
+const PARAMS: WriteParams = {
+  primaries: ['a', 'b', 'c'],
+  fallbacks: ['d', 'e'],
+  required: 2,
+  sloppy: true,
+  durable: true,
+}
+const STRICT: WriteParams = { ...PARAMS, sloppy: false }
 
 // Transcripts: one word an event. a+ acknowledged, a~ acknowledged unsynced, d>a hint for a, a! refused (full), a#x
 // refused for good with reason x, a? failed, a/ unreachable, a. sent, | deadline.
-function event(word: string): WriteEvent {
-  const replica = word[0] ?? ''
-  switch (word[1] ?? '|') {
+function event(behaviour: string): WriteEvent {
+  const replica = behaviour[0] ?? ''
+  switch (behaviour[1] ?? '|') {
     case '+':
       return { type: 'acknowledged', replica, durable: true }
     case '~':
       return { type: 'acknowledged', replica, durable: false }
     case '>':
-      return { type: 'hinted', replica, hintFor: word[2] ?? '', durable: true }
+      return { type: 'hinted', replica, hintFor: behaviour[2] ?? '', durable: true }
     case '!':
       return { type: 'refused', replica, reason: 'storage-full', absent: true }
     case '#':
-      return { type: 'refused', replica, reason: word.slice(2), absent: false }
+      return { type: 'refused', replica, reason: behaviour.slice(2), absent: false }
     case '?':
       return { type: 'failed', replica }
     case '/':
@@ -38,13 +44,13 @@ function event(word: string): WriteEvent {
   }
 }
 
-function played(transcript: string, terms: WriteTerms = TERMS): WriteTally {
-  const words = transcript.split(' ').filter((word) => word !== '')
-  return words.reduce((tally, word) => tallyWrite(tally, event(word)), beginWrite(terms))
+function played(transcript: string, params: WriteParams = PARAMS): WriteTally {
+  const script = transcript.split(' ').filter((behaviour) => behaviour !== '')
+  return script.reduce((tally, behaviour) => tallyWrite(tally, event(behaviour)), beginWrite(params))
 }
 
-function verdict(transcript: string, terms: WriteTerms = TERMS): string {
-  const result = writeVerdict(played(transcript, terms))
+function verdict(transcript: string, params: WriteParams = PARAMS): string {
+  const result = writeVerdict(played(transcript, params))
   if (result.state !== 'lost') return result.state
   return `${result.state} ${result.outcome}${result.reason === null ? '' : ` ${result.reason}`}`
 }
@@ -104,28 +110,33 @@ describe('a write', () => {
   test('counts for its receipt', () => {
     expect(writeCounts(played('a+ b? d>b c~'))).toEqual({
       acknowledged: 2,
-      homes: 1,
-      standIns: 1,
+      primaries: 1,
+      fallbackCount: 1,
       replied: 3,
       hinted: 1,
       durable: 2,
-      durableHomes: 1,
+      durablePrimaries: 1,
     })
-    expect(writeCounts(played('a+ b? d>b b+'))).toMatchObject({ acknowledged: 2, homes: 2, standIns: 0, hinted: 1 })
-    expect(writeCounts(played('a~ b~', { ...TERMS, durable: false }))).toMatchObject({ acknowledged: 2, durable: 0 })
+    expect(writeCounts(played('a+ b? d>b b+'))).toMatchObject({
+      acknowledged: 2,
+      primaries: 2,
+      fallbackCount: 0,
+      hinted: 1,
+    })
+    expect(writeCounts(played('a~ b~', { ...PARAMS, durable: false }))).toMatchObject({ acknowledged: 2, durable: 0 })
   })
 })
 
-const anyWord = fc.oneof(
+const anyAnswer = fc.oneof(
   fc
     .tuple(fc.constantFrom('a', 'b', 'c', 'd', 'e'), fc.constantFrom('+', '~', '!', '?', '/', '.'))
     .map((w) => w.join('')),
   fc.tuple(fc.constantFrom('d', 'e'), fc.constant('>'), fc.constantFrom('a', 'b', 'c')).map((w) => w.join('')),
 )
-const anyWords = fc.array(anyWord, { maxLength: 24 })
-const anyTerms = fc.record({
-  homes: fc.constant(TERMS.homes),
-  fallbacks: fc.constant(TERMS.fallbacks),
+const anyAnswers = fc.array(anyAnswer, { maxLength: 24 })
+const anyParams = fc.record({
+  primaries: fc.constant(PARAMS.primaries),
+  fallbacks: fc.constant(PARAMS.fallbacks),
   required: fc.integer({ min: 1, max: 3 }),
   sloppy: fc.boolean(),
   durable: fc.boolean(),
@@ -134,40 +145,40 @@ const anyTerms = fc.record({
 describe('whatever arrives, in whatever order', () => {
   test('repeating events changes nothing', () => {
     fc.assert(
-      fc.property(anyWords, anyTerms, (words, terms) => {
-        const answers = words.filter((word) => !word.endsWith('.'))
-        const once = writeVerdict(played(answers.join(' '), terms))
-        expect(writeVerdict(played([...answers, ...answers].join(' '), terms)).counts).toEqual(once.counts)
+      fc.property(anyAnswers, anyParams, (script, params) => {
+        const answers = script.filter((behaviour) => !behaviour.endsWith('.'))
+        const once = writeVerdict(played(answers.join(' '), params))
+        expect(writeVerdict(played([...answers, ...answers].join(' '), params)).counts).toEqual(once.counts)
       }),
     )
   })
 
   test('the order of acknowledgements and failures does not matter', () => {
     fc.assert(
-      fc.property(anyWords, anyTerms, fc.func(fc.integer()), (words, terms, weigh) => {
+      fc.property(anyAnswers, anyParams, fc.func(fc.integer()), (script, params, weigh) => {
         // Each holder's first hint is the one that counts, so give each one home only.
-        const answers = words.filter((w) => !w.endsWith('.') && (w[1] !== '>' || w[2] === (w[0] === 'd' ? 'a' : 'b')))
+        const answers = script.filter((w) => !w.endsWith('.') && (w[1] !== '>' || w[2] === (w[0] === 'd' ? 'a' : 'b')))
         const shuffled = answers.toSorted((x, y) => weigh(x) - weigh(y))
-        expect(verdict([...answers, '|'].join(' '), terms)).toBe(verdict([...shuffled, '|'].join(' '), terms))
+        expect(verdict([...answers, '|'].join(' '), params)).toBe(verdict([...shuffled, '|'].join(' '), params))
       }),
     )
   })
 
   test('met stays met, is never claimed on fewer than W distinct nodes, and strict only on homes', () => {
     fc.assert(
-      fc.property(anyWords, anyTerms, (words, terms) => {
-        let [tally, met] = [beginWrite(terms), false]
-        const holders = new Set<string>()
-        for (const word of words) {
-          tally = tallyWrite(tally, event(word))
-          if (word[1] === '+' || (word[1] === '~' && !terms.durable)) {
-            if (terms.homes.includes(word[0]!)) holders.add(word[0]!)
+      fc.property(anyAnswers, anyParams, (script, params) => {
+        let [tally, met] = [beginWrite(params), false]
+        const ringMembers = new Set<string>()
+        for (const behaviour of script) {
+          tally = tallyWrite(tally, event(behaviour))
+          if (behaviour[1] === '+' || (behaviour[1] === '~' && !params.durable)) {
+            if (params.primaries.includes(behaviour[0]!)) ringMembers.add(behaviour[0]!)
           }
-          if (word[1] === '>' && terms.sloppy) holders.add(word[0]!)
+          if (behaviour[1] === '>' && params.sloppy) ringMembers.add(behaviour[0]!)
           const now = writeVerdict(tally).state === 'met'
           if (met) expect(now).toBe(true)
           met = now
-          if (now) expect(holders.size).toBeGreaterThanOrEqual(terms.required)
+          if (now) expect(ringMembers.size).toBeGreaterThanOrEqual(params.required)
         }
       }),
     )
@@ -175,13 +186,13 @@ describe('whatever arrives, in whatever order', () => {
 
   test('not-applied is never claimed where a replica may hold the write', () => {
     fc.assert(
-      fc.property(anyWords, anyTerms, (words, terms) => {
-        const result = writeVerdict(played([...words, '|'].join(' '), terms))
+      fc.property(anyAnswers, anyParams, (script, params) => {
+        const result = writeVerdict(played([...script, '|'].join(' '), params))
         // The last event of each replica that leaves it open or taken.
-        const mayHold = words.some((word, i) => {
-          if (word[1] === '+' || word[1] === '~') return terms.homes.includes(word[0]!)
-          if (word[1] === '>' || word[1] === '?') return true
-          return word[1] === '.' && !words.slice(i + 1).some((later) => later[0] === word[0])
+        const mayHold = script.some((behaviour, i) => {
+          if (behaviour[1] === '+' || behaviour[1] === '~') return params.primaries.includes(behaviour[0]!)
+          if (behaviour[1] === '>' || behaviour[1] === '?') return true
+          return behaviour[1] === '.' && !script.slice(i + 1).some((later) => later[0] === behaviour[0])
         })
         if (result.state === 'lost' && mayHold) expect(result.outcome).toBe('unknown')
       }),
@@ -190,22 +201,23 @@ describe('whatever arrives, in whatever order', () => {
 
   test('pending only as long as W can still be met', () => {
     fc.assert(
-      fc.property(anyWords, anyTerms, (words, terms) => {
-        const tally = played(words.join(' '), terms)
+      fc.property(anyAnswers, anyParams, (script, params) => {
+        const tally = played(script.join(' '), params)
         if (writeVerdict(tally).state !== 'pending') return
         // The best that can come: every replica that has not concluded says yes.
-        const open = [...terms.homes, ...terms.fallbacks].filter((name) => {
+        const open = [...params.primaries, ...params.fallbacks].filter((name) => {
           const entry = tally.replicas.find(({ replica }) => replica === name)
           return entry === undefined || entry.state === 'in-flight'
         })
         let best = tally
-        for (const home of terms.homes) if (open.includes(home)) best = tallyWrite(best, event(`${home}+`))
-        for (const fallback of terms.fallbacks) {
-          const entry = (home: string) => best.replicas.find(({ replica }) => replica === home)
-          const bare = terms.homes.find(
-            (home) =>
-              entry(home)?.state !== 'acknowledged' &&
-              !best.replicas.some((other) => other.state === 'hinted' && other.hintFor === home),
+        for (const primary of params.primaries)
+          if (open.includes(primary)) best = tallyWrite(best, event(`${primary}+`))
+        for (const fallback of params.fallbacks) {
+          const entry = (primary: string) => best.replicas.find(({ replica }) => replica === primary)
+          const bare = params.primaries.find(
+            (primary) =>
+              entry(primary)?.state !== 'acknowledged' &&
+              !best.replicas.some((other) => other.state === 'hinted' && other.hintFor === primary),
           )
           if (open.includes(fallback) && bare !== undefined) best = tallyWrite(best, event(`${fallback}>${bare}`))
         }

@@ -48,9 +48,9 @@ describe('the hash of a key', () => {
 
   test('names the partition by its top bits and the leaf by the next', () => {
     const power = fc.integer({ min: 0, max: 16 })
-    const word = fc.integer({ min: 0, max: 0xffffffff })
+    const ack = fc.integer({ min: 0, max: 0xffffffff })
     fc.assert(
-      fc.property(word, word, power, power, (hi, lo, q, l) => {
+      fc.property(ack, ack, power, power, (hi, lo, q, l) => {
         const number = numberOf({ hi, lo })
         expect(partitionOfHash({ hi, lo }, 2 ** q)).toBe(Number(number >> BigInt(64 - q)))
         const leaf = leafOfHash({ hi, lo }, 2 ** q, 2 ** l)

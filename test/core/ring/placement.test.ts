@@ -4,15 +4,15 @@
 import fc from 'fast-check'
 import { describe, expect, test, vi } from 'vitest'
 import { attainableShare, leastMoves } from '../../../scripts/bench/placement/oracles.ts'
-import { placementBytes, placementOf, type Roster } from '../../../src/core/ring/placement.ts'
+import { placementBytes, placementOf, type RingLayout } from '../../../src/core/ring/placement.ts'
 import { fairShares } from '../../../src/core/ring/shares.ts'
-import { histories, loadOf, named, namesOf } from './rosters.ts'
+import { histories, loadOf, named, namesOf } from './layouts.ts'
 
 const Q = 64
 
 /** The seventh of these comes to another zone, where homes are too many then: it matters who of them goes. */
 const anotherZone = ['aaaabaabaaba', 'aaaabaaaaaba'].map((zones) => ({
-  holders: [3, 1, 1, 2, 2, 4, 1, 1, 2, 3, 1, 3].map((weight, i) => ({
+  ringMembers: [3, 1, 1, 2, 2, 4, 1, 1, 2, 3, 1, 3].map((weight, i) => ({
     name: `node-${i}`,
     weight,
     zone: zones[i] ?? '',
@@ -25,11 +25,11 @@ describe('whatever the members are, and however they change', () => {
   test('every partition has n homes, in as many zones as there are', () => {
     fc.assert(
       fc.property(cases, ([history, n]) => {
-        const { holders } = history.at(-1) as Roster
-        const zones = new Map(holders.map(({ name, zone }) => [name, zone]))
-        for (const homes of namesOf(placementOf(history, Q, n), history.at(-1) as Roster)) {
-          expect(homes.size).toBe(Math.min(n, holders.length))
-          const inZones = new Set([...homes].map((name) => zones.get(name)))
+        const { ringMembers } = history.at(-1) as RingLayout
+        const zones = new Map(ringMembers.map(({ name, zone }) => [name, zone]))
+        for (const primaries of namesOf(placementOf(history, Q, n), history.at(-1) as RingLayout)) {
+          expect(primaries.size).toBe(Math.min(n, ringMembers.length))
+          const inZones = new Set([...primaries].map((name) => zones.get(name)))
           expect(inZones.size).toBe(Math.min(n, new Set(zones.values()).size))
         }
       }),
@@ -40,11 +40,11 @@ describe('whatever the members are, and however they change', () => {
   test('the largest share is the attainable one, or one partition above it', () => {
     fc.assert(
       fc.property(cases, ([history, n]) => {
-        const { holders } = history.at(-1) as Roster
-        const homes = namesOf(placementOf(history, Q, n), history.at(-1) as Roster)
-        const share = attainableShare(holders, Q, Math.min(n, holders.length))
-        for (const { name, weight } of holders)
-          expect(loadOf(name, homes)).toBeLessThanOrEqual(
+        const { ringMembers } = history.at(-1) as RingLayout
+        const primaries = namesOf(placementOf(history, Q, n), history.at(-1) as RingLayout)
+        const share = attainableShare(ringMembers, Q, Math.min(n, ringMembers.length))
+        for (const { name, weight } of ringMembers)
+          expect(loadOf(name, primaries)).toBeLessThanOrEqual(
             Math.max(1.02 * share * weight, Math.ceil(share * weight) + 1),
           )
       }),
@@ -56,16 +56,16 @@ describe('whatever the members are, and however they change', () => {
     fc.assert(
       fc.property(cases, ([history, n]) => {
         fc.pre(history.length > 1)
-        const { holders, successors } = history.at(-1) as Roster
-        const heirs = new Map([...(successors ?? [])].map(([heir, left]) => [left, heir]))
-        const before = namesOf(placementOf(history.slice(0, -1), Q, n), history.at(-2) as Roster).map(
-          (names) => new Set([...names].map((name) => heirs.get(name) ?? name)),
+        const { ringMembers, successors } = history.at(-1) as RingLayout
+        const replacements = new Map([...(successors ?? [])].map(([replacement, left]) => [left, replacement]))
+        const before = namesOf(placementOf(history.slice(0, -1), Q, n), history.at(-2) as RingLayout).map(
+          (names) => new Set([...names].map((name) => replacements.get(name) ?? name)),
         )
-        const after = namesOf(placementOf(history, Q, n), history.at(-1) as Roster)
+        const after = namesOf(placementOf(history, Q, n), history.at(-1) as RingLayout)
         const moved = after.reduce((sum, names, at) => sum + names.difference(before[at] as Set<string>).size, 0)
-        const inForce = Math.min(n, holders.length)
-        const least = leastMoves(holders, inForce, fairShares(holders, Q, inForce), before) as number
-        expect(moved).toBeLessThanOrEqual(Math.max(1.1 * least, least + 1))
+        const effective = Math.min(n, ringMembers.length)
+        const min = leastMoves(ringMembers, effective, fairShares(ringMembers, Q, effective), before) as number
+        expect(moved).toBeLessThanOrEqual(Math.max(1.1 * min, min + 1))
       }),
       { numRuns: 200, examples: [[[anotherZone, 2]]] },
     )
@@ -74,18 +74,20 @@ describe('whatever the members are, and however they change', () => {
 
 test('who takes the place of another takes his partitions, and nothing else moves', () => {
   const before = named(7)
-  const holders = before.holders.map((holder) => (holder.name === 'node-3' ? { ...holder, name: 'new' } : holder))
-  const after = { holders, successors: new Map([['new', 'node-3']]) }
+  const ringMembers = before.ringMembers.map((ringMember) =>
+    ringMember.name === 'node-3' ? { ...ringMember, name: 'new' } : ringMember,
+  )
+  const after = { ringMembers, successors: new Map([['new', 'node-3']]) }
   expect(placementOf([before, after], 1024, 3)).toEqual(placementOf([before], 1024, 3))
 })
 
 test('a dead member’s partners are all the others, about as often', () => {
   for (const size of [5, 8, 12]) {
-    const homes = placementOf([named(size)], 1024, 3)
+    const primaries = placementOf([named(size)], 1024, 3)
     const mean = (3 * 1024 * 2) / size / (size - 1)
     for (let dead = 0; dead < size; dead++) {
       const shared = Array.from({ length: size }, () => 0)
-      for (const members of homes) if (members.includes(dead)) for (const member of members) shared[member]! += 1
+      for (const members of primaries) if (members.includes(dead)) for (const member of members) shared[member]! += 1
       const others = shared.filter((_, member) => member !== dead)
       expect(Math.max(...others)).toBeLessThan(mean * 1.4)
       expect(Math.min(...others)).toBeGreaterThan(mean * 0.6)
@@ -99,10 +101,10 @@ test('placement is part of the format: the same on every node and in every versi
     named(5),
     named(7),
     named(6),
-    { holders: named(6).holders.map((one, i) => ({ ...one, weight: 1 + (i % 2) })) },
+    { ringMembers: named(6).ringMembers.map((one, i) => ({ ...one, weight: 1 + (i % 2) })) },
   ]
-  for (const homes of placementOf(history, 1024, 3))
-    for (const member of homes) hash = (Math.imul(hash, 31) + member) >>> 0
+  for (const primaries of placementOf(history, 1024, 3))
+    for (const member of primaries) hash = (Math.imul(hash, 31) + member) >>> 0
   expect(hash).toBe(1_084_011_408)
 })
 
@@ -130,12 +132,14 @@ test('what is handed on does not depend on what was asked before', () => {
 })
 
 test('nobody holds data twice', () => {
-  expect(() => placementOf([{ holders: [...named(2).holders, ...named(1).holders] }], 16, 1)).toThrow('twice')
+  expect(() => placementOf([{ ringMembers: [...named(2).ringMembers, ...named(1).ringMembers] }], 16, 1)).toThrow(
+    'twice',
+  )
 })
 
 // Found by fuzzing: the way through a long history pushed out what was known of other replication factors, each time.
 test('placements of all replication factors are remembered side by side, however long the history', () => {
-  const history = Array.from({ length: 80 }, (_, i) => ({ holders: [{ name: 'alone', weight: 1 + i, zone: '' }] }))
+  const history = Array.from({ length: 80 }, (_, i) => ({ ringMembers: [{ name: 'alone', weight: 1 + i, zone: '' }] }))
   const first = placementOf(history, 8, 1)
   for (let n = 2; n <= 15; n++) placementOf(history, 8, n)
   expect(placementOf(history, 8, 1)).toBe(first)

@@ -2,21 +2,21 @@ import { expect, test } from 'vitest'
 import { partitionId } from '../../../src/core/ring/partition.ts'
 import { Ring } from '../../../src/core/ring/ring.ts'
 
-const ring = Ring.ofFounders(['e', 'd', 'c', 'b', 'a'], 1024)
+const ring = Ring.ofInitialLayout(['e', 'd', 'c', 'b', 'a'], 1024)
 
 test('the order in which founders are named does not matter', () => {
-  const other = Ring.ofFounders(['a', 'c', 'b', 'e', 'd'], 1024)
+  const other = Ring.ofInitialLayout(['a', 'c', 'b', 'e', 'd'], 1024)
   for (let partition = 0; partition < 1024; partition++) {
     const id = partitionId(partition, 3)
-    expect([other.homes(id), other.fallbacks(id)]).toEqual([ring.homes(id), ring.fallbacks(id)])
+    expect([other.primaries(id), other.fallbacks(id)]).toEqual([ring.primaries(id), ring.fallbacks(id)])
   }
 })
 
 test('everybody is a home or a fallback', () => {
   const id = ring.partitionIdOf('bucket', 'key', 3)
-  expect(ring.homes(id)).toHaveLength(3)
-  expect([...ring.homes(id), ...ring.fallbacks(id)].toSorted()).toEqual(['a', 'b', 'c', 'd', 'e'])
-  expect(ring.homes(id)).toBe(ring.homes(id))
+  expect(ring.primaries(id)).toHaveLength(3)
+  expect([...ring.primaries(id), ...ring.fallbacks(id)].toSorted()).toEqual(['a', 'b', 'c', 'd', 'e'])
+  expect(ring.primaries(id)).toBe(ring.primaries(id))
   expect(ring.members).toEqual(['a', 'b', 'c', 'd', 'e'])
   expect(ring.version).toBe(1)
 })
@@ -33,9 +33,9 @@ test('all share what a missing home leaves', () => {
 })
 
 test('has no more homes than members', () => {
-  expect(ring.nInForce(7)).toBe(5)
-  expect(ring.nInForce(3)).toBe(3)
-  expect(ring.homes(partitionId(0, 7))).toHaveLength(5)
+  expect(ring.effectiveN(7)).toBe(5)
+  expect(ring.effectiveN(3)).toBe(3)
+  expect(ring.primaries(partitionId(0, 7))).toHaveLength(5)
   expect(ring.fallbacks(partitionId(0, 7))).toEqual([])
 })
 
@@ -43,11 +43,11 @@ test('tells what a member owns', () => {
   const owned = ring.ownedPartitions('c', 3)
   expect(Math.abs(owned.length - (3 * 1024) / 5)).toBeLessThanOrEqual(1)
   for (let partition = 0; partition < 1024; partition++)
-    expect(ring.isHome(partitionId(partition, 3), 'c')).toBe(owned.includes(partition))
+    expect(ring.isPrimary(partitionId(partition, 3), 'c')).toBe(owned.includes(partition))
   expect(ring.ownedPartitions('nobody', 3)).toEqual([])
 })
 
 test('refuses a Q that is no power of two', () => {
-  expect(() => Ring.ofFounders(['a'], 1000)).toThrow('power of two')
-  expect(() => ring.homes(partitionId(1024, 3))).toThrow('partition 1024')
+  expect(() => Ring.ofInitialLayout(['a'], 1000)).toThrow('power of two')
+  expect(() => ring.primaries(partitionId(1024, 3))).toThrow('partition 1024')
 })

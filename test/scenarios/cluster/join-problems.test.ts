@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import type { NodeOptions } from '../../../src/node/options.ts'
 import { type Line, remember } from '../../lines.ts'
-import { configure, nodeOf, Story } from './story.ts'
+import { configure, nodeOf, Scenario } from './scenario.ts'
 
 test.each<[string, Partial<NodeOptions>]>([
   ['--join nowhere:7481 does not resolve', { join: ['nowhere:7481'] }],
@@ -13,7 +13,7 @@ test.each<[string, Partial<NodeOptions>]>([
   ['--join node-0:7000 refuses the connection', { join: ['node-0:7000'], expect: 3 }],
 ])('the readiness reason and one warning say: %s', async (cause, options) => {
   const lines: Line[] = []
-  const { cluster } = await Story.begin({ nodes: 3, logger: (host) => remember(host === 'node-3' ? lines : []) })
+  const { cluster } = await Scenario.begin({ nodes: 3, logger: (host) => remember(host === 'node-3' ? lines : []) })
   cluster.network.setName('nowhere', [])
   cluster.network.setName('all', ['node-0'])
   const joining = cluster.add()
@@ -26,26 +26,26 @@ test.each<[string, Partial<NodeOptions>]>([
 })
 
 test('a problem is no longer shown once it is over', async () => {
-  const { cluster } = await Story.begin({ nodes: 3 })
+  const { cluster } = await Scenario.begin({ nodes: 3 })
   const [early, late] = [cluster.add(), cluster.add()]
   cluster.network.setName('late', [])
   configure(early, { expect: 3, join: ['late:7481'] })
   configure(late, { expect: 3, join: [] })
   cluster.start(early)
   await cluster.time.runFor(2000)
-  expect(early.node?.life.whyNotServing()).toContain('does not resolve')
+  expect(early.node?.lifecycle.whyNotServing()).toContain('does not resolve')
   cluster.network.setName('late', [late.name])
   cluster.start(late)
   await cluster.time.runFor(5000)
-  expect(early.node?.life.whyNotServing()).toBe('founding: 1 more members are expected (known: node-3, node-4)')
+  expect(early.node?.lifecycle.whyNotServing()).toBe('founding: 1 more members are expected (known: node-3, node-4)')
 })
 
 test('the cluster name of another node reaches messages without control characters', async () => {
-  const story = await Story.begin({ nodes: 3 })
-  const [other, joining] = [story.cluster.add(), story.cluster.add()]
+  const scenario = await Scenario.begin({ nodes: 3 })
+  const [other, joining] = [scenario.cluster.add(), scenario.cluster.add()]
   configure(other, { expect: 1, join: [], clusterName: 'red\u001b[31m\nline' })
   configure(joining, { join: [`${other.name}:7481`] })
-  for (const host of [other, joining]) story.cluster.start(host)
-  await story.until(() => joining.fatal !== null)
+  for (const host of [other, joining]) scenario.cluster.start(host)
+  await scenario.until(() => joining.fatal !== null)
   expect(joining.fatal).toContain('node-4 has "simulated", node-3 has "red?[31m?line"')
 })

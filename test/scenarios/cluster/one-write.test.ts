@@ -7,44 +7,44 @@ import { EMPTY_CONTEXT } from '../../../src/core/causality/context-token.ts'
 import { invariant } from '../../../src/errors.ts'
 import { NO_NETWORK_FAULTS } from '../../../src/simulator/network.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
-import { KEY, nodeOf, Story } from './story.ts'
+import { KEY, nodeOf, Scenario } from './scenario.ts'
 
 describe('one write', () => {
   test('through five nodes across a partition with the first coordinator killed, and again after an overwrite', async () => {
-    const story = await Story.begin()
-    const { r0, r1, r2 } = story
-    const { hosts } = story.cluster
+    const scenario = await Scenario.begin()
+    const { r0, r1, r2 } = scenario
+    const { hosts } = scenario.cluster
     const idempotencyKey = 'order 17'
-    await story.cutOff(r0, story.last)
-    const pending = hosts.map((host) => story.beginPut(host, 'paid', { idempotencyKey, timeoutMs: 1000 }))
-    await story.cluster.time.runFor(0.3)
-    await story.kill(r0)
+    await scenario.cutOff(r0, scenario.last)
+    const pending = hosts.map((host) => scenario.beginPut(host, 'paid', { idempotencyKey, timeoutMs: 1000 }))
+    await scenario.cluster.time.runFor(0.3)
+    await scenario.kill(r0)
     for (const [i, host] of hosts.entries())
-      if (host !== r0) await story.cluster.time.settle(pending[i] ?? Promise.reject(new Error('no put')))
-    await story.restart(r0)
-    await story.untilNoHints()
-    for (const host of hosts) expect(await story.shows(host, { r: 3 })).toEqual(['paid'])
-    const { context } = await story.get(r1).then((outcome) => {
+      if (host !== r0) await scenario.cluster.time.runToCompletion(pending[i] ?? Promise.reject(new Error('no put')))
+    await scenario.restart(r0)
+    await scenario.untilNoHints()
+    for (const host of hosts) expect(await scenario.shows(host, { r: 3 })).toEqual(['paid'])
+    const { context } = await scenario.get(r1).then((outcome) => {
       if (outcome.type !== 'found') throw new Error(outcome.type)
       return outcome
     })
-    await story.write(r2, 'shipped', { context })
-    for (const host of hosts) await story.put(host, 'paid', { idempotencyKey })
-    await story.cluster.time.runFor(10_000)
-    for (const host of hosts) expect(await story.shows(host, { r: 3 })).toEqual(['shipped'])
+    await scenario.write(r2, 'shipped', { context })
+    for (const host of hosts) await scenario.put(host, 'paid', { idempotencyKey })
+    await scenario.cluster.time.runFor(10_000)
+    for (const host of hosts) expect(await scenario.shows(host, { r: 3 })).toEqual(['shipped'])
   })
 
   // Found by the torture story of pauses: others have hung up on a node that awakes, and its first write ran into that.
   test('links that break under a write and come back do not fail it', async () => {
     for (const sloppy of [true, false]) {
-      const story = await Story.begin({ nodes: 5 })
-      const { r0, cluster } = story
-      const pending = story.beginPut(r0, 'v', { w: 3, sloppy })
+      const scenario = await Scenario.begin({ nodes: 5 })
+      const { r0, cluster } = scenario
+      const pending = scenario.beginPut(r0, 'v', { w: 3, sloppy })
       for (const { name } of cluster.hosts) cluster.network.resetBetween(r0.name, name)
-      const outcome = await cluster.time.settle(pending)
+      const outcome = await cluster.time.runToCompletion(pending)
       expect(outcome.type).toBe('stored')
       await cluster.time.runFor(5000)
-      expect(await story.shows(story.f, { r: 3 })).toEqual(['v'])
+      expect(await scenario.shows(scenario.f, { r: 3 })).toEqual(['v'])
     }
   })
 
@@ -52,194 +52,201 @@ describe('one write', () => {
   test.each([true, false])(
     'an overwrite whose acknowledgements were lost is no creation (replaces: %s)',
     async (replaces) => {
-      const story = await Story.begin()
-      const { r0, r1, r2, f, cluster } = story
-      const context = replaces ? await story.write(r0, 'old', { w: 3 }) : EMPTY_CONTEXT
-      const pending = story.beginPut(f, 'new', { context, sloppy: false })
-      for (const home of [r0, r1, r2]) cluster.network.cut(home.name, f.name)
+      const scenario = await Scenario.begin()
+      const { r0, r1, r2, f, cluster } = scenario
+      const context = replaces ? await scenario.write(r0, 'old', { w: 3 }) : EMPTY_CONTEXT
+      const pending = scenario.beginPut(f, 'new', { context, sloppy: false })
+      for (const primary of [r0, r1, r2]) cluster.network.cut(primary.name, f.name)
       await cluster.time.runFor(20)
-      for (const home of [r0, r1, r2]) {
-        expect(story.records(home)).toBe(1)
-        cluster.network.resetBetween(home.name, f.name)
-        cluster.network.resetBetween(f.name, home.name)
+      for (const primary of [r0, r1, r2]) {
+        expect(scenario.records(primary)).toBe(1)
+        cluster.network.resetBetween(primary.name, f.name)
+        cluster.network.resetBetween(f.name, primary.name)
       }
       cluster.network.healAll()
-      expect(await cluster.time.settle(pending)).toMatchObject({ type: 'stored', created: !replaces })
+      expect(await cluster.time.runToCompletion(pending)).toMatchObject({ type: 'stored', created: !replaces })
     },
   )
 
   // Found by seed 10407: the request came a second time when there was room again.
   test('what was refused stays so, though the network repeats it', async () => {
-    const story = await Story.begin({ nodes: 3, limits: { siblingsMax: 2 } })
-    const { r0, r1, cluster } = story
-    await story.write(r0, 'a', { w: 3 })
-    await story.write(r0, 'b', { w: 3 })
-    const both = await story.get(r0)
+    const scenario = await Scenario.begin({ nodes: 3, limits: { siblingsMax: 2 } })
+    const { r0, r1, cluster } = scenario
+    await scenario.write(r0, 'a', { w: 3 })
+    await scenario.write(r0, 'b', { w: 3 })
+    const both = await scenario.get(r0)
     invariant(both.type === 'found', 'two siblings')
     cluster.network.faults = { ...NO_NETWORK_FAULTS, duplicateFrame: 1, delayMsMax: 1000 }
-    expect((await story.put(r1, 'refused')).type).toBe('too-many-siblings')
+    expect((await scenario.put(r1, 'refused')).type).toBe('too-many-siblings')
     cluster.network.faults = NO_NETWORK_FAULTS
-    await story.write(r0, 'merged', { context: both.context, w: 3 })
+    await scenario.write(r0, 'merged', { context: both.context, w: 3 })
     await cluster.time.runFor(5000)
-    expect(await story.shows(r0, { r: 3 })).toEqual(['merged'])
+    expect(await scenario.shows(r0, { r: 3 })).toEqual(['merged'])
   })
 
   // Found by seed 86: the retry's coordinator knew that the write was superseded, and let the third home take it for news.
   test('a retry tells a home that has not heard of it that the write was superseded', async () => {
-    const healing = { antiEntropy: false, readRepair: false, handoff: false, readAllRate: 0 }
-    const story = await Story.begin({ healing })
-    const { r0, r1, r2 } = story
+    const repairOptions = { antiEntropy: false, readRepair: false, handoff: false, readAllRate: 0 }
+    const scenario = await Scenario.begin({ repairOptions })
+    const { r0, r1, r2 } = scenario
     const options = { idempotencyKey: 'order 18', sloppy: false }
-    await story.cutOff(r2)
-    const seen = await story.write(r0, 'paid', options)
-    await story.write(r0, 'shipped', { context: seen, sloppy: false })
-    await story.reunite()
-    await story.write(r1, 'paid', { ...options, w: 3 })
-    expect(await story.shows(r2, { r: 1, sloppy: false })).toEqual(['shipped'])
-    expect(await story.shows(r1, { r: 3 })).toEqual(['shipped'])
+    await scenario.cutOff(r2)
+    const seen = await scenario.write(r0, 'paid', options)
+    await scenario.write(r0, 'shipped', { context: seen, sloppy: false })
+    await scenario.reunite()
+    await scenario.write(r1, 'paid', { ...options, w: 3 })
+    expect(await scenario.shows(r2, { r: 1, sloppy: false })).toEqual(['shipped'])
+    expect(await scenario.shows(r1, { r: 3 })).toEqual(['shipped'])
   })
 
   // Found by an audit from outside: the retry was stored, as news, once the first attempt was collected.
   test('a retry after the value has expired and was collected writes nothing, and has the outcome of the first', async () => {
-    const story = await Story.begin()
-    const { r0, r1, f } = story
+    const scenario = await Scenario.begin()
+    const { r0, r1, f } = scenario
     const options = { idempotencyKey: 'order 19', ttlMs: 3000 }
-    const first = await story.put(r0, 'paid', options)
+    const first = await scenario.put(r0, 'paid', options)
     const version = first.type === 'stored' && first.version
-    await story.cluster.time.runFor(60_000)
-    expect(await story.shows(f, { r: 3 })).toBeNull()
+    await scenario.cluster.time.runFor(60_000)
+    expect(await scenario.shows(f, { r: 3 })).toBeNull()
     for (const host of [r1, f]) {
-      const again = await story.put(host, 'paid', options)
+      const again = await scenario.put(host, 'paid', options)
       expect(again).toMatchObject({ type: 'stored', created: true, version, siblings: 0, etag: null })
-      expect(await story.shows(host, { r: 3 })).toBeNull()
+      expect(await scenario.shows(host, { r: 3 })).toBeNull()
     }
-    expect((await story.put(f, 'another', options)).type).toBe('idempotency-mismatch')
+    expect((await scenario.put(f, 'another', options)).type).toBe('idempotency-mismatch')
   })
 
   test('a retry after an overwrite or a deletion has the outcome of the first, and another body is a mismatch', async () => {
-    const story = await Story.begin()
-    const { r0, r1, r2 } = story
+    const scenario = await Scenario.begin()
+    const { r0, r1, r2 } = scenario
     const options = { idempotencyKey: 'order 20' }
-    const first = await story.put(r0, 'paid', options)
+    const first = await scenario.put(r0, 'paid', options)
     const version = first.type === 'stored' && first.version
     const context = first.type === 'stored' ? first.context : EMPTY_CONTEXT
-    await story.write(r1, 'shipped', { context })
-    const again = await story.put(r2, 'paid', options)
+    await scenario.write(r1, 'shipped', { context })
+    const again = await scenario.put(r2, 'paid', options)
     const etag = first.type === 'stored' && first.etag
     expect(again).toMatchObject({ type: 'stored', created: true, version, siblings: 1, etag })
     // Of what superseded it the client was shown nothing.
     expect(again.type === 'stored' && again.context.seen.dots()).toEqual([version])
-    expect((await story.put(r2, 'paid twice', options)).type).toBe('idempotency-mismatch')
-    await story.cluster.time.settle(r1.node!.coordinator.delete({ bucket: 'kitchen', key: KEY, timeoutMs: 4000 }))
-    expect(await story.put(r0, 'paid', options)).toMatchObject({ type: 'stored', version, siblings: 0, etag: null })
-    expect(await story.shows(r2, { r: 3 })).toBeNull()
+    expect((await scenario.put(r2, 'paid twice', options)).type).toBe('idempotency-mismatch')
+    await scenario.cluster.time.runToCompletion(
+      r1.node!.coordinator.delete({ bucket: 'kitchen', key: KEY, timeoutMs: 4000 }),
+    )
+    expect(await scenario.put(r0, 'paid', options)).toMatchObject({ type: 'stored', version, siblings: 0, etag: null })
+    expect(await scenario.shows(r2, { r: 3 })).toBeNull()
   })
 
   // Found by a review: where a home's copy of an old tag had not been forgotten yet, it dropped the new write.
   test('a day later the key names another write, also where the first was superseded or is still there', async () => {
-    const story = await Story.begin()
-    const { r0, r1, r2, f } = story
+    const scenario = await Scenario.begin()
+    const { r0, r1, r2, f } = scenario
     const options = { idempotencyKey: 'order 21' }
-    const context = await story.write(r0, 'monday', options)
-    await story.write(r1, 'shipped', { context })
+    const context = await scenario.write(r0, 'monday', options)
+    await scenario.write(r1, 'shipped', { context })
     const still = { idempotencyKey: 'order 22' }
-    await story.write(r0, 'monday', still, 'kettle 2')
+    await scenario.write(r0, 'monday', still, 'kettle 2')
     // Away, so that nobody can forget what its copy says.
-    await story.cutOff(r2)
-    await story.stepClocks(IDEMPOTENCY_WINDOW_MS + 1000)
-    const found = await story.get(f)
+    await scenario.cutOff(r2)
+    await scenario.stepClocks(IDEMPOTENCY_WINDOW_MS + 1000)
+    const found = await scenario.get(f)
     const seen = found.type === 'found' ? found.context : EMPTY_CONTEXT
-    const outcome = await story.put(f, 'tuesday', { ...options, context: seen })
+    const outcome = await scenario.put(f, 'tuesday', { ...options, context: seen })
     expect(outcome).toMatchObject({ type: 'stored', siblings: 1 })
-    expect((await story.put(r1, 'another', options)).type).toBe('idempotency-mismatch')
-    expect(await story.put(r1, 'tuesday', still, 'kettle 2')).toMatchObject({ type: 'stored', siblings: 2 })
-    await story.reunite()
-    await story.untilNoHints()
-    expect(await story.shows(r2, { r: 3 })).toEqual(['tuesday'])
-    expect(await story.shows(r2, { r: 3 }, 'kettle 2')).toEqual(['monday', 'tuesday'])
+    expect((await scenario.put(r1, 'another', options)).type).toBe('idempotency-mismatch')
+    expect(await scenario.put(r1, 'tuesday', still, 'kettle 2')).toMatchObject({ type: 'stored', siblings: 2 })
+    await scenario.reunite()
+    await scenario.untilNoHints()
+    expect(await scenario.shows(r2, { r: 3 })).toEqual(['tuesday'])
+    expect(await scenario.shows(r2, { r: 3 }, 'kettle 2')).toEqual(['monday', 'tuesday'])
   })
 
   test('a retry of a write that replaced something says so, whatever is there by now', async () => {
-    const story = await Story.begin()
-    const { r0, r1, f } = story
-    const context = await story.write(r0, 'ordered')
+    const scenario = await Scenario.begin()
+    const { r0, r1, f } = scenario
+    const context = await scenario.write(r0, 'ordered')
     const options = { idempotencyKey: 'order 23', context }
-    const first = await story.put(r1, 'paid', options)
+    const first = await scenario.put(r1, 'paid', options)
     expect(first).toMatchObject({ type: 'stored', created: false })
-    expect(await story.put(f, 'paid', options)).toMatchObject({ created: false, siblings: 1 })
-    await story.delete(r0)
+    expect(await scenario.put(f, 'paid', options)).toMatchObject({ created: false, siblings: 1 })
+    await scenario.delete(r0)
     const version = first.type === 'stored' && first.version
-    expect(await story.put(f, 'paid', options)).toMatchObject({ created: false, siblings: 0, version })
+    expect(await scenario.put(f, 'paid', options)).toMatchObject({ created: false, siblings: 0, version })
   })
 
   // Found by seed 31782: an answer spoke of its own write alone.
   test.each(['the answer to a put', 'the answer to a deletion', 'a read'])(
     'who goes on from %s elsewhere meets no other attempt of what was there before',
     async (from) => {
-      const story = await Story.begin({ nodes: 3 })
-      const { r0, r1, r2 } = story
+      const scenario = await Scenario.begin({ nodes: 3 })
+      const { r0, r1, r2 } = scenario
       const options = { idempotencyKey: 'order 35', sloppy: false }
-      await story.cutOff(r2)
-      await story.write(r2, 'paid', { ...options, w: 1 })
-      const paid = await story.write(r0, 'paid', { ...options, w: 2 })
-      let context = await story.write(r0, 'shipped', { context: paid, w: 2, sloppy: false })
+      await scenario.cutOff(r2)
+      await scenario.write(r2, 'paid', { ...options, w: 1 })
+      const paid = await scenario.write(r0, 'paid', { ...options, w: 2 })
+      let context = await scenario.write(r0, 'shipped', { context: paid, w: 2, sloppy: false })
       if (from === 'the answer to a deletion') {
-        const deleted = await story.delete(r1)
+        const deleted = await scenario.delete(r1)
         invariant(deleted.type === 'deleted' && deleted.context !== null, 'it is deleted')
         context = deleted.context
       } else if (from === 'a read') {
-        const found = await story.get(r1, { r: 2 })
+        const found = await scenario.get(r1, { r: 2 })
         invariant(found.type === 'found', 'it is there')
         context = found.context
       }
-      await story.write(r2, 'delivered', { context, w: 1, sloppy: false })
-      expect(await story.shows(r2, { r: 1, sloppy: false })).toEqual(['delivered'])
-      await story.reunite()
-      await story.untilNoHints()
-      for (const host of [r0, r1, r2]) expect(await story.shows(host, { r: 3 })).toEqual(['delivered'])
+      await scenario.write(r2, 'delivered', { context, w: 1, sloppy: false })
+      expect(await scenario.shows(r2, { r: 1, sloppy: false })).toEqual(['delivered'])
+      await scenario.reunite()
+      await scenario.untilNoHints()
+      for (const host of [r0, r1, r2]) expect(await scenario.shows(host, { r: 3 })).toEqual(['delivered'])
     },
   )
 
   // Found by seed 34079: the retry has a later deadline than the attempt that was called expired.
   test('an expired write stays so when a retry comes home that a partition kept away', async () => {
-    const story = await Story.begin()
-    const { r0, r1, r2, f } = story
+    const scenario = await Scenario.begin()
+    const { r0, r1, r2, f } = scenario
     const options = { idempotencyKey: 'order 36', ttlMs: 20_000 }
-    await story.cutOff(r2, f)
-    await story.write(r0, 'paid', { ...options, w: 2 })
-    await story.cluster.time.runFor(15_000)
-    await story.write(f, 'paid', { ...options, w: 2 })
-    await story.cluster.time.runFor(6_000)
-    expect(await story.shows(r0, { r: 2 })).toBeNull()
-    expect(await story.shows(f, { r: 1 })).toEqual(['paid'])
-    await story.reunite()
-    await story.untilNoHints()
-    for (const host of [r0, r1, r2, f]) expect(await story.shows(host, { r: 3 })).toBeNull()
-    expect(await story.shows(r2, { r: 1 })).toBeNull()
+    await scenario.cutOff(r2, f)
+    await scenario.write(r0, 'paid', { ...options, w: 2 })
+    await scenario.cluster.time.runFor(15_000)
+    await scenario.write(f, 'paid', { ...options, w: 2 })
+    await scenario.cluster.time.runFor(6_000)
+    expect(await scenario.shows(r0, { r: 2 })).toBeNull()
+    expect(await scenario.shows(f, { r: 1 })).toEqual(['paid'])
+    await scenario.reunite()
+    await scenario.untilNoHints()
+    for (const host of [r0, r1, r2, f]) expect(await scenario.shows(host, { r: 3 })).toBeNull()
+    expect(await scenario.shows(r2, { r: 1 })).toBeNull()
     // Nor does what is collected make room for it.
-    await story.cluster.time.runFor(60_000)
-    expect(await story.shows(r2, { r: 3 })).toBeNull()
-    expect(await story.put(f, 'paid', options)).toMatchObject({ type: 'stored', siblings: 0 })
+    await scenario.cluster.time.runFor(60_000)
+    expect(await scenario.shows(r2, { r: 3 })).toBeNull()
+    expect(await scenario.put(f, 'paid', options)).toMatchObject({ type: 'stored', siblings: 0 })
   })
 
   // Found by an audit from outside.
   test('in an lww bucket too a retry writes nothing', async () => {
-    const story = await Story.begin({ bucket: { conflict: 'lww' } })
-    const { r0, r1, f, last } = story
+    const scenario = await Scenario.begin({ bucket: { conflict: 'lww' } })
+    const { r0, r1, f, last } = scenario
     const options = { idempotencyKey: 'order 24' }
-    const first = await story.put(r0, 'paid', options)
+    const first = await scenario.put(r0, 'paid', options)
     const version = first.type === 'stored' && first.version
-    await story.write(r1, 'shipped', { context: 'latest' })
-    expect(await story.put(f, 'paid', options)).toMatchObject({ type: 'stored', created: true, version, siblings: 1 })
-    expect(await story.shows(r0, { r: 3 })).toEqual(['shipped'])
-    await story.delete(r1)
-    expect(await story.put(last, 'paid', options)).toMatchObject({ type: 'stored', version, siblings: 0 })
-    expect(await story.shows(r0, { r: 3 })).toBeNull()
+    await scenario.write(r1, 'shipped', { context: 'latest' })
+    expect(await scenario.put(f, 'paid', options)).toMatchObject({
+      type: 'stored',
+      created: true,
+      version,
+      siblings: 1,
+    })
+    expect(await scenario.shows(r0, { r: 3 })).toEqual(['shipped'])
+    await scenario.delete(r1)
+    expect(await scenario.put(last, 'paid', options)).toMatchObject({ type: 'stored', version, siblings: 0 })
+    expect(await scenario.shows(r0, { r: 3 })).toBeNull()
     const guarded = { idempotencyKey: 'order 25', precondition: { type: 'none' } } as const
-    await story.write(r0, 'new', guarded)
-    await story.delete(r1)
-    expect((await story.put(r1, 'new', guarded)).type).toBe('stored')
-    expect(await story.shows(r0, { r: 3 })).toBeNull()
+    await scenario.write(r0, 'new', guarded)
+    await scenario.delete(r1)
+    expect((await scenario.put(r1, 'new', guarded)).type).toBe('stored')
+    expect(await scenario.shows(r0, { r: 3 })).toBeNull()
   })
 })
 
@@ -248,212 +255,212 @@ describe('a retry under a later context, where the first attempt is not known', 
   const options = { idempotencyKey: 'order 26' }
 
   test('waits for those who know what became of it, and never empties the key', async () => {
-    const story = await Story.begin()
-    const { r0, r1, r2, cluster } = story
-    await story.cutOff(r0, r2)
-    const paid = await story.write(r0, 'paid', options)
-    const context = await story.write(r0, 'shipped', { context: paid })
-    const early = await story.put(r1, 'paid', { ...options, context })
+    const scenario = await Scenario.begin()
+    const { r0, r1, r2, cluster } = scenario
+    await scenario.cutOff(r0, r2)
+    const paid = await scenario.write(r0, 'paid', options)
+    const context = await scenario.write(r0, 'shipped', { context: paid })
+    const early = await scenario.put(r1, 'paid', { ...options, context })
     expect(early).toMatchObject({ type: 'quorum-not-met', outcome: 'unknown' })
-    await story.reunite()
-    await story.untilNoHints()
+    await scenario.reunite()
+    await scenario.untilNoHints()
     await cluster.time.runFor(3000)
-    expect((await story.put(r1, 'paid', { ...options, context })).type).toBe('stored')
-    expect(await story.shows(r0, { r: 3 })).toEqual(['shipped'])
+    expect((await scenario.put(r1, 'paid', { ...options, context })).type).toBe('stored')
+    expect(await scenario.shows(r0, { r: 3 })).toEqual(['shipped'])
   })
 
   test('nor under latest, of what was written meanwhile', async () => {
-    const story = await Story.begin()
-    const { r0, r1, r2, cluster } = story
-    await story.cutOff(r1)
-    const paid = await story.write(r0, 'paid', { ...options, sloppy: false })
-    const context = await story.write(r0, 'shipped', { context: paid, sloppy: false })
-    await story.kill(r0)
-    await story.reunite()
-    await story.write(r2, 'delivered', { context })
-    await story.cutOff(r2)
-    await story.put(r1, 'paid', { ...options, context: 'latest' })
-    await story.reunite()
-    await story.restart(r0)
-    await story.untilNoHints()
+    const scenario = await Scenario.begin()
+    const { r0, r1, r2, cluster } = scenario
+    await scenario.cutOff(r1)
+    const paid = await scenario.write(r0, 'paid', { ...options, sloppy: false })
+    const context = await scenario.write(r0, 'shipped', { context: paid, sloppy: false })
+    await scenario.kill(r0)
+    await scenario.reunite()
+    await scenario.write(r2, 'delivered', { context })
+    await scenario.cutOff(r2)
+    await scenario.put(r1, 'paid', { ...options, context: 'latest' })
+    await scenario.reunite()
+    await scenario.restart(r0)
+    await scenario.untilNoHints()
     await cluster.time.runFor(3000)
-    expect(await story.shows(r2, { r: 3 })).not.toBeNull()
+    expect(await scenario.shows(r2, { r: 3 })).not.toBeNull()
   })
 
   // Found by seed 51317: stand-ins had heard of later writes only; the retry replaced those, and was back beside what had replaced it.
   test('nor on the word of stand-ins that know of later writes alone', async () => {
-    const story = await Story.begin()
-    const { r0, r1, f, last } = story
-    await story.write(r0, 'paid', { ...options, context: 'latest' })
-    await story.write(r1, 'shipped', { context: 'latest' })
-    await story.cutOff(f, last)
-    await story.write(f, 'beside')
-    const retry = await story.put(f, 'paid', { ...options, context: 'latest' })
+    const scenario = await Scenario.begin()
+    const { r0, r1, f, last } = scenario
+    await scenario.write(r0, 'paid', { ...options, context: 'latest' })
+    await scenario.write(r1, 'shipped', { context: 'latest' })
+    await scenario.cutOff(f, last)
+    await scenario.write(f, 'beside')
+    const retry = await scenario.put(f, 'paid', { ...options, context: 'latest' })
     expect(retry).toMatchObject({ type: 'quorum-not-met', operation: 'read', outcome: 'unknown' })
-    await story.reunite()
-    await story.untilNoHints()
-    for (const host of [r0, r1, f]) expect(await story.shows(host, { r: 3 })).toEqual(['beside', 'shipped'])
+    await scenario.reunite()
+    await scenario.untilNoHints()
+    for (const host of [r0, r1, f]) expect(await scenario.shows(host, { r: 3 })).toEqual(['beside', 'shipped'])
   })
 
   test('asks those who know what its client has seen', async () => {
-    const story = await Story.begin({ healing: { antiEntropy: false, handoff: false } })
-    const { r0, r1 } = story
-    await story.cutOff(r1)
-    const paid = await story.write(r0, 'paid', options)
-    const context = await story.write(r0, 'shipped', { context: paid })
-    await story.reunite()
-    expect((await story.put(r1, 'paid', { ...options, context, r: 1 })).type).toBe('stored')
-    expect(await story.shows(r0, { r: 3 })).toEqual(['shipped'])
+    const scenario = await Scenario.begin({ repairOptions: { antiEntropy: false, handoff: false } })
+    const { r0, r1 } = scenario
+    await scenario.cutOff(r1)
+    const paid = await scenario.write(r0, 'paid', options)
+    const context = await scenario.write(r0, 'shipped', { context: paid })
+    await scenario.reunite()
+    expect((await scenario.put(r1, 'paid', { ...options, context, r: 1 })).type).toBe('stored')
+    expect(await scenario.shows(r0, { r: 3 })).toEqual(['shipped'])
   })
 })
 
 // Found by a review: of two acknowledged writes one was never shown, and the next write dropped it unseen.
 test('two bodies under one key on two sides of a partition are two writes', async () => {
-  const story = await Story.begin()
-  const { cluster, r0, r1, r2, f } = story
+  const scenario = await Scenario.begin()
+  const { cluster, r0, r1, r2, f } = scenario
   const options = { idempotencyKey: 'order 27' }
-  await story.cutOff(r2, f)
-  await story.write(r0, 'one', options)
-  await story.write(f, 'two', options)
-  await story.reunite()
-  await story.untilNoHints()
+  await scenario.cutOff(r2, f)
+  await scenario.write(r0, 'one', options)
+  await scenario.write(f, 'two', options)
+  await scenario.reunite()
+  await scenario.untilNoHints()
   await cluster.time.runFor(3000)
-  expect(await story.shows(r1, { r: 3 })).toEqual(['one', 'two'])
-  expect((await story.put(r1, 'three', options)).type).toBe('idempotency-mismatch')
+  expect(await scenario.shows(r1, { r: 3 })).toEqual(['one', 'two'])
+  expect((await scenario.put(r1, 'three', options)).type).toBe('idempotency-mismatch')
 })
 
 // Found by a review.
 test('what is left of the day before does no harm to the next write under its key', async () => {
-  const story = await Story.begin()
-  const { cluster, r0, r1, r2, f, last } = story
+  const scenario = await Scenario.begin()
+  const { cluster, r0, r1, r2, f, last } = scenario
   const options = { idempotencyKey: 'order 28' }
-  await story.kill(r2)
-  const context = await story.write(r0, 'monday', { ...options, sloppy: false })
-  await story.write(r1, 'shipped', { context, sloppy: false })
-  await story.stepClocks(20 * 3600 * 1000)
-  await story.cutOff(f, last)
-  await story.put(f, 'monday', options)
-  await story.stepClocks(5 * 3600 * 1000)
-  await story.write(r0, 'tuesday', { ...options, context: 'latest' })
-  await story.reunite()
+  await scenario.kill(r2)
+  const context = await scenario.write(r0, 'monday', { ...options, sloppy: false })
+  await scenario.write(r1, 'shipped', { context, sloppy: false })
+  await scenario.stepClocks(20 * 3600 * 1000)
+  await scenario.cutOff(f, last)
+  await scenario.put(f, 'monday', options)
+  await scenario.stepClocks(5 * 3600 * 1000)
+  await scenario.write(r0, 'tuesday', { ...options, context: 'latest' })
+  await scenario.reunite()
   await cluster.time.runFor(10_000)
-  expect(await story.shows(r0, { r: 2 })).toEqual(['tuesday'])
+  expect(await scenario.shows(r0, { r: 2 })).toEqual(['tuesday'])
 })
 
 // Found by a review: each of these three.
 test('a third attempt does not die of the second, which died of the first', async () => {
-  const story = await Story.begin()
-  const { r0, r1, r2, last, cluster } = story
+  const scenario = await Scenario.begin()
+  const { r0, r1, r2, last, cluster } = scenario
   const options = { idempotencyKey: 'order 29' }
-  await story.cutOff(r0, r2)
-  await story.cutOff(last)
-  const paid = await story.write(r0, 'paid', options)
-  const context = await story.write(r0, 'shipped', { context: paid })
-  await story.put(last, 'paid', { ...options, timeoutMs: 1000, w: 1 })
-  await story.put(r1, 'paid', { ...options, context })
-  await story.reunite()
-  await story.untilNoHints()
+  await scenario.cutOff(r0, r2)
+  await scenario.cutOff(last)
+  const paid = await scenario.write(r0, 'paid', options)
+  const context = await scenario.write(r0, 'shipped', { context: paid })
+  await scenario.put(last, 'paid', { ...options, timeoutMs: 1000, w: 1 })
+  await scenario.put(r1, 'paid', { ...options, context })
+  await scenario.reunite()
+  await scenario.untilNoHints()
   await cluster.time.runFor(3000)
-  expect(await story.shows(r0, { r: 3 })).not.toBeNull()
+  expect(await scenario.shows(r0, { r: 3 })).not.toBeNull()
 })
 
 test('a retry that has found its write never says that it was not applied', async () => {
-  const story = await Story.begin()
-  const { r0, r1, r2 } = story
+  const scenario = await Scenario.begin()
+  const { r0, r1, r2 } = scenario
   const options = { idempotencyKey: 'order 30', w: 3 }
-  await story.write(r0, 'paid', options)
-  await story.kill(r2)
-  const again = await story.put(r1, 'paid', { ...options, sloppy: false, timeoutMs: 1000 })
+  await scenario.write(r0, 'paid', options)
+  await scenario.kill(r2)
+  const again = await scenario.put(r1, 'paid', { ...options, sloppy: false, timeoutMs: 1000 })
   expect(again).toMatchObject({ type: 'quorum-not-met', outcome: 'unknown' })
 })
 
 test('first and retry have one status, also where a home that was not read held something', async () => {
-  const healing = { antiEntropy: false, handoff: false, readRepair: false, readAllRate: 0 }
-  const story = await Story.begin({ healing })
-  const { r0, r1, r2 } = story
+  const repairOptions = { antiEntropy: false, handoff: false, readRepair: false, readAllRate: 0 }
+  const scenario = await Scenario.begin({ repairOptions })
+  const { r0, r1, r2 } = scenario
   const options = { idempotencyKey: 'order 31', w: 3, sloppy: false }
-  await story.cutOff(r2)
-  await story.write(r2, 'old', { w: 1, sloppy: false })
-  await story.reunite()
-  const first = await story.put(r0, 'paid', options)
-  const again = await story.put(r1, 'paid', options)
+  await scenario.cutOff(r2)
+  await scenario.write(r2, 'old', { w: 1, sloppy: false })
+  await scenario.reunite()
+  const first = await scenario.put(r0, 'paid', options)
+  const again = await scenario.put(r1, 'paid', options)
   expect(first.type === 'stored' && first.created).toBe(again.type === 'stored' && again.created)
 })
 
 describe('what is asked before an idempotent write leaves it time', () => {
-  const slow = async (story: Story, from: Host, to: Host): Promise<void> => {
+  const slow = async (scenario: Scenario, from: Host, to: Host): Promise<void> => {
     for (let delayMs = 300; delayMs <= 6000; delayMs += 300) {
-      story.cluster.network.setDelay(from.name, to.name, delayMs)
-      await story.cluster.time.runFor(500)
+      scenario.cluster.network.setDelay(from.name, to.name, delayMs)
+      await scenario.cluster.time.runFor(500)
     }
   }
 
   test('where a home is dead and another hangs', async () => {
-    const story = await Story.begin()
-    const { r0, r1, r2 } = story
-    await story.kill(r2)
-    await slow(story, r1, r0)
-    expect((await story.put(r0, 'paid', { idempotencyKey: 'order 32' })).type).toBe('stored')
+    const scenario = await Scenario.begin()
+    const { r0, r1, r2 } = scenario
+    await scenario.kill(r2)
+    await slow(scenario, r1, r0)
+    expect((await scenario.put(r0, 'paid', { idempotencyKey: 'order 32' })).type).toBe('stored')
   })
 
   test('where only a slow home knows the context', async () => {
-    const healing = { antiEntropy: false, handoff: false, readAllRate: 0, readRepair: false }
-    const story = await Story.begin({ healing })
-    const { r0, r1 } = story
-    await story.cutOff(r0)
-    const context = await story.write(r0, 'v', { w: 1, sloppy: false })
-    await story.reunite()
-    await slow(story, r0, r1)
-    const outcome = await story.put(r1, 'paid', { context, idempotencyKey: 'order 33', sloppy: false })
+    const repairOptions = { antiEntropy: false, handoff: false, readAllRate: 0, readRepair: false }
+    const scenario = await Scenario.begin({ repairOptions })
+    const { r0, r1 } = scenario
+    await scenario.cutOff(r0)
+    const context = await scenario.write(r0, 'v', { w: 1, sloppy: false })
+    await scenario.reunite()
+    await slow(scenario, r0, r1)
+    const outcome = await scenario.put(r1, 'paid', { context, idempotencyKey: 'order 33', sloppy: false })
     expect(outcome.type).toBe('stored')
   })
 })
 
 test('a precondition holds on the word of homes, not of a stand-in that knows nothing', async () => {
-  const story = await Story.begin()
-  const { r0, r1, f } = story
-  const context = await story.write(r0, 'v1', { w: 3 })
-  const found = await story.get(f, { r: 3 })
+  const scenario = await Scenario.begin()
+  const { r0, r1, f } = scenario
+  const context = await scenario.write(r0, 'v1', { w: 3 })
+  const found = await scenario.get(f, { r: 3 })
   const etag = found.type === 'found' ? found.etag : ''
-  await story.cutOff(r0, f)
-  await story.write(r1, 'v2', { context })
-  const outcome = await story.put(f, 'v3', { precondition: { type: 'match', etags: [etag] } })
+  await scenario.cutOff(r0, f)
+  await scenario.write(r1, 'v2', { context })
+  const outcome = await scenario.put(f, 'v3', { precondition: { type: 'match', etags: [etag] } })
   expect(outcome.type).toBe('quorum-not-met')
 })
 
 test('a new key is created (201), also where a read has brought it to a home before its write came', async () => {
-  const healing = { antiEntropy: false, handoff: false, readAllRate: 0 }
-  const story = await Story.begin({ healing })
-  const { r0, r1, r2, cluster } = story
+  const repairOptions = { antiEntropy: false, handoff: false, readAllRate: 0 }
+  const scenario = await Scenario.begin({ repairOptions })
+  const { r0, r1, r2, cluster } = scenario
   cluster.network.setDelay(r0.name, r2.name, 200)
-  const pending = story.beginPut(r0, 'new', { w: 3, sloppy: false })
+  const pending = scenario.beginPut(r0, 'new', { w: 3, sloppy: false })
   await cluster.time.runFor(50)
-  expect(await story.shows(r1, { r: 3 })).toEqual(['new'])
-  const outcome = await cluster.time.settle(pending)
+  expect(await scenario.shows(r1, { r: 3 })).toEqual(['new'])
+  const outcome = await cluster.time.runToCompletion(pending)
   expect(outcome).toMatchObject({ type: 'stored', created: true })
 })
 
 test.each(['least', 'greatest'])(
   'a deletion under the context of an acknowledged attempt deletes it, also where it has a twin (%s)',
   async (which) => {
-    const story = await Story.begin()
-    const { r0, r1, r2, f, last } = story
-    await story.cutOff(r0, last)
+    const scenario = await Scenario.begin()
+    const { r0, r1, r2, f, last } = scenario
+    await scenario.cutOff(r0, last)
     const options = { idempotencyKey: 'order 1' }
-    const one = await story.put(r0, 'paid', options)
-    const two = await story.put(r1, 'paid', options)
-    await story.reunite()
-    await story.untilNoHints()
-    await story.cluster.time.runFor(5000)
+    const one = await scenario.put(r0, 'paid', options)
+    const two = await scenario.put(r1, 'paid', options)
+    await scenario.reunite()
+    await scenario.untilNoHints()
+    await scenario.cluster.time.runFor(5000)
     if (one.type !== 'stored' || two.type !== 'stored') throw new Error('stored')
     expect(one.version).not.toEqual(two.version)
     const [a, b] = [one, two].sort((x, y) => compareDots(x.version, y.version))
     const { context } = which === 'least' ? a! : b!
-    const outcome = await story.cluster.time.settle(
+    const outcome = await scenario.cluster.time.runToCompletion(
       nodeOf(f).coordinator.delete({ bucket: 'kitchen', key: KEY, timeoutMs: 4000, context }),
     )
     expect(outcome).toMatchObject({ type: 'deleted', receipt: { superseded: 1 } })
-    await story.cluster.time.runFor(5000)
-    expect(await story.shows(r2, { r: 3 })).toBeNull()
+    await scenario.cluster.time.runFor(5000)
+    expect(await scenario.shows(r2, { r: 3 })).toBeNull()
   },
 )

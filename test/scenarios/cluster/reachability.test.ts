@@ -2,73 +2,75 @@
 
 import { expect, test } from 'vitest'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
-import { hears, nodeOf, Story } from './story.ts'
+import { hears, nodeOf, Scenario } from './scenario.ts'
 
 const from = (host: Host, other: Host): string | undefined =>
   nodeOf(host)
     .cluster()
     .members.find(({ name }) => name === other.name)?.reachableFrom
 
-const revisions = ({ cluster }: Story): Set<string | undefined> =>
-  new Set(cluster.hosts.map(({ node }) => node?.rooms?.membership.revision))
+const revisions = ({ cluster }: Scenario): Set<string | undefined> =>
+  new Set(cluster.hosts.map(({ node }) => node?.components?.membership.revision))
 
 test('with one link cut both ends know that others reach the other one', async () => {
-  const story = await Story.begin()
-  const { cluster, r0, r1, r2 } = story
+  const scenario = await Scenario.begin()
+  const { cluster, r0, r1, r2 } = scenario
   cluster.network.cut(r0.name, r1.name)
   cluster.network.cut(r1.name, r0.name)
-  await story.until(() => from(r0, r1) === 'others' && from(r1, r0) === 'others')
+  await scenario.until(() => from(r0, r1) === 'others' && from(r1, r0) === 'others')
   // It stays so: nobody comes to believe that one of them is gone.
   for (let i = 0; i < 50; i++) {
     await cluster.time.runFor(100)
     expect([from(r0, r1), from(r1, r0), from(r2, r0), from(r2, r1)]).toEqual(['others', 'others', 'here', 'here'])
   }
   cluster.network.healAll()
-  await story.until(() => from(r0, r1) === 'here' && from(r1, r0) === 'here')
+  await scenario.until(() => from(r0, r1) === 'here' && from(r1, r0) === 'here')
 })
 
 test('a node that is cut off is reached from nowhere, accuses nobody, and comes back as what it was', async () => {
-  const story = await Story.begin()
-  const { cluster, r0, r1, r2, f } = story
+  const scenario = await Scenario.begin()
+  const { cluster, r0, r1, r2, f } = scenario
   const before = nodeOf(f).ring()
-  await story.cutOff(r0)
-  await story.until(() => [r1, r2, f].every((host) => from(host, r0) === 'nowhere'))
+  await scenario.cutOff(r0)
+  await scenario.until(() => [r1, r2, f].every((host) => from(host, r0) === 'nowhere'))
   expect([r1, r2, f].map((host) => from(r0, host))).toEqual(['unknown', 'unknown', 'unknown'])
   await cluster.time.runFor(20_000)
   expect(nodeOf(f).ring()).toEqual(before)
   cluster.network.healAll()
-  await story.until(() => [r1, r2, f].every((host) => from(host, r0) === 'here' && from(r0, host) === 'here'))
+  await scenario.until(() => [r1, r2, f].every((host) => from(host, r0) === 'here' && from(r0, host) === 'here'))
   await cluster.time.runFor(1000)
-  const standings = cluster.hosts.flatMap(({ node }) =>
-    cluster.hosts.map(({ name }) => node?.rooms?.reachability.standingOf(name)),
+  const livenessStates = cluster.hosts.flatMap(({ node }) =>
+    cluster.hosts.map(({ name }) => node?.components?.reachability.livenessOf(name)),
   )
-  expect(new Set(standings)).toEqual(new Set(['alive']))
+  expect(new Set(livenessStates)).toEqual(new Set(['alive']))
 })
 
 test('a process that stands still for 20 s is missed soon, removed by nobody, and blames nobody when it goes on', async () => {
-  const story = await Story.begin()
-  const { cluster, r0, r1, r2, f } = story
+  const scenario = await Scenario.begin()
+  const { cluster, r0, r1, r2, f } = scenario
   const before = nodeOf(f).ring()
   r0.process?.pause(20_000)
   const pausedAt = cluster.time.now
-  await story.until(() => [r1, r2, f].every((host) => from(host, r0) === 'nowhere'))
+  await scenario.until(() => [r1, r2, f].every((host) => from(host, r0) === 'nowhere'))
   expect(cluster.time.now - pausedAt).toBeLessThan(2000)
   await cluster.time.runFor(20_000)
-  await story.until(() => cluster.hosts.every((host) => cluster.hosts.every((other) => from(host, other) === 'here')))
+  await scenario.until(() =>
+    cluster.hosts.every((host) => cluster.hosts.every((other) => from(host, other) === 'here')),
+  )
   expect(nodeOf(f).ring()).toEqual(before)
-  expect(revisions(story).size).toBe(1)
+  expect(revisions(scenario).size).toBe(1)
 })
 
 // Found by the simulator (seed 540421): it took him for a copy of himself, and he believed it.
 test('a node that was started again serves on when a member wakes that still has the link of before', async () => {
-  const story = await Story.begin()
-  const { cluster, r0, r1 } = story
+  const scenario = await Scenario.begin()
+  const { cluster, r0, r1 } = scenario
   r1.process?.pause(8000)
   const awakeAt = cluster.time.now + 8000
   await cluster.time.runFor(300)
   cluster.crash(r0, 'silent', true)
   cluster.start(r0)
-  await story.until(() => r0.serving)
+  await scenario.until(() => r0.serving)
   expect(cluster.time.now).toBeLessThan(awakeAt)
   const answers = new Set<string>()
   while (cluster.time.now < awakeAt + 500) {
@@ -79,27 +81,34 @@ test('a node that was started again serves on when a member wakes that still has
 })
 
 test('a change spreads by its news alone: no table travels as a whole', async () => {
-  const story = await Story.begin()
-  const { cluster, r0, f } = story
+  const scenario = await Scenario.begin()
+  const { cluster, r0, f } = scenario
   await cluster.time.runFor(1000)
   const wholes = (): number =>
     cluster.hosts.reduce(
-      (sum, { node }) => sum + (node?.rooms?.links.counters.sent.get('request.members')?.frames ?? 0),
+      (sum, { node }) => sum + (node?.components?.links.counters.sent.get('request.members')?.frames ?? 0),
       0,
     )
-  const before = [wholes(), f.node?.rooms?.membership.revision]
-  await cluster.time.settle(nodeOf(r0).changeMembers([{ type: 'set', name: f.name, weight: 1, zone: 'cellar' }], true))
-  await story.until(() => revisions(story).size === 1 && nodeOf(r0).ring().members.length > 0 && !cluster.isChanging)
+  const before = [wholes(), f.node?.components?.membership.revision]
+  await cluster.time.runToCompletion(
+    nodeOf(r0).changeMembers([{ type: 'set', name: f.name, weight: 1, zone: 'cellar' }], true),
+  )
+  await scenario.until(
+    () => revisions(scenario).size === 1 && nodeOf(r0).ring().members.length > 0 && !cluster.isChanging,
+  )
   expect(wholes()).toBe(before[0])
-  expect(f.node?.rooms?.membership.revision).not.toBe(before[1])
+  expect(f.node?.components?.membership.revision).not.toBe(before[1])
 })
 
 test('twelve nodes cost each other no more than five, and miss a silent one as soon', async () => {
-  const figures = []
+  const metrics = []
   for (const nodes of [5, 12]) {
-    const { cluster, r0 } = await Story.begin({ nodes })
+    const { cluster, r0 } = await Scenario.begin({ nodes })
     const heartbeats = (): number =>
-      cluster.hosts.reduce((sum, { node }) => sum + (node?.rooms?.links.counters.sent.get('heartbeat')?.frames ?? 0), 0)
+      cluster.hosts.reduce(
+        (sum, { node }) => sum + (node?.components?.links.counters.sent.get('heartbeat')?.frames ?? 0),
+        0,
+      )
     await cluster.time.runFor(1000)
     const before = heartbeats()
     await cluster.time.runFor(5000)
@@ -108,9 +117,9 @@ test('twelve nodes cost each other no more than five, and miss a silent one as s
     cluster.crash(r0, 'silent', false)
     const others = cluster.hosts.filter((host) => host !== r0)
     expect(await cluster.time.runUntilCondition(() => others.every((host) => !hears(host, r0)), 5000)).toBe(true)
-    figures.push({ each, missedMs: cluster.time.now - from })
+    metrics.push({ each, missedMs: cluster.time.now - from })
   }
-  const [few, many] = figures
+  const [few, many] = metrics
   expect(many!.each / few!.each).toBeCloseTo(1, 1)
   // The failure time-out is 500 ms here.
   expect([few!.missedMs < 700, many!.missedMs < 700]).toEqual([true, true])
@@ -118,13 +127,13 @@ test('twelve nodes cost each other no more than five, and miss a silent one as s
 
 // Found by seed 110501, with failed reads added: the members let the copy in, and from then on it did not listen to the node itself.
 test('a copy that is started while the node is cut off ends, if it reaches the node itself', async () => {
-  const story = await Story.begin({ timings: { heartbeatMs: 500, failureTimeoutMs: 2000 } })
-  const { cluster, r1 } = story
-  await story.cutOff(r1)
-  const copy = cluster.twinOf(r1)
+  const scenario = await Scenario.begin({ timings: { heartbeatMs: 500, failureTimeoutMs: 2000 } })
+  const { cluster, r1 } = scenario
+  await scenario.cutOff(r1)
+  const copy = cluster.cloneOf(r1)
   cluster.start(copy)
-  await story.until(() => copy.serving || copy.fatal !== null)
+  await scenario.until(() => copy.serving || copy.fatal !== null)
   expect(copy.fatal).toContain('name-taken')
-  await story.reunite()
-  await story.write(r1, 'still here', { w: 3 })
+  await scenario.reunite()
+  await scenario.write(r1, 'still here', { w: 3 })
 })

@@ -4,20 +4,20 @@ import { describe, expect, test } from 'vitest'
 import type { GetOutcome } from '../../../src/coordinator/operations.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { NO_DISK_FAULTS } from '../../../src/simulator/simulated-disk.ts'
-import { hears, nodeOf, Story } from './story.ts'
+import { hears, nodeOf, Scenario } from './scenario.ts'
 
 const KITCHEN = { bucket: 'kitchen', key: 'kettle', timeoutMs: 4000 } as const
 
 describe('reads', () => {
   // Found by a review: the versions that homes had superseded meanwhile were cut out of the last round's answer, and nothing was left.
   test('a key that is overwritten all the time is always there', async () => {
-    const story = await Story.begin()
-    const { r0, r1, r2, f, last, cluster } = story
-    let context = await story.write(r0, 'first')
+    const scenario = await Scenario.begin()
+    const { r0, r1, r2, f, last, cluster } = scenario
+    let context = await scenario.write(r0, 'first')
     let isOver = false
     const writer = async (): Promise<void> => {
       for (let i = 0; !isOver; i++) {
-        const outcome = await story.beginPut(i % 2 ? f : r0, `${i}`, { context })
+        const outcome = await scenario.beginPut(i % 2 ? f : r0, `${i}`, { context })
         if (outcome.type === 'stored') context = outcome.context
       }
     }
@@ -30,7 +30,7 @@ describe('reads', () => {
       return `GET ${outcome.type}`
     }
     const create = async (): Promise<string> => {
-      const outcome = await story.beginPut(last, 'new', { precondition: { type: 'none' } })
+      const outcome = await scenario.beginPut(last, 'new', { precondition: { type: 'none' } })
       return `If-None-Match ${outcome.type}`
     }
     // It would take away what it found, if the precondition held.
@@ -48,7 +48,7 @@ describe('reads', () => {
     const all = Promise.all([writer(), ...questions])
     await cluster.time.runFor(1500)
     isOver = true
-    await cluster.time.settle(all)
+    await cluster.time.runToCompletion(all)
     expect([...answers].sort()).toEqual([
       'DELETE finds',
       'GET found',
@@ -59,8 +59,8 @@ describe('reads', () => {
 
   // Found by a review: the answer of a storage that was replaced before the write-back still counted.
   test('a strict read does not rest on the answer of a disk that was wiped meanwhile', async () => {
-    const story = await Story.begin({ nodes: 4, healing: { readAllRate: 0 } })
-    const { r0, r1, r2, f, cluster } = story
+    const scenario = await Scenario.begin({ nodes: 4, repairOptions: { readAllRate: 0 } })
+    const { r0, r1, r2, f, cluster } = scenario
     const { network, time } = cluster
     const cut = (a: Host, b: Host): void => {
       network.cut(a.name, b.name)
@@ -76,13 +76,13 @@ describe('reads', () => {
       network.setDelay(f.name, r1.name, delay)
       await time.runFor(500)
     }
-    await story.until(() => !hears(f, r2))
+    await scenario.until(() => !hears(f, r2))
     expect(hears(f, r1)).toBe(true)
     // The value is on r0 only, and its hints are there too.
     cut(r0, r1)
     cut(r0, r2)
-    await story.until(() => !hears(r0, r1) && !hears(r0, r2))
-    await story.put(r0, 'tea', { sloppy: false, w: 1 })
+    await scenario.until(() => !hears(r0, r1) && !hears(r0, r2))
+    await scenario.put(r0, 'tea', { sloppy: false, w: 1 })
     let isOver = false
     const reading = nodeOf(f).coordinator.get({ ...KITCHEN, sloppy: false, timeoutMs: 40_000 })
     void reading.then(() => (isOver = true))
@@ -93,40 +93,40 @@ describe('reads', () => {
     heal(r0, r1)
     heal(r0, r2)
     cluster.start(r0)
-    await story.until(() => isOver || (r0.serving && r0.node?.rooms?.filling.isActive === false))
-    const read = await time.settle(reading)
+    await scenario.until(() => isOver || (r0.serving && r0.node?.components?.bootstrap.isActive === false))
+    const read = await time.runToCompletion(reading)
     cut(r1, r0)
     cut(r1, r2)
-    await story.until(() => !hears(r0, r1) && !hears(r2, r1))
-    await story.untilFull(r0)
-    const next = await story.get(r0, { sloppy: false })
+    await scenario.until(() => !hears(r0, r1) && !hears(r2, r1))
+    await scenario.untilFull(r0)
+    const next = await scenario.get(r0, { sloppy: false })
     const isLost = next.type === 'not-found' && next.receipt.guarantee === 'strict'
     expect(isLost && read.type === 'found' && read.receipt.guarantee === 'strict').toBe(false)
   })
 
   // Found by a review: the home took its view before the wait for the disk, and said after it what it knows.
   test.each(['a home', 'another node'])('a home knows a write only of what it shows, read through %s', async (who) => {
-    const story = await Story.begin({ healing: { readAllRate: 0 }, timings: { hedgeMs: 4000 } })
-    const { r0, r1, r2, f, cluster } = story
+    const scenario = await Scenario.begin({ repairOptions: { readAllRate: 0 }, timings: { hedgeMs: 4000 } })
+    const { r0, r1, r2, f, cluster } = scenario
     const { network, time } = cluster
     const through = who === 'a home' ? r2 : f
-    let context = await story.write(r0, 'old', { w: 3 })
+    let context = await scenario.write(r0, 'old', { w: 3 })
     await time.runFor(3000)
     if (through === f) {
       // Only r2 is asked.
-      for (const home of [r0, r1]) {
-        network.cut(f.name, home.name)
-        network.cut(home.name, f.name)
+      for (const primary of [r0, r1]) {
+        network.cut(f.name, primary.name)
+        network.cut(primary.name, f.name)
       }
-      await story.until(() => !hears(f, r0) && !hears(f, r1))
+      await scenario.until(() => !hears(f, r0) && !hears(f, r1))
     }
     r2.disk.faults = { ...r2.disk.faults, meanMs: 40 }
-    context = await story.write(r0, 'first', { context, sloppy: false })
+    context = await scenario.write(r0, 'first', { context, sloppy: false })
     await time.runFor(5)
     // It comes to r2 while that waits for its disk.
     network.setDelay(r0.name, r2.name, 20)
-    context = await story.write(r0, 'second', { context, sloppy: false })
-    const read = await story.get(through, { r: 1, context, sloppy: false, timeoutMs: 3500 })
+    context = await scenario.write(r0, 'second', { context, sloppy: false })
+    const read = await scenario.get(through, { r: 1, context, sloppy: false, timeoutMs: 3500 })
     const texts =
       read.type === 'found' ? read.versions.map(({ content }) => Buffer.from(content?.bytes ?? []).toString()) : []
     expect(read.type === 'context-not-reached' || texts.join() === 'second', `${read.type} ${texts.join()}`).toBe(true)
@@ -134,8 +134,8 @@ describe('reads', () => {
 
   // Found by filling the disks of real nodes: what a home's log has no room for is not synced until there is some.
   test('a read that brings its own node up to date does not outlive its deadline when that disk is full', async () => {
-    const story = await lateAtAFullHome()
-    const { r0, cluster } = story
+    const scenario = await lateAtAFullPrimary()
+    const { r0, cluster } = scenario
     let outcome: GetOutcome | null = null
     void nodeOf(r0)
       .coordinator.get(KITCHEN)
@@ -147,61 +147,62 @@ describe('reads', () => {
 
   // Found by seed 51333: the read that a deletion stands on took all its time.
   test.each(['a deletion', 'a put on latest'])('%s has time left when its read finds such a disk', async (kind) => {
-    const story = await lateAtAFullHome()
-    const { r0, r1, r2 } = story
-    const outcome = kind === 'a deletion' ? await story.delete(r0) : await story.put(r0, 'later', { context: 'latest' })
+    const scenario = await lateAtAFullPrimary()
+    const { r0, r1, r2 } = scenario
+    const outcome =
+      kind === 'a deletion' ? await scenario.delete(r0) : await scenario.put(r0, 'later', { context: 'latest' })
     expect(outcome.type).toBe(kind === 'a deletion' ? 'deleted' : 'stored')
     for (const host of [r1, r2])
-      expect(await story.shows(host, { r: 1, sloppy: false })).toEqual(kind === 'a deletion' ? null : ['later'])
+      expect(await scenario.shows(host, { r: 1, sloppy: false })).toEqual(kind === 'a deletion' ? null : ['later'])
   })
 })
 
 /** What was written while r0 was away is at the others, and r0 has no room for it. */
-async function lateAtAFullHome(): Promise<Story> {
-  const healing = { antiEntropy: false, handoff: false, readAllRate: 0 }
-  const story = await Story.begin({ nodes: 3, healing })
-  const { r0, r1 } = story
-  await story.cutOff(r0)
-  await story.write(r1, 'late')
-  await story.reunite()
+async function lateAtAFullPrimary(): Promise<Scenario> {
+  const repairOptions = { antiEntropy: false, handoff: false, readAllRate: 0 }
+  const scenario = await Scenario.begin({ nodes: 3, repairOptions })
+  const { r0, r1 } = scenario
+  await scenario.cutOff(r0)
+  await scenario.write(r1, 'late')
+  await scenario.reunite()
   r0.disk.faults = { ...NO_DISK_FAULTS, capacityBytes: r0.disk.usedBytes }
-  return story
+  return scenario
 }
 
 test('a node whose clock has stepped back does not call an expired value live', async () => {
-  const story = await Story.begin({ nodes: 3 })
-  const { r0, r1, cluster } = story
-  await story.write(r0, 'session', { w: 3, ttlMs: 2000 })
+  const scenario = await Scenario.begin({ nodes: 3 })
+  const { r0, r1, cluster } = scenario
+  await scenario.write(r0, 'session', { w: 3, ttlMs: 2000 })
   await cluster.time.runFor(1990)
   r1.process?.clock.jump(-10_000)
   await cluster.time.runFor(12)
-  expect((await story.get(r1)).type).toBe('not-serving')
+  expect((await scenario.get(r1)).type).toBe('not-serving')
 })
 
 // Found by a review. One clock that is wrong is noticed by the others; of all together nobody knows.
 test('clocks that were an hour ahead, all of them, and are put right: what is written then lives as long as it should', async () => {
-  const story = await Story.begin({ nodes: 3 })
-  const { r0, r1, cluster } = story
-  await story.stepClocks(3_600_000)
-  await story.write(r0, 'early')
-  await story.stepClocks(-3_600_000)
-  const shown = (): Promise<string[] | null> => story.shows(r0, {}, 'another session')
-  await story.write(r1, 'timely', { ttlMs: 60_000 }, 'another session')
+  const scenario = await Scenario.begin({ nodes: 3 })
+  const { r0, r1, cluster } = scenario
+  await scenario.stepClocks(3_600_000)
+  await scenario.write(r0, 'early')
+  await scenario.stepClocks(-3_600_000)
+  const shown = (): Promise<string[] | null> => scenario.shows(r0, {}, 'another session')
+  await scenario.write(r1, 'timely', { ttlMs: 60_000 }, 'another session')
   await cluster.time.runFor(50_000)
   expect(await shown()).toEqual(['timely'])
   await cluster.time.runFor(20_000)
-  expect([await shown(), await story.shows(r0)]).toEqual([null, ['early']])
+  expect([await shown(), await scenario.shows(r0)]).toEqual([null, ['early']])
 })
 
 // Found by seed 200044, with jumps of clocks added: it was held to what it had measured with its wrong clock, for half a minute.
 test('a node whose clock is put right serves again, though it has lost those who said that it was wrong', async () => {
-  const story = await Story.begin({ nodes: 5 })
-  const { r0, r1, cluster } = story
+  const scenario = await Scenario.begin({ nodes: 5 })
+  const { r0, r1, cluster } = scenario
   r0.process?.clock.jump(-1500)
   await cluster.time.runFor(3000)
-  expect((await story.put(r0, 'too early')).type).toBe('not-serving')
-  await story.cutOff(r0, r1)
+  expect((await scenario.put(r0, 'too early')).type).toBe('not-serving')
+  await scenario.cutOff(r0, r1)
   r0.process?.clock.jump(1500)
   await cluster.time.runFor(1000)
-  expect((await story.put(r0, 'in time')).type).toBe('stored')
+  expect((await scenario.put(r0, 'in time')).type).toBe('stored')
 })

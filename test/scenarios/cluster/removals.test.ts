@@ -5,7 +5,7 @@ import type { Change } from '../../../src/core/membership/changes.ts'
 import type { Transitions } from '../../../src/core/membership/transitions.ts'
 import type { MembersOutcome } from '../../../src/node/api.ts'
 import { type Host, SimulatedCluster } from '../../../src/simulator/simulated-cluster.ts'
-import { nodeOf, Story } from './story.ts'
+import { nodeOf, Scenario } from './scenario.ts'
 
 async function ofTwo(): Promise<SimulatedCluster> {
   const cluster = new SimulatedCluster({ seed: 'two', nodes: 2, partitions: 8 })
@@ -19,58 +19,61 @@ const KEYS = Array.from({ length: 200 }, (_, i) => `key ${i}`)
 // Found by a review: the removal reached the others before the last word that everybody has all. One member had agreed on the changes as they
 // were, and the others had gone on with others: of what they took, its newcomers knew nothing.
 test.each([
-  { newcomers: 'with the others', word: 'heard by all' },
-  { newcomers: 'with who heard last', word: 'heard by all' },
-  { newcomers: 'with the others', word: 'heard by one' },
+  { joiningNodes: 'with the others', word: 'heard by all' },
+  { joiningNodes: 'with who heard last', word: 'heard by all' },
+  { joiningNodes: 'with the others', word: 'heard by one' },
 ])(
   'who is removed just before all have agreed changes nothing of that: newcomers $newcomers, his word $word',
-  async ({ newcomers: place, word }) => {
-    const story = await Story.begin({ nodes: 4, partitions: 64 })
-    const { cluster } = story
-    const founders = [...cluster.hosts]
-    const transitionsAt = (host: Host): Transitions => host.node!.rooms!.membership.table!.transitions
-    const [through, gone, first] = founders as [Host, Host, Host]
-    for (const key of KEYS) await story.write(through, 'old', {}, key)
+  async ({ joiningNodes: place, word }) => {
+    const scenario = await Scenario.begin({ nodes: 4, partitions: 64 })
+    const { cluster } = scenario
+    const initialMembers = [...cluster.hosts]
+    const transitionsAt = (host: Host): Transitions => host.node!.components!.membership.table!.transitions
+    const [through, gone, first] = initialMembers as [Host, Host, Host]
+    for (const key of KEYS) await scenario.write(through, 'old', {}, key)
     const unheard = word === 'heard by all' ? [first] : [gone, first]
-    const memberships = unheard.map(({ node }) => node!.rooms!.membership)
-    const held = memberships.map((membership) => vi.spyOn(membership, 'hasAll').mockResolvedValue(undefined))
-    const newcomers = [cluster.add(), cluster.add()]
-    for (const newcomer of newcomers) cluster.start(newcomer)
-    await story.until(() => newcomers.every(({ serving }) => serving))
+    const memberships = unheard.map(({ node }) => node!.components!.membership)
+    const held = memberships.map((membership) => vi.spyOn(membership, 'hasAllData').mockResolvedValue(undefined))
+    const joiningNodes = [cluster.add(), cluster.add()]
+    for (const joiningNode of joiningNodes) cluster.start(joiningNode)
+    await scenario.until(() => joiningNodes.every(({ serving }) => serving))
     const names = unheard.map(({ name }) => name).sort()
-    await story.until(() => founders.every((host) => transitionsAt(host).waitingFor.toSorted().join() === names.join()))
+    await scenario.until(() =>
+      initialMembers.every((host) => transitionsAt(host).waitingFor.toSorted().join() === names.join()),
+    )
     if (word === 'heard by all') cluster.crash(gone, 'reset', false)
-    await story.cutOff(...unheard, ...(place === 'with the others' ? [] : newcomers))
+    await scenario.cutOff(...unheard, ...(place === 'with the others' ? [] : joiningNodes))
     for (const spy of held) spy.mockRestore()
-    for (const membership of memberships) await cluster.time.settle(membership.hasAll(membership.table!.digest))
-    await story.until(() => transitionsAt(first).step === 'switching')
+    for (const membership of memberships)
+      await cluster.time.runToCompletion(membership.hasAllData(membership.table!.digest))
+    await scenario.until(() => transitionsAt(first).step === 'switching')
     cluster.crash(gone, 'reset', false)
     cluster.hosts = cluster.hosts.filter((host) => host !== gone)
     expect([first, through].map((host) => transitionsAt(host).step)).toEqual(['switching', 'gathering'])
     const change = { type: 'remove', name: gone.name, isForced: true } as const
-    await cluster.time.settle(nodeOf(through).changeMembers([change], true))
+    await cluster.time.runToCompletion(nodeOf(through).changeMembers([change], true))
     await cluster.time.runFor(5000)
     const written: string[] = []
     for (const key of KEYS) {
-      const outcome = await story.put(through, 'new', { sloppy: false, timeoutMs: 500 }, key)
+      const outcome = await scenario.put(through, 'new', { sloppy: false, timeoutMs: 500 }, key)
       if (outcome.type === 'stored' && outcome.receipt.guarantee === 'strict') written.push(key)
     }
     expect(written.length).toBeGreaterThan(10)
     const readThrough = async (reader: Host): Promise<void> => {
       for (const key of written) {
-        const outcome = await story.get(reader, { sloppy: false, timeoutMs: 500 }, key)
+        const outcome = await scenario.get(reader, { sloppy: false, timeoutMs: 500 }, key)
         if (outcome.type === 'quorum-not-met' || outcome.receipt.guarantee !== 'strict') continue
         const versions = outcome.type === 'found' ? outcome.versions : []
         expect(versions.map(({ content }) => Buffer.from(content?.bytes ?? []).toString())).toContain('new')
       }
     }
-    for (const reader of newcomers) await readThrough(reader)
+    for (const reader of joiningNodes) await readThrough(reader)
     cluster.network.healAll()
-    await story.until(() => newcomers.every((host) => transitionsAt(host).step !== 'gathering'))
-    for (const reader of newcomers) await readThrough(reader)
-    await story.until(() => !cluster.isChanging, 120_000)
+    await scenario.until(() => joiningNodes.every((host) => transitionsAt(host).step !== 'gathering'))
+    for (const reader of joiningNodes) await readThrough(reader)
+    await scenario.until(() => !cluster.isChanging, 120_000)
     expect(transitionsAt(through).names).not.toContain(gone.name)
-    for (const key of written) expect(await story.shows(newcomers[0]!, { r: 'all' }, key)).toContain('new')
+    for (const key of written) expect(await scenario.shows(joiningNodes[0]!, { r: 'all' }, key)).toContain('new')
   },
 )
 
@@ -79,8 +82,8 @@ test('who dies while it leaves two is removed by force alone', async () => {
   const cluster = await ofTwo()
   const [stays, leaves] = cluster.hosts as [Host, Host]
   const ask = (change: Change): Promise<MembersOutcome> =>
-    cluster.time.settle(nodeOf(stays).changeMembers([change], true))
-  vi.spyOn(leaves.node!.rooms!.membership, 'hasAll').mockResolvedValue(undefined)
+    cluster.time.runToCompletion(nodeOf(stays).changeMembers([change], true))
+  vi.spyOn(leaves.node!.components!.membership, 'hasAllData').mockResolvedValue(undefined)
   expect(await ask({ type: 'leave', name: leaves.name })).toMatchObject({ type: 'ok' })
   cluster.crash(leaves, 'reset', true)
   cluster.hosts = [stays]
@@ -90,27 +93,27 @@ test('who dies while it leaves two is removed by force alone', async () => {
 })
 
 test('a second removal that would undo the first, or risk with it what both at once would, is refused', async () => {
-  const story = await Story.begin({ nodes: 4 })
-  const { cluster } = story
+  const scenario = await Scenario.begin({ nodes: 4 })
+  const { cluster } = scenario
   const [through, last, first, second] = cluster.hosts as [Host, Host, Host, Host]
   const remove = ({ name }: Host, isForced: boolean): Promise<MembersOutcome> =>
-    cluster.time.settle(nodeOf(through).changeMembers([{ type: 'remove', name, isForced }], true))
-  vi.spyOn(last.node!.rooms!.membership, 'hasAll').mockResolvedValue(undefined)
-  await story.kill(second)
+    cluster.time.runToCompletion(nodeOf(through).changeMembers([{ type: 'remove', name, isForced }], true))
+  vi.spyOn(last.node!.components!.membership, 'hasAllData').mockResolvedValue(undefined)
+  await scenario.kill(second)
   expect(await remove(second, false)).toMatchObject({ type: 'ok', plan: { needsForce: false } })
-  await story.kill(first)
+  await scenario.kill(first)
   expect(await remove(first, false)).toMatchObject({ type: 'quorum-at-risk' })
   // Whatever they are called.
   expect(await remove(first, true)).toMatchObject({ type: 'ok' })
   vi.restoreAllMocks()
   cluster.hosts = [through, last]
-  await story.until(() => !cluster.isChanging)
+  await scenario.until(() => !cluster.isChanging)
 })
 
 test('a plan says whether a removal needs force', async () => {
   const cluster = await ofTwo()
   const [asked, other] = cluster.hosts as [Host, Host]
   const change = { type: 'remove', name: other.name, isForced: true } as const
-  const planned = await cluster.time.settle(nodeOf(asked).changeMembers([change], false))
+  const planned = await cluster.time.runToCompletion(nodeOf(asked).changeMembers([change], false))
   expect(planned).toMatchObject({ type: 'ok', plan: { quorumsAtRisk: 0, needsForce: true } })
 })

@@ -3,8 +3,8 @@
 import { describe, expect, test } from 'vitest'
 import type { Failure } from '../../../src/coordinator/operations.ts'
 import { checkAvailability } from '../../../src/simulator/checkers/availability.ts'
-import { clockOf, Stability, wayOf } from '../../../src/simulator/stability.ts'
-import { failureOf, type FailureTold, quorumNotMet, receiptOf } from './outcomes.ts'
+import { clockOf, Stability, routeOf } from '../../../src/simulator/stability.ts'
+import { failureOf, type FailureReported, quorumNotMet, receiptOf } from './outcomes.ts'
 import { Scene, type SceneOptions } from './scene.ts'
 
 const AT = 10_000
@@ -17,20 +17,20 @@ interface Stage {
 }
 
 async function judged(
-  told: FailureTold,
+  reported: FailureReported,
   trouble: (stage: Stage) => void = () => {},
   options: SceneOptions = {},
 ): Promise<string[]> {
   const scene = await Scene.open({ nodes: 5, plan: { hintBytesMax: 1 << 20, bytesMax: 1 << 26 }, ...options })
   let now = 0
   const stability = new Stability(() => now)
-  const homes = scene.homes.map(({ name }) => name)
-  const others = scene.world.cluster.hosts.map(({ name }) => name).filter((name) => !homes.includes(name))
+  const primaries = scene.primaries.map(({ name }) => name)
+  const others = scene.world.cluster.hosts.map(({ name }) => name).filter((name) => !primaries.includes(name))
   // As in a seed, nothing is said of what was never in trouble.
-  for (const name of [...homes, ...others]) stability.disturb(name)
+  for (const name of [...primaries, ...others]) stability.disturb(name)
   now = AT
-  trouble({ scene, stability, names: [...homes, ...others] })
-  checkAvailability(scene.world, stability, failureOf(scene, { startedAt: AT, host: homes[0] ?? '', ...told }))
+  trouble({ scene, stability, names: [...primaries, ...others] })
+  checkAvailability(scene.world, stability, failureOf(scene, { startedAt: AT, host: primaries[0] ?? '', ...reported }))
   return scene.guarantees
 }
 
@@ -87,13 +87,13 @@ describe('may fail', () => {
 
   test('while the coordinator itself is in trouble', async () => expect(await judged({}, away(0))).toEqual([]))
   test('while it does not serve', async () =>
-    expect(await judged({}, ({ scene }) => void (scene.homes[0]!.serving = false))).toEqual([]))
+    expect(await judged({}, ({ scene }) => void (scene.primaries[0]!.serving = false))).toEqual([]))
   test('while everything is', async () =>
     expect(await judged({}, ({ stability }) => stability.begin('everything'))).toEqual([]))
 
   test('while the ways are cut, though all nodes are well', async () => {
     const cut = ({ stability, names: [own = '', ...others] }: Stage): void => {
-      for (const other of others) stability.begin(wayOf(own, other))
+      for (const other of others) stability.begin(routeOf(own, other))
     }
     expect(await judged({}, cut)).toEqual([])
   })
@@ -101,7 +101,7 @@ describe('may fail', () => {
   test('while the other homes do not serve', async () =>
     expect(
       await judged({ kind: 'get' }, ({ scene }) => {
-        for (const home of scene.homes.slice(1)) home.serving = false
+        for (const primary of scene.primaries.slice(1)) primary.serving = false
       }),
     ).toEqual([]))
 
@@ -110,9 +110,9 @@ describe('may fail', () => {
       const scene = await Scene.open()
       let now = 0
       const stability = new Stability(() => now)
-      for (const { name } of scene.homes) stability.disturb(name)
-      const [own = '', ...others] = scene.homes.map(({ name }) => name)
-      for (const name of others) stability.disturb(wayOf(own, name))
+      for (const { name } of scene.primaries) stability.disturb(name)
+      const [own = '', ...others] = scene.primaries.map(({ name }) => name)
+      for (const name of others) stability.disturb(routeOf(own, name))
       stability.disturb('everything')
       for (const name of others) stability.begin(name)
       now = AT - agoMs
@@ -126,10 +126,10 @@ describe('may fail', () => {
 
   test('a read, while homes are filling: they take writes', async () => {
     const scene = await Scene.open({ nodes: 5 })
-    const [, ...filling] = scene.homes.map(({ name }) => name)
-    const fillingAtStart = new Set(filling)
-    expect(await judged({ kind: 'get', fillingAtStart })).toEqual([])
-    expect(await judged({ kind: 'put', fillingAtStart, options: { sloppy: false } })).toEqual(['G11'])
+    const [, ...bootstrapping] = scene.primaries.map(({ name }) => name)
+    const bootstrappingAtStart = new Set(bootstrapping)
+    expect(await judged({ kind: 'get', bootstrappingAtStart })).toEqual([])
+    expect(await judged({ kind: 'put', bootstrappingAtStart, options: { sloppy: false } })).toEqual(['G11'])
   })
 
   test('a request with less than a second', async () => {

@@ -2,45 +2,45 @@
 
 import { describe, expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
-import { writeView } from '../../../src/core/causality/view.ts'
+import { writeKeyState } from '../../../src/core/causality/key-state.ts'
 import { checkBounds } from '../../../src/simulator/checkers/bounds.ts'
 import { SimulatedProcess } from '../../../src/simulator/simulated-process.ts'
-import { LIFE, Scene, type Rooms } from './scene.ts'
+import { ACTOR, Scene, type Components } from './scene.ts'
 
 const MEBIBYTE = 1 << 20
 
 async function judged(
-  bend: (rooms: Rooms, scene: Scene) => void | Promise<void>,
+  bend: (components: Components, scene: Scene) => void | Promise<void>,
   plan: { hintBytesMax?: number } = {},
 ): Promise<string[]> {
   const scene = await Scene.open({ plan: { hintBytesMax: MEBIBYTE, ...plan } })
-  await bend(scene.rooms('node-1'), scene)
+  await bend(scene.components('node-1'), scene)
   checkBounds(scene.world)
   for (const { what } of scene.found) expect(what).toContain('node-1')
   return scene.guarantees
 }
 
-const status = (pendingBytes: number, inFlight: number) => (rooms: Rooms) => {
-  rooms.links.status = () => [{ member: 'node-2', pendingBytes, inFlight }]
+const status = (pendingBytes: number, inFlight: number) => (components: Components) => {
+  components.links.status = () => [{ member: 'node-2', pendingBytes, inFlight }]
 }
 
-function hint(rooms: Rooms, scene: Scene): void {
+function hint(components: Components, scene: Scene): void {
   const { version, seen } = scene.write('a')
-  rooms.storage.hints.add('node-2', scene.key, 'siblings', writeView(version, seen, []))
+  components.storage.hints.add('node-2', scene.key, 'siblings', writeKeyState(version, seen, []))
 }
 
 /** Every other dot up to 2 · count. */
 function gaps(count: number): DotSet {
   const set = DotSet.empty()
-  for (let i = 1; i <= count; i++) set.add({ life: LIFE, counter: 2 * i })
+  for (let i = 1; i <= count; i++) set.add({ actor: ACTOR, counter: 2 * i })
   return set
 }
 
 test('nothing is waiting', async () => expect(await judged(() => {})).toEqual([]))
 test('a node without rooms has no gauges', async () =>
   expect(
-    await judged((rooms, scene) => {
-      status(1 << 30, 0)(rooms)
+    await judged((components, scene) => {
+      status(1 << 30, 0)(components)
       scene.world.cluster.host('node-1').node = null
     }),
   ).toEqual([]))
@@ -52,8 +52,8 @@ test('G14: hints beyond it', async () => expect(await judged(hint, { hintBytesMa
 test('damage brings back hints that were delivered', async () =>
   expect(
     await judged(
-      (rooms, scene) => {
-        hint(rooms, scene)
+      (components, scene) => {
+        hint(components, scene)
         scene.world.cluster.host('node-1').disk.counters.bitRot++
       },
       { hintBytesMax: 10 },
@@ -67,11 +67,11 @@ test('G14: more questions', async () => expect(await judged(status(0, 151))).toE
 
 test('G14: bytes waiting for the disk', async () =>
   expect(
-    await judged((rooms) => {
-      const { storage } = rooms
+    await judged((components) => {
+      const { storage } = components
       const stats = { ...storage.stats, pendingBytes: 1.5 * MEBIBYTE + 1 }
-      rooms.storage = Object.create(storage, { stats: { value: stats } }) as Rooms['storage']
-      Object.defineProperties(rooms.storage, {
+      components.storage = Object.create(storage, { stats: { value: stats } }) as Components['storage']
+      Object.defineProperties(components.storage, {
         hints: { value: storage.hints },
         partitions: { value: () => storage.partitions() },
         clockOf: { value: (partition: number) => storage.clockOf(partition) },
@@ -89,13 +89,15 @@ describe.each([
       const host = cluster.host('node-1')
       host.process = new SimulatedProcess(time, host.name)
       const [disk, transport] = [host.disk.attach(host.process), network.transport(host.name, host.process)]
-      await time.settle(network.transport('other', new SimulatedProcess(time, 'other')).listen('other:1', () => {}))
+      await time.runToCompletion(
+        network.transport('other', new SimulatedProcess(time, 'other')).listen('other:1', () => {}),
+      )
       for (let i = 0; i < 50; i++) {
         const opened =
           kind === 'files'
-            ? await time.settle(disk.open(`file-${i}`, 'create'))
-            : await time.settle(transport.connect('other:1', 1000))
-        if (isClosed) await time.settle(Promise.resolve(opened.close()))
+            ? await time.runToCompletion(disk.open(`file-${i}`, 'create'))
+            : await time.runToCompletion(transport.connect('other:1', 1000))
+        if (isClosed) await time.runToCompletion(Promise.resolve(opened.close()))
       }
     })
     expect(guarantees).toEqual(found)
@@ -103,6 +105,10 @@ describe.each([
 })
 
 test('a clock of 200 intervals', async () =>
-  expect(await judged((rooms, { key }) => void rooms.storage.joinClock(key.partition, gaps(200)))).toEqual([]))
+  expect(await judged((components, { key }) => void components.storage.joinClock(key.partition, gaps(200)))).toEqual(
+    [],
+  ))
 test('G14: of more', async () =>
-  expect(await judged((rooms, { key }) => void rooms.storage.joinClock(key.partition, gaps(201)))).toEqual(['G14']))
+  expect(await judged((components, { key }) => void components.storage.joinClock(key.partition, gaps(201)))).toEqual([
+    'G14',
+  ]))

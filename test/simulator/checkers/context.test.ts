@@ -2,20 +2,20 @@
 
 import { describe, expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
-import { writeView } from '../../../src/core/causality/view.ts'
+import { writeKeyState } from '../../../src/core/causality/key-state.ts'
 import {
   checkAnsweredContext,
   checkContextReached,
   checkSent,
   checkShownContext,
 } from '../../../src/simulator/checkers/context.ts'
-import { type ReadTold, readOf, type WriteAnswerTold, writeOf } from './outcomes.ts'
-import { Scene, seenOf, type Told } from './scene.ts'
+import { type ReadReported, readOf, type WriteAnswerReported, writeOf } from './outcomes.ts'
+import { Scene, seenOf, type Reported } from './scene.ts'
 
 describe('G8: a read with a context', () => {
-  function judged(scene: Scene, told: ReadTold): string[] {
+  function judged(scene: Scene, reported: ReadReported): string[] {
     const before = scene.found.length
-    checkContextReached(scene.world, readOf(scene, { guarantee: 'eventual', ...told }))
+    checkContextReached(scene.world, readOf(scene, { guarantee: 'eventual', ...reported }))
     return scene.guarantees.slice(before)
   }
 
@@ -39,8 +39,8 @@ describe('G8: a read with a context', () => {
   test('shows what the context says was superseded', async () => {
     const scene = await Scene.open()
     const a = scene.write('a')
-    const deletion = scene.write('d', { kind: 'delete', on: [a] })
-    expect(judged(scene, { shows: [a], including: seenOf(deletion) })).toEqual(['G8'])
+    const tombstone = scene.write('d', { kind: 'delete', on: [a] })
+    expect(judged(scene, { shows: [a], including: seenOf(tombstone) })).toEqual(['G8'])
   })
 
   test('without one it owes nothing', async () => {
@@ -65,9 +65,9 @@ describe('G8: a read with a context', () => {
     'shows what a greater one of it would have ended, unless that is deleted: %s',
     async (deleted) => {
       const scene = await Scene.open({ bucket: { conflict: 'lww' } })
-      const late = scene.write('a', { stamp: 5 })
-      const won = scene.write('b', { stamp: 6 })
-      if (deleted) scene.write('d', { kind: 'delete', on: [won], stamp: 7 })
+      const late = scene.write('a', { timestamp: 5 })
+      const won = scene.write('b', { timestamp: 6 })
+      if (deleted) scene.write('d', { kind: 'delete', on: [won], timestamp: 7 })
       expect(judged(scene, { shows: [late], including: seenOf(won), seen: seenOf(late, won) })).toEqual(
         deleted ? [] : ['G8', 'G8'],
       )
@@ -76,9 +76,9 @@ describe('G8: a read with a context', () => {
 })
 
 describe("a read's context", () => {
-  function judged(scene: Scene, told: ReadTold): string[] {
+  function judged(scene: Scene, reported: ReadReported): string[] {
     const before = scene.found.length
-    checkShownContext(scene.world, readOf(scene, { guarantee: 'eventual', ...told }))
+    checkShownContext(scene.world, readOf(scene, { guarantee: 'eventual', ...reported }))
     return scene.guarantees.slice(before)
   }
 
@@ -125,8 +125,8 @@ describe("a read's context", () => {
 })
 
 describe('G2: what goes out to the replicas', () => {
-  function judged(scene: Scene, { write, version }: Told, supersedes: DotSet): string[] {
-    checkSent(scene.world, scene.key, write, writeView(version, supersedes, []))
+  function judged(scene: Scene, { write, version }: Reported, supersedes: DotSet): string[] {
+    checkSent(scene.world, scene.key, write, writeKeyState(version, supersedes, []))
     return scene.guarantees
   }
 
@@ -163,9 +163,9 @@ describe('G2: what goes out to the replicas', () => {
 })
 
 describe("a put's answer", () => {
-  function judged(scene: Scene, of: Told, told: WriteAnswerTold = {}): string[] {
+  function judged(scene: Scene, of: Reported, reported: WriteAnswerReported = {}): string[] {
     const before = scene.found.length
-    checkAnsweredContext(scene.world, writeOf(scene, of, told))
+    checkAnsweredContext(scene.world, writeOf(scene, of, reported))
     return scene.guarantees.slice(before)
   }
 

@@ -4,71 +4,71 @@ import { describe, expect, test } from 'vitest'
 import { Copies } from '../../../src/simulator/checkers/copies.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { writeOf } from './outcomes.ts'
-import { forget, Scene, type SceneOptions, type Told } from './scene.ts'
+import { forget, Scene, type SceneOptions, type Reported } from './scene.ts'
 
 interface Watch {
   readonly scene: Scene
   readonly copies: Copies
-  readonly told: Told
-  readonly homes: readonly [Host, Host, Host]
+  readonly reported: Reported
+  readonly primaries: readonly [Host, Host, Host]
 }
 
 /** Acknowledged at W = 2, held by two of three homes, and looked at once. */
 async function acknowledged(options: SceneOptions = {}): Promise<Watch> {
   const scene = await Scene.open({ nodes: 5, ...options })
-  const told = scene.write('a')
-  const homes = scene.homes as [Host, Host, Host]
-  await scene.store(told, homes.slice(0, 2))
+  const reported = scene.write('a')
+  const primaries = scene.primaries as [Host, Host, Host]
+  await scene.store(reported, primaries.slice(0, 2))
   const copies = new Copies(scene.world)
-  copies.note(writeOf(scene, told))
+  copies.note(writeOf(scene, reported))
   copies.tick(true)
   expect(scene.guarantees).toEqual([])
-  return { scene, copies, told, homes }
+  return { scene, copies, reported, primaries }
 }
 
 /** As it is after a restart: with what is in the scene's storage of another host. */
 function restart(scene: Scene, host: Host, from: Host): void {
   host.starts++
-  scene.rooms(host.name).storage = scene.rooms(from.name).storage
+  scene.components(host.name).storage = scene.components(from.name).storage
 }
 
 describe('copies', () => {
   test('G1: a restarted home no longer knows it', async () => {
-    const { scene, copies, homes } = await acknowledged()
-    restart(scene, homes[1], homes[2])
+    const { scene, copies, primaries } = await acknowledged()
+    restart(scene, primaries[1], primaries[2])
     copies.tick(true)
     copies.tick(true)
     expect(scene.guarantees).toEqual(['G1'])
   })
 
   test('nothing is expected while something destroyed is not repaired', async () => {
-    const { scene, copies, homes } = await acknowledged()
-    restart(scene, homes[1], homes[2])
+    const { scene, copies, primaries } = await acknowledged()
+    restart(scene, primaries[1], primaries[2])
     copies.tick(false)
     expect(scene.guarantees).toEqual([])
   })
 
   test('a hint takes the place of a copy', async () => {
-    const { scene, copies, homes, told } = await acknowledged()
-    const standIn = scene.world.cluster.hosts.find((host) => !homes.includes(host)) as Host
-    const view = { versions: [told.version], seen: told.seen, deadTags: [] }
-    scene.rooms(standIn.name).storage.hints.add(homes[2].name, scene.key, 'siblings', view)
-    restart(scene, homes[1], homes[2])
+    const { scene, copies, primaries, reported } = await acknowledged()
+    const fallback = scene.world.cluster.hosts.find((host) => !primaries.includes(host)) as Host
+    const keyState = { versions: [reported.version], seen: reported.seen, tokenTombstones: [] }
+    scene.components(fallback.name).storage.hints.add(primaries[2].name, scene.key, 'siblings', keyState)
+    restart(scene, primaries[1], primaries[2])
     copies.tick(true)
     expect(scene.guarantees).toEqual([])
   })
 
   test('a home that is down still has what it had', async () => {
-    const { scene, copies, homes } = await acknowledged()
-    homes[1].departed.push({ storage: scene.rooms(homes[1].name).storage, at: 5, harms: 0 })
-    homes[1].node = null
+    const { scene, copies, primaries } = await acknowledged()
+    primaries[1].departed.push({ storage: scene.components(primaries[1].name).storage, at: 5, dataLosses: 0 })
+    primaries[1].node = null
     copies.tick(true)
     expect(scene.guarantees).toEqual([])
   })
 
   test('of a bucket in memory nothing is expected where nodes have disks', async () => {
-    const { scene, copies, homes } = await acknowledged({ bucket: { durability: 'memory' } })
-    restart(scene, homes[1], homes[2])
+    const { scene, copies, primaries } = await acknowledged({ bucket: { durability: 'memory' } })
+    restart(scene, primaries[1], primaries[2])
     copies.tick(true)
     expect(scene.guarantees).toEqual([])
   })
@@ -76,26 +76,26 @@ describe('copies', () => {
 
 describe('what a clock claims', () => {
   test('G1: the dot is there, and neither the write nor one over it', async () => {
-    const { scene, copies, homes } = await acknowledged()
-    forget(scene, homes[0])
-    homes[0].starts++
+    const { scene, copies, primaries } = await acknowledged()
+    forget(scene, primaries[0])
+    primaries[0].starts++
     copies.tick(true)
-    expect(scene.found.map(({ what }) => what)).toEqual([expect.stringContaining(`${homes[0].name} counts`)])
+    expect(scene.found.map(({ what }) => what)).toEqual([expect.stringContaining(`${primaries[0].name} counts`)])
   })
 
   test('one over it may be all that is there', async () => {
-    const { scene, copies, homes, told } = await acknowledged()
-    await scene.store(scene.write('b', { on: [told] }), homes)
-    homes[0].starts++
+    const { scene, copies, primaries, reported } = await acknowledged()
+    await scene.store(scene.write('b', { on: [reported] }), primaries)
+    primaries[0].starts++
     copies.tick(true)
     expect(scene.guarantees).toEqual([])
   })
 
   test('a home that is being filled may be told of what is still to come', async () => {
-    const { scene, copies, homes } = await acknowledged()
-    forget(scene, homes[0])
-    scene.rooms(homes[0].name).filling = { isActive: true, isFilling: () => true }
-    homes[0].starts++
+    const { scene, copies, primaries } = await acknowledged()
+    forget(scene, primaries[0])
+    scene.components(primaries[0].name).bootstrap = { isActive: true, isBootstrapping: () => true }
+    primaries[0].starts++
     copies.tick(true)
     expect(scene.guarantees).toEqual([])
   })

@@ -8,7 +8,7 @@ import { checkFinalRead } from '../../../src/simulator/checkers/final-state.ts'
 import type { ObservedRead } from '../../../src/simulator/observed.ts'
 import { everythingIn, hadSeen, shownBy } from './exhaustive-freshness.ts'
 import { readOf } from './outcomes.ts'
-import { Scene, seenOf, type Told } from './scene.ts'
+import { Scene, seenOf, type Reported } from './scene.ts'
 
 const bits = fc.nat(63)
 
@@ -58,13 +58,13 @@ test('the last read is judged as the definition says', { timeout: 120_000 }, asy
     fc.asyncProperty(graph, async ({ writes, knows, honest, careless }) => {
       const scene = await Scene.open({ nodes: 1 })
       await scene.world.cluster.time.runFor(END_MS)
-      const told: Told[] = []
+      const reported: Reported[] = []
       for (const { on, isShortLived, kind, fate } of writes) {
-        const below = told.filter((_, i) => (on >> i) % 2 === 1)
+        const below = reported.filter((_, i) => (on >> i) % 2 === 1)
         const ttl = isShortLived && kind === 'put' ? { ttlMs: 1000 } : {}
-        told.push(scene.write(`w${told.length}`, { kind, fate, on: below, ...ttl }))
+        reported.push(scene.write(`w${reported.length}`, { kind, fate, on: below, ...ttl }))
       }
-      const known = told.filter((one, i) => (knows >> i) % 2 === 1 || (honest && one.write.fate === 'acknowledged'))
+      const known = reported.filter((one, i) => (knows >> i) % 2 === 1 || (honest && one.write.fate === 'acknowledged'))
       const shows = known.filter(
         (one) =>
           one.version.content !== null &&

@@ -8,11 +8,11 @@ import { checkFreshness, joinStrictWrite } from '../../../src/simulator/checkers
 import type { ObservedRead } from '../../../src/simulator/observed.ts'
 import { freshnessOf, type Operation, type Verdict } from './exhaustive-freshness.ts'
 import { type Begun, begin, type Guarantee, readOf, writeOf } from './outcomes.ts'
-import { Scene, seenOf, type Told, type WriteTold } from './scene.ts'
+import { Scene, seenOf, type Reported, type WriteReported } from './scene.ts'
 
 interface WriteStep {
   readonly do: 'put' | 'delete'
-  readonly fate: NonNullable<WriteTold['fate']>
+  readonly fate: NonNullable<WriteReported['fate']>
   readonly guarantee: Guarantee
   /** Which earlier writes its client had seen, as bits. */
   readonly on: number
@@ -74,7 +74,7 @@ type Compare = (observed: ObservedRead, fast: Verdict, slow: Verdict) => void
 class Play {
   readonly #scene: Scene
   readonly #compare: Compare
-  readonly #told: Told[] = []
+  readonly #reported: Reported[] = []
   readonly #operations: Operation[] = []
   readonly #coming: { readonly at: number; readonly run: () => void }[] = []
 
@@ -102,25 +102,25 @@ class Play {
     return this.#coming.splice(index, 1)[0]?.run
   }
 
-  #pick(mask: number): Told[] {
-    return this.#told.filter((_, i) => (mask >> i) % 2 === 1)
+  #pick(mask: number): Reported[] {
+    return this.#reported.filter((_, i) => (mask >> i) % 2 === 1)
   }
 
   #write(step: WriteStep): void {
     const { do: kind, fate, from: startedAt, ttlMs } = step
     const scene = this.#scene
     const endedAt = startedAt + step.forMs + 0.5
-    const write = scene.write(`w${this.#told.length}`, {
+    const write = scene.write(`w${this.#reported.length}`, {
       ...{ kind, fate: 'pending', startedAt, on: this.#pick(step.on), barely: step.barely },
       unsent: step.unsent && fate !== 'acknowledged',
       ...(ttlMs !== undefined && kind === 'put' && { ttlMs }),
     })
-    this.#told.push(write)
+    this.#reported.push(write)
     this.#at(endedAt, () => {
       write.write.fate = fate
       if (fate !== 'acknowledged') return
-      const told = { guarantee: step.guarantee, startedAt, endedAt, deleted: kind === 'delete' }
-      const observed = writeOf(scene, write, told)
+      const reported = { guarantee: step.guarantee, startedAt, endedAt, deleted: kind === 'delete' }
+      const observed = writeOf(scene, write, reported)
       scene.key.noteAcknowledged(write.write, write.version.dot, endedAt, 2)
       joinStrictWrite(observed)
       this.#operations.push({ type: 'write', observed })
@@ -134,7 +134,7 @@ class Play {
 
   #answer(step: ReadStep, begun: Begun): void {
     const scene = this.#scene
-    const owed = step.honest ? this.#told.filter(({ version }) => begun.strictAtStart.has(version.dot)) : []
+    const owed = step.honest ? this.#reported.filter(({ version }) => begun.strictAtStart.has(version.dot)) : []
     const known = [...new Set([...this.#pick(step.knows), ...owed])].filter(({ write }) => write.attempts.size > 0)
     const shows = maximaOf(known).filter(({ version }) => version.content !== null)
     const seen = seenOf(...(step.tacit ? shows : known))
@@ -159,8 +159,8 @@ class Play {
 }
 
 /** What is superseded by another of them is not shown. */
-function maximaOf(told: readonly Told[]): Told[] {
-  return told.filter((one) => !told.some((other) => other !== one && other.seen.has(one.version.dot)))
+function maximaOf(reported: readonly Reported[]): Reported[] {
+  return reported.filter((one) => !reported.some((other) => other !== one && other.seen.has(one.version.dot)))
 }
 
 const HISTORIES = 4000

@@ -31,7 +31,7 @@ export function freshnessOf(
   for (const operation of operations) {
     if (!isStrict(operation) || operation.observed.endedAt > read.startedAt) continue
     for (const write of key.writes) {
-      if (!tells(operation, write)) continue
+      if (!reports(operation, write)) continue
       const isOver = write.kind === 'delete' || isExpired(write, read.endedAt, slackMs)
       if (!isOver && !included.has(write)) missing.add(write.id)
       for (const shown of shownBy(key, read)) if (hadSeen(write, shown)) risen.add(shown.id)
@@ -45,7 +45,7 @@ function isStrict({ observed }: Operation): boolean {
 }
 
 /** Whether who got this answer knows that the write was applied. */
-function tells(operation: Operation, write: WriteRecord): boolean {
+function reports(operation: Operation, write: WriteRecord): boolean {
   if (operation.type === 'write') {
     const { write: own } = operation.observed
     return own !== null && (own === write || hadSeen(own, write))

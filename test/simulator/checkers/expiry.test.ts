@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { checkExpiry, expirySlackMs } from '../../../src/simulator/checkers/expiry.ts'
 import { joinStrictWrite } from '../../../src/simulator/checkers/freshness.ts'
 import { type Guarantee, readOf, writeOf } from './outcomes.ts'
-import { Scene, type Told, type WriteTold } from './scene.ts'
+import { Scene, type Reported, type WriteReported } from './scene.ts'
 
 const TTL = 1000
 /** Acknowledged then. */
@@ -13,49 +13,49 @@ const SLACK = 100
 
 interface Lifetime {
   readonly scene: Scene
-  readonly told: Told
+  readonly reported: Reported
   /** A read that begins then, and what it is said to show. */
-  readonly read: (at: number, shows: readonly Told[], guarantee?: Guarantee) => void
+  readonly read: (at: number, shows: readonly Reported[], guarantee?: Guarantee) => void
 }
 
-async function lifetime(told: WriteTold = {}): Promise<Lifetime> {
+async function lifetime(reported: WriteReported = {}): Promise<Lifetime> {
   const scene = await Scene.open()
   expect(expirySlackMs(scene.world)).toBe(SLACK)
-  const write = scene.write('a', { ttlMs: TTL, endedAt: ENDED, ...told })
+  const write = scene.write('a', { ttlMs: TTL, endedAt: ENDED, ...reported })
   joinStrictWrite(writeOf(scene, write))
   const read: Lifetime['read'] = (startedAt, shows, guarantee = 'strict') =>
     checkExpiry(scene.world, readOf(scene, { shows, startedAt, guarantee }))
-  return { scene, told: write, read }
+  return { scene, reported: write, read }
 }
 
 test('shown until its time and what clocks may be wrong by', async () => {
-  const { scene, told, read } = await lifetime()
-  for (const at of [20, TTL, ENDED + TTL + SLACK]) read(at, [told], 'eventual')
+  const { scene, reported, read } = await lifetime()
+  for (const at of [20, TTL, ENDED + TTL + SLACK]) read(at, [reported], 'eventual')
   expect(scene.found).toEqual([])
 })
 
 test('G15: shown longer', async () => {
-  const { scene, told, read } = await lifetime()
-  read(ENDED + TTL + SLACK + 1, [told], 'eventual')
+  const { scene, reported, read } = await lifetime()
+  read(ENDED + TTL + SLACK + 1, [reported], 'eventual')
   expect(scene.guarantees).toEqual(['G15'])
 })
 
 test('a write whose outcome nobody knows may have begun its life late', async () => {
-  const { scene, told, read } = await lifetime({ fate: 'unknown' })
-  read(100_000, [told])
+  const { scene, reported, read } = await lifetime({ fate: 'unknown' })
+  read(100_000, [reported])
   expect(scene.found).toEqual([])
 })
 
 test('a retried write may live by its last attempt', async () => {
-  const { scene, told, read } = await lifetime({ tagged: true })
-  read(100_000, [told])
+  const { scene, reported, read } = await lifetime({ hasToken: true })
+  read(100_000, [reported])
   expect(scene.found).toEqual([])
 })
 
 test.for(['clocksTrusted', 'disksTrusted'] as const)('without %s no time is judged', async (trust) => {
-  const { scene, told, read } = await lifetime()
+  const { scene, reported, read } = await lifetime()
   scene.world[trust] = false
-  read(100_000, [told])
+  read(100_000, [reported])
   expect(scene.found).toEqual([])
 })
 
@@ -66,73 +66,73 @@ test('a value without a lifetime is never late', async () => {
 })
 
 test('G15: live again after a strict read called it expired, however little time passed', async () => {
-  const { scene, told, read } = await lifetime()
+  const { scene, reported, read } = await lifetime()
   read(1050, [])
-  read(1060, [told])
+  read(1060, [reported])
   expect(scene.guarantees).toEqual(['G15'])
 })
 
 test('G15: an expiry is final whatever clocks and processes do afterwards', async () => {
   for (const trusted of [true, false]) {
     for (const ended of [true, false]) {
-      const { scene, told, read } = await lifetime()
+      const { scene, reported, read } = await lifetime()
       scene.world.clocksTrusted = trusted
       read(1050, [])
-      const [host] = scene.homes
-      if (ended) host?.departed.push({ storage: scene.rooms(host.name).storage, at: 1055, harms: 0 })
-      read(1060, [told])
+      const [host] = scene.primaries
+      if (ended) host?.departed.push({ storage: scene.components(host.name).storage, at: 1055, dataLosses: 0 })
+      read(1060, [reported])
       expect(scene.guarantees).toEqual(['G15'])
     }
   }
 })
 
 test('a read that began before the other ended may show it still', async () => {
-  const { scene, told, read } = await lifetime()
+  const { scene, reported, read } = await lifetime()
   read(1050, [])
-  read(1051, [told])
+  read(1051, [reported])
   expect(scene.found).toEqual([])
 })
 
 test.for(['eventual', 'sloppy'] as const)('an answer that is only %s turns nothing', async (guarantee) => {
-  const { scene, told, read } = await lifetime()
+  const { scene, reported, read } = await lifetime()
   read(1050, [], guarantee)
-  read(1060, [told])
+  read(1060, [reported])
   read(1070, [])
-  read(1080, [told], guarantee)
+  read(1080, [reported], guarantee)
   expect(scene.found).toEqual([])
 })
 
 test('who did not have to include it has not called it expired', async () => {
   const scene = await Scene.open()
-  const told = scene.write('a', { ttlMs: TTL, fate: 'unknown' })
+  const reported = scene.write('a', { ttlMs: TTL, fate: 'unknown' })
   checkExpiry(scene.world, readOf(scene, { startedAt: 50 }))
-  checkExpiry(scene.world, readOf(scene, { startedAt: 60, shows: [told] }))
+  checkExpiry(scene.world, readOf(scene, { startedAt: 60, shows: [reported] }))
   expect(scene.found).toEqual([])
 })
 
 test('what was superseded was not called expired', async () => {
-  const { scene, told, read } = await lifetime()
-  const over = scene.write('b', { on: [told] })
+  const { scene, reported, read } = await lifetime()
+  const over = scene.write('b', { on: [reported] })
   read(500, [over])
   expect(scene.key.expiredAt.size).toBe(0)
 })
 
 test('a copy that is known to be lost proves nothing', async () => {
-  const { scene, told, read } = await lifetime()
+  const { scene, reported, read } = await lifetime()
   read(1050, [])
   scene.key.suspended = true
-  read(1060, [told])
+  read(1060, [reported])
   scene.key.suspended = false
   scene.key.suspendedAt = 1070
-  read(1065, [told])
+  read(1065, [reported])
   expect(scene.found).toEqual([])
 })
 
 test.for([900, 1100])(
   'G15: a retried write lives again by no attempt, whenever that was made (%d)',
   async (startedAt) => {
-    const { scene, told, read } = await lifetime({ tagged: true })
-    const second = scene.write('a', { again: told, startedAt })
+    const { scene, reported, read } = await lifetime({ hasToken: true })
+    const second = scene.write('a', { again: reported, startedAt })
     read(1050, [])
     read(1200, [second])
     expect(scene.guarantees).toEqual(['G15'])

@@ -6,7 +6,7 @@ import type { Failure } from '../../../src/coordinator/operations.ts'
 import { checkFinalRead, checkStored } from '../../../src/simulator/checkers/final-state.ts'
 import { Observation } from '../../../src/simulator/observation.ts'
 import { quorumNotMet, readOf } from './outcomes.ts'
-import { contentOf, Scene, type SceneOptions, type Told } from './scene.ts'
+import { contentOf, Scene, type SceneOptions, type Reported } from './scene.ts'
 
 const STARTED = 1000
 
@@ -16,7 +16,7 @@ async function scene(options: SceneOptions = {}): Promise<Scene> {
   return made
 }
 
-function judged(of: Scene, shows: readonly Told[], seen?: DotSet | null): string[] {
+function judged(of: Scene, shows: readonly Reported[], seen?: DotSet | null): string[] {
   const before = of.found.length
   const { outcome } = readOf(of, { shows, ...(seen !== undefined && { seen }) })
   checkFinalRead(of.world, of.key, 'node-0', STARTED, outcome)
@@ -117,8 +117,8 @@ describe('bad', () => {
 
   test('G4: where the last writer wins, what lost is there', async () => {
     const of = await scene({ bucket: { conflict: 'lww' } })
-    const a = of.write('a', { stamp: 1 })
-    const b = of.write('b', { stamp: 2 })
+    const a = of.write('a', { timestamp: 1 })
+    const b = of.write('b', { timestamp: 2 })
     expect(judged(of, [b])).toEqual([])
     expect(judged(of, [a])).toEqual(['G2', 'G4'])
   })
@@ -134,18 +134,18 @@ describe('bad', () => {
 describe('every stored version', () => {
   test('is whole, and somebody wrote it', async () => {
     const of = await Scene.open()
-    await of.store(of.write('a'), of.homes)
-    await of.store(of.write('b', { fate: 'unknown' }), of.homes.slice(1))
+    await of.store(of.write('a'), of.primaries)
+    await of.store(of.write('b', { fate: 'unknown' }), of.primaries.slice(1))
     checkStored(of.world, new Observation(of.world))
     expect(of.found).toEqual([])
   })
 
   test.for([
-    ['G10', (of: Scene): Told => of.write('a', { fate: 'void' })],
-    ['G13', (of: Scene): Told => changed(of, 'c9-9')],
+    ['G10', (of: Scene): Reported => of.write('a', { fate: 'void' })],
+    ['G13', (of: Scene): Reported => changed(of, 'c9-9')],
   ] as const)('%s: or it is reported, with the home that has it', async ([guarantee, make]) => {
     const of = await Scene.open()
-    const [, , third] = of.homes
+    const [, , third] = of.primaries
     if (third) await of.store(make(of), [third])
     checkStored(of.world, new Observation(of.world))
     expect(of.guarantees).toEqual([guarantee])
@@ -154,25 +154,26 @@ describe('every stored version', () => {
 
   test('G3: two homes hold two values under one dot', async () => {
     const of = await Scene.open()
-    const [first, second] = of.homes
-    const told = of.write('a')
+    const [first, second] = of.primaries
+    const reported = of.write('a')
     of.write('b')
-    if (first) await of.store(told, [first])
-    if (second) await of.store({ ...told, version: { ...told.version, content: contentOf(of.key, 'b') } }, [second])
+    if (first) await of.store(reported, [first])
+    if (second)
+      await of.store({ ...reported, version: { ...reported.version, content: contentOf(of.key, 'b') } }, [second])
     checkStored(of.world, new Observation(of.world))
     expect(of.guarantees).toEqual(['G3'])
   })
 
   test('a host that is down is not looked at', async () => {
     const of = await Scene.open()
-    await of.store(of.write('a', { fate: 'void' }), of.homes.slice(0, 1))
-    for (const host of of.homes) host.node = null
+    await of.store(of.write('a', { fate: 'void' }), of.primaries.slice(0, 1))
+    for (const host of of.primaries) host.node = null
     checkStored(of.world, new Observation(of.world))
     expect(of.found).toEqual([])
   })
 })
 
-function changed(of: Scene, id: string): Told {
-  const told = of.write('a')
-  return { ...told, version: { ...told.version, content: contentOf(of.key, id) } }
+function changed(of: Scene, id: string): Reported {
+  const reported = of.write('a')
+  return { ...reported, version: { ...reported.version, content: contentOf(of.key, id) } }
 }

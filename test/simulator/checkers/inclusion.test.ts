@@ -3,21 +3,27 @@
 import { describe, expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { type Answer, judge } from '../../../src/simulator/checkers/inclusion.ts'
-import { Scene, seenOf, type Told } from './scene.ts'
+import { Scene, seenOf, type Reported } from './scene.ts'
 
 const SLACK = 100
 
-function answer(shows: readonly Told[], told: Partial<Answer> = {}): Answer {
-  return { versions: shows.map(({ version }) => version), seen: seenOf(...shows), startedAt: 50, endedAt: 60, ...told }
+function answer(shows: readonly Reported[], reported: Partial<Answer> = {}): Answer {
+  return {
+    versions: shows.map(({ version }) => version),
+    seen: seenOf(...shows),
+    startedAt: 50,
+    endedAt: 60,
+    ...reported,
+  }
 }
 
 function judged(
   scene: Scene,
   join: DotSet,
   given: Answer,
-  told: DotSet | null = null,
+  reported: DotSet | null = null,
 ): { missing: string[]; risen: string[] } {
-  const { missing, risen } = judge(scene.key, join, given, SLACK, told)
+  const { missing, risen } = judge(scene.key, join, given, SLACK, reported)
   return { missing: missing.map(({ id }) => id), risen: risen.map(({ write, by }) => `${write.id} by ${by.id}`) }
 }
 
@@ -60,8 +66,8 @@ describe('included', () => {
 
   test('a circle of contexts comes to an end', async () => {
     const scene = await Scene.open()
-    const a = scene.write('a', { tagged: true })
-    const b = scene.write('b', { on: [a], tagged: true })
+    const a = scene.write('a', { hasToken: true })
+    const b = scene.write('b', { on: [a], hasToken: true })
     scene.write('a', { again: a, on: [b] })
     scene.write('b', { again: b, on: [a] })
     expect(judged(scene, seenOf(a), answer([], { seen: null })).missing).toEqual(['a'])
@@ -97,8 +103,8 @@ describe('risen', () => {
   test('what something had seen that is included', async () => {
     const scene = await Scene.open()
     const a = scene.write('a')
-    const deletion = scene.write('d', { kind: 'delete', on: [a] })
-    expect(judged(scene, seenOf(deletion), answer([a])).risen).toEqual(['a by d'])
+    const tombstone = scene.write('d', { kind: 'delete', on: [a] })
+    expect(judged(scene, seenOf(tombstone), answer([a])).risen).toEqual(['a by d'])
     expect(judged(scene, seenOf(a), answer([a])).risen).toEqual([])
   })
 
@@ -111,7 +117,7 @@ describe('risen', () => {
   test('only by the attempt that had seen it', async () => {
     const scene = await Scene.open()
     const a = scene.write('a')
-    const blind = scene.write('b', { tagged: true })
+    const blind = scene.write('b', { hasToken: true })
     const knowing = scene.write('b', { again: blind, on: [a], fate: 'unknown' })
     expect(judged(scene, seenOf(a, blind), answer([a, blind]))).toEqual(GOOD)
     expect(judged(scene, seenOf(a, knowing), answer([a, blind])).risen).toEqual(['a by b'])
@@ -119,14 +125,14 @@ describe('risen', () => {
 
   test('where the last writer wins, what has a smaller stamp than something included', async () => {
     const scene = await Scene.open({ bucket: { conflict: 'lww' } })
-    const [a, b] = [scene.write('a', { stamp: 1 }), scene.write('b', { stamp: 2 })]
+    const [a, b] = [scene.write('a', { timestamp: 1 }), scene.write('b', { timestamp: 2 })]
     expect(judged(scene, seenOf(b), answer([a]))).toEqual({ missing: ['b'], risen: ['a by b'] })
     expect(judged(scene, seenOf(a), answer([b]))).toEqual(GOOD)
   })
 
   test('where siblings are kept, stamps say nothing', async () => {
     const scene = await Scene.open()
-    const [a, b] = [scene.write('a', { stamp: 1 }), scene.write('b', { stamp: 2 })]
+    const [a, b] = [scene.write('a', { timestamp: 1 }), scene.write('b', { timestamp: 2 })]
     expect(judged(scene, seenOf(a, b), answer([a, b]))).toEqual(GOOD)
   })
 })

@@ -3,12 +3,15 @@
 import { expect, test } from 'vitest'
 import type { Version } from '../../../src/core/causality/version.ts'
 import { checkIntact } from '../../../src/simulator/checkers/intact.ts'
-import { contentOf, Scene, type WriteTold } from './scene.ts'
+import { contentOf, Scene, type WriteReported } from './scene.ts'
 
 /** The guarantees that are violated where this version is shown. */
-async function judged(told: WriteTold, bend: (version: Version) => Version = (version) => version): Promise<string[]> {
+async function judged(
+  reported: WriteReported,
+  bend: (version: Version) => Version = (version) => version,
+): Promise<string[]> {
   const scene = await Scene.open()
-  const { version } = scene.write('c0-1', told)
+  const { version } = scene.write('c0-1', reported)
   checkIntact(scene.world, scene.key, bend(version), 'a read')
   return scene.guarantees
 }
@@ -25,7 +28,7 @@ test('G10: what was answered as not applied never appears', async () =>
 
 test('a retry that was acknowledged makes good what was refused before', async () => {
   const scene = await Scene.open()
-  const refused = scene.write('c0-1', { fate: 'void', tagged: true })
+  const refused = scene.write('c0-1', { fate: 'void', hasToken: true })
   const again = scene.write('c0-1', { again: refused })
   for (const { version } of [refused, again]) checkIntact(scene.world, scene.key, version, 'a read')
   expect(scene.found).toEqual([])
@@ -35,10 +38,10 @@ test.for([
   ['one bit of it is another', (bytes: Buffer) => bytes.fill((bytes.at(-1) ?? 0) ^ 1, bytes.length - 1)],
   ['its end is missing', (bytes: Buffer) => bytes.subarray(0, -1)],
   ['it is empty', (bytes: Buffer) => bytes.subarray(0, 0)],
-] as const)('G13: %s', async ([, harm]) => {
-  const damaged = (version: Version): Version =>
-    withContent({ bytes: harm(Buffer.from(version.content?.bytes ?? [])) })(version)
-  expect(await judged({}, damaged)).toEqual(['G13'])
+] as const)('G13: %s', async ([, diskFault]) => {
+  const corrupted = (version: Version): Version =>
+    withContent({ bytes: diskFault(Buffer.from(version.content?.bytes ?? [])) })(version)
+  expect(await judged({}, corrupted)).toEqual(['G13'])
 })
 
 test("G13: another key's value", async () =>

@@ -4,18 +4,18 @@ import { describe, expect, test } from 'vitest'
 import { checkListing, expectListed } from '../../../src/simulator/checkers/listing.ts'
 import { joinStrictWrite } from '../../../src/simulator/checkers/freshness.ts'
 import { writeOf } from './outcomes.ts'
-import { Scene, type SceneOptions, type Told, type WriteTold } from './scene.ts'
+import { Scene, type SceneOptions, type Reported, type WriteReported } from './scene.ts'
 
-async function withKey(options: SceneOptions = {}): Promise<{ scene: Scene; a: Told }> {
+async function withKey(options: SceneOptions = {}): Promise<{ scene: Scene; a: Reported }> {
   const scene = await Scene.open(options)
   const a = write(scene, 'a')
   return { scene, a }
 }
 
 /** Strictly acknowledged. */
-function write(scene: Scene, id: string, told: WriteTold = {}): Told {
-  const write = scene.write(id, told)
-  joinStrictWrite(writeOf(scene, write, { deleted: told.kind === 'delete' }))
+function write(scene: Scene, id: string, reported: WriteReported = {}): Reported {
+  const write = scene.write(id, reported)
+  joinStrictWrite(writeOf(scene, write, { deleted: reported.kind === 'delete' }))
   return write
 }
 

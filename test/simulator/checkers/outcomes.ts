@@ -16,19 +16,19 @@ import type {
   Stored,
 } from '../../../src/coordinator/operations.ts'
 import type { ObservedFailure, ObservedRead, ObservedWrite } from '../../../src/simulator/observed.ts'
-import { contentOf, type Scene, seenOf, type Told } from './scene.ts'
+import { contentOf, type Scene, seenOf, type Reported } from './scene.ts'
 
 export type Guarantee = Receipt['guarantee']
 
 /** What holds when an operation begins. */
-export type Begun = Pick<ObservedRead, 'startedAt' | 'strictAtStart' | 'toldAtStart'>
+export type Begun = Pick<ObservedRead, 'startedAt' | 'strictAtStart' | 'reportedAtStart'>
 
 export function begin(scene: Scene, startedAt: number): Begun {
-  return { startedAt, strictAtStart: scene.key.strict.clone(), toldAtStart: scene.key.told.clone() }
+  return { startedAt, strictAtStart: scene.key.strict.clone(), reportedAtStart: scene.key.reported.clone() }
 }
 
-export interface ReadTold {
-  readonly shows?: readonly Told[]
+export interface ReadReported {
+  readonly shows?: readonly Reported[]
   /** What its context has seen; by default what is shown, with all that it superseded. Null: nothing is known. */
   readonly seen?: DotSet | null
   readonly guarantee?: Guarantee
@@ -41,93 +41,93 @@ export interface ReadTold {
   readonly startedAt?: number
   readonly endedAt?: number
   readonly host?: string
-  readonly fillingAtStart?: ReadonlySet<string>
+  readonly bootstrappingAtStart?: ReadonlySet<string>
 }
 
-export function readOf(scene: Scene, told: ReadTold = {}): ObservedRead {
-  const { shows = [], guarantee = 'strict', including } = told
-  const begun = told.begun ?? begin(scene, told.startedAt ?? 100)
-  const seen = told.seen === undefined ? (shows.length > 0 ? seenOf(...shows) : null) : told.seen
-  const context = seen && { seen, stamp: 0, tags: [] }
-  const receipt = receiptOf(scene, guarantee, told.receipt)
-  const explained = told.explain && { explain: told.explain }
+export function readOf(scene: Scene, reported: ReadReported = {}): ObservedRead {
+  const { shows = [], guarantee = 'strict', including } = reported
+  const begun = reported.begun ?? begin(scene, reported.startedAt ?? 100)
+  const seen = reported.seen === undefined ? (shows.length > 0 ? seenOf(...shows) : null) : reported.seen
+  const context = seen && { seen, timestamp: 0, tokenTombstones: [] }
+  const receipt = receiptOf(scene, guarantee, reported.receipt)
+  const explained = reported.explain && { explain: reported.explain }
   const versions = shows.map(({ version }) => version)
   const outcome: Found | NotFound =
     versions.length > 0
       ? {
           ...{ type: 'found', versions, receipt, ...explained },
-          context: context ?? { seen: DotSet.empty(), stamp: 0, tags: [] },
+          context: context ?? { seen: DotSet.empty(), timestamp: 0, tokenTombstones: [] },
           etag: versions.map(({ dot }) => formatDot(dot)).join(),
         }
       : { type: 'not-found', context, receipt, ...explained }
   return {
-    ...around(scene, told.host, begun, told.endedAt),
-    fillingAtStart: told.fillingAtStart ?? new Set(),
+    ...around(scene, reported.host, begun, reported.endedAt),
+    bootstrappingAtStart: reported.bootstrappingAtStart ?? new Set(),
     options: {
       ...{ bucket: scene.key.bucket, key: scene.key.key, timeoutMs: 2500 },
-      ...(including && { context: { seen: including, stamp: 0, tags: [] } }),
-      ...told.options,
+      ...(including && { context: { seen: including, timestamp: 0, tokenTombstones: [] } }),
+      ...reported.options,
     },
     outcome,
   }
 }
 
-export interface WriteAnswerTold {
+export interface WriteAnswerReported {
   readonly guarantee?: Guarantee
   readonly receipt?: Partial<Receipt>
   readonly explain?: readonly ExplainEntry[]
   readonly options?: Partial<PutOptions>
   /** What the answer's context has seen; by default what the write superseded, and itself. */
   readonly seen?: DotSet
-  readonly representation?: readonly Told[]
+  readonly representation?: readonly Reported[]
   readonly deleted?: boolean
   readonly startedAt?: number
   readonly endedAt?: number
   readonly host?: string
 }
 
-export function writeOf(scene: Scene, of: Told, told: WriteAnswerTold = {}): ObservedWrite {
+export function writeOf(scene: Scene, of: Reported, reported: WriteAnswerReported = {}): ObservedWrite {
   const { version, write } = of
-  const context = { seen: told.seen ?? of.seen, stamp: version.stamp, tags: [] }
+  const context = { seen: reported.seen ?? of.seen, timestamp: version.timestamp, tokenTombstones: [] }
   const common = {
-    receipt: receiptOf(scene, told.guarantee ?? 'strict', told.receipt),
-    ...(told.explain && { explain: told.explain }),
+    receipt: receiptOf(scene, reported.guarantee ?? 'strict', reported.receipt),
+    ...(reported.explain && { explain: reported.explain }),
     context,
     version: version.dot,
   }
-  const outcome: Stored | Deleted = told.deleted
+  const outcome: Stored | Deleted = reported.deleted
     ? { type: 'deleted', ...common }
     : {
         ...{ type: 'stored', created: true, siblings: 1, etag: null, ...common },
-        ...(told.representation && { representation: told.representation.map((one) => one.version) }),
+        ...(reported.representation && { representation: reported.representation.map((one) => one.version) }),
       }
   return {
-    ...around(scene, told.host, begin(scene, told.startedAt ?? 0), told.endedAt),
-    fillingAtStart: new Set(),
+    ...around(scene, reported.host, begin(scene, reported.startedAt ?? 0), reported.endedAt),
+    bootstrappingAtStart: new Set(),
     write,
-    options: { ...putOptions(scene, write.id), ...told.options },
+    options: { ...putOptions(scene, write.id), ...reported.options },
     outcome,
   }
 }
 
-export interface FailureTold {
+export interface FailureReported {
   readonly kind?: ObservedFailure['kind']
   readonly outcome?: Failure
   readonly options?: Partial<PutOptions> | Partial<GetOptions> | Partial<DeleteOptions>
   readonly startedAt?: number
   readonly host?: string
-  readonly fillingAtStart?: ReadonlySet<string>
+  readonly bootstrappingAtStart?: ReadonlySet<string>
 }
 
-export function failureOf(scene: Scene, told: FailureTold = {}): ObservedFailure {
-  const { kind = 'put' } = told
+export function failureOf(scene: Scene, reported: FailureReported = {}): ObservedFailure {
+  const { kind = 'put' } = reported
   return {
-    ...around(scene, told.host, begin(scene, told.startedAt ?? 10_000), undefined),
-    fillingAtStart: told.fillingAtStart ?? new Set(),
+    ...around(scene, reported.host, begin(scene, reported.startedAt ?? 10_000), undefined),
+    bootstrappingAtStart: reported.bootstrappingAtStart ?? new Set(),
     kind,
     write: null,
-    options: { ...putOptions(scene, 'w'), timeoutMs: 2500, ...told.options },
-    outcome: told.outcome ?? quorumNotMet(scene, kind === 'get' ? 'read' : 'write'),
+    options: { ...putOptions(scene, 'w'), timeoutMs: 2500, ...reported.options },
+    outcome: reported.outcome ?? quorumNotMet(scene, kind === 'get' ? 'read' : 'write'),
   }
 }
 

@@ -4,30 +4,33 @@ import { describe, expect, test } from 'vitest'
 import type { ExplainEntry } from '../../../src/coordinator/operations.ts'
 import { checkReadReceipt, checkWriteReceipt } from '../../../src/simulator/checkers/receipts.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
-import { type ReadTold, readOf, type WriteAnswerTold, writeOf } from './outcomes.ts'
-import { Scene, type SceneOptions, type Told } from './scene.ts'
+import { type ReadReported, readOf, type WriteAnswerReported, writeOf } from './outcomes.ts'
+import { Scene, type SceneOptions, type Reported } from './scene.ts'
 
 /** A write that the first so many homes hold. */
-async function heldBy(count: number, options: SceneOptions = {}): Promise<{ scene: Scene; a: Told; homes: Host[] }> {
+async function heldBy(
+  count: number,
+  options: SceneOptions = {},
+): Promise<{ scene: Scene; a: Reported; primaries: Host[] }> {
   const scene = await Scene.open({ nodes: 5, ...options })
   const a = scene.write('a')
-  const { homes } = scene
-  await scene.store(a, homes.slice(0, count))
-  return { scene, a, homes }
+  const { primaries } = scene
+  await scene.store(a, primaries.slice(0, count))
+  return { scene, a, primaries }
 }
 
 function entry({ name }: Host, answer: string, role: ExplainEntry['role'] = 'home'): ExplainEntry {
   return { node: name, role, answer, versions: [], elapsedMs: 1 }
 }
 
-function fallbacksOf({ world, homes }: Scene): Host[] {
-  return world.cluster.hosts.filter((host) => !homes.includes(host))
+function fallbacksOf({ world, primaries }: Scene): Host[] {
+  return world.cluster.hosts.filter((host) => !primaries.includes(host))
 }
 
 describe('a read', () => {
-  function judged(scene: Scene, told: ReadTold): string[] {
+  function judged(scene: Scene, reported: ReadReported): string[] {
     const before = scene.found.length
-    checkReadReceipt(scene.world, readOf(scene, told))
+    checkReadReceipt(scene.world, readOf(scene, reported))
     return scene.found.slice(before).map(({ guarantee, what }) => `${guarantee} ${what.split(' through ')[1]}`)
   }
   const G7 = (what: string): string => expect.stringMatching(new RegExp(`^G7 node-0 ${what}`)) as string
@@ -44,16 +47,16 @@ describe('a read', () => {
   })
 
   test('a home that superseded it since knows it still', async () => {
-    const { scene, a, homes } = await heldBy(2)
-    await scene.store(scene.write('b', { on: [a] }), homes.slice(0, 1))
+    const { scene, a, primaries } = await heldBy(2)
+    await scene.store(scene.write('b', { on: [a] }), primaries.slice(0, 1))
     expect(judged(scene, { shows: [a] })).toEqual([])
   })
 
   test('a home that held it and crashed meanwhile counts, one that was gone before does not', async () => {
-    const { scene, a, homes } = await heldBy(2)
-    const [first] = homes
+    const { scene, a, primaries } = await heldBy(2)
+    const [first] = primaries
     if (!first) return expect.unreachable()
-    first.departed.push({ storage: scene.rooms(first.name).storage, at: 100, harms: 0 })
+    first.departed.push({ storage: scene.components(first.name).storage, at: 100, dataLosses: 0 })
     const { node } = first
     first.node = null
     expect(judged(scene, { shows: [a], startedAt: 100 })).toEqual([])
@@ -97,12 +100,12 @@ describe('a read', () => {
   })
 
   test('G7: more fallbacks than answered, or more homes', async () => {
-    const { scene, a, homes } = await heldBy(3)
-    const [first, second, third] = homes as [Host, Host, Host]
+    const { scene, a, primaries } = await heldBy(3)
+    const [first, second, third] = primaries as [Host, Host, Host]
     const [fallback] = fallbacksOf(scene) as [Host]
     const sloppy = { guarantee: 'sloppy', receipt: { hinted: 1 }, shows: [a] } as const
-    const stoodIn = entry(fallback, 'answered', 'fallback')
-    expect(judged(scene, { ...sloppy, explain: [entry(first, 'answered'), stoodIn] })).toEqual([])
+    const fallbackAnswered = entry(fallback, 'answered', 'fallback')
+    expect(judged(scene, { ...sloppy, explain: [entry(first, 'answered'), fallbackAnswered] })).toEqual([])
     expect(judged(scene, { ...sloppy, explain: [entry(first, 'answered'), entry(second, 'same')] })).toEqual([
       G7('counts 1 fallbacks, 0 answered'),
     ])
@@ -119,15 +122,18 @@ describe('a read', () => {
   })
 
   test('G7: homes that were filling, or away, from beginning to end', async () => {
-    const { scene, a, homes } = await heldBy(3)
-    const [first, second] = homes as [Host, Host]
-    for (const { name } of [first, second]) scene.rooms(name).filling = { isActive: true, isFilling: () => true }
+    const { scene, a, primaries } = await heldBy(3)
+    const [first, second] = primaries as [Host, Host]
+    for (const { name } of [first, second])
+      scene.components(name).bootstrap = { isActive: true, isBootstrapping: () => true }
     const both = new Set([first.name, second.name])
-    expect(judged(scene, { shows: [a], fillingAtStart: both })).toEqual([G7('counts more homes than were complete')])
+    expect(judged(scene, { shows: [a], bootstrappingAtStart: both })).toEqual([
+      G7('counts more homes than were complete'),
+    ])
     // Filling only when the answer came, or when it was asked: it may have counted.
-    expect(judged(scene, { shows: [a], fillingAtStart: new Set([first.name]) })).toEqual([])
-    scene.rooms(second.name).filling = { isActive: false, isFilling: () => false }
-    expect(judged(scene, { shows: [a], fillingAtStart: both })).toEqual([])
+    expect(judged(scene, { shows: [a], bootstrappingAtStart: new Set([first.name]) })).toEqual([])
+    scene.components(second.name).bootstrap = { isActive: false, isBootstrapping: () => false }
+    expect(judged(scene, { shows: [a], bootstrappingAtStart: both })).toEqual([])
     first.node = null
     second.node = null
     expect(judged(scene, { shows: [a], guarantee: 'eventual' })).toEqual([G7('counts more homes than were complete')])
@@ -144,9 +150,9 @@ describe('a read', () => {
 })
 
 describe('a write', () => {
-  function judged(scene: Scene, of: Told, told: WriteAnswerTold = {}): string[] {
+  function judged(scene: Scene, of: Reported, reported: WriteAnswerReported = {}): string[] {
     const before = scene.found.length
-    checkWriteReceipt(scene.world, writeOf(scene, of, told))
+    checkWriteReceipt(scene.world, writeOf(scene, of, reported))
     return scene.found.slice(before).map(({ guarantee, what }) => `${guarantee} ${what.split(' through ')[1]}`)
   }
   const G7 = (what: string): string => expect.stringMatching(new RegExp(`^G7 node-0 ${what}`)) as string
@@ -164,13 +170,13 @@ describe('a write', () => {
   })
 
   test('G7: a hint at a fallback is no home', async () => {
-    const { scene, a, homes } = await heldBy(1)
+    const { scene, a, primaries } = await heldBy(1)
     const [fallback] = fallbacksOf(scene) as [Host]
-    const view = { versions: [a.version], seen: a.seen, deadTags: [] }
-    scene.rooms(fallback.name).storage.hints.add(homes[1]?.name ?? '', scene.key, 'siblings', view)
+    const keyState = { versions: [a.version], seen: a.seen, tokenTombstones: [] }
+    scene.components(fallback.name).storage.hints.add(primaries[1]?.name ?? '', scene.key, 'siblings', keyState)
     expect(judged(scene, a)).toEqual([G7('is known only to')])
     const receipt = { hinted: 1 }
-    const explain = [entry(homes[0] as Host, 'stored'), entry(fallback, 'hinted', 'fallback')]
+    const explain = [entry(primaries[0] as Host, 'stored'), entry(fallback, 'hinted', 'fallback')]
     expect(judged(scene, a, { guarantee: 'sloppy', receipt, explain })).toEqual([])
   })
 
@@ -195,8 +201,8 @@ describe('a write', () => {
   })
 
   test('G7: more replies than came', async () => {
-    const { scene, a, homes } = await heldBy(3)
-    const [first, second] = homes as [Host, Host, Host]
+    const { scene, a, primaries } = await heldBy(3)
+    const [first, second] = primaries as [Host, Host, Host]
     expect(judged(scene, a, { explain: [entry(first, 'stored'), entry(second, 'already')] })).toEqual([])
     for (const answer of ['failed', 'hinted', 'refused:storage-full', 'unreachable'])
       expect(judged(scene, a, { explain: [entry(first, 'stored'), entry(second, answer)] })).toEqual([
@@ -208,20 +214,20 @@ describe('a write', () => {
   })
 
   test('G7: more hints than are held', async () => {
-    const { scene, a, homes } = await heldBy(3)
-    const explain = homes.map((home) => entry(home, 'stored'))
+    const { scene, a, primaries } = await heldBy(3)
+    const explain = primaries.map((primary) => entry(primary, 'stored'))
     expect(judged(scene, a, { guarantee: 'sloppy', receipt: { hinted: 1 }, explain })).toEqual([
       G7('counts 1 hints, 0 are held'),
     ])
   })
 
   test('G7: hints make up the count of a write that is not sloppy', async () => {
-    const { scene, a, homes } = await heldBy(1)
+    const { scene, a, primaries } = await heldBy(1)
     const [fallback] = fallbacksOf(scene) as [Host]
-    const explain = [entry(homes[0] as Host, 'stored'), entry(fallback, 'hinted', 'fallback')]
-    const told = { guarantee: 'sloppy', receipt: { hinted: 1 }, explain } as const
-    expect(judged(scene, a, { ...told, options: { sloppy: false } })).toEqual([G7('counts hints for a write')])
-    expect(judged(scene, a, { ...told, options: { sloppy: true } })).toEqual([])
+    const explain = [entry(primaries[0] as Host, 'stored'), entry(fallback, 'hinted', 'fallback')]
+    const reported = { guarantee: 'sloppy', receipt: { hinted: 1 }, explain } as const
+    expect(judged(scene, a, { ...reported, options: { sloppy: false } })).toEqual([G7('counts hints for a write')])
+    expect(judged(scene, a, { ...reported, options: { sloppy: true } })).toEqual([])
   })
 
   test('G7: more durable replies than replies', async () => {

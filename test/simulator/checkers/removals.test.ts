@@ -19,7 +19,7 @@ async function judged(before: (disk: Disk) => Promise<void>, removed: string): P
   host.disk.restore(new Map(files.map((name) => [name, Buffer.of(1)])))
   host.disk.beforeRemoval = (name) => checkRemoval(world, host, name)
   const disk = host.disk.attach(new SimulatedProcess(world.cluster.time, host.name))
-  await world.cluster.time.settle(before(disk).then(() => disk.remove(removed)))
+  await world.cluster.time.runToCompletion(before(disk).then(() => disk.remove(removed)))
   return scene.guarantees
 }
 

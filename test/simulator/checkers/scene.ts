@@ -2,17 +2,17 @@
 // are the real ones, and so are the storages; only the nodes around them are cut down to what checkers look at. Nothing happens here by
 // itself: no time passes, no message travels.
 
-import type { DeadTag } from '../../../src/core/causality/attempts.ts'
+import type { TokenTombstone } from '../../../src/core/causality/attempts.ts'
 import type { Dot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import type { Content, Version } from '../../../src/core/causality/version.ts'
-import { writeView } from '../../../src/core/causality/view.ts'
+import { writeKeyState } from '../../../src/core/causality/key-state.ts'
 import { type BucketSettings, DEFAULT_BUCKET } from '../../../src/core/membership/bucket-settings.ts'
 import { PartitionIndexes } from '../../../src/replica/partition-index.ts'
 import { HybridClock } from '../../../src/core/causality/hybrid-clock.ts'
 import { Replica } from '../../../src/replica/replica.ts'
 import { Ring } from '../../../src/core/ring/ring.ts'
-import { Filling } from '../../../src/replica/filling.ts'
+import { BootstrapState } from '../../../src/replica/bootstrap-state.ts'
 import type { QuorateNode } from '../../../src/node/node.ts'
 import { History, type KeyHistory, WriteRecord } from '../../../src/simulator/history.ts'
 import { planOf, type SeedPlan } from '../../../src/simulator/seed-plan.ts'
@@ -26,8 +26,8 @@ import { PackedMemtable } from '../../../src/storage/packed-memtable.ts'
 import { Storage } from '../../../src/storage/storage.ts'
 import { SILENT_LOGGER } from '../../../src/telemetry/log.ts'
 
-export const LIFE = 'aaaaaaaaaaaaaaaa'
-export const OTHER_LIFE = 'bbbbbbbbbbbbbbbb'
+export const ACTOR = 'aaaaaaaaaaaaaaaa'
+export const OTHER_ACTOR = 'bbbbbbbbbbbbbbbb'
 
 const PARTITIONS = 4
 
@@ -40,9 +40,9 @@ export interface SceneOptions {
 }
 
 /** What the checkers see of a node; the tests bend it. */
-export interface Rooms {
+export interface Components {
   storage: Storage
-  filling: Pick<Filling, 'isActive' | 'isFilling'>
+  bootstrap: Pick<BootstrapState, 'isActive' | 'isBootstrapping'>
   readonly indexes: PartitionIndexes
   readonly replica: Replica
   membership: {
@@ -58,27 +58,27 @@ export interface Rooms {
 }
 
 /** One attempt of a write, as whoever tells the story names it. */
-export interface Told {
+export interface Reported {
   readonly write: WriteRecord
   readonly version: Version
   /** All that it supersedes, and itself. */
   readonly seen: DotSet
 }
 
-export interface WriteTold {
+export interface WriteReported {
   /** What its client had seen, itself or through others. */
-  readonly on?: readonly Told[]
+  readonly on?: readonly Reported[]
   readonly kind?: 'put' | 'delete'
   readonly fate?: WriteRecord['fate']
   readonly startedAt?: number
   readonly endedAt?: number
-  readonly stamp?: number
+  readonly timestamp?: number
   readonly ttlMs?: number
-  readonly tagged?: boolean
+  readonly hasToken?: boolean
   /** Its client knew of those writes only, and not of what they had seen. */
   readonly barely?: boolean
   /** Another attempt of this write. */
-  readonly again?: Told
+  readonly again?: Reported
   /** Never left its coordinator. */
   readonly unsent?: boolean
   readonly required?: number
@@ -97,7 +97,7 @@ export class Scene {
   static async open({ nodes = 3, bucket = {}, plan = {}, disks = false }: SceneOptions = {}): Promise<Scene> {
     const settings = { ...DEFAULT_BUCKET, ...bucket }
     const cluster = new SimulatedCluster({ seed: 'scene', nodes, partitions: PARTITIONS })
-    const ring = Ring.ofFounders(
+    const ring = Ring.ofInitialLayout(
       cluster.hosts.map(({ name }) => name),
       PARTITIONS,
     )
@@ -142,20 +142,20 @@ export class Scene {
   }
 
   /** The homes of the key, the first first. */
-  get homes(): Host[] {
-    const ring = this.rooms('node-0').membership.ring
-    return (ring?.homes(this.key.partition) ?? []).map((name) => this.world.cluster.host(name))
+  get primaries(): Host[] {
+    const ring = this.components('node-0').membership.ring
+    return (ring?.primaries(this.key.partition) ?? []).map((name) => this.world.cluster.host(name))
   }
 
-  rooms(host: string): Rooms {
-    return this.world.cluster.host(host).node?.rooms as unknown as Rooms
+  components(host: string): Components {
+    return this.world.cluster.host(host).node?.components as unknown as Components
   }
 
   /** One attempt of a write, sent to the replicas unless told otherwise. */
-  write(id: string, told: WriteTold = {}): Told {
-    const { on = [], kind = 'put', fate = 'acknowledged', startedAt = 0, endedAt = startedAt, ttlMs, again } = told
+  write(id: string, reported: WriteReported = {}): Reported {
+    const { on = [], kind = 'put', fate = 'acknowledged', startedAt = 0, endedAt = startedAt, ttlMs, again } = reported
     const key = this.key
-    const context = told.barely ? DotSet.of(...on.map(({ version: { dot } }) => dot)) : seenOf(...on)
+    const context = reported.barely ? DotSet.of(...on.map(({ version: { dot } }) => dot)) : seenOf(...on)
     const write =
       again?.write ??
       new WriteRecord({
@@ -164,29 +164,33 @@ export class Scene {
         startedAt,
         ttlMs: ttlMs ?? null,
         context,
-        tagged: told.tagged ?? again !== undefined,
+        hasToken: reported.hasToken ?? again !== undefined,
       })
     if (!again) key.note(write)
-    const dot: Dot = { life: LIFE, counter: ++this.#counter }
+    const dot: Dot = { actor: ACTOR, counter: ++this.#counter }
     const content = kind === 'put' ? contentOf(key, id) : null
-    const deadlineMs = ttlMs === undefined ? null : startedAt + ttlMs
-    const version: Version = { dot, stamp: told.stamp ?? this.#counter, deadlineMs, tag: null, content }
+    const expiresAtMs = ttlMs === undefined ? null : startedAt + ttlMs
+    const version: Version = { dot, timestamp: reported.timestamp ?? this.#counter, expiresAtMs, token: null, content }
     const seen = context.union(DotSet.of(dot))
-    if (!told.unsent) key.noteAttempt(write, version, seen, startedAt)
-    if (fate === 'acknowledged') key.noteAcknowledged(write, dot, endedAt, told.required ?? 2)
+    if (!reported.unsent) key.noteAttempt(write, version, seen, startedAt)
+    if (fate === 'acknowledged') key.noteAcknowledged(write, dot, endedAt, reported.required ?? 2)
     else if (write.fate !== 'acknowledged') write.fate = fate
     if (fate !== 'pending') write.lastEndedAt = Math.max(write.lastEndedAt, endedAt)
     return { write, version, seen }
   }
 
   /** Merges the attempt into the storage of each of these homes, as a client's write would. */
-  async store({ version, seen }: Told, homes: readonly Host[], deadTags: readonly DeadTag[] = []): Promise<void> {
+  async store(
+    { version, seen }: Reported,
+    primaries: readonly Host[],
+    tokenTombstones: readonly TokenTombstone[] = [],
+  ): Promise<void> {
     const { partition, bucket, key, conflict } = this.key
-    const view = { ...writeView(version, seen, []), deadTags }
-    for (const { name } of homes) {
-      const { replica } = this.rooms(name)
-      const options = { intent: 'repair', conflict, durable: false, tellContext: false } as const
-      const result = await replica.write({ partition, bucket, key }, view, options)
+    const keyState = { ...writeKeyState(version, seen, []), tokenTombstones }
+    for (const { name } of primaries) {
+      const { replica } = this.components(name)
+      const options = { intent: 'repair', conflict, durable: false, returnContext: false } as const
+      const result = await replica.write({ partition, bucket, key }, keyState, options)
       if (result.type === 'refused') throw new Error(result.reason)
     }
   }
@@ -194,7 +198,7 @@ export class Scene {
 
 /** The record goes from this home; its clock still names what was there. */
 export function forget(scene: Scene, { name }: Host): void {
-  const { memtable } = scene.rooms(name).storage
+  const { memtable } = scene.components(name).storage
   if (!(memtable instanceof PackedMemtable)) throw new TypeError('records cannot be taken out of this memtable')
   memtable.remove(scene.key.partition, scene.key.bucket, scene.key.key)
 }
@@ -205,8 +209,8 @@ export function contentOf(key: Pick<KeyHistory, 'bucket' | 'key'>, id: string): 
 }
 
 /** Everything that somebody knows who saw these. */
-export function seenOf(...told: readonly Told[]): DotSet {
-  return told.reduce((union, { seen }) => union.union(seen), DotSet.empty())
+export function seenOf(...reported: readonly Reported[]): DotSet {
+  return reported.reduce((union, { seen }) => union.union(seen), DotSet.empty())
 }
 
 async function equip(host: Host, cluster: SimulatedCluster, ring: Ring, disks: boolean): Promise<void> {
@@ -218,20 +222,20 @@ async function equip(host: Host, cluster: SimulatedCluster, ring: Ring, disks: b
     logger: SILENT_LOGGER,
     ...SIMULATED_LIMITS,
   })
-  const storage = await (disks ? cluster.time.settle(opening) : opening)
+  const storage = await (disks ? cluster.time.runToCompletion(opening) : opening)
   const indexes = new PartitionIndexes(storage.memtable, () => PARTITIONS)
-  const filling = new Filling(storage)
+  const bootstrap = new BootstrapState(storage)
   const limits = { siblingsMax: 100, siblingBytesMax: 1 << 20, clockBoundMs: 1e15 }
-  const replica = new Replica({ storage, indexes, filling, hybrid: new HybridClock(), clock: process.clock, limits })
-  const rooms: Rooms = {
+  const replica = new Replica({ storage, indexes, bootstrap, hybrid: new HybridClock(), clock: process.clock, limits })
+  const components: Components = {
     storage,
-    filling,
+    bootstrap,
     indexes,
     replica,
     membership: { ring, waitingFor: null, leaving: [], table: { transitions: { step: 'settled', digest: '' } } },
     links: { reachable: () => true, status: () => [] },
   }
   host.process = process
-  host.node = { rooms } as unknown as QuorateNode
+  host.node = { components } as unknown as QuorateNode
   host.serving = true
 }

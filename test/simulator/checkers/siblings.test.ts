@@ -3,16 +3,16 @@
 import { expect, test } from 'vitest'
 import { checkSiblings } from '../../../src/simulator/checkers/siblings.ts'
 import { readOf } from './outcomes.ts'
-import { Scene, type SceneOptions, type Told } from './scene.ts'
+import { Scene, type SceneOptions, type Reported } from './scene.ts'
 
-async function judged(shows: (scene: Scene) => readonly Told[], options: SceneOptions = {}): Promise<string[]> {
+async function judged(shows: (scene: Scene) => readonly Reported[], options: SceneOptions = {}): Promise<string[]> {
   const scene = await Scene.open(options)
   checkSiblings(scene.world, readOf(scene, { shows: shows(scene), guarantee: 'eventual' }))
   return scene.guarantees
 }
 
 /** Three on top of one another, the last without the first in its client's mind. */
-function chain(scene: Scene): { a: Told; b: Told; c: Told } {
+function chain(scene: Scene): { a: Reported; b: Reported; c: Reported } {
   const a = scene.write('a')
   const b = scene.write('b', { on: [a] })
   return { a, b, c: { ...scene.write('c', { on: [b] }) } }
@@ -23,7 +23,7 @@ test('nothing', async () => expect(await judged(() => [])).toEqual([]))
 test('two that had not seen each other', async () =>
   expect(await judged((scene) => [scene.write('a'), scene.write('b')])).toEqual([]))
 test('two on top of the same third', async () => {
-  const two = (scene: Scene): Told[] => {
+  const two = (scene: Scene): Reported[] => {
     const below = scene.write('a')
     return [scene.write('b', { on: [below] }), scene.write('c', { on: [below] })]
   }
@@ -55,7 +55,7 @@ test('G6: one beside what it had seen, though nobody knows whether either was ap
 test('G6: two attempts of one idempotent write', async () =>
   expect(
     await judged((scene) => {
-      const a = scene.write('a', { tagged: true })
+      const a = scene.write('a', { hasToken: true })
       return [a, scene.write('a', { again: a })]
     }),
   ).toEqual(['G6', 'G6']))

@@ -1,7 +1,7 @@
 // The G16 checkers, on hand-made histories.
 
 import { expect, test } from 'vitest'
-import { writeView } from '../../../src/core/causality/view.ts'
+import { writeKeyState } from '../../../src/core/causality/key-state.ts'
 import { checkTimestamp, checkWritable, checkWriteOrder } from '../../../src/simulator/checkers/write-order.ts'
 import { ALL_CLOCKS, Stability } from '../../../src/simulator/stability.ts'
 import { failureOf, receiptOf, writeOf } from './outcomes.ts'
@@ -10,7 +10,7 @@ import { Scene } from './scene.ts'
 /** An `lww` key with one strict write, which has timestamp 100 and ended at time 10. */
 async function afterStrictWrite() {
   const scene = await Scene.open({ bucket: { conflict: 'lww' } })
-  const first = scene.write('a', { stamp: 100, endedAt: 10 })
+  const first = scene.write('a', { timestamp: 100, endedAt: 10 })
   checkWriteOrder(scene.world, writeOf(scene, first, { endedAt: 10 }))
   return { scene, first }
 }
@@ -20,9 +20,9 @@ test.for([
   ['a later strict write with a greater timestamp', 150, 20, 'strict', []],
   ['a concurrent write with a smaller timestamp', 50, 5, 'strict', []],
   ['a later sloppy write with a smaller timestamp', 50, 20, 'sloppy', []],
-] as const)('%s', async ([, stamp, startedAt, guarantee, violated]) => {
+] as const)('%s', async ([, timestamp, startedAt, guarantee, violated]) => {
   const { scene } = await afterStrictWrite()
-  const second = scene.write('b', { stamp, startedAt, endedAt: 30 })
+  const second = scene.write('b', { timestamp, startedAt, endedAt: 30 })
   checkWriteOrder(scene.world, writeOf(scene, second, { startedAt, endedAt: 30, guarantee }))
   expect(scene.guarantees).toEqual(violated)
 })
@@ -30,10 +30,10 @@ test.for([
 test.for([
   [50, ['G16']],
   [150, []],
-] as const)('a version with timestamp %i whose context saw timestamp 100', async ([stamp, violated]) => {
+] as const)('a version with timestamp %i whose context saw timestamp 100', async ([timestamp, violated]) => {
   const { scene, first } = await afterStrictWrite()
-  const { write, version, seen } = scene.write('b', { on: [first], stamp, startedAt: 20 })
-  checkTimestamp(scene.world, scene.key, write, writeView(version, seen, []))
+  const { write, version, seen } = scene.write('b', { on: [first], timestamp, startedAt: 20 })
+  checkTimestamp(scene.world, scene.key, write, writeKeyState(version, seen, []))
   expect(scene.guarantees).toEqual(violated)
 })
 

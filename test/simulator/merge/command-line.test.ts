@@ -19,11 +19,11 @@ interface Ended {
 function simulate(file: string, ...args: readonly string[]): Promise<Ended> {
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, ['scripts/simulate.ts', '--merge', file, ...args])
-    const said = { stdout: '', stderr: '' }
-    child.stdout.on('data', (bytes: Buffer) => void (said.stdout += bytes.toString()))
-    child.stderr.on('data', (bytes: Buffer) => void (said.stderr += bytes.toString()))
+    const reported = { stdout: '', stderr: '' }
+    child.stdout.on('data', (bytes: Buffer) => void (reported.stdout += bytes.toString()))
+    child.stderr.on('data', (bytes: Buffer) => void (reported.stderr += bytes.toString()))
     child.on('error', reject)
-    child.on('close', (status) => resolve({ status, ...said }))
+    child.on('close', (status) => resolve({ status, ...reported }))
   })
 }
 

@@ -26,11 +26,11 @@ async function editsUnder(load: Load | null): Promise<readonly MadeEdit[]> {
     work: async ({ world, observation }) => {
       const { time } = world.cluster
       const keys = KEYS.map((key) => world.history.of('carts', key))
-      const parts = { world, observation, merging, laws: new MergeLaws(), ledger, keys }
-      const clients = Array.from({ length: 4 }, (_, i) => new MergeClient(parts, i))
+      const deps = { world, observation, merging, laws: new MergeLaws(), ledger, keys }
+      const clients = Array.from({ length: 4 }, (_, i) => new MergeClient(deps, i))
       world.load = load
       const end = time.now + WORKED_MS
-      await time.settle(Promise.all(clients.map((client) => client.run(() => time.now >= end))))
+      await time.runToCompletion(Promise.all(clients.map((client) => client.run(() => time.now >= end))))
       world.load = null
     },
   })

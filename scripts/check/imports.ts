@@ -1,0 +1,93 @@
+// Holds the arrows between rooms: every module that a source file names is compared with the declared table.
+// Type imports count as arrows too; besides, rooms must not depend on each other in a circle.
+
+import { resolve, posix } from 'node:path'
+import { OPEN_TO_ALL, MODULES, type AllowedImports } from './modules.ts'
+import { readSources, references, report, violation, type Source, type Violation } from './source.ts'
+
+/** The room of a project path: `src/core/ring/x.ts` → core, `src/errors.ts` → errors; null outside src. */
+export function moduleOf(path: string): string | null {
+  const [top, first] = path.split('/')
+  if (top !== 'src' || first === undefined) return null
+  return first.replace(/\.tsx?$/, '')
+}
+
+export function importViolations(
+  sources: readonly Source[],
+  modules: Readonly<Record<string, AllowedImports>> = MODULES,
+): Violation[] {
+  const found: Violation[] = []
+  // The first place where one room names another, for the search for circles.
+  const edges = new Map<string, Map<string, Violation>>()
+  for (const source of sources) {
+    const from = moduleOf(source.path)
+    const allowed = from === null || !Object.hasOwn(modules, from) ? undefined : modules[from]
+    if (from === null || allowed === undefined) {
+      found.push(violation(source, 0, `room ${from ?? '(none)'} is not in the table of scripts/check/modules.ts`))
+      continue
+    }
+    for (const reference of references(source)) {
+      const { specifier, typeOnly, start } = reference
+      const fail = (message: string): void => void found.push(violation(source, start, message))
+      if (specifier === null) {
+        fail('a computed module name: nobody can tell which room it leads to')
+        continue
+      }
+      if (!specifier.startsWith('.')) {
+        const refusal = refusePackage(from, allowed, specifier)
+        if (refusal !== null) fail(refusal)
+        continue
+      }
+      const target = posix.join(posix.dirname(source.path), specifier)
+      const to = moduleOf(target)
+      if (to === null) fail(`${from} reaches outside src: ${target}`)
+      else if (to !== from && !OPEN_TO_ALL.includes(to)) {
+        const refusal = refuseImport(from, allowed, to, typeOnly)
+        if (refusal !== null) fail(refusal)
+        const targets = edges.get(from) ?? new Map<string, Violation>()
+        if (!targets.has(to)) targets.set(to, violation(source, start, `${from} → ${to}`))
+        edges.set(from, targets)
+      }
+    }
+  }
+  return [...found, ...cycles(edges)]
+}
+
+function refuseImport(from: string, allowed: AllowedImports, to: string, typeOnly: boolean): string | null {
+  if (allowed.values.includes(to)) return null
+  if (!allowed.types?.includes(to)) return `${from} must not know ${to}`
+  return typeOnly ? null : `${from} may import only types from ${to} (write "import type")`
+}
+
+function refusePackage(from: string, allowed: AllowedImports, specifier: string): string | null {
+  if (specifier.startsWith('node:')) {
+    return allowed.nodeModules === false ? `${from} must not import ${specifier}` : null
+  }
+  if (allowed.packages === undefined) return null
+  const name = specifier.split('/', specifier.startsWith('@') ? 2 : 1).join('/')
+  return allowed.packages.includes(name) ? null : `${from} must not import the package ${name}`
+}
+
+/** One violation for each circle that a depth-first walk closes, at the import that closes it. */
+function cycles(edges: ReadonlyMap<string, ReadonlyMap<string, Violation>>): Violation[] {
+  const found: Violation[] = []
+  const done = new Set<string>()
+  const walk = (moduleName: string, path: readonly string[]): void => {
+    for (const [to, place] of edges.get(moduleName) ?? []) {
+      const back = path.indexOf(to)
+      if (back >= 0) found.push({ ...place, message: `rooms in a circle: ${[...path.slice(back), to].join(' → ')}` })
+      else if (!done.has(to)) walk(to, [...path, to])
+    }
+    done.add(moduleName)
+  }
+  for (const moduleName of [...edges.keys()].toSorted()) if (!done.has(moduleName)) walk(moduleName, [moduleName])
+  return found
+}
+
+if (import.meta.main) {
+  const sources = readSources(resolve(import.meta.dirname, '../..'), 'src')
+  const violations = importViolations(sources)
+  process.stdout.write(report(violations))
+  process.stdout.write(`${sources.length} files, ${violations.length} forbidden arrows\n`)
+  process.exitCode = violations.length > 0 ? 1 : 0
+}

@@ -1,0 +1,233 @@
+// Dots, sets, views and records, written field by field as their formats say, so that any field can be a lie. A second writer beside
+// the production's: without lies both give the same bytes (`test/fuzz` holds them together).
+
+import fc from 'fast-check'
+import type { DotSet } from '../../../src/core/causality/dot-set.ts'
+import { codeOfContentType, type Version } from '../../../src/core/causality/version.ts'
+import type { KeyState } from '../../../src/core/causality/key-state.ts'
+import type { Draft, InputBuilder } from '../input-builder.ts'
+
+/** Lives that look like any, next to each other, and extreme. */
+const ACTORS = ['0000000000000000', '0000000000000001', 'a0b1c2d3e4f50617', 'a0b1c2d3e4f50618', 'ffffffffffffffff']
+
+const counter = fc.oneof(
+  { weight: 8, arbitrary: fc.integer({ min: 1, max: 40 }) },
+  { weight: 1, arbitrary: fc.constantFrom(127, 128, 16_384, 2 ** 28, 2 ** 31, 2 ** 32, Number.MAX_SAFE_INTEGER) },
+)
+const time = fc.oneof(fc.nat(), fc.maxSafeNat(), fc.constantFrom(0, Number.MAX_SAFE_INTEGER - 1))
+const actor = fc.oneof(
+  fc.constantFrom(...ACTORS),
+  fc.bigInt(0n, 2n ** 64n - 1n).map((value) => value.toString(16).padStart(16, '0')),
+)
+const hex = (bytes: number): fc.Arbitrary<string> =>
+  fc.uint8Array({ minLength: bytes, maxLength: bytes }).map((given) => Buffer.from(given).toString('hex'))
+
+interface ActorDraft {
+  readonly actor: string
+  /** (gap before, length − 1) */
+  readonly intervals: readonly (readonly [number, number])[]
+}
+
+interface KeyStateDraft {
+  readonly actors: readonly ActorDraft[]
+  readonly tokenTombstones: readonly {
+    readonly id: string
+    readonly fingerprint: string
+    readonly place: number
+    readonly counter: number
+    readonly timestamp: number
+    readonly replaces: boolean
+  }[]
+  readonly versions: readonly {
+    readonly place: number
+    readonly timestamp: number
+    readonly flags: number
+    readonly type: number
+    readonly meta: readonly (readonly [string, string])[]
+    readonly value: Uint8Array
+  }[]
+}
+
+const actors: fc.Arbitrary<readonly ActorDraft[]> = fc
+  .uniqueArray(
+    fc.record({
+      actor,
+      intervals: fc.array(fc.tuple(fc.oneof(fc.integer({ min: 1, max: 5 }), counter), fc.oneof(fc.nat(5), counter)), {
+        minLength: 1,
+        maxLength: 4,
+      }),
+    }),
+    { selector: (draft) => draft.actor, maxLength: 6 },
+  )
+  .map((drafts) => drafts.sort((a, b) => (a.actor < b.actor ? -1 : 1)))
+
+export const keyStateDraft: fc.Arbitrary<KeyStateDraft> = fc.record({
+  actors,
+  tokenTombstones: fc
+    .uniqueArray(
+      fc.record({
+        id: fc.oneof(fc.constantFrom('1111111111111111', '2222222222222222'), hex(8)),
+        fingerprint: fc.oneof(fc.constant('aaaaaaaa'), hex(4)),
+        place: fc.nat(6),
+        counter,
+        timestamp: time,
+        replaces: fc.boolean(),
+      }),
+      { selector: ({ id }) => id, maxLength: 3 },
+    )
+    .map((tokens) => tokens.sort((a, b) => (a.id < b.id ? -1 : 1))),
+  versions: fc.uniqueArray(
+    fc.record({
+      place: fc.nat(5),
+      timestamp: time,
+      flags: fc.oneof(fc.constantFrom(0, 0, 0, 1, 2, 4, 6, 8, 15, 20), fc.nat(31)),
+      type: fc.oneof(fc.nat(10), fc.nat(255)),
+      meta: fc.array(fc.tuple(fc.string({ maxLength: 6 }), fc.string({ unit: 'grapheme', maxLength: 4 })), {
+        maxLength: 3,
+      }),
+      value: fc.uint8Array({ maxLength: 24 }),
+    }),
+    { selector: ({ place }) => place, maxLength: 4 },
+  ),
+})
+
+export function writeDots(builder: InputBuilder, drafts: readonly ActorDraft[]): void {
+  builder.varint(drafts.length)
+  for (const { actor: name, intervals } of drafts) {
+    builder.hex(name)
+    builder.varint(intervals.length)
+    for (const [gap, more] of intervals) {
+      builder.varint(gap)
+      builder.varint(more)
+    }
+  }
+}
+
+export function writeTokens(builder: InputBuilder, { actors: table, tokenTombstones }: KeyStateDraft): void {
+  builder.varint(tokenTombstones.length)
+  for (const { id, fingerprint, place, counter: count, timestamp, replaces } of tokenTombstones) {
+    const known = place <= table.length ? place : 0
+    builder.hex(id)
+    builder.hex(fingerprint)
+    builder.varint(2 * known + (replaces ? 1 : 0))
+    // A life that is in no table: these begin with 7.
+    if (known === 0) builder.hex(`7${id.slice(1)}`)
+    builder.varint(count)
+    builder.varint(timestamp)
+  }
+}
+
+export function writeVersions(builder: InputBuilder, { actors: table, versions }: KeyStateDraft): void {
+  const placed = versions.filter(({ place }) => place < table.length).sort((a, b) => a.place - b.place)
+  builder.varint(placed.length)
+  for (const { place, timestamp, flags, type, meta, value } of placed) {
+    // Honest flags: none that are unknown, no replacement without a tag, no metadata of a deletion.
+    let reported = flags & (flags & 4 ? 31 : 15)
+    if (reported & 1) reported &= ~8
+    builder.u8(reported)
+    builder.varint(place)
+    builder.varint(
+      (table[place] as ActorDraft).intervals[0]?.[0] === undefined ? 1 : firstCounter(table[place] as ActorDraft),
+    )
+    builder.varint(timestamp)
+    if (reported & 2) builder.varint(timestamp + 5000 > Number.MAX_SAFE_INTEGER ? timestamp : timestamp + 5000)
+    if (reported & 4) {
+      builder.hex('1111111111111111')
+      builder.hex('aaaaaaaa')
+      builder.varint(Math.floor(timestamp / 2))
+    }
+    if (reported & 1) continue
+    builder.u8(type)
+    if (type === 0) builder.text('text/x-unheard-of')
+    if (reported & 8) {
+      builder.varint(meta.length)
+      for (const [name, text] of meta) {
+        builder.text(name)
+        builder.text(text)
+      }
+    }
+    builder.bytes(value)
+  }
+}
+
+function firstCounter({ intervals }: ActorDraft): number {
+  return (intervals[0]?.[0] ?? 0) + 1
+}
+
+export const dotsGrammar: fc.Arbitrary<Draft> = actors.map((drafts) => (builder) => writeDots(builder, drafts))
+
+/** Now and then thousands of lives or tags, where what is quadratic shows. */
+const crowds: fc.Arbitrary<Draft> = fc
+  .tuple(fc.nat(6000), fc.nat(4000), fc.boolean())
+  .map(([count, tokens, named]): Draft => (builder) => {
+    builder.varint(count)
+    const bytes = Buffer.alloc(11 * count)
+    for (let i = 0; i < count; i++) {
+      bytes.writeUInt32BE(i + 1, 11 * i + 4)
+      bytes[11 * i + 8] = 1
+    }
+    builder.raw(bytes)
+    builder.varint(tokens)
+    const table = Buffer.alloc(23 * tokens)
+    for (let i = 0; i < tokens; i++) {
+      table.writeUInt32BE(i, 23 * i + 4)
+      // A life beside the table, or the table's first.
+      table[23 * i + 12] = named ? 2 : 0
+      table.fill(named ? 1 : 0x77, 23 * i + 13, 23 * i + 21)
+      table[23 * i + 21] = 1
+    }
+    // With a life of its own a tag is 12 + 1 + 8 + 1 + 1 bytes, without eight fewer.
+    builder.raw(named ? without(table, tokens) : table)
+    builder.varint(0)
+  })
+
+function without(table: Buffer, tokens: number): Buffer {
+  return Buffer.concat(
+    Array.from({ length: tokens }, (_, i) =>
+      Buffer.concat([table.subarray(23 * i, 23 * i + 13), table.subarray(23 * i + 21, 23 * i + 23)]),
+    ),
+  )
+}
+
+/** Thousands of siblings of one life. */
+const siblings: fc.Arbitrary<Draft> = fc.nat(5000).map((count): Draft => (builder) => {
+  builder.varint(1)
+  builder.hex('a0b1c2d3e4f50617')
+  for (const number of [1, 0, count + 200]) builder.varint(number)
+  builder.varint(0)
+  builder.varint(count)
+  // Flags, life, counter in two bytes, stamp: deletions.
+  const table = Buffer.alloc(5 * count)
+  for (let i = 0; i < count; i++) table.set([1, 0, ((i + 128) & 0x7f) | 0x80, (i + 128) >> 7, 1], 5 * i)
+  builder.raw(table)
+})
+
+export const keyStateGrammar: fc.Arbitrary<Draft> = fc.oneof(
+  {
+    weight: 500,
+    arbitrary: keyStateDraft.map((draft): Draft => (builder) => {
+      writeDots(builder, draft.actors)
+      writeTokens(builder, draft)
+      writeVersions(builder, draft)
+    }),
+  },
+  { weight: 1, arbitrary: crowds },
+  { weight: 1, arbitrary: siblings },
+)
+
+/** In a few words. */
+export function shapeOfKeyState({ seen, versions, tokenTombstones }: KeyState): string {
+  return `${shapeOfDots(seen)} ${versions.length}v${tokenTombstones.length}t ${versions.map(shapeOfVersion).join('')}`.slice(
+    0,
+    60,
+  )
+}
+
+export function shapeOfDots(set: DotSet): string {
+  return `${Math.min(set.actorCount, 9)}l${Math.min(set.intervalCount, 9)}i`
+}
+
+export function shapeOfVersion({ content, expiresAtMs, token }: Version): string {
+  const kind = content === null ? 'd' : codeOfContentType(content.contentType) < 0 ? 'x' : 'c'
+  return kind + (expiresAtMs === null ? '' : 'e') + (token === null ? '' : 't') + (content?.meta.length ? 'm' : '')
+}

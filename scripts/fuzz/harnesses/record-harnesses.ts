@@ -1,0 +1,239 @@
+// What is read back from a disk: records, the entries of a batch, and whole directories through recovery. Checksums are put right after
+// a mutation, so that what they vouch for is hostile too.
+
+import fc from 'fast-check'
+import { MalformedBytes, whole } from '../../../src/core/bytes.ts'
+import type { Dot } from '../../../src/core/causality/dot.ts'
+import { DotSet } from '../../../src/core/causality/dot-set.ts'
+import { encodeDotSet } from '../../../src/core/causality/dot-set-bytes.ts'
+import { decodeRecord, encodeRecord, type KeyRecord, ownDotOf, keyStateOf } from '../../../src/core/causality/record.ts'
+import { expiryOf } from '../../../src/core/causality/steady-record.ts'
+import { encodeKeyState } from '../../../src/core/causality/key-state.ts'
+import { CODE, encodeRecordEntry, type Entry, RECORD } from '../../../src/storage/entries.ts'
+import { EntryReader } from '../../../src/storage/entry-reader.ts'
+import { FRAME_HEADER_BYTES, FrameBuilder } from '../../../src/storage/frames.ts'
+import { HintStore } from '../../../src/storage/hint-store.ts'
+import { PackedMemtable } from '../../../src/storage/packed-memtable.ts'
+import { StorageState } from '../../../src/storage/storage-state.ts'
+import { about, type Harness, harness, assertProperty, PropertyViolation } from '../harness.ts'
+import { type Draft, InputBuilder } from '../input-builder.ts'
+import { honest, isMalformed, keyStateHarness } from './core-harnesses.ts'
+import {
+  shapeOfDots,
+  shapeOfVersion,
+  keyStateDraft,
+  keyStateGrammar,
+  writeDots,
+  writeTokens,
+  writeVersions,
+} from './core-drafts.ts'
+
+const SPAN = 1
+const PAST = 2
+const TOKEN_TOMBSTONES = 4
+
+const general: fc.Arbitrary<Draft> = fc
+  .tuple(keyStateDraft, keyStateDraft, fc.nat(7))
+  .map(([draft, past, flags]): Draft => (builder) => {
+    builder.u8(flags)
+    builder.varint(draft.actors.length)
+    for (const { actor } of draft.actors) builder.hex(actor)
+    if (flags & SPAN) for (const { intervals } of draft.actors) builder.varint((intervals[0]?.[0] ?? 0) + 1)
+    if (flags & PAST) writeDots(builder, past.actors)
+    if (flags & TOKEN_TOMBSTONES) writeTokens(builder, draft)
+    writeVersions(builder, draft)
+  })
+
+const steady: fc.Arbitrary<Draft> = fc
+  .record({
+    flags: fc.constantFrom(8, 8, 24, 40, 56, 9, 15, 57),
+    actor: fc.uint8Array({ minLength: 8, maxLength: 8 }),
+    counter: fc.oneof(fc.nat(300), fc.maxSafeNat()),
+    timestamp: fc.oneof(fc.nat(), fc.maxSafeNat()),
+    after: fc.oneof(fc.nat(), fc.maxSafeNat()),
+    type: fc.nat(12),
+    value: fc.uint8Array({ maxLength: 20 }),
+  })
+  .map((draft): Draft => (builder) => {
+    builder.u8(draft.flags)
+    builder.raw(draft.actor)
+    builder.varint(draft.counter)
+    builder.fixed(draft.timestamp, 7)
+    if (draft.flags & 32) builder.varint(draft.after)
+    if (draft.flags & 16) return
+    builder.u8(draft.type)
+    builder.raw(draft.value)
+  })
+
+export const recordGrammar: fc.Arbitrary<Draft> = fc.oneof(general, steady)
+
+const memtable = new PackedMemtable()
+
+const recordHarness: Harness = harness<KeyRecord>({
+  name: 'record',
+  weight: 6,
+  grammar: recordGrammar,
+  samples: () => honest(recordGrammar, 60),
+  isDeclared: isMalformed,
+  read: (bytes) => {
+    // Asked of bytes that may be anything, before and after.
+    try {
+      ownDotOf(bytes)
+    } catch (error) {
+      throw new PropertyViolation(`asked for its own dot, a record throws: ${String(error)}`)
+    }
+    if (bytes.length > 0) expiryOf(bytes, 0)
+    return decodeRecord(bytes)
+  },
+  check: (record, bytes) => {
+    const again = encodeRecord(record)
+    assertProperty(encodeRecord(decodeRecord(again)).equals(again), 'a record that was encoded decodes to another')
+    const expiry = expiryOf(again, 0)
+    const [only] = record.versions
+    assertProperty(expiry < 0 || expiry === (only?.expiresAtMs ?? Infinity), 'a record expires at two times')
+    encodeKeyState(keyStateOf(record, DotSet.empty()))
+    memtable.put(3, 'b', 'key', bytes, 1)
+    const kept = memtable.get(3, 'b', 'key')
+    assertProperty(kept !== undefined && whole(kept.bytes).equals(bytes), 'the memtable gives back another record')
+    memtable.remove(3, 'b', 'key')
+  },
+  kindOf: ({ versions, past, span, tokenTombstones }) =>
+    `${versions.map(shapeOfVersion).join('')} ${shapeOfDots(past)} ${span?.size ?? '-'}s ${tokenTombstones.length}t`.slice(
+      0,
+      60,
+    ),
+})
+
+interface Reported {
+  readonly records: readonly {
+    readonly partition: number
+    readonly bucket: string
+    readonly key: string
+    readonly record: Buffer | null
+    readonly received: readonly Dot[]
+  }[]
+  readonly entries: readonly Entry[]
+}
+
+/** The count stands in the frame's header, behind a checksum: here in two bytes before the body. */
+const COUNT_BYTES = 2
+
+function reported(bytes: Buffer): Reported {
+  if (bytes.length < COUNT_BYTES) throw new MalformedBytes('no count')
+  const records: Reported['records'][number][] = []
+  const entries: Entry[] = []
+  new EntryReader().read(bytes.subarray(COUNT_BYTES), bytes.readUInt16LE(0), 7, false, {
+    record: (partition, bucket, key, record, received) =>
+      records.push({
+        partition,
+        bucket,
+        key: Buffer.from(key).toString(),
+        record: record && Buffer.from(record),
+        received,
+      }),
+    entry: (entry) => entries.push(entry),
+  })
+  return { records, entries }
+}
+
+const partition = fc.constantFrom(0, 5, 300, 1_048_575)
+const bucket = fc.constantFrom('b', 'a bucket', 'ключ')
+const anyEntry: fc.Arbitrary<Draft> = fc.oneof(
+  fc
+    .tuple(fc.constantFrom(CODE.clockJoin, CODE.clockReplace), partition, keyStateDraft)
+    .map(([code, where, { actors }]): Draft => (builder) => {
+      builder.u8(code)
+      builder.varint(where)
+      writeDots(builder, actors)
+    }),
+  fc.tuple(fc.boolean(), fc.string(), fc.uint8Array()).map(([removed, name, bytes]): Draft => (builder) => {
+    builder.u8(removed ? CODE.catalogRemoved : CODE.catalog)
+    builder.text(name)
+    if (!removed) builder.bytes(bytes)
+  }),
+  fc
+    .tuple(fc.nat(3), partition, bucket, fc.string(), keyStateGrammar, fc.nat(1), keyStateDraft)
+    .map(([kind, where, name, key, keyState, conflict, { actors }]): Draft => (builder) => {
+      builder.u8([CODE.hint, CODE.hintRemoved, CODE.hintsDropped, CODE.mergedHint][kind] as number)
+      builder.text('n2')
+      if (kind === 2) return
+      builder.varint(where)
+      builder.text(name)
+      builder.text(key)
+      if (kind === 1) return
+      builder.u8(conflict)
+      for (const number of [7, 1000, 1]) builder.varint(number)
+      if (kind === 3) writeDots(builder, actors)
+      builder.bytes(InputBuilder.render(keyState, []).bytes)
+    }),
+  fc.constant<Draft>((builder) => builder.u8(CODE.cleanShutdown)),
+  fc.array(fc.nat(), { minLength: 6, maxLength: 6 }).map((numbers): Draft => (builder) => {
+    builder.u8(CODE.footer)
+    for (const number of numbers) builder.varint(number)
+  }),
+)
+
+const recordEntry: fc.Arbitrary<Draft> = fc
+  .tuple(fc.nat(RECORD.all), partition, bucket, fc.string({ unit: 'grapheme' }), recordGrammar, keyStateDraft)
+  .map(([flags, where, name, key, record, { actors }], i = 0): Draft => (builder) => {
+    // Honest flags: a removed record has no own dot.
+    const reported = flags & RECORD.removed ? flags & ~RECORD.ownDot : flags
+    builder.u8(CODE.record | reported)
+    if (!(reported & RECORD.samePartition)) builder.varint(where)
+    if (!(reported & RECORD.sameBucket)) builder.text(name)
+    builder.text(`${key}${i}`)
+    if (reported & RECORD.received) {
+      builder.varint(actors.length)
+      for (const { actor, intervals } of actors) {
+        builder.hex(actor)
+        builder.varint(intervals[0]?.[0] ?? 1)
+      }
+    }
+    if (!(reported & RECORD.removed)) builder.bytes(InputBuilder.render(record, []).bytes)
+    if (reported & RECORD.seen)
+      builder.bytes(encodeDotSet(DotSet.of(...actors.map(({ actor }) => ({ actor, counter: 1 })))))
+  })
+
+export const batchGrammar: fc.Arbitrary<Draft> = fc
+  .array(fc.oneof(recordEntry, recordEntry, anyEntry), { maxLength: 5 })
+  .map((drafts): Draft => (builder) => {
+    builder.fixed(drafts.length, COUNT_BYTES)
+    for (const draft of drafts) draft(builder)
+  })
+
+const batchHarness: Harness = harness<Reported>({
+  name: 'batch',
+  weight: 5,
+  grammar: batchGrammar,
+  samples: () => honest(batchGrammar, 60),
+  isDeclared: isMalformed,
+  read: reported,
+  check: ({ records, entries }) => {
+    // What was read can be written, and is then read again as the same.
+    const frame = new FrameBuilder(7)
+    for (const one of records) {
+      encodeRecordEntry(frame, one.partition, one.bucket, one.key, one.record, one.received)
+      frame.count++
+    }
+    const body = Buffer.concat(frame.seal('batch', 1, 1)).subarray(FRAME_HEADER_BYTES)
+    const count = Buffer.alloc(COUNT_BYTES)
+    count.writeUInt16LE(records.length)
+    assertProperty(
+      JSON.stringify(reported(Buffer.concat([count, body])).records) === JSON.stringify(records),
+      'records come back as others',
+    )
+    // And be taken into a state, whose clocks can be written.
+    const state = new StorageState(new HintStore(1 << 20, () => 0))
+    for (const one of records)
+      state.record(one.partition, one.bucket, Buffer.from(one.key), one.record, one.received, 7, null)
+    for (const entry of entries) state.entry(entry)
+    for (const where of state.partitions()) {
+      encodeDotSet(state.clockOf(where))
+      for (const { bytes } of state.memtable.scan(where, null)) whole(bytes)
+    }
+  },
+  kindOf: ({ records, entries }) =>
+    `${about(records.length)} records, ${entries.map(({ type }) => type).join(' ')}`.slice(0, 70),
+})
+
+export const RECORD_HARNESSES: readonly Harness[] = [recordHarness, batchHarness, keyStateHarness]

@@ -1,0 +1,59 @@
+// Members come and go under load: each round somebody joins, somebody leaves, and one that dies is removed and replaced. Nothing acknowledged is
+// lost, no strict read misses anything, and what moves is what must.
+
+import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import { Audit } from '../audit.ts'
+import { AuditedClient } from '../audited-client.ts'
+import { Cluster } from '../cluster.ts'
+import { converge } from '../convergence.ts'
+import { checkEverything } from '../final-check.ts'
+import { type ScenarioOptions, Verdict } from '../verdict.ts'
+import { until } from '../waiting.ts'
+import { Workload } from '../workload.ts'
+
+const WRITES_LEAST = 100
+
+export async function members({ cycles, short, random, printStatus }: ScenarioOptions): Promise<Verdict> {
+  const verdict = new Verdict()
+  await using cluster = await Cluster.start({ nodes: 3, args: ['--log-level', 'warn'] })
+  printStatus(`three nodes serve; data and logs in ${cluster.folder}`)
+  const client = new AuditedClient(cluster, new Audit(), verdict, 'torture', random)
+  const workload = new Workload(client, { clients: short ? 1 : 3, paceMs: short ? 10 : 5 })
+  workload.begin()
+  const written = async (): Promise<void> => {
+    const before = client.audit.tally.acknowledged
+    await until('writes go on', () => client.audit.tally.acknowledged >= before + WRITES_LEAST, 30_000)
+  }
+  for (let round = 0; round < Math.max(1, cycles); round++) {
+    await written()
+    await comeAndGo(cluster, verdict, random.fork(`round ${round}`), written)
+    printStatus(`${round + 1} rounds`)
+  }
+  await workload.end()
+  await converge(cluster, verdict, { short })
+  await checkEverything(client)
+  return verdict
+}
+
+async function comeAndGo(
+  cluster: Cluster,
+  verdict: Verdict,
+  random: SeededRandom,
+  written: () => Promise<void>,
+): Promise<void> {
+  await Promise.all([cluster.join(), cluster.join()])
+  verdict.inject('two nodes join at once')
+  await cluster.untilStable()
+  await written()
+  const leaving = random.pick(cluster.nodes)
+  verdict.inject('a node leaves')
+  await cluster.leave(leaving)
+  const { exit } = leaving
+  verdict.hold(exit?.code === 0, `${leaving.name} left with exit status ${exit?.code ?? exit?.signal}`)
+  await cluster.untilStable()
+  await written()
+  verdict.inject('a node dies and is removed')
+  await cluster.remove(random.pick(cluster.nodes))
+  await cluster.untilStable()
+  await written()
+}

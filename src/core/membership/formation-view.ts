@@ -1,0 +1,57 @@
+// What a candidate for founding says: the terms it was started with and the candidates it has gathered. Value, digest,
+// bytes. Knows nothing of how views come together. Invariant: the digest covers the terms and all of the candidates but
+// their addresses.
+
+import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
+import { hashOfFields, hexOf } from '../hash64.ts'
+import { MEMBERS_MAX, pairsHash, readIdentity, writeIdentity } from './identity.ts'
+import type { Identity } from './identity.ts'
+import { readParams } from './member-table.ts'
+import type { ClusterParams } from './member-table.ts'
+
+export interface FormationView extends ClusterParams {
+  /** How many founders the candidate waits for. */
+  readonly expect: number
+  /** By name, ascending, itself included; at most `expect`. */
+  readonly candidates: readonly Identity[]
+}
+
+const FORMAT = 2
+
+/** Equal iff two candidates mean the same founders and the same terms. 32 hex digits. */
+export function formationDigest(view: FormationView): string {
+  const fields = [view.clusterName, String(view.partitions), view.defaults, String(view.expect)]
+  const attributes = view.candidates.flatMap(({ name, weight, zone }) => [name, String(weight), zone])
+  return hexOf(hashOfFields([...fields, ...attributes])) + hexOf(pairsHash(view.candidates))
+}
+
+export function encodeFormationView(view: FormationView): Buffer {
+  const writer = new ByteWriter(64 + 96 * view.candidates.length)
+  writer.u8(FORMAT)
+  writer.text(view.clusterName)
+  writer.varint(view.partitions)
+  writer.text(view.defaults)
+  writer.varint(view.expect)
+  writer.varint(view.candidates.length)
+  for (const candidate of view.candidates) writeIdentity(writer, candidate)
+  return writer.finish()
+}
+
+/** Throws `MalformedBytes`. */
+export function decodeFormationView(bytes: Uint8Array): FormationView {
+  const reader = new ByteReader(bytes)
+  if (reader.u8() !== FORMAT) throw new MalformedBytes('unknown format of a founding view')
+  const params = readParams(reader)
+  const expect = reader.varint()
+  const count = reader.count(21)
+  if (expect < 1 || expect > MEMBERS_MAX || count > expect) throw new MalformedBytes('too many candidates')
+  const candidates: Identity[] = []
+  for (let i = 0; i < count; i++) {
+    const candidate = readIdentity(reader)
+    const previous = candidates.at(-1)
+    if (previous !== undefined && previous.name >= candidate.name) throw new MalformedBytes('candidates out of order')
+    candidates.push(candidate)
+  }
+  reader.end()
+  return { ...params, expect, candidates }
+}

@@ -1,0 +1,25 @@
+// Composes a node from four layers, each of which uses only those before it.
+// Invariant: composing sends and serves nothing; the lifecycle starts and stops what is built here.
+
+import type { ClusterView } from '../core/membership/cluster-view.ts'
+import { buildControlPlane, type ControlPlane } from './control-plane.ts'
+import { buildDataPlane, type DataPlane } from './data-plane.ts'
+import type { LifecycleHooks } from './lifecycle-hooks.ts'
+import type { NodeOptions } from './options.ts'
+import { buildRepairLayer, type RepairLayer } from './repair-layer.ts'
+import { openStorageLayer, type StorageLayer } from './storage-layer.ts'
+
+/** Everything that exists once the storage is open. */
+export interface Components extends StorageLayer, ControlPlane, DataPlane, RepairLayer {
+  /** Throws `cluster` before the cluster is known. */
+  readonly clusterView: () => ClusterView
+}
+
+export async function openComponents(options: NodeOptions, lifecycle: LifecycleHooks): Promise<Components> {
+  const storage = await openStorageLayer(options, lifecycle)
+  const control = buildControlPlane(options, lifecycle, storage)
+  const data = buildDataPlane(options, lifecycle, { ...storage, ...control })
+  const repair = buildRepairLayer(options, lifecycle, { ...storage, ...control, ...data })
+  control.requests.assertComplete()
+  return { ...storage, ...control, ...data, ...repair, clusterView: storage.clusterViewCache.required }
+}

@@ -1,0 +1,294 @@
+// The life of one node: opens its rooms, joins, serves, drains, stops; and why it may not serve now. Decides nothing that a room could. The
+// same code runs over sockets and disks and in the simulator. Invariant: nothing is served before the storage is recovered, the cluster is known,
+// and the time that an earlier life of this node may have told has passed.
+
+import { ClockWatch } from '../cluster/clock-watch.ts'
+import { TIME_AHEAD_BOUNDS } from '../cluster/peer-clocks.ts'
+import { MalformedBytes } from '../core/bytes.ts'
+import { HybridClock } from '../core/causality/hybrid-clock.ts'
+import { rememberPlacement } from '../core/ring/placement.ts'
+import { QuorateError } from '../errors.ts'
+import { sleep } from '../ports/clock.ts'
+import { SteadyTime } from '../repair/steady-time.ts'
+import { LatencyRecorder } from '../telemetry/latency.ts'
+import type { Readiness } from './api.ts'
+import { Background } from './background.ts'
+import type { LifecycleHooks } from './lifecycle-hooks.ts'
+import type { NodeOptions } from './options.ts'
+import { openComponents, type Components } from './components.ts'
+
+const SHUTTING_DOWN = 'this node is shutting down'
+const JOIN_PROBLEMS_SHOWN_MAX = 3
+
+export class NodeLifecycle {
+  readonly background: Background
+  readonly clockWatch: ClockWatch
+  /** From a write's acknowledgement to its last home's, hints included. */
+  readonly replicationLatency: LatencyRecorder = new LatencyRecorder()
+  readonly #options: NodeOptions
+  readonly #hybrid: HybridClock
+  readonly #steadyTime: SteadyTime
+  readonly #fatalListeners: ((error: QuorateError) => void)[] = []
+  #components: Components | null = null
+  #state: 'starting' | 'serving' | 'finishing' | 'draining' | 'stopped' = 'starting'
+  #failure: QuorateError | null = null
+  #inFlight = 0
+  #stopping: Promise<void> | null = null
+
+  constructor(options: NodeOptions) {
+    this.#options = options
+    this.background = new Background(options)
+    const { clockBoundMs, clockStepHoldMs } = options.timings
+    this.clockWatch = new ClockWatch(clockBoundMs, options.clock)
+    this.#hybrid = new HybridClock(clockBoundMs)
+    this.#steadyTime = new SteadyTime(options.clock, clockBoundMs, clockStepHoldMs)
+  }
+
+  /** Null until the storage is recovered. */
+  get components(): Components | null {
+    return this.#components
+  }
+
+  /** Requests of clients that are being answered. */
+  get inFlight(): number {
+    return this.#inFlight
+  }
+
+  /** Calls back once, when this node must stop: its disk failed, or the cluster refuses it. */
+  onFatal(listener: (error: QuorateError) => void): void {
+    this.#fatalListeners.push(listener)
+    if (this.#failure) listener(this.#failure)
+  }
+
+  /** Resolves once this node serves; rejects with a `QuorateError` when it never can. */
+  async start(): Promise<void> {
+    const { clock, timings, logger } = this.#options
+    const startedAt = clock.monotonic()
+    const components = await openComponents(this.#options, this.#hooks())
+    this.#components = components
+    if (components.storage.durable) {
+      const { isNew, wasClean, tornBytes, keys, hints, elapsedMs } = components.storage.recovery
+      const what = isNew ? 'a new storage' : wasClean ? 'recovered, closed cleanly' : 'recovered, not closed cleanly'
+      logger.info({ keys, hints, tornBytes, elapsedMs: Math.round(elapsedMs) }, what)
+    }
+    this.#throwIfStopped()
+    components.lostCluster.load()
+    components.membership.load()
+    await components.links.start()
+    await components.membership.entry?.start()
+    const { membership, storage, bootstrap } = components
+    let reported: string | null = null
+    for (let isTaught = false; !membership.belongs;) {
+      this.#throwIfStopped()
+      isTaught ||= await this.#learnPlacements(components)
+      const waitingFor = this.#waitingFor
+      // Whoever starts a node that nobody answers must see why it does not get ready.
+      if (waitingFor !== null && waitingFor !== reported)
+        logger.info({ join: this.#options.join }, `waiting: ${waitingFor}`)
+      reported = waitingFor
+      await sleep(clock, timings.heartbeatMs / 5)
+      membership.entry?.ask()
+      await membership.entry?.form()
+      await membership.entry?.takePlace(clock.monotonic() - startedAt > 2 * timings.failureTimeoutMs)
+    }
+    await storage.synced(storage.lastLsn)
+    if (storage.recovery.isNew || storage.recovery.corrupted.length > 0) await this.#fetchBuckets(components)
+    if (!storage.recovery.isNew) await this.#beAdmitted(components)
+    // An earlier life may have told times as far ahead as it took them over; by now this clock has passed them (causality: expiry).
+    const stableAt = startedAt + TIME_AHEAD_BOUNDS * timings.clockBoundMs
+    if (!storage.recovery.isNew && clock.monotonic() < stableAt) await sleep(clock, stableAt - clock.monotonic())
+    while (membership.isContested && !this.#failure) await sleep(clock, timings.heartbeatMs / 5)
+    for (; components.lostCluster.reason !== null; this.#throwIfStopped()) await sleep(clock, timings.heartbeatMs)
+    this.#throwIfStopped()
+    this.#state = 'serving'
+    components.repairScheduler.begin()
+    this.background.every('members', timings.heartbeatMs, () => {
+      membership.keepPlacements(components.buckets.replicationFactors)
+      membership.tick()
+      components.reachability.tick()
+      components.gossip.tick()
+      this.#watchClock(components)
+      return Promise.resolve()
+    })
+    this.background.every('buckets', timings.failureTimeoutMs, () => components.buckets.tick())
+    logger.info({ filling: bootstrap.isActive, keys: storage.memtable.totalKeys }, 'serving')
+  }
+
+  /**
+   * That its directory is an older copy, or one of a node that runs, only members can tell it, when it greets them. All who are there answer at
+   * about the same time; where none does it serves alone.
+   */
+  async #beAdmitted({ links, membership }: Components): Promise<void> {
+    const { clock, timings, name } = this.#options
+    const isByAll = (): boolean => membership.peers.every((peer) => peer.name === name || links.reachable(peer.name))
+    let until = clock.monotonic() + 2 * timings.failureTimeoutMs
+    while (!isByAll() && clock.monotonic() < until) {
+      if (links.members.length > 0) until = Math.min(until, clock.monotonic() + timings.heartbeatMs)
+      await sleep(clock, timings.heartbeatMs / 20)
+      this.#throwIfStopped()
+    }
+  }
+
+  /** A storage that knows no bucket would serve all by the defaults. Where nobody answers in time, there is nobody to disagree with. */
+  async #fetchBuckets({ buckets, pushPull, links, membership }: Components): Promise<void> {
+    const { clock, timings, name } = this.#options
+    const until = clock.monotonic() + 2 * timings.failureTimeoutMs
+    const isAlone = (): boolean => membership.peers.every((member) => member.name === name)
+    while (!buckets.hasReceivedTable && !isAlone() && clock.monotonic() < until) {
+      for (const { member } of links.status()) this.background.own(pushPull.sync(member, 'settings', null))
+      await sleep(clock, timings.heartbeatMs / 20)
+      this.#throwIfStopped()
+    }
+  }
+
+  /** Says that it is not ready any more; what is asked of it all the same is still carried out (a request of which half is there). */
+  finish(): void {
+    if (this.#state === 'serving') this.#state = 'finishing'
+  }
+
+  /** Stops taking requests, lets those under way finish for at most `deadlineMs`, syncs. */
+  async drain(deadlineMs: number): Promise<void> {
+    const { clock } = this.#options
+    const deadline = clock.monotonic() + deadlineMs
+    if (this.#state === 'serving' || this.#state === 'finishing') this.#state = 'draining'
+    while (this.#inFlight > 0 && clock.monotonic() < deadline) await sleep(clock, 10)
+    await this.stop()
+  }
+
+  stop(): Promise<void> {
+    return (this.#stopping ??= this.#stop())
+  }
+
+  async #stop(): Promise<void> {
+    this.#state = 'stopped'
+    const components = this.#components
+    await components?.links.close()
+    components?.gossip.stop()
+    await this.background.stop()
+    await components?.storage.close()
+  }
+
+  readonly #ended = (): void => void this.#inFlight--
+
+  #hooks(): LifecycleHooks {
+    return {
+      hybrid: this.#hybrid,
+      clockWatch: this.clockWatch,
+      steadyTime: this.#steadyTime,
+      background: this.background,
+      replicationLatency: this.replicationLatency,
+      serving: () =>
+        this.#state !== 'stopped' && this.#failure === null && (this.#state !== 'starting' || this.#isNewPrimary),
+      notServing: () => this.whyNotServing(),
+      fail: (error) => this.#fail(error),
+      onStorageFailed: (error) => this.#fail(diskFailure(error)),
+      inFlight: () => this.#inFlight,
+      counted: (work) => {
+        this.#inFlight++
+        work.then(this.#ended, this.#ended)
+        return work
+      },
+    }
+  }
+
+  /**
+   * Writes need newcomers from the moment at which they are members. What others wait for after a start, times that were told and settings that
+   * were known, there is none of in a new storage; the refusals of the members' requests teach it the settings.
+   */
+  get #isNewPrimary(): boolean {
+    if (!this.#components) return false
+    const { storage, membership } = this.#components
+    return storage.recovery.isNew && membership.belongs && !membership.isContested
+  }
+
+  /** For a start that may be overtaken by the end. */
+  #throwIfStopped(): void {
+    if (this.#failure) throw this.#failure
+    if (this.#state === 'stopped') throw new QuorateError('closed', 'this node was stopped before it served')
+  }
+
+  #fail(error: QuorateError): void {
+    if (this.#failure) return
+    this.#failure = error
+    if (error.code === 'left') this.#options.logger.info({}, error.message)
+    else
+      this.#options.logger.error(
+        {
+          code: error.code,
+          error: error.message,
+          cause: error.cause instanceof Error ? error.cause.message : undefined,
+        },
+        'this node must stop',
+      )
+    for (const listener of this.#fatalListeners) listener(error)
+  }
+
+  /** Why clients may not be answered, in words; null: they may. */
+  whyNotServing(): string | null {
+    if (this.#failure) return this.#failure.message
+    if (this.#state === 'draining' || this.#state === 'stopped') return SHUTTING_DOWN
+    if (this.#components?.lostCluster.reason) return this.#components.lostCluster.reason
+    if (this.#components?.membership.table?.transitions.isLeaving(this.#options.name))
+      return 'this node is leaving the cluster'
+    if (this.#isRemoved) return 'another node runs under this name'
+    if (this.#state === 'starting') return this.#waitingFor ?? 'starting'
+    if (this.clockWatch.isOff)
+      return `this node's clock is ${Math.round(this.clockWatch.offsetMs)} ms away from its peers'`
+    return null
+  }
+
+  /** What keeps this node from being a member, with what is wrong with its --join addresses until it has found a cluster. */
+  get #waitingFor(): string | null {
+    if (!this.#components) return null
+    const { membership, links } = this.#components
+    const { waitingFor } = membership
+    if (waitingFor === null || membership.params !== null) return waitingFor
+    return [waitingFor, ...links.joinProblems.slice(0, JOIN_PROBLEMS_SHOWN_MAX)].join('; ')
+  }
+
+  readiness(): Readiness {
+    const reason = this.whyNotServing()
+    if (reason !== null) return { ready: false, reason }
+    return this.#state === 'finishing' ? { ready: false, reason: SHUTTING_DOWN, finishes: true } : { ready: true }
+  }
+
+  /** A node whose clock seems wrong takes fresh samples from all peers: their clocks may have made the same step. */
+  #watchClock({ links }: Components): void {
+    this.#steadyTime.now()
+    if (this.clockWatch.isOff) for (const member of links.members) links.probe(member)
+  }
+
+  /** Once this node serves, one member may be wrong: it slept while this one was started again, and still has the link of before. */
+  get #isRemoved(): boolean {
+    if (!this.#components?.membership.isContested) return false
+    return this.#state === 'starting' || this.#components.links.members.length === 0
+  }
+
+  /** From any member, before this node needs them: after some hundreds of changes it would stand still for seconds. */
+  async #learnPlacements({ links, membership }: Components): Promise<boolean> {
+    const { timings } = this.#options
+    const [member] = links.members
+    const partitions = membership.params?.partitions
+    if (member === undefined || partitions === undefined) return false
+    try {
+      const { reply } = await links.request(member, { type: 'placements' }, { budgetMs: timings.repairBudgetMs })
+      if (reply.type === 'refused') return false
+      for (const bytes of reply.placements) rememberPlacement(bytes, partitions)
+      return true
+    } catch (error) {
+      if (error instanceof QuorateError || error instanceof MalformedBytes) return false
+      throw error
+    }
+  }
+}
+
+/** Tells the operator what to do. The operating system's error is the cause of `error`. */
+function diskFailure(error: Error): QuorateError {
+  const { cause } = error
+  const isFull = cause instanceof Error && 'code' in cause && cause.code === 'ENOSPC'
+  const what = isFull
+    ? 'the disk is full; this node stops, free space and start it again'
+    : 'the disk failed; this node stops'
+  const why = cause instanceof Error ? cause.message : error.message
+  return new QuorateError('storage-failed', `${what} (${why})`, { cause: error })
+}

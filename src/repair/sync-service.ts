@@ -1,0 +1,194 @@
+// Answers a peer's anti-entropy: compares digests, hands over what the peer's clock lacks, shows the tree. Reads only (but for noting
+// the clock that the peer reports). Invariant: the clock that opens an exchange is synced and was taken before any record was read, so
+// whatever is newer in the records is only more; it goes out once, on the first page.
+
+import { ByteReader, ByteWriter } from '../core/bytes.ts'
+import type { DotSet } from '../core/causality/dot-set.ts'
+import { decodeDotSet, encodeDotSet } from '../core/causality/dot-set-bytes.ts'
+import { contextOf, decodeRecord, type KeyRecord, keyStateOf } from '../core/causality/record.ts'
+import { encodeKeyState } from '../core/causality/key-state.ts'
+import { type Hash64, hash64FromHex, hexOf } from '../core/hash64.ts'
+import type { ClusterView } from '../core/membership/cluster-view.ts'
+import { childDigests } from '../core/merkle/diff.ts'
+import { type PartitionId, partitionOf } from '../core/ring/partition.ts'
+import { QuorateError } from '../errors.ts'
+import type { Clock } from '../ports/clock.ts'
+import type {
+  CompareReply,
+  CompareRequest,
+  SyncReply,
+  SyncRequest,
+  TreeReply,
+  TreeRequest,
+} from '../protocol/messages.ts'
+import type { PartitionIndexes } from '../replica/partition-index.ts'
+import type { Replica } from '../replica/replica.ts'
+import type { ScanPosition } from '../storage/memtable.ts'
+import type { Storage } from '../storage/storage.ts'
+import { differing, digestOf, entriesFor, packPartitions, unpackEntries } from './sync-digests.ts'
+import type { ReportedClocks } from './reported-clocks.ts'
+import { treeMade, TimeSlicer, WORK } from './throttle.ts'
+
+export interface SyncServiceDeps {
+  readonly clock: Clock
+  readonly clusterView: () => ClusterView | null
+  readonly storage: Storage
+  readonly replica: Replica
+  readonly indexes: PartitionIndexes
+  readonly reported: ReportedClocks
+}
+
+export class SyncService {
+  readonly #deps: SyncServiceDeps
+
+  constructor(deps: SyncServiceDeps) {
+    this.#deps = deps
+  }
+
+  async compare(
+    from: { readonly name: string; readonly storage: string },
+    request: CompareRequest,
+    budgetMs?: number,
+  ): Promise<CompareReply> {
+    const { storage, replica } = this.#deps
+    // "Equal" is the word of a complete home, and proof of what it has: a filling one never says it.
+    const bootstrapping: PartitionId[] = []
+    const mine = await entriesFor(from.name, this.#clusterViewWith(from), this.#deps, (partition) => {
+      if (replica.isBootstrapping(partition)) bootstrapping.push(partition)
+    })
+    await replica.waits.synced(storage.lastLsn, null, budgetMs)
+    if (request.entries === null) {
+      return {
+        type: 'compare',
+        equal: bootstrapping.length === 0 && digestOf(mine) === request.digest,
+        differing: null,
+      }
+    }
+    const unlike = new Set([...differing(mine, unpackEntries(request.entries)), ...bootstrapping])
+    return {
+      type: 'compare',
+      equal: unlike.size === 0,
+      differing: packPartitions([...unlike].sort((a, b) => a - b)),
+    }
+  }
+
+  async sync(
+    from: { readonly name: string; readonly storage: string },
+    request: SyncRequest,
+    budgetMs?: number,
+  ): Promise<SyncReply> {
+    const { storage, replica, indexes, reported } = this.#deps
+    const { partition } = request
+    this.#checkShared(partition, from)
+    await treeMade(indexes, partition, new TimeSlicer(this.#deps.clock))
+    this.#checkShared(partition, from)
+    const theirs = decodeDotSet(request.clock)
+    const bootstrapping = replica.isBootstrapping(partition)
+    const isFirst = request.cursor === null
+    if (isFirst) {
+      if (request.bootstrapping) reported.retract(partition, from.name)
+      else reported.report(partition, from.name, from.storage, theirs)
+    }
+    const clock = storage.clockOf(partition).clone()
+    const root = indexes.tree(partition).rootHex
+    const leaves = request.leaves && new Set(request.leaves)
+    // Nobody merges from a filling home, unless it is filling as well and nobody else is left.
+    const isUseless = bootstrapping && !request.bootstrapping
+    const page = isUseless
+      ? { records: [], next: null }
+      : await this.#page(partition, request, (record, live, { hash }) =>
+          leaves ? leaves.has(indexes.leafOf(hash)) : peerIsMissing(record, live, theirs, request.bootstrapping),
+        )
+    await replica.waits.synced(storage.lastLsn, null, budgetMs)
+    return {
+      type: 'exchange',
+      syncId: request.syncId,
+      records: page.records,
+      next: page.next,
+      clock: isFirst ? encodeDotSet(clock) : null,
+      root: isFirst ? root : null,
+      bootstrapping,
+    }
+  }
+
+  tree(from: { readonly name: string; readonly storage: string }, request: TreeRequest): TreeReply {
+    this.#checkShared(request.partition, from)
+    return {
+      type: 'tree',
+      digests: childDigests(this.#deps.indexes.tree(request.partition), request.level, request.nodes),
+    }
+  }
+
+  async #page(
+    partition: PartitionId,
+    request: SyncRequest,
+    wanted: (record: KeyRecord, clock: DotSet, position: ScanPosition) => boolean,
+  ): Promise<Pick<SyncReply, 'records' | 'next'>> {
+    const { storage } = this.#deps
+    const turns = new TimeSlicer(this.#deps.clock)
+    const records: { bucket: string; key: string; keyState: Uint8Array }[] = []
+    let bytes = 0
+    for (const entry of storage.memtable.scan(partition, request.cursor && decodeCursor(request.cursor))) {
+      const record = decodeRecord(entry.bytes)
+      // As it is now: record and clock belong together, and a scan that paused goes on with both as they have become.
+      const clock = storage.clockOf(partition)
+      if (wanted(record, clock, entry)) {
+        const keyState = encodeKeyState(keyStateOf(record, clock))
+        records.push({ bucket: entry.bucket, key: entry.key, keyState })
+        bytes += keyState.length + entry.key.length
+        if (bytes >= request.bytesMax) return { records, next: encodeCursor(entry) }
+      }
+      // Behind the record, never between it and its clock.
+      if (turns.isOver(WORK.record)) await turns.next()
+    }
+    return { records, next: null }
+  }
+
+  /**
+   * Whoever was served here must be the storage behind its name here too: from then on writes built on its predecessor are refused
+   * (the acknowledgement of a replaced storage would else make a quorum with a write that came after the snapshot).
+   */
+  #clusterViewWith(from: { readonly name: string; readonly storage: string }): ClusterView {
+    const clusterView = this.#deps.clusterView()
+    if (clusterView?.storageOf(from.name) !== from.storage) {
+      throw new QuorateError('refused', `${from.name} is known here with another storage, or not at all`)
+    }
+    return clusterView
+  }
+
+  #checkShared(partition: PartitionId, from: { readonly name: string; readonly storage: string }): void {
+    const { ring, self } = this.#clusterViewWith(from)
+    const exists = partitionOf(partition) < ring.partitions
+    if (!exists || !ring.isPrimary(partition, self) || !ring.isPrimary(partition, from.name)) {
+      throw new QuorateError('refused', `partition ${partition} is not shared with ${from.name}`)
+    }
+  }
+}
+
+/**
+ * Whether the record has something for a peer with this clock. Dots may have come into the clock and left no version (a dead tag's):
+ * what they superseded is known by this record alone, and must get there before the clocks join. Of tags no clock tells: who has nearly
+ * nothing is given those that are alone, and what else differs in tags the trees find, with both sides complete at the latest.
+ */
+function peerIsMissing(record: KeyRecord, clock: DotSet, theirs: DotSet, bootstrapping: boolean): boolean {
+  if (record.versions.some((version) => !theirs.has(version.dot))) return true
+  if (record.versions.length > 0 && record.tokenTombstones.length === 0) return false
+  const context = contextOf(record, clock)
+  return (bootstrapping && context.isEmpty) || !context.isSubsetOf(theirs)
+}
+
+function encodeCursor(position: ScanPosition): Buffer {
+  const writer = new ByteWriter(64)
+  writer.hex(hexOf(position.hash), 8)
+  writer.text(position.key)
+  writer.text(position.bucket)
+  return writer.finish()
+}
+
+function decodeCursor(bytes: Uint8Array): ScanPosition {
+  const reader = new ByteReader(bytes)
+  const hash = hash64FromHex(reader.hex(8)) as Hash64
+  const position = { hash, key: reader.text(), bucket: reader.text() }
+  reader.end()
+  return position
+}

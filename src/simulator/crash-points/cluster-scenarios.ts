@@ -1,0 +1,187 @@
+// What happens to whole nodes while one of them is crashed: one has lost its disk and is filled again; one joins while another leaves; one was
+// away and gets its hints. Decides only the stories. Invariant: each ends well where nobody crashes, and waits for no fixed time.
+
+import { DEFAULT_BUCKET } from '../../core/membership/bucket-settings.ts'
+import { DEFAULT_REPAIR_OPTIONS } from '../../node/options.ts'
+import type { Stage } from '../run.ts'
+import { planOf, type SeedPlan } from '../seed-plan.ts'
+import type { Host } from '../simulated-cluster.ts'
+import type { ClusterScenario, ScenarioRun } from './cluster-workload.ts'
+
+const BUCKET = { name: 'siblings', settings: DEFAULT_BUCKET, keys: Array.from({ length: 16 }, (_, i) => `k${i}`) }
+/** Small enough that filling alone makes segments and checkpoints. */
+const LIMITS = { segmentBytesMax: 3 << 10, checkpointBytesMin: 6 << 10 }
+const BOOTSTRAPPED_WITHIN_MS = 20_000
+const STABLE_WITHIN_MS = 30_000
+
+const PLAN: SeedPlan = {
+  ...planOf(1),
+  seed: 1,
+  nodes: 3,
+  partitions: 8,
+  memory: false,
+  secrets: [],
+  buckets: [BUCKET],
+  repairOptions: DEFAULT_REPAIR_OPTIONS,
+  strategies: ['session', 'careful', 'blind'],
+  faults: ['wipe'],
+  lossesMax: 1,
+  clockOffsetMsMax: 20,
+  hintBytesMax: 1 << 20,
+  bytesMax: 1 << 26,
+  siblingsMax: 100,
+  ownLevels: false,
+  sloppyAllowed: true,
+  valueBytesMax: 600,
+  partBytes: 1 << 10,
+}
+
+/** Of the one partition node-1 and node-2 are the homes, and node-0 is the first to stand in. */
+const DELIVERY_PLAN: SeedPlan = {
+  ...PLAN,
+  nodes: 5,
+  partitions: 1,
+  buckets: [{ ...BUCKET, settings: { ...DEFAULT_BUCKET, n: 2 } }],
+  files: LIMITS,
+  // Comparing replicas mends what a lost hint leaves: it must not come before the checkers have looked.
+  timings: { ...PLAN.timings, antiEntropyIntervalMs: 10_000 },
+}
+
+const bootstrapping: ClusterScenario = {
+  name: 'filling',
+  plan: PLAN,
+  async play(stage, run) {
+    const { world, observation, faults } = stage
+    const { cluster } = world
+    const host = cluster.host('node-1')
+    // Whom a client reaches is not what this is about.
+    observation.stability.begin('everything')
+    await write(stage, 30)
+    faults.losses.note(host.name)
+    cluster.crash(host, 'reset', true)
+    host.disk.wipe()
+    await write(stage, 8)
+    cluster.limits = { ...cluster.limits, ...LIMITS }
+    checkStarts(stage, run)
+    run.watch(stage, host)
+    cluster.start(host)
+    await write(stage, 48)
+    await untilBootstrapped(stage, run, host)
+    await write(stage, 40)
+    // Once more over what it has been filled with.
+    run.metrics['checkpoints'] = host.node?.components?.storage.stats.checkpoints ?? 0
+    cluster.crash(host, 'reset', false)
+    faults.operator.bringBack(host)
+    await untilBootstrapped(stage, run, host)
+    run.unwatch(host)
+  },
+}
+
+/** One comes, and one goes or has died; each who takes part is crashed in a story of its own. */
+function change(name: string, victim: 'joiner' | 'leaver' | 'stayer', isDead: boolean): ClusterScenario {
+  return {
+    name,
+    plan: PLAN,
+    async play(stage, run) {
+      const { world, observation, faults } = stage
+      const { cluster } = world
+      observation.stability.begin('everything')
+      cluster.limits = { ...cluster.limits, ...LIMITS }
+      await write(stage, 30)
+      const cast = { leaver: cluster.host('node-1'), stayer: cluster.host('node-2'), joiner: cluster.add() }
+      const { leaver, joiner } = cast
+      checkStarts(stage, run)
+      run.watch(stage, cast[victim])
+      world.membersMove.now++
+      if (isDead) {
+        faults.losses.note(leaver.name)
+        cluster.destroy(leaver)
+      }
+      cluster.start(joiner)
+      await write(stage, 6)
+      const goes = isDead
+        ? ({ type: 'remove', isForced: false, replacement: joiner.name } as const)
+        : ({ type: 'leave' } as const)
+      const asked = cluster.host('node-0').node?.components?.membership.propose({ ...goes, name: leaver.name })
+      if (asked) await cluster.time.runToCompletion(asked)
+      await write(stage, 30)
+      const isOver = (): boolean =>
+        cluster.hosts.every(({ serving, node }) => serving && node?.cluster().members.length === 3) &&
+        !cluster.isChanging
+      if (!(await cluster.time.runUntilCondition(isOver, STABLE_WITHIN_MS)))
+        run.wrong.push(`the change does not end: ${JSON.stringify(cluster.hosts.map(statusText))}`)
+      world.membersMove.now--
+      world.membersMove.at = cluster.time.now
+      await write(stage, 12)
+      run.unwatch(cast[victim])
+    },
+  }
+}
+
+/** While a home is away W=2 rests on the hints of a stand-in. It comes back and gets them, and one of the two is crashed. */
+function delivery(name: string, victim: 'fallback' | 'primary'): ClusterScenario {
+  return {
+    name,
+    plan: DELIVERY_PLAN,
+    async play(stage, run) {
+      const { cluster } = stage.world
+      stage.observation.stability.begin('everything')
+      // Hints go home a few at a time, so that there is much to crash between.
+      cluster.limits = { ...cluster.limits, handoffBytesMax: 1 << 10 }
+      await write(stage, 12)
+      const cast = { primary: cluster.host('node-1'), fallback: cluster.host('node-0') }
+      cluster.crash(cast.primary, 'reset', false)
+      await write(stage, 24)
+      checkStarts(stage, run)
+      run.watch(stage, cast[victim])
+      await write(stage, 12)
+      const held = cast.fallback.node?.components?.storage.hints.count ?? 0
+      cluster.start(cast.primary)
+      await write(stage, 12)
+      const isDelivered = (): boolean =>
+        cluster.hosts.every(({ serving, node }) => serving && node?.components?.storage.hints.count === 0)
+      if (await cluster.time.runUntilCondition(isDelivered, STABLE_WITHIN_MS)) run.metrics['hints delivered'] = held
+      else run.wrong.push('the hints do not come home')
+      run.unwatch(cast[victim])
+    },
+  }
+}
+
+function statusText({ name, fatal, node }: Host): object {
+  const { step, waitingFor } = node?.components?.membership.table?.transitions ?? {}
+  return { name, fatal, step, waitingFor }
+}
+
+export const CLUSTER_SCENARIOS: readonly ClusterScenario[] = [
+  bootstrapping,
+  change('joining', 'joiner', false),
+  change('leaving', 'leaver', false),
+  change('staying', 'stayer', false),
+  change('replacing', 'joiner', true),
+  change('beside-a-replacement', 'stayer', true),
+  delivery('delivering', 'fallback'),
+  delivery('receiving', 'primary'),
+]
+
+async function untilBootstrapped({ world: { cluster } }: Stage, { wrong }: ScenarioRun, host: Host): Promise<void> {
+  const isBootstrapped = (): boolean => host.serving && host.node?.components?.bootstrap.isActive === false
+  if (!(await cluster.time.runUntilCondition(isBootstrapped, BOOTSTRAPPED_WITHIN_MS)))
+    wrong.push(`${host.name} is not filled: ${host.fatal ?? 'it runs'}`)
+}
+
+function checkStarts({ world }: Stage, { wrong }: ScenarioRun): void {
+  world.cluster.onServing.push(({ name, node }) => {
+    const [corruption] = node?.components?.storage.recovery.corrupted ?? []
+    if (corruption) wrong.push(`${name} reports damage: ${corruption.file} at ${corruption.offset}: ${corruption.what}`)
+  })
+}
+
+/** So many operations, one after the other, by all clients in turn. */
+async function write({ world, clients }: Stage, count: number): Promise<void> {
+  const { cluster } = world
+  for (let i = 0; i < count; i++) {
+    const key = BUCKET.keys[(i * 5) % BUCKET.keys.length] as string
+    const done = clients[i % clients.length]?.perform(i % 6 === 5 ? 'delete' : i % 6 === 4 ? 'get' : 'put', BUCKET, key)
+    if (done) await cluster.time.runToCompletion(done)
+  }
+}

@@ -1,0 +1,216 @@
+// What destroys copies: a wiped disk, damage at rest, reads that fail, a record gone from memory, a disk from the past. How much may be lost at a time is
+// `losses.ts`. Invariant: whatever is destroyed is noted there first, or at once, and damage that a node overlooks is told.
+
+import { sameTokenTombstones } from '../../core/causality/attempts.ts'
+import { DotSet } from '../../core/causality/dot-set.ts'
+import type { KeyRecord } from '../../core/causality/record.ts'
+import type { PartitionId } from '../../core/ring/partition.ts'
+import { numberOf } from '../../storage/file-header.ts'
+import { PackedMemtable } from '../../storage/packed-memtable.ts'
+import type { Storage } from '../../storage/storage.ts'
+import type { KeyHistory } from '../history.ts'
+import { primariesOf, recordAt } from '../holdings.ts'
+import type { FaultKind } from '../seed-plan.ts'
+import type { Host } from '../simulated-cluster.ts'
+import type { Corruption } from '../simulated-disk.ts'
+import { wait } from '../virtual-clock.ts'
+import type { FaultContext } from './fault-context.ts'
+
+/** Longer than any operation. */
+const QUIET_MS = 3000
+/** Milliseconds to wait for a moment in which all is synced. */
+const STILL_TRIES = 50
+
+export class DestructiveFaultKinds {
+  readonly #context: FaultContext
+  /** Hosts that were given a disk from the past, and have not served since. */
+  readonly #outdated = new Set<string>()
+
+  constructor(context: FaultContext) {
+    this.#context = context
+    const { cluster } = context.world
+    const readAgain = ({ disk }: Host): void => void (disk.faults = { ...disk.faults, readError: 0 })
+    cluster.onServing.push(readAgain)
+    cluster.onEnd.push(readAgain)
+    cluster.onEnd.push(({ name, fatal }) => {
+      if (fatal?.includes('older copy') === true) this.#outdated.delete(name)
+    })
+    // Nobody who remembers has heard of it.
+    cluster.onServing.push(({ name }) => {
+      if (this.#outdated.delete(name)) context.world.disksTrusted = false
+    })
+  }
+
+  async wipe(durationMs: number): Promise<void> {
+    const { world, random, losses } = this.#context
+    const host = this.#expendable()
+    if (!host) return
+    this.#context.note('wipe', `${host.name} for ${durationMs.toFixed(0)}`)
+    losses.note(host.name)
+    world.cluster.crash(host, random.pick(['reset', 'silent']), true)
+    host.disk.wipe()
+    await this.#backWithNewStorage(host, durationMs)
+  }
+
+  /** Bits flip in the middle of files. Often one alone, in the log: among several one that is noticed hides one that is not. */
+  rot(durationMs: number): Promise<void> {
+    const isLog = (name: string): boolean => numberOf('segment', name) !== null
+    if (this.#context.random.chance(0.5))
+      return this.#corrupt('bit-rot', durationMs, ({ disk }) => places(disk.rotBeforeLastSync(isLog)))
+    const flips = this.#context.random.integer(1, 4)
+    return this.#corrupt('bit-rot', durationMs, ({ disk }) =>
+      places(...Array.from({ length: flips }, () => disk.rotBeforeLastSync())),
+    )
+  }
+
+  /** A sector lies where another one belongs. */
+  misdirect(durationMs: number): Promise<void> {
+    return this.#corrupt('misdirected-write', durationMs, ({ disk }) => places(disk.misplaceBeforeLastSync()))
+  }
+
+  /** EIO from some reads of one start. What was unreadable then can be read at the next one, and is older than all that came since. */
+  failReads(durationMs: number): Promise<void> {
+    const readError = this.#context.random.pick([0.2, 0.5, 0.8])
+    return this.#corrupt('failed-read', durationMs, ({ disk }) => {
+      disk.faults = { ...disk.faults, readError }
+      return `${100 * readError} %`
+    })
+  }
+
+  /** Damage at rest: it must be noticed, or do no harm. `inject` says what it did; empty: it found nothing, and this was a power cut. */
+  async #corrupt(kind: FaultKind, durationMs: number, inject: (host: Host) => string): Promise<void> {
+    const { time, losses } = this.#context
+    const host = this.#expendable()
+    const before = host?.node?.components?.storage
+    if (!host || !before) return
+    const clocks = await this.#clocksWhenSynced(before)
+    if (host.node?.components?.storage !== before || !losses.mayLose(host.name)) return
+    losses.note(host.name)
+    this.#context.end(host, 'reset', true)
+    const done = inject(host)
+    this.#context.note(done === '' ? 'power-cut' : kind, `${host.name} ${done}`)
+    const { starts } = host
+    await this.#backWithNewStorage(host, durationMs)
+    const { node } = host
+    // Another fault may have let it start before: then that start was told.
+    if (!node || host.starts !== starts + 1 || done === '') return
+    while (host.node === node && !host.serving) await wait(time, 50)
+    const after = host.node?.components?.storage
+    if (host.node !== node || !after) return
+    // It says that nothing is damaged: then nothing that was synced may be missing.
+    if (after.recovery.corrupted.length === 0 && !after.recovery.isNew) this.#expectAll(host, clocks, after)
+  }
+
+  /**
+   * One record vanishes from one home's memory, and the tree with it: only a comparison of trees can find that. While all homes say the
+   * same of the key: what comes to it afterwards makes a new record there, which nothing tells from one that has superseded the rest.
+   */
+  async loseRecord(): Promise<void> {
+    const { world, time, random, losses } = this.#context
+    const { cluster, history, plan } = world
+    if (!plan.repairOptions.antiEntropy || !losses.isWhole) return
+    const keys = [...history.keys.values()].filter((key) => !key.quiet && this.#canLoseRecord(key))
+    if (keys.length === 0) return
+    const key = random.pick(keys)
+    // What is under way (repair behind answers, too) must not touch it any more.
+    key.quiet = true
+    await wait(time, QUIET_MS)
+    const primaries = primariesOf(cluster, key)
+    const host = primaries.length > 0 ? cluster.host(random.pick(primaries)) : null
+    const components = host?.node?.components
+    const isPossible = losses.isWhole && key.busy === 0 && this.#canLoseRecord(key)
+    if (!isPossible || !host || !components || !(components.storage.memtable instanceof PackedMemtable)) {
+      key.quiet = false
+      return
+    }
+    this.#context.note('lost-record', `${key.name} at ${host.name}`)
+    losses.note(host.name)
+    losses.suspend([key])
+    components.storage.memtable.remove(key.partition, key.bucket, key.key)
+    components.indexes.forget(key.partition)
+  }
+
+  /** A directory is put back as it was some time ago: nothing but unique dots is promised from then on. */
+  async oldDisk(durationMs: number): Promise<void> {
+    const { world, time, losses, operator } = this.#context
+    const host = this.#expendable()
+    if (!host) return
+    const image = host.disk.syncedImage()
+    await wait(time, durationMs)
+    if (!losses.mayLose(host.name) || operator.keepsDown(host)) return
+    this.#context.note('old-disk', `${host.name} as ${durationMs.toFixed(0)} ago`)
+    losses.note(host.name)
+    world.cluster.crash(host, 'reset', true)
+    host.disk.rollBack(image)
+    this.#outdated.add(host.name)
+    await operator.backAfter(host, durationMs)
+  }
+
+  /** Also one that does not run. */
+  #expendable(): Host | null {
+    return this.#context.victim(({ name }) => this.#context.losses.mayLose(name))
+  }
+
+  /** Links are told to the new storage and dismissed for the old one: everybody's way is disturbed for a while. */
+  async #backWithNewStorage(host: Host, durationMs: number): Promise<void> {
+    const { stability, operator } = this.#context
+    stability.disturb('everything')
+    await operator.backAfter(host, durationMs)
+    stability.disturb('everything')
+  }
+
+  /**
+   * All that it ever received, by partition, at a moment when everything is on the disk: what a lost batch would be missing from, though
+   * its writes were superseded since. Empty: there was no such moment in a while.
+   */
+  async #clocksWhenSynced(storage: Storage): Promise<ReadonlyMap<PartitionId, DotSet>> {
+    for (let left = STILL_TRIES; storage.lastLsn > storage.syncedLsn; left--) {
+      if (left === 0) return new Map()
+      await wait(this.#context.time, 1)
+    }
+    return new Map(storage.partitions().map((partition) => [partition, storage.clockOf(partition).clone()]))
+  }
+
+  #expectAll(host: Host, clocks: ReadonlyMap<PartitionId, DotSet>, after: Storage): void {
+    const { violations, trace } = this.#context.world
+    for (const [partition, clock] of clocks) {
+      const lost = clock.subtract(after.clockOf(partition))
+      if (lost.isEmpty) continue
+      violations.add(
+        'G13',
+        `${host.name} started over damaged bytes without a word, and lacks ${lost.toString()} of partition ${partition}`,
+      )
+    }
+    trace(`damage on ${host.name} did no harm`)
+  }
+
+  #canLoseRecord(key: KeyHistory): boolean {
+    const { cluster } = this.#context.world
+    // Whoever is given the partition would take the loss for a supersession.
+    if (cluster.isChanging) return false
+    if (key.suspended || key.settings.durability === 'memory' || cluster.serving.length < cluster.hosts.length)
+      return false
+    if (cluster.hosts.some(({ node }) => (node?.components?.storage.hints.get(key).length ?? 0) > 0)) return false
+    const records = primariesOf(cluster, key).map((primary) => {
+      const storage = cluster.host(primary).node?.components?.storage
+      return (storage && recordAt(storage, key)) ?? null
+    })
+    const [first] = records
+    return (
+      records.length > 1 && !!first && records.every((record) => record && holdsLasting(record) && agree(record, first))
+    )
+  }
+}
+
+function places(...corruptions: readonly (Corruption | null)[]): string {
+  return corruptions.flatMap((at) => (at ? `${at.name}@${at.position}` : [])).join(' ')
+}
+
+function holdsLasting({ versions }: KeyRecord): boolean {
+  return versions.length > 0 && versions.every((version) => version.content !== null && version.expiresAtMs === null)
+}
+
+function agree(a: KeyRecord, b: KeyRecord): boolean {
+  const dots = ({ versions }: KeyRecord): DotSet => DotSet.of(...versions.map(({ dot }) => dot))
+  return dots(a).equals(dots(b)) && sameTokenTombstones(a.tokenTombstones, b.tokenTombstones)
+}

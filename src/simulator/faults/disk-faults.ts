@@ -1,0 +1,92 @@
+// What befalls disks without taking anything that was synced: slow, full, failing to sync, or without power at one chosen operation.
+// Knows nothing of files and formats. Invariant: faults of one disk add up; each takes back only its own, and its host is on its way back then.
+
+import type { FaultKind } from '../seed-plan.ts'
+import type { Host } from '../simulated-cluster.ts'
+import { type DiskFaults, NO_DISK_FAULTS } from '../simulated-disk.ts'
+import { wait } from '../virtual-clock.ts'
+import type { FaultContext } from './fault-context.ts'
+
+export class DiskFaultKinds {
+  readonly #context: FaultContext
+
+  constructor(context: FaultContext) {
+    this.#context = context
+  }
+
+  async slow(durationMs: number): Promise<void> {
+    const meanMs = 1 + this.#context.random.exponential(8)
+    await this.#degrade(this.#soundIn('meanMs'), 'slow-disk', ['meanMs', meanMs], durationMs)
+  }
+
+  async fill(durationMs: number): Promise<void> {
+    const host = this.#soundIn('capacityBytes')
+    if (!host) return
+    const space = this.#context.random.integer(0, 6000)
+    await this.#degrade(host, 'full-disk', ['capacityBytes', host.disk.usedBytes + space], durationMs)
+  }
+
+  /** Pages that a failed sync has given up are gone with the next power cut, at the latest: often it comes soon. */
+  async failSync(durationMs: number): Promise<void> {
+    const host = this.#soundIn('syncError')
+    if (!host) return
+    const { random, operator } = this.#context
+    const isPlugPulled = random.chance(0.5)
+    await this.#degrade(host, 'failed-sync', ['syncError', 0.3], durationMs)
+    if (!isPlugPulled || operator.keepsDown(host)) return
+    if (!host.process?.alive) host.disk.powerCut()
+    else if (this.#mayLosePower(host)) this.#context.end(host, 'silent', true)
+    operator.bringBack(host)
+  }
+
+  async crashAtIo(durationMs: number): Promise<void> {
+    const { world, time, random, operator } = this.#context
+    const host = this.#context.victim((candidate) => candidate.process?.alive === true && this.#mayLosePower(candidate))
+    if (!host || world.plan.memory) return
+    const pattern = random.pick([/./, /sync/, /append/, /rename|remove|sync-directory/])
+    let left = random.integer(1, 8)
+    await new Promise<void>((resolve) => {
+      host.disk.beforeOperation = (what) => {
+        if (!pattern.test(what) || --left > 0 || !host.process?.alive) return
+        host.disk.beforeOperation = null
+        this.#context.note('crash-at-io', `${host.name} at ${what}`)
+        this.#context.end(host, 'silent', true)
+        resolve()
+      }
+      void wait(time, durationMs + 500).then(() => {
+        host.disk.beforeOperation = null
+        resolve()
+      })
+    })
+    if (!host.process?.alive) await operator.backAfter(host, durationMs)
+  }
+
+  /** What was only promised to memory is lost with it. */
+  #mayLosePower({ name }: Host): boolean {
+    const { world, losses } = this.#context
+    const hasVolatile = [...world.history.keys.values()].some((key) => key.settings.durability === 'memory')
+    return !hasVolatile || losses.mayLose(name)
+  }
+
+  #soundIn(respect: keyof DiskFaults): Host | null {
+    return this.#context.victim(({ serving, disk }) => serving && disk.faults[respect] === NO_DISK_FAULTS[respect])
+  }
+
+  async #degrade(
+    host: Host | null,
+    kind: FaultKind,
+    [respect, value]: readonly [keyof DiskFaults, number],
+    durationMs: number,
+  ): Promise<void> {
+    if (!host) return
+    const { time, stability, random, operator } = this.#context
+    this.#context.note(kind, `${host.name} for ${durationMs.toFixed(0)}`)
+    stability.begin(host.name)
+    host.disk.faults = { ...host.disk.faults, [respect]: value }
+    await wait(time, durationMs)
+    host.disk.faults = { ...host.disk.faults, [respect]: NO_DISK_FAULTS[respect] }
+    stability.end(host.name)
+    await wait(time, random.exponential(300))
+    operator.bringBack(host)
+  }
+}

@@ -1,0 +1,267 @@
+// Members come, go, and weigh more or less, while all else goes on. Knows the operator's means: to start a machine, and to ask a member for
+// a change. Invariant: there are never fewer hosts than the cluster was founded with.
+
+import type { Change } from '../../core/membership/changes.ts'
+import { losesDisks } from '../seed-plan.ts'
+import type { Host } from '../simulated-cluster.ts'
+import { wait } from '../virtual-clock.ts'
+import type { Load } from '../world.ts'
+import type { FaultContext } from './fault-context.ts'
+import type { NetworkFaultKinds } from './network-faults.ts'
+import { between } from './network-shapes.ts'
+
+/** More than the cluster was founded with. */
+const GUESTS_MAX = 3
+const POLL_MS = 100
+/** Whoever is away holds up a change; the fault is over all the same, and the change goes on. */
+const TIMEOUT_MS = 15_000
+const POLLS_MAX = 10
+/** A step is told to all within a few of these. */
+const GLANCE_MS = 1
+const GLANCES_MAX = 5000
+const KEYS_TRIED = 300
+const KEY_MS = 30
+
+type HotKey = NonNullable<Load['hot']>
+
+export class MemberFaultKinds {
+  readonly #context: FaultContext
+  readonly #network: NetworkFaultKinds
+
+  constructor(context: FaultContext, network: NetworkFaultKinds) {
+    this.#context = context
+    this.#network = network
+  }
+
+  async join(): Promise<void> {
+    const { cluster, plan } = this.#context.world
+    if (this.#isRecordLost || cluster.hosts.length >= plan.nodes + GUESTS_MAX) return
+    const { random } = this.#context
+    const gone = [...cluster.everyHost].filter((host) => !cluster.hosts.includes(host) && !this.#isMember(host.name))
+    const isBack = gone.length > 0 && random.chance(0.5)
+    const host = isBack ? random.pick(gone) : cluster.add()
+    if (isBack) cluster.addAgain(host)
+    this.#context.note('join', `${host.name}${isBack ? ' again' : ''}`)
+    await this.#whileMoving(() => cluster.start(host))
+  }
+
+  async leave(): Promise<void> {
+    const { cluster, plan } = this.#context.world
+    if (this.#isRecordLost || cluster.hosts.length - this.#leaving.size <= plan.nodes) return
+    const host = this.#staying()
+    if (!host) return
+    const change = { type: 'leave', name: host.name } as const
+    const pauseMs = this.#context.random.pick([null, 50, 500])
+    await this.#whileMoving(async () => {
+      await this.#propose(change, 'leave')
+      // Whoever does not see it happen at once asks again.
+      if (pauseMs === null) return
+      await wait(this.#context.time, pauseMs)
+      if (cluster.hosts.includes(host)) await this.#propose(change, null)
+    })
+  }
+
+  /** One that goes, or has died with its disk, gives its place to a newcomer. */
+  async replace(): Promise<void> {
+    const { random, losses, world } = this.#context
+    const { cluster, plan } = world
+    const host = this.#staying()
+    if (!host || this.#isRecordLost || cluster.hosts.length > plan.nodes + GUESTS_MAX) return
+    const isDead = losesDisks(plan) && losses.mayLose(host.name) && random.chance(0.5)
+    const { name } = host
+    const replacement = cluster.add()
+    if (isDead) {
+      losses.note(name)
+      cluster.destroy(host)
+    }
+    const goes: Change = isDead
+      ? { type: 'remove', name, isForced: true, replacement: replacement.name }
+      : { type: 'leave', name, replacement: replacement.name }
+    const isFirst = random.chance(0.5)
+    await this.#whileMoving(async () => {
+      if (isFirst) cluster.start(replacement)
+      await this.#propose(goes, 'replace')
+      if (!isFirst) cluster.start(replacement)
+      // Whoever was asked may have died before he told it, and nobody would ever do without the dead one.
+      for (let polls = 1; isDead && this.#isMember(name); polls++) {
+        await wait(this.#context.time, POLL_MS)
+        if (polls % POLLS_MAX === 0) await this.#propose(goes, null)
+      }
+    })
+  }
+
+  async reweigh(): Promise<void> {
+    const change = this.#otherAttributes()
+    if (!change) return
+    const { world, random } = this.#context
+    const host = world.cluster.host(change.name)
+    if (world.plan.memory || !host.serving || random.chance(0.6))
+      return this.#whileMoving(() => this.#propose(change, 'reweigh'))
+    this.#context.note('reweigh', `${JSON.stringify(change)} by a start`)
+    host.attributes = { weight: change.weight, zone: change.zone === '' ? null : change.zone }
+    await this.#whileMoving(async () => {
+      this.#context.end(host, 'reset', false)
+      world.cluster.start(host)
+      // Its node asks for it once it is among the others again, if nobody has asked for something else since.
+      for (let waitedMs = 0; waitedMs < TIMEOUT_MS && !this.#isHeld(change); waitedMs += POLL_MS)
+        await wait(this.#context.time, POLL_MS)
+    })
+  }
+
+  #isHeld({ name, weight, zone }: Extract<Change, { readonly type: 'set' }>): boolean {
+    const { hosts } = this.#context.world.cluster
+    const holders = hosts.flatMap(({ node }) => node?.components?.membership.table?.transitions.next.ringMembers ?? [])
+    return holders.some((holder) => holder.name === name && holder.weight === weight && holder.zone === zone)
+  }
+
+  /** In the middle of a change some hear nothing more of those who have taken a step. */
+  async splitTables(durationMs: number): Promise<void> {
+    const change = this.#otherAttributes()
+    const wanted = Math.max(...this.#stages.values()) + this.#context.random.integer(1, 4)
+    if (!change) return
+    await this.#whileMoving(async () => {
+      void this.#propose(change, null)
+      await this.#cutBetweenStages(wanted, durationMs)
+    })
+  }
+
+  async #cutBetweenStages(wanted: number, durationMs: number): Promise<void> {
+    for (let glances = 0; glances < GLANCES_MAX; glances++) {
+      const stages = this.#stages
+      const names = [...stages.keys()]
+      const behind = names.filter((name) => (stages.get(name) as number) < wanted)
+      if (behind.length > 0 && behind.length < names.length) {
+        const { never, keys } = this.#unknowing(behind)
+        const others = names.filter((name) => !never.includes(name))
+        const cut = (): Promise<void> => this.#network.cut('split-minds', () => between(others, never), durationMs)
+        return this.#whileUsed(keys, [never, others], cut)
+      }
+      if (behind.length === 0) return
+      await wait(this.#context.time, GLANCE_MS)
+    }
+  }
+
+  /** Clients are at one of these keys after the other meanwhile, on whatever side they are: what is not there is soon there for some. */
+  async #whileUsed(
+    keys: readonly HotKey[],
+    sides: NonNullable<Load['sides']>,
+    fault: () => Promise<void>,
+  ): Promise<void> {
+    const { world, time } = this.#context
+    if (keys.length === 0 || world.load !== null) return fault()
+    let isOver = false
+    const over = fault().then(() => void (isOver = true))
+    for (const hot of keys) {
+      world.load = { hot, sides, pace: 0.3 }
+      await Promise.race([over, wait(time, KEY_MS)])
+      if (isOver) break
+    }
+    await over
+    world.load = null
+  }
+
+  /**
+   * Who is not to hear of it: a quorum of the homes that some key had, while the others have one of those that it is to have. `keys`: such,
+   * and nobody has used them yet.
+   */
+  #unknowing(behind: readonly string[]): { readonly never: readonly string[]; readonly keys: readonly HotKey[] } {
+    const { random, world } = this.#context
+    const [first] = random.shuffle(behind) as [string]
+    const ring = world.cluster.host(first).node?.components?.membership.ring
+    let never: readonly string[] | null = null
+    const keys: HotKey[] = []
+    for (let tries = 0; ring && tries < KEYS_TRIED; tries++) {
+      const { name: bucket, settings } = random.pick(world.plan.buckets)
+      const key = `apart-${random.integer(0, 1e9)}`
+      const { readers, others } = ring.quorumsOf(ring.partitionIdOf(bucket, key, settings.n))
+      if (others === null) continue
+      const [, ...staying] = random.shuffle(readers.filter((primary) => others.includes(primary)))
+      const parted: readonly string[] = never ?? [...readers.filter((primary) => !others.includes(primary)), ...staying]
+      const isParted = (primary: string): boolean => parted.includes(primary)
+      if (!parted.every((primary) => behind.includes(primary))) continue
+      if (!isMajority(readers, isParted) || !isMajority(others, (primary) => !isParted(primary))) continue
+      never = parted
+      keys.push({ bucket, key })
+    }
+    return { never: never ?? [first], keys }
+  }
+
+  /** How far each has come: three steps a transition. */
+  get #stages(): ReadonlyMap<string, number> {
+    const stages = new Map<string, number>()
+    for (const { name, node } of this.#context.world.cluster.hosts) {
+      const transitions = node?.components?.membership.table?.transitions
+      if (transitions) stages.set(name, 3 * transitions.layouts.length + STEPS.indexOf(transitions.step))
+    }
+    return stages
+  }
+
+  get #leaving(): ReadonlySet<string> {
+    const { hosts } = this.#context.world.cluster
+    return new Set(hosts.flatMap(({ node }) => [...(node?.components?.membership.leaving ?? [])]))
+  }
+
+  #staying(): Host | null {
+    const leaving = this.#leaving
+    return this.#context.victim((candidate) => candidate.serving && !leaving.has(candidate.name))
+  }
+
+  /** As far as anybody says otherwise: all may be down. */
+  #isMember(name: string): boolean {
+    const tables = this.#context.world.cluster.hosts.flatMap(({ node }) => node?.components?.membership.table ?? [])
+    return tables.length === 0 || tables.some(({ names }) => names.includes(name))
+  }
+
+  /** Until a comparison has found it: whoever were given the partition meanwhile would take the loss for a supersession. */
+  get #isRecordLost(): boolean {
+    return [...this.#context.world.history.keys.values()].some(({ quiet }) => quiet)
+  }
+
+  #otherAttributes(): Extract<Change, { readonly type: 'set' }> | null {
+    const { random } = this.#context
+    if (this.#isRecordLost) return null
+    const host = this.#context.victim()
+    return (
+      host && { type: 'set', name: host.name, weight: random.integer(1, 4), zone: random.pick(['', 'a', 'b', 'c']) }
+    )
+  }
+
+  /** Through whoever can be asked. Until he has written it down, which takes a slow disk long, or is gone. */
+  async #propose(change: Change, kind: 'leave' | 'replace' | 'reweigh' | null): Promise<void> {
+    // Who has only come would send whoever asks elsewhere.
+    const through = this.#context.victim(
+      ({ name, node }) => node?.components?.membership.table?.transitions.mayPropose(name) === true,
+    )
+    const node = through?.node
+    if (!through || !node?.components) return
+    if (kind) this.#context.note(kind, `${JSON.stringify(change)} through ${through.name}`)
+    let isReported = false
+    const reported = (): void => void (isReported = true)
+    void node.components.membership.propose(change).then(reported, reported)
+    while (!isReported && through.node === node) await wait(this.#context.time, GLANCE_MS)
+  }
+
+  /** From before it begins until all have heard that it is over. */
+  async #whileMoving(change: () => Promise<void> | void): Promise<void> {
+    const { world, time } = this.#context
+    world.membersMove.now++
+    const stable = this.#untilStable(change).then(() => {
+      world.membersMove.now--
+      world.membersMove.at = time.now
+    })
+    await Promise.race([stable, wait(time, TIMEOUT_MS)])
+  }
+
+  async #untilStable(change: () => Promise<void> | void): Promise<void> {
+    const { cluster } = this.#context.world
+    await change()
+    do await wait(this.#context.time, POLL_MS)
+    while (cluster.isChanging)
+  }
+}
+
+const STEPS = ['settled', 'gathering', 'switching'] as const
+
+function isMajority(primaries: readonly string[], of: (primary: string) => boolean): boolean {
+  return 2 * primaries.filter(of).length > primaries.length
+}

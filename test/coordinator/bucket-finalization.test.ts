@@ -1,0 +1,63 @@
+// Who asks while a bucket is being settled waits for that; what may have been carried out is not asked again.
+
+import { expect, test } from 'vitest'
+import type { Failure } from '../../src/coordinator/operations.ts'
+import { onceFinalized } from '../../src/coordinator/bucket-finalization.ts'
+import type { Clock } from '../../src/ports/clock.ts'
+
+function refusal(outcome: 'not-applied' | 'unknown', answer: string = 'refused:stale-settings'): Failure {
+  const receipt = {
+    n: 3,
+    required: 2,
+    replied: 0,
+    hinted: 0,
+    durable: 0,
+    guarantee: 'eventual',
+    node: 'x',
+    ring: 1,
+  } as const
+  const replicas = [{ node: 'y', answer }]
+  return { type: 'quorum-not-met', operation: 'write', required: 2, acknowledged: 0, replicas, outcome, receipt }
+}
+
+/** What was answered last, and the time that each question had. `finalizedAt`: when this node knows that the bucket is settled. */
+async function asked(
+  finalizedAt: number,
+  ...answers: readonly (Failure | { readonly type: 'stored' })[]
+): Promise<readonly [string, number[]]> {
+  let now = 0
+  const clock: Clock = {
+    now: () => now,
+    monotonic: () => now,
+    after: (delayMs, callback) => {
+      now += delayMs
+      queueMicrotask(callback)
+      return { cancel: () => {} }
+    },
+  }
+  const times: number[] = []
+  const finalizing = { clock, isFinalized: () => now >= finalizedAt }
+  const outcome = await onceFinalized(finalizing, { bucket: 'b', timeoutMs: 75 }, ({ timeoutMs }) => {
+    times.push(timeoutMs)
+    return Promise.resolve(answers[times.length - 1] ?? refusal('not-applied'))
+  })
+  return [outcome.type, times]
+}
+
+const REFUSED = refusal('not-applied')
+
+test('while this node knows that the bucket is being settled, nobody is asked', async () =>
+  expect(await asked(30, { type: 'stored' })).toEqual(['stored', [45]]))
+
+test('where others know it, they are asked less and less often', async () =>
+  expect(await asked(0, REFUSED, REFUSED, { type: 'stored' })).toEqual(['stored', [75, 65, 45]]))
+
+test('… until there is no time left', async () => {
+  expect(await asked(0)).toEqual(['quorum-not-met', [75, 65, 45, 5]])
+  expect(await asked(Infinity)).toEqual(['quorum-not-met', [5]])
+})
+
+test('what may have been carried out, or failed for another reason, is not asked again', async () => {
+  expect((await asked(0, refusal('unknown')))[1]).toEqual([75])
+  expect((await asked(0, refusal('not-applied', 'failed')))[1]).toEqual([75])
+})

@@ -1,0 +1,52 @@
+// A request is served once, whatever the way does to it.
+
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { RequestDeduplicator } from '../../src/link/request-deduplicator.ts'
+
+test('any order, any repetitions, ids that were never given: each is new once', () => {
+  const ids = fc
+    .uniqueArray(fc.integer({ min: 1, max: 900 }), { minLength: 1, maxLength: 200 })
+    .chain((given) => fc.shuffledSubarray([...given, ...given, ...given], { minLength: 3 * given.length }))
+  fc.assert(
+    fc.property(ids, (came) => {
+      const deduplicator = new RequestDeduplicator(1024)
+      expect(came.filter((id) => deduplicator.isNew(id)).sort()).toEqual([...new Set(came)].sort())
+    }),
+  )
+})
+
+test('what is overtaken by more than the bound is never taken for a repetition in silence', () => {
+  const deduplicator = new RequestDeduplicator(1000)
+  for (let id = 2; id < 5000; id++) expect(deduplicator.isNew(id)).toBe(true)
+  expect(deduplicator.isNew(1)).toBe(true)
+  for (let id = 5001; id <= 6999; id += 2) expect(deduplicator.isNew(id)).toBe(true)
+  expect(deduplicator.isNew(5000)).toBe(true)
+  for (let id = 7001; id <= 9001; id += 2) expect(deduplicator.isNew(id)).toBe(true)
+  expect(() => deduplicator.isNew(7000)).toThrow('too many')
+  for (const id of [7002, 9000]) expect([deduplicator.isNew(id), deduplicator.isNew(id)]).toEqual([true, false])
+  expect(deduplicator.isNew(8999)).toBe(false)
+})
+
+test('what lies before a leap is not taken for a repetition in silence either', () => {
+  const deduplicator = new RequestDeduplicator(1000)
+  for (const id of [1, 2, 5000]) expect(deduplicator.isNew(id)).toBe(true)
+  expect(() => deduplicator.isNew(3)).toThrow('too many')
+  expect(deduplicator.isNew(4000)).toBe(true)
+})
+
+test('ids begin again', () => {
+  const deduplicator = new RequestDeduplicator(1024)
+  expect(deduplicator.isNew(2 ** 32 - 1)).toBe(true)
+  expect(deduplicator.isNew(1)).toBe(true)
+  expect(deduplicator.isNew(2)).toBe(true)
+  expect(deduplicator.isNew(2)).toBe(false)
+  expect(deduplicator.isNew(1)).toBe(false)
+})
+
+test('a stranger who leaps costs nothing', () => {
+  const deduplicator = new RequestDeduplicator(1024)
+  const before = process.cpuUsage().user
+  for (let i = 0; i < 1000; i++) deduplicator.isNew(1 + i * 4_000_000)
+  expect(process.cpuUsage().user - before).toBeLessThan(2_000_000)
+})

@@ -1,0 +1,36 @@
+// What this node keeps although its place is elsewhere: it goes, but not what comes back before its turn.
+
+import { expect, test } from 'vitest'
+import type { ClusterView } from '../../src/core/membership/cluster-view.ts'
+import { PartitionHandoff } from '../../src/repair/partition-handoff.ts'
+import { ReportedClocks } from '../../src/repair/reported-clocks.ts'
+import { A, keyIn, memoryPrimaries, TURNING_CLOCK, version, write } from '../replica/memory-primary.ts'
+
+// Found by a review: all that had been given away was refused until the last of it was removed.
+test('partitions that come back before their turn are served all the time, and stay', async () => {
+  const [primary] = await memoryPrimaries(['x', 'y', 'z'])
+  const { clusterView, storage } = primary!
+  const keys = Array.from({ length: 400 }, (_, i) => keyIn(clusterView, i))
+  for (const [i, key] of keys.entries())
+    await primary!.receive(key, write(version({ actor: A, counter: i + 1 }, 'value')))
+  const partitions = storage.partitions().length
+  let isAway = true
+  const ring = { isPrimary: () => !isAway } as unknown as ClusterView['ring']
+  const partitionHandoff = new PartitionHandoff({
+    ...primary!,
+    clock: TURNING_CLOCK,
+    reported: new ReportedClocks(),
+    clusterView: () => ({ ...clusterView, ring }),
+  })
+  const pass = partitionHandoff.pass(new AbortController().signal)
+  while (storage.memtable.totalKeys === keys.length) await new Promise((resolve) => setImmediate(resolve))
+  isAway = false
+  expect([...primary!.bootstrap.leaving]).toHaveLength(1)
+  expect(partitionHandoff.left).toBe(partitions)
+  await pass
+  // The one that had begun to go is gone.
+  expect([storage.partitions().length, partitionHandoff.left]).toEqual([partitions - 1, 0])
+  isAway = true
+  await partitionHandoff.pass(new AbortController().signal)
+  expect([storage.memtable.totalKeys, storage.partitions().length]).toEqual([0, 0])
+})

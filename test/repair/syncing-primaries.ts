@@ -1,0 +1,72 @@
+// Homes in memory that exchange with each other over function calls: anti-entropy's two sides and nothing between them.
+
+import type { ReplyOf, Request } from '../../src/protocol/messages.ts'
+import { QuorateError } from '../../src/errors.ts'
+import type { Clock } from '../../src/ports/clock.ts'
+import { AntiEntropy } from '../../src/repair/anti-entropy.ts'
+import { SyncService } from '../../src/repair/sync-service.ts'
+import { RebuildTracker } from '../../src/repair/rebuild-tracker.ts'
+import { ReportedClocks } from '../../src/repair/reported-clocks.ts'
+import { OWN_SHARE_MAX } from '../../src/repair/throttle.ts'
+import { fakePeers } from '../link/fake-peers.ts'
+import { type MemoryPrimary, memoryPrimaries, TURNING_CLOCK } from '../replica/memory-primary.ts'
+
+export interface SyncingPrimary extends MemoryPrimary {
+  readonly antiEntropy: AntiEntropy
+  readonly syncService: SyncService
+  readonly reported: ReportedClocks
+  /** Called before this home answers. */
+  onRequest: (request: Request) => Promise<void>
+}
+
+export async function syncingPrimaries(
+  names: readonly string[],
+  { clock = TURNING_CLOCK, partitions }: { clock?: Clock; partitions?: number } = {},
+): Promise<SyncingPrimary[]> {
+  const primaries: SyncingPrimary[] = []
+  for (const primary of await memoryPrimaries(names, undefined, partitions)) {
+    const reported = new ReportedClocks()
+    const { clusterView, storage, replica, indexes, bootstrap } = primary
+    const deps = { clock, clusterView: () => clusterView, storage, replica, indexes, reported }
+    const rebuildTracker = new RebuildTracker({
+      ...deps,
+      bootstrap,
+      isClockRight: () => true,
+      onHasAllData: () => Promise.resolve(),
+    })
+    const from = { name: primary.name, storage: primary.storageId }
+    const peers = fakePeers(async (member, request) => {
+      const asked = primaries.find(({ name }) => name === member)
+      if (!asked) throw new QuorateError('unreachable', member)
+      await asked.onRequest(request)
+      return { reply: await answer(asked.syncService, from, request), storage: asked.storageId, time: 0 }
+    })
+    primaries.push({
+      ...primary,
+      reported,
+      syncService: new SyncService(deps),
+      antiEntropy: new AntiEntropy({
+        ...deps,
+        peers,
+        bootstrap,
+        rebuildTracker,
+        budgetMs: 1000,
+        pageBytes: 1 << 16,
+        ownShareMax: OWN_SHARE_MAX,
+      }),
+      onRequest: () => Promise.resolve(),
+    })
+  }
+  return primaries
+}
+
+function answer(
+  service: SyncService,
+  from: { readonly name: string; readonly storage: string },
+  request: Request,
+): Promise<ReplyOf[keyof ReplyOf]> | ReplyOf[keyof ReplyOf] {
+  if (request.type === 'compare') return service.compare(from, request)
+  if (request.type === 'exchange') return service.sync(from, request)
+  if (request.type === 'tree') return service.tree(from, request)
+  throw new Error(`not asked here: ${request.type}`)
+}

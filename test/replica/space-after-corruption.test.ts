@@ -1,0 +1,51 @@
+// What a rebuild after damage asks of a disk and of memory that are not empty: a rotten byte must not keep a node from starting.
+
+import { expect, test } from 'vitest'
+import { CrashDisk } from '../storage/crash-disk.ts'
+import { openStorage } from '../storage/fixture.ts'
+import { bring, named, replicaOn, rotten, turns } from './primary-on-disk.ts'
+
+const LIMITS = { segmentBytesMax: 1 << 20, checkpointBytesMin: 400_000 }
+
+/** One byte of a checkpoint is another one; so much of the disk is in use. */
+async function corruptedPrimary(share: number): Promise<CrashDisk> {
+  const disk = new CrashDisk()
+  const storage = await openStorage(disk, LIMITS)
+  const replica = replicaOn(storage)
+  for (let i = 0; i < 256; i++) {
+    await bring(replica, named(`k${i}`, i % 16), 1 + i, 16 << 10)
+    await turns(3)
+  }
+  await turns(100)
+  await storage.close()
+  const image = disk.image()
+  const checkpoint = [...image.keys()].find((name) => name.startsWith('checkpoint')) as string
+  const affected = CrashDisk.of(rotten(image, checkpoint, 5000))
+  affected.capacity = disk.used / share
+  return affected
+}
+
+test('a disk that is half full has room for it, and memory is needed for little beside the data', async () => {
+  const disk = await corruptedPrimary(0.48)
+  const storage = await openStorage(disk, LIMITS)
+  expect(storage.recovery.corrupted).not.toEqual([])
+  const stable = replicaOn(storage).rebuildAfterCorruption('epoch')
+  expect(storage.stats.pendingBytes).toBeLessThan(10_000)
+  await stable
+  expect((await openStorage(CrashDisk.of(disk.image()), LIMITS)).recovery.corrupted).toEqual([])
+})
+
+test('where there is no room nothing is left of the attempt, and the next start with more room settles it', async () => {
+  const disk = await corruptedPrimary(0.7)
+  const { used, capacity } = disk
+  for (let start = 0; start < 4; start++) {
+    const storage = await openStorage(disk, LIMITS)
+    await expect(replicaOn(storage).rebuildAfterCorruption('epoch')).rejects.toThrow('no room for a checkpoint')
+    expect(disk.used).toBeLessThan(used + 10_000)
+  }
+  disk.capacity = 2 * capacity
+  const storage = await openStorage(disk, LIMITS)
+  expect(storage.recovery.corrupted).not.toEqual([])
+  await replicaOn(storage).rebuildAfterCorruption('epoch')
+  expect((await openStorage(CrashDisk.of(disk.image()), LIMITS)).recovery.corrupted).toEqual([])
+})

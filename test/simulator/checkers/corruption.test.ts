@@ -1,0 +1,53 @@
+// A start over damage says so, or lacks nothing.
+
+import { expect, test } from 'vitest'
+import { checkCorruptionReported } from '../../../src/simulator/checkers/corruption.ts'
+import { recovered } from '../../../src/simulator/recovered.ts'
+import type { DiskImage } from '../../../src/simulator/simulated-disk.ts'
+import { Scene } from './scene.ts'
+
+type Recover = typeof recovered
+
+/** One node with five writes, a batch each. `recoverBy` is given its disk as it was after the first, and as it is. */
+async function judged(recoverBy: (early: DiskImage, whole: DiskImage) => Recover): Promise<string[]> {
+  const scene = await Scene.open({ nodes: 1, disks: true })
+  const { cluster } = scene.world
+  const { disk } = cluster.host('node-0')
+  const { storage } = scene.components('node-0')
+  const images: DiskImage[] = []
+  for (const id of 'abcde') {
+    await scene.store(scene.write(id), scene.primaries)
+    await cluster.time.runToCompletion(storage.synced(storage.lastLsn))
+    images.push(disk.syncedImage())
+  }
+  await checkCorruptionReported(scene.world, recoverBy(images[0] as DiskImage, disk.syncedImage()))
+  return scene.found.map(({ guarantee, what }) => `${guarantee} ${what}`)
+}
+
+const isSame = (a: DiskImage, b: DiskImage): boolean =>
+  [...a].every(([name, bytes]) => Buffer.compare(bytes, b.get(name) as Uint8Array) === 0)
+
+test('the real recovery tells both kinds of damage', async () => {
+  const reported: boolean[] = []
+  const watched: Recover = async (image, unreadable) => {
+    const storage = await recovered(image, unreadable)
+    reported.push(storage.recovery.corrupted.length > 0)
+    return storage
+  }
+  expect(await judged(() => watched)).toEqual([])
+  expect(reported).toEqual([false, true, true])
+})
+
+test('who lacks nothing need not tell', async () => {
+  expect(await judged((_, whole) => () => recovered(whole))).toEqual([])
+})
+
+test('G13: a flipped bit is taken for the end of the log', async () => {
+  const found = await judged((early, whole) => (image) => recovered(isSame(image, whole) ? whole : early))
+  expect(found).toEqual([expect.stringMatching(/^G13 node-0 would start over a flipped bit/)])
+})
+
+test('G13: what can not be read is taken for absent', async () => {
+  const found = await judged((early) => (image, unreadable) => recovered(unreadable ? early : image))
+  expect(found).toEqual([expect.stringMatching(/^G13 node-0 would start over an unreadable/)])
+})
