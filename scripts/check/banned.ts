@@ -1,5 +1,6 @@
-// Keeps real time, chance and devices out of the rooms that must run the same way twice: they get Clock, Random, Transport
-// and Disk from whoever constructs them. Works on syntax, so that names in strings, comments and properties are free.
+// Keeps real clocks, randomness and devices out of the modules that must be deterministic; those take a Clock, Random,
+// Transport and Disk as dependencies. The check works on syntax trees, so it ignores these names in strings, comments
+// and properties.
 
 import { resolve } from 'node:path'
 import { moduleOf } from './imports.ts'
@@ -20,12 +21,15 @@ type Kind = 'time' | 'randomness' | 'timer' | 'device'
 
 const INSTEAD: Readonly<Record<Kind, string>> = {
   time: 'take the time from Clock',
-  randomness: 'take chance from Random',
+  randomness: 'take randomness from Random',
   timer: 'wait through Clock',
   device: 'reach devices through Disk and Transport',
 }
 
-/** What each room is exempt from. The simulator drives itself with real timers, yet its histories come from the seed alone. */
+/**
+ * The exemptions of each module. The simulator may use real timers and files, because its histories depend only on the
+ * seed.
+ */
 const EXEMPT: Readonly<Record<string, readonly Kind[]>> = {
   io: ['time', 'randomness', 'timer', 'device'],
   http: ['time', 'randomness', 'timer', 'device'],
@@ -75,7 +79,7 @@ const MODULES: ReadonlyMap<string, Kind> = new Map([
   ['fastify', 'device'],
 ])
 
-/** Names of otherwise harmless modules: hashing and histograms are values in, values out; these are not. */
+/** Banned exports of Node modules that are otherwise allowed. */
 const NAMES: ReadonlyMap<string, ReadonlyMap<string, Kind>> = new Map([
   [
     'crypto',
@@ -127,7 +131,7 @@ export function bannedViolations(sources: readonly Source[]): Violation[] {
         const path = memberPath(node)
         if (path !== null) add(node.start, path, MEMBERS.get(path) ?? GLOBALS.get(path))
       } else if (node.type === 'VariableDeclarator') {
-        // `const { now } = Date` takes the same thing by another door.
+        // `const { now } = Date` is the same as `Date.now`.
         for (const path of destructuredPaths(node)) add(node.start, path, MEMBERS.get(path) ?? GLOBALS.get(path))
       } else if (node.type === 'Identifier' && isUse(parent, property)) {
         const name = String(node['name'])
@@ -138,7 +142,10 @@ export function bannedViolations(sources: readonly Source[]): Violation[] {
   })
 }
 
-/** `Date.now`, `Math['random']`; a leading `globalThis.` is left out. Null when part of it is computed. */
+/**
+ * The path of a member expression such as `Date.now` or `Math['random']`, without `globalThis.`. Null if a part is
+ * computed.
+ */
 function memberPath(node: SyntaxNode): string | null {
   const object = node['object']
   const property = node['property']
@@ -167,7 +174,7 @@ function destructuredPaths(node: SyntaxNode): string[] {
   })
 }
 
-/** Whether an identifier names a variable here, rather than a property, a parameter of a type, or an import (judged above). */
+/** Whether an identifier refers to a variable here, and not to a property, a type's parameter or an import. */
 function isUse(parent: SyntaxNode | null, property: string): boolean {
   if (parent === null) return true
   switch (parent.type) {

@@ -1,11 +1,11 @@
-// Holds the arrows between rooms: every module that a source file names is compared with the declared table.
-// Type imports count as arrows too; besides, rooms must not depend on each other in a circle.
+// Checks every import in `src` against the table in `modules.ts`, type imports included, and rejects cycles between
+// modules.
 
 import { resolve, posix } from 'node:path'
 import { OPEN_TO_ALL, MODULES, type AllowedImports } from './modules.ts'
 import { readSources, references, report, violation, type Source, type Violation } from './source.ts'
 
-/** The room of a project path: `src/core/ring/x.ts` → core, `src/errors.ts` → errors; null outside src. */
+/** The module of a project path: `src/core/ring/x.ts` → core, `src/errors.ts` → errors; null outside src. */
 export function moduleOf(path: string): string | null {
   const [top, first] = path.split('/')
   if (top !== 'src' || first === undefined) return null
@@ -17,20 +17,20 @@ export function importViolations(
   modules: Readonly<Record<string, AllowedImports>> = MODULES,
 ): Violation[] {
   const found: Violation[] = []
-  // The first place where one room names another, for the search for circles.
+  // The first import from each module to each other one, for cycle detection.
   const edges = new Map<string, Map<string, Violation>>()
   for (const source of sources) {
     const from = moduleOf(source.path)
     const allowed = from === null || !Object.hasOwn(modules, from) ? undefined : modules[from]
     if (from === null || allowed === undefined) {
-      found.push(violation(source, 0, `room ${from ?? '(none)'} is not in the table of scripts/check/modules.ts`))
+      found.push(violation(source, 0, `module ${from ?? '(none)'} is not in the table of scripts/check/modules.ts`))
       continue
     }
     for (const reference of references(source)) {
       const { specifier, typeOnly, start } = reference
       const fail = (message: string): void => void found.push(violation(source, start, message))
       if (specifier === null) {
-        fail('a computed module name: nobody can tell which room it leads to')
+        fail('a computed import cannot be checked; use a string literal')
         continue
       }
       if (!specifier.startsWith('.')) {
@@ -55,7 +55,7 @@ export function importViolations(
 
 function refuseImport(from: string, allowed: AllowedImports, to: string, typeOnly: boolean): string | null {
   if (allowed.values.includes(to)) return null
-  if (!allowed.types?.includes(to)) return `${from} must not know ${to}`
+  if (!allowed.types?.includes(to)) return `${from} must not import ${to}`
   return typeOnly ? null : `${from} may import only types from ${to} (write "import type")`
 }
 
@@ -68,14 +68,14 @@ function refusePackage(from: string, allowed: AllowedImports, specifier: string)
   return allowed.packages.includes(name) ? null : `${from} must not import the package ${name}`
 }
 
-/** One violation for each circle that a depth-first walk closes, at the import that closes it. */
+/** One violation for each cycle that a depth-first search finds, at the import that closes it. */
 function cycles(edges: ReadonlyMap<string, ReadonlyMap<string, Violation>>): Violation[] {
   const found: Violation[] = []
   const done = new Set<string>()
   const walk = (moduleName: string, path: readonly string[]): void => {
     for (const [to, place] of edges.get(moduleName) ?? []) {
       const back = path.indexOf(to)
-      if (back >= 0) found.push({ ...place, message: `rooms in a circle: ${[...path.slice(back), to].join(' → ')}` })
+      if (back >= 0) found.push({ ...place, message: `import cycle: ${[...path.slice(back), to].join(' → ')}` })
       else if (!done.has(to)) walk(to, [...path, to])
     }
     done.add(moduleName)
@@ -88,6 +88,6 @@ if (import.meta.main) {
   const sources = readSources(resolve(import.meta.dirname, '../..'), 'src')
   const violations = importViolations(sources)
   process.stdout.write(report(violations))
-  process.stdout.write(`${sources.length} files, ${violations.length} forbidden arrows\n`)
+  process.stdout.write(`${sources.length} files, ${violations.length} forbidden imports\n`)
   process.exitCode = violations.length > 0 ? 1 : 0
 }

@@ -1,10 +1,10 @@
-// The declared shape of the code base: which room may know which. This table decides; the checker beside it only compares.
-// Invariant: a room is a folder of src/ (or a file directly in it); what is not listed is forbidden.
+// Which module may import which. A module is a folder of `src`, or a file directly in it. Whatever is not listed is
+// forbidden.
 
 export interface AllowedImports {
-  /** Rooms whose values and types may be imported. */
+  /** Modules whose values and types may be imported. */
   readonly values: readonly string[]
-  /** Rooms of which only types may be imported (`import type`), so that nothing of them runs. */
+  /** Modules from which only `import type` is allowed. */
   readonly types?: readonly string[]
   /** npm packages that may be imported; any when absent. */
   readonly packages?: readonly string[]

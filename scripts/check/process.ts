@@ -1,5 +1,4 @@
-// Runs the project's own tools as child processes, on the Node and the binaries that node_modules brings.
-// Knows nothing of what they check.
+// Runs the project's tools as child processes, with the Node and the binaries in node_modules.
 
 import { spawn } from 'node:child_process'
 import { delimiter, resolve } from 'node:path'

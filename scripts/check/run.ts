@@ -1,5 +1,5 @@
-// `npm run check`: runs every step, or those named as arguments, and shows the output of the ones that failed.
-// Invariant: a failure stops only the steps that would echo it, so that one round shows all there is to mend.
+// `npm run check`: runs every step, or those named as arguments, and shows the output of the ones that failed. A
+// failure skips only the steps that would repeat its errors, so one run shows everything that needs fixing.
 
 import { runTool } from './process.ts'
 import { STEPS } from './steps.ts'

@@ -1,5 +1,4 @@
-// Reads TypeScript sources as syntax trees for the checkers, so that no string or comment can trip them.
-// Knows nothing of rooms or of what is banned.
+// Parses TypeScript sources into syntax trees for the checks, so that strings and comments cause no false reports.
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,9 +1,9 @@
-// The checks that hold for every change, cheapest first. Each is a command line, run from the project's folder.
+// The checks that every change must pass, cheapest first. Each is a command that runs in the project's root.
 
 export interface Step {
   readonly name: string
   readonly command: readonly [string, ...string[]]
-  /** A step without whose success this one would only echo its failures. */
+  /** A step that must pass first, because this one would only repeat its errors. */
   readonly needs?: string
 }
 

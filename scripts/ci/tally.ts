@@ -1,5 +1,5 @@
-// Counts what a vitest run did from its JSON report, in favour of failure: a report that is missing, unreadable or milder
-// than the exit status never makes a green line. Knows nothing of how the run was started.
+// Counts the results of a vitest run from its JSON report. A report that is missing, unreadable or better than the exit
+// status counts as a failure.
 
 export interface Tally {
   readonly passed: number

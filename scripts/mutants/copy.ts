@@ -1,5 +1,4 @@
-// A copy of the sources that is broken in one way, for as long as something is run in it. Decides nothing. Invariant: a mutant whose place
-// is not there exactly once is an error, and the copy is gone afterwards.
+// Makes a temporary copy of the sources with one mutant applied, runs scripts in it, and removes it afterwards.
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -8,13 +7,13 @@ import { join } from 'node:path'
 import { SIMULATE } from '../../src/simulator/describe.ts'
 import type { Mutant } from './list.ts'
 
-/** The variable that tells a copy which one it is. */
+/** The environment variable that names the mutant of a copy. */
 const MUTANT = 'SIMULATED_MUTANT'
 
-/** What runs these very sources again: in a copy, that is with its mutant. */
+/** The command that runs these sources again, with the mutant if this is a copy. */
 export const SIMULATE_THESE: string = process.env[MUTANT] ? `${SIMULATE} --mutant ${process.env[MUTANT]}` : SIMULATE
 
-/** What a mutant was written for is no longer in the sources. */
+/** A mutant's `find` text does not occur exactly once in its file. */
 export class NoLongerFits extends Error {
   constructor(file: string) {
     super(`no longer fits ${file}`)
@@ -23,11 +22,11 @@ export class NoLongerFits extends Error {
 
 export interface Running {
   readonly child: ChildProcess
-  /** Resolves with the exit status when it has ended; -1: a signal. */
+  /** Resolves with the exit status, or -1 if a signal ended the process. */
   readonly status: Promise<number>
 }
 
-/** Runs a script of the copy, from the folder that this runs in; `inherit`: what it says is said here. */
+/** Runs a script of the copy in the current directory. With `inherit`, its output goes to this process's. */
 export type RunScript = (script: string, args: readonly string[], output: 'inherit' | 'pipe') => Running
 
 export async function inMutant<T>(
@@ -37,7 +36,7 @@ export async function inMutant<T>(
 ): Promise<T> {
   const copy = mkdtempSync(join(tmpdir(), 'quorate-mutant-'))
   const children = new Set<ChildProcess>()
-  // A signal ends a process without its `finally`, and without those of other copies.
+  // A signal skips every `finally` block, so the cleanup also runs on exit.
   const clean = (): void => {
     for (const child of children) child.kill()
     rmSync(copy, { recursive: true, force: true })
@@ -59,7 +58,7 @@ export async function inMutant<T>(
     }
     return await work((script, args, output) => {
       const stderr = output === 'inherit' ? 'inherit' : 'ignore'
-      // Else what nodes compile of the copy would stay behind among the original's packages.
+      // The copy gets its own compile cache, or its entries would pile up in the project's node_modules.
       const env = { ...process.env, NODE_COMPILE_CACHE: join(copy, 'compiled'), [MUTANT]: mutant?.name }
       const child = spawn(process.execPath, [join(copy, script), ...args], { stdio: ['ignore', output, stderr], env })
       children.add(child)

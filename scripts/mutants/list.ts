@@ -1,5 +1,6 @@
-// Small ways to break the real code, each of which some guarantee forbids. Texts are found and replaced in a copy of the sources; nothing
-// of this is part of a build. Invariant: every `find` stands exactly once in its file, so a mutant that no longer fits says so.
+// Deliberate bugs that the simulator's checkers must catch. Each is a set of text replacements, applied to a copy of
+// the sources. Every `find` text must occur exactly once in its file. The names are values of `simulate --mutant`, so
+// they do not change.
 
 export interface Edit {
   readonly file: string
@@ -9,7 +10,7 @@ export interface Edit {
 
 export interface Mutant {
   readonly name: string
-  /** What it breaks. */
+  /** The guarantees that it breaks, separated by commas. */
   readonly guarantee: string
   readonly edits: readonly Edit[]
 }
@@ -75,7 +76,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'no-write-back',
-    // The receipt claims what no home was brought to.
+    // The receipt claims a write-back that did not happen.
     guarantee: 'G7, G9',
     edits: [
       edit(
@@ -204,7 +205,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'hint-counts-as-strict',
-    // The second edit keeps the receipt from giving itself away.
+    // The second edit keeps the receipt's counts from revealing the bug.
     guarantee: 'G7, G9',
     edits: [
       edit(
@@ -229,7 +230,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'duplicate-reply-counts-twice',
-    // Either the link or the tally alone would see to it.
+    // The link and the tally each drop duplicates, so both must be broken.
     guarantee: 'G1, G7',
     edits: [
       edit(
@@ -366,7 +367,7 @@ export const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    // Seen where anti-entropy is off: then reads are all that heals.
+    // Shows in seeds without anti-entropy, where only reads repair.
     name: 'read-repair-off',
     guarantee: 'G5',
     edits: [edit('node/data-plane.ts', 'readRepair: options.repairOptions.readRepair,', 'readRepair: false,')],
@@ -420,7 +421,7 @@ export const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    // What two writes leave behind that met in a hint while no home was there.
+    // Loses the dot of a write that another one replaced inside a hint, before any primary had received it.
     name: 'replaced-in-a-hint-forgotten',
     guarantee: 'G5',
     edits: [

@@ -1,6 +1,9 @@
-// `npm run mutants [-- --from SEED] [name…]`: breaks a copy of the sources in one way at a time and runs the simulator's ordinary seeds on it
-// until a checker objects; then the whole sources on the same seeds. Prints who caught what, and fails when a mutant survives, is caught late
-// or by another guarantee than it breaks, or nothing is broken and something is found. Nothing here is special to any mutant.
+// `npm run mutants [-- --from SEED] [name…]`: applies one mutant at a time to a copy of the sources and runs the
+// simulator's ordinary seeds until a checker reports a violation. Then it runs the unmodified sources on the same
+// seeds.
+//
+// The run fails if a mutant survives, is caught too late or only by an unrelated guarantee, or if the unmodified
+// sources violate one.
 
 import { resolve } from 'node:path'
 import Table from 'cli-table3'
@@ -13,28 +16,28 @@ import { type Mutant, MUTANTS } from './list.ts'
 const USAGE = `npm run mutants [-- [--from SEED] [--seeds COUNT] [--jobs N] [--no-clean] NAME…]
 
   --from SEED    the first seed that is run (default 1)
-  --seeds COUNT  of each mutant at most so many (default 300)
-  --jobs N       processes side by side (default 2)
-  --no-clean     do not run the whole sources on the same seeds
+  --seeds COUNT  the most seeds for each mutant (default 300)
+  --jobs N       parallel processes (default 2)
+  --no-clean     do not run the unmodified sources on the same seeds
 
 mutants: ${MUTANTS.map(({ name }) => name).join(', ')}`
-/** Of clusters' time until a mutant is caught: each, and half of all where all were run. */
+/** Limits on the simulated time until a mutant is caught: for each mutant, and for the median of a full run. */
 const MINUTES_MAX = 30
 const MEDIAN_MINUTES_MAX = 5
 const root = resolve(import.meta.dirname, '../..')
 
 interface Verdict {
   readonly mutant: Mutant
-  /** Guarantees that were violated in the first bad seed; empty: it survived. */
+  /** The guarantees violated in the first failing seed; empty if the mutant survived. */
   readonly caught: readonly string[]
   readonly seed: number | null
-  /** Of clusters' time, from the first seed's beginning to the violation. */
+  /** Simulated time from the start of the first seed to the violation. */
   readonly simulatedMinutes: number
   /** Why it could not be run. */
   readonly problem: string | null
 }
 
-/** What was seen says nothing of the seeds that did not run. */
+/** Some seeds did not run, so the results prove nothing. */
 class NotAllRan extends Error {}
 
 const { values: flags, positionals: names } = readArguments(
@@ -79,11 +82,11 @@ async function main(mutants: readonly Mutant[]): Promise<number> {
   const isSoon = names.length > 0 || median <= MEDIAN_MINUTES_MAX
   if (!isSoon) process.stdout.write(`the median is above ${MEDIAN_MINUTES_MAX} minutes\n`)
   const isClean =
-    flags['no-clean'] || (await wholeSourcesPass(Math.max(from, ...verdicts.map(({ seed }) => seed ?? from))))
+    flags['no-clean'] || (await unmodifiedSourcesPass(Math.max(from, ...verdicts.map(({ seed }) => seed ?? from))))
   return good.length === verdicts.length && isSoon && isClean ? 0 : 1
 }
 
-/** Side by side, each in one process: most are caught before a second one would have become fast. */
+/** Runs mutants in parallel, one process each: most are caught before a second worker would have warmed up. */
 async function judgeAll(mutants: readonly Mutant[]): Promise<Verdict[]> {
   const verdicts: Verdict[] = []
   const waiting = mutants.entries()
@@ -130,7 +133,10 @@ async function judge(mutant: Mutant, workers: number): Promise<Verdict> {
   }
 }
 
-/** Until one of these guarantees is violated, in the order of seeds. Rejects with `NotAllRan` where one before that is missing. */
+/**
+ * Runs seeds in order until one violates one of `guarantees`. Rejects with `NotAllRan` if an earlier seed has no
+ * result.
+ */
 async function resultsOf(
   run: RunScript,
   through: number,
@@ -144,7 +150,7 @@ async function resultsOf(
   child.stdout?.on('data', (bytes: Buffer) => (output += bytes.toString()))
   const ended = await status
   const lines = output.split('\n').filter((text) => text.startsWith('{'))
-  // From our own process.
+  // The output comes from our own simulator, so it needs no validation.
   const results = lines.map((text) => JSON.parse(text) as SeedResult).sort((a, b) => a.seed - b.seed)
   const isStopped = results.some(({ violations }) => violations.some(({ guarantee }) => guarantees.includes(guarantee)))
   if (!isStopped && results.length <= through - from)
@@ -152,11 +158,11 @@ async function resultsOf(
   return results
 }
 
-async function wholeSourcesPass(through: number): Promise<boolean> {
+async function unmodifiedSourcesPass(through: number): Promise<boolean> {
   const results = await inMutant(root, null, (run) => resultsOf(run, through, [], jobs))
   const bad = results.filter(({ violations }) => violations.length > 0)
   process.stdout.write(
-    `the whole sources on seeds ${from}..${through}: ${bad.length === 0 ? 'no violation' : `VIOLATIONS in seed ${bad.map(({ seed }) => seed).join(', ')}`}\n`,
+    `the unmodified sources on seeds ${from}..${through}: ${bad.length === 0 ? 'no violation' : `VIOLATIONS in seed ${bad.map(({ seed }) => seed).join(', ')}`}\n`,
   )
   return bad.length === 0
 }

@@ -1,4 +1,4 @@
-// Shows that real time, chance and devices are found where they are banned, through every usual door.
+// Real clocks, randomness and devices are reported where they are banned, however they are reached.
 
 import { describe, expect, test } from 'vitest'
 import { bannedViolations } from '../../scripts/check/banned.ts'
@@ -67,21 +67,21 @@ describe('banned globals', () => {
     expect(check('src/replica/merge.ts', text)).toEqual([])
   })
 
-  test('the shell may use them', () => {
+  test('the io, http and cli modules may use them', () => {
     const text = "import { open } from 'node:fs/promises'\nsetTimeout(() => Math.random() + Date.now(), 1)"
     for (const moduleName of ['io', 'http', 'cli']) expect(check(`src/${moduleName}/x.ts`, text)).toEqual([])
   })
 
-  test('the simulator may wait and write files, yet takes neither time nor chance from the machine', () => {
+  test('the simulator may use timers and files, but not real time or randomness', () => {
     const path = 'src/simulator/driver.ts'
     expect(check(path, "import { writeFileSync } from 'node:fs'\nsetImmediate(() => {})")).toEqual([])
     expect(check(path, 'export const seed = Math.random()')).toEqual([
-      'Math.random is banned here: take chance from Random',
+      'Math.random is banned here: take randomness from Random',
     ])
     expect(check(path, 'export const at = Date.now()')).toEqual(['Date.now is banned here: take the time from Clock'])
   })
 
-  test('the place and the line are told', () => {
+  test('a violation names its file and line', () => {
     const [found] = bannedViolations([parseSource('src/node/x.ts', '// é\n\n  const at = Date.now() // why\n')])
     expect(found).toMatchObject({ path: 'src/node/x.ts', line: 3, excerpt: 'const at = Date.now() // why' })
   })

@@ -1,4 +1,4 @@
-// Shows that the arrow checker finds what it is there to find, and nothing in what only looks like an import.
+// The import check reports forbidden imports, and ignores text that only looks like one.
 
 import { describe, expect, test } from 'vitest'
 import { importViolations, moduleOf } from '../../scripts/check/imports.ts'
@@ -10,7 +10,7 @@ function check(files: Record<string, string>, modules?: Record<string, AllowedIm
   return importViolations(sources, modules).map((found) => `${found.path}:${found.line} ${found.message}`)
 }
 
-describe('arrows', () => {
+describe('the import check', () => {
   test.each([
     ['an import', "import { put } from '../coordinator/put.ts'"],
     ['a type import', "import type { Put } from '../coordinator/put.ts'"],
@@ -22,7 +22,7 @@ describe('arrows', () => {
     ['an import in a type', "export type Put = import('../coordinator/put.ts').Put"],
   ])('%s upwards is found', (_, text) => {
     expect(check({ 'src/storage/wal.ts': `// a log\n${text}\n` })).toEqual([
-      'src/storage/wal.ts:2 storage must not know coordinator',
+      'src/storage/wal.ts:2 storage must not import coordinator',
     ])
   })
 
@@ -46,7 +46,7 @@ describe('arrows', () => {
     expect(check({ 'src/core/text.ts': text })).toEqual([])
   })
 
-  test('a room open for types only takes no value', () => {
+  test('a module that is allowed for types only cannot be imported for values', () => {
     const inline = check({ 'src/cluster/tables.ts': "import { type Span } from '../telemetry/trace.ts'" })
     const value = check({ 'src/cluster/tables.ts': "import { span } from '../telemetry/trace.ts'" })
     const type = check({ 'src/cluster/tables.ts': "import type { Span } from '../telemetry/trace.ts'" })
@@ -70,9 +70,9 @@ describe('arrows', () => {
     ])
   })
 
-  test('an unknown room, a path out of src and a computed name are found', () => {
+  test('an unknown module, a path out of src and a computed name are reported', () => {
     expect(check({ 'src/utils/x.ts': '' })).toEqual([
-      'src/utils/x.ts:1 room utils is not in the table of scripts/check/modules.ts',
+      'src/utils/x.ts:1 module utils is not in the table of scripts/check/modules.ts',
     ])
     expect(check({ 'src/core/x.ts': "import { seed } from '../../test/seed.ts'" })).toEqual([
       'src/core/x.ts:1 core reaches outside src: test/seed.ts',
@@ -80,17 +80,17 @@ describe('arrows', () => {
     expect(check({ 'src/node/x.ts': 'export const load = (name: string) => import(name)' })).toHaveLength(1)
   })
 
-  test('rooms in a circle are found even where the table allows each arrow', () => {
+  test('a cycle is reported even if the table allows each import', () => {
     const modules = { a: { values: ['b'] }, b: { values: ['c'] }, c: { values: [], types: ['a'] } }
     const files = {
       'src/a/one.ts': "import { two } from '../b/two.ts'",
       'src/b/two.ts': "import { three } from '../c/three.ts'",
       'src/c/three.ts': "import type { One } from '../a/one.ts'",
     }
-    expect(check(files, modules)).toEqual(['src/c/three.ts:1 rooms in a circle: a → b → c → a'])
+    expect(check(files, modules)).toEqual(['src/c/three.ts:1 import cycle: a → b → c → a'])
   })
 
-  test('the table names only rooms that it lists', () => {
+  test('the table refers only to modules that it lists', () => {
     const named = Object.values(MODULES).flatMap(({ values, types }) => [...values, ...(types ?? [])])
     expect(named.filter((moduleName) => !Object.hasOwn(MODULES, moduleName))).toEqual([])
   })
@@ -98,10 +98,10 @@ describe('arrows', () => {
   test('the report shows the place and the offending line', () => {
     const source = parseSource('src/core/x.ts', "\n  import { a } from '../io/a.ts'\n")
     const text = report(importViolations([source]))
-    expect(text).toBe("src/core/x.ts:2  core must not know io\n    import { a } from '../io/a.ts'\n")
+    expect(text).toBe("src/core/x.ts:2  core must not import io\n    import { a } from '../io/a.ts'\n")
   })
 
-  test('rooms are the folders and files of src', () => {
+  test('modules are the folders and files of src', () => {
     expect(moduleOf('src/core/ring/partition.ts')).toBe('core')
     expect(moduleOf('src/errors.ts')).toBe('errors')
     expect(moduleOf('scripts/check/run.ts')).toBeNull()

@@ -1,4 +1,4 @@
-// A mutant that no longer fits would only be missed when somebody runs them all.
+// Catches a mutant that no longer applies, without the cost of running the mutants.
 
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
