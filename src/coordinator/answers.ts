@@ -1,5 +1,8 @@
-// What an operation on a key answers with: the versions shown, the context, the receipt, the failure. Pure functions of plans, reads and
-// rounds; they decide nothing that was not decided before. Invariant: a context never includes what its client was not shown.
+// Pure functions that build the response to a key operation (visible versions, context, receipt or failure) from its
+// plan and the results of its read and write rounds.
+//
+// Invariant: a context never covers a live version that the client was not shown, because the client's next write would
+// drop it.
 
 import {
   type CausalContext,
@@ -32,7 +35,10 @@ export function shown(result: ReadResult): readonly Version[] {
   return liveOf(result.keyState.versions, result.judgedAtMs)
 }
 
-/** Those of `Found`. Undefined, nearly always and at no cost: nothing that is held is shown by another's name. */
+/**
+ * Computes `Found.aliases`. Returns undefined in the common case that no stored version is hidden as a duplicate
+ * attempt.
+ */
 export function aliasesOf(versions: readonly Version[], held: readonly Version[]): Found['aliases'] {
   if (held.length < 2 || held.length === versions.length) return undefined
   const names = writesOf(held).flatMap(({ write, attempts }) =>
@@ -41,7 +47,7 @@ export function aliasesOf(versions: readonly Version[], held: readonly Version[]
   return names.length > 0 ? new Map(names) : undefined
 }
 
-/** Everything that the view has seen, and its client before. */
+/** The union of what the key state has seen and the client's earlier context. */
 export function contextOf(keyState: KeyState, before: CausalContext = EMPTY_CONTEXT): CausalContext {
   let greatest = before.timestamp
   for (const { timestamp } of keyState.versions) if (timestamp > greatest) greatest = timestamp
@@ -50,7 +56,7 @@ export function contextOf(keyState: KeyState, before: CausalContext = EMPTY_CONT
   return { seen, timestamp: greatest, tokenTombstones: tokenTombstonesWith(dead, keyState.versions, greatest) }
 }
 
-/** Those of the versions as they will be when these are superseded. */
+/** Adds to `dead` the token tombstones that `versions` will leave once they are superseded. */
 function tokenTombstonesWith(
   dead: readonly TokenTombstone[],
   versions: readonly Version[],
@@ -61,8 +67,9 @@ function tokenTombstonesWith(
 }
 
 /**
- * The request's context and the new dot. What a replica knows beyond that is added only where it holds exactly this version:
- * otherwise the client would seem to have seen siblings that nobody showed it, and its next write would drop them.
+ * The context returned by a write: the request's context plus the new dot. A replica's context is added only if the
+ * replica holds exactly this version. Otherwise the context would cover siblings that the client never saw, and its
+ * next write would drop them.
  */
 export function answerContext(
   context: CausalContext,
@@ -76,10 +83,13 @@ export function answerContext(
   return { seen, timestamp, tokenTombstones: tokenTombstonesWith(context.tokenTombstones, [version], timestamp) }
 }
 
-// An interval with its life takes 26 bytes at most: so many fit in a token whatever their counters, with a dot more.
+// An interval and its actor take at most 26 bytes, so this many, plus one more dot, always fit in a context token.
 const SMALL_INTERVALS = 100
 
-/** Sure to fit, without being encoded; also with one version more. Tags that find no room are left out. */
+/**
+ * Cheap check that the context fits in a token, even with one more version. Token tombstones that do not fit are
+ * omitted.
+ */
 export function isSmall(context: CausalContext): boolean {
   return context.seen.intervalCount <= SMALL_INTERVALS
 }
@@ -89,8 +99,8 @@ export function fits(context: CausalContext): boolean {
 }
 
 /**
- * RFC 9110 §13.1: checked against what the read found. `held`: with all attempts of what is shown as one write, since its client may have been
- * told of any.
+ * Evaluates a precondition against the result of a read (RFC 9110 §13.1). `held` includes duplicate attempts, because
+ * the client may have received the ETag of any attempt of a write.
  */
 export function preconditionFails(
   precondition: Precondition | undefined,
@@ -131,7 +141,7 @@ export function writeReceipt(plan: Plan, { verdict, tally }: WriteRoundResult): 
   const isStrictThere = isStrictAmong(plan.others, tally)
   const claimed = verdict.state === 'met' ? writeGuarantee(facts) : 'eventual'
   const guarantee = claimed === 'strict' && !isStrictThere ? 'eventual' : claimed
-  // A hint that came besides does not count: strict is on the word of homes alone.
+  // A strict receipt counts only primary replicas, even if a fallback also stored a hint.
   if (guarantee === 'strict')
     return receiptOf(plan, plan.w, {
       replied: counts.primaries,
@@ -142,7 +152,10 @@ export function writeReceipt(plan: Plan, { verdict, tally }: WriteRoundResult): 
   return receiptOf(plan, plan.w, { replied: counts.replied, hinted: counts.hinted, durable: counts.durable, guarantee })
 }
 
-/** Where homes move, whoever reads from the others relies on them as much. */
+/**
+ * During a membership change, the write must also be strict among the other ring layout's primaries, which may serve
+ * reads.
+ */
 function isStrictAmong(others: OtherPrimaries | null, { replicas }: WriteRoundResult['tally']): boolean {
   if (others === null) return true
   const { primaries, w: requestW, bucketR, bucketW } = others
@@ -153,7 +166,7 @@ function isStrictAmong(others: OtherPrimaries | null, { replicas }: WriteRoundRe
   )
 }
 
-/** Homes that are full and stand-ins that are full are one cause to a client, whoever else has taken it. */
+/** Whether the write failed only because primaries or fallbacks are full. The client sees both as `storage-full`. */
 function isForLackOfSpace({ replicas }: WriteRoundResult['tally'], reasons: readonly RefusalReason[]): boolean {
   const isSpace = reasons.every((reason) => reason === 'storage-full' || reason === 'hints-full')
   const isHeard = replicas.every(({ state }) => state !== 'failed' && state !== 'in-flight')

@@ -1,5 +1,7 @@
-// While a bucket is being settled nobody serves it, which is over after a few round trips: whoever asks meanwhile waits for that, within his
-// time limit. Knows nothing of what is asked. Invariant: only what was certainly not carried out is asked anew.
+// No node serves a bucket while its settings are being finalized. That takes a few round trips, so a request waits for
+// it, within its timeout, instead of failing.
+//
+// Invariant: a request is retried only if it was certainly not applied.
 
 import { type Clock, sleep } from '../ports/clock.ts'
 import type { Failure, KeyOptions } from './operations.ts'
@@ -8,13 +10,13 @@ const PAUSE_MS = 10
 
 export interface FinalizingDeps {
   readonly clock: Clock
-  /** Nobody is settling the bucket, as far as this node knows. */
+  /** Whether the bucket's settings are final, as far as this node knows. */
   readonly isFinalized: (bucket: string) => boolean
 }
 
 /**
- * Asks until an answer does not fail for that alone, each time with the time that is left. Where only others know that the bucket is being settled
- * it asks less and less often, since each write that is refused uses up a dot.
+ * Calls `ask`, and retries with the remaining time while it fails because the bucket is not finalized. If only other
+ * nodes know about the finalization, the retries back off exponentially, because each refused write abandons a dot.
  */
 export async function onceFinalized<Options extends Pick<KeyOptions, 'bucket' | 'timeoutMs'>, Outcome>(
   { clock, isFinalized }: FinalizingDeps,

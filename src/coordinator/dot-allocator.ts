@@ -1,5 +1,7 @@
-// Where dots come from: lives that end with their era, and with the process at the latest; one counter for each (partition, n). Knows
-// nothing of what they name. Invariant: no dot is handed out twice, whatever became of its write.
+// Allocates the dots that identify writes, with one counter per (partition, n). An actor lasts until its actor epoch
+// ends or the process exits.
+//
+// Invariant: no dot is allocated twice, even if its write failed.
 
 import { type Dot, type Actor, ACTOR_BYTES } from '../core/causality/dot.ts'
 import { type ActorEpoch, actorOf } from '../core/causality/actor.ts'
@@ -9,20 +11,20 @@ import type { Random } from '../ports/random.ts'
 interface Series {
   readonly actor: Actor
   counter: number
-  /** The last one that was burnt. */
+  /** The counter of the most recently abandoned dot. */
   abandoned: number
   gaps: number
 }
 
 /**
- * Whoever has seen one dot of a life in a partition carries all the gaps before it, for good: after so many a new life begins there,
- * and what is written under it carries none of them. Few, since a life costs a clock no more than two or three gaps do.
+ * The number of gaps (runs of abandoned dots) after which a partition switches to a new actor. Gaps stay in every clock
+ * and context that includes the actor's later dots. The limit is low because a new actor costs a clock only as much as
+ * two or three gaps.
  */
 const GAPS_MAX = 8
 
 export class DotAllocator {
   readonly #random: Random
-  /** The current one. */
   readonly #epochNow: () => ActorEpoch
   #epoch: ActorEpoch = 0
   #actor: Actor = ''
@@ -45,7 +47,10 @@ export class DotAllocator {
     return { actor: series.actor, counter: series.counter }
   }
 
-  /** Nobody took the write that it names. It stays a gap: its frame may yet arrive a second time, and be taken then. */
+  /**
+   * Records that no replica accepted the dot's write. The dot is not reused: a duplicate of the frame may still be
+   * accepted.
+   */
   abandon(partition: PartitionId, dot: Dot): void {
     const series = this.#series.get(partition)
     if (series?.actor !== dot.actor) return

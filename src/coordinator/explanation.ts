@@ -1,4 +1,4 @@
-// What each replica said and when, for `?explain=1`. Notes only; decides nothing.
+// Records each replica's answer and latency for `?explain=1`.
 
 import { formatDot } from '../core/causality/dot.ts'
 import type { KeyState } from '../core/causality/key-state.ts'
@@ -13,7 +13,7 @@ export class Explanation {
     this.#clock = clock
   }
 
-  /** `fallbackFor`: the absent home, for a fallback; null for a home. */
+  /** `fallbackFor` names the primary replica that a fallback acts for. It is null when `node` is a primary. */
   note(
     node: string,
     fallbackFor: string | null,

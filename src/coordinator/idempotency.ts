@@ -1,4 +1,5 @@
-// The mark of an idempotent write: every attempt, through whatever node, carries the same. Pure.
+// Derives the idempotency token of a write. Every attempt of the write gets the same token, whichever node coordinates
+// it.
 
 import { hashOfFields, hashOfLongBytes, hexOf } from '../core/hash64.ts'
 import type { Content, IdempotencyToken } from '../core/causality/version.ts'
@@ -9,7 +10,7 @@ export function idempotencyTokenOf(
   idempotencyKey: string,
   content: Content,
 ): IdempotencyToken {
-  // As headers they may come in any order.
+  // Metadata arrives as headers, whose order may differ between attempts.
   const meta = [...content.meta].sort(([a], [b]) => (a < b ? -1 : 1)).flat()
   const bytes = hexOf(hashOfLongBytes(content.bytes))
   return {

@@ -1,6 +1,9 @@
-// GET, PUT and DELETE of one key: composes reading, minting and writing into the outcomes of `operations.ts`.
-// Decides what a write supersedes and what its answer may claim to have seen; knows nothing of HTTP, links or disks.
-// Invariant: the dot is taken before anything is sent, and the answer's context never includes what its client was not shown.
+// Runs a GET, PUT or DELETE of one key as a sequence of steps: plan, read if needed, allocate a dot, write, and build
+// one of the outcomes in `operations.ts`. This file determines which versions a write supersedes and which context the
+// client gets back.
+//
+// Invariants: the dot is allocated before anything is sent, and a returned context never covers a live version that the
+// client was not shown.
 
 import { areDuplicateAttempts } from '../core/causality/attempts.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../core/causality/context-token.ts'
@@ -47,7 +50,7 @@ import type { TimestampDeps } from './timestamps.ts'
 import { type Attempt, type Started, priorState, unknown, write } from './writing.ts'
 
 export interface KeyCoordinatorDeps extends TimestampDeps {
-  /** How long to wait for links to come up before a quorum is called unreachable. Milliseconds. */
+  /** How long to wait for links to come up before reporting that a quorum is unreachable. */
   readonly reachGraceMs: number
 }
 
@@ -81,7 +84,7 @@ export class KeyCoordinator {
     const found = recorded instanceof Promise ? await recorded : recorded
     const receipt = readReceipt(plan, found)
     const versions = shown(found)
-    // What the client brought and what the answer includes: it has seen both.
+    // The client has now seen both its own context and the result of this read.
     const context = contextOf(found.keyState, options.context)
     const duplicates = aliasesOf(versions, found.keyState.versions)
     const outcome: GetOutcome =
@@ -147,18 +150,18 @@ export class KeyCoordinator {
         ...(explanation && { explain: explanation.entries }),
       }
     const context = given ?? contextOf(found.keyState)
-    // One shown version stands for its twins, and the client may have been told of any of them.
+    // A visible version also represents its duplicate attempts, and the client's context may name any of them.
     const gone = found.keyState.versions.filter(({ dot }) => context.seen.has(dot))
     const superseded = versions.filter((shown) =>
       gone.some((v) => v === shown || areDuplicateAttempts(v, shown)),
     ).length
-    // Nothing there to supersede, and nothing in the context that this read does not know: nothing to write.
+    // No tombstone is needed if the context covers no live version and no dot that this read has not seen.
     if (superseded === 0 && context.seen.isSubsetOf(found.keyState.seen)) {
       const recorded = await this.#expiries.record(plan, found)
       const nowMs = msFromHybrid(this.#deps.hybrid.read(this.#deps.clock.now()))
       const made = recorded.keyState.versions.find((version) => !isLive(version, nowMs))
       if (made && (recorded.guarantee !== 'strict' || plan.w > plan.bucketW)) {
-        // Perhaps by an attempt that has not reached W: it is on as many homes as any write before it is told.
+        // The existing tombstone may come from an attempt that missed W. Replicate it to W before reporting the delete.
         const again: Attempt = { version: made, keyState: recorded.keyState, intent: 'repair' }
         const { result, judgedBy } = await write(this.#deps, this.#reach, { plan, explanation }, again)
         if (result.verdict.state === 'lost') {
@@ -219,7 +222,7 @@ export class KeyCoordinator {
     return { plan, explanation: options.explain ? new Explanation(clock) : null }
   }
 
-  /** What a PUT supersedes, or the attempt that already is what it asks for. */
+  /** Determines which versions a PUT supersedes, or finds the earlier attempt that it retries. */
   #base(
     started: Started,
     given: CausalContext | 'latest' | undefined,
@@ -231,7 +234,7 @@ export class KeyCoordinator {
     return readBase(this.#deps, started, { given, precondition, idempotencyToken }, this.#reach, this.#expiries)
   }
 
-  /** By this a write is earlier or later than others, however long it takes to find out what it stands on. */
+  /** The arrival time orders a write among others, however long its preliminary read takes. */
   #arrival(): HybridTime {
     const { clock, clockBoundMs, hybrid } = this.#deps
     return hybrid.tick(clock.now(), 0, clockBoundMs)
@@ -247,28 +250,29 @@ export class KeyCoordinator {
     const { version } = attempt
     const receipt = receiptOfVersion(sent)
     const reported = explanation ? { receipt, explain: explanation.entries } : { receipt }
-    // Of a retry the first attempt is somewhere, whoever refuses it now.
+    // If this is a retry, the first attempt is stored somewhere, so a failure must not be reported as "not applied".
     const isFirst = attempt.intent === 'client'
     if (result.verdict.state === 'lost')
       return lost(plan, isFirst ? result : { ...result, verdict: unknown(result.verdict) }, reported)
     const { written } = result
     const { clock, hybrid } = this.#deps
-    // A retry may be of a write that was superseded since, or has expired; a write may meet one that is greater (in `lww`).
+    // The version may not be visible: a retried write may have been superseded or have expired since its first attempt,
+    // and in `lww` a write may lose to a greater timestamp.
     const isGone = !holds(attempt.keyState.versions, version.dot)
     const nowMs = version.expiresAtMs === null ? 0 : msFromHybrid(hybrid.read(clock.now()))
     const isShown = !isGone && isLive(version, nowMs) && !isRefused(written, version)
     let siblings = isShown ? 1 : 0
     for (const answer of priorState(result)) if (answer.siblings > siblings) siblings = answer.siblings
-    // A retry has the outcome of the first attempt, whatever lives here by now: of a tagged write the tag decides.
+    // A retry must report the same outcome as the first attempt, so an idempotent write takes `created` from its token.
     const created = version.token ? !version.token.replaces : !(heldLive ?? !context.seen.isEmpty)
     const stored: PutOutcome & { readonly type: 'stored' } = {
       type: 'stored',
       created,
-      // The client has not seen what the replicas hold in place of a version that is gone.
+      // If the version is gone, the client has not seen its successors, so the replicas' contexts are left out.
       context: contextAfter(context, version, isGone ? null : result),
       version: version.dot,
       siblings,
-      // Also where something else lives by now: what was overwritten, or lost to a greater one, has a tag that nothing matches any more.
+      // If the one live version is not this write, the ETag matches nothing and a later If-Match fails, as it should.
       etag: siblings === 1 ? entityTag([version]) : null,
       receipt,
     }

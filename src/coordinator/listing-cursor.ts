@@ -1,5 +1,6 @@
-// Where a listing goes on: a place in hash space, as opaque text that belongs to one bucket and prefix. Decides which texts are such
-// cursors; knows nothing of pages. Invariant: what `decode` accepts is a place that can be sent to a peer, of this very listing.
+// Encodes the position of a listing in hash space as an opaque cursor that is valid for one bucket and prefix.
+//
+// Invariant: any position that `decode` returns belongs to this listing and is safe to send to a peer.
 
 import { type Hash64, hash64FromHex, hashOfFields, hexOf } from '../core/hash64.ts'
 import { KEY_BYTES_MAX } from '../protocol/fields.ts'
@@ -10,7 +11,10 @@ export interface Position {
 }
 
 const HASH_CHARS = 16
-/** Of a hash of bucket and prefix: against mistakes; a forged cursor only makes its maker's own listing shorter. */
+/**
+ * Length of the checksum of bucket and prefix. It only catches mistakes; a forged cursor merely skips keys in the
+ * forger's listing.
+ */
 const CHECKSUM_CHARS = 8
 const HEAD_BYTES = CHECKSUM_CHARS + HASH_CHARS
 
@@ -25,7 +29,7 @@ export class ListingCursors {
     return Buffer.from(this.#checksum + hexOf(hash) + key).toString('base64url')
   }
 
-  /** Undefined: not one of this listing's. */
+  /** Returns undefined if the cursor is malformed or belongs to another bucket or prefix. */
   decode(text: string): Position | undefined {
     const bytes = Buffer.from(text, 'base64url')
     if (bytes.length < HEAD_BYTES || bytes.length > HEAD_BYTES + KEY_BYTES_MAX) return undefined

@@ -1,5 +1,7 @@
-// Asks one home for its part of a listing, wherever it is: what `replicas.ts` is to a key. Knows nothing of pages or quorums. Invariant: no
-// answer counts that is built on other members or settings, or comes from a storage that has been replaced.
+// Asks one primary replica, local or remote, for its part of a listing. `replicas.ts` does the same for single keys.
+//
+// Invariant: a reply is discarded if it was built on a different member table or bucket settings, or if the member's
+// storage has since been replaced.
 
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { QuorateError } from '../errors.ts'
@@ -12,13 +14,16 @@ export interface ListingPrimaries {
   readonly clusterView: () => ClusterView
   readonly peers: Peers
   readonly monotonic: () => number
-  /** This node's own part, once it is durable. */
+  /** Lists the local replica, and resolves once the listed state is durable. */
   readonly listHere: (question: Question, budgetMs: number) => Promise<ListReply>
-  /** Brings the two sides' bucket settings together. */
+  /** Synchronizes bucket settings with the member. */
   readonly correctSettings: (member: string, correction: Uint8Array | null) => Promise<void>
 }
 
-/** Null: no answer by `deadlineAt` (monotonic), or a refusal. After one for other settings it asks once more. */
+/**
+ * Returns null on a refusal, or without a reply by `deadlineAt` (monotonic). Retries once after a `stale-settings`
+ * refusal.
+ */
 export async function askPrimary(
   primaries: ListingPrimaries,
   member: string,

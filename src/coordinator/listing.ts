@@ -1,6 +1,8 @@
-// Lists a bucket in (hash, key) order, partition by partition, each read at R complete homes. Where homes agree on a key their word is
-// taken; where they differ the key is read. Knows nothing of HTTP. Invariant: a key that was acknowledged before the first page and
-// lives throughout is listed exactly once: the cursor is a place in hash space, which no change of owners moves.
+// Lists a bucket in (hash, key) order, one partition at a time, from R primary replicas that are not bootstrapping. A
+// key on which the replicas disagree is resolved by a quorum read.
+//
+// Invariant: a key that was acknowledged before the first page and stays live is listed exactly once. The cursor is a
+// position in hash space, so membership changes do not move it.
 
 import { type Hash64, hash64FromHex, hexOf } from '../core/hash64.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
@@ -17,7 +19,7 @@ import { shown } from './answers.ts'
 import { read } from './reading.ts'
 
 export interface ListingDeps extends KeyCoordinatorDeps {
-  /** One home's part of a page; null: no answer, or a refusal. */
+  /** Fetches one primary replica's part of a page. Resolves to null on a refusal or without a reply. */
   readonly askPrimary: (member: string, ask: Omit<ListRequest, 'type'>, deadlineAt: number) => Promise<ListReply | null>
 }
 
@@ -29,15 +31,20 @@ type PartitionPage =
     }
   | { readonly type: 'lost'; readonly acknowledged: number }
 
-// Partitions asked ahead of the one that is being taken: most pages of a small bucket cross many empty ones.
+// How many partitions are prefetched. A page of a small bucket usually spans many empty partitions.
 const AHEAD = 16
-/** At R=1 this node's own word may be all that is needed: then nothing is waited for, and others would never get a turn. */
+/**
+ * How long a listing runs before it yields to the event loop. At R=1 it may need only local data and would never wait.
+ */
 const TURN_MS = 10
 
-// Each needs members to come or go right during the one before.
+// Each retry needs a membership or settings change during the previous attempt.
 const ATTEMPTS_MAX = 4
 
-/** Once more where members came or went meanwhile, or the bucket changed: nobody answers by a ring or settings that are not his. */
+/**
+ * Returns one page. Retries if the members or bucket settings changed meanwhile, because replicas refuse stale
+ * requests.
+ */
 export async function list(deps: ListingDeps, options: ListOptions): Promise<ListOutcome> {
   const { clock, clusterView } = deps
   const deadlineAt = clock.monotonic() + options.timeoutMs
@@ -67,7 +74,7 @@ async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOu
   const required = options.r === undefined ? effectiveQuorum(settings.r, n) : resolveQuorum(options.r, n)
   if (required === 'bad-quorum')
     return { type: 'bad-quorum', detail: `R=${options.r} was asked for, and ${n} replicas are in force` }
-  // Where it is being settled nobody can say where its keys lie.
+  // Until the bucket's settings are finalized, the placement of its keys is unknown.
   if (version === NOT_FINALIZED)
     return {
       type: 'quorum-not-met',
@@ -109,13 +116,14 @@ class Listing {
     const { partitions } = this.#clusterView.ring
     const keys: string[] = []
     const first = after ? partitionOfHash(after.hash, partitions) : 0
-    // In order, with the next few under way.
+    // Partitions are consumed in order while the next few are prefetched.
     const pages = new Map<number, Promise<PartitionPage>>()
     const ask = (partition: number): Promise<PartitionPage> => {
       const place = partition === first && after ? { hash: hexOf(after.hash), key: after.key } : null
       const asked = pages.get(partition) ?? this.#partition(partition, place, this.#options.limit)
       pages.set(partition, asked)
-      // What was asked ahead may fail when nobody waits for it any more; who does wait hears of it all the same.
+      // A prefetch may fail after the listing has returned. Avoid an unhandled rejection; callers that await it still
+      // see the error.
       asked.catch(() => {})
       return asked
     }
@@ -166,7 +174,8 @@ class Listing {
       if (
         next < partitions &&
         (keys.length === this.#options.limit ||
-          // Also without any key: over a slow network a whole empty bucket would take longer than there is time, again and again.
+          // Return at half time even with no keys. On a slow network, a scan of an empty bucket would otherwise always
+          // time out.
           this.#deps.clock.monotonic() > this.#deadlineAt - this.#options.timeoutMs / 2)
       ) {
         return { type: 'page', keys, cursor: this.#cursors.encode(cursor as Position), more: true }
@@ -175,7 +184,10 @@ class Listing {
     return { type: 'page', keys, cursor: null, more: false }
   }
 
-  /** One page of one partition: R complete homes, asked in preference order, the next one where one fails. */
+  /**
+   * Reads one page of a partition from R complete primaries: this node first, then in preference order, replacing any
+   * that fails.
+   */
   async #partition(
     partition: number,
     after: { readonly hash: string; readonly key: string } | null,
@@ -209,7 +221,7 @@ class Listing {
   }
 
   async #merge(replies: readonly ListReply[]): Promise<PartitionPage> {
-    // A reply that was cut short says nothing beyond its last key.
+    // A truncated reply says nothing about keys after its last one, so the merged page ends at the earliest such key.
     const ends = replies.filter((reply) => reply.more).map((reply) => reply.keys.at(-1) as ListReply['keys'][number])
     const end =
       ends.length === 0
@@ -241,7 +253,7 @@ class Listing {
     return { type: 'page', keys: live, end: end && { hash: end.hash, key: end.key } }
   }
 
-  /** Null: R homes did not answer. */
+  /** Reads the key at R. Returns null if the read fails. */
   async #isLive(key: string): Promise<boolean | null> {
     const { bucket } = this.#options
     const timeoutMs = Math.max(1, this.#deadlineAt - this.#deps.clock.monotonic())
@@ -265,7 +277,7 @@ function comparePlaces(
   return a.key < b.key ? -1 : a.key > b.key ? 1 : 0
 }
 
-/** Whether a home's page is what was asked for: places in order, after the position, and not cut short before the first key. */
+/** Validates a replica's page: keys are in ascending order after `after`, and a truncated page has at least one key. */
 function isOrderly(reply: ListReply, after: { readonly hash: string; readonly key: string } | null): boolean {
   let previous = after
   for (const entry of reply.keys) {
@@ -279,7 +291,7 @@ function positionOf(hash: string, key: string): Position {
   return { hash: hash64FromHex(hash) as Hash64, key }
 }
 
-/** Just before the first possible key of a partition: no key is empty. */
+/** The position just before a partition's first key. Keys are never empty, so '' sorts before all of them. */
 function startOf(partition: number, partitions: number): Position {
   const bits = Math.log2(partitions)
   return { hash: { hi: bits === 0 ? 0 : (partition * 2 ** (32 - bits)) >>> 0, lo: 0 }, key: '' }

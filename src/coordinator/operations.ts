@@ -1,12 +1,12 @@
-// What can be asked of a coordinator and every outcome there is. Types only; HTTP and the simulator's workload both speak these.
-// Expected outcomes are values here, never exceptions.
+// The coordinator's interface: the options and outcomes of every operation. The service layer and the simulator's
+// workload both use these types. Expected failures are returned as values and never thrown.
 
 import type { CausalContext } from '../core/causality/context-token.ts'
 import type { Dot } from '../core/causality/dot.ts'
 import type { Content, Version } from '../core/causality/version.ts'
 import type { Level } from '../core/membership/bucket-settings.ts'
 
-/** What every request on a key carries. Absent: the bucket's default. */
+/** Options common to all key operations. An omitted `r`, `w` or `sloppy` takes the bucket's default. */
 export interface KeyOptions {
   readonly bucket: string
   readonly key: string
@@ -16,17 +16,17 @@ export interface KeyOptions {
   /** Milliseconds for the whole operation. */
   readonly timeoutMs: number
   readonly trace?: string | null
-  /** Note each replica's answer in the outcome. */
+  /** Include each replica's answer in the outcome. */
   readonly explain?: boolean
 }
 
-/** If-Match / If-None-Match, as the versions that entity tags name (see `etag.ts`). */
+/** If-Match or If-None-Match. `etag.ts` defines how entity tags name versions. */
 export type Precondition =
   | { readonly type: 'match'; readonly etags: readonly string[] | '*' }
   | { readonly type: 'none' } // If-None-Match: *
 
 export interface GetOptions extends KeyOptions {
-  /** The answer must include this. */
+  /** The read must reflect every write in this context. */
   readonly context?: CausalContext
 }
 
@@ -34,46 +34,49 @@ export interface PutOptions extends KeyOptions {
   readonly content: Content
   readonly context?: CausalContext | 'latest'
   readonly precondition?: Precondition
-  /** Relative expiry, milliseconds; null: none; absent: the bucket's. */
+  /** Time to live. Null means no expiry; if omitted, the bucket's default applies. */
   readonly ttlMs?: number | null
   readonly idempotencyKey?: string
   readonly returnRepresentation?: boolean
 }
 
 export interface DeleteOptions extends KeyOptions {
-  /** Default: latest. */
+  /** Defaults to `latest`. */
   readonly context?: CausalContext | 'latest'
   readonly precondition?: Precondition
 }
 
 export type Guarantee = 'strict' | 'sloppy' | 'eventual'
 
-/** What happened, and nothing else. */
+/** Reports how many replicas took part in an operation and which guarantee it achieved. */
 export interface Receipt {
-  /** N in force. */
+  /** The effective replication factor. */
   readonly n: number
-  /** R or W asked for, resolved. */
+  /** The requested R or W, as a number. */
   readonly required: number
-  /** Distinct replicas that counted. */
+  /** The number of distinct replicas that counted towards the quorum. */
   readonly replied: number
-  /** Of these, fallbacks that hold a hint (writes) or answered from hints (reads). */
+  /** How many of those were fallbacks that stored a hint (writes) or answered from hints (reads). */
   readonly hinted: number
-  /** Writes: acknowledgements given after their bytes were synced. Reads: 0. */
+  /** For writes, the number of acknowledgements sent after an fsync. For reads, 0. */
   readonly durable: number
   readonly guarantee: Guarantee
-  /** The coordinator. */
+  /** The name of the coordinator. */
   readonly node: string
   /** Version of the ring that placed the key. */
   readonly ring: number
-  /** DELETE only: live versions that it superseded. */
+  /** DELETE only: the number of live versions that it superseded. */
   readonly superseded?: number
 }
 
-/** One replica's part, for `?explain=1`. */
+/** One replica's answer, for `?explain=1`. The role `home` is the public name for a primary replica. */
 export interface ExplainEntry {
   readonly node: string
   readonly role: 'home' | 'fallback'
-  /** stored, already, hinted, answered, same (digest), empty, filling, refused:<reason>, failed, unreachable, not-asked, late */
+  /**
+   * One of: stored, already, hinted, answered, same (equal digest), empty, filling (bootstrapping), refused:<reason>,
+   * failed, unreachable, not-asked, late.
+   */
   readonly answer: string
   readonly versions: readonly string[]
   readonly elapsedMs: number
@@ -88,18 +91,18 @@ export type GetOutcome = Found | NotFound | Failure
 
 export interface Found extends WithReceipt {
   readonly type: 'found'
-  /** Live versions without twins, in the order that all nodes list them; at least one. */
+  /** The live versions, at least one, without duplicate attempts. All nodes list them in the same order. */
   readonly versions: readonly Version[]
   readonly context: CausalContext
-  /** Names the set of live versions; equal on all nodes. Unquoted. */
+  /** Identifies the set of live versions. It is the same on all nodes, and has no quotes. */
   readonly etag: string
-  /** Other attempts of what is shown as one write, by name, each with the name that is shown: its client may have been told of any. */
+  /** Maps the ETag of each hidden duplicate attempt to that of the visible one. A client may have received either. */
   readonly aliases?: ReadonlyMap<string, string> | undefined
 }
 
 export interface NotFound extends WithReceipt {
   readonly type: 'not-found'
-  /** Where a deletion or expiry is known. */
+  /** Present if the read found a tombstone or an expired version. */
   readonly context: CausalContext | null
 }
 
@@ -107,15 +110,15 @@ export type PutOutcome = Stored | Failure
 
 export interface Stored extends WithReceipt {
   readonly type: 'stored'
-  /** No counted replica held a live value before: 201. */
+  /** True if no counted replica held a live value before the write (HTTP 201). */
   readonly created: boolean
   readonly context: CausalContext
   readonly version: Dot
-  /** The greatest count that an acknowledging replica saw. */
+  /** The highest sibling count that an acknowledging replica reported. */
   readonly siblings: number
-  /** When siblings is 1. */
+  /** Null unless `siblings` is 1. */
   readonly etag: string | null
-  /** With returnRepresentation: what is stored now (live, without twins). */
+  /** With `returnRepresentation`: the live versions after the write, without duplicate attempts. */
   readonly representation?: readonly Version[]
 }
 
@@ -123,7 +126,7 @@ export type DeleteOutcome = Deleted | Failure
 
 export interface Deleted extends WithReceipt {
   readonly type: 'deleted'
-  /** Null where nothing was found, so nothing was written. */
+  /** Null if there was nothing to delete, so no tombstone was written. */
   readonly version: Dot | null
   readonly context: CausalContext | null
 }
@@ -137,7 +140,7 @@ export type Failure =
       readonly required: number
       readonly acknowledged: number
       readonly replicas: readonly { readonly node: string; readonly answer: string }[]
-      /** Writes: whether some replica may hold it. Reads: always `not-applied`. */
+      /** `unknown` if some replica may have stored the write. Always `not-applied` for reads. */
       readonly outcome: 'unknown' | 'not-applied'
     })
   | (WithReceipt & { readonly type: 'context-not-reached' })
@@ -145,7 +148,7 @@ export type Failure =
   | (WithReceipt & { readonly type: 'too-many-siblings' })
   | (WithReceipt & { readonly type: 'idempotency-mismatch' })
   | (WithReceipt & { readonly type: 'context-too-large' })
-  /** `unknown`: some replica may hold it, and the others have no room. */
+  /** The outcome is `unknown` if some replica may have stored the write while the others are full. */
   | (WithReceipt & { readonly type: 'storage-full'; readonly outcome: 'unknown' | 'not-applied' })
   | (WithReceipt & { readonly type: 'clock-ahead' })
   | (WithReceipt & { readonly type: 'not-serving'; readonly detail: string })
@@ -156,7 +159,7 @@ export interface ListOptions {
   readonly bucket: string
   readonly prefix: string
   readonly limit: number
-  /** Opaque; null: from the start. */
+  /** An opaque cursor from the previous page, or null for the first page. */
   readonly cursor: string | null
   readonly timeoutMs: number
   readonly r?: Level

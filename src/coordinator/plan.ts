@@ -1,5 +1,5 @@
-// What one request on a key means on this ring under this bucket's settings: homes, fallbacks, resolved R and W, deadline.
-// Computed once, at the start, from the directory; pure but for the deadline's "now", which is passed in.
+// Resolves a request against the current ring and bucket settings: primary replicas, fallbacks, R, W and deadline. The
+// functions are pure; the caller passes in the cluster view and the time.
 
 import type { Level, BucketSettings } from '../core/membership/bucket-settings.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
@@ -15,31 +15,39 @@ export interface Plan {
   readonly settingsVersion: number
   readonly self: string
   readonly ring: Ring
-  /** N in force. */
+  /** The effective replication factor. */
   readonly n: number
-  /** Who answers reads. */
+  /** The primary replicas that serve reads. */
   readonly primaries: readonly string[]
-  /** Who takes writes: the homes, and where homes move, the others-to-be (or that were). */
+  /**
+   * The replicas that receive writes. During a membership change, the primaries of both the old and the new ring
+   * layout.
+   */
   readonly writeTargets: readonly string[]
   readonly fallbacks: readonly string[]
-  /** Null: homes do not move. */
+  /** Null unless a membership change is moving this partition. */
   readonly others: OtherPrimaries | null
-  /** The request's. */
+  /** R and W for this request. */
   readonly r: number
   readonly w: number
-  /** The bucket's. */
+  /** The bucket's default R and W. */
   readonly bucketR: number
   readonly bucketW: number
   readonly sloppy: boolean
-  /** Monotonic. */
+  /** The request's deadline, in monotonic time. */
   readonly deadlineAt: number
-  /** How long a read waits for homes to take what it found at others. Monotonic. */
+  /** The monotonic time until which a read waits for its write-back to stale primaries. */
   readonly writeBackUntil: number
-  /** A client is shown what is read, or a write is judged by it. What is only good to know nobody need find again. */
+  /**
+   * Whether the result is shown to a client or decides a precondition. An advisory read need not be repeatable by later
+   * reads.
+   */
   readonly isBinding: boolean
 }
 
-/** The homes of the other placement while members come or go, by the same levels. */
+/**
+ * During a membership change: the primaries of the ring layout that does not serve reads here, and their quorum sizes.
+ */
 export interface OtherPrimaries {
   readonly primaries: readonly string[]
   readonly r: number
@@ -48,7 +56,7 @@ export interface OtherPrimaries {
   readonly bucketW: number
 }
 
-/** A string says which level cannot be. */
+/** Returns `badQuorum`, with an explanation, if the requested R or W cannot be satisfied. */
 export function planFor(
   clusterView: ClusterView,
   options: KeyOptions,
@@ -103,7 +111,10 @@ export function planFor(
   }
 }
 
-/** A level that these cannot give is all of them: whoever asked was answered by the number of those who answer reads. */
+/**
+ * R and W are capped at the number of these primaries, because the request was validated against the layout that serves
+ * reads.
+ */
 function otherPrimaries(primaries: readonly string[], { r, w }: KeyOptions, settings: BucketSettings): OtherPrimaries {
   const n = primaries.length
   const bucketR = effectiveQuorum(settings.r, n)
@@ -117,7 +128,10 @@ function otherPrimaries(primaries: readonly string[], { r, w }: KeyOptions, sett
   }
 }
 
-/** The read that a write stands on: a home that takes nothing (its disk is full, say) must leave that its time. */
+/**
+ * The plan for the read before a write. Write-back gets half the time, so a stalled primary (a full disk, say) leaves
+ * time to write.
+ */
 export function asBase(plan: Plan, monotonicNow: number): Plan {
   return { ...plan, writeBackUntil: monotonicNow + Math.max(0, plan.deadlineAt - monotonicNow) / 2 }
 }
@@ -129,14 +143,14 @@ export function atBucketW(plan: Plan): Plan {
   return { ...plan, options, others, w: plan.bucketW, sloppy: false }
 }
 
-/** On the word of R homes: a stand-in knows little of a key. */
+/** Disables sloppy reads, because a fallback knows only the hints that it holds for a key. */
 export function byPrimaries(plan: Plan): Plan {
   return plan.sloppy ? { ...plan, sloppy: false } : plan
 }
 
 /**
- * The same request under the settings and the ring of now; the same plan while they are the same. This node may have heard of a change only
- * when others refused what it asked on the old ones: what was then asked anew must be judged anew.
+ * Replans the request under the current ring and settings, or returns the same plan if neither changed. This node may
+ * learn of a change only from a refusal, and the retried request must then be judged by the new quorums.
  */
 export function planAgain(plan: Plan, clusterView: ClusterView | null): Plan {
   const version = clusterView?.settingsOf(plan.name.bucket).version ?? NOT_FINALIZED

@@ -1,5 +1,7 @@
-// What a PUT stands on where that must be read first: under `latest`, a precondition or an idempotency key. Decides which context it
-// supersedes, or which earlier attempt it already is. Never writes. Invariant: no attempt supersedes another attempt of the same write.
+// The read that precedes a PUT with `latest`, a precondition or an idempotency key. It yields the PUT's base: either
+// the context that the new version supersedes, or an earlier attempt of the same write.
+//
+// Invariant: an attempt never supersedes another attempt of the same write.
 
 import { type TokenTombstone, tokenExpiry, isRetryOf, tokenUseOf, writesOf } from '../core/causality/attempts.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../core/causality/context-token.ts'
@@ -18,10 +20,10 @@ import { type ReadUnderSettings, readUnderCurrentSettings, type ReadingDeps, typ
 import type { Attempt, Started } from './writing.ts'
 
 export interface Base {
-  /** With the plan by which the base was read: the write is judged by it too. */
+  /** Holds the plan under which the base was read. The write uses the same plan. */
   readonly started: Started
   readonly context: CausalContext
-  /** Not null: the write was made before; what remains is to bring it to enough replicas. */
+  /** An earlier attempt of this write, if one was found. It only needs to be replicated to a quorum. */
   readonly attempt: Attempt | null
   readonly token: AttemptToken | null
   /** Null if the key was not read first. */
@@ -44,9 +46,10 @@ export async function readBase(
   const context = given === 'latest' || given === undefined ? EMPTY_CONTEXT : given
   const asked = idempotencyToken && { ...idempotencyToken, timestamp: deps.hybrid.read(deps.clock.now()) }
   const mustRead = given === 'latest' || precondition !== undefined
-  // Whether the write was made before is known where all is known that its client has seen.
+  // To find an earlier attempt, the read must reach replicas that know everything in the client's context.
   const mustInclude = asked && !mustRead && !context.seen.isEmpty ? context.seen : null
-  // A client that saw an earlier attempt of this very write: what became of it must be known before there is another one.
+  // If the client's context shows an earlier attempt of this write, the read must succeed before another attempt is
+  // made.
   const isRetry = asked !== null && context.tokenTombstones.some((seen) => isRetryOf(asked, seen))
   const isNeeded = mustRead || isRetry
   const question = (plan: Plan): Plan => asBase(mustRead ? byPrimaries(plan) : plan, deps.clock.monotonic())
@@ -72,13 +75,14 @@ export async function readBase(
   return baseOver(started, mustRead ? contextOf(keyState) : context, idempotencyToken, found)
 }
 
-/** A retry is the same write: of that nobody may say that it was not applied who does not know what became of the first attempt. */
+/** An idempotent write may have an earlier attempt that the failed read could not find, so its outcome is `unknown`. */
 function maybeApplied(failure: Failure, asked: Asked | null): Failure {
   return asked !== null && failure.type === 'quorum-not-met' ? { ...failure, outcome: 'unknown' } : failure
 }
 
 /**
- * Whoever answers at all may know that the write was made. Without that it still goes out: its mark makes the attempts one when they meet.
+ * A best-effort read that lowers its requirements step by step, because any one replica may know of an earlier attempt.
+ * If it fails, the write still proceeds: replicas deduplicate attempts by their idempotency token.
  */
 export async function readCurrent(
   deps: ReadingDeps,
@@ -87,14 +91,15 @@ export async function readCurrent(
   mustInclude: DotSet | null,
   explanation: Explanation | null,
 ): Promise<ReadUnderSettings & { readonly includesContext: boolean }> {
-  // So many the write needs in any case; for R alone it does not wait.
+  // Wait for the links that the write needs anyway, but not for a read quorum.
   await reach.enoughToWrite(first)
   const question = (plan: Plan): Plan => inHalfTheTime(plan, deps.clock.monotonic())
   let reported = await readUnderCurrentSettings(deps, null, first, question, mustInclude, explanation)
   if (reported.found.type === 'read') return { ...reported, includesContext: true }
   if (reported.found.type === 'context-not-reached')
     reported = await readUnderCurrentSettings(deps, null, reported.plan, question, null, explanation)
-  // Each may wait in vain for half of what time is left: first for all who are in reach, then for anybody, and no more.
+  // Try all reachable replicas, then any single one. Each try may use half of the remaining time, so there are only
+  // two.
   const most = reach.count(byPrimaries(reported.plan), reported.plan.r - 1)
   for (const r of new Set([Math.max(1, most), 1]))
     if (reported.found.type !== 'read')
@@ -109,7 +114,7 @@ export async function readCurrent(
   return { ...reported, includesContext: false }
 }
 
-/** A new attempt: its tag says what the read has shown, however few have answered it. */
+/** The base for a new attempt. Its token records what the read found, however few replicas answered. */
 function baseOver(
   started: Started,
   context: CausalContext,
@@ -124,9 +129,9 @@ function baseOver(
   return { started, context, attempt: null, token, read }
 }
 
-/** The write was made before. */
+/** The base for a retry whose earlier attempt `made` was found. */
 function baseBefore(started: Started, keyState: KeyState, made: Version, context: CausalContext): Base {
-  // Of one that is gone the view may not say it: what is collected is in clocks alone.
+  // The key state may not list the dot of a purged version, which remains only in the partition clocks.
   const seen = keyState.seen.clone()
   seen.add(made.dot)
   const attempt: Attempt = { version: made, keyState: { ...keyState, seen }, intent: 'repair' }
@@ -137,15 +142,16 @@ interface Asked extends IdempotencyToken {
   readonly timestamp: HybridTime
 }
 
-/** What is only good to know must leave the write its time. */
+/** An advisory read gets half of the remaining time, leaving the rest to the write. */
 function inHalfTheTime(plan: Plan, now: number): Plan {
   const { writeBackUntil } = asBase(plan, now)
   return { ...plan, deadlineAt: writeBackUntil, writeBackUntil, isBinding: false }
 }
 
 /**
- * The attempt of this very write that there was: the earliest that lives, or else what is left of the earliest that was superseded or
- * has expired. Then nothing more is written; the homes are told of it as far as they have not heard.
+ * Finds an earlier attempt of this write: the earliest one that is still stored, or else the token tombstone of the
+ * earliest one that was superseded or expired. Returns 'mismatch' if the idempotency key was used with a different
+ * body.
  */
 function attemptOf(keyState: KeyState, asked: Asked): Version | 'mismatch' | null {
   const isAttempt = (used: Asked | null): boolean => used !== null && isRetryOf(asked, used)
@@ -162,13 +168,16 @@ function attemptOf(keyState: KeyState, asked: Asked): Version | 'mismatch' | nul
   return duplicate ?? (remains ? remainsOf(remains) : 'mismatch')
 }
 
-/** Attempts of an earlier write under this key may still be found, and die; this is another one. */
+/**
+ * When the last earlier use of this idempotency key expires. A token with this basis is not confused with those writes'
+ * attempts.
+ */
 function endOfEarlier({ versions, tokenTombstones }: KeyState, { id }: IdempotencyToken): HybridTime {
   const earlier = [...versions.map(tokenUseOf), ...tokenTombstones].filter((used) => used?.id === id)
   return Math.max(0, ...earlier.map((used) => (used ? tokenExpiry(used) : 0)))
 }
 
-/** All that is still known of a version by its dead tag. */
+/** Reconstructs a version, without its content, from its token tombstone. */
 function remainsOf({ id, fingerprint, replaces, dot, timestamp }: TokenTombstone): Version {
   return { dot, timestamp, expiresAtMs: null, token: { id, fingerprint, basis: 0, replaces }, content: null }
 }

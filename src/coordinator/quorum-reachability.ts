@@ -1,5 +1,5 @@
-// Whether enough replicas are in reach to begin, and the moment that links which are just coming up deserve. Decides nothing about what
-// is sent. Invariant: waits no longer than the grace, nor past the request's deadline.
+// Checks whether enough replicas are reachable to start an operation, and waits briefly for links that are still coming
+// up. It never waits longer than the grace period or past the request's deadline.
 
 import type { Clock } from '../ports/clock.ts'
 import type { Plan } from './plan.ts'
@@ -16,12 +16,15 @@ export class QuorumReachability {
     this.#graceMs = graceMs
   }
 
-  /** Undefined: enough are in reach already. With too few after the wait, nothing should be sent at all. */
+  /**
+   * Waits until `required` replicas are reachable or the grace period ends. Returns undefined if there is no need to
+   * wait.
+   */
   enough(plan: Plan, required: number): Promise<void> | undefined {
     return this.#until(plan, () => this.isEnough(plan, required))
   }
 
-  /** The same for a write. */
+  /** Like `enough`, for a write quorum. */
   enoughToWrite(plan: Plan): Promise<void> | undefined {
     return this.#until(plan, () => this.canWrite(plan))
   }
@@ -42,18 +45,20 @@ export class QuorumReachability {
     })
   }
 
-  /** Whether so many of those who may answer are in reach. */
   isEnough(plan: Plan, required: number): boolean {
     return this.count(plan, required) >= required
   }
 
-  /** Whether W are in reach; where homes move, of the old ones and of the new ones: newcomers are homes before everybody has a link to them. */
+  /**
+   * Whether W replicas are reachable. During a membership change this must hold in both ring layouts, because a joining
+   * node becomes a primary before every member has a link to it.
+   */
   canWrite(plan: Plan): boolean {
     const { others } = plan
     return this.isEnough(plan, plan.w) && (!others || this.isEnough({ ...plan, primaries: others.primaries }, others.w))
   }
 
-  /** How many of those who may answer are in reach; no more than `most`. */
+  /** Counts the reachable primaries, plus fallbacks if the plan is sloppy, up to `most`. */
   count({ primaries, fallbacks, sloppy }: Plan, most: number): number {
     const replicas = this.#replicas
     let reachable = 0

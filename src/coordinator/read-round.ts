@@ -1,6 +1,8 @@
-// One read on its way to R of N replicas. Where concurrent answers meet: views of complete homes (and hints of fallbacks) are merged,
-// the tally says when enough have counted. Decides whom to ask next; never writes. Invariant: a filling home's view is merged into
-// nothing, and an answer that came after the end changes nothing but is handed to `onLate`.
+// One round of a quorum read. It chooses which replicas to ask, merges the key states of primaries and the hints of
+// fallbacks, and ends when the tally reaches a verdict. It never writes.
+//
+// Invariants: the key state of a bootstrapping replica is never merged. An answer that arrives after the round has
+// ended does not change the result; it is passed to `onLate`.
 
 import { DotSet } from '../core/causality/dot-set.ts'
 import type { HybridTime } from '../core/causality/hybrid-clock.ts'
@@ -29,40 +31,40 @@ export interface ReadRoundParams {
   readonly fallbacks: readonly string[]
   readonly required: number
   readonly sloppy: boolean
-  /** Ask every home at once, not just as many as are needed. */
+  /** Ask all primaries at once instead of only as many as R needs. */
   readonly askAll: boolean
   readonly mustInclude: DotSet | null
-  /** The client's `traceparent`: goes with every question. */
+  /** The client's `traceparent`, forwarded with every request. */
   readonly trace: string | null
-  /** Whether a view shows a client anything. */
+  /** Whether a key state has a live version. */
   readonly isLive: (keyState: KeyState) => boolean
-  /** Monotonic. */
+  /** The deadline, in monotonic time. */
   readonly deadlineAt: number
-  /** After this long, everybody else is asked too. Milliseconds. */
+  /** The delay after which the remaining replicas are asked too. */
   readonly hedgeMs: number
 }
 
 type Answered = Extract<ReadAnswer, { type: 'answered' }>
 
-/** What a complete home said. */
+/** The answer of a primary replica that is not bootstrapping. */
 export interface PrimaryAnswer {
   readonly member: string
   readonly answer: Answered
 }
 
-/** A home's answer after the end, and the view that the round ended with. */
+/** Receives a primary's answer that arrived after the round ended, and the round's final key state. */
 type OnLate = (member: string, answer: Answered, keyState: KeyState) => void
 
 export interface ReadRoundResult {
   readonly verdict: Exclude<ReadVerdict<RefusalReason>, { state: 'pending' }>
   readonly keyState: KeyState
-  /** Whether the union of what the replies know includes `mustInclude`. */
+  /** Whether the replies together cover `mustInclude`. */
   readonly contextReached: boolean
-  /** Complete homes whose answers were merged. */
+  /** The primaries whose answers were merged. */
   readonly primaries: readonly PrimaryAnswer[]
-  /** A hybrid time that every one of these homes knows. */
+  /** The earliest hybrid time among these primaries. All of them have reached it. */
   readonly knownTime: HybridTime
-  /** The latest that one of them knew: beyond the reader's own only where it was too far ahead to be believed. */
+  /** The latest hybrid time among them. It is ahead of this node's clock only if it was too far ahead to be adopted. */
   readonly latestTime: HybridTime
   readonly tally: ReadTally<RefusalReason>
 }
@@ -83,21 +85,24 @@ class ReadRound {
   readonly #explanation: Explanation | null
   readonly #onLate: OnLate
   readonly #primaries: PrimaryAnswer[] = []
-  /** Whether this node is a home: then it is asked first, and not in its turn. */
+  /** Whether this node is a primary. If so, it is asked first, regardless of preference order. */
   readonly #isPrimary: boolean
-  /** How many of the homes and of the fallbacks have had their turn. */
+  /** The next positions in the lists of primaries and fallbacks. */
   #primariesAsked = 0
   #fallbacksAsked = 0
   #tally: ReadTally<RefusalReason>
   #keyState: KeyState = EMPTY_KEY_STATE
   #missing: DotSet
-  /** What the first complete home holds; null before. Those who are asked later need not send it again. */
+  /**
+   * The first complete primary's answer. Later requests carry its digest, so that replicas in the same state omit the
+   * value.
+   */
   #first: { readonly keyState: KeyState | null } | null = null
   #expect: ReplicaRead['expect'] = null
   #inProgress = 0
   #fallbackAnswered = false
   #timer: Timer | null = null
-  /** Null: the round has ended. */
+  /** Null once the round has ended. */
   #end: ((result: ReadRoundResult) => void) | null
 
   constructor(
@@ -121,10 +126,10 @@ class ReadRound {
   run(): void {
     const { self, hedgeMs, deadlineAt } = this.#params
     const leftMs = Math.max(0, deadlineAt - this.#clock.monotonic())
-    // However little time there is, a home that hangs leaves half of it to the others.
+    // Hedge by half time at the latest, so that a stalled primary leaves time to ask the others.
     this.#timer = this.#clock.after(Math.min(hedgeMs, leftMs / 2), () => this.#hedge())
-    // The own copy first: it costs nothing, and its digest spares the others from sending the same value again. Its disk may be slow,
-    // though: the timer runs already.
+    // Read the local copy first: it is cheap, and its digest saves the others from sending the same value. The hedge
+    // timer is already running in case the local disk is slow.
     if (this.#isPrimary) this.#askOne(self, false, () => this.#askFirst())
     else this.#askFirst()
   }
@@ -146,7 +151,7 @@ class ReadRound {
     this.#conclude()
   }
 
-  /** Keeps as many answers under way as could still be needed. */
+  /** Keeps as many requests in flight as the quorum still needs. */
   #askMore(): void {
     while (this.#wanted() > this.#inProgress) {
       const primary = this.#nextPrimary()
@@ -186,7 +191,7 @@ class ReadRound {
   #askEveryone(): void {
     this.#askEveryPrimary()
     if (this.#inProgress > 0) {
-      // A home is slow or gone: ask as many fallbacks as there are answers missing.
+      // A primary is slow or down, so ask one fallback for each primary that has not answered.
       for (let missing = this.#params.primaries.length - this.#primaries.length; missing > 0; missing--) {
         const fallback = this.#nextFallback()
         if (fallback === undefined) break
@@ -208,7 +213,7 @@ class ReadRound {
     })
   }
 
-  /** `resume` runs after the answer was taken, unless the round has ended. */
+  /** `resume` runs after the answer is processed, unless the round has ended. */
   #askOne(member: string, fallback: boolean, resume: () => void): void {
     const explanation = this.#explanation
     const startedAt = explanation === null ? 0 : this.#clock.monotonic()
@@ -249,7 +254,10 @@ class ReadRound {
     if (!fallback) this.#first ??= answer
   }
 
-  /** Only fallbacks depend on it. */
+  /**
+   * Whether the merged state has a live version. This only affects how fallbacks count, so it is skipped until one
+   * answers.
+   */
   #isLive(): boolean {
     return this.#fallbackAnswered && this.#params.isLive(this.#keyState)
   }
@@ -270,7 +278,7 @@ class ReadRound {
     }
     if (verdict.state === 'pending') return
     if (verdict.state === 'met' && !reached && !exhausted && !this.#tally.closed) return
-    // Closed from here on: what still comes is late.
+    // Close the tally, so that further answers are treated as late.
     this.#note({ type: 'deadline' })
     const end = this.#end
     this.#end = null
@@ -288,7 +296,7 @@ class ReadRound {
   }
 }
 
-/** Nothing and a view is that view; only where tags died it may hold what a merge would drop. */
+/** Skips the merge for the first key state, unless it has token tombstones, which may make the merge drop a version. */
 function union(a: KeyState, b: KeyState, conflict: Conflict): KeyState {
   return a === EMPTY_KEY_STATE && b.tokenTombstones.length === 0 ? b : mergeKeyStates(a, b, conflict)
 }

@@ -1,6 +1,8 @@
-// A read that may be repeated until its answer stands: merges R replies, makes sure that what it calls strict is on enough homes
-// (write-back), and that what it calls expired is expired for the next reader too. Used by GET, by preconditions, `latest`, DELETE and
-// retries. Knows nothing of HTTP. Invariant: a result marked strict is held by W(bucket) homes and at least N − R + 1.
+// A quorum read, repeated until its result is stable. After merging R replies, it writes the result back until enough
+// primary replicas hold it for a strict answer, and checks that a version reported as expired is expired for the next
+// reader too. GET, DELETE, preconditions, `latest` and idempotent retries all read through this file.
+//
+// Invariant: a result marked strict is held by at least the bucket's W primaries, and by at least N − R + 1.
 
 import { liveOf } from '../core/causality/attempts.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
@@ -29,9 +31,9 @@ export interface ReadingDeps {
   readonly hybrid: HybridClock
   readonly random: Random
   readonly hedgeMs: number
-  /** Part of reads (0..1) that ask all N homes though R would do, so that a stale third replica is found. */
+  /** The fraction of reads (0..1) that ask all N primaries, so that stale replicas outside the quorum are found. */
   readonly readAllRate: number
-  /** Repair of homes that nobody waits for; a write-back that a strict answer needs is always made. */
+  /** Enables background read repair. The write-back that a strict answer needs happens regardless. */
   readonly readRepair: boolean
   readonly onReadRepair: () => void
 }
@@ -39,14 +41,14 @@ export interface ReadingDeps {
 export interface ReadResult {
   readonly type: 'read'
   readonly keyState: KeyState
-  /** The moment at which expiry was judged, milliseconds since the epoch. */
+  /** The time at which expiry was evaluated, in Unix milliseconds. */
   readonly judgedAtMs: number
   readonly guarantee: Guarantee
   readonly replied: number
   readonly hinted: number
 }
 
-// Each repetition needs a concurrent write (or a deadline passing) right in the middle of the one before.
+// Each extra round needs a concurrent write or an expiry during the previous one.
 const ROUNDS_MAX = 4
 
 export async function read(
@@ -62,8 +64,9 @@ export async function read(
     if (failure) return failure
     const isLast = (): boolean => round === ROUNDS_MAX || deps.clock.monotonic() >= plan.deadlineAt
     const nowMs = msFromHybrid(deps.hybrid.read(deps.clock.now()))
-    // A version that some home may still take for live must not be called expired in a strict answer: ask again, the question
-    // itself tells every home the time. Nor live what has expired at a home whose time this node does not believe: its own may be wrong.
+    // A strict answer must not report a version as expired while a primary may still consider it live. Another round
+    // fixes that, because the request carries this node's time. Nor may it report a version as live if it has expired
+    // at a primary whose time this node did not adopt: this node's clock may be the wrong one.
     const known = msFromHybrid(result.knownTime)
     const latest = msFromHybrid(result.latestTime)
     const unclear = result.keyState.versions.some(
@@ -74,23 +77,24 @@ export async function read(
     const back = writeBack(deps, plan, result, wanted)
     const { holding, refused, hasMovedOn } = back instanceof Promise ? await back : back
     let { counts } = result.verdict
-    // With only homes among the answers, or where a home itself has moved on since, there is a newer one to be had; of a stand-in's old
-    // hint nothing else would come.
+    // A primary refused the write-back because it has a newer version. Another round can fetch that, unless the refused
+    // version was just a fallback's old hint.
     const isOvertaken = refused.length > 0 && (counts.fallbackCount === 0 || hasMovedOn)
     if (isOvertaken && !isLast()) continue
-    // A key that is overwritten again and again always has a value: at the last, the one that was there when the homes were asked.
+    // Drop versions that came from old hints. Overtaken versions are kept in the last round, so that a key under
+    // constant overwrites still returns the value that it had when the primaries were asked.
     const isOld = refused.length > 0 && !isOvertaken
     const keyState = isOld ? without(result.keyState, DotSet.of(...refused)) : result.keyState
     if (isOld && !shows(keyState, nowMs)) {
-      // "Not found" is said on the word of homes alone.
+      // Only primaries count towards "not found".
       const verdict = readVerdict(result.tally, false)
       const short = verdict.state === 'pending' ? null : failureOf(plan, { ...result, verdict }, explanation)
-      // The round ended on the stand-in's word: a home may have been about to answer.
+      // The fallback's answer ended the round early, so another primary may still be able to answer.
       if (short && !isLast()) continue
       if (short) return short
       counts = verdict.counts
     }
-    // A storage was replaced meanwhile: what its predecessor held, or acknowledged, is gone with it.
+    // If the member table changed, a storage may have been replaced, and what it held or acknowledged no longer counts.
     const now = deps.clusterView()
     const isReplaced = digest !== now?.membersDigest || plan.ring !== now?.ring
     const isStrictHere = wanted && !unclear && !isOvertaken && !isReplaced
@@ -117,7 +121,7 @@ export async function read(
   }
 }
 
-// Each further round needs one more change of settings right during the one before.
+// Each extra round needs another settings change during the previous one.
 const CHANGES_MAX = 3
 
 export interface ReadUnderSettings {
@@ -126,9 +130,9 @@ export interface ReadUnderSettings {
 }
 
 /**
- * A read under the settings that the bucket has when it ends, and the plan by these settings. `question`: what of a plan is asked. Who
- * hears of a change only from the refusals of others would judge by an R that is no longer in force. `reach`: wait for the links of those
- * whom the question is for; null where the write can do without an answer.
+ * Reads a key, and repeats the read if the ring or bucket settings changed meanwhile, so that it is not judged by an
+ * outdated R. Returns the result with its plan. `question` adapts the plan for the read. `reach` waits for links to the
+ * replicas; it is null for best-effort reads.
  */
 export async function readUnderCurrentSettings(
   deps: ReadingDeps,
@@ -214,17 +218,17 @@ function wantsStrict(plan: Plan, result: ReadRoundResult): boolean {
 }
 
 interface WrittenBack {
-  /** Homes that hold the view. */
+  /** The number of primaries that hold the merged key state. */
   readonly holding: number
-  /** Dots of the view that a home had superseded meanwhile. */
+  /** Dots in the merged key state that a primary had already superseded. */
   readonly refused: readonly Version['dot'][]
-  /** When that home answered it still held one of them, or had not heard of it: what superseded it is not in its answer. */
+  /** A primary superseded one of those dots after it answered the read, so its answer lacks the newer version. */
   readonly hasMovedOn: boolean
 }
 
 /**
- * Brings the homes that differ up to the merged view. Waits (when `wanted`) until enough hold it for a strict answer; others are
- * repaired behind it.
+ * Sends the merged key state to the primaries that differ. If a strict answer is `wanted`, waits until enough of them
+ * hold it; the rest are repaired in the background.
  */
 function writeBack(
   deps: ReadingDeps,
@@ -233,7 +237,7 @@ function writeBack(
   wanted: boolean,
 ): WrittenBack | Promise<WrittenBack> {
   const { keyState } = result
-  // Nearly always: every home holds the very same.
+  // Fast path: all primaries answered with the same state.
   if (result.primaries.every(({ answer }) => answer.keyState === keyState))
     return { holding: result.primaries.length, refused: [], hasMovedOn: false }
   const differing = result.primaries.filter(
@@ -241,13 +245,15 @@ function writeBack(
   )
   const agreeing = result.primaries.length - differing.length
   const needed = strictPrimariesNeeded(plan.n, plan.r, plan.bucketW)
-  // What only a stand-in's hint brought may long be superseded at homes whose stripped records no longer say so: they are asked.
+  // A version known only from a hint may have been superseded long ago. A primary's stripped record no longer shows
+  // that, but the primary will refuse the write-back.
   const doubtful = differing.length > 0 && keyState.versions.some(({ dot }) => !isHeldByPrimary(result, dot))
   if ((!wanted && !doubtful) || (agreeing >= needed && differing.length === 0)) {
     if (deps.readRepair) for (const { member } of differing) repair(deps, plan, member, keyState)
     return { holding: agreeing, refused: [], hasMovedOn: false }
   }
-  // A single reader at a high R relies on fewer homes; beyond the ones that answered, nobody is asked just for the word.
+  // Too few primaries answered for a strict result. Additional replicas are not contacted just to upgrade the
+  // guarantee.
   if (agreeing + differing.length < needed && !doubtful) return { holding: agreeing, refused: [], hasMovedOn: false }
   if (agreeing >= needed) {
     if (deps.readRepair) for (const { member } of differing) repair(deps, plan, member, keyState)
@@ -265,20 +271,21 @@ function writeBack(
       timer.cancel()
       resolve({ holding, refused, hasMovedOn })
     }
-    // A disk may have no room, and then it takes nothing, and says nothing, until it has.
+    // A replica whose disk is full does not reply until it has space again, so the wait needs a limit.
     const timer = deps.clock.after(Math.max(0, plan.writeBackUntil - deps.clock.monotonic()), end)
     for (const { member, answer: reply } of differing) {
       repair(deps, plan, member, keyState, (answer) => {
         open--
         if (answer.type === 'written') {
-          // Who has collected a deletion, or what has expired, and holds nothing else, says the same by that.
+          // A primary that has purged these tombstones or expired versions, and holds no live value, agrees with the
+          // result.
           const isPurged = !answer.heldLive && answer.refused.every((dot) => isOver(dot))
           const gone = isPurged ? [] : answer.refused
           refused.push(...gone)
           hasMovedOn ||= gone.some((dot) => reply.missing.has(dot) || isIn(reply.keyState, dot))
           if (gone.length === 0) holding++
         }
-        // Where one has moved on there is another answer to be had.
+        // If a primary has a newer version, stop waiting and let the caller read again.
         if (holding >= needed || open === 0 || hasMovedOn) end()
       })
     }
@@ -286,9 +293,9 @@ function writeBack(
 }
 
 /**
- * Where homes move, others may read from the other ones already, or still: so many of these must hold what is told as strict, too. No more are
- * asked than are needed, this node first; the others where one of these fails or is slow. Most reads ask nobody: what was there before the
- * move, the move itself brings.
+ * During a membership change, other coordinators may read from the other ring layout's primaries, so enough of those
+ * must also hold a strict result. Writes to as few as needed, this node first, and to the rest if one fails or is slow.
+ * Most reads send nothing, because streaming delivers whatever predates the change.
  */
 function writeBackTo(
   deps: ReadingDeps,
@@ -304,7 +311,8 @@ function writeBackTo(
   const agreeing = new Set(
     result.primaries.filter(({ answer }) => isTheSame(answer.keyState)).map(({ member }) => member),
   )
-  // That a deadline has passed no transfer tells.
+  // Streaming does not carry the fact that a version has expired. A write-back does, because it carries this node's
+  // time.
   const hasExpired = keyState.versions.some(({ expiresAtMs }) => expiresAtMs !== null && expiresAtMs <= nowMs)
   if (!hasExpired && result.primaries.every(({ member, answer }) => answer.predatesMove && agreeing.has(member)))
     for (const primary of primaries) if (!plan.primaries.includes(primary)) agreeing.add(primary)
@@ -324,7 +332,7 @@ function writeBackTo(
     }
     const ask = (count: number): void => {
       const next = left.splice(0, count)
-      // All of them first: some answer at once.
+      // Count all requests before sending any, because a callback may run synchronously.
       open += next.length
       for (const primary of next) {
         repair(deps, plan, primary, keyState, (answer) => {

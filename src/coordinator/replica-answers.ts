@@ -1,5 +1,7 @@
-// What one replica is asked and what it can answer, wherever it is; and what its words, its silence or its failure come to. Decides what a
-// loss means for the one who asked; sends nothing. Invariant: an answer that is garbled is a failure, never an exception.
+// The requests that a coordinator makes of one replica, local or remote, and the conversion of replies and errors into
+// answers.
+//
+// Invariant: a malformed reply becomes a `failed` answer and never throws.
 
 import { MalformedBytes } from '../core/bytes.ts'
 import type { Dot } from '../core/causality/dot.ts'
@@ -18,9 +20,11 @@ export interface OutgoingWrite {
   readonly name: KeyName
   readonly keyState: KeyState
   readonly intent: 'client' | 'repair' | 'handoff'
-  /** Wait for the sync before acknowledging. */
+  /** Wait for the fsync before acknowledging. */
   readonly durable: boolean
-  /** Of a hint (storage/hint-store.ts): to be counted as received with the view. */
+  /**
+   * For a hint: dots of writes that were merged into it (storage/hint-store.ts). The replica records them as received.
+   */
   readonly mergedAway?: DotSet
   /** The client's `traceparent`. */
   readonly trace?: string | null
@@ -30,7 +34,7 @@ export type WriteAnswer =
   | Written
   | Hinted
   | { readonly type: 'refused'; readonly reason: RefusalReason }
-  /** It may have been received. */
+  /** The replica may or may not have received the write. */
   | { readonly type: 'failed' }
   /** Nothing was sent. */
   | { readonly type: 'unreachable' }
@@ -38,16 +42,19 @@ export type WriteAnswer =
 export type ReadAnswer =
   | {
       readonly type: 'answered'
-      /** Null: nothing is known of the key there. */
+      /** Null if the replica knows nothing about the key. */
       readonly keyState: KeyState | null
-      /** The digest was the expected one; then `keyState` is the caller's own. */
+      /** The digest matched the expected one, so `keyState` is the caller's own copy. */
       readonly same: boolean
-      /** The part of the required context that it does not know. */
+      /** The part of the required context that the replica has not seen. */
       readonly missing: DotSet
       readonly bootstrapping: boolean
-      /** Homes move, and the new ones get this from the replica before anybody reads there. */
+      /**
+       * The state predates the current membership change, so streaming delivers it to the new primaries before they
+       * serve reads.
+       */
       readonly predatesMove: boolean
-      /** A hybrid time that the replica knows. */
+      /** A hybrid time that the replica has reached. */
       readonly time: HybridTime
     }
   | { readonly type: 'refused'; readonly reason: RefusalReason }
@@ -57,7 +64,7 @@ export type ReadAnswer =
 export interface ReplicaRead {
   readonly name: KeyName
   readonly fallback: boolean
-  /** What the caller already holds: an equal answer comes back as `same`. */
+  /** The state that the caller already has. A replica in the same state answers with `same` and omits the value. */
   readonly expect: { readonly keyState: KeyState | null; readonly digest: string } | null
   readonly mustInclude: DotSet | null
   /** The client's `traceparent`. */
@@ -67,11 +74,11 @@ export interface ReplicaRead {
 export type Refused = { readonly type: 'refused'; readonly reason: RefusalReason }
 export type Loss = { readonly type: 'failed' } | { readonly type: 'unreachable' } | Refused
 
-/** What a failure means for the one who asked. */
+/** Converts an error into an answer that says whether the request may have been received. */
 export function lossOf(error: unknown): Loss {
-  // What a peer garbled may still have been received.
+  // The peer may have applied the request even though its reply is malformed.
   if (error instanceof MalformedBytes) return { type: 'failed' }
-  // No operating failure but a broken invariant: a rejection that nobody takes stops the process, wherever this was called from.
+  // Any other error is a bug. An unhandled rejection stops the process, whatever the caller does with the answer.
   if (!(error instanceof QuorateError)) {
     void Promise.reject(error)
     return { type: 'failed' }
@@ -83,7 +90,7 @@ export function failWith(take: (loss: Loss) => void): (error: unknown) => void {
   return (error) => take(lossOf(error))
 }
 
-/** What `make` makes, or what its failure means. */
+/** Calls `make`, and converts an exception into a `Loss`. */
 export function orLoss<A>(make: () => A): A | Loss {
   try {
     return make()
@@ -96,11 +103,11 @@ export function isStale(answer: WriteAnswer | ReadAnswer): boolean {
   return answer.type === 'refused' && (answer.reason === 'stale-members' || answer.reason === 'stale-settings')
 }
 
-// Shared, since answers are never changed.
+// Shared between answers, which are never mutated.
 const NOTHING_MISSING: DotSet = DotSet.empty()
 const NO_DOTS: readonly Dot[] = []
 
-/** Of the versions that were sent; what else a peer names means nothing here. */
+/** Keeps only the dots of versions that were sent, and ignores any others that the peer names. */
 function dotsAmong(keyState: KeyState, named: DotSet): Dot[] {
   return keyState.versions.map(({ dot }) => dot).filter((dot) => named.has(dot))
 }
@@ -129,7 +136,7 @@ export function readThere(expect: ReplicaRead['expect'], reply: ReadReply, time:
     missing: reply.missing ? decodeDotSet(reply.missing) : NOTHING_MISSING,
     bootstrapping: reply.bootstrapping,
     predatesMove: reply.predatesMove,
-    // Its own word: a time that was too far ahead for it was told, but not taken over.
+    // Use the time that the replica reports: it does not adopt the time in the request if that is too far ahead.
     time,
   }
 }

@@ -1,5 +1,9 @@
-// Asks one replica, wherever it is: this node's own through its door, another's over its link. Decides what an answer is worth: one
-// from a storage that has been replaced is void. Knows nothing of quorums. Invariant: never rejects; every outcome is an answer.
+// Sends a read or write to one replica: the local one through `ReplicaService`, a remote one over its link. After a
+// refusal for a stale member table or bucket settings, it synchronizes them and retries. A reply from a storage that
+// has since been replaced counts as a failure.
+//
+// Answers are delivered by callback, because a promise per replica costs more than the request itself. Every outcome,
+// including an error, is delivered as an answer.
 
 import { encodeDotSet } from '../core/causality/dot-set-bytes.ts'
 import type { HybridTime } from '../core/causality/hybrid-clock.ts'
@@ -23,12 +27,12 @@ import {
   writtenThere,
 } from './replica-answers.ts'
 
-/** Brings the two sides' member tables or bucket settings together; cluster/ does it. */
+/** Synchronizes the member table or bucket settings with a peer. Implemented in `cluster`. */
 export interface TableSync {
   sync(member: string, what: 'members' | 'settings', correction: Uint8Array | null, budgetMs: number): Promise<void>
 }
 
-// A correction changes what both sides know, so one retry is the rule and a few cover races of several changes.
+// One retry is normally enough after a sync. The others cover several changes that race.
 const ATTEMPTS_MAX = 4
 
 export class Replicas {
@@ -65,7 +69,10 @@ export class Replicas {
     return this.#peers.onChange(listener)
   }
 
-  /** Merge the view there (`hintFor` null), or hold it there for another member. `done` runs once, at once where nothing is waited for. */
+  /**
+   * Merges the key state at `member`, or stores it there as a hint for `hintFor`. `done` runs once, possibly
+   * synchronously.
+   */
   write(
     member: string,
     write: OutgoingWrite,
@@ -87,7 +94,7 @@ export class Replicas {
     take: (answer: WriteAnswer) => void,
   ): void {
     const { name, keyState, intent, durable, mergedAway } = write
-    // A client's is waited for to the end, however late: nobody keeps a hint for the node that he is on.
+    // A client's write waits for the local fsync without a limit, because a node keeps no hints for itself.
     const budgetMs = intent === 'client' ? Infinity : leftMs
     if (hintFor !== null) {
       void this.#service.hint(name, keyState, basis, hintFor, { intent, durable, budgetMs }).then(take, failWith(take))
@@ -116,7 +123,7 @@ export class Replicas {
       (answer) => {
         if (answer instanceof Error) return take(lossOf(answer))
         const { reply, storage } = answer
-        // First: who has just come with a new storage refuses until this node has heard of it, and tells it so.
+        // Handle refusals before the storage check: a member with a new storage announces it in its refusal.
         if (reply.type === 'refused') return this.#correct(member, reply, budgetMs, take)
         if (storage !== this.#clusterView().storageOf(member)) return take({ type: 'failed' })
         take(orLoss(() => writtenThere(write, reply)))
@@ -124,7 +131,7 @@ export class Replicas {
     )
   }
 
-  /** The same object for every member that is sent the same: the links then make its bytes once. */
+  /** Reuses the request object when the same write goes to several members, so that the links encode it only once. */
   #writeRequest(write: OutgoingWrite, hintFor: string | null, basis: Basis): WriteRequest {
     const last = this.#lastWrite
     if (last?.write === write && last.basis === basis && last.request.hintFor === hintFor) return last.request
@@ -148,7 +155,7 @@ export class Replicas {
     return request
   }
 
-  /** What the replica knows of the key. `done` runs once, at once where nothing is waited for. */
+  /** Reads the key state from `member`. `done` runs once, possibly synchronously. */
   read(member: string, question: ReplicaRead, deadlineAt: number, done: (answer: ReadAnswer) => void): void {
     this.#attempt(member, question.name.bucket, deadlineAt, done, (basis, budgetMs, take) => {
       if (member === this.#clusterView().self) this.#readHere(question, basis, budgetMs, take)
@@ -199,7 +206,7 @@ export class Replicas {
     })
   }
 
-  /** A refusal that came of different tables brings them together before it is told. */
+  /** Reports a refusal, after synchronizing the member table or bucket settings if a mismatch caused it. */
   #correct(
     member: string,
     { reason, correction }: { readonly reason: RefusalReason; readonly correction: Uint8Array | null },
@@ -213,7 +220,7 @@ export class Replicas {
     void corrected.then(() => take(refused), failWith(take))
   }
 
-  /** Asks again while the two sides only disagree on tables, which the refusal has brought together. */
+  /** Calls `ask`, and retries while the replica refuses because of a stale member table or bucket settings. */
   #attempt<A extends WriteAnswer | ReadAnswer>(
     member: string,
     bucket: string,
@@ -233,7 +240,9 @@ export class Replicas {
     })
   }
 
-  /** One object as long as the tables stay; null while the bucket's settings are being settled. */
+  /**
+   * Returns the same object while the members and settings are unchanged, or null while the bucket is being finalized.
+   */
   #basisOf(bucket: string): Basis | null {
     const { membersDigest, settingsOf } = this.#clusterView()
     const settingsVersion = settingsOf(bucket).version

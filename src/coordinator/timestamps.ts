@@ -67,7 +67,7 @@ export async function replicateIfInFuture(
 export interface OrderCheck {
   /** The union of what the replicas that were asked hold. */
   readonly keyState: KeyState
-  /** Enough complete primaries were heard to have met every earlier strict write. */
+  /** Enough complete primaries answered to overlap the quorum of every earlier strict write. */
   readonly isConclusive: boolean
 }
 

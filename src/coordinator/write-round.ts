@@ -1,6 +1,9 @@
-// One write on its way to W of N replicas. Where concurrent acknowledgements meet: each goes to the tally, the tally's verdict ends the
-// wait, and whatever is still on its way goes on behind it. Decides whom to ask and when a fallback stands in; never what a verdict is.
-// Invariant: a home that did not acknowledge a write that somebody may hold gets it as a hint, from a fallback or from here.
+// One round of a quorum write. It sends the write to all primary replicas, asks a fallback for each one that is
+// unreachable or slow, and returns as soon as the tally reaches a verdict. Outstanding requests continue in the
+// background.
+//
+// Invariant: if any replica may hold the write, every primary that did not acknowledge it gets a hint, kept by a
+// fallback or by this node.
 
 import {
   beginWrite,
@@ -22,16 +25,16 @@ import type { Replicas } from './replicas.ts'
 
 export interface WriteRoundParams {
   readonly primaries: readonly string[]
-  /** Null: homes do not move. */
+  /** Null unless a membership change is moving this partition. */
   readonly moving: PendingPrimaries | null
   readonly fallbacks: readonly string[]
   readonly required: number
   readonly sloppy: boolean
-  /** Monotonic. */
+  /** The deadline, in monotonic time. */
   readonly deadlineAt: number
-  /** After this long without an answer from a home, or from who stands in for it, a fallback is asked as well. Milliseconds. */
+  /** How long a primary or its fallback may take to answer before another fallback is asked too. */
   readonly hedgeMs: number
-  /** Too few replicas are in reach: send nothing, so that the failure is a certain one. */
+  /** Too few replicas are reachable. Nothing is sent, so that the write is certainly not applied. */
   readonly nothingToSend: boolean
 }
 
@@ -41,23 +44,29 @@ export interface Acknowledgement extends Written {
 
 export interface WriteRoundResult {
   readonly verdict: Exclude<WriteVerdict<RefusalReason>, { state: 'pending' }>
-  /** Up to the verdict, each home once. */
+  /** The acknowledgements received before the verdict, at most one per primary. */
   readonly written: readonly Acknowledgement[]
-  /** What those who stood in held already for the home. */
+  /** What each acknowledging fallback already held in its hint for the key. */
   readonly hinted: readonly PriorState[]
   readonly tally: WriteTally<RefusalReason>
-  /** In reach, but left alone since too few others are: whoever looks for the cause must not look there. */
+  /**
+   * Reachable replicas that were skipped because of `nothingToSend`. Errors list them separately, since they are not
+   * the cause.
+   */
   readonly notAsked: ReadonlySet<string>
 }
 
 export interface RoundDeps {
   readonly replicas: Replicas
   readonly clock: Clock
-  /** Keeps a hint on this node for a home that did not acknowledge. */
+  /** Stores a hint on this node for a primary that did not acknowledge. */
   readonly keepHint: (write: OutgoingWrite, target: string) => void
 }
 
-/** `onComplete` runs once, when nothing more is under way and hints for stragglers are kept; true: every home has acknowledged. */
+/**
+ * `onComplete` runs once, after all requests have ended and hints are stored. `everywhere` is true if every primary
+ * acknowledged.
+ */
 export function writeRound(
   deps: RoundDeps,
   write: OutgoingWrite,
@@ -78,16 +87,16 @@ class WriteRound {
   readonly #onComplete: (everywhere: boolean) => void
   readonly #written: Acknowledgement[] = []
   readonly #hinted: PriorState[] = []
-  /** How many fallbacks have had their turn. */
+  /** The next position in the list of fallbacks. */
   #fallbacksAsked = 0
-  /** By home, the fallback that holds a hint for it, or was the last to be asked to; made when there is one. */
+  /** For each primary, the fallback that holds its hint or was last asked to. Allocated lazily. */
   #fallbackByPrimary: Map<string, string> | null = null
   #notAsked: Set<string> | null = null
   #tally: WriteTally<RefusalReason>
   #inProgress = 0
   #begun = false
   #timer: Timer | null = null
-  /** Null: the verdict is told. */
+  /** Null once the verdict has been delivered. */
   #verdict: ((result: WriteRoundResult) => void) | null
   #isComplete = false
 
@@ -127,7 +136,7 @@ class WriteRound {
     return Math.max(0, this.#params.deadlineAt - this.#deps.clock.monotonic())
   }
 
-  /** However little time there is, whoever hangs leaves half of it to the others. */
+  /** At most half of the remaining time, so that a stalled replica leaves time to ask another. */
   #hedgeDelayMs(): number {
     return Math.min(this.#params.hedgeMs, this.#leftMs() / 2)
   }
@@ -154,7 +163,7 @@ class WriteRound {
     const timeout = hintFor === null ? null : clock.after(this.#hedgeDelayMs(), () => this.#hurry(member, hintFor))
     replicas.write(member, this.#write, hintFor, this.#params.deadlineAt, (answer) => {
       timeout?.cancel()
-      // Of a write the version that it is, where it was taken.
+      // List the write's versions only for replicas that accepted it.
       const isTaken = answer.type === 'written' || answer.type === 'hinted'
       explanation?.note(member, hintFor, explain(answer), startedAt, isTaken ? this.#write.keyState : null)
       this.#inProgress--
@@ -186,7 +195,7 @@ class WriteRound {
           reason: answer.reason,
           absent: !FINAL_REFUSALS.has(answer.reason),
         })
-        // The home is there and said no to this write: a copy beside it would only go around its answer.
+        // The primary rejected this particular write. Storing it on a fallback would bypass that rejection.
         if (hintFor === null && FINAL_REFUSALS.has(answer.reason)) return
         break
       default:
@@ -195,12 +204,17 @@ class WriteRound {
     this.#replace(member, hintFor)
   }
 
-  /** Once the client has its answer nobody is in a hurry: what the stand-in does not keep is kept here in the end. */
+  /**
+   * Replaces a slow fallback, but only while the client is waiting. Afterwards this node stores the hint if the
+   * fallback fails.
+   */
   #hurry(fallback: string, primary: string): void {
     if (this.#verdict) this.#replace(fallback, primary)
   }
 
-  /** Somebody else is to hold what `member` does not, unless another was found for it since. */
+  /**
+   * Asks a fallback to hold the write in place of `member`, unless `member` is a fallback that was already replaced.
+   */
   #replace(member: string, hintFor: string | null): void {
     if (hintFor !== null) {
       if (this.#fallbackByPrimary?.get(hintFor) !== member) return
@@ -229,7 +243,7 @@ class WriteRound {
     }
   }
 
-  /** It has the write, or said no to it. */
+  /** Whether the primary has acknowledged the write or rejected it for good. */
   #hasAnswered(primary: string): boolean {
     const entry = this.#tally.replicas.find(({ replica }) => replica === primary)
     return entry?.state === 'acknowledged' || (entry?.state === 'refused' && !entry.absent)
@@ -248,7 +262,7 @@ class WriteRound {
   }
 
   #conclude(): void {
-    // Before everybody was asked an answer that came at once proves nothing about the others.
+    // An answer may arrive synchronously. Do not judge the tally until all primaries have been asked.
     if (!this.#begun) return
     if (this.#verdict) this.#deliver(this.#verdict)
     if (this.#inProgress === 0 && !this.#verdict && !this.#isComplete) {
@@ -262,7 +276,8 @@ class WriteRound {
 
   #deliver(callback: (result: WriteRoundResult) => void): void {
     const verdict = writeVerdict(this.#tally)
-    // A 4xx says "not applied": with the first refusals the quorum is lost, but only the last one tells that.
+    // The first refusals may already lose the quorum, but a 4xx promises "not applied", which only the last answer can
+    // prove.
     const isOpen = verdict.state === 'pending' || (verdict.state === 'lost' && mayProveNotApplied(this.#tally))
     if (isOpen && this.#inProgress > 0) return
     const tally = verdict.state === 'pending' ? tallyWrite(this.#tally, { type: 'deadline' }) : this.#tally
@@ -273,7 +288,10 @@ class WriteRound {
     callback({ verdict: final, written: this.#written.slice(), hinted: this.#hinted.slice(), tally, notAsked })
   }
 
-  /** The dot stays open until every home has it: what no fallback keeps for an absent home is kept here. */
+  /**
+   * Stores a local hint for each primary that has neither the write nor a fallback. Until delivery, its clock has a gap
+   * at this dot.
+   */
   #keepHints(): void {
     const verdict = writeVerdict(tallyWrite(this.#tally, { type: 'deadline' }))
     if (verdict.state === 'lost' && verdict.outcome === 'not-applied') return
@@ -285,7 +303,9 @@ class WriteRound {
   }
 }
 
-/** A home without room is none of these: its word is not about this write, and somebody else may have room. */
+/**
+ * Refusals of the write itself, for which no fallback is asked. `storage-full` is not one: a fallback may have space.
+ */
 const FINAL_REFUSALS: ReadonlySet<RefusalReason> = new Set(['too-many-siblings', 'idempotency-mismatch', 'clock-ahead'])
 
 function explain(answer: WriteAnswer): string {

@@ -1,5 +1,5 @@
-// How many writes are under way through this node, under which lives: from before the first is sent until the last home has answered or has
-// its hint. Invariant: what has begun is counted until it has ended.
+// Counts the writes that this node is coordinating, per actor. A write counts from before its first request is sent
+// until every primary replica has answered or has a hint.
 
 import type { Dot, Actor } from '../core/causality/dot.ts'
 
@@ -23,7 +23,7 @@ export class WritesInProgress {
     this.#count--
   }
 
-  /** Whether any is under this life or one before it in order. */
+  /** Whether a write is in progress under `last` or an actor that sorts before it. */
   isAnyUpTo(last: Actor): boolean {
     for (const actor of this.#counts.keys()) if (actor <= last) return true
     return false

@@ -1,6 +1,8 @@
-// A write that may be sent again until its answer stands: where links broke under it, a storage was replaced, or the bucket's settings
-// changed. Used by PUT, DELETE and retries. Decides what the rounds together come to; a round is `write-round.ts`. Invariant: it is called
-// "not applied" only when its first and only round says so, and then its dot is never used.
+// A quorum write, repeated until its result is stable. A round (`write-round.ts`) is repeated if links broke during it,
+// a storage was replaced, or the ring or bucket settings changed.
+//
+// Invariant: a write is reported as "not applied" only if its first and only round proves that. Its dot is then
+// abandoned.
 
 import type { Dot } from '../core/causality/dot.ts'
 import type { Version } from '../core/causality/version.ts'
@@ -20,7 +22,7 @@ export interface Started {
   readonly explanation: Explanation | null
 }
 
-/** One version on its way to the replicas. */
+/** A version to be sent to the replicas, with the key state that carries it. */
 export interface Attempt {
   readonly version: Version
   readonly keyState: KeyState
@@ -29,27 +31,33 @@ export interface Attempt {
 
 export interface WritingDeps extends RoundDeps {
   readonly clusterView: () => ClusterView | null
-  /** Empty when this node serves; else why not. */
+  /** Returns the reason why this node is not serving, or null if it is. */
   readonly notServing: () => string | null
   readonly dotAllocator: DotAllocator
   readonly hedgeMs: number
-  /** The last home acknowledged a write, so many milliseconds after its answer. */
+  /** Called when the last primary acknowledges a write, with the time since the write's verdict. */
   readonly onEverywhere: (elapsedMs: number) => void
-  /** Counts work on a write, also behind its answer (stragglers, hints), until what is returned is called. */
+  /**
+   * Counts a write as in progress, including its background work (stragglers, hints), until the returned function is
+   * called.
+   */
   readonly inProgress: (dot: Dot) => () => void
 }
 
 export interface WriteResult {
   readonly result: WriteRoundResult
-  /** The plan that the verdict is of. */
+  /** The plan under which the verdict was reached. */
   readonly judgedBy: Plan
-  /** Whether somebody held something live that this write found there; null: some home's answer that would say so was lost with its link. */
+  /**
+   * Whether a replica held a live value before this write. Null if that is unknown, because a primary's first reply was
+   * lost.
+   */
   readonly heldLive: boolean | null
 }
 
-// Each further round needs one more storage to be replaced, or members to come or go, right during the one before.
+// Each extra round needs a storage replacement or a membership change during the previous one.
 const ROUNDS_MAX = 5
-/** Or all links to break. */
+/** The maximum number of retries after broken links. */
 const BREAKS_MAX = 2
 
 export function write(
@@ -58,7 +66,7 @@ export function write(
   started: Started,
   attempt: Attempt,
 ): Promise<WriteResult> {
-  // Also between its rounds, and before the first.
+  // Count the write before its first round and between rounds too.
   const end = deps.inProgress(attempt.version.dot)
   const written = writeInRounds(deps, reach, started, attempt)
   void written.then(end, end)
@@ -82,7 +90,7 @@ async function writeInRounds(
   }
   const reached = reach.enoughToWrite(plan)
   if (reached) await reached
-  // Too few in reach even now: better said at once, with nothing sent, than left half done.
+  // If too few replicas are reachable after the wait, fail without sending anything instead of leaving a partial write.
   const hopeless = reached !== undefined && !reach.canWrite(plan)
   let heldLive: boolean | null = null
   const newTo: string[] = []
@@ -102,8 +110,8 @@ async function writeInRounds(
     answeredAt = clock.monotonic()
     for (const { member, stored } of result.written) if (stored) newTo.push(member)
     heldLive = heldLive === true || heldLiveIn(result, newTo)
-    // A storage was replaced meanwhile: what its predecessor acknowledged is gone with it. Or the bucket has other settings than this
-    // node knew: W may be another. Every replica is asked again; those that hold the write say so at no cost.
+    // If a storage was replaced meanwhile, its acknowledgement is void. If the bucket settings changed, W may differ.
+    // In both cases all replicas are asked again, which is cheap for those that already hold the write.
     const again = planAgain(plan, deps.clusterView())
     const now = deps.clusterView()
     const isCurrent = digest === now?.membersDigest && again === plan && plan.ring === now?.ring
@@ -112,7 +120,8 @@ async function writeInRounds(
     if (round <= BREAKS_MAX && isBrokenOff(result) && (await isBack(deps, reach, plan))) continue
     if (round < ROUNDS_MAX && !isCurrent && isRefusedAs(MISDIRECTED, result)) continue
     if (round < ROUNDS_MAX && isRefusedAs(TOO_LATE, result) && isKnownToAll(attempt, deps.clusterView())) {
-      // Too late is what the retry found beside its own write. That comes by itself; there is nothing to bring, only to ask.
+      // Every primary already knows the retried write, so the refusal concerns other versions in the key state.
+      // Anti-entropy delivers those; send an empty state just to collect the acknowledgements.
       outgoing = { ...outgoing, keyState: EMPTY_KEY_STATE }
       continue
     }
@@ -128,17 +137,23 @@ async function writeInRounds(
   }
 }
 
-/** Lost after a round that was met: whatever the last replies said, the write is somewhere. */
+/** A failed verdict with outcome `unknown`, for a write that an earlier round or attempt may have stored. */
 export function unknown({ counts }: WriteRoundResult['verdict']): WriteRoundResult['verdict'] {
   return { state: 'lost', counts, outcome: 'unknown', reason: null, reasons: [] }
 }
 
-/** What the key had: by the homes' word, and only where none has given it by what stand-ins hold, which may be long out of date. */
+/**
+ * The key's state before the write. Fallbacks' hints may be long outdated, so they are used only if no primary
+ * acknowledged.
+ */
 export function priorState({ written, hinted }: Pick<WriteRoundResult, 'written' | 'hinted'>): readonly PriorState[] {
   return written.length > 0 ? written : hinted
 }
 
-/** Who hears of a write for the first time knows what else there was; who is asked once more has nothing to say. */
+/**
+ * Computes `WriteResult.heldLive`. Only a replica that received the write for the first time can report that nothing
+ * preceded it.
+ */
 function heldLiveIn({ written, hinted, tally }: WriteRoundResult, newTo: readonly string[]): boolean | null {
   if (priorState({ written, hinted }).some((answer) => answer.heldLive)) return true
   const counted = tally.replicas.filter(({ state }) => state === 'acknowledged')
@@ -150,24 +165,27 @@ function isRefusedAs(reasons: ReadonlySet<RefusalReason>, { verdict, tally }: Wr
   return tally.replicas.some((entry) => entry.state === 'refused' && reasons.has(entry.reason))
 }
 
-/** Who was asked is no home of it any more. */
+/** Refusals that mean the replica may no longer be a primary for the key. */
 const MISDIRECTED: ReadonlySet<RefusalReason> = new Set(['not-home', 'stale-members'])
 const TOO_LATE: ReadonlySet<RefusalReason> = new Set(['too-late'])
 
-/** Of a life that is closed every home knows all that came of it. */
+/** Whether this resends a write of a retired actor. Every primary has seen all writes of such an actor. */
 function isKnownToAll({ intent, version }: Attempt, clusterView: ClusterView | null): boolean {
   return intent === 'repair' && clusterView !== null && version.dot.actor <= clusterView.epochBounds.retired
 }
 
-/** Nobody said no; links broke under it, or it was too late. */
+/** Whether the round failed through broken links or timeouts, without any refusal. */
 function isBrokenOff({ verdict, tally }: WriteRoundResult): boolean {
   if (verdict.state !== 'lost' || verdict.outcome !== 'unknown' || verdict.reasons.length > 0) return false
   return tally.replicas.some(({ state }) => state === 'failed')
 }
 
-/** Links that broke are often back in a moment: whether enough are, in time. All may break at once, after a pause of this process. */
+/**
+ * Waits for broken links to reconnect, and returns whether enough did in time. After a process pause, all may break
+ * briefly.
+ */
 async function isBack({ clock, notServing }: WritingDeps, reach: QuorumReachability, plan: Plan): Promise<boolean> {
-  // Ended by this node itself, which has no time to wait.
+  // This node closed the links itself because it is shutting down.
   if (notServing() !== null) return false
   await reach.enoughToWrite(plan)
   return reach.canWrite(plan) && clock.monotonic() < plan.deadlineAt

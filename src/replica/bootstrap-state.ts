@@ -1,7 +1,12 @@
-// Which partitions of this storage are complete. A storage that came under a known name (or lost bytes to damage) knows that it lacks
-// what its predecessor had, and so does whoever is to be a home from the next roster on: such a partition takes writes and counts in no read
-// until repair has made it complete. Invariant: the marks of a storage are durable before they are acted on; a partition never goes back to
-// complete without an exchange.
+// Tracks which local partitions are bootstrapping. A partition bootstraps when this node's storage is new under a known
+// name or lost data to corruption, or when a membership change makes the node a new primary replica for it. It accepts
+// writes but counts in no read until repair completes it.
+//
+// The catalog keys are part of the disk format: `filling` says that the whole storage is bootstrapping,
+// `filled/<partition>` that one partition is complete, and `leaving/<partition>` that one is being dropped.
+//
+// Invariants: these markers are durable before they are acted on, and a partition becomes complete only through an
+// anti-entropy sync.
 
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
@@ -14,23 +19,26 @@ const LEAVING = 'leaving/'
 export class BootstrapState {
   readonly #storage: Storage
   #all: boolean
-  /** Ties exchanges to this fill: an answer asked for before it began proves nothing. */
+  /** Identifies this bootstrap. A sync that was requested before it began must not complete a partition. */
   #syncId: string
   readonly #done = new Set<PartitionId>()
   readonly #clusterView: () => ClusterView | null
-  /** Since members come or go: what has come by now, and for which changes. */
+  /** The partitions received during streaming. `#arrivedFor` is the members digest of that membership change. */
   readonly #arrived = new Set<PartitionId>()
   #arrivedFor = ''
-  /** The changes for which everything has come. */
+  /** The members digest of the membership change for which all partitions have been received. */
   #hasAllDataOf = ''
-  /** The last change here before this node first heard of the transition; none where that was before its start. */
+  /**
+   * The last LSN before this node learned of the current membership change, or -1 if it learned of it before this
+   * process started.
+   */
   #lastBeforeMove: Lsn = -1
 
-  /** How many partitions were removed from here since the start, and how often each. */
+  /** The number of partition drops since startup, in total and per partition. */
   #drops = 0
   readonly #dropped = new Map<PartitionId, number>()
 
-  /** Partitions that are being removed from here: for nobody to ask or to write to until they are gone. */
+  /** Partitions that are being dropped from this node. They accept no reads or writes. */
   readonly leaving: Set<PartitionId> = new Set()
 
   constructor(storage: Storage, clusterView: () => ClusterView | null = () => null) {
@@ -43,13 +51,16 @@ export class BootstrapState {
     for (const name of storage.catalogNames(LEAVING)) this.leaving.add(Number(name.slice(LEAVING.length)))
   }
 
-  /** Before anything of it goes. */
+  /** Durably marks a partition as being dropped. Must complete before any of its records is removed. */
   async leave(partition: PartitionId): Promise<void> {
     this.leaving.add(partition)
     await this.#storage.synced(this.#storage.setCatalog(`${LEAVING}${partition}`, Buffer.alloc(0)))
   }
 
-  /** All of it is gone. It may be to come back: then what was found equal before proves nothing. */
+  /**
+   * Records that a partition is fully dropped. It may return to this node, so earlier sync results for it are
+   * invalidated.
+   */
   left(partition: PartitionId): void {
     this.#storage.setCatalog(`${LEAVING}${partition}`, null)
     this.leaving.delete(partition)
@@ -58,12 +69,12 @@ export class BootstrapState {
     this.#dropped.set(partition, 1 + (this.#dropped.get(partition) ?? 0))
   }
 
-  /** Stays as long as what is here of the partition does. */
+  /** An id that changes whenever the local copy of the partition is dropped or starts bootstrapping again. */
   stayOf(partition: PartitionId): string {
     return `${this.#syncId}/${this.#dropped.get(partition) ?? 0}`
   }
 
-  /** From now on every partition must be filled anew. Returns when that is durable. */
+  /** Marks every partition as bootstrapping, and resolves when that is durable. */
   async begin(syncId: string): Promise<void> {
     this.#all = true
     this.#syncId = syncId
@@ -72,18 +83,18 @@ export class BootstrapState {
     await this.#storage.synced(this.#storage.setCatalog(ALL, Buffer.from(syncId, 'latin1')))
   }
 
-  /** The current fill: another one for a new storage, with every change of members, and after something was removed. */
+  /** Identifies the current bootstrap. It changes with a new storage, a membership change or a dropped partition. */
   get syncId(): string {
     return `${this.#syncId}/${this.#streamingDigest}/${this.#drops}`
   }
 
-  /** The digest of the members that come or go; '' where none do. */
+  /** The members digest while a membership change is streaming, otherwise ''. */
   get #streamingDigest(): string {
     const clusterView = this.#clusterView()
     return clusterView?.isStreaming ? clusterView.membersDigest : ''
   }
 
-  /** The storage lacks what was here before it; that members come and go is no such lack. */
+  /** Whether the whole storage is bootstrapping, as opposed to only the partitions gained in a membership change. */
   get isOfStorage(): boolean {
     return this.#all
   }
@@ -103,15 +114,20 @@ export class BootstrapState {
     return this.#arrivedFor !== clusterView.membersDigest || !this.#arrived.has(partition)
   }
 
-  /** A transition has begun, and nothing was served under it yet. Not for changes that are added: a set without them may still be agreed on. */
+  /**
+   * Call when a transition begins, before any request is served under it. Do not call it for changes added to a running
+   * transition, because the members may still agree on the set without them.
+   */
   noteTransition(): void {
-    // A storage that lost something may have lost that it had heard of it before.
+    // A storage that lost data may have known about the transition before, so none of its records is sure to predate
+    // it.
     this.#lastBeforeMove = this.#all ? -1 : this.#storage.lastLsn
   }
 
   /**
-   * Whether what was written here with this change is sure to come to the new homes before anybody reads there: none of them has all before it has
-   * exchanged with this node, and none can have done so before this node heard of the transition.
+   * Whether streaming is certain to deliver the record written at `lsn` to the new primaries before they serve reads.
+   * Each of them must sync with this node to become complete, and can do so only after this node has learned of the
+   * transition.
    */
   predatesMove(lsn: Lsn): boolean {
     const clusterView = this.#clusterView()
@@ -119,7 +135,7 @@ export class BootstrapState {
     return lsn <= this.#lastBeforeMove && clusterView.participants.includes(clusterView.self)
   }
 
-  /** Durable when the returned promise resolves; counted as complete only then. */
+  /** Marks a partition as complete. That takes effect only once the marker is durable. */
   async complete(partition: PartitionId): Promise<void> {
     const streamingDigest = this.#streamingDigest
     if (this.#all && !this.#done.has(partition)) {
@@ -129,11 +145,12 @@ export class BootstrapState {
     if (streamingDigest !== this.#streamingDigest) return
     if (this.#arrivedFor !== streamingDigest) this.#arrived.clear()
     this.#arrivedFor = streamingDigest
-    // Not written down: after a restart the clocks say that there is little to ask for.
+    // Kept in memory only. After a restart the partition is synced again, which is cheap because the clocks nearly
+    // match.
     this.#arrived.add(partition)
   }
 
-  /** Every partition that this node is a home of is complete: the marks are no longer needed. */
+  /** Removes the markers, once every partition for which this node is a primary is complete. */
   async finish(): Promise<void> {
     this.#hasAllDataOf = this.#streamingDigest
     if (!this.#all) return

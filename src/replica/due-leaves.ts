@@ -1,44 +1,48 @@
-// When each stretch of one partition (a leaf of its hash tree) is to be looked through for what has become superfluous, so that nobody
-// looks through ten million records for the few that have. Knows times, nothing of records. Not durable: at first all are due.
-// Invariant: no leaf is due later than any of its records; one whose record waits for news of other homes says that it does.
+// Tracks when each Merkle leaf of a partition next needs pruning, so that tombstone GC does not scan millions of
+// records to find a few. The state is in memory only, so after a restart every leaf is due.
+//
+// `news` is an opaque summary of the clocks that the other primaries have reported; it changes when they report more.
+//
+// Invariant: a leaf is due no later than any of its records, and is marked as waiting if any of its records waits for
+// such a report.
 
 import { LEAVES } from '../core/merkle/merkle-tree.ts'
 
 const AT_ONCE = -1
 
 export class DueLeaves {
-  /** Milliseconds of the hybrid clock; `Infinity`: never. */
+  /** When each leaf is due, in milliseconds of the hybrid clock. `Infinity` means never. */
   readonly #atMs = new Float64Array(LEAVES).fill(AT_ONCE)
   readonly #isWaiting = new Uint8Array(LEAVES)
   #lastSeen = ''
 
-  /** A record of the leaf is to be looked at then; negative: at once. */
+  /** Makes the leaf due no later than `atMs`. A negative time means immediately. */
   note(leaf: number, atMs: number): void {
     if (atMs < (this.#atMs[leaf] as number)) this.#atMs[leaf] = atMs
   }
 
-  /** A record of the leaf can not be finished before there is news. */
+  /** Notes that a record in the leaf cannot be pruned further until other primaries report newer clocks. */
   waits(leaf: number): void {
     this.#isWaiting[leaf] = 1
   }
 
-  /** What is due before `nowMs`, or waited for news other than what was heard last. */
+  /** Whether the leaf was due before `nowMs`, or is waiting and `news` has changed since the last pass. */
   isDue(leaf: number, nowMs: number, news: string): boolean {
     return (this.#atMs[leaf] as number) < nowMs || (this.#isWaiting[leaf] !== 0 && news !== this.#lastSeen)
   }
 
-  /** Whether nothing can be due, whatever the news. */
+  /** Whether no leaf is due or waiting. */
   isIdle(nowMs: number): boolean {
     return this.#atMs.every((atMs) => atMs >= nowMs) && !this.#isWaiting.includes(1)
   }
 
-  /** It is looked through from now on: whatever is noted after this counts. */
+  /** Resets a leaf before it is scanned, so that anything noted during the scan is kept. */
   begin(leaf: number): void {
     this.#atMs[leaf] = Infinity
     this.#isWaiting[leaf] = 0
   }
 
-  /** All that were due with these news have been looked through. */
+  /** Records that a pass has scanned all leaves that were due under `news`. */
   heard(news: string): void {
     this.#lastSeen = news
   }

@@ -1,5 +1,5 @@
-// One home's part of a listing page: the keys of one bucket in one partition, in (hash, key) order, with what is needed to tell whether
-// homes agree. Reads only.
+// Lists one replica's keys of a bucket in one partition, in (hash, key) order. Each key has a digest, so that the
+// coordinator can tell whether the replicas agree.
 
 import { liveOf } from '../core/causality/attempts.ts'
 import type { HybridClock } from '../core/causality/hybrid-clock.ts'
@@ -42,7 +42,7 @@ export function listKeys(
     const record = decodeRecord(entry.bytes)
     const digest = digestOf(entry.hash, record)
     const live = liveOf(record.versions, nowMs).length > 0
-    // The digest of nothing: a stub says no more than a record that is not there.
+    // Skip stubs (records with only causal history), which are equivalent to no record.
     if (digest !== null) keys.push({ hash: hexOf(entry.hash), key: entry.key, digest: hexOf(digest), live })
   }
   return { type: 'list', bootstrapping: deps.bootstrap.isBootstrapping(partition), keys, more: false }

@@ -1,6 +1,8 @@
-// What one node derives from its records of one (partition, n): the Merkle tree over (key, dots of S), and which of its leaves are due to
-// be looked through, both kept up with every change. Nothing here is durable: it is made when first asked for. Invariant: the tree always
-// equals one made anew; while it is being made, what lies before the place that was reached is in it, and nothing else.
+// The in-memory indexes over the records of each (partition, n): a Merkle tree over keys and the dots of their
+// versions, and the leaves that are due for pruning. Both are built on first use and then updated on every change.
+//
+// Invariant: a tree always equals one rebuilt from scratch. While it is being built, it contains exactly the records up
+// to the scan position.
 
 import { decodeRecord, type KeyRecord } from '../core/causality/record.ts'
 import { keyDigest } from '../core/merkle/key-digest.ts'
@@ -12,7 +14,7 @@ import { DueLeaves } from './due-leaves.ts'
 
 type Digest = ReturnType<typeof keyDigest>
 
-/** Null for a record without versions and dead tags: a stub of pure past is no difference. */
+/** Returns null for a stub (a record without versions or token tombstones), which must hash like an absent record. */
 export function digestOf(hash: KeyHash, record: KeyRecord | null): Digest | null {
   if (record === null || (record.versions.length === 0 && record.tokenTombstones.length === 0)) return null
   return keyDigest(hash, record.versions, record.tokenTombstones)
@@ -27,7 +29,7 @@ interface Making {
 
 export class PartitionIndexes {
   readonly #memtable: Memtable
-  /** Q, once there is a cluster. */
+  /** Returns the number of partitions in the ring. Valid once the node has joined a cluster. */
   readonly #partitions: () => number
   readonly #trees = new Map<PartitionId, MerkleTree>()
   readonly #making = new Map<PartitionId, Making>()
@@ -43,12 +45,12 @@ export class PartitionIndexes {
     return leafOfHash(hash, this.#partitions(), LEAVES)
   }
 
-  /** Where the records of a leaf lie. */
+  /** The hash range that a leaf covers. */
   rangeOf(partition: PartitionId, leaf: number): HashRange {
     return rangeOfLeaf(partitionOf(partition), leaf, this.#partitions(), LEAVES)
   }
 
-  /** Notes that a key's record changed, and when the new one is to be looked at; free while nobody has asked for tree and leaves. */
+  /** Updates the indexes, if they exist yet, after a record changed. `dueAtMs` is when the new record needs pruning. */
   update(partition: PartitionId, at: ScanPosition, before: KeyRecord, after: KeyRecord | null, dueAtMs: number): void {
     const tree = this.#trees.get(partition) ?? this.#treeThatReached(partition, at)
     if (tree) tree.update(this.leafOf(at.hash), digestOf(at.hash, before), digestOf(at.hash, after))
@@ -73,8 +75,8 @@ export class PartitionIndexes {
   }
 
   /**
-   * Brings the tree nearer to being made, by so many records; true: it is there. To be called until then, with pauses, before `tree` is
-   * asked for where a partition may be large.
+   * Adds up to `records` more records to the tree, and returns true once it is complete. For a partition that may be
+   * large, call this repeatedly, yielding in between, before calling `tree`.
    */
   prepare(partition: PartitionId, records: number): boolean {
     if (this.#trees.has(partition)) return true

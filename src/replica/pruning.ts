@@ -1,5 +1,6 @@
-// What is left of a record when nothing else happens to it: it shrinks as far as all homes know, and what is spent goes. Pure. Invariant:
-// it decides nothing; what may go is `core/causality`'s.
+// Prunes one record: purges tombstones and expired versions, and strips causal metadata that all primary replicas have
+// seen. The rules are in `core/causality`; this pure function applies them and works out when the record needs another
+// visit.
 
 import { withoutDuplicateAttempts } from '../core/causality/attempts.ts'
 import type { DotSet } from '../core/causality/dot-set.ts'
@@ -8,17 +9,19 @@ import { purge, type KeyRecord, strip } from '../core/causality/record.ts'
 import type { Version } from '../core/causality/version.ts'
 
 export interface Pruned {
-  /** Versions taken away. */
+  /** The number of versions purged. */
   readonly purged: number
-  /** Something is left to do as soon as more is stable. */
+  /** More can be pruned once more dots are stable. */
   readonly isWaiting: boolean
-  /** When there is more to do, to be compared with `spentBeforeMs`: a deadline, the end of a dead tag's window; or Infinity. */
+  /**
+   * The next expiry of a version or token tombstone, on the same scale as `spentBeforeMs`. Infinity if there is none.
+   */
   readonly againAtMs: number
 }
 
 /**
- * `stable`: dots that every home has reported. A version is spent if its `purgeTimeMs` is before `spentBeforeMs`. `next` is
- * the same record when nothing changes, null when nothing is left.
+ * `stable` holds the dots that every primary has reported. A version is spent if its `purgeTimeMs` is before
+ * `spentBeforeMs`. `next` is the same object if nothing changed, and null if nothing is left of the record.
  */
 export function pruneRecord(
   record: KeyRecord,
@@ -35,7 +38,7 @@ export function pruneRecord(
   const writes = withoutDuplicateAttempts(next.versions)
   const times = [
     ...writes.map(purgeTimeMs),
-    // On the same scale: when it is past, the tag's window is over.
+    // The end of each token tombstone's idempotency window, shifted to the scale of `spentBeforeMs`.
     ...next.tokenTombstones.map(({ timestamp }) => msFromHybrid(timestamp) + spentBeforeMs - forgetTokensBeforeMs),
   ]
   const ahead = times.filter((timeMs) => timeMs >= spentBeforeMs)

@@ -1,6 +1,8 @@
-// The door of a replica: admits or refuses what a coordinator or a healing peer asks (is it built on my ring, my settings?), and
-// routes it to the records or to the hints. The coordinator's own node comes through the same door, without the bytes.
-// Invariant: a refused request leaves no trace; nothing is acknowledged that is news of a life whose news is over (core/membership/actor-epochs.ts).
+// The entry point to a replica for local and remote callers alike. It checks that a request was built on the same
+// member table and bucket settings as this node's, and routes it to the records or the hints.
+//
+// Invariants: a refused request changes nothing, and no new dot is acknowledged for an actor whose epoch no longer
+// admits it (core/membership/actor-epochs.ts).
 
 import { DotSet } from '../core/causality/dot-set.ts'
 import { EMPTY_KEY_STATE, mergeKeyStates, type KeyState } from '../core/causality/key-state.ts'
@@ -12,13 +14,13 @@ import type { Storage } from '../storage/storage.ts'
 import type { KeyName, LocalRead, Replica, WriteOptions, WriteResult } from './replica.ts'
 import type { PriorState } from './written.ts'
 
-/** What a request was built on. */
+/** The member table and bucket settings that a request was built on. */
 export interface Basis {
   readonly membersDigest: string
   readonly settingsVersion: number
 }
 
-/** `budgetMs`: how long whoever asks waits for the sync. */
+/** `budgetMs` is how long the caller will wait for the fsync. */
 type AdmissionOptions = Pick<WriteOptions, 'intent' | 'durable' | 'budgetMs'>
 
 export interface Hinted extends PriorState {
@@ -31,12 +33,12 @@ export type HintResult = Hinted | { readonly type: 'refused'; readonly reason: R
 export type LocalReadResult =
   | ({
       readonly type: 'local-read'
-      /** The part of the required context that is not known here. */
+      /** The part of the required context that this replica has not seen. */
       readonly missing: DotSet
     } & LocalRead)
   | { readonly type: 'refused'; readonly reason: RefusalReason }
 
-// Shared, since answers are never changed.
+// Shared between answers, which are never mutated.
 const NO_PRIOR_STATE: PriorState = { heldLive: false, siblings: 0 }
 const NOTHING_MISSING: DotSet = DotSet.empty()
 
@@ -58,7 +60,10 @@ export class ReplicaService {
     this.#serving = deps.serving
   }
 
-  /** `asker`: the member that asks. Its own context serves a home of the key as well as this one's would, at half the cost. */
+  /**
+   * `asker` is the requesting member. If it is another primary for the key, it has its own context, so none is
+   * returned.
+   */
   write(
     asker: string,
     name: KeyName,
@@ -83,7 +88,7 @@ export class ReplicaService {
     })
   }
 
-  /** Holds a view for an absent home: a client's only as far as the home would take it. */
+  /** Stores a hint for the primary `target`. A client's write is subject to the same limits as on the primary. */
   async hint(
     name: KeyName,
     keyState: KeyState,
@@ -94,7 +99,8 @@ export class ReplicaService {
     const admitted = this.#admit(name, basis)
     if (admitted.type === 'refused') return admitted
     if (!admitted.clusterView.ring.isPrimary(name.partition, target)) return { type: 'refused', reason: 'not-home' }
-    // Whether what heals is news only a home can tell, by its clock; it does when the hint comes.
+    // For repair writes, only the primary's clock can show whether the dots are new. It checks that when the hint is
+    // delivered.
     if (intent === 'client' && this.#isTooLate(name, keyState, intent, admitted.clusterView))
       return { type: 'refused', reason: 'too-late' }
     if (this.#storage.isFull && keyState.versions.some(({ content }) => content !== null))
@@ -120,7 +126,7 @@ export class ReplicaService {
     return durable ? this.#replica.waits.synced(added.lsn, result, budgetMs) : result
   }
 
-  /** As a home: the record. */
+  /** Reads the key's record, as a primary replica. */
   localRead(
     name: KeyName,
     basis: Basis,
@@ -132,19 +138,19 @@ export class ReplicaService {
     if (!admitted.clusterView.ring.isPrimary(name.partition, admitted.clusterView.self))
       return { type: 'refused', reason: 'not-home' }
     const localRead = this.#replica.localRead(name, admitted.settings.durability === 'durable', budgetMs)
-    // Of the same moment as the view: what comes while that is synced is not in it.
+    // Compute this before waiting for the fsync, so that it describes the same moment as the key state.
     const missing = mustInclude === null ? NOTHING_MISSING : this.#replica.missing(name, mustInclude)
     return localRead instanceof Promise
       ? localRead.then((seen) => localReadResult(seen, missing))
       : localReadResult(localRead, missing)
   }
 
-  /** Of whatever was found here: tells it once all that it rests on is durable. */
+  /** Resolves with `found` once everything written so far is durable. */
   synced<T>(found: T, budgetMs: number): Promise<T> {
     return this.#replica.waits.synced(this.#storage.lastLsn, found, budgetMs)
   }
 
-  /** As a fallback: the union of the hints held for the key, or null where there is none. */
+  /** Reads as a fallback. The key state is the union of the hints for the key, or null if there are none. */
   async readHints(
     name: KeyName,
     basis: Basis,
@@ -165,8 +171,9 @@ export class ReplicaService {
   }
 
   /**
-   * A client's write under a life that is over was lost on its way, and everybody has given it up. What heals may bring what all homes know,
-   * or nobody will miss; but while they make sure of that, no news.
+   * Whether a write belongs to an actor that is being retired. A client's write under such an actor was delayed in
+   * transit and its coordinator has given up on it. Repair writes are still accepted, except for dots that are new to
+   * this replica while the primaries are establishing that they all have the actor's writes.
    */
   #isTooLate(
     { partition }: KeyName,
@@ -190,7 +197,8 @@ export class ReplicaService {
     | { type: 'admitted'; clusterView: ClusterView; settings: BucketSettings }
     | { type: 'refused'; reason: RefusalReason } {
     const clusterView = this.#clusterView()
-    // Who asks knows that this node is a member, and it has not heard so yet: with this refusal it does, and is asked again.
+    // The caller knows that this node is a member before this node does. The refusal triggers a member table sync and a
+    // retry.
     if (!clusterView) return { type: 'refused', reason: 'stale-members' }
     if (!this.#serving()) return { type: 'refused', reason: 'not-serving' }
     if (this.#replica.isLeaving(name.partition)) return { type: 'refused', reason: 'not-serving' }
@@ -203,7 +211,8 @@ export class ReplicaService {
     ) {
       return { type: 'refused', reason: 'stale-settings' }
     }
-    // Also keeps partitions that do not exist from whoever asks below. What is stored there passed by here when it came: no key moves.
+    // Check that the key belongs to the partition, which also rejects partitions that do not exist. A stored key has
+    // passed this check before and never changes partition, so its hash need not be computed.
     if (
       !this.#storage.memtable.has(name.partition, name.bucket, name.key) &&
       clusterView.ring.partitionIdOf(name.bucket, name.key, settings.n) !== name.partition

@@ -1,6 +1,8 @@
-// One node's copy of its partitions: merges views into records, persists them with the partition clock, answers what it knows.
-// It never mints a dot, never talks to peers, and does not know who asks. Invariants: a change is one log entry (record and clock
-// together); nothing is acknowledged or told before the bytes that it rests on are as durable as its bucket promises.
+// One node's copy of its partitions. It merges incoming key states into records, persists them with the partition
+// clock, and answers reads. It never allocates dots or contacts peers.
+//
+// Invariants: a record and its clock change in a single WAL entry, and nothing is acknowledged or returned before it is
+// as durable as its bucket promises.
 
 import { Split } from '../core/bytes.ts'
 import { IDEMPOTENCY_WINDOW_MS, tombstonesSince } from '../core/causality/attempts.ts'
@@ -44,18 +46,27 @@ export interface KeyName {
 }
 
 export interface WriteOptions {
-  /** A client's first write meets the limits; healing does not: what was acknowledged elsewhere must find its place. */
+  /**
+   * Limits apply to client writes. Repair and handoff bypass most of them, because the write may already be
+   * acknowledged.
+   */
   readonly intent: 'client' | 'repair' | 'handoff'
   readonly conflict: Conflict
-  /** Resolve after the bytes are synced. */
+  /** Resolve only after the fsync. */
   readonly durable: boolean
-  /** How long that may take; after it, rejects with `timeout`. No bound when absent. */
+  /** How long to wait for the fsync before rejecting with `timeout`. Unlimited if omitted. */
   readonly budgetMs?: number
-  /** Dots of writes that the view's versions replaced before they came here (storage/hint-store.ts); all are in its `seen`. */
+  /**
+   * Dots of writes that were superseded while held as a hint (storage/hint-store.ts). All are in the key state's
+   * `seen`.
+   */
   readonly mergedAway?: DotSet | undefined
-  /** Whether who asks has use for this replica's context: a home has its own. */
+  /** Whether the caller needs this replica's context. A caller that is itself a primary does not. */
   readonly returnContext: boolean
-  /** Who brings it is leaving, and stays until it is taken: while he does, nobody can come who has room. */
+  /**
+   * The sender is leaving the cluster. Accept its hint even when full: no node can join to add capacity until it has
+   * left.
+   */
   readonly isFinalHandoff?: boolean
 }
 
@@ -77,7 +88,7 @@ export class Replica {
   readonly #clock: Clock
   readonly #limits: ReplicaLimits
   readonly #peakTimeMs: () => number
-  /** For the log: whoever tells what was found here waits for it. */
+  /** Callers wait here for the WAL fsync before they report anything read from this replica. */
   readonly waits: SyncWaits
   #served = 0
 
@@ -88,7 +99,7 @@ export class Replica {
     hybrid: HybridClock
     clock: Clock
     limits: ReplicaLimits
-    /** The latest wall time that this node has believed; later than its clock after a step back. */
+    /** The latest wall-clock time that this node has trusted. It is ahead of the clock after a backward step. */
     peakTimeMs?: () => number
   }) {
     this.#storage = deps.storage
@@ -101,7 +112,7 @@ export class Replica {
     this.waits = new SyncWaits(deps.storage, deps.clock)
   }
 
-  /** Reads and clients' writes so far: by these whoever heals sees that he is not alone. */
+  /** The number of reads and client writes so far. Repair watches it to slow down while clients are being served. */
   get served(): number {
     return this.#served
   }
@@ -110,12 +121,12 @@ export class Replica {
     return this.#bootstrap.isBootstrapping(partition)
   }
 
-  /** What was held of it is being removed. */
+  /** Whether the partition is being dropped from this node. */
   isLeaving(partition: PartitionId): boolean {
     return this.#bootstrap.leaving.has(partition)
   }
 
-  /** Merges a view (causality rule: union of causally closed sets) and answers when it is as durable as asked. */
+  /** Merges a key state into the key's record, and returns once the result is as durable as requested. */
   write(name: KeyName, keyState: KeyState, options: WriteOptions): WriteResult | Promise<WriteResult> {
     const entry = this.#entry(name)
     const before = entry ? decodeRecord(entry.bytes) : undefined
@@ -130,14 +141,15 @@ export class Replica {
       if (reason) return { type: 'refused', reason }
     } else if (options.intent === 'handoff') {
       if (outgrowsFrames(this.#limits, before, merged)) return { type: 'refused', reason: 'too-many-siblings' }
-      // Who stands in for full homes must not fill them all the same.
+      // Hinted handoff must not bypass the storage quota of a full primary.
       if (merged.stored && this.#storage.isFull && bringsContent(keyState) && !options.isFinalHandoff)
         return { type: 'refused', reason: 'storage-full' }
     }
     let lsn = merged.changed ? this.#commit(name, entry, before, merged) : (entry?.lsn ?? this.#storage.lastLsn)
-    // Behind the record, which keeps them in its past until it is tended: a crash between the two leaves nothing claimed that is not here.
+    // Update the clock after the record, whose past keeps these dots until it is pruned. After a crash between the two,
+    // the clock claims nothing that the record does not cover.
     if (options.mergedAway?.isEmpty === false) lsn = this.joinClock(name.partition, options.mergedAway)
-    // Said before the wait: after it the record may be another one.
+    // Build the result before waiting for the fsync, because the record may change meanwhile.
     const result = writtenOf(
       { before, merged, keyState, clock, nowMs, bootstrapping: this.isBootstrapping(name.partition) },
       {
@@ -148,12 +160,15 @@ export class Replica {
     return options.durable && !this.#storage.isSynced(lsn) ? this.waits.synced(lsn, result, options.budgetMs) : result
   }
 
-  /** How far a hint may grow by merging: it travels whole. */
+  /** The size limit for a hint that grows by merging. A hint must fit in one message. */
   get hintBytesMax(): number {
     return Math.max(MERGED_BYTES_MAX, this.#limits.siblingBytesMax)
   }
 
-  /** A client's write beside what is `held` for a home already: refused by the limits that the home has too, or what it finds there. */
+  /**
+   * Checks a client's write against the hint `held` for its key, with a primary's limits. Returns the refusal or the
+   * prior state.
+   */
   besideHeld(held: KeyState, keyState: KeyState, conflict: Conflict): PriorState | RefusalReason {
     const before: KeyRecord = { ...EMPTY_RECORD, versions: held.versions, tokenTombstones: held.tokenTombstones }
     const merged = mergeIntoRecord(before, held.seen, keyState, conflict)
@@ -163,14 +178,14 @@ export class Replica {
     return reason ?? priorStateOf({ before, merged, keyState, nowMs: msFromHybrid(time) })
   }
 
-  /** What this replica knows of a key, once that is synced (a crash must not take back what was told) within the budget. */
+  /** Reads a key. If `durable`, waits for the record's fsync, so that a crash cannot undo what was returned. */
   localRead(name: KeyName, durable: boolean, budgetMs?: number): LocalRead | Promise<LocalRead> {
     this.#served++
-    // A copy: values travel on while others are written.
+    // Use `get`, which copies: the value may still be in use after later writes.
     const entry = this.#storage.memtable.get(name.partition, name.bucket, name.key)
     const bootstrapping = this.isBootstrapping(name.partition)
     if (!entry) return { keyState: null, bootstrapping, predatesMove: false }
-    // The view is taken first and told later: it can only have become older.
+    // Take the key state before waiting, so that it includes nothing written after `entry.lsn`.
     const keyState = keyStateOf(decodeRecord(entry.bytes), this.#storage.clockOf(name.partition))
     const localRead = { keyState, bootstrapping, predatesMove: this.#bootstrap.predatesMove(entry.lsn) }
     return durable && entry.lsn > this.#storage.syncedLsn
@@ -179,8 +194,9 @@ export class Replica {
   }
 
   /**
-   * The part of `context` that this replica does not know for the key: neither held, nor superseded, nor collected. Lives are closed once
-   * every home knows all that came of them, so a home that has not heard of it yet lacks nothing.
+   * The part of `context` that this replica has not seen for the key, whether as a stored, superseded or purged
+   * version. Dots of retired actors never count as missing: every primary had all their writes before they were
+   * retired.
    */
   missing(name: KeyName, context: DotSet): DotSet {
     const entry = this.#entry(name)
@@ -190,16 +206,18 @@ export class Replica {
     return rest.subtract(record.past).subtract(DotSet.of(...record.versions.map((v) => v.dot)))
   }
 
-  // ── full exchange (core/causality rules on clocks) ───────────────────────────────────────────────────────────────
+  // ── anti-entropy sync ────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** A copy of the partition clock whose every dot is synced: what may be told to others. */
+  /** Returns a copy of the partition clock once all of its dots are durable. Only such a clock may be sent to peers. */
   async syncedClock(partition: PartitionId): Promise<DotSet> {
     const clock = this.#storage.clockOf(partition).clone()
     await this.#storage.synced(this.#storage.lastLsn)
     return clock
   }
 
-  /** Merges one record of a peer's exchange; `peerClock` says what else the peer had seen when it took its snapshot. */
+  /**
+   * Merges one record from an anti-entropy sync. `peerClock` is the peer's partition clock at the time of its snapshot.
+   */
   mergeSynced(name: KeyName, keyState: KeyState, peerClock: DotSet | undefined, conflict: Conflict): Merged {
     const entry = this.#entry(name)
     const before = entry ? decodeRecord(entry.bytes) : undefined
@@ -210,11 +228,13 @@ export class Replica {
   }
 
   /**
-   * Settles one record in a leaf that differs from a complete peer's, whatever the clocks say; the view is empty where the peer has no
-   * record. A filling replica takes the peer's word in full. Between complete replicas with equal clocks a live version that only one
-   * side holds, and that nothing on the other side tells of, is damage there, or in `lww` came late (causality, "Not proved"): the other
-   * takes it back, and nobody drops it. But not where this clock has meanwhile got ahead of the peer's: the version may have been deleted
-   * since, and collected.
+   * Reconciles one record in a Merkle leaf that differs from a complete peer's, regardless of the clocks. `keyState` is
+   * empty if the peer has no record. Returns whether the local record changed.
+   *
+   * A bootstrapping replica trusts the peer fully. Between complete replicas with equal clocks, one side may hold a
+   * live version of which the other has no trace. That means corruption or, in `lww`, a late write (see "Not proved" in
+   * the causality README), so the version is restored and never dropped. The exception is a local clock that has moved
+   * ahead of the peer's: the version may have been deleted and purged since.
    */
   reconcile(name: KeyName, keyState: KeyState, peerClock: DotSet, conflict: Conflict, bootstrapping: boolean): boolean {
     if (bootstrapping) return this.mergeSynced(name, keyState, peerClock, conflict).changed
@@ -224,11 +244,12 @@ export class Replica {
     const nowMs = Math.max(this.#nowMs(), this.#peakTimeMs())
     if (record && keyState.versions.length === 0) {
       const isHeld = record.versions.some((version) => isLive(version, nowMs))
-      // An empty view changes nothing then; a stub's says what was superseded there.
+      // If a live version is held, omit the peer's clock, so that only what the peer's stub explicitly superseded is
+      // dropped.
       return this.mergeSynced(name, keyState, isHeld ? undefined : peerClock, conflict).changed
     }
     const clock = this.#storage.clockOf(name.partition)
-    // Expired versions may have been collected here a little earlier than there.
+    // This replica may have purged an expired version slightly before the peer, so allow for clock skew.
     const spentBeforeMs = nowMs + 2 * this.#limits.clockBoundMs
     const isPurgedThere = conflict === 'lww' && isPurgedAtPeer(record, keyState, peerClock, spentBeforeMs)
     const isLost = keyState.versions.some((version) => isMissing(record, clock, version, conflict, spentBeforeMs))
@@ -244,8 +265,8 @@ export class Replica {
   }
 
   /**
-   * Both have collected the write, but here its tag was not known: attempts of it that are still to come must die here too. But no word
-   * on versions that have not come here yet.
+   * Adopts the peer's token tombstones for a write that this replica has already purged, so that late attempts of it
+   * are dropped here too. Does nothing if the peer has versions that this replica has not received yet.
    */
   #learnTokenTombstones(name: KeyName, keyState: KeyState, conflict: Conflict): boolean {
     const { tokenTombstones } = this.#withoutOldTokens(keyState)
@@ -255,13 +276,13 @@ export class Replica {
       .changed
   }
 
-  /** The end of a full exchange: every record that differed was merged, so the peer's clock holds here too. */
+  /** Ends a full sync by adopting the peer's clock. This is valid only after every differing record has been merged. */
   joinClock(partition: PartitionId, clock: DotSet): Lsn {
     if (clock.isSubsetOf(this.#storage.clockOf(partition))) return this.#storage.lastLsn
     return this.#storage.joinClock(partition, clock)
   }
 
-  // ── upkeep ───────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── maintenance ────────────────────────────────────────────────────────────────────────────────────────────
 
   /** See `pruning.ts`. */
   prune(
@@ -279,8 +300,9 @@ export class Replica {
   }
 
   /**
-   * After damage: the clock may claim dots whose records are lost. Every kept record first says by itself all that it had seen,
-   * then the clock shrinks to the dots of the kept versions, and everything is filled anew.
+   * Resets the partition clocks after corruption, because they may claim dots whose records were lost. Each surviving
+   * record first gets back the causal history that it had left to the clock. The clock then shrinks to the dots of the
+   * surviving versions, and every partition is marked as bootstrapping.
    */
   async rebuildAfterCorruption(syncId: string): Promise<void> {
     for (const partition of this.#storage.partitions()) {
@@ -293,19 +315,22 @@ export class Replica {
         return isEmptyRecord(record) ? null : splitRecord(record)
       })
       this.#indexes.forget(partition)
-      // Whoever watches over this node must see that it lives.
+      // Yield, so that the node keeps answering liveness checks.
       await sleep(this.#clock, 0)
     }
     await this.#bootstrap.begin(syncId)
     await this.#storage.quarantineDone()
   }
 
-  /** Its bytes are good until the next change. */
+  /** The entry's bytes are not copied, and are valid only until the next change. */
   #entry(name: KeyName): MemtableEntry | undefined {
     return this.#storage.memtable.peek(name.partition, name.bucket, name.key)
   }
 
-  /** Homes forget a tag at different moments: whoever took it back from one that still has it would hand it on, and so for ever. */
+  /**
+   * Drops expired token tombstones. Replicas forget them at different moments and would otherwise pass them back and
+   * forth forever.
+   */
   #withoutOldTokens(keyState: KeyState): KeyState {
     if (keyState.tokenTombstones.length === 0) return keyState
     const tokenTombstones = tombstonesSince(
@@ -333,17 +358,17 @@ export class Replica {
     const bytes = after && splitRecord(after)
     const dueAtMs = bytes === null ? Infinity : expiryOf(bytes instanceof Split ? bytes.head : bytes, 0)
     const { partition, bucket, key } = name
-    // A key's first record has left nothing to the clock.
+    // A key's first record has no causal history that is implied by the clock.
     const seen = entry && after && this.#storage.durable ? leftToClock(after, this.#storage.clockOf(partition)) : null
     const lsn = this.#storage.putRecord(partition, bucket, key, bytes, received, seen)
     const at = entry ?? this.#entry(name)
-    invariant(at !== undefined || after === null, 'what was stored is there')
+    invariant(at !== undefined || after === null, 'a record that was just stored is in the memtable')
     if (at) this.#indexes.update(partition, at, before, after, dueAtMs)
     this.#checkPrimary(partition, after)
     return lsn
   }
 
-  /** dots(S) ⊆ K: what is held was received. */
+  /** Asserts that the partition clock contains the dot of every stored version. */
   #checkPrimary(partition: PartitionId, record: KeyRecord | null): void {
     if (!record) return
     const clock = this.#storage.clockOf(partition)
@@ -353,7 +378,9 @@ export class Replica {
 
 const NO_VERSIONS: readonly Version[] = []
 
-/** Neither is the version here, nor a word of what it gave way to. */
+/**
+ * Whether the peer's version was lost here: this replica has neither the version nor evidence that it was superseded.
+ */
 function isMissing(
   record: KeyRecord | undefined,
   clock: DotSet,
@@ -362,7 +389,8 @@ function isMissing(
   spentBeforeMs: number,
 ): boolean {
   const [held] = record?.versions ?? NO_VERSIONS
-  // In `lww` each of two homes may have let go what the other holds. Else whoever has a record is right: an older disk may be the peer's.
+  // Trust an existing record, because the peer may run on an older disk. The exception is `lww`, where each of two
+  // replicas may have dropped the version that the other holds.
   if (record && conflict !== 'lww') return false
   // A tombstone or expired version that was received and is gone was purged here, and `held` came after that.
   if (held) return compareByTimestamp(version, held) > 0 && (isLive(version, spentBeforeMs) || !clock.has(version.dot))

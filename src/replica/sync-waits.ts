@@ -1,8 +1,11 @@
-// Waiting for the log: whoever asks is told when a change is synced, or that his time is over, as it may be long before a full disk has
-// room again. Knows nothing of what is waited for. Invariant: who has given up leaves nothing behind, and on the log's promises there is
-// one reaction a batch, however many wait. Nobody is let go before his time, nor later than three ticks after it.
+// Waits for a WAL fsync with a timeout. A full disk can stall an fsync for a long time, and waiters must not pile up
+// meanwhile.
 //
-// Those who wait for one batch until one tick share a promise, so that a wait that is not in vain costs no more than the log's own.
+// Waiters for the same group commit whose timeouts fall in the same tick share one promise, so a successful wait costs
+// no more than waiting on the WAL directly.
+//
+// Invariants: a waiter that timed out leaves nothing behind, and each WAL promise gets one handler however many wait on
+// it. A timeout fires no earlier than its budget and at most three ticks later.
 
 import { QuorateError } from '../errors.ts'
 import type { Clock } from '../ports/clock.ts'
@@ -12,7 +15,7 @@ const TICK_MS = 100
 
 interface Group {
   readonly batch: Promise<void>
-  /** Infinity where they wait as long as it takes. */
+  /** The tick at which these waiters time out, or Infinity if they have no timeout. */
   readonly tick: number
   readonly done: PromiseWithResolvers<void>
   count: number
@@ -21,12 +24,12 @@ interface Group {
 export class SyncWaits {
   readonly #storage: Pick<Storage, 'isSynced' | 'synced'>
   readonly #clock: Clock
-  /** By the log's promise for a batch, which is the same for all who wait for it. */
+  /** Groups by the WAL's promise for their batch, which all waiters for that batch share. */
   readonly #batches = new Map<Promise<void>, Group[]>()
-  /** Nearly always the next one's too. */
+  /** The group used last, which the next waiter nearly always joins too. */
   #recent: Group | null = null
   #count = 0
-  /** Once a tick, while somebody waits. */
+  /** Whether the timeout check is scheduled. It runs once per tick while any waiter has a timeout. */
   #isChecking = false
 
   constructor(storage: Pick<Storage, 'isSynced' | 'synced'>, clock: Clock) {
@@ -101,7 +104,7 @@ export class SyncWaits {
   }
 }
 
-/** Whoever set the deadline has given up by his own timer, which comes first. */
+/** The requester's own timer has already fired by now, so this only releases the waiters. */
 function giveUp({ done }: Group): void {
   done.reject(new QuorateError('timeout', 'the disk took too long to sync'))
 }

@@ -1,5 +1,8 @@
-// Why a replica refuses a client's write: what would make its key, or its clock, too large for everybody. Pure; decides nothing about
-// writes that heal. Invariant: what is known here already is never refused, nor is a deletion for lack of room.
+// The limits on which a replica refuses a client's write: storage quota, clock skew, idempotency conflicts, and the
+// number and size of siblings.
+//
+// Invariants: a write that the replica has already seen is never refused, and a delete is never refused for lack of
+// space.
 
 import { isSameKey, liveOf, tokenUseOf } from '../core/causality/attempts.ts'
 import { hybridFromMs, type HybridTime, msFromHybrid, timestampAfter } from '../core/causality/hybrid-clock.ts'
@@ -12,11 +15,11 @@ import type { RefusalReason } from '../protocol/messages.ts'
 export interface ReplicaLimits {
   readonly siblingsMax: number
   readonly siblingBytesMax: number
-  /** How far a stamp may be ahead of this node's time; also how far clocks may be apart. Milliseconds. */
+  /** The maximum clock skew between nodes, and so how far a timestamp may be ahead of this node's time. */
   readonly clockBoundMs: number
 }
 
-/** What would become of the record. */
+/** The record before and after the proposed merge of `keyState`. */
 export interface Proposed {
   readonly before: KeyRecord | undefined
   readonly merged: Merged
@@ -35,23 +38,24 @@ export function reasonToRefuse(
   // A future timestamp is accepted if it directly follows a stored one, so a clock step cannot make a key unwritable.
   const latest = Math.max(hybridFromMs(wallMs + limits.clockBoundMs), time, timestampAfter(greatestTimestamp(had)))
   for (const { timestamp } of keyState.versions) if (timestamp > latest) return 'clock-ahead'
-  // Tags from the future would never be forgotten.
+  // A token tombstone with a future timestamp would never be forgotten.
   for (const { timestamp } of keyState.tokenTombstones) if (timestamp > latest) return 'clock-ahead'
   for (const version of keyState.versions) if (before && isOfAnotherBody(version, before)) return 'idempotency-mismatch'
   const after = merged.record?.versions ?? NO_VERSIONS
-  // Also where no sibling is added: one after the other could become large.
+  // Check the size even if no sibling is added, because the siblings could be replaced by large ones one at a time.
   if (after.length > 1 && bytesOf(after) > Math.max(limits.siblingBytesMax, bytesOf(had))) return 'too-many-siblings'
   if (after.length <= had.length) return null
   const nowMs = msFromHybrid(time)
   const shown = liveOf(after, nowMs).length
   if (shown > limits.siblingsMax) return 'too-many-siblings'
-  // Deletions and expired versions stay until they are collected, and of one write there may be several attempts: but not without end.
+  // Hidden versions (tombstones, expired versions and duplicate attempts) accumulate until they are purged, so bound
+  // them too.
   return after.length - shown > 4 * limits.siblingsMax ? 'too-many-siblings' : null
 }
 
 /**
- * A hint finds its place at a home beyond these limits too, but not where the record would outgrow a frame: no home could be told of it
- * any more. Homes that hold different things, as much as this each, still travel as one.
+ * Whether a hint would make the record too large to replicate. Hints may exceed the sibling limits, but only so far
+ * that the merged records of replicas with different contents still fit in one frame.
  */
 export function outgrowsFrames(
   { siblingBytesMax }: ReplicaLimits,
@@ -69,7 +73,7 @@ function bytesOf(versions: readonly Version[]): number {
 
 const NO_VERSIONS: readonly Version[] = []
 
-/** Of the attempts that are held, and of those that are over. */
+/** Whether a stored attempt or a token tombstone used the same idempotency key with a different body. */
 function isOfAnotherBody(version: Version, { versions, tokenTombstones }: KeyRecord): boolean {
   const used = tokenUseOf(version)
   if (used === null) return false

@@ -1,4 +1,6 @@
-// What a home says of a view that it has merged. Pure. Invariant: it never names what was superseded here to somebody who was not shown it.
+// Builds a primary replica's acknowledgement of a merged write.
+//
+// Invariant: the returned context never covers a live sibling that the writer has not seen.
 
 import { areDuplicateAttempts, liveOf, sameTokenTombstones, uniteTokenTombstones } from '../core/causality/attempts.ts'
 import { type Dot, sameDot } from '../core/causality/dot.ts'
@@ -7,22 +9,25 @@ import { contextOf, type KeyRecord, type Merged } from '../core/causality/record
 import type { Version } from '../core/causality/version.ts'
 import type { KeyState } from '../core/causality/key-state.ts'
 
-/** What a write meets where it comes to. */
+/** What a write found on a replica. */
 export interface PriorState {
-  /** Something that is neither this write nor another attempt of it. */
+  /** The replica held a live version other than this write and its duplicate attempts. */
   readonly heldLive: boolean
-  /** Behind it. */
+  /** The number of live versions after the write. */
   readonly siblings: number
 }
 
 export interface Written extends PriorState {
   readonly type: 'written'
-  /** False: all of it was known before. */
+  /** False if the replica had already seen the whole key state. */
   readonly stored: boolean
   readonly durable: boolean
-  /** Only where it was asked for, and this complete replica now holds exactly the view's one version. */
+  /**
+   * Present only if it was requested, the replica is not bootstrapping, and it now holds exactly the one version
+   * written.
+   */
   readonly context: DotSet | null
-  /** Dots of the view that this replica has dropped as superseded. */
+  /** Dots in the key state that this replica dropped as superseded. */
   readonly refused: readonly Dot[]
   readonly bootstrapping: boolean
 }
@@ -31,7 +36,7 @@ interface Facts {
   readonly before: KeyRecord | undefined
   readonly merged: Merged
   readonly keyState: KeyState
-  /** Before the merge. */
+  /** The partition clock before the merge. */
   readonly clock: DotSet
   readonly nowMs: number
   readonly bootstrapping: boolean
@@ -44,7 +49,7 @@ export function writtenOf(
   const { record } = merged
   const versions = record?.versions ?? NO_VERSIONS
   const only = versions.length === 1 && keyState.versions.length === 1 && merged.refused.length === 0
-  // Nor where it would name what was superseded without the tags that died with it.
+  // The context is also withheld if it would cover superseded versions whose token tombstones the writer lacks.
   const reports = returnContext && only && !bootstrapping && record && !hasOtherTokenTombstones(record, keyState)
   return {
     type: 'written',
@@ -78,7 +83,7 @@ function hasOtherTokenTombstones({ tokenTombstones }: KeyRecord, keyState: KeySt
   )
 }
 
-/** Whether a client would have seen something here that is neither this write nor another attempt of it. */
+/** Whether the record had a live version other than this write and its duplicate attempts. */
 function holdsLiveBeside(before: KeyRecord, keyState: KeyState, nowMs: number): boolean {
   for (const version of liveOf(before.versions, nowMs)) {
     if (!keyState.versions.some((other) => sameDot(version.dot, other.dot) || areDuplicateAttempts(version, other)))
