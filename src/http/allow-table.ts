@@ -1,5 +1,4 @@
-// Which methods each path has, for 405 and its Allow header (RFC 9110, section 15.5.6). Fed by every route that is registered;
-// knows nothing of handlers. Invariant: a path that no pattern covers has no methods: that is a 404.
+// Records the methods of every registered route, for 405 responses and their Allow header (RFC 9110, section 15.5.6).
 
 import { decodePart } from './key-target.ts'
 
@@ -20,7 +19,10 @@ export class AllowTable {
     for (const method of [methods].flat()) pattern.methods.add(method)
   }
 
-  /** Sorted; empty: unknown route. `path` is without query, still percent-encoded. */
+  /**
+   * Returns the methods in sorted order, or none if no route matches (a 404). `path` has no query and is still
+   * percent-encoded.
+   */
   methodsOf(path: string): readonly string[] {
     const segments = path.split('/').map(decodePart)
     const methods = new Set<string>()

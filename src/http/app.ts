@@ -79,7 +79,10 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     const problem =
       error instanceof Refusal ? error : (problemOfFastifyError(error) ?? problemOfError(error) ?? INTERNAL)
     if (problem.code === 'internal')
-      logger?.error({ err: error, reqId: idOf(request), trace: readTrace(request.headers) }, 'request failed: a defect')
+      logger?.error(
+        { err: error, reqId: idOf(request), trace: readTrace(request.headers) },
+        'request failed with an internal error (a bug)',
+      )
     if (problem.code === 'overloaded') metrics.countOverloaded()
     // Fastify closes the connection after a body error, but the reset could destroy the response, so the body is drained instead.
     // The header is replaced, not removed: after a removal Node would not close the connection of a client that has half-closed it.
@@ -160,7 +163,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   }
   app.addHook('onSend', (request, reply, _payload, done) => {
     const route = request.routeOptions.url
-    // A refusal by the listening server says nothing about the route.
+    // A request that the listening server refused is not counted in its route's metrics.
     if (route === undefined || refusalOnArrival(request.raw) !== null) countUnmatched(reply.statusCode)
     else record(request, route, reply.statusCode)
     done()
@@ -200,7 +203,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
         title: 'Quorate',
         version: node.version,
         description:
-          'A leaderless, Dynamo-style quorum key-value store. Errors are RFC 9457 problems; answers under /v1 carry `Cache-Control: no-store`.',
+          'A leaderless, Dynamo-style quorum key-value store. Errors are RFC 9457 problem details. Responses under /v1 carry `Cache-Control: no-store`.',
         license: { name: 'MIT', identifier: 'MIT' },
       },
       servers: [{ url: '/', description: 'The node that serves this document. Every node serves the whole API.' }],

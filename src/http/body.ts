@@ -11,8 +11,8 @@ const GROWTH_FACTOR = 4
 export const EMPTY_BODY: Buffer = Buffer.alloc(0)
 
 /**
- * Calls `done` at most once: not at all if the connection fails first, because nobody is left to answer. After a refusal the rest of
- * the body is discarded. `reserve` takes bytes from the body budget, and returns false if they are not available.
+ * Calls `done` at most once, and not at all if the connection fails first. After a refusal the rest of the body is
+ * discarded. `reserve` takes bytes from the body budget, and returns false if they are not available.
  */
 export function readBody(
   request: IncomingMessage,

@@ -14,7 +14,7 @@ import { quoted } from './wording.ts'
 
 export class BrowserGuard {
   readonly #names: ReadonlySet<string> | null
-  /** Nearly every request has the Host of the one before. */
+  /** Caches the last result, because nearly every request has the same Host as the previous one. */
   #lastAllowedHost = ''
 
   /** `allowedHosts`: the names, besides `localhost` and IP addresses, that a browser may use. Null: Host is not checked. */
@@ -43,7 +43,7 @@ export class BrowserGuard {
   }
 }
 
-/** In lower case, without port, brackets or final dot. */
+/** Normalizes a Host value: lower case, without port, brackets or trailing dot. */
 function hostName(host: string): string {
   const name = /^\[(.*)\]/.exec(host)?.[1] ?? host.replace(/:\d*$/, '').replace(/\.$/, '')
   return name.toLowerCase()

@@ -1,5 +1,5 @@
-// Conditional requests (RFC 9110, section 13): entity tags, dates, and whether a GET is answered by 304 or 412. Knows nothing of
-// keys. Invariant: a malformed tag list is an error, a malformed date is no date (section 13.1.3).
+// Conditional requests (RFC 9110, section 13): parses entity tags and dates, and evaluates preconditions. A malformed
+// tag list is an error, while a malformed date is ignored (section 13.1.3).
 
 import type { IncomingHttpHeaders } from 'node:http'
 import { quoted } from './wording.ts'
@@ -9,7 +9,8 @@ export interface EntityTag {
   readonly tag: string
 }
 
-// Blanks can be taken in one way only: otherwise many of them, before what is no tag, would be tried in all ways.
+// Whitespace can match in only one way. Otherwise a long run of it before an invalid tag would cause quadratic
+// backtracking.
 const TAG = /[\t ]*(?:(W\/)?"([\x21\x23-\x7e\x80-\xff]*)"[\t ]*)?(?:,|$)/y
 
 /** `*`, the tags in order, or null when malformed. Empty list members are skipped (section 5.6.1.2). */
@@ -27,7 +28,7 @@ export function parseEntityTags(text: string): readonly EntityTag[] | '*' | null
 
 export const ENTITY_TAGS_WANTED = '* or entity tags in double quotes, as in the ETag header'
 
-/** Which of If-Match and If-None-Match is malformed, and how. One of them is. */
+/** Builds the error detail for a request whose If-Match or If-None-Match is known to be malformed. */
 export function whyMalformed(headers: IncomingHttpHeaders): string {
   const name = parseEntityTags(headers['if-match'] ?? '*') === null ? 'if-match' : 'if-none-match'
   return `${name} must be ${ENTITY_TAGS_WANTED} (got ${quoted(headers[name])})`
@@ -72,7 +73,7 @@ function parseHttpDate(text: string): number | null {
 const DATES_MAX = 1024
 const dates = new Map<number, string>()
 
-/** Remembers the last seconds that it wrote: formatting a date costs more than the rest of a read's headers. */
+/** Caches the text by second, because formatting a date costs more than all other headers of a read. */
 export function formatHttpDate(ms: number): string {
   const second = Math.floor(ms / 1000)
   let text = dates.get(second)
@@ -84,10 +85,10 @@ export function formatHttpDate(ms: number): string {
   return text
 }
 
-/** What a client may already hold. */
+/** The current validators of a resource (RFC 9110, section 8.8). */
 export interface Validators {
   readonly etag: string
-  /** Other tags that it goes by, each with the one that it is shown by. */
+  /** Maps the entity tags of duplicate write attempts to the canonical tag. */
   readonly aliases?: ReadonlyMap<string, string> | undefined
   readonly lastModifiedMs: number
 }
@@ -97,12 +98,15 @@ function isNamed({ etag, aliases }: Validators, tag: string): boolean {
 }
 
 /**
- * `not-modified`: a tag names what the client holds, and it is what is there. `not-modified-since`: it named none; by a date, or since
- * there is anything at all (`*`).
+ * Both `not-modified` verdicts mean 304. With `not-modified`, an entity tag matched, so the client has exactly the
+ * current version. With `not-modified-since`, only a date or `*` matched, so the client's version is unknown.
  */
 export type Verdict = 'send' | 'not-modified' | 'not-modified-since' | 'precondition-failed' | 'malformed'
 
-/** The order of RFC 9110, section 13.2.2, for a GET or HEAD that would be answered with 200. */
+/**
+ * Evaluates the preconditions of a GET or HEAD that would otherwise get a 200, in the order of RFC 9110, section
+ * 13.2.2.
+ */
 export function judgeConditions(headers: IncomingHttpHeaders, validators: Validators): Verdict {
   const ifMatch = headers['if-match']
   const ifNoneMatch = headers['if-none-match']

@@ -1,5 +1,5 @@
-// What every route's entry in the OpenAPI document shares: problems by status, answer headers, JSON bodies. Knows no route.
-// Invariant: a status is documented by naming codes of the closed table, so the document cannot name one that does not exist.
+// Building blocks for the routes' OpenAPI entries: problem responses, response headers and JSON bodies. Error responses
+// are documented by their `ProblemCode`, so the document cannot list a code that does not exist.
 
 import type { TSchema } from 'typebox'
 import { PROBLEM_TYPE, PROBLEMS, type ProblemCode } from './problems.ts'
@@ -8,7 +8,7 @@ export interface ResponseDoc {
   readonly description: string
   readonly headers?: Readonly<Record<string, HeaderDoc>>
   readonly content?: Readonly<Record<string, { readonly schema: unknown }>>
-  /** Without a body. */
+  /** Set for a response without a body. */
   readonly type?: 'null'
 }
 
@@ -34,7 +34,7 @@ export function problemDocs(...codes: readonly ProblemCode[]): Record<number, Re
   return docs
 }
 
-/** By status, on every route. */
+/** The headers that problem responses carry on every route, by status. */
 const PROBLEM_HEADERS: Readonly<Record<number, readonly AnswerHeader[]>> = {
   405: ['Allow'],
   415: ['Accept-Encoding'],
@@ -42,7 +42,7 @@ const PROBLEM_HEADERS: Readonly<Record<number, readonly AnswerHeader[]>> = {
   503: ['Retry-After'],
 }
 
-/** Every route can answer so, before or beside its own work. */
+/** Problems that any route can return. */
 export const COMMON_PROBLEMS: readonly ProblemCode[] = [
   'bad-request',
   'bad-url',
@@ -88,20 +88,22 @@ export type AnswerHeader =
 
 const ALL: Readonly<Record<AnswerHeader, HeaderDoc>> = {
   'Quorate-Receipt': text(
-    'Dictionary (RFC 9651): n, required, replied, hinted, durable, guarantee ("strict", "sloppy", "eventual"), node, ring; on DELETE superseded.',
+    'How the request was served, as an RFC 9651 dictionary: n, required, replied, hinted, durable, guarantee ("strict", "sloppy" or "eventual"), node, ring and, on DELETE, superseded.',
   ),
-  'Quorate-Context': text('The causal context: opaque. Absent where none is known.'),
-  'Quorate-Siblings': count('Live versions.'),
-  'Quorate-Version': text('The version’s dot.'),
-  'Quorate-Expires': text('RFC 3339 time from which on the version is gone.'),
-  'Quorate-Explain': text('List (RFC 9651, at most 4 KiB) of each replica’s answer, with ?explain=1.'),
-  'Quorate-Meta-*': text('Each as it was stored with the value.'),
-  ETag: text('Names the live versions of a key, or the settings of a bucket.'),
+  'Quorate-Context': text(
+    'The opaque causal context. Send it with the next write of this key. Absent if there is none.',
+  ),
+  'Quorate-Siblings': count('The number of live versions.'),
+  'Quorate-Version': text('The version’s identifier (its dot).'),
+  'Quorate-Expires': text('When the version expires, in RFC 3339 format.'),
+  'Quorate-Explain': text('With ?explain=1: each replica’s response, as an RFC 9651 list of at most 4 KiB.'),
+  'Quorate-Meta-*': text('The metadata headers that were stored with the value.'),
+  ETag: text('Identifies the live versions of a key, or the settings of a bucket.'),
   'Last-Modified': text('HTTP date of the latest version.'),
-  'Preference-Applied': text('`return=representation` where it was asked for.'),
-  'Retry-After': count('Seconds. Only where nothing was applied and another try may fare better.'),
-  Allow: text('The methods that the route has.'),
-  'Accept-Encoding': text('`identity`, after a Content-Encoding that is not.'),
+  'Preference-Applied': text('`return=representation`, if the request preferred it.'),
+  'Retry-After': count('Seconds to wait. Sent only if nothing was applied and a retry may succeed.'),
+  Allow: text('The methods that the route supports.'),
+  'Accept-Encoding': text('`identity`. Sent if the request had any other Content-Encoding.'),
   'X-Content-Type-Options': text('`nosniff`.'),
   'Content-Security-Policy': text('A sandbox, so that a stored page runs no scripts on the node’s origin.'),
 }

@@ -1,5 +1,4 @@
-// Watches how late this process's event loop is, by a timer that says when it should have come. Knows nothing of who reads it.
-// Invariant: costs one timer, keeps no process alive, and ends with `stop`.
+// Measures event loop delay by how late a periodic timer fires. The timer does not keep the process alive.
 
 import { DELAY_SAMPLE_MS, delayRecorder, type ProcessMetrics, processMetrics } from '../telemetry/process-metrics.ts'
 import { memoryUsage } from '../telemetry/process-memory.ts'
@@ -12,7 +11,7 @@ export interface EventLoopWatch {
 export function watchEventLoop(): EventLoopWatch {
   const delays = delayRecorder()
   let last = performance.now()
-  // Not perf_hooks' own histogram: that can only be read or cleared as a whole, and each reader would take it from the others.
+  // The histogram of perf_hooks can only be read or reset as a whole, so one reader's reset would affect the others.
   const timer = setInterval(() => {
     const now = performance.now()
     delays.observe(Math.max(0, now - last - DELAY_SAMPLE_MS) / 1000)

@@ -47,21 +47,24 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
       const inReach = replicas.filter(({ answer }) => answer === 'not-asked').length
       // If no replica was left to ask, the operation failed at once and did not time out.
       const isLate = replicas.some(({ answer }) => answer === 'in-flight' || answer === 'failed')
-      const came = isLate ? 'came in time' : 'could be had; no other replica can be asked'
+      const came = isLate ? 'came in time' : 'were received; no other replica is reachable'
       const fate =
         operation === 'read' ? '' : outcome === 'unknown' ? '; the write may surface later' : '; nothing was written'
       return {
         code: 'quorum-not-met',
         detail:
           inReach > 0
-            ? `${required} ${wanted} are required, but only ${inReach} of ${replicas.length} replicas ${inReach === 1 ? 'is' : 'are'} in reach; nothing was sent`
+            ? `${required} ${wanted} are required, but only ${inReach} of ${replicas.length} replicas ${inReach === 1 ? 'is' : 'are'} reachable; nothing was sent`
             : `${acknowledged} of ${required} required ${wanted} ${came}${fate}`,
         fields: { operation, required, acknowledged, replicas, outcome },
         ...(outcome === 'not-applied' && { headers: RETRY }),
       }
     }
     case 'context-not-reached':
-      return { code: 'context-not-reached', detail: 'no set of reachable replicas includes what Quorate-Context names' }
+      return {
+        code: 'context-not-reached',
+        detail: 'the reachable replicas have not seen all writes that Quorate-Context covers',
+      }
     case 'precondition-failed':
       return {
         code: 'precondition-failed',
@@ -89,14 +92,14 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
       const fate = outcome === 'unknown' ? '; the write may surface later' : ''
       return {
         code: 'storage-full',
-        detail: `too few replicas have room for this write; reads and deletions go on${fate}`,
+        detail: `too few replicas have capacity for this write; reads and deletes still work${fate}`,
         fields: { outcome },
       }
     }
     case 'clock-ahead':
       return {
         code: 'clock-ahead',
-        detail: 'a clock that this write builds on is too far ahead; nothing was written',
+        detail: 'this write depends on a timestamp that is too far in the future; nothing was written',
         headers: RETRY,
       }
     case 'not-serving':
@@ -167,7 +170,7 @@ export function problemOfMembers(outcome: Exclude<MembersOutcome, { readonly typ
           : `too few members would be left without ${stays}`
       return {
         code: 'quorum-at-risk',
-        detail: `${why}; members that are dead for good are removed with "force": true (--force), as long as one is left`,
+        detail: `${why}; to remove permanently failed members anyway, send "force": true (--force); at least one member must remain`,
         fields: { partitions },
       }
     }

@@ -58,26 +58,35 @@ export const HEADERS: Readonly<Record<HeaderName, TOptional<TString>>> = {
   'quorate-ttl': OPTIONS.ttl,
   'quorate-context': header(
     '^[A-Za-z0-9_-]{1,4096}$',
-    'The causal context of an earlier answer on this key. On PUT and DELETE: what this write supersedes, or `latest`. On GET and HEAD: what the answer must include.',
+    'The causal context from an earlier response for this key. On PUT and DELETE: the versions that this write supersedes, or `latest`. On GET and HEAD: the writes that the response must reflect.',
   ),
   'idempotency-key': header(
     '^(?:[!#-+\\--\\[\\]-~]+|"(?:[ !#-\\[\\]-~]|\\\\["\\\\])+")$',
-    `1..${IDEMPOTENCY_KEY_MAX} characters, quoted (RFC 9651 string) or bare. Within 24 h the same key is the same write.`,
+    `1..${IDEMPOTENCY_KEY_MAX} characters, quoted (RFC 9651 string) or bare. Requests with the same key within 24 h count as one write.`,
   ),
-  'if-match': header(TAGS, '`*` or entity tags: the write happens only over one of them. Weak tags never match.'),
+  'if-match': header(
+    TAGS,
+    '`*` or entity tags. The request succeeds only if the current ETag is one of them. Weak tags never match.',
+  ),
   'if-none-match': header(
     TAGS,
-    'PUT, DELETE: `*`, only where no live value is. GET, HEAD: `*` or entity tags, 304 where one holds.',
+    'On PUT and DELETE: `*`, to write only if the key has no live value. On GET and HEAD: `*` or entity tags; a match returns 304.',
   ),
-  'if-modified-since': Type.Optional(Type.String({ description: 'HTTP date; 304 when nothing was written since.' })),
+  'if-modified-since': Type.Optional(
+    Type.String({ description: 'An HTTP date. Returns 304 if the key has not been written since.' }),
+  ),
   'if-unmodified-since': Type.Optional(
-    Type.String({ description: 'HTTP date; 412 when something was written since. Ignored beside If-Match.' }),
+    Type.String({
+      description: 'An HTTP date. Returns 412 if the key has been written since. Ignored if If-Match is present.',
+    }),
   ),
   prefer: Type.Optional(
-    Type.String({ description: '`return=representation`: the answer shows what is stored now (RFC 7240).' }),
+    Type.String({
+      description: '`return=representation` returns the stored value or siblings in the response (RFC 7240).',
+    }),
   ),
   traceparent: Type.Optional(
-    Type.String({ description: 'W3C Trace Context; taken over into logs and requests to peers.' }),
+    Type.String({ description: 'W3C Trace Context. It is propagated to logs and to requests to peers.' }),
   ),
 }
 

@@ -11,7 +11,7 @@ const CHUNKS_PER_TURN = 1024
 export class IncomingRequest extends IncomingMessage {
   /** Whether its headers arrived after the server began to drain. */
   isLate = false
-  /** Set if the server has decided against it. The `onRequest` hook sends the response. */
+  /** Set if the listening server has refused the request. The `onRequest` hook sends the response. */
   refusal: Refusal | null = null
   #chunks = 0
   #isYielding = false

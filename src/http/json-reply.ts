@@ -1,4 +1,4 @@
-// Sends JSON, one line with an end, as bytes, so that no serializer touches it. Knows nothing of what it says.
+// Sends a JSON response as one newline-terminated line. The body is a Buffer, so fastify's serializers leave it alone.
 
 import type { FastifyReply } from 'fastify'
 

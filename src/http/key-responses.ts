@@ -96,7 +96,7 @@ export function putResponse(node: NodeApi, request: HttpKeyRequest, outcome: Sto
   if (context !== null) headers.push('quorate-context', context)
   const shown =
     representation !== undefined && prefersRepresentation(request.headers) ? onlyLive(representation) : NO_VERSIONS
-  // A single version in the body brings its own Quorate-Version.
+  // If the body is a single version, `versionResponse` sets Quorate-Version.
   if (shown.length !== 1) headers.push('quorate-version', formatDot(outcome.version))
   headers.push('quorate-siblings', String(siblings))
   if (etag !== null && siblings === 1) headers.push('etag', `"${etag}"`)

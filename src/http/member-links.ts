@@ -1,16 +1,16 @@
-// Tells all other members of a cluster in dev mode what their links shall be, over their client ports. Decides who has to be told, and
-// when to stop waiting; knows nothing of links. Invariant: who was told tells nobody.
+// Forwards `PUT /v1/dev/links` (dev mode only) to the client ports of all other members. A forwarded request is never
+// forwarded again.
 
 import { Agent } from 'undici'
 import type { DevLinks, NodeApi } from '../node/api.ts'
 import { Refusal } from './problems.ts'
 import { quoted } from './wording.ts'
 
-/** A request with it is for the one node that it reaches: `?1`. */
+/** A request with this header set to `?1` applies only to the node that receives it. */
 export const FORWARDED = 'quorate-forwarded'
 const FORWARD_WITHIN_MS = 1000
 
-/** Refuses pairs that name anything but two members. */
+/** Throws unless every pair names two different members. */
 export function checkPairs({ cut }: DevLinks, members: readonly string[]): void {
   for (const pair of cut) {
     const nonMember = pair.find((name) => !members.includes(name))
@@ -24,12 +24,12 @@ export function checkPairs({ cut }: DevLinks, members: readonly string[]): void 
   }
 }
 
-/** The names of those that did not say in time that they took it. */
+/** Returns the names of the members that did not confirm the change in time. */
 export async function forwardToMembers(node: NodeApi, links: DevLinks): Promise<string[]> {
   const others = node.cluster().members.filter(({ name }) => name !== node.name)
   const agent = new Agent()
   const signal = AbortSignal.timeout(FORWARD_WITHIN_MS)
-  const isReported = async (address: string): Promise<boolean> => {
+  const confirms = async (address: string): Promise<boolean> => {
     try {
       const { statusCode, body } = await agent.request({
         origin: `http://${address}`,
@@ -46,8 +46,8 @@ export async function forwardToMembers(node: NodeApi, links: DevLinks): Promise<
     }
   }
   try {
-    const reported = await Promise.all(others.map(({ clientAddress }) => isReported(clientAddress)))
-    return others.flatMap(({ name }, index) => (reported[index] ? [] : [name]))
+    const confirmed = await Promise.all(others.map(({ clientAddress }) => confirms(clientAddress)))
+    return others.flatMap(({ name }, index) => (confirmed[index] ? [] : [name]))
   } finally {
     await agent.destroy()
   }

@@ -68,8 +68,9 @@ export function refusalOfNearMiss(given: readonly string[], known: readonly stri
 }
 
 /**
- * Case, word separators and our header prefix aside, a name of four or more letters may be one edit away, and one of seven or more two
- * edits behind the same first letter. Shorter names have too many innocent neighbours.
+ * Ignores case, word separators and our header prefix. A known name of four or more letters allows one edit; one of
+ * seven or more allows two if the first letter matches. Shorter names allow none, because they would match too many
+ * unrelated parameters.
  */
 export function isNearMiss(given: string, known: string): boolean {
   const [a, b] = [letters(given), letters(known)]
@@ -77,7 +78,7 @@ export function isNearMiss(given: string, known: string): boolean {
   return Math.abs(a.length - b.length) <= editsMax && distance(a, b) <= editsMax
 }
 
-/** The earliest of the nearest. `known` is not empty. */
+/** Returns the closest name, or the first of several equally close ones. `known` must not be empty. */
 function nearestName(given: string, known: readonly string[]): string {
   return known.reduce((best, name) => (distance(given, name) < distance(given, best) ? name : best))
 }

@@ -1,5 +1,5 @@
-// The closed table of error codes: each has one status and one title, and every error body is an RFC 9457 problem made from it.
-// Knows nothing of what failed. Invariant: a code is never reused for another meaning, and a 4xx always means "not applied".
+// The closed table of error codes. Each code has one status and one title, and every error body is an RFC 9457 problem
+// built from this table. A code is never reused for another meaning, and a 4xx always means that nothing was applied.
 
 import type { FastifyReply } from 'fastify'
 
@@ -58,22 +58,22 @@ export const PROBLEMS: Readonly<Record<ProblemCode, ProblemKind>> = {
   'bad-header': { status: 400, title: 'A header is malformed' },
   'bad-query': { status: 400, title: 'A query parameter is malformed' },
   'bad-body': { status: 400, title: 'The body is malformed' },
-  'bad-quorum': { status: 400, title: 'The replica count asked for is not within 1..N' },
-  'bad-context': { status: 400, title: 'The causal context is malformed, altered, or of another key or cluster' },
-  'bad-cursor': { status: 400, title: 'The cursor is malformed or of another bucket or prefix' },
-  'cross-origin': { status: 403, title: 'A page of another origin may not change anything' },
+  'bad-quorum': { status: 400, title: 'The requested quorum is not within 1..N' },
+  'bad-context': { status: 400, title: 'The causal context is invalid or belongs to another key or cluster' },
+  'bad-cursor': { status: 400, title: 'The cursor is invalid or belongs to another bucket or prefix' },
+  'cross-origin': { status: 403, title: 'Cross-origin writes are not allowed' },
   'host-not-allowed': { status: 403, title: 'Browsers may not reach the node under this name' },
   'not-found': { status: 404, title: 'No live value' },
   'unknown-route': { status: 404, title: 'No such route' },
-  'method-not-allowed': { status: 405, title: 'The route does not have this method' },
+  'method-not-allowed': { status: 405, title: 'The method is not allowed on this route' },
   'slow-request': { status: 408, title: 'The request did not arrive in time' },
   'bucket-fixed': { status: 409, title: 'The bucket’s property can no longer change' },
-  'quorum-at-risk': { status: 409, title: 'Quorums would be lost' },
+  'quorum-at-risk': { status: 409, title: 'The change would lose quorums' },
   'unknown-member': { status: 404, title: 'No such member' },
-  'member-exists': { status: 409, title: 'The newcomer is a member already' },
+  'member-exists': { status: 409, title: 'The replacement is already a member' },
   'context-too-large': { status: 409, title: 'The causal context would exceed 4 KiB' },
   'too-many-siblings': { status: 409, title: 'The key has too many siblings' },
-  'precondition-failed': { status: 412, title: 'A precondition does not hold' },
+  'precondition-failed': { status: 412, title: 'A precondition failed' },
   'value-too-large': { status: 413, title: 'The body exceeds the limit' },
   'key-too-long': { status: 414, title: 'The bucket, key or prefix is too long' },
   'unsupported-media-type': { status: 415, title: 'The body must be application/json' },
@@ -81,16 +81,16 @@ export const PROBLEMS: Readonly<Record<ProblemCode, ProblemKind>> = {
   'expectation-failed': { status: 417, title: 'The expectation cannot be met' },
   'idempotency-mismatch': { status: 422, title: 'The idempotency key was used with another body' },
   'unknown-property': { status: 422, title: 'Unknown property' },
-  overloaded: { status: 429, title: 'Too much is under way' },
+  overloaded: { status: 429, title: 'The node is overloaded' },
   'meta-too-large': { status: 431, title: 'The Quorate-Meta-* headers exceed their limit' },
   'headers-too-large': { status: 431, title: 'The request line and headers exceed their limit' },
-  internal: { status: 500, title: 'A defect of this node' },
+  internal: { status: 500, title: 'Internal error' },
   'unsupported-transfer-coding': { status: 501, title: 'The transfer coding is not supported' },
   'quorum-not-met': { status: 503, title: 'Too few replicas answered' },
   'context-not-reached': { status: 503, title: 'The replicas that answered have not seen the context' },
   'clock-ahead': { status: 503, title: 'A timestamp is too far ahead of the clocks' },
-  'members-unreachable': { status: 503, title: 'Not every member could be asked' },
-  'not-ready': { status: 503, title: 'This node does not serve now' },
+  'members-unreachable': { status: 503, title: 'Some members are unreachable' },
+  'not-ready': { status: 503, title: 'The node is not ready' },
   'too-many-connections': { status: 503, title: 'The node has too many client connections' },
   'storage-full': { status: 507, title: 'Disks or memory are full' },
 }
@@ -104,14 +104,14 @@ function isProblemCode(code: string): code is ProblemCode {
 export interface Problem {
   readonly code: ProblemCode
   readonly detail: string
-  /** Members beside the standard ones. */
+  /** Extension members (RFC 9457, section 3.2). */
   readonly fields?: Readonly<Record<string, unknown>>
   readonly headers?: Readonly<Record<string, string>>
 }
 
 export const PROBLEM_TYPE = 'application/problem+json'
 
-/** A request that is refused before it is tried; the server's error handler answers with its problem. */
+/** Thrown to refuse a request before it is executed. The error handler sends it as a problem response. */
 export class Refusal extends Error implements Problem {
   readonly code: ProblemCode
   readonly detail: string
@@ -128,7 +128,7 @@ export class Refusal extends Error implements Problem {
   }
 }
 
-/** The body, one line. */
+/** Serializes a problem as one line of JSON. */
 export function problemBody({ code, detail, fields }: Problem): Buffer {
   const { status, title } = PROBLEMS[code]
   return Buffer.from(

@@ -1,5 +1,5 @@
-// How a receipt and an explanation look on the wire. Decides their order and spelling; knows nothing of how they came about.
-// Invariant: the receipt's members and their order never change; new ones may only follow.
+// Formats the Quorate-Receipt and Quorate-Explain headers. The receipt's members and their order are stable: new
+// members may only be appended.
 
 import type { ExplainEntry, Failure, Receipt } from '../coordinator/operations.ts'
 import { EXPLAIN_BYTES_MAX } from './limits.ts'
@@ -19,7 +19,9 @@ export function formatReceipt(receipt: Receipt): string {
   return known.text
 }
 
-/** Receipts of one node are few: by their small numbers, four bits each, the text of the last one. */
+/**
+ * A node produces few distinct receipts, so their text is cached. The key packs the receipt's counts, four bits each.
+ */
 const texts = new Map<number, { readonly node: string; readonly ring: number; readonly text: string }>()
 const TEXTS_MAX = 256
 
@@ -29,14 +31,14 @@ function receiptText(receipt: Receipt): string {
   return superseded === undefined ? text : `${text}, superseded=${superseded}`
 }
 
-/** One replica's part; `elapsedMs` null: it has not answered. */
+/** One replica's entry in Quorate-Explain. `elapsedMs` is null if the replica has not responded. */
 export interface ExplainRow extends Omit<ExplainEntry, 'elapsedMs'> {
   readonly elapsedMs: number | null
 }
 
 const UNANSWERED: readonly string[] = ['in-flight', 'unreachable']
 
-/** What was noted, and those of the failure's replicas of whom nothing could be: they have not answered. */
+/** Returns the recorded entries and, for a failed operation, a row for each replica that has not responded. */
 export function explained(
   noted: readonly ExplainEntry[],
   outcome: Failure | { readonly type: string },
@@ -58,7 +60,10 @@ export function explained(
   ]
 }
 
-/** A list of replicas; versions leave first when all would exceed 4 KiB, then whole members from the end. Empty: no header. */
+/**
+ * Formats the rows as a list of at most 4 KiB. To fit, it drops the `versions` parameters first, then rows from the
+ * end.
+ */
 export function formatExplain(entries: readonly ExplainRow[]): string {
   const members = (versions: boolean): string[] =>
     entries.map((entry) =>

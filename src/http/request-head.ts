@@ -10,7 +10,7 @@ import { quoted } from './wording.ts'
 // does not match.
 const HOST = /^(?:\[[0-9A-Za-z:.%_~-]+\]|(?:[\w.~!$&'()*+,;=-]|%[0-9A-Fa-f]{2})*)(?::\d*)?$/
 
-/** Nearly every request has the Host of the one before. */
+/** Caches the last valid value, because nearly every request has the same Host as the previous one. */
 let lastHost = ''
 
 function isHost(text: string): boolean {

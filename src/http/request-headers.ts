@@ -27,7 +27,7 @@ interface Option<T> {
   readonly header: HeaderName
   /** Completes "must be …". */
   readonly wanted: string
-  /** Undefined: malformed or out of range. */
+  /** Returns undefined if the text is malformed or out of range. */
   readonly parse: (text: string) => T | undefined
 }
 
@@ -111,7 +111,10 @@ export function readFlag(name: string, text: unknown, code: 'bad-header' | 'bad-
   return value
 }
 
-/** A token or `latest`. The service rejects a malformed token, because the seal covers every character. */
+/**
+ * Returns a context token or `latest`. The syntax is not checked here: the service verifies the token's seal, which
+ * covers every character.
+ */
 export function readContextToken(headers: IncomingHttpHeaders): string | undefined {
   const text = headers['quorate-context']
   return text === undefined ? undefined : String(text)
@@ -159,7 +162,7 @@ export function prefersRepresentation(headers: IncomingHttpHeaders): boolean {
   if (bare.includes('"')) return false
   for (const preference of bare.split(',')) {
     const [, given, value = ''] = /^\s*return\s*(?:(=)\s*(?:(\w+)\s*)?)?(?:;|$)/i.exec(preference) ?? []
-    // The first one counts.
+    // Only the first `return` preference counts.
     if (given !== undefined) return value.toLowerCase() === 'representation'
   }
   return false

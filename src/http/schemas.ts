@@ -27,13 +27,20 @@ const bucketJson = Type.Object(
     n: Type.Integer({
       minimum: 1,
       maximum: 15,
-      description: 'Replicas. Fixed once configured or once the bucket holds keys.',
+      description: 'The replication factor. It cannot change once it is configured or the bucket holds keys.',
     }),
     r: LevelJson,
     w: LevelJson,
-    sloppy: Type.Boolean({ description: 'Whether healthy fallbacks may stand in for unreachable home replicas.' }),
-    conflict: Type.Union([Type.Literal('siblings'), Type.Literal('lww')], { description: 'Fixed, like n.' }),
-    durability: Type.Union([Type.Literal('durable'), Type.Literal('memory')], { description: 'Fixed, like n.' }),
+    sloppy: Type.Boolean({
+      description: 'Whether fallbacks may replace unreachable primary replicas (sloppy quorum).',
+    }),
+    conflict: Type.Union([Type.Literal('siblings'), Type.Literal('lww')], {
+      description:
+        'How concurrent writes are resolved: kept as siblings, or last write wins. Fixed under the same conditions as `n`.',
+    }),
+    durability: Type.Union([Type.Literal('durable'), Type.Literal('memory')], {
+      description: 'Whether values are stored on disk or only in memory. Fixed under the same conditions as `n`.',
+    }),
     ttlSeconds: Type.Union([Type.Number({ exclusiveMinimum: 0, maximum: TTL_SECONDS_MAX }), Type.Null()]),
     ttlJitter: Type.Number({ minimum: 0, maximum: 1 }),
   },
@@ -76,7 +83,7 @@ export const DeleteQuery: TSchema = Type.Object(keyQuery)
 
 export const GetQuery: TSchema = Type.Object({
   ...keyQuery,
-  sibling: Type.Optional(Type.String({ description: 'One of several siblings, by its version.' })),
+  sibling: Type.Optional(Type.String({ description: 'Selects one sibling by its version.' })),
 })
 
 export const ListQuery: TSchema = Type.Object({
@@ -88,11 +95,14 @@ export const ListQuery: TSchema = Type.Object({
       minimum: 1,
       maximum: LIST_LIMIT_MAX,
       default: LIST_LIMIT_DEFAULT,
-      description: 'Keys of one page at most.',
+      description: 'The maximum number of keys in a page.',
     }),
   ),
   cursor: Type.Optional(
-    Type.String({ maxLength: CURSOR_CHARS_MAX, description: 'Of the page before, of the same bucket and prefix.' }),
+    Type.String({
+      maxLength: CURSOR_CHARS_MAX,
+      description: 'The cursor from the previous page. The bucket and prefix must be the same.',
+    }),
   ),
   r,
   sloppy,
@@ -118,7 +128,9 @@ export const PageJson: TSchema = Type.Object({
 })
 
 export const SiblingsJson: TSchema = Type.Object({
-  context: Type.Union([Type.String(), Type.Null()], { description: 'Write with it to supersede all of them.' }),
+  context: Type.Union([Type.String(), Type.Null()], {
+    description: 'A write with this context supersedes all of the siblings.',
+  }),
   siblings: Type.Array(
     Type.Object({
       version: Type.String(),
@@ -127,8 +139,8 @@ export const SiblingsJson: TSchema = Type.Object({
       lastModified: Type.String({ format: 'date-time' }),
       expires: Type.Optional(Type.String({ format: 'date-time' })),
       meta: Type.Record(Type.String(), Type.String()),
-      text: Type.Optional(Type.String({ description: 'Where the value is valid UTF-8.' })),
-      base64: Type.Optional(Type.String({ description: 'Where it is not.' })),
+      text: Type.Optional(Type.String({ description: 'The value, if it is valid UTF-8.' })),
+      base64: Type.Optional(Type.String({ description: 'The value in base64, if it is not valid UTF-8.' })),
     }),
   ),
 })
@@ -136,7 +148,7 @@ export const SiblingsJson: TSchema = Type.Object({
 export const DevLinksJson: TSchema = Type.Object(
   {
     cut: Type.Optional(
-      // Not a tuple: as TypeBox writes it no OpenAPI 3.1 tool would understand it.
+      // An array instead of a tuple, because TypeBox's tuple syntax is not valid in OpenAPI 3.1.
       Type.Array(Type.Array(Type.String(), { minItems: 2, maxItems: 2, description: 'Two members.' }), {
         maxItems: 10_000,
       }),
@@ -146,7 +158,7 @@ export const DevLinksJson: TSchema = Type.Object(
   },
   {
     additionalProperties: false,
-    description: 'The whole state of the links: what is absent is not cut, not slowed, not lossy.',
+    description: 'Replaces all link faults. An omitted property means no cuts, no delay or no loss.',
   },
 )
 
@@ -160,7 +172,7 @@ export const LinksSetJson: TSchema = Type.Object({
   cut: Type.Array(Type.Array(Type.String(), { minItems: 2, maxItems: 2 })),
   delayMs: Type.Number(),
   dropRate: Type.Number(),
-  unreached: Type.Array(Type.String(), { description: 'Members that did not say that they took it.' }),
+  unreached: Type.Array(Type.String(), { description: 'The members that did not confirm the change.' }),
 })
 
 export const ProblemJson: TSchema = Type.Object(

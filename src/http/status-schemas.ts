@@ -1,5 +1,10 @@
-// What the answers say that show a node's state, as TypeBox, for the OpenAPI document alone: nothing is validated or serialized by it.
-// Invariant: each compiles only while it has every field of its type in node/api.ts; whoever reads it must expect further ones.
+// TypeBox schemas of the status responses. They are used only in the OpenAPI document, not for validation or
+// serialization. The compiler checks that each has every field of its type in node/api.ts. Clients must tolerate
+// additional fields.
+//
+// Some public names differ from the terms in the code: `homes` are primary replicas, `filling` is bootstrapping,
+// `gathering` and `switching` are the streaming and cutover steps, `comparisons` are anti-entropy syncs, and
+// `collected` counts purged tombstones.
 
 import { type Static, type TSchema, Type } from 'typebox'
 import type { ProcessMetrics } from '../telemetry/process-metrics.ts'
@@ -25,12 +30,12 @@ const changeJson = {
       step: Type.Union([Type.Literal('gathering'), Type.Literal('switching')]),
       joining: Type.Array(Type.String()),
       leaving: Type.Array(Type.String()),
-      waitingFor: Type.Array(Type.String(), { description: 'Whose word is missing for this step.' }),
+      waitingFor: Type.Array(Type.String(), { description: 'The members that have not yet acknowledged this step.' }),
     }),
-    'Members that come or go; null: none.',
+    'The membership change in progress, or null. Its step is `gathering` (streaming data) or `switching` (cutover).',
   ),
   replacements: Type.Array(Type.Object({ member: Type.String(), with: Type.String() }), {
-    description: 'Members that go as soon as the newcomer is here who takes their place.',
+    description: 'Pending replacements. Each member departs once its replacement has joined.',
   }),
 }
 
@@ -42,10 +47,10 @@ const clusterJson = Type.Object({
   members: Type.Array(
     Type.Object({
       name: Type.String(),
-      storage: Type.String({ description: 'Which storage stands behind the name: a UUID.' }),
+      storage: Type.String({ description: 'The UUID of the member’s data directory.' }),
       peerAddress: Type.String({ description: 'host:port' }),
       clientAddress: Type.String({ description: 'host:port' }),
-      zone: orNull(Type.String(), 'Null: none, or not known here.'),
+      zone: orNull(Type.String(), 'Null if the member has no zone, or this node does not know it.'),
       weight: Type.Number(),
       status: Type.Union([
         Type.Literal('alive'),
@@ -59,18 +64,19 @@ const clusterJson = Type.Object({
         [Type.Literal('here'), Type.Literal('others'), Type.Literal('nowhere'), Type.Literal('unknown')],
         {
           description:
-            'Whose connections to it work: those of the node that answers; only those of others, as they say; nobody’s; or it is being found out.',
+            'Which nodes can connect to the member: this node (`here`), only other members by their own reports (`others`), none (`nowhere`), or not determined yet (`unknown`).',
         },
       ),
       lastHeartbeatMs: orNull(
         Type.Number(),
-        'Milliseconds since it was last heard; null: never. Where all is quiet a large cluster asks its members in turn, each every few seconds.',
+        'Milliseconds since the last message from the member, or null if there was none. An idle large cluster probes its members in turn, each every few seconds.',
       ),
       ownedPartitions: count,
-      version: orNull(Type.String(), 'Of its software; null: never heard.'),
+      version: orNull(Type.String(), 'The member’s software version, or null if this node has had no contact with it.'),
       featureLevel: Type.Integer({
         minimum: 0,
-        description: 'The feature level that it last advertised; 0 if it advertises none or was never heard.',
+        description:
+          'The feature level that the member last advertised; 0 if it advertises none or this node has had no contact with it.',
       }),
     }),
   ),
@@ -84,13 +90,13 @@ const transfersJson = Type.Object({
       node: Type.String(),
       progress: orNull(
         Type.Object({
-          open: Type.Integer({ description: 'Partitions that are to be there and are not complete yet.' }),
-          done: Type.Integer({ description: 'Those that have become so since the members last began to change.' }),
-          keys: Type.Integer({ description: 'What came with them.' }),
+          open: Type.Integer({ description: 'Incoming partitions that are not complete yet.' }),
+          done: Type.Integer({ description: 'Partitions completed since the last membership change began.' }),
+          keys: Type.Integer({ description: 'Keys received with those partitions.' }),
           bytes: count,
-          leaving: Type.Integer({ description: 'Partitions that are being removed there.' }),
+          leaving: Type.Integer({ description: 'Partitions that are being removed from the node.' }),
         }),
-        'Null: it did not say.',
+        'Null if the node did not respond.',
       ),
     }),
   ),
@@ -98,39 +104,43 @@ const transfersJson = Type.Object({
 
 const memberPlanJson = Type.Object({
   replicationFactors: Type.Array(Type.Integer(), {
-    description: 'That buckets use: all figures are of these together.',
+    description: 'The replication factors that buckets use. All counts are summed over them.',
   }),
-  homesMoved: Type.Integer({ description: 'Copies of partitions that go to another member.' }),
-  homes: count,
+  homesMoved: Type.Integer({ description: 'Partition replicas that move to another member.' }),
+  homes: Type.Integer({ minimum: 0, description: 'Partition replicas in total.' }),
   quorumsAtRisk: Type.Integer({
     description:
-      'Partitions that lack a majority of their homes, or so many that only they may hold what was acknowledged.',
+      'Partitions that are missing a majority of their primary replicas, or enough of them that an acknowledged write may exist only on the missing ones.',
   }),
-  away: Type.Array(Type.String(), { description: 'Whom these partitions lack: not in reach, or to be removed.' }),
-  needsForce: Type.Boolean({ description: 'It is refused with `quorum-at-risk` unless `force` is set.' }),
+  away: Type.Array(Type.String(), {
+    description: 'The members that those partitions are missing: unreachable, or about to be removed.',
+  }),
+  needsForce: Type.Boolean({
+    description: 'Whether the change is refused with `quorum-at-risk` unless `force` is set.',
+  }),
   members: Type.Array(Type.Object({ name: Type.String(), before: count, after: count })),
 })
 
 const ringJson = Type.Object({
   partitions: count,
-  n: Type.Integer({ description: 'N that the lists are for.' }),
+  n: Type.Integer({ description: 'The replication factor of the preference lists.' }),
   members: Type.Array(
     Type.Object({
       name: Type.String(),
-      primary: Type.Integer({ description: 'Partitions whose first home it is.' }),
-      owned: Type.Integer({ description: 'Partitions of which it is a home.' }),
+      primary: Type.Integer({ description: 'Partitions whose preference list starts with this member.' }),
+      owned: Type.Integer({ description: 'Partitions for which this member is a primary replica.' }),
     }),
   ),
   preferenceLists: Type.Array(Type.Array(count), {
-    description: 'For each partition its homes in order, as indexes into `members`.',
+    description: 'Each partition’s primary replicas in order, as indexes into `members`.',
   }),
 })
 
 const placementJson = Type.Object({
   hash: Type.String({ description: '16 hexadecimal digits.' }),
   partition: count,
-  ring: Type.Integer({ description: 'Version of the ring, as in receipts.' }),
-  preferenceList: Type.Array(Type.String(), { description: 'Homes, in order.' }),
+  ring: Type.Integer({ description: 'The ring version, as in receipts.' }),
+  preferenceList: Type.Array(Type.String(), { description: 'The primary replicas, in order.' }),
   fallbacks: Type.Array(Type.String()),
   replicas: Type.Array(
     Type.Object({
@@ -143,13 +153,15 @@ const placementJson = Type.Object({
 const hintsJson = Type.Object({
   hints: count,
   bytes: count,
-  bytesMax: Type.Integer({ description: 'Beyond it this node stands in for nobody.' }),
+  bytesMax: Type.Integer({
+    description: 'The limit on hint storage. At the limit this node stops acting as a fallback.',
+  }),
   targets: Type.Array(
     Type.Object({
       node: Type.String(),
       hints: count,
       bytes: count,
-      oldestMs: ms('Age of the oldest.'),
+      oldestMs: ms('The age of the oldest hint.'),
       reachable: Type.Boolean(),
     }),
   ),
@@ -158,32 +170,32 @@ const hintsJson = Type.Object({
 const repairFields = {
   running: Type.Boolean(),
   rounds: count,
-  filling: Type.Integer({ description: 'Partitions of this node’s storage that are not complete yet.' }),
-  comparisons: count,
+  filling: Type.Integer({ description: 'Partitions that this node is still bootstrapping.' }),
+  comparisons: Type.Integer({ minimum: 0, description: 'Anti-entropy syncs.' }),
   keysRepaired: count,
   bytesSent: count,
   bytesReceived: count,
   readRepairs: count,
-  collected: count,
+  collected: Type.Integer({ minimum: 0, description: 'Purged tombstones.' }),
   oldestComparisonMs: orNull(
     Type.Number(),
-    'Age of the last round with the member that was compared longest ago; null: there is no other member.',
+    'Time since the last round with the least recently synced member, or null if there is no other member.',
   ),
   roundFailures: Type.Integer({ description: 'Rounds with one peer that ended with an error.' }),
   peers: Type.Array(
     Type.Object({
       node: Type.String(),
-      lastRoundMs: orNull(Type.Number(), 'Null: no round went through yet.'),
+      lastRoundMs: orNull(Type.Number(), 'Null if no round has succeeded yet.'),
       differing: count,
-      error: orNull(Type.String(), 'Why the last round failed; null: it went through.'),
+      error: orNull(Type.String(), 'Why the last round failed, or null if it succeeded.'),
     }),
   ),
-  lastError: orNull(Type.String(), 'The newest of those errors, with the peer’s name.'),
+  lastError: orNull(Type.String(), 'The most recent round error, with the peer’s name.'),
 }
 const repairJson = Type.Object(repairFields)
 const repairDoneJson = Type.Object({
   ...repairFields,
-  failed: Type.Array(Type.String(), { description: 'What failed in the round that was asked for: `node: why`.' }),
+  failed: Type.Array(Type.String(), { description: 'The failures of the requested round, each as `node: reason`.' }),
 })
 
 void ((shown: Static<typeof clusterJson>): ClusterStatus => shown)
@@ -207,21 +219,23 @@ export const RepairDoneJson: TSchema = repairDoneJson
 const bytes = (description: string) => Type.Integer({ minimum: 0, description })
 const processJson = Type.Object(
   {
-    rssBytes: bytes('Resident.'),
-    heapUsedBytes: bytes('Of V8’s heap.'),
-    heapTotalBytes: bytes('Of V8’s heap, with what is free in it.'),
-    externalBytes: bytes('Outside V8’s heap, array buffers included.'),
-    arrayBuffersBytes: bytes('Of array buffers.'),
+    rssBytes: bytes('Resident set size.'),
+    heapUsedBytes: bytes('Used V8 heap.'),
+    heapTotalBytes: bytes('Total V8 heap, including free space.'),
+    externalBytes: bytes('Memory outside the V8 heap, including array buffers.'),
+    arrayBuffersBytes: bytes('Memory in array buffers.'),
     eventLoopDelaySeconds: Type.Object(
       {
         bounds: Type.Array(Type.Number(), { description: 'Upper bounds, ascending.' }),
-        counts: Type.Array(count, { description: 'In each bucket alone; the last is above all bounds.' }),
+        counts: Type.Array(count, {
+          description: 'The count in each bucket (not cumulative). The last bucket is above all bounds.',
+        }),
         count,
         sum: Type.Number(),
       },
       {
         description:
-          'By how much a timer of 10 ms came late, each time since the start. The difference of two readings is the time between them.',
+          'A histogram of how late a 10 ms timer fired, since the process started. Subtract two readings to get the histogram of the interval between them.',
       },
     ),
   },
@@ -233,7 +247,7 @@ export const StatsJson: TSchema = Type.Object(
   { process: processJson },
   {
     additionalProperties: Type.Unknown(),
-    description: 'Gauges and counters by area (storage, links, repair, …): plain JSON, whose names may change.',
+    description: 'Gauges and counters by area (storage, links, repair, …). Their names may change between releases.',
   },
 )
 
@@ -241,7 +255,9 @@ export const HealthJson: TSchema = Type.Object({
   status: Type.Literal('alive'),
   node: Type.String(),
   version: Type.String(),
-  recovered: Type.Boolean({ description: 'It has read what its disk holds; other nodes can reach it.' }),
+  recovered: Type.Boolean({
+    description: 'Whether the node has finished reading its data directory and accepts peer connections.',
+  }),
 })
 
 export const ReadyJson: TSchema = Type.Object({ status: Type.Literal('ready'), node: Type.String() })

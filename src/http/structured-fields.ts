@@ -1,9 +1,9 @@
-// The part of RFC 9651 that Quorate writes: strings, tokens, booleans, integers, short decimals, in dictionaries and lists.
-// Knows nothing of headers' meaning. Invariant: what it writes, any RFC 9651 parser reads back.
+// The subset of RFC 9651 (Structured Field Values) that Quorate uses: strings, booleans, integers, decimals, parameters
+// and lists.
 
 export type BareItem = string | number | boolean
 
-/** An RFC 9651 string. It has no way to say anything outside printable ASCII: such characters become "?". */
+/** Serializes an RFC 9651 string. The format allows only printable ASCII, so other characters become "?". */
 export function sfString(text: string): string {
   const printable = /[^\x20-\x7e]/.test(text) ? text.replace(/[^\x20-\x7e]/gu, '?') : text
   return `"${/["\\]/.test(printable) ? printable.replace(/["\\]/g, '\\$&') : printable}"`
@@ -17,7 +17,7 @@ function sfItem(value: BareItem): string {
   return String(Math.round(value * 1000) / 1000)
 }
 
-/** One member of a list: an item with parameters; a parameter that is true stands bare. */
+/** Serializes an item with parameters. A parameter whose value is true is written as its name alone. */
 export function sfParameterized(item: BareItem, parameters: Readonly<Record<string, BareItem>>): string {
   let text = sfItem(item)
   for (const [name, value] of Object.entries(parameters))
@@ -25,7 +25,7 @@ export function sfParameterized(item: BareItem, parameters: Readonly<Record<stri
   return text
 }
 
-/** As many whole members as fit. */
+/** Joins as many whole members as fit in `bytesMax`. */
 export function sfList(members: readonly string[], bytesMax: number): string {
   let text = ''
   for (const member of members) {

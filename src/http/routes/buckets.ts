@@ -40,7 +40,7 @@ export function listingRoute(app: FastifyInstance, service: KvService): void {
         summary: 'Lists keys',
         operationId: 'listKeys',
         description:
-          'In the order of (64-bit hash, key), each partition read at the bucket’s R. Fallbacks never count, whatever `sloppy` says. A page may be short while `more` is true. A cursor goes on with the bucket and prefix that it came of.',
+          'Keys are ordered by (64-bit hash, key). Each partition is read at the bucket’s R; fallbacks never count, regardless of `sloppy`. A page may be short while `more` is true. A cursor is valid only with the bucket and prefix that produced it.',
         params: BucketPath,
         querystring: ListQuery,
         headers: Type.Object({
@@ -49,7 +49,7 @@ export function listingRoute(app: FastifyInstance, service: KvService): void {
           'quorate-timeout': HEADERS['quorate-timeout'],
         }),
         response: {
-          200: jsonDoc('A page.', PageJson),
+          200: jsonDoc('One page of keys.', PageJson),
           ...problemDocs(
             ...COMMON_PROBLEMS,
             'bad-key',
@@ -88,10 +88,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
         summary: 'Lists buckets',
         operationId: 'listBuckets',
         response: {
-          200: jsonDoc(
-            'The buckets that somebody has configured; all others have the cluster’s defaults.',
-            BucketsJson,
-          ),
+          200: jsonDoc('The configured buckets. All other buckets use the cluster’s defaults.', BucketsJson),
           ...problemDocs(...COMMON_PROBLEMS),
         },
       },
@@ -108,10 +105,10 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
         tags: ['buckets'],
         summary: 'Shows a bucket’s settings',
         operationId: 'getBucket',
-        description: 'A bucket that nobody configured has the cluster’s defaults.',
+        description: 'A bucket that was never configured uses the cluster’s defaults.',
         params: BucketPath,
         response: {
-          200: jsonDoc('The settings in force.', BucketJson, headerDocs('ETag')),
+          200: jsonDoc('The current settings.', BucketJson, headerDocs('ETag')),
           ...problemDocs(...COMMON_PROBLEMS, 'bad-key', 'key-too-long'),
         },
       },
@@ -131,7 +128,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
         summary: 'Changes a bucket’s settings',
         operationId: 'putBucket',
         description:
-          'Absent properties stay. `n`, `conflict` and `durability` are fixed once configured or once the bucket holds keys. `r` and `w` may be in any case, and `ttlSeconds` may be a duration with a unit (`"1h"`) or `"none"`.',
+          'Omitted properties keep their values. `n`, `conflict` and `durability` cannot change once they are configured or the bucket holds keys. `r` and `w` are case-insensitive, and `ttlSeconds` may be a duration with a unit (`"1h"`) or `"none"`.',
         params: BucketPath,
         headers: Type.Object({
           'if-match': Type.Optional(
@@ -141,7 +138,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
         }),
         body: BucketChangesJson,
         response: {
-          200: jsonDoc('The settings now in force.', BucketJson, headerDocs('ETag')),
+          200: jsonDoc('The updated settings.', BucketJson, headerDocs('ETag')),
           ...problemDocs(
             ...COMMON_PROBLEMS,
             'bad-key',

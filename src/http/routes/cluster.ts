@@ -1,5 +1,5 @@
-// The routes that show the cluster and its repair: members, ring, placement, hints, anti-entropy, figures; and, in dev only, the
-// one that cuts links. Passes on what the node tells; decides nothing.
+// The routes that report on the cluster (members, ring, key placement, hints, transfers, anti-entropy, statistics), the
+// one that starts a repair round, and the dev-mode route that injects link faults.
 
 import type {} from '@fastify/swagger'
 import type { FastifyInstance, FastifySchema } from 'fastify'
@@ -73,8 +73,8 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
       schema: {
         ...schema(
           'getPlacement',
-          'Shows where a key lives',
-          jsonDoc('Its homes in order, its fallbacks, each replica’s state.', PlacementJson),
+          'Shows which nodes store a key',
+          jsonDoc('The key’s preference list, its fallbacks and the state of each replica.', PlacementJson),
           'bad-key',
           'key-too-long',
         ),
@@ -89,7 +89,13 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
   )
   app.get(
     '/v1/hints',
-    { schema: schema('getHints', 'Shows hints held for others', jsonDoc('Totals, and each target.', HintsJson)) },
+    {
+      schema: schema(
+        'getHints',
+        'Shows the hints that this node holds',
+        jsonDoc('Hint counts and sizes, in total and by target node.', HintsJson),
+      ),
+    },
     (_request, reply) => sendJson(reply, node.hints()),
   )
   app.get(
@@ -97,17 +103,17 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
     {
       schema: schema(
         'getTransfers',
-        'Shows what moves between the members',
-        jsonDoc('How far each member is with what is to be with it, by its own word.', TransfersJson),
+        'Shows partition transfers between members',
+        jsonDoc('Each member’s transfer progress, as reported by that member.', TransfersJson),
       ),
     },
     async (_request, reply) => sendJson(reply, await node.transfers()),
   )
   const repair =
-    'Rounds, comparisons, keys repaired, bytes, and each peer with its last round; after POST also what failed in the round asked for.'
+    'Anti-entropy counters and the last round with each peer. The response to POST also lists the failures of the requested round.'
   app.get(
     '/v1/repair',
-    { schema: schema('getRepair', 'Shows anti-entropy', jsonDoc(repair, RepairJson)) },
+    { schema: schema('getRepair', 'Shows anti-entropy status', jsonDoc(repair, RepairJson)) },
     (_request, reply) => sendJson(reply, node.repairStatus()),
   )
   app.post(
@@ -115,7 +121,7 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
     {
       schema: schema(
         'startRepair',
-        'Runs a round with every reachable peer',
+        'Runs an anti-entropy round with every reachable peer',
         jsonDoc(repair, RepairDoneJson),
         'unsupported-media-type',
         'unsupported-encoding',
@@ -126,7 +132,7 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
   )
   app.get(
     '/v1/stats',
-    { schema: schema('getStats', 'Shows figures by area', jsonDoc('Plain JSON; /metrics has the same.', StatsJson)) },
+    { schema: schema('getStats', 'Shows statistics by area', jsonDoc('The data of /metrics, as JSON.', StatsJson)) },
     (_request, reply) => sendJson(reply, { ...node.stats(), process: ofProcess() }),
   )
   const setLinks = node.devLinks
@@ -145,9 +151,9 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
           'unknown-property',
         ),
         description:
-          'Through any node for the whole cluster: the node that is asked tells all other members, within a second, and names under `unreached` those that did not take it: not reachable, or not in dev mode. They keep what they had; a pair is cut as soon as one of the two has taken it. Names that are no members, and pairs of one name twice, are refused, and nothing is changed anywhere.',
+          'Applies to the whole cluster. The receiving node forwards the request to all other members and waits up to a second. `unreached` lists the members that did not confirm, because they are unreachable or not in dev mode; they keep their previous state. A link is cut as soon as either end applies the change. A pair that names a non-member, or one member twice, is refused, and nothing changes on any node.',
         headers: Type.Object({
-          [FORWARDED]: Type.Optional(Type.String({ description: '`?1`: for the links of this node alone.' })),
+          [FORWARDED]: Type.Optional(Type.String({ description: '`?1` applies the change to this node only.' })),
         }),
         body: DevLinksJson,
       },

@@ -1,4 +1,4 @@
-// What the OpenAPI document says of the routes of one key. Shapes and words only; the header schemas are those that validate.
+// The OpenAPI entries of GET, HEAD, PUT and DELETE on a key. They use the same header schemas that validate requests.
 
 import type {} from '@fastify/swagger'
 import type { FastifySchema } from 'fastify'
@@ -36,11 +36,11 @@ function headers(...names: readonly HeaderName[]): TProperties {
   return Object.fromEntries([...SHARED, ...names].map((name) => [name, HEADERS[name]]))
 }
 
-/** Not one header but all of that name's beginning, so it has no schema that could be looked up by its name. */
+/** This is a header prefix, not a header name, so it has no entry in `HEADERS`. */
 const META = {
   'quorate-meta-*': Type.Optional(
     Type.String({
-      description: `Any number of headers whose names begin so: stored and given back with the value. At most ${HTTP_LIMITS.metaBytesMax} bytes of names (without the beginning) and values.`,
+      description: `Any number of headers with this prefix. They are stored and returned with the value. Names (without the prefix) and values may total ${HTTP_LIMITS.metaBytesMax} bytes.`,
     }),
   ),
 }
@@ -50,13 +50,13 @@ function responses(
   ...problems: readonly ProblemCode[]
 ): Record<number, ResponseDoc> {
   const docs = problemDocs(...KEY_PROBLEMS, ...problems)
-  const reported = headerDocs('Quorate-Receipt', 'Quorate-Explain')
+  const common = headerDocs('Quorate-Receipt', 'Quorate-Explain')
   for (const [status, doc] of Object.entries(docs))
-    docs[Number(status)] = { ...doc, headers: { ...reported, ...doc.headers, ...MORE[Number(status)] } }
+    docs[Number(status)] = { ...doc, headers: { ...common, ...doc.headers, ...MORE[Number(status)] } }
   return { ...docs, ...own }
 }
 
-/** What a problem on a key brings with it besides its receipt. */
+/** The headers that a problem response for a key carries besides the receipt, by status. */
 const MORE: Readonly<Record<number, ResponseDoc['headers']>> = {
   404: headerDocs('Quorate-Context'),
   412: headerDocs('ETag'),
@@ -94,7 +94,7 @@ const GET_RESPONSES = responses(
       content: bytes,
     },
     300: jsonDoc(
-      'Siblings: concurrent versions, in an order that all nodes share. Values beyond 1 MiB in all are left out.',
+      'The key has siblings (concurrent versions). All nodes list them in the same order. Values beyond a total of 1 MiB are omitted; fetch those from their `href`.',
       SiblingsJson,
       headerDocs(
         'ETag',
@@ -107,7 +107,7 @@ const GET_RESPONSES = responses(
       ),
     ),
     304: empty(
-      'What the client holds is still right. With Quorate-Context only where an entity tag says what it holds: by a date, or by `*`, nobody knows, and a write under the context could overwrite what the client has never seen.',
+      'The client’s copy is current. Quorate-Context is included only if an entity tag matched. A date or `*` does not identify the client’s version, so a write with the context could overwrite a version that the client has not seen.',
       'ETag',
       'Last-Modified',
       'Quorate-Context',
@@ -122,7 +122,7 @@ const GET_RESPONSES = responses(
 const GET = {
   tags: ['keys'],
   description:
-    'Conditional headers count where the answer would be a 200; on 300 they are ignored (RFC 9110, 13.2.1). Range is ignored.',
+    'Conditional headers apply only if the response would be a 200; they are ignored for a 300 (RFC 9110, section 13.2.1). Range is ignored.',
   params: KeyPath,
   querystring: GetQuery,
   headers: Type.Object(headers('if-modified-since', 'if-unmodified-since')),
@@ -137,13 +137,13 @@ export const PUT_SCHEMA: FastifySchema = {
   summary: 'Writes a key',
   operationId: 'putKey',
   description:
-    'The body, of any content type, becomes a new version. With a context it supersedes exactly what that context saw, without one it is concurrent with all that is stored. Quorate-Meta-* headers are stored and returned: 8 KiB of names and values, beyond that 431. Preconditions are best effort between racing writers. If-Unmodified-Since is refused.',
+    'Stores the body, of any content type, as a new version. With a context, the write supersedes exactly the versions that the context covers; without one, it is concurrent with all stored versions. Quorate-Meta-* headers are stored with the value; more than 8 KiB of names and values is a 431. Preconditions are best effort between concurrent writers. If-Unmodified-Since is refused.',
   params: KeyPath,
   querystring: PutQuery,
   headers: Type.Object({ ...headers('quorate-ttl', 'idempotency-key', 'prefer'), ...META }),
-  // By content type, so that nothing is checked: a value is any bytes of any type.
+  // The body is declared by content type so that fastify does not validate it: a value may be any bytes.
   body: {
-    description: `The value: at most ${HTTP_LIMITS.valueBytesMax} bytes unless set otherwise, or none.`,
+    description: `The value, which may be empty. The default limit is ${HTTP_LIMITS.valueBytesMax} bytes.`,
     content: bytes,
   },
   response: responses(
@@ -166,7 +166,7 @@ export const PUT_SCHEMA: FastifySchema = {
         content: { ...bytes, 'application/json': { schema: SiblingsJson } },
       },
       201: empty(
-        'No counted replica held a live value before.',
+        'Created: no replica in the write quorum held a live value before.',
         'Quorate-Context',
         'Quorate-Version',
         'Quorate-Siblings',
@@ -188,7 +188,7 @@ export const DELETE_SCHEMA: FastifySchema = {
   summary: 'Deletes a key',
   operationId: 'deleteKey',
   description:
-    'Supersedes what its context saw; without Quorate-Context what a read of R home replicas finds (`latest`). Idempotent: where nothing is found nothing is written. `?sibling=` is refused, as on PUT: the context says what goes.',
+    'Supersedes the versions that Quorate-Context covers. Without a context, it supersedes what a read of R primary replicas finds (`latest`). The request is idempotent: if nothing is found, nothing is written. `?sibling=` is refused, as on PUT, because the context selects the versions.',
   params: KeyPath,
   querystring: DeleteQuery,
   headers: Type.Object(headers()),

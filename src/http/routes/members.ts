@@ -1,5 +1,5 @@
-// The routes that change who is a member: somebody leaves, is gone, weighs more or less; and what that would come to. Decides what such a
-// change may say; how it comes about is the node's business. Invariant: 200 means that the change is begun and will be carried out.
+// The routes that plan or start a membership change: leave, remove, replace, and a change of weight or zone. Except for
+// a plan, a 200 means that the change has started and will run to completion.
 
 import type {} from '@fastify/swagger'
 import type { FastifyInstance, FastifyReply } from 'fastify'
@@ -17,16 +17,20 @@ import { quoted } from '../wording.ts'
 const NAME = '[A-Za-z0-9][A-Za-z0-9._-]{0,62}'
 const NAME_RULE = '1 to 63 letters, digits, ".", "_" or "-", with a letter or digit first'
 const newName = { pattern: `^${NAME}$`, 'x-expected': NAME_RULE }
-const weight = Type.Number({ minimum: 0.01, maximum: 100, description: 'Twice the weight, twice the data.' })
+const weight = Type.Number({
+  minimum: 0.01,
+  maximum: 100,
+  description: 'The member’s relative share of the data: twice the weight, twice the data.',
+})
 const zone = Type.String({
   pattern: `^(?:${NAME})?$`,
   'x-expected': NAME_RULE,
-  description: 'The failure domain. Empty: none.',
+  description: 'The failure domain. An empty string means no zone.',
 })
-/** Of an existing member. Any other name is 404. */
+/** The name of an existing member. Any other name is a 404. */
 const name = Type.String({ minLength: 1, maxLength: 63 })
 const only = { additionalProperties: false }
-/** Where keys would lie is computed in one go. */
+/** Lists are bounded because the new placement is computed synchronously. */
 const listOf = <T extends TSchema>(item: T): Type.TOptional<Type.TArray<T>> =>
   Type.Optional(Type.Array(item, { maxItems: 100 }))
 const attributes = { weight: Type.Optional(weight), zone: Type.Optional(Type.Union([zone, Type.Null()])) }
@@ -44,12 +48,19 @@ const planBody = Type.Object(
 const force = Type.Optional(Type.Boolean())
 const removeBody = Type.Union([Type.Object({ force }, only), Type.Null()])
 const leaveBody = Type.Union([
-  Type.Object({ name: Type.Optional(Type.String({ description: 'Whom it is meant for, to be sure.' })) }, only),
+  Type.Object(
+    {
+      name: Type.Optional(
+        Type.String({ description: 'If given, the request is refused unless the receiving node has this name.' }),
+      ),
+    },
+    only,
+  ),
   Type.Null(),
 ])
 const replacement = Type.String({
   ...newName,
-  description: 'The node that takes its place: started now or later, with `--join`.',
+  description: 'The name of the replacement node. Start it with `--join`, before or after this request.',
 })
 const replaceBody = Type.Object({ with: replacement, force }, only)
 const attributesBody = Type.Object(attributes, only)
@@ -73,7 +84,7 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
     operationId,
     summary,
     response: {
-      200: jsonDoc('What moves: homes of partitions, by member.', MemberPlanJson),
+      200: jsonDoc('The partition replicas that move, in total and by member.', MemberPlanJson),
       ...problemDocs(...COMMON_PROBLEMS, 'not-ready', ...BODY_PROBLEMS, ...problems),
     },
   })
@@ -82,7 +93,7 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
     return outcome.type === 'ok' ? sendJson(reply, outcome.plan) : sendProblem(reply, problemOfMembers(outcome))
   }
 
-  /** What is not said stays as it is, or as it was asked to become. */
+  /** An omitted attribute keeps its current value, or its pending value if a change is in progress. */
   const setting = (member: string, { weight, zone }: Static<typeof attributesBody>): Change => {
     const known = node.cluster().members.find((one) => one.name === member)
     if (!known) throw unknownMember(member)
@@ -94,7 +105,7 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
     }
   }
 
-  /** Who is not in reach can hand over nothing. */
+  /** An unreachable member cannot hand off its data, so it is removed instead of leaving. */
   const replacing = (member: string, replacement: string, isForced: boolean): Change => {
     const { members, change: inProgress } = node.cluster()
     const place = members.find((one) => one.name === member)
@@ -114,7 +125,7 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
     '/v1/cluster/plan',
     {
       schema: {
-        ...schema('planMembers', 'Says what changes of members would come to; changes nothing', 'member-exists'),
+        ...schema('planMembers', 'Previews membership changes without applying them', 'member-exists'),
         body: planBody,
       },
     },
@@ -124,7 +135,7 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
         ...leave.map((member) => ({ type: 'leave', name: member }) as const),
         ...remove.map((member) => ({ type: 'remove', name: member, isForced: true }) as const),
         ...replace.map(({ name: member, with: replacement }) => replacing(member, replacement, true)),
-        ...set.map(({ name, ...reported }) => setting(name, reported)),
+        ...set.map(({ name, ...changed }) => setting(name, changed)),
       ]
       return change(reply, changes, false)
     },
@@ -133,12 +144,12 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
     '/v1/cluster/leave',
     {
       schema: {
-        ...schema('leaveCluster', 'This node hands over what it holds, then leaves and ends', 'quorum-at-risk'),
+        ...schema('leaveCluster', 'Makes this node hand off its data, leave the cluster and exit', 'quorum-at-risk'),
         body: leaveBody,
       },
     },
     ({ body }, reply) => {
-      // An address may be another node's: each machine has its own 127.0.0.1.
+      // The request may have reached the wrong node: an address such as 127.0.0.1 is a different node on each machine.
       if (body?.name !== undefined && body.name !== node.name)
         throw new Refusal(
           'unknown-member',
@@ -151,7 +162,11 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
     '/v1/cluster/members/:member/remove',
     {
       schema: {
-        ...schema('removeMember', 'Gives up a member that is gone for good, with what only it had', 'quorum-at-risk'),
+        ...schema(
+          'removeMember',
+          'Removes a permanently failed member; data that only it held is lost',
+          'quorum-at-risk',
+        ),
         params: MemberPath,
         body: removeBody,
       },
@@ -165,7 +180,7 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
       schema: {
         ...schema(
           'replaceMember',
-          'A newcomer takes over what a member holds; the member leaves, or is given up if it is not in reach',
+          'Replaces a member with a new node; the member leaves, or is removed if it is unreachable',
           'quorum-at-risk',
           'member-exists',
         ),
@@ -179,7 +194,7 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
     '/v1/cluster/members/:member',
     {
       schema: {
-        ...schema('setMember', 'Changes how much data a member holds, or its zone'),
+        ...schema('setMember', 'Changes a member’s weight or zone'),
         params: MemberPath,
         body: attributesBody,
       },

@@ -1,5 +1,4 @@
-// What orchestrators and tools ask of a process: does it live, does it serve, what are its figures, what is its interface.
-// Decides nothing: readiness is the node's, the document is made from the routes' own schemas.
+// The routes for orchestrators and tools: liveness, readiness, Prometheus metrics and the OpenAPI document.
 
 import type {} from '@fastify/swagger'
 import type { FastifyInstance, FastifySchema } from 'fastify'
@@ -22,7 +21,7 @@ export function processRoutes(app: FastifyInstance, node: NodeApi, metrics: Metr
   })
   app.get(
     '/healthz',
-    { schema: schema('health', 'Does the process live?', 'It does.', HealthJson) },
+    { schema: schema('health', 'Liveness probe', 'The process is running.', HealthJson) },
     (_request, reply) =>
       sendJson(reply, { status: 'alive', node: node.name, version: node.version, recovered: node.isRecovered }),
   )
@@ -31,8 +30,8 @@ export function processRoutes(app: FastifyInstance, node: NodeApi, metrics: Metr
     {
       schema: schema(
         'readiness',
-        'Does the node serve?',
-        'It has joined and serves; otherwise 503 with the reason.',
+        'Readiness probe',
+        'The node has joined the cluster and serves requests. Otherwise the response is a 503 with the reason.',
         ReadyJson,
       ),
     },
@@ -48,9 +47,12 @@ export function processRoutes(app: FastifyInstance, node: NodeApi, metrics: Metr
       schema: {
         tags: ['process'],
         operationId: 'metrics',
-        summary: 'Figures for Prometheus',
+        summary: 'Prometheus metrics',
         response: {
-          200: { description: 'Prometheus text.', content: { 'text/plain': { schema: { type: 'string' } } } },
+          200: {
+            description: 'Metrics in the Prometheus text format.',
+            content: { 'text/plain': { schema: { type: 'string' } } },
+          },
           ...problemDocs(...COMMON_PROBLEMS),
         },
       },
@@ -63,7 +65,7 @@ export function processRoutes(app: FastifyInstance, node: NodeApi, metrics: Metr
   let document: Buffer | null = null
   app.get(
     '/openapi.json',
-    { schema: schema('openapi', 'This interface', 'The OpenAPI 3.1 document.', FreeJson) },
+    { schema: schema('openapi', 'Describes this API', 'The OpenAPI 3.1 document.', FreeJson) },
     (_request, reply) => {
       document ??= Buffer.from(`${JSON.stringify(app.swagger())}\n`)
       return reply.header('content-type', 'application/json').send(document)
