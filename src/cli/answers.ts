@@ -1,9 +1,10 @@
-// Reads what a node answered: JSON bodies, problem details (RFC 9457), receipts (RFC 9651 dictionaries), and decides which
-// exit status a failure means.
+// Parses a node's responses (JSON bodies, RFC 9457 problem details, RFC 9651 receipts) and maps failures to exit
+// statuses.
 
 import { CommandError, EXIT } from './exit-status.ts'
+import type { Answer } from './http-answer.ts'
 import { textAt, jsonObject, objectsAt, type JsonObject } from './json-object.ts'
-import type { Answer, NodeClient } from './node-client.ts'
+import type { NodeClient } from './node-client.ts'
 import { escapeText } from './terminal-text.ts'
 import { foreignAnswer, isFromNode } from './wrong-endpoint.ts'
 
@@ -17,7 +18,10 @@ export function jsonBody(answer: Answer): unknown {
   }
 }
 
-/** Returns the JSON object of a successful answer. `field` is one that a node always sends there, and another server would not. */
+/**
+ * Returns the JSON object of a successful response. `field` is a property that a node always sends, to detect other
+ * servers.
+ */
 export function expectJson(answer: Answer, field: string, json: boolean): JsonObject {
   const body = jsonObject(jsonBody(answer))
   if (answer.status !== 200 || !body.has(field)) throw failure(answer, json)
@@ -29,7 +33,7 @@ export function expectSuccess(answer: Answer, json: boolean): void {
   if (answer.status >= 400 || !isFromNode(answer)) throw failure(answer, json)
 }
 
-/** Fetches what a command can do without, such as the facts for a warning. Returns null on any failure. */
+/** Fetches optional data, such as the facts for a warning. Returns null on any failure. */
 export async function lookUp(node: NodeClient, path: string, field: string): Promise<JsonObject | null> {
   try {
     return expectJson(await node.ask('GET', path, { timeoutMs: LOOKUP_TIMEOUT_MS }), field, false)
@@ -39,7 +43,7 @@ export async function lookUp(node: NodeClient, path: string, field: string): Pro
   }
 }
 
-/** The error that ends a command for an answer that it cannot use. */
+/** Builds the error that ends a command after an unsuccessful or unrecognized response. */
 export function failure(answer: Answer, json: boolean): CommandError {
   const body = jsonBody(answer)
   const problem = jsonObject(body)
@@ -51,7 +55,7 @@ export function failure(answer: Answer, json: boolean): CommandError {
 function exitStatus(status: number, code: string): number {
   if (code === 'not-found' || code === 'unknown-member') return EXIT.notFound
   if (code === 'quorum-not-met' || code === 'context-not-reached') return EXIT.quorumNotMet
-  // The node refuses only what the user typed with these.
+  // A node returns these only for invalid user input.
   return status === 400 || code === 'key-too-long' ? EXIT.usage : EXIT.failed
 }
 
@@ -69,7 +73,7 @@ function describe(answer: Answer, problem: JsonObject, code: string): string {
   return lines.map(escapeText).join('\n')
 }
 
-/** The flat dictionary of a receipt; what is not understood is left out. */
+/** Parses the Quorate-Receipt header, skipping anything malformed. Returns null if the header is absent. */
 export function receiptOf(answer: Answer): Record<string, string | number | boolean> | null {
   const text = answer.headers.get('quorate-receipt')
   if (text === undefined) return null

@@ -1,6 +1,5 @@
-// Puts many records through one or more nodes at once, each until it is stored or refused for good. Knows nothing of files.
-// Invariant: every attempt of a record carries the same idempotency key, so that a retry after an unknown outcome is the
-// same write; at most `concurrency` records are in memory.
+// Writes records concurrently through one or more nodes, and retries transient failures. Every attempt for a record
+// carries the same idempotency key, so a retry after an unknown outcome does not create a duplicate.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { Pool } from 'undici'
@@ -15,7 +14,7 @@ export interface BulkOptions {
   readonly urls: readonly string[]
   readonly bucket: string
   readonly concurrency: number
-  /** Sent with each put beside those that a record needs. */
+  /** Extra headers for every PUT. */
   readonly headers: Readonly<Record<string, string>>
   /** How long a record is retried. */
   readonly retryMs: number
@@ -27,10 +26,10 @@ export type PutResult =
 
 const RETRY_DELAY_MS = 50
 const RETRY_DELAY_MS_MAX = 2_000
-/** Nothing was decided about the write, or it was put off: worth another attempt. */
+/** Statuses that are worth a retry: the write was deferred, or its outcome is unknown. */
 const TRANSIENT = [408, 429, 502, 503, 504]
 
-type Attempt = PutResult | { readonly type: 'passing'; readonly reason: string; readonly afterMs: number }
+type Attempt = PutResult | { readonly type: 'transient'; readonly reason: string; readonly afterMs: number }
 
 export class BulkPut {
   readonly #pools: readonly Pool[]
@@ -45,7 +44,7 @@ export class BulkPut {
     this.#options = options
     this.#origins = options.urls.map(originOf)
     const share = Math.ceil(options.concurrency / this.#origins.length)
-    // One request at a time on each: a node carries out those of one connection one after the other.
+    // No pipelining, because a node executes the requests on one connection sequentially.
     this.#pools = this.#origins.map((origin) => new Pool(origin, { connections: share, connect: { timeout: 5_000 } }))
   }
 
@@ -54,19 +53,21 @@ export class BulkPut {
     return [...this.#unusable.values()]
   }
 
-  /** Whether that holds for every address. Retries are for a cluster that was there, so none are made then. */
+  /**
+   * Whether no address leads to a node. Retries stop then, since they are meant for a cluster that has answered before.
+   */
   get hasNoNode(): boolean {
     return this.#origins.every((origin) => this.#unusable.has(origin))
   }
 
-  /** `worker` chooses the node that is asked first; each retry asks the next one. */
+  /** `worker` selects the node for the first attempt. Each retry moves on to the next node. */
   async put(record: ImportRecord, idempotencyKey: string, worker: number): Promise<PutResult> {
     const flaw = flawOf(record)
     if (flaw !== null) return { type: 'failed', reason: flaw, retries: 0 }
     const giveUpAt = performance.now() + this.#options.retryMs
     for (let retries = 0; ; retries++) {
       const attempt = await this.#attempt(record, idempotencyKey, worker + retries, retries)
-      if (attempt.type !== 'passing') return attempt
+      if (attempt.type !== 'transient') return attempt
       const backOff = Math.min(RETRY_DELAY_MS_MAX, RETRY_DELAY_MS * 2 ** retries) * (0.5 + Math.random() / 2)
       const wait = Math.max(attempt.afterMs, backOff)
       if (this.hasNoNode || performance.now() + wait > giveUpAt) {
@@ -120,10 +121,10 @@ export class BulkPut {
         return this.#markUnusable(origin, reason)
       if (!TRANSIENT.includes(statusCode)) return { type: 'failed', reason, retries }
       const afterMs = Math.min(RETRY_DELAY_MS_MAX, Number(headers['retry-after'] ?? 0) * 1000)
-      return { type: 'passing', reason, afterMs: Number.isFinite(afterMs) ? afterMs : 0 }
+      return { type: 'transient', reason, afterMs: Number.isFinite(afterMs) ? afterMs : 0 }
     } catch (error) {
       const reason = noAnswer(origin, error)
-      return isLasting(error) ? this.#markUnusable(origin, reason) : { type: 'passing', reason, afterMs: 0 }
+      return isLasting(error) ? this.#markUnusable(origin, reason) : { type: 'transient', reason, afterMs: 0 }
     }
   }
 
@@ -134,11 +135,11 @@ export class BulkPut {
 
   #markUnusable(origin: string, reason: string): Attempt {
     if (!this.#answered.has(origin)) this.#unusable.set(origin, reason)
-    return { type: 'passing', reason, afterMs: 0 }
+    return { type: 'transient', reason, afterMs: 0 }
   }
 }
 
-/** Why no request can carry the record, or null. */
+/** Returns the reason why the record cannot be sent in an HTTP request, or null. */
 function flawOf({ key, contentType }: ImportRecord): string | null {
   if (!key.isWellFormed()) return 'its key has an unpaired surrogate, so it is not valid Unicode'
   return isHeaderText(contentType) ? null : 'its content type has a line break or control character'

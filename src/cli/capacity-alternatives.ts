@@ -1,12 +1,12 @@
-// What would change the answer of `quorate plan-capacity`: the same question with one option otherwise, in the words of that option. Decides
-// which are worth asking; those that change nothing are told too, since that is an answer as well.
+// The what-if table of `quorate plan-capacity`: it reruns the query with one option changed at a time. Alternatives
+// that give the same result are listed too, because it is useful to know that an option does not matter.
 
 import { type Plan, planFor, type CapacityQuery } from '../capacity/plan.ts'
 
 export interface Alternative {
-  /** As it would be typed. */
+  /** The changed options, in command-line syntax. */
   readonly options: string
-  /** The fewest nodes for it; null: it cannot be had. */
+  /** The plan with the fewest nodes, or null if no plan meets the requirements. */
   readonly plan: Plan | null
 }
 
@@ -43,7 +43,7 @@ export function alternativesTo(query: CapacityQuery): readonly Alternative[] {
   })
 }
 
-/** `15GiB`, `14500MiB`: as a node takes it. */
+/** Formats a size in the syntax of a node's settings, such as `15GiB` or `14500MiB`. */
 export function sizeOption(bytes: number): string {
   const mebibytes = Math.floor(bytes / 2 ** 20)
   return mebibytes % 1024 === 0 ? `${mebibytes / 1024}GiB` : `${mebibytes}MiB`

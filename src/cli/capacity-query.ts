@@ -1,5 +1,4 @@
-// What `quorate plan-capacity` is asked: its options, and what carts, sessions and caches usually are where somebody did not say. Decides
-// those defaults alone; the sums are in capacity.
+// The options of `quorate plan-capacity` and their defaults for each use case. The calculations are in `src/capacity`.
 
 import { Option, type Command } from 'commander'
 import { MEASURED } from '../capacity/measured.ts'
@@ -37,31 +36,31 @@ export interface CapacityFlags {
 
 type UseCaseName = 'carts' | 'sessions' | 'cache'
 
-interface Usual {
-  /** Null: as many as are made within their lifetime. */
+interface UseCaseDefaults {
+  /** Null derives the count from the creation rate and the lifetime. */
   readonly items: number | null
   readonly valueBytes: number
   readonly writes: number
   readonly reads: number
-  /** The part of writes that makes a new item. */
+  /** The fraction of writes that create an item. */
   readonly newShare: number
   readonly lifetimeSeconds: number | null
   readonly level: 'quorum' | 'one'
   readonly durability: 'durable' | 'memory'
 }
 
-const USE_CASES: Readonly<Record<UseCaseName, Usual>> = {
-  /** They stay until they are bought, and none may be lost. */
+const USE_CASES: Readonly<Record<UseCaseName, UseCaseDefaults>> = {
+  /** Carts do not expire, and none may be lost. */
   carts: {
     ...{ items: 1e6, valueBytes: 2000, writes: 500, reads: 2500, newShare: 0.1, lifetimeSeconds: null },
     ...{ level: 'quorum', durability: 'durable' },
   },
-  /** Written again with every few pages that somebody looks at. */
+  /** A session is rewritten every few page views. */
   sessions: {
     ...{ items: null, valueBytes: 1000, writes: 1000, reads: 5000, newShare: 0.1, lifetimeSeconds: 1800 },
     ...{ level: 'quorum', durability: 'durable' },
   },
-  /** Can be had elsewhere: one copy is enough to answer, and none need be on a disk. */
+  /** Cached data can be fetched again, so one replica's answer is enough and nothing is stored on disk. */
   cache: {
     ...{ items: null, valueBytes: 4000, writes: 500, reads: 10_000, newShare: 1, lifetimeSeconds: 3600 },
     ...{ level: 'one', durability: 'memory' },
@@ -76,56 +75,66 @@ export function addCapacityFlags(command: Command): Command {
   const option = (flags: string, description: string, parse: (text: string) => unknown, value?: unknown): void => {
     command.addOption(new Option(flags, description).argParser(parse).default(value))
   }
-  const usual = '(default: usual for the use case)'
+  const usual = '(default: typical for the use case)'
   command.addOption(
-    new Option('--use-case <name>', 'what the items are')
+    new Option('--use-case <name>', 'the workload, which sets the defaults of other options')
       .choices(Object.keys(USE_CASES))
       .argParser(oneOf(Object.keys(USE_CASES)))
       .default('carts'),
   )
   option(
     '--items <count>',
-    'items held today, such as 3M (sessions and caches: by default what lives at a time)',
+    'items stored today, such as 3M (default for sessions and cache: creation rate times lifetime)',
     count,
   )
-  option('--value-size <size>', `bytes of an average value, such as 8KB ${usual}`, size)
-  command.addOption(new Option('--key-size <size>', 'bytes of an average key').argParser(size).default(32))
-  option('--writes <rate>', `writes a second today, on average ${usual}`, rate)
-  option('--reads <rate>', `reads a second today, on average ${usual}`, rate)
-  option('--creates <rate>', `new items a second among the writes ${usual}`, rate)
+  option('--value-size <size>', `average value size, such as 8KB ${usual}`, size)
+  command.addOption(new Option('--key-size <size>', 'average key size').argParser(size).default(32))
+  option('--writes <rate>', `average writes per second today ${usual}`, rate)
+  option('--reads <rate>', `average reads per second today ${usual}`, rate)
+  option('--creates <rate>', `writes per second that create an item ${usual}`, rate)
   option('--expire-after <time>', `time from its last write until an item expires, such as 30min ${usual}`, time)
   command
+    .addOption(new Option('--peak <factor>', 'peak load, as a multiple of the average').argParser(factor).default(2))
     .addOption(
-      new Option('--peak <factor>', 'the busiest time, as a multiple of the average').argParser(factor).default(2),
+      new Option('--growth <percent>', 'monthly growth of data and traffic').argParser(percentage).default(0, '0%'),
     )
-    .addOption(new Option('--growth <percent>', 'more of everything each month').argParser(percentage).default(0, '0%'))
-    .addOption(new Option('--months <count>', 'for which it must last').argParser(factor).default(12))
-    .addOption(new Option('--lose-nodes <count>', 'any so many nodes may be lost').argParser(integer(0, 7)).default(1))
-    .addOption(new Option('--lose-zones <count>', 'or any so many whole zones').argParser(integer(0, 7)).default(0))
-  option('--zones <count>', 'zones that the nodes are in (default: as many as it takes)', integer(1, 100))
+    .addOption(new Option('--months <count>', 'how many months the cluster must last').argParser(factor).default(12))
+    .addOption(new Option('--lose-nodes <count>', 'node failures to tolerate').argParser(integer(0, 7)).default(1))
+    .addOption(
+      new Option('--lose-zones <count>', 'zone failures to tolerate, as an alternative to node failures')
+        .argParser(integer(0, 7))
+        .default(0),
+    )
+  option('--zones <count>', 'number of zones (default: as many as needed)', integer(1, 100))
   command.addOption(
-    new Option('--away <time>', 'until who is lost is back, replaced or removed').argParser(time).default(3600, '1h'),
+    new Option('--away <time>', 'time until a failed node is back, replaced or removed')
+      .argParser(time)
+      .default(3600, '1h'),
   )
-  option('--n <count>', "copies of each item, the bucket's n (default: as many as it takes)", integer(1, REPLICAS_MAX))
+  option('--n <count>', "copies of each item, the bucket's n (default: as many as needed)", integer(1, REPLICAS_MAX))
   option('--r <count>', `copies that answer a read: a number, one, quorum or all ${usual}`, level)
   option('--w <count>', `copies that acknowledge a write ${usual}`, level)
   command.addOption(
-    new Option('--durability <kind>', `on disk as well, or in memory alone ${usual}`)
+    new Option('--durability <kind>', `store values on disk, or in memory only ${usual}`)
       .choices(DURABILITIES)
       .argParser(oneOf(DURABILITIES)),
   )
-  option('--nodes <count>', 'do so many nodes do, and until when? (default: the fewest that do)', integer(1, NODES_MAX))
+  option(
+    '--nodes <count>',
+    'check whether this many nodes suffice, and for how long (default: the fewest that suffice)',
+    integer(1, NODES_MAX),
+  )
   return command
-    .addOption(new Option('--memory <size>', "a node's machine: memory").argParser(size).default(16 * 2 ** 30, '16GiB'))
-    .addOption(new Option('--disk <size>', "a node's machine: disk (default: as large as it takes)").argParser(size))
+    .addOption(new Option('--memory <size>', 'memory per node').argParser(size).default(16 * 2 ** 30, '16GiB'))
+    .addOption(new Option('--disk <size>', 'disk space per node (default: as much as needed)').argParser(size))
     .addOption(
-      new Option('--network <rate>', "a node's machine: bits a second each way")
+      new Option('--network <rate>', 'network bandwidth per node, in bits per second each way')
         .argParser(bitRate)
         .default(1e9, '1Gbit'),
     )
 }
 
-/** What nobody said and the use case did, as it would be typed. */
+/** Returns the options that were defaulted from the use case, in command-line syntax. */
 export function usualOptions(flags: CapacityFlags): string {
   const { items, valueBytes, writes, reads, lifetimeSeconds } = USE_CASES[flags.useCase]
   const expiry = lifetimeSeconds === null ? [] : [['--expire-after', flags.expireAfter, `${lifetimeSeconds / 60}min`]]
@@ -144,16 +153,16 @@ export function usualOptions(flags: CapacityFlags): string {
     .join(' ')
 }
 
-/** Throws a CommandError where figures contradict each other or the store. */
+/** Throws a CommandError if the options contradict each other or exceed the store's limits. */
 export function queryOf(flags: CapacityFlags): CapacityQuery {
   const usual = USE_CASES[flags.useCase]
   const writesPerSecond = flags.writes ?? usual.writes
   const lifetimeSeconds = flags.expireAfter ?? usual.lifetimeSeconds
   const wrong = [
-    [(flags.valueSize ?? 0) > VALUE_BYTES_MAX, 'a value has 16 MiB at most'],
-    [flags.keySize > KEY_BYTES_MAX, 'a key has 1024 bytes at most'],
-    [flags.peak < 1, 'the peak is not below the average: --peak takes 1 or more'],
-    [(flags.creates ?? 0) > writesPerSecond, 'no more items can be made than are written: --creates, --writes'],
+    [(flags.valueSize ?? 0) > VALUE_BYTES_MAX, '--value-size must be at most 16 MiB'],
+    [flags.keySize > KEY_BYTES_MAX, '--key-size must be at most 1024 bytes'],
+    [flags.peak < 1, '--peak must be at least 1, because it is a multiple of the average'],
+    [(flags.creates ?? 0) > writesPerSecond, '--creates must not exceed --writes'],
   ] as const
   for (const [isWrong, why] of wrong) if (isWrong) throw new CommandError(EXIT.usage, why)
   return {
@@ -170,7 +179,7 @@ export function queryOf(flags: CapacityFlags): CapacityQuery {
     },
     machine: { memoryBytes: flags.memory, diskBytes: flags.disk ?? null, networkBytesPerSecond: flags.network / 8 },
     months: flags.months,
-    // Of two zones one always has half of the copies or more.
+    // With only two zones, one holds at least half of the replicas, so losing z zones safely takes 2z + 1.
     zones: flags.zones ?? (flags.loseZones === 0 ? 1 : 2 * flags.loseZones + 1),
     copies: flags.n ?? null,
     nodes: flags.nodes ?? null,

@@ -1,5 +1,5 @@
-// How a plan reads: the answer first, then what each node bears, what a loss does, what would change the answer, and how to start it. Decides
-// words and order; every figure comes from capacity.
+// Prints a capacity plan: the result, the load on each node, the effects of losing a node, the alternatives, and the
+// commands to start the cluster. The calculations are in `src/capacity`.
 
 import type { Loss } from '../capacity/loss.ts'
 import { processBudget } from '../capacity/machine.ts'
@@ -28,7 +28,7 @@ export async function printPlan(
 ): Promise<void> {
   const { load, limits, fleet } = plan
   await printFacts(io, answerOf(query, plan))
-  await printHeading(io, `Each node, at the busiest time${monthsOf(query)}${lossesOf(query)}`)
+  await printHeading(io, `Load per node at peak${monthsOf(query)}${lossesOf(query)}`)
   const rows = RESOURCES.filter((resource) => load[resource] > 0).map((resource) => {
     const isLimited = limits[resource] !== Infinity
     return [
@@ -44,10 +44,10 @@ export async function printPlan(
   await printHeading(io, 'What would change the answer')
   const others = alternatives.map(({ options, plan: other }) =>
     other === null
-      ? [options, 'none do', null, null]
+      ? [options, 'impossible', null, null]
       : [options, other.fleet.nodes, other.fleet.copies, RESOURCE_NAMES[other.tightest]],
   )
-  await printTable(io, ['with', 'nodes', 'copies', 'decided by'], others)
+  await printTable(io, ['with', 'nodes', 'copies', 'limited by'], others)
   await printHeading(io, 'How to start it')
   await print(io, settingsOf(query, plan))
 }
@@ -58,14 +58,14 @@ function answerOf({ useCase, safety }: CapacityQuery, plan: Plan): readonly Fact
   const [r, w] = [safety.r, safety.w].map((level) => effectiveQuorum(level, Math.min(copies, nodes)))
   const peak = useCase.peakFactor === 1 ? '' : `, ${useCase.peakFactor} times the average`
   const inZones = nodes % zones === 0 ? `${nodes / zones} in each of ${zones} zones` : `in ${zones} zones`
-  const growth = useCase.monthlyGrowth === 0 ? 'while nothing grows' : `${monthsLeft ?? 'more than 120'} months`
+  const growth = useCase.monthlyGrowth === 0 ? 'any period without growth' : `${monthsLeft ?? 'more than 120'} months`
   return [
     ['nodes', zones === 1 ? nodes : `${nodes}, ${inZones}`],
     ['copies', `${copies} of each item; ${w} acknowledge a write, ${r} answer a read`],
     ['items', `${whole(demand.items)} of ${formatSize(demand.itemBytes)}`],
-    ['requests', `${whole(demand.writesPerSecond)} writes and ${whole(demand.readsPerSecond)} reads a second${peak}`],
-    ['decided by', RESOURCE_NAMES[tightest]],
-    ['enough for', monthsLeft === 0 ? 'less than today' : growth],
+    ['requests', `${whole(demand.writesPerSecond)} writes and ${whole(demand.readsPerSecond)} reads per second${peak}`],
+    ['limited by', RESOURCE_NAMES[tightest]],
+    ['enough for', monthsLeft === 0 ? 'less than the current load' : growth],
   ]
 }
 
@@ -74,35 +74,35 @@ function lossFacts({ fleet }: Plan, loss: Loss): readonly Fact[] {
   const { removedShare, removedSeconds, expiredSeconds } = loss
   const facts: Fact[] = [
     [
-      'while it is away',
+      'while it is down',
       hintSeconds === null
-        ? 'the others keep all that it misses'
-        : `the others keep what it misses for ${age(hintSeconds)}; the rest it gets by comparison`,
+        ? 'hints cover all writes that it misses'
+        : `hints cover missed writes for ${age(hintSeconds)}; anti-entropy repairs the rest`,
     ],
     [
       'back with its disk',
-      restartSeconds === null ? 'as if it came back empty' : `serves after ${age(Math.max(1, restartSeconds))}`,
+      restartSeconds === null ? 'the same as coming back empty' : `serves after ${age(Math.max(1, restartSeconds))}`,
     ],
   ]
-  if (fleet.copies === 1) return [...facts, ['back empty, or removed', 'what it held is lost']]
+  if (fleet.copies === 1) return [...facts, ['back empty, or removed', 'its data is lost']]
   const { calm, busy } = rebuildSeconds
   facts.push(
     [
       'back empty, or replaced',
-      `has its ${formatSize(rebuildBytes)} again after ${age(calm)}, on busy machines up to ${age(busy)}`,
+      `rebuilds ${formatSize(rebuildBytes)} in ${age(calm)}, or up to ${age(busy)} under load`,
     ],
     ['until then', spareNodes < 0 ? 'some items have no quorum' : `${others(spareNodes)} may be lost`],
     [
       'removed',
       fleet.nodes > fleet.copies
-        ? `the others have its copies after up to ${age(removedSeconds.busy)}; their memory is ${percent(removedShare)} full`
-        : `${fleet.nodes - 1} of ${fleet.copies} copies are left, until another node comes`,
+        ? `the other nodes restore its copies within ${age(removedSeconds.busy)}; their memory is then ${percent(removedShare)} full`
+        : `${fleet.nodes - 1} of ${fleet.copies} copies remain until another node joins`,
     ],
   )
   if (expiredSeconds !== null)
     facts.push([
-      'within',
-      `${age(expiredSeconds)}: until it has its data again or is removed, what expires fills the memory of the others`,
+      'act within',
+      `${age(expiredSeconds)}: expired items fill the memory of the other nodes until it is rebuilt or removed`,
     ])
   return facts
 }
@@ -125,7 +125,7 @@ function monthsOf({ months }: CapacityQuery): string {
   return months === 0 ? '' : ` in ${months} months`
 }
 
-/** `, with 2 nodes or 1 zone lost` */
+/** Returns a clause such as `, with 2 nodes or 1 zone lost`. */
 export function lossesOf({ safety: { loseNodes, loseZones } }: CapacityQuery): string {
   const losses = [count(loseNodes, 'node'), count(loseZones, 'zone')].filter((text) => text !== '')
   return losses.length === 0 ? '' : `, with ${losses.join(' or ')} lost`

@@ -1,4 +1,4 @@
-// The list of commands: name, summary, and where its code is. Only the command that runs is loaded.
+// The table of commands. Each command's module is loaded only when that command runs.
 
 import type { Command } from 'commander'
 import { IS_CLONE } from './clone.ts'
@@ -26,18 +26,22 @@ export const COMMANDS: readonly CatalogueEntry[] = [
   { name: 'delete', summary: 'delete a key', load: () => import('./commands/delete.ts') },
   { name: 'keys', summary: 'list the keys of a bucket', load: () => import('./commands/keys.ts') },
   { name: 'bucket', summary: 'show or configure buckets', load: () => import('./commands/bucket.ts') },
-  { name: 'cluster', summary: 'show the members, or change who is one', load: () => import('./commands/cluster.ts') },
-  { name: 'ring', summary: 'show the ring, or where a key lives', load: () => import('./commands/ring.ts') },
+  { name: 'cluster', summary: 'show or change the cluster membership', load: () => import('./commands/cluster.ts') },
+  { name: 'ring', summary: 'show the ring, or which nodes store a key', load: () => import('./commands/ring.ts') },
   {
     name: 'repair',
-    summary: 'compare replicas now, or show how repair stands',
+    summary: 'run anti-entropy now, or show its status',
     load: () => import('./commands/repair.ts'),
   },
-  { name: 'hints', summary: 'show the writes kept for others', load: () => import('./commands/hints.ts') },
+  {
+    name: 'hints',
+    summary: 'show the hints that a node holds for other nodes',
+    load: () => import('./commands/hints.ts'),
+  },
   { name: 'import', summary: 'load a JSON file into a bucket', load: () => import('./commands/import.ts') },
   {
     name: 'plan-capacity',
-    summary: 'how many nodes a use case takes, or how far some go',
+    summary: 'estimate how many nodes a workload needs',
     load: () => import('./commands/plan-capacity.ts'),
   },
   {
@@ -48,13 +52,13 @@ export const COMMANDS: readonly CatalogueEntry[] = [
   ...(IS_CLONE ? CLONE_COMMANDS : []),
   {
     name: 'config',
-    summary: 'show the settings in force and their sources',
+    summary: 'show the effective settings and their sources',
     load: () => import('./commands/config.ts'),
   },
   { name: 'version', summary: 'show the version', load: () => import('./commands/version.ts') },
 ]
 
-/** Words before the command can only be the program's own options and their values, so the first name found is it. */
+/** Returns the first word that names a command. Only global options and their values can precede it. */
 export function commandOf(argv: readonly string[]): string | undefined {
   return argv.find((word) => COMMANDS.some(({ name }) => name === word))
 }

@@ -1,5 +1,5 @@
-// One node of a local cluster as a child process: starts it, waits for its ready line, stops it. Restarts nothing.
-// Invariant: the child follows its parent into the grave (its channel closes), a node started by hand does not.
+// Runs one node of `quorate dev` as a child process: starts it, waits for its ready line and stops it. It is never
+// restarted. The child exits when its IPC channel closes, so it cannot outlive this process.
 
 import { spawn, type ChildProcess } from 'node:child_process'
 import { closeSync, openSync, readFileSync, writeSync } from 'node:fs'
@@ -24,13 +24,13 @@ const LOG_TAIL_LINES = 8
 
 export class ChildNode {
   readonly plan: ChildNodePlan
-  /** The child's ready line; rejects when it ends before. */
+  /** Resolves with the child's ready line. Rejects if the child exits first. */
   readonly ready: Promise<string>
   readonly exited: Promise<Exit>
   readonly #child: ChildProcess
   #running = true
 
-  /** `verbose`: its log goes there as well, with its name before each line. */
+  /** If `verbose` is given, the child's log is copied to it, with the node's name before each line. */
   constructor(plan: ChildNodePlan, env: Readonly<Record<string, string | undefined>>, verbose: Writable | null) {
     this.plan = plan
     const log = openSync(plan.logFile, 'a', 0o600)
@@ -49,7 +49,7 @@ export class ChildNode {
       this.#child.once('error', () => end(1, null))
     })
     this.ready = this.#untilReady()
-    // Whoever waits for it sees the failure; nobody waiting is no unhandled rejection.
+    // Prevents an unhandled rejection if `ready` is never awaited.
     this.ready.catch(() => {})
     const { stderr } = this.#child
     if (verbose !== null && stderr !== null) {
@@ -72,7 +72,7 @@ export class ChildNode {
     return this.#running
   }
 
-  /** SIGTERM, and SIGKILL when it has not ended within `deadlineMs`. */
+  /** Sends SIGTERM, then SIGKILL if the child has not exited within `deadlineMs`. */
   async stop(deadlineMs: number): Promise<Exit> {
     if (this.#running) this.#child.kill('SIGTERM')
     const timer = setTimeout(() => this.#running && this.#child.kill('SIGKILL'), deadlineMs)
@@ -97,13 +97,13 @@ export class ChildNode {
         })
       }
       void this.exited.then(({ code, signal }) =>
-        reject(new Error(`${this.plan.name} ended before it was ready (${signal ?? `exit status ${code}`})`)),
+        reject(new Error(`${this.plan.name} exited before it was ready (${signal ?? `exit status ${code}`})`)),
       )
     })
   }
 }
 
-/** After the lines that are still on their way. */
+/** Delays the close so that log lines still in the pipe can be written. */
 function closeLater(file: number): void {
   setTimeout(() => closeSync(file), 100).unref()
 }

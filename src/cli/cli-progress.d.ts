@@ -1,4 +1,4 @@
-// The part of cli-progress that is used here; the package brings no types.
+// Types for the part of cli-progress that the CLI uses. The package ships none.
 
 declare module 'cli-progress' {
   interface BarOptions {

@@ -1,4 +1,5 @@
-// Tells a clone of the repository from an installed package, which has no `scripts` folder.
+// Detects whether the CLI runs from a clone of the repository or from an installed package, which has no `scripts`
+// folder.
 
 import { existsSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'

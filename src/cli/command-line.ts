@@ -35,7 +35,7 @@ export function readCommandLine(program: Command, argv: readonly string[]): Comm
   return { words: withSwitchValues(argv, scanned), warnings: [...inapplicable(scanned), ...repeated(scanned)] }
 }
 
-/** Stops at a command that asks no node: such a command has its own rules, and may pass its arguments on. */
+/** Stops at a command without `--url`, because such a command has its own rules and may pass its arguments on. */
 function scan(program: Command, argv: readonly string[]): Scan {
   const uses: Use[] = []
   let command = program
@@ -46,7 +46,7 @@ function scan(program: Command, argv: readonly string[]): Scan {
     if (/^-[^\d.]/.test(word)) {
       const [, flag = word, inline] = /^(--[^=]+)=(.*)$/s.exec(word) ?? []
       const option = findOption(command, flag)
-      // Commander reports an unknown option, and what follows one cannot be told apart.
+      // Commander reports the unknown option. The words after it cannot be classified as values or operands.
       if (option === undefined) break
       const takesNext = option.required && inline === undefined
       uses.push({ command, option, at, value: takesNext ? argv[at + 1] : inline })
@@ -107,7 +107,10 @@ function inapplicable({ command, uses }: Scan): string[] {
     .map((flag) => `${flag} has no effect on "quorate ${command.name()}"`)
 }
 
-/** The last use counts, except that an option before a command's name overrides one after it. */
+/**
+ * Warns about options that are repeated with different values. The last use wins, except that an option before a
+ * command's name overrides one after it.
+ */
 function repeated({ uses }: Scan): string[] {
   const single = uses.filter(({ option }) => !option.variadic && !option.description.includes('repeatable'))
   return [...Map.groupBy(single, ({ option }) => option.attributeName()).values()].flatMap((same) => {

@@ -1,5 +1,5 @@
-// Composes one running node from its settings, top to bottom: logger, disk, ports of the operating system, node, HTTP server.
-// The only place that knows all rooms. Invariant: what was opened is closed again, in the opposite order, whatever fails.
+// The composition root. Builds a running node from its settings, in dependency order: logger, disk, operating system
+// ports, node, HTTP server. Everything that was opened is closed in reverse order, also after a failure.
 
 import type { Configuration } from '../config/resolve.ts'
 import type { Settings } from '../config/settings.ts'
@@ -27,25 +27,28 @@ import {
 
 /** What a command needs of a running node. */
 export interface ComposedNode {
-  /** Where clients reach it: `host:port`. */
+  /** The client address, as `host:port`. */
   readonly clientAddress: string
-  /** Resolves once it serves; rejects with a QuorateError when the cluster refuses it. */
+  /** Resolves once the node serves requests. Rejects with a QuorateError if the cluster refuses it. */
   start(): Promise<void>
   /**
-   * Not ready any more, lets what was begun finish, closes connections and storage: all of it within `deadlineMs`, if the disk can.
-   * False: not all was finished.
+   * Marks the node not ready, lets requests in progress finish, and closes connections and storage, all within
+   * `deadlineMs` unless the disk stalls. Resolves with false if some requests did not finish.
    */
   drain(deadlineMs: number, why: string): Promise<boolean>
   /** Whether changes are waiting for disk space. A drain cannot finish while they are. */
   isWaitingForSpace(): boolean
-  /** Gives back ports and files. */
+  /** Releases ports and files. */
   stop(): Promise<void>
   onFatal(listener: (error: Error) => void): void
 }
 
-/** At the end of a drain: to settle rounds, send their answers, sync. Never more than half of all the time there is. */
+/**
+ * Reserved at the end of a drain to complete quorum rounds, send their responses and fsync. Capped at half of the
+ * deadline.
+ */
 const CLOSING_MS = 1000
-/** For answers that are on their way when a node stops. */
+/** How long a stopping node waits for responses that are still being sent. */
 const LAST_ANSWERS_MS = 500
 
 /** `log` receives the node's log lines. Rejects with `config` if the data directory or the client address cannot be used. */
@@ -66,7 +69,7 @@ export async function composeNode(
   warnOfWeakSecret(logger, settings.secret, [clients, peers])
   warnOfMemoryShortage(logger, settings)
   warnOfDescriptorShortage(logger, descriptors, budget)
-  // The disk before everything else: its lock keeps a second process off the directory.
+  // The disk is opened first, because its lock keeps a second process out of the data directory.
   const disk = settings.memory || settings.data === null ? null : await FileDisk.open(settings.data)
   if (disk !== null) reportPermissions(logger, disk.permissions)
   try {
@@ -86,7 +89,8 @@ export async function composeNode(
       collectGarbage,
       repairOptions: DEFAULT_REPAIR_OPTIONS,
     })
-    // Liveness is served before the node has joined: readiness tells the two apart.
+    // The HTTP server starts before the node has joined, so that liveness probes succeed while readiness probes still
+    // fail.
     const { host, port } = clients
     const limits = { valueBytesMax: settings.valueBytesMax, connectionsMax: budget.clientConnectionsMax }
     // Beyond loopback any name is allowed until the operator lists some, and the advertised host must not start such a list.
@@ -104,7 +108,8 @@ export async function composeNode(
         const requestsEndAt = performance.now() + deadlineMs - closingMs
         node.lifecycle.finish()
         const isFinished = await http.finish(deadlineMs - closingMs)
-        // Clients may have left while their writes go on. Rounds that have no more time are settled by this: then they have an answer.
+        // Writes may still be running after their clients have left. This call completes the rounds that run out of
+        // time, so that each request gets a response.
         await node.lifecycle.drain(Math.max(0, requestsEndAt - performance.now()))
         await closeHttp(closingMs / 2)
         return isFinished
@@ -132,7 +137,7 @@ function memoryOfProcess(): { resident: number; buffers: number; heap: number } 
   return { resident: rss, buffers: arrayBuffers, heap: heapTotal }
 }
 
-/** What a node is told that is neither an address nor a port of its own. */
+/** Maps the settings to the node's options, except for its own addresses and its I/O dependencies. */
 function nodeSettings(settings: Settings): NodeSettings {
   const { name, join, zone, weight, partitions, dev } = settings
   const { siblingsMax, siblingBytesMax, hintBytesMax, diskBytesMax, segmentBytesMax, checkpointBytesMin } = settings
@@ -140,7 +145,8 @@ function nodeSettings(settings: Settings): NodeSettings {
   const bytesMax = settings.memoryBytesMax
   return {
     ...{ name, join, zone, weight, partitions, dev },
-    // Who names nobody to join founds a cluster alone; who does joins one that exists, unless told how many found it.
+    // Without --join the node forms a cluster alone. With --join it joins an existing cluster, unless --expect gives
+    // the number of initial members of a new one.
     expect: settings.expect ?? (join.length === 0 ? 1 : null),
     clusterName: settings.cluster,
     secrets: settings.secret,

@@ -22,7 +22,7 @@ export async function printTable(
   await printRaw(io, `${table.toString()}\n`)
 }
 
-/** Names to the left, values to the right. */
+/** Prints name-value pairs in two aligned columns. */
 export async function printFacts(io: CommandIo, facts: readonly (readonly [string, Cell])[]): Promise<void> {
   const width = Math.max(0, ...facts.map(([name]) => name.length))
   const lines = facts.map(

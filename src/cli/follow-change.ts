@@ -1,5 +1,5 @@
-// Waits until members have come, gone or changed, and shows how far each is. Knows no more than what any node tells of all. Invariant: whoever
-// stops waiting stops nothing: the change goes on.
+// Implements `--wait`: polls a node until a membership change is complete, and shows each member's progress.
+// Interrupting the wait does not affect the change.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { expectJson } from './answers.ts'
@@ -13,7 +13,7 @@ import { startProgress } from './progress.ts'
 const POLL_MS = 500
 const SILENT_MAX = 3
 
-/** `isLeaving`: the node that is asked is the one that goes, and ends with the change. */
+/** `isLeaving` means that the polled node is the one that leaves, so it exits when the change completes. */
 export async function followChange(node: NodeClient, io: CommandIo, isLeaving: boolean): Promise<void> {
   const progress = await startProgress(io, false)
   try {
@@ -22,10 +22,10 @@ export async function followChange(node: NodeClient, io: CommandIo, isLeaving: b
         if (!(error instanceof CommandError) || (++silent === SILENT_MAX && !isLeaving)) throw error
         return null
       })
-      if (silent === SILENT_MAX) return printStatus(io, 'the node has ended')
+      if (silent === SILENT_MAX) return printStatus(io, 'the node has exited')
       if (answer === null) continue
       silent = 0
-      // It says so itself until it ends.
+      // A leaving node responds with 503 until it exits.
       if (answer.status === 503) continue
       const transfers = expectJson(answer, 'nodes', false)
       const { fraction, text, isOver } = stateOf(transfers)
@@ -35,7 +35,7 @@ export async function followChange(node: NodeClient, io: CommandIo, isLeaving: b
   } finally {
     progress.stop()
   }
-  printStatus(io, 'done: every member has what it is to hold')
+  printStatus(io, 'done: all data has moved')
 }
 
 function stateOf(transfers: JsonObject): {

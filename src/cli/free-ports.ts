@@ -1,8 +1,8 @@
-// Whether ports can be had, before anything is started on them.
+// Checks that ports are free before nodes are started on them.
 
 import { createServer } from 'node:net'
 
-/** Those of `ports` that somebody else listens on. */
+/** Returns the ports that cannot be bound. */
 export async function portsInUse(host: string, ports: readonly number[]): Promise<number[]> {
   const taken: number[] = []
   for (const port of ports) if (!(await isFree(host, port))) taken.push(port)

@@ -1,19 +1,19 @@
-// Gives memory back after work: once the process is quiet, what requests left on the heap is collected and free pages go to the system,
-// which the engine alone does only under pressure. Knows nothing of nodes; a process is quiet when it uses little CPU.
-// Invariant: at most one collection after each stretch of work, so a process that does little is left alone.
+// Returns memory to the operating system after a burst of work, which V8 does by itself only under memory pressure.
+// When the process has used little CPU for a while, a full garbage collection is forced. There is at most one per
+// burst, so a mostly idle process is left alone.
 
 import { collectGarbage } from './engine-flags.ts'
 
-/** Looked at so often. */
+/** The interval at which CPU usage is polled. */
 const WATCH_MS = 1000
-/** Quiet: less than this part of a core since the last look. */
+/** The process is idle if it used at most this fraction of a core since the last poll. */
 const QUIET_SHARE = 0.1
 /**
- * So many looks in a row. Not sooner: a full collection of a process in which no request is under way also lets go of what compiled code
- * stands on, and the next second of work is slower by half.
+ * Consecutive idle polls before a collection. The wait is long because a full collection with no request in progress
+ * also frees objects that optimized code depends on, which makes the next second of work slower by half.
  */
 const QUIET_POLLS = 15
-/** Work that leaves enough behind to be worth a collection, in CPU time while it was not quiet. */
+/** The CPU time, summed over busy polls, after which a collection is worthwhile. */
 const WORK_MS_MIN = 2000
 
 export function collectGarbageWhenIdle(): { stop(): void } {

@@ -1,4 +1,4 @@
-// Decides what one item of an import becomes: its key and the bytes stored under it. Pure.
+// Converts one item of an import into a key, a value and a content type.
 
 import { valueIn } from './json-items.ts'
 import { textAt, jsonObject, type JsonObject } from './json-object.ts'
@@ -9,7 +9,7 @@ export interface ImportRecord {
   readonly contentType: string
 }
 
-/** How keys are made; with neither, an item's own "key", else its position. */
+/** How an item's key is derived. `own` uses the item's "key" field or, without one, its position. */
 export type KeyRule =
   | { readonly type: 'fields'; readonly fields: readonly string[] }
   | { readonly type: 'template'; readonly template: string }
@@ -37,7 +37,10 @@ export function toRecord(item: Buffer, index: number, rule: KeyRule): ImportReco
   }
 }
 
-/** `{key, text | base64 | value, contentType}`: what the API's own JSON looks like; without a value the whole item is it. */
+/**
+ * Handles `{key, text | base64 | value, contentType}`, the shape of the API's JSON. Without a value field, the whole
+ * item is stored.
+ */
 function keyed(key: string, fields: JsonObject, item: Buffer): ImportRecord {
   const contentType = textAt(fields, 'contentType')
   const text = textAt(fields, 'text')
@@ -55,7 +58,7 @@ function keyed(key: string, fields: JsonObject, item: Buffer): ImportRecord {
   return { key, body: value ?? item, contentType: contentType ?? JSON_TYPE }
 }
 
-/** Where one field is the value, what others say would be lost without a word. */
+/** If one field is the value, any additional field would be dropped silently, so the item is refused. */
 function refuseOthers(fields: JsonObject, value: string): void {
   const other = [...fields.keys()].find((name) => name !== 'key' && name !== 'contentType' && name !== value)
   if (other !== undefined)
@@ -65,7 +68,7 @@ function refuseOthers(fields: JsonObject, value: string): void {
 function fieldText(fields: JsonObject, name: string): string {
   const value = fields.get(name)
   if (typeof value === 'string') return value
-  // Read as a number it is another one: two keys could become one.
+  // Parsing has rounded this number, so two different keys could collide.
   if (typeof value === 'number' && Number.isInteger(value) && !Number.isSafeInteger(value))
     throw new Error(`its field "${name}" is too large a number to be a key: write it as text`)
   if (typeof value === 'number' || typeof value === 'boolean') return String(value)

@@ -1,6 +1,6 @@
-// Cuts a stream of bytes into the JSON values it is made of: the elements of one array, or values one after another (JSON
-// lines). Looks only at brackets and strings; whether an item is good JSON is for whoever parses it.
-// Invariant: holds no more than one chunk and the item under way.
+// Splits a byte stream into JSON values: the elements of one array, or a sequence of values (JSON lines). It tracks
+// only brackets and strings, and leaves validation to the caller's parser. It holds at most one chunk and the current
+// item in memory.
 
 const [LINE_FEED, QUOTE, BACKSLASH, COMMA, OPEN_BRACKET, CLOSE_BRACKET, OPEN_BRACE, CLOSE_BRACE] = [
   10, 34, 92, 44, 91, 93, 123, 125,
@@ -8,14 +8,14 @@ const [LINE_FEED, QUOTE, BACKSLASH, COMMA, OPEN_BRACKET, CLOSE_BRACKET, OPEN_BRA
 
 export interface JsonItem {
   readonly bytes: Buffer
-  /** Where it begins, from 1. */
+  /** The line on which the item starts, counted from 1. */
   readonly line: number
 }
 
-/** An item beyond this is a mistake: no value may be as large. */
+/** Far above the largest allowed value, so a larger item means malformed input. */
 const ITEM_BYTES_MAX = 256 * 1024 * 1024
 
-/** Yields, for each chunk, the items that ended in it. Throws a SyntaxError where the outer shape is broken. */
+/** Yields the items that end in each chunk. Throws a SyntaxError if the outer structure is malformed. */
 export async function* jsonItems(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<readonly JsonItem[]> {
   const cutter = new ItemCutter()
   for await (const chunk of chunks) {
@@ -26,13 +26,16 @@ export async function* jsonItems(chunks: AsyncIterable<Uint8Array>): AsyncGenera
   if (last !== null) yield [last]
 }
 
-/** A member's value as it stands in an object that is good JSON: parsed and written again, a large number is another one. */
+/**
+ * Returns the original bytes of a member's value in a valid JSON object. Parsing and serializing it would round large
+ * numbers.
+ */
 export function valueIn(object: Buffer, name: string): Buffer | null {
   const cutter = new ItemCutter()
   cutter.push(Buffer.of(OPEN_BRACKET))
   const members = cutter.push(object.subarray(object.indexOf(OPEN_BRACE) + 1, object.lastIndexOf(CLOSE_BRACE)))
   members.push(...cutter.push(Buffer.of(CLOSE_BRACKET)))
-  // Of several with one name the last, as `JSON.parse` has it.
+  // The last of several members with the same name wins, as in `JSON.parse`.
   for (const { bytes } of members.reverse()) {
     // One character for each byte.
     const member = bytes.toString('latin1')
@@ -46,15 +49,15 @@ export function valueIn(object: Buffer, name: string): Buffer | null {
 class ItemCutter {
   /** Null before the first byte that is not white space. */
   #shape: 'array' | 'sequence' | 'ended' | null = null
-  /** Brackets open within the item under way. */
+  /** The bracket depth within the current item. */
   #depth = 0
   #inString = false
   #escaped = false
-  /** Earlier chunks' part of the item under way; null when none is under way. */
+  /** The parts of the current item from earlier chunks, or null if no item spans chunks. */
   #pending: Buffer[] | null = null
   #pendingBytes = 0
   #line = 1
-  /** That of the item under way. */
+  /** The line on which the current item starts. */
   #itemLine = 1
 
   push(chunk: Uint8Array): JsonItem[] {
@@ -81,17 +84,17 @@ class ItemCutter {
       }
       if (byte <= 32) {
         if (byte === LINE_FEED) this.#line++
-        // White space ends a number or a word that stands alone, and nothing else.
+        // In a sequence, white space ends a top-level scalar.
         if (this.#shape === 'sequence' && start >= 0 && this.#depth === 0) finish(at)
         continue
       }
       if (this.#shape === null) {
-        // A byte order mark is no content.
+        // Skip a byte order mark.
         if (byte === 0xef || byte === 0xbb || byte === 0xbf) continue
         this.#shape = byte === OPEN_BRACKET ? 'array' : 'sequence'
         if (this.#shape === 'array') continue
       }
-      if (this.#shape === 'ended') throw new SyntaxError('there is more after the end of the array')
+      if (this.#shape === 'ended') throw new SyntaxError('there is more input after the end of the array')
       if (this.#depth === 0 && (byte === COMMA || byte === CLOSE_BRACKET) && this.#shape === 'array') {
         if (start >= 0) finish(at)
         if (byte === CLOSE_BRACKET) this.#shape = 'ended'
@@ -104,7 +107,7 @@ class ItemCutter {
       if (byte === QUOTE) this.#inString = true
       else if (byte === OPEN_BRACE || byte === OPEN_BRACKET) this.#depth++
       else if (byte === CLOSE_BRACE || byte === CLOSE_BRACKET) {
-        if (--this.#depth < 0) throw new SyntaxError('a bracket closes that was never opened')
+        if (--this.#depth < 0) throw new SyntaxError('a closing bracket has no opening bracket')
         if (this.#depth === 0 && this.#shape === 'sequence') finish(at + 1)
       }
     }
@@ -112,7 +115,7 @@ class ItemCutter {
     return items
   }
 
-  /** The item that the end of the input ended. */
+  /** Returns the last item if the end of the input terminated it. */
   end(): JsonItem | null {
     if (this.#shape === 'array') throw new SyntaxError('the array does not end')
     if (this.#depth > 0 || this.#inString) throw new SyntaxError('the last value does not end')

@@ -1,4 +1,4 @@
-// Looks into JSON that a node sent, without trusting its shape: what is missing or of another type reads as absent.
+// Accessors for a node's JSON that do not trust its shape. A property of the wrong type reads as absent.
 
 export type JsonObject = ReadonlyMap<string, unknown>
 

@@ -1,9 +1,9 @@
-// Tells a person, or a script, what a node said about a key: context, version, receipt, each replica's part.
+// Reports the metadata of a response for a key: version, context, receipt and each replica's response.
 
 import { receiptOf } from './answers.ts'
 import { printLabelled, type CommandIo } from './command-io.ts'
+import type { Answer } from './http-answer.ts'
 import type { KeyFlags } from './key-flags.ts'
-import type { Answer } from './node-client.ts'
 
 const PRINTED_HEADERS = [
   ['version', 'quorate-version'],
@@ -24,7 +24,9 @@ export function printAnswer(io: CommandIo, answer: Answer, flags: KeyFlags): voi
   for (const entry of splitList(answer.headers.get('quorate-explain') ?? '')) printLabelled(io, 'replica ', entry)
 }
 
-/** For a write. JSON output has these facts only on success, so a failure that was to be explained goes to stderr. */
+/**
+ * Reports on a write. JSON output has these facts only on success, so with `--explain` a failure prints them to stderr.
+ */
 export function reportWrite(io: CommandIo, answer: Answer, flags: KeyFlags, json: boolean): void {
   if (!json || (flags.explain === true && answer.status >= 400)) printAnswer(io, answer, flags)
 }
@@ -50,7 +52,7 @@ export function answerFacts(answer: Answer): Record<string, unknown> {
   }
 }
 
-/** `text` where the bytes are UTF-8, else `base64`: as the API itself says values in JSON. */
+/** Returns `text` if the bytes are valid UTF-8, otherwise `base64`, as the API does for values in JSON. */
 export function valueFields(bytes: Buffer): { readonly text: string } | { readonly base64: string } {
   try {
     return { text: new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes) }
@@ -59,7 +61,7 @@ export function valueFields(bytes: Buffer): { readonly text: string } | { readon
   }
 }
 
-/** A structured list's members, as text: commas within quotes and brackets do not separate. */
+/** Splits an RFC 9651 list into its members. Commas within quotes or parentheses are not separators. */
 function splitList(text: string): string[] {
   return [...text.matchAll(/(?:"(?:[^"\\]|\\.)*"|\([^)]*\)|[^,])+/g)].map(([member]) => member.trim())
 }

@@ -6,7 +6,8 @@ import { createHistogram } from 'node:perf_hooks'
 import { setTimeout as delay } from 'node:timers/promises'
 import { expectSuccess, receiptOf } from './answers.ts'
 import { CommandError } from './exit-status.ts'
-import { kvPath, type Answer, type NodeClient } from './node-client.ts'
+import type { Answer } from './http-answer.ts'
+import { kvPath, type NodeClient } from './node-client.ts'
 
 export interface LoadPlan {
   readonly bucket: string
@@ -27,7 +28,7 @@ export interface OperationStats {
   /** Successes whose receipt gave the `strict` guarantee. */
   readonly strict: number
   readonly perSecond: number
-  /** Of the successes; null without any. */
+  /** The latencies of successful operations, or null if there were none. */
   readonly latencyMs: { readonly p50: number; readonly p95: number; readonly p99: number; readonly max: number } | null
 }
 

@@ -1,10 +1,11 @@
-// Speaks the public HTTP API to one node: a request in, a whole answer out. Knows nothing of what commands make of it.
-// Invariant: a path is sent as it was given (no URL normalization, so that every key means itself).
+// A minimal client for one node's public HTTP API. It buffers each response whole. Paths are sent without URL
+// normalization, which could change a key.
 
 import type { IncomingHttpHeaders } from 'node:http'
 import { Agent } from 'undici'
 import { NoAnswerError } from './exit-status.ts'
 import { decodeHeader, encodeHeader } from './header-text.ts'
+import type { Answer } from './http-answer.ts'
 import { originOf } from './node-address.ts'
 import { noAnswer } from './wrong-endpoint.ts'
 
@@ -12,19 +13,11 @@ import { noAnswer } from './wrong-endpoint.ts'
 const ANSWER_TIMEOUT_MS = 75_000
 const CONNECT_TIMEOUT_MS = 5_000
 
-export interface Answer {
-  readonly origin: string
-  readonly status: number
-  /** By lower-case name, decoded as UTF-8; several of one name are joined as RFC 9110, 5.3 says. */
-  readonly headers: ReadonlyMap<string, string>
-  readonly body: Buffer
-}
-
 export interface AskOptions {
   readonly query?: Readonly<Record<string, string | number | undefined>>
   readonly headers?: Readonly<Record<string, string | undefined>>
   readonly body?: Uint8Array | string
-  /** 0: as long as it takes. */
+  /** 0 disables the timeout. */
   readonly timeoutMs?: number
 }
 
@@ -37,7 +30,7 @@ export class NodeClient {
     this.#agent = new Agent({ connect: { timeout: CONNECT_TIMEOUT_MS } })
   }
 
-  /** Throws a NoAnswerError when no answer came. */
+  /** Throws a NoAnswerError if no HTTP response arrives. */
   async ask(
     method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'PATCH' | 'DELETE',
     path: string,

@@ -1,4 +1,5 @@
-// What every command has in common that asks a node: --url, --json, one client, closed at the end.
+// Shared by all commands that contact a node: the --url and --json options, and a client that is closed when the
+// command ends.
 
 import type { Command } from 'commander'
 import { warn, type CommandIo } from './command-io.ts'
@@ -19,7 +20,7 @@ export function addNodeFlags(command: Command): Command {
     .option('--json', 'print JSON')
 }
 
-/** The flags in force: those given before the command's name count as well. */
+/** Includes options that were given before the command's name. */
 export function nodeFlags(command: Command): NodeFlags {
   return command.optsWithGlobals<NodeFlags>()
 }

@@ -1,11 +1,11 @@
-// Follows npm into the grave: npm runs its scripts through a shell, which does not pass signals on, so that a command whose npm
-// was told to stop would live on. Knows nothing of what stops then. Concerns nobody who does not run through npm.
+// Detects that the npm process that started this command has exited. npm runs scripts through a shell that does not
+// forward signals, so the command would otherwise keep running after npm is stopped.
 
-/** The project's own scripts that end in this command line; scripts of others may want to leave a node behind. */
+/** Only this project's own npm scripts are watched. Another project's script may leave a node running on purpose. */
 const SCRIPTS = ['quorate', 'start']
 const POLL_MS = 250
 
-/** Calls back once the process that started this one is gone; returns how to stop watching. */
+/** Calls `callback` once the parent process has exited. Returns a function that stops watching. */
 export function onNpmGone(env: Readonly<Record<string, string | undefined>>, callback: () => void): () => void {
   if (!SCRIPTS.includes(env['npm_lifecycle_event'] ?? '')) return () => {}
   const parent = process.ppid

@@ -1,4 +1,4 @@
-// The command line: finds the command, runs it, and turns whatever happens into an exit status. Knows no command's meaning.
+// The top level of the CLI: finds the command, runs it, and maps its result or error to an exit status.
 
 import { Command, CommanderError } from 'commander'
 import { COMMANDS, commandOf } from './catalogue.ts'
@@ -70,7 +70,7 @@ Exit status: 0 done, 1 the operation failed, 2 usage, 3 not found, 4 quorum not 
 
 async function conclude(error: unknown, io: CommandIo): Promise<number> {
   if (error instanceof CommanderError) {
-    // Commander has said everything already. Help and version that were asked for are no errors.
+    // Commander has already printed its message. Explicitly requested help or version output is a success.
     return ['commander.helpDisplayed', 'commander.version'].includes(error.code) || isHelpCommand(error)
       ? EXIT.done
       : EXIT.usage
@@ -85,7 +85,10 @@ async function conclude(error: unknown, io: CommandIo): Promise<number> {
   return EXIT.failed
 }
 
-/** `quorate help get`; help for want of a command has the exit code 1 in commander. */
+/**
+ * Detects `quorate help get`. Commander uses the same code, with exit code 1, when it prints help because the command
+ * is missing.
+ */
 function isHelpCommand(error: CommanderError): boolean {
   return error.code === 'commander.help' && error.exitCode === 0
 }

@@ -1,10 +1,10 @@
-// Shows how far a long command has come: a bar on a terminal, a plain line every few seconds otherwise. Decides nothing.
+// Shows the progress of a long command: a bar on a terminal, otherwise a plain line every few seconds.
 
 import { printStatus, type CommandIo } from './command-io.ts'
 import { escapeText } from './terminal-text.ts'
 
 export interface Progress {
-  /** `fraction` 0..1, or null when the end is not known; `text` is one short clause. */
+  /** `fraction` is from 0 to 1, or null if the total is unknown. `text` is a short status. */
   update(fraction: number | null, text: string): void
   stop(): void
 }
@@ -45,7 +45,7 @@ function plainLines(io: CommandIo): Progress {
   }
 }
 
-/** True at the first call and then once an interval. */
+/** Returns a function that is true on its first call and then at most once per interval. */
 function every(intervalMs: number): () => boolean {
   let next = 0
   return () => {

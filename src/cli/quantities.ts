@@ -19,17 +19,17 @@ export const time: Parser = among(TIMES, 'a time, such as 90s, 30min, 12h or 7d'
 export const percentage: Parser = among({ '': 0.01, '%': 0.01 }, 'a percentage, such as 5%')
 export const factor: Parser = among({ '': 1, x: 1 }, 'a number, such as 2.5')
 
-const perSecond = among(COUNTS, 'a number a second, such as 2000 or 2k/s')
+const perSecond = among(COUNTS, 'a rate per second, such as 2000 or 2k/s')
 export const rate: Parser = (text) => perSecond(unquote(text).replace(/\/s$/, ''))
 
-const bits = among(BITS, 'bits a second, such as 1Gbit')
+const bits = among(BITS, 'a rate in bits per second, such as 1Gbit')
 /** `Gbps` means bits. `GBps` is refused, because a capital B may mean bytes. */
 export const bitRate: Parser = (text) => bits(unquote(text).replace(/(?:bps|\/s)$/, ''))
 
 function among(units: Units, expected: string): Parser {
   const known = new Map(Object.entries(units))
   return (text) => {
-    // A comma groups thousands, or it is not understood.
+    // A comma is accepted only as a thousands separator.
     const match = /^(\d{1,3}(?:[,_]\d{3})+|\d+)(\.\d+)?\s*([a-z%]*)$/i.exec(unquote(text))
     const unit = known.get((match?.[3] ?? '').toLowerCase())
     if (match === null || unit === undefined) throw new InvalidArgumentError(`Not ${expected}.`)

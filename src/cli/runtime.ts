@@ -1,14 +1,15 @@
-// How Node itself is to run under a server: decides flags of the engine and settings of the allocator, which can only be given to a
-// process that begins, and where what it compiles is kept. Knows nothing of nodes. Invariant: what the user set wins.
+// Tunes the Node process that runs a server: V8 flags and allocator settings, which can be set only at process start,
+// and the compile cache. The user's own settings take precedence.
 
 import { accessSync, constants } from 'node:fs'
 import { enableCompileCache } from 'node:module'
 import { join } from 'node:path'
 
 /**
- * A server keeps its data outside the JavaScript heap, and what a request leaves on the heap dies young. As it comes, the young generation
- * grows to 130 MB with the load; here it has its size from the start, so that memory grows with the data alone. With a fourth of it what
- * is under way is copied so often that a write costs a quarter more. Four threads of the engine would each keep what compiling took.
+ * A server keeps its data outside the JavaScript heap, and request objects die young. By default the young generation
+ * grows to 130 MB under load; fixing its size makes memory grow only with the data. At a quarter of this size, requests
+ * in progress are copied so often that a write costs 25% more. The V8 thread pool is halved, because each thread
+ * retains the memory that it used for compiling.
  */
 const SERVER_FLAGS: readonly string[] = [
   '--min-semi-space-size=16',
@@ -17,15 +18,21 @@ const SERVER_FLAGS: readonly string[] = [
   '--disable-warning=ExperimentalWarning',
 ]
 
-/** glibc: one arena for all threads, and what is as large as a segment goes back to the system when it is freed. */
+/**
+ * Makes glibc use one arena for all threads, and return segment-sized allocations to the operating system when they are
+ * freed.
+ */
 const ALLOCATOR = { MALLOC_ARENA_MAX: '1', MALLOC_MMAP_THRESHOLD_: String(128 << 10) }
 
-/** Says that it has been done; set to anything, it keeps a process as it was begun. */
+/** Marks a process as already tuned. Setting this variable to any value prevents the re-exec. */
 const MARK = 'RUNTIME_OF_QUORATE'
 
 type Environment = Readonly<Record<string, string | undefined>>
 
-/** The command line's own flags come behind these; those of `NODE_OPTIONS` would not, so they are left out here. */
+/**
+ * Flags on Node's command line come after these and override them. Flags in `NODE_OPTIONS` would not, so those are
+ * omitted here.
+ */
 export function serverFlags(env: Environment): string[] {
   const given = env['NODE_OPTIONS'] ?? ''
   return SERVER_FLAGS.filter((flag) => !given.includes(flag.split('=')[0] as string))
@@ -37,24 +44,26 @@ export function serverEnvironment(env: Environment): Record<string, string> {
 }
 
 /**
- * Begins this process anew, with the same id, as a server runs best; comes back where it does already, or can not: on Windows, in an older
- * Node, and with a channel to a parent, which would be lost (the parent gives the flags).
+ * Re-executes this process, with the same pid, under the server flags. Returns if the process is already tuned or
+ * cannot be re-executed: on Windows, on a Node without `process.execve`, or with an IPC channel, which would be lost
+ * (the parent passes the flags then).
  */
 export function becomeServer(script: string, args: readonly string[]): void {
   const { env, execPath, execArgv, platform } = process
   if (env[MARK] !== undefined || process.channel || platform === 'win32' || !process.execve) return
   try {
-    // A failing execve(2) ends the process; so what may fail is tried before.
+    // A failing execve(2) ends the process, so the permission is checked first.
     accessSync(execPath, constants.X_OK)
     process.execve(execPath, [execPath, ...serverFlags(env), ...execArgv, script, ...args], serverEnvironment(env))
   } catch {
-    // Where it is not permitted it runs as it is, only with more memory.
+    // If the re-exec is not permitted, the node runs untuned and only uses more memory.
   }
 }
 
 /**
- * In a clone, where types are stripped first, this saves up to a third of a start's CPU time. Beside the packages, since whoever may write there can
- * change what runs anyhow; not so in Node's own choice, the folder for temporary files. `NODE_COMPILE_CACHE` wins. Never throws.
+ * Enables the compile cache in a clone, where type stripping takes up to a third of a start's CPU time. The cache is in
+ * `node_modules`, because write access there already allows changing the code; Node's default, the temporary directory,
+ * is less protected. `NODE_COMPILE_CACHE` takes precedence. Never throws.
  */
 export function keepCompiled(): void {
   if (import.meta.filename.endsWith('.ts'))

@@ -13,7 +13,9 @@ import { CommandError, EXIT } from './exit-status.ts'
 import { integer } from './flag-values.ts'
 import { hideValuesInUsageErrors } from './usage-errors.ts'
 
-/** Of a config file or a `_FILE` value. It keeps a wrong path, such as a device's, from filling the memory. */
+/**
+ * The limit for a config file or a `_FILE` value. It keeps a wrong path, such as a device's, from exhausting memory.
+ */
 const FILE_BYTES_MAX = 4 * 2 ** 20
 
 const PLACEHOLDERS: Readonly<Record<SettingKind, string>> = {

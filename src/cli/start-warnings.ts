@@ -8,7 +8,10 @@ import type { DescriptorBudget, Descriptors } from '../io/descriptor-budget.ts'
 import type { Logger } from '../telemetry/log.ts'
 import type { Endpoint } from './node-addresses.ts'
 
-/** 128 bits if it is random. It applies to every secret in the list, because peers may prove any of them. */
+/**
+ * 128 bits if the secret is random. Every secret in the list must meet it, because a peer may authenticate with any of
+ * them.
+ */
 const SECRET_BYTES_MIN = 16
 
 export function warnOfWeakSecret(

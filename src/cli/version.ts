@@ -1,4 +1,4 @@
-// Which version this is: the package's, read from where it lies beside the sources and beside the build.
+// Reads the version from package.json, which is two levels up from both the source file and the built file.
 
 import { readFileSync } from 'node:fs'
 

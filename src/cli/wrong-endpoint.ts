@@ -1,14 +1,14 @@
 // Explains why an address does not lead to the client port of a node: nothing answers there, or something else does.
 
+import type { Answer } from './http-answer.ts'
 import { textAt, jsonObject } from './json-object.ts'
-import type { Answer } from './node-client.ts'
 import { escapeText, quote } from './terminal-text.ts'
 
 const EXCERPT_LENGTH_MAX = 100
 const CHECK_URL = 'check --url or QUORATE_URL'
 const GATEWAY_STATUSES = [502, 503, 504]
 
-/** For an error of the HTTP client. */
+/** Describes an error of the HTTP client, with advice. */
 export function noAnswer(origin: string, error: unknown): string {
   const code = codeOf(error)
   const { hostname, protocol } = new URL(origin)
@@ -32,7 +32,7 @@ export function isLasting(error: unknown): boolean {
   return unreachable.test(code) || isNotTls(code) || isNotHttp(error)
 }
 
-/** Whether a node made this answer to a request on a key: it has a Quorate header, or is one of a node's errors. */
+/** Whether a response to a request for a key came from a node: it has a Quorate header or is a Quorate problem. */
 export function isFromNode(answer: Answer): boolean {
   if ([...answer.headers.keys()].some((name) => name.startsWith('quorate-'))) return true
   try {
@@ -44,7 +44,7 @@ export function isFromNode(answer: Answer): boolean {
   }
 }
 
-/** For an HTTP answer that no node's client port made. */
+/** Describes an HTTP response that did not come from a node's client port. */
 export function foreignAnswer({ origin, status, headers, body }: Answer): string {
   if (status === 426 && headers.get('upgrade')?.toLowerCase() === 'quorate') {
     const url = new URL(origin)

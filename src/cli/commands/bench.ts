@@ -1,4 +1,5 @@
-// `quorate bench`: loads a running cluster. In a clone it also lists and runs the repository's own benchmarks.
+// `quorate bench`: generates load against a running cluster. In a clone it also lists and runs the repository's own
+// benchmarks.
 
 import { readdirSync } from 'node:fs'
 import type { Command } from 'commander'
@@ -25,7 +26,7 @@ export function register(command: Command, io: CommandIo): void {
   }
   command
     .argument('[name]', "one of the repository's benchmarks; without a name or an option, they are listed")
-    .argument('[arguments...]', 'for that benchmark')
+    .argument('[arguments...]', 'arguments for that benchmark')
     .passThroughOptions()
     .action(async (name: string | undefined, args: readonly string[]) => {
       const hasOptions = command.options.some(

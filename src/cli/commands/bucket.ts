@@ -22,8 +22,8 @@ const USAGE =
 
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
-    .argument('[bucket]', 'one bucket; nothing: all of them')
-    .argument('[property=value...]', `what to set: ${PROPERTIES.join(', ')}`)
+    .argument('[bucket]', 'the bucket to show or change (default: list all configured buckets)')
+    .argument('[property=value...]', `properties to set: ${PROPERTIES.join(', ')}`)
     .action(async (bucket: string | undefined, pairs: readonly string[]) => {
       const { json = false } = nodeFlags(command)
       if (bucket !== undefined && VERBS.test(bucket) && pairs.some((pair) => !pair.includes('=')))
@@ -89,7 +89,7 @@ function parseChanges(pairs: readonly string[], io: CommandIo): Record<string, u
   return changes
 }
 
-/** Converts the spellings that it knows and passes on the rest, which the node then judges. */
+/** Converts known spellings. Other text is passed on for the node to validate. */
 function parseProperty(name: string, text: string): unknown {
   if (name === 'sloppy') return parseBoolean(text) ?? text
   if (/^-?(\d+|\d*\.\d+)$/.test(text)) return Number(text)

@@ -1,4 +1,4 @@
-// `quorate cluster`: the members as one node sees them, and the changes of who is one: what they would come to, and making them.
+// `quorate cluster`: shows the members as one node sees them, and plans or makes membership changes.
 
 import type { Command } from 'commander'
 import { unquote } from '../../config/units.ts'
@@ -32,10 +32,10 @@ export function register(command: Command, io: CommandIo): void {
       if ([join, leave, remove, replace, weigh, zone].every((names) => names.length === 0))
         throw new CommandError(
           EXIT.usage,
-          'nothing to plan: --join, --leave, --remove, --replace, --weigh or --zone, with names',
+          'nothing to plan: give --join, --leave, --remove, --replace, --weigh or --zone',
         )
-      const weights = new Map(weigh.map((pair) => halves('weigh', pair)))
-      const zones = new Map(zone.map((pair) => halves('zone', pair)))
+      const weights = new Map(weigh.map((pair) => splitPair('weigh', pair)))
+      const zones = new Map(zone.map((pair) => splitPair('zone', pair)))
       const set = [...new Set([...weights.keys(), ...zones.keys()])].map((name) => ({
         name,
         ...(weights.has(name) && { weight: weightOf('weigh', weights.get(name) ?? '') }),
@@ -43,12 +43,12 @@ export function register(command: Command, io: CommandIo): void {
       }))
       const body = {
         join: join
-          .map((one) => (one.includes('=') ? halves('join', one) : [one, '']))
+          .map((one) => (one.includes('=') ? splitPair('join', one) : [one, '']))
           .map(([name, zone]) => ({ name, zone })),
         leave,
         remove,
         replace: replace
-          .map((pair) => halves('replace', pair))
+          .map((pair) => splitPair('replace', pair))
           .map(([name, joiningNode]) => ({ name, with: joiningNode })),
         set,
       }
@@ -65,18 +65,18 @@ export function register(command: Command, io: CommandIo): void {
     .option('--wait', WAIT)
     .action(async (member: string | undefined, _flags: unknown, leave: Command) => {
       const flags = nodeFlags(leave)
-      // Only a node itself can say that it leaves; any other one knows where it is.
+      // The leave request must go to the leaving node itself, so its address is looked up first.
       if (member === undefined) return void (await change(leave, io, 'POST', LEAVE, null))
-      const { url, isAsked, isDown } = await statusText(flags, io, member)
+      const { url, isAsked, isDown } = await locateMember(flags, io, member)
       await change(leave, io, 'POST', LEAVE, { name: member }, { ...flags, url }).catch((error: unknown) => {
         throw error instanceof NoAnswerError ? cannotLeave(member, isDown, error) : error
       })
-      // That it is silent says little: the others know whether it has left.
+      // Progress is polled from the node at --url. Silence from the leaving node would not prove that it has left.
       if (isAwaited(leave)) await withNode(flags, io, (node) => followChange(node, io, isAsked))
     })
   addNodeFlags(command.command('remove').description('drop a dead member, without a handover'))
     .argument('<member>')
-    .option('--force', 'even if a quorum of some partition is lost with it')
+    .option('--force', 'proceed even if some partitions lose their quorum')
     .option('--wait', WAIT)
     .option('-y, --yes', 'do not ask before removing a member that is still reachable')
     .action((member: string, { force = false, yes = false }: { force?: boolean; yes?: boolean }, remove: Command) =>
@@ -92,7 +92,7 @@ export function register(command: Command, io: CommandIo): void {
   )
     .argument('<member>')
     .requiredOption('--with <name>', 'the new node; start it with --join, before or after this command')
-    .option('--force', 'even if a quorum of some partition is lost with the member')
+    .option('--force', 'proceed even if some partitions lose their quorum')
     .option('--wait', WAIT)
     .action(async (member: string, given: { with: string; force?: boolean }, replace: Command) => {
       await change(replace, io, 'POST', `/v1/cluster/members/${encodeURIComponent(member)}/replace`, {
@@ -102,7 +102,7 @@ export function register(command: Command, io: CommandIo): void {
     })
   addNodeFlags(command.command('set').description('change how much data a member holds, or its zone'))
     .argument('<member>')
-    .option('--weight <number>', 'twice the weight, twice the data')
+    .option('--weight <number>', "the member's relative share of the data: twice the weight, twice the data")
     .option('--zone <name>', 'its failure domain, such as a rack; "" for none')
     .option('--wait', WAIT)
     .action(async (member: string, { weight, zone }: { weight?: string; zone?: string }, set: Command) => {
@@ -118,7 +118,7 @@ export function register(command: Command, io: CommandIo): void {
 
 type Planned = 'join' | 'leave' | 'remove' | 'replace' | 'weigh' | 'zone'
 
-function halves(flag: string, pair: string): readonly [string, string] {
+function splitPair(flag: string, pair: string): readonly [string, string] {
   const [name = '', value = '', more] = pair.split('=')
   if (name === '' || value === '' || more !== undefined)
     throw new CommandError(EXIT.usage, `--${flag} takes name=value (got ${quote(pair)})`)
@@ -180,28 +180,28 @@ async function showMembers(command: Command, io: CommandIo): Promise<void> {
       io,
       `cluster ${textAt(cluster, 'name') ?? '?'} (${id}), ${members.length} members, ${numberAt(cluster, 'partitions') ?? '?'} partitions`,
     )
-    const under = cluster.get('change')
-    if (under !== null && under !== undefined) printStatus(io, changing(jsonObject(under)))
+    const pending = cluster.get('change')
+    if (pending !== null && pending !== undefined) printStatus(io, changing(jsonObject(pending)))
     for (const replacement of objectsAt(cluster, 'replacements'))
       printStatus(
         io,
-        `${textAt(replacement, 'member')} goes once ${textAt(replacement, 'with')} is here: start it with --join`,
+        `${textAt(replacement, 'member')} will be replaced once ${textAt(replacement, 'with')} joins: start it with --join`,
       )
     if (isAwaited(command)) await followChange(node, io, false)
   })
 }
 
 function changing(change: JsonObject): string {
-  const who = (name: string, verb: string): string[] => {
+  const clause = (name: string, verb: string): string[] => {
     const names = textsAt(change, name)
     return names.length > 0 ? [`${names.join(', ')} ${names.length > 1 ? verb : `${verb}s`}`] : []
   }
-  const what = [...who('joining', 'join'), ...who('leaving', 'leave')].join('; ') || 'data moves'
-  return `${what}; waiting for ${textsAt(change, 'waitingFor').join(', ') || 'nobody'}`
+  const what = [...clause('joining', 'join'), ...clause('leaving', 'leave')].join('; ') || 'data is moving'
+  return `${what}; waiting for ${textsAt(change, 'waitingFor').join(', ') || 'no member'}`
 }
 
-/** `isAsked`: it is the very node that the flags name. */
-async function statusText(
+/** Looks up a member's client URL. `isAsked` is true if the member is the node at `--url`. */
+async function locateMember(
   flags: NodeFlags,
   io: CommandIo,
   name: string,
@@ -210,7 +210,7 @@ async function statusText(
   const cluster = expectJson(answer, 'members', flags.json ?? false)
   const member = findMember(cluster, name)
   if (member === undefined) throw unknownMember(cluster, name)
-  // Whoever is leaving already says that of itself; but nobody else was heard this very moment.
+  // A leaving node reports its own status as `leaving`, not `self`, but only its own heartbeat age is 0.
   const isAsked = textAt(member, 'status') === 'self' || numberAt(member, 'lastHeartbeatMs') === 0
   return { url: `http://${textAt(member, 'clientAddress') ?? ''}`, isAsked, isDown: !isReachable(member) }
 }
@@ -263,12 +263,12 @@ async function showPlan(io: CommandIo, plan: JsonObject): Promise<void> {
     numberAt(member, 'before'),
     numberAt(member, 'after'),
   ])
-  await printTable(io, ['name', 'partitions now', 'then'], rows)
+  await printTable(io, ['name', 'partitions now', 'after'], rows)
   const [moved, primaries, risk] = ['homesMoved', 'homes', 'quorumsAtRisk'].map((name) => numberAt(plan, name) ?? 0)
-  const lost = risk ? `; ${risk} partitions lack too many of theirs: ${textsAt(plan, 'away').join(', ')}` : ''
+  const lost = risk ? `; ${risk} partitions would lose their quorum without ${textsAt(plan, 'away').join(', ')}` : ''
   printStatus(
     io,
-    `${moved} of ${primaries} copies of partitions move${lost}${plan.get('needsForce') === true ? '; needs --force' : ''}`,
+    `${moved} of ${primaries} partition replicas move${lost}${plan.get('needsForce') === true ? '; needs --force' : ''}`,
   )
 }
 
@@ -288,7 +288,7 @@ const COLOURS: Readonly<Record<string, 'red' | 'yellow'>> = {
   leaving: 'yellow',
 }
 
-/** `isElsewhere`: what keeps it away is the network between it and the node that was asked. */
+/** `isElsewhere` means that other members can reach the member although the queried node cannot. */
 function coloured(status: string, isElsewhere: boolean): Cell {
   return { text: isElsewhere ? `${status} (others reach it)` : status, style: COLOURS[status] ?? 'green' }
 }

@@ -1,4 +1,4 @@
-// `quorate delete`: supersedes what a context saw, or what is found now.
+// `quorate delete`: deletes the versions that a context covers or, by default, those that a read finds now.
 
 import type { Command } from 'commander'
 import { expectSuccess, receiptOf } from '../answers.ts'
@@ -17,8 +17,8 @@ export function register(command: Command, io: CommandIo): void {
   addKeyFlags(addNodeFlags(command))
     .argument('<bucket>')
     .argument('<key>')
-    .option('--context <context>', 'the causal context that this deletion supersedes (default: latest)', context)
-    .option('--if-match <etag>', 'delete only if this is what is stored', entityTag)
+    .option('--context <context>', 'the causal context that this delete supersedes (default: latest)', context)
+    .option('--if-match <etag>', 'delete only if the key has this ETag', entityTag)
     .action(async (bucket: string, key: string, flags: DeleteFlags) => {
       const { json = false } = nodeFlags(command)
       await withNode(nodeFlags(command), io, async (node) => {

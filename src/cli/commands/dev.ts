@@ -29,9 +29,9 @@ interface DevFlags {
 const HOST = '127.0.0.1'
 const PORT_STEP = 10
 const PORT_MAX = 65_535
-/** How this command line is called where it runs: in a clone, or installed. */
+/** How the user invokes the CLI, which differs between a clone and an installed package. */
 const COMMAND = extname(import.meta.filename) === '.ts' ? 'npm run -s quorate --' : 'quorate'
-/** Beyond a node's own drain deadline (10 s by default), so that it ends by itself where it can. */
+/** Longer than a node's own drain deadline (10 s by default), so that a node can normally exit by itself. */
 const STOP_DEADLINE_MS = 15_000
 const READY_WITHIN_MS_MAX = 3_600_000
 /** About what one node's process needs under load, without any data. */
@@ -42,14 +42,14 @@ export function register(command: Command, io: CommandIo): void {
     .option('--nodes <count>', 'how many nodes', integer(1, 64), 5)
     .option(
       '--base-port <port>',
-      'client port of node 0; node i has port +10·i, and the next one for its peers',
+      'client port of node 0; node i uses this port + 10·i, and the next port for peers',
       integer(1, PORT_MAX),
       7480,
     )
-    .option('--data <dir>', 'directory of the cluster, one directory below for each node (default: ./.quorate)')
+    .option('--data <dir>', "parent directory of the nodes' data directories (default: ./.quorate)")
     .option('--memory [boolean]', 'keep nothing on disk', boolean)
     .option('--verbose [boolean]', "show the nodes' logs here as well", boolean)
-    .option('--ready-within <seconds>', 'give up when the cluster does not serve by then', seconds, 60)
+    .option('--ready-within <seconds>', 'give up if the cluster is not ready within this time', seconds, 60)
     .argument('[options...]', 'after "--": more options of "quorate start", for every node')
     .action(async (startOptions: readonly string[], flags: DevFlags) => {
       if (flags.memory && flags.data !== undefined)
@@ -57,7 +57,7 @@ export function register(command: Command, io: CommandIo): void {
       if (flags.basePort + PORT_STEP * (flags.nodes - 1) + 1 > PORT_MAX) {
         throw new CommandError(
           EXIT.usage,
-          `${flags.nodes} nodes from port ${flags.basePort} on need ports beyond ${PORT_MAX}`,
+          `${flags.nodes} nodes starting at port ${flags.basePort} need ports beyond ${PORT_MAX}`,
         )
       }
       warnOfLittleMemory(flags.nodes, io)
@@ -112,7 +112,7 @@ function plans(folder: string, flags: DevFlags, startOptions: readonly string[])
     const addresses = ['--host', HOST, '--port', String(port), '--peer-host', HOST, '--peer-port', String(port + 1)]
     const cluster = others.length > 0 ? ['--join', others.join(','), '--expect', String(flags.nodes)] : []
     const args = ['--name', name, ...addresses, ...storage, ...cluster, '--dev', ...sharing, ...startOptions]
-    // Beside the data directory, which belongs to the storage alone.
+    // The log file is outside the data directory, which only the storage engine may write to.
     return { name, port, peerPort: port + 1, args, logFile: join(folder, `${name}.log`) }
   })
 }
@@ -123,7 +123,7 @@ async function runCluster(nodePlans: readonly ChildNodePlan[], io: CommandIo, fl
   if (taken.length > 0) {
     throw new CommandError(
       EXIT.failed,
-      `port ${taken.join(', ')} ${taken.length === 1 ? 'is' : 'are'} in use: does another cluster run? Choose others with --base-port, and another folder with --data if it is this one's`,
+      `port ${taken.join(', ')} ${taken.length === 1 ? 'is' : 'are'} in use; is another cluster running? Choose other ports with --base-port, and another folder with --data if that cluster uses this one`,
     )
   }
   let stopping = false
@@ -142,14 +142,14 @@ async function runCluster(nodePlans: readonly ChildNodePlan[], io: CommandIo, fl
     if (lines === 'late') {
       throw new CommandError(
         EXIT.failed,
-        `the cluster did not serve within ${flags.readyWithin} s; the logs:\n${tails(nodes)}`,
+        `the cluster was not ready within ${flags.readyWithin} s; the logs:\n${tails(nodes)}`,
       )
     }
     for (const node of nodes) void node.exited.then((exit) => stopping || printExit(node, exit, io))
     await print(io, `${lines.join('\n')}\n`)
     await print(io, tryNext(nodes, lines, flags.memory ?? false))
     await Promise.race([asked.promise, Promise.all(nodes.map((node) => node.exited))])
-    if (!stopping) throw new CommandError(EXIT.failed, 'no node is left')
+    if (!stopping) throw new CommandError(EXIT.failed, 'all nodes have exited')
   } catch (error) {
     if (error instanceof CommandError) throw error
     const reason = error instanceof Error ? error.message : String(error)
@@ -161,7 +161,7 @@ async function runCluster(nodePlans: readonly ChildNodePlan[], io: CommandIo, fl
     unwatch()
     process.off('SIGINT', onSignal).off('SIGTERM', onSignal).off('SIGHUP', onSignal)
     const killed = alive.filter((_, index) => exits[index]?.signal === 'SIGKILL').map((node) => node.plan.name)
-    if (killed.length > 0) printStatus(io, `${killed.join(', ')} did not end in time and had to be killed`)
+    if (killed.length > 0) printStatus(io, `${killed.join(', ')} did not exit in time and had to be killed`)
   }
 }
 
@@ -174,7 +174,7 @@ function tails(nodes: readonly ChildNode[]): string {
 }
 
 function printExit(node: ChildNode, { code, signal }: Exit, io: CommandIo): void {
-  const how = signal === null ? `ended with exit status ${code}` : `was ended by ${signal}`
+  const how = signal === null ? `exited with status ${code}` : `was killed by ${signal}`
   printStatus(
     io,
     styled(
@@ -183,7 +183,7 @@ function printExit(node: ChildNode, { code, signal }: Exit, io: CommandIo): void
       `${node.plan.name} (pid ${node.pid}) ${how}; its log is ${shortPath(node.plan.logFile)}`,
     ),
   )
-  printStatus(io, `  it comes back by: ${COMMAND} start ${withoutSecrets(node.plan.args).map(quoted).join(' ')}`)
+  printStatus(io, `  to restart it: ${COMMAND} start ${withoutSecrets(node.plan.args).map(quoted).join(' ')}`)
 }
 
 function withoutSecrets(args: readonly string[]): string[] {
@@ -203,13 +203,13 @@ function tryNext(nodes: readonly ChildNode[], readyLines: readonly string[], mem
   const kept = memory ? 'in memory only' : `in ${shortPath(resolve(last?.plan.logFile ?? '', '..'))}`
   const killing =
     nodes.length > 2
-      ? `  kill -9 ${last?.pid}   # ${last?.plan.name} is gone; reads and writes go on\n`
-      : '  # with three nodes or more, kill one and go on reading and writing\n'
+      ? `  kill -9 ${last?.pid}   # kills ${last?.plan.name}; reads and writes still work\n`
+      : '  # with three or more nodes, you can kill one and keep reading and writing\n'
   return (
     `\n${nodes.length === 1 ? 'One node serves' : `${nodes.length} nodes serve`}, data ${kept}. Try:\n` +
     `  curl -i -X PUT ${url(0)}/v1/kv/greetings/hello -d 'good day'\n` +
     `  curl -i ${url(1)}/v1/kv/greetings/hello   # through another node\n` +
-    `  curl -s ${url(0)}/v1/ring/greetings/hello   # where it lives\n` +
+    `  curl -s ${url(0)}/v1/ring/greetings/hello   # which nodes store it\n` +
     `${killing}Ctrl-C stops the cluster.\n`
   )
 }

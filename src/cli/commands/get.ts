@@ -1,4 +1,4 @@
-// `quorate get`: a value's bytes to standard output as they are stored; siblings as a list to choose from.
+// `quorate get`: writes a value's bytes to stdout, or lists the siblings if the key has several.
 
 import type { Command } from 'commander'
 import { expectSuccess, jsonBody } from '../answers.ts'
@@ -6,10 +6,11 @@ import { printJson, printValue, printStatus, warn, type CommandIo } from '../com
 import { formatSize, printTable } from '../display.ts'
 import { context } from '../flag-values.ts'
 import { decodeHeader } from '../header-text.ts'
+import type { Answer } from '../http-answer.ts'
 import { listAt, textAt, jsonObject, objectsAt, type JsonObject } from '../json-object.ts'
 import { addKeyFlags, keyHeaders, keyQuery, type KeyFlags } from '../key-flags.ts'
 import { answerFacts, printAnswer, valueFields } from '../key-report.ts'
-import { kvPath, type Answer } from '../node-client.ts'
+import { kvPath } from '../node-client.ts'
 import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
 import { quote } from '../terminal-text.ts'
 
@@ -21,8 +22,8 @@ export function register(command: Command, io: CommandIo): void {
   addKeyFlags(addNodeFlags(command))
     .argument('<bucket>')
     .argument('<key>')
-    .option('--context <context>', 'the answer must include this causal context', context)
-    .option('--sibling <version>', 'one of several siblings')
+    .option('--context <context>', 'the response must reflect the writes that this causal context covers', context)
+    .option('--sibling <version>', 'print only the sibling with this version')
     .action(async (bucket: string, key: string, flags: GetFlags) => {
       const { json = false } = nodeFlags(command)
       if (flags.w !== undefined) warn(io, '--w has no effect on a read; --r sets the replicas that a read waits for')
@@ -57,12 +58,12 @@ async function showSiblings(io: CommandIo, answer: Answer, flags: GetFlags, json
   if (flags.quiet) return
   printStatus(
     io,
-    `${siblings.length} siblings: concurrent writes that nobody has reconciled. "--sibling <version>" prints one;`,
+    `${siblings.length} siblings: concurrent writes that have not been merged. "--sibling <version>" prints one;`,
   )
   printStatus(io, 'a put with --context (above) replaces all of them.')
 }
 
-/** One line that a table can hold: control characters escaped, long values cut. */
+/** Shortens and escapes a value to fit in one table cell. */
 function preview(sibling: JsonObject): string {
   const text = textAt(sibling, 'text')
   if (text !== null) {

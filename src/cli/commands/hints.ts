@@ -1,4 +1,4 @@
-// `quorate hints`: what a node keeps for others that were away.
+// `quorate hints`: shows the hinted writes that a node holds for replicas that were unreachable.
 
 import type { Command } from 'commander'
 import { expectJson, jsonBody } from '../answers.ts'

@@ -1,5 +1,5 @@
-// `quorate import`: loads the items of a JSON array, or of JSON lines, into a bucket; many at a time, none twice.
-// Invariant: reads the file only as fast as the cluster takes it.
+// `quorate import`: loads a JSON array or JSON lines into a bucket, with concurrent, idempotent writes. The file is
+// read only as fast as the cluster accepts the items.
 
 import { randomBytes } from 'node:crypto'
 import { accessSync, constants, createReadStream, statSync } from 'node:fs'
@@ -33,26 +33,26 @@ interface ImportFlags {
 
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
-    .argument('<file>', 'a JSON array, or JSON lines; "-": standard input')
+    .argument('<file>', 'a JSON array or JSON lines; "-" reads standard input')
     .requiredOption('--bucket <bucket>', 'the bucket to write to')
     .option(
       '--key-field <names>',
       'fields that make the key, joined by "/" (default: the item\'s "key", else its position)',
     )
     .option('--key-template <text>', 'the key with fields in braces, such as {country}/{name}')
-    .option('--concurrency <count>', 'puts at a time', integer(1, 1024), 32)
+    .option('--concurrency <count>', 'number of concurrent writes', integer(1, 1024), 32)
     .option('-w, --w <count>', 'replicas that each put waits for: a number, one, quorum or all', level)
     .option('--ttl <duration>', 'time until each value expires, such as 90s or 7d, or "none"; a number is seconds', ttl)
-    .option('--overwrite', 'supersede what is stored (reads each key first)')
-    .option('--run <id>', 'go on with an interrupted run: what it stored is not written again', runId)
+    .option('--overwrite', 'supersede existing values (reads each key first)')
+    .option('--run <id>', 'resume an interrupted run without duplicating the items that it stored', runId)
     .option(
       '--retry-for <duration>',
-      'how long a put is retried while its quorum is away; a number is seconds',
+      'how long to retry a write after transient failures; a number is seconds',
       secondsUpTo(3600),
       30,
     )
-    .option('--failures-max <count>', 'stop after so many failed items', integer(1, 1_000_000_000), 100)
-    .option('-q, --quiet', 'no progress')
+    .option('--failures-max <count>', 'stop after this many failed items', integer(1, 1_000_000_000), 100)
+    .option('-q, --quiet', 'show no progress')
     .addHelpText('after', '\n--url may name several nodes, separated by commas; the load is shared among them.')
     .action(async (file: string, flags: ImportFlags) => {
       const { json = false } = nodeFlags(command)
@@ -89,7 +89,7 @@ function runId(text: string): string {
 
 interface Source {
   readonly chunks: Readable
-  /** Null when the end is not known. */
+  /** Null if the size is unknown. */
   readonly bytes: number | null
 }
 
@@ -138,9 +138,9 @@ class Import {
   }
 
   async run(): Promise<void> {
-    // Whoever ends it now must know it then.
+    // The id is printed first, because the user needs it if the run is interrupted.
     if (this.#flags.run === undefined)
-      printStatus(this.#io, `run ${this.#run}: if it is interrupted, go on with --run ${this.#run}`)
+      printStatus(this.#io, `run ${this.#run}: if it is interrupted, resume with --run ${this.#run}`)
     const startedAt = performance.now()
     const progress = await startProgress(this.#io, this.#flags.quiet ?? false)
     const items = this.#items()
@@ -152,9 +152,9 @@ class Import {
       progress.update(fraction, `${this.#counts.stored} imported, ${rate}/s`)
     }
     const work = async (worker: number): Promise<void> => {
-      // Workers share one generator: whoever is free takes the next item.
+      // The workers share one generator, so each free worker takes the next item.
       for (;;) {
-        // A broken input ends it for all of them; what was read before is still stored.
+        // Malformed input stops all workers. Items that were read before it are still stored.
         const next = await items.next().catch((error: unknown) => {
           this.#broken = error instanceof Error ? error.message : String(error)
           return null
@@ -177,7 +177,7 @@ class Import {
     }
   }
 
-  /** Prints the summary; throws when not everything was stored. */
+  /** Prints the summary. Throws if any item was not stored. */
   async conclude(json: boolean): Promise<void> {
     const { items, stored, created, withSiblings, failed, retries } = this.#counts
     const seconds = this.#elapsedMs / 1000
@@ -199,7 +199,7 @@ class Import {
     for (const reason of this.#bulk.unusable) warn(this.#io, reason)
     if (!json) {
       const rate = `in ${seconds.toFixed(1)} s (${perSecond}/s)`
-      const detail = `${created} new, ${stored - created} known, ${withSiblings} with siblings, ${retries} retries, ${failed} failed`
+      const detail = `${created} new, ${stored - created} existing, ${withSiblings} with siblings, ${retries} retries, ${failed} failed`
       await print(
         this.#io,
         `${stored} of ${items} items imported into ${escapeText(this.#flags.bucket)} ${rate}: ${detail}\n`,
@@ -212,7 +212,7 @@ class Import {
       printStatus(this.#io, `  stopped at --failures-max ${this.#flags.failuresMax}`)
     throw new CommandError(
       EXIT.failed,
-      `import incomplete; run it again with --run ${this.#run}: what is stored is not written twice`,
+      `import incomplete; run it again with --run ${this.#run}: stored items are not written twice`,
     )
   }
 
@@ -251,7 +251,7 @@ class Import {
     }
     this.#counts.failed++
     const known = this.#reasons.get(result.reason)
-    // Reasons that name a key would grow without end.
+    // The map is bounded, because reasons that name a key are all different.
     if (known !== undefined || this.#reasons.size < 100) this.#reasons.set(result.reason, (known ?? 0) + 1)
     if (this.#counts.failed > 3 || this.#bulk.hasNoNode) return
     printStatus(this.#io, `${typeof what === 'string' ? what : `key ${quote(what.key)}`}: ${result.reason}`)

@@ -1,4 +1,4 @@
-// `quorate keys`: the keys of a bucket, page after page, one a line. Holds one page at a time.
+// `quorate keys`: prints the keys of a bucket, one per line. Only one page is in memory at a time.
 
 import type { Command } from 'commander'
 import { expectJson } from '../answers.ts'
@@ -23,8 +23,8 @@ export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
     .argument('<bucket>')
     .option('--prefix <text>', 'only keys that begin with this')
-    .option('--limit <count>', 'stop after so many keys', integer(1, Number.MAX_SAFE_INTEGER))
-    .option('--cursor <cursor>', 'go on where an earlier listing stopped')
+    .option('--limit <count>', 'stop after this many keys', integer(1, Number.MAX_SAFE_INTEGER))
+    .option('--cursor <cursor>', 'resume an earlier listing')
     .option('--null', 'end each key with a NUL byte instead of a line end, for xargs -0')
     .option('-q, --quiet', 'do not print the count and cursor to stderr')
     .action(async (bucket: string, flags: KeysFlags) => {
@@ -41,7 +41,7 @@ export function register(command: Command, io: CommandIo): void {
           const query = { prefix: flags.prefix, limit: Math.min(left, PAGE_KEYS_MAX), cursor }
           const answer = await node.ask('GET', path, { query })
           if (answer.status !== 200 && count > 0 && !flags.quiet)
-            printStatus(io, `${count} keys so far; go on with --cursor ${cursor ?? ''}`)
+            printStatus(io, `${count} keys so far; resume with --cursor ${cursor ?? ''}`)
           const page = expectJson(answer, 'keys', json)
           const keys = textsAt(page, 'keys')
           const more = flagAt(page, 'more')

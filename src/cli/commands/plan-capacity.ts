@@ -1,5 +1,5 @@
-// `quorate plan-capacity`: how many nodes a use case takes, or whether those that are there do. Asks no node. Fails when what was asked for
-// cannot be had, also after it has said what can.
+// `quorate plan-capacity`: estimates how many nodes a workload needs, or checks a given number. It contacts no node. If
+// the requirements are not met, it prints whatever plan it has and then fails.
 
 import type { Command } from 'commander'
 import { lossOfOne } from '../../capacity/loss.ts'
@@ -41,8 +41,7 @@ export function register(command: Command, io: CommandIo): void {
         })
       } else {
         const usual = usualOptions(flags)
-        if (usual !== '')
-          for (const line of [`Taken as usual for ${flags.useCase}: ${usual}`, '']) printStatus(io, line)
+        if (usual !== '') for (const line of [`Defaults for ${flags.useCase}: ${usual}`, '']) printStatus(io, line)
         await printPlan(io, query, plan, loss, alternatives)
       }
       const shortcoming = shortcomingOf(query, plan)
@@ -50,17 +49,17 @@ export function register(command: Command, io: CommandIo): void {
     })
 }
 
-const WHY_NO_NODES = `It takes more than ${NODES_MAX} nodes, which no cluster has had yet: give each more of what it lacks.`
+const WHY_NO_NODES = `The workload needs more than ${NODES_MAX} nodes, which is untested. Plan with larger machines.`
 
 function whyNoCopies(query: CapacityQuery): string {
   const { zones, safety } = query
   const { loseZones } = safety
-  if (loseZones * 2 < zones) return `No number of copies up to 15 bears that${lossesOf(query)}.`
-  const zone = zones === 1 ? 'In one zone' : `Of ${zones} zones`
-  return `${zone} the loss of ${loseZones} may take half of the copies or more, and no quorum is left; it takes ${2 * loseZones + 1} zones.`
+  if (loseZones * 2 < zones) return `No replication factor up to 15 keeps a quorum${lossesOf(query)}.`
+  const zone = zones === 1 ? 'With one zone' : `With ${zones} zones`
+  return `${zone}, losing ${loseZones} may remove half of the copies or more, which leaves no quorum; it takes ${2 * loseZones + 1} zones.`
 }
 
-/** Null: it does all that was asked for. */
+/** Returns null if the plan meets all requirements. */
 function shortcomingOf(query: CapacityQuery, plan: Plan): string | null {
   const { fleet, fits, keepsQuorums, load, limits, tightest } = plan
   const fewest = planFor({ ...query, nodes: null })

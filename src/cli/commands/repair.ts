@@ -13,7 +13,7 @@ import { escapeText } from '../terminal-text.ts'
 
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
-    .option('--status', 'show how repair stands, start nothing')
+    .option('--status', 'show the anti-entropy status without starting a round')
     .action(async (options: { readonly status?: boolean }) => {
       const { json = false } = nodeFlags(command)
       await withNode(nodeFlags(command), io, async (node) => {
@@ -51,15 +51,15 @@ async function showRepair(io: CommandIo, repair: JsonObject): Promise<void> {
   await printFacts(io, [
     ['running', flagAt(repair, 'running')],
     ['rounds', count('rounds')],
-    ['rounds with a peer that failed', count('roundFailures')],
-    ['comparisons', count('comparisons')],
+    ['failed rounds', count('roundFailures')],
+    ['syncs', count('comparisons')],
     ['keys repaired', count('keysRepaired')],
     ['read repairs', count('readRepairs')],
-    ['collected', count('collected')],
-    ['partitions filling', count('filling')],
+    ['tombstones purged', count('collected')],
+    ['partitions bootstrapping', count('filling')],
     ['bytes sent', formatSize(count('bytesSent'))],
     ['bytes received', formatSize(count('bytesReceived'))],
-    ['oldest comparison', formatAge(numberAt(repair, 'oldestComparisonMs'))],
+    ['oldest sync', formatAge(numberAt(repair, 'oldestComparisonMs'))],
   ])
   const peers = objectsAt(repair, 'peers')
   if (peers.length > 0) {

@@ -1,4 +1,4 @@
-// `quorate ring`: how the ring is shared among the members; with a key, which members hold it and in which order.
+// `quorate ring`: shows each member's share of the ring or, given a key, its preference list.
 
 import type { Command } from 'commander'
 import { expectJson, jsonBody } from '../answers.ts'
@@ -10,7 +10,7 @@ import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
 
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
-    .argument('[bucket]', 'a bucket, or bucket/key in one')
+    .argument('[bucket]', 'a bucket, or bucket/key as one argument')
     .argument('[key]')
     .action(async (first: string | undefined, second: string | undefined) => {
       const { json = false } = nodeFlags(command)

@@ -1,11 +1,11 @@
-// `quorate simulate`: hands its arguments to the simulator's script; the command line itself knows nothing of the simulator.
+// `quorate simulate`: passes its arguments to the simulator's script, so the CLI does not import the simulator.
 
 import type { Command } from 'commander'
 import { runCloneScript } from '../clone-script.ts'
 
 export function register(command: Command): void {
   command
-    .argument('[arguments...]', 'for the script; --help shows its own')
+    .argument('[arguments...]', 'arguments for the simulator; --help lists them')
     .helpOption(false)
     .allowUnknownOption()
     .passThroughOptions()

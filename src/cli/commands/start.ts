@@ -1,5 +1,5 @@
-// `quorate start`: runs one node until it is told to stop, or cannot go on. Decides when to say ready and how to end.
-// Invariant: says `ready` once, when it serves; a signal ends it with status 0 after what was begun is done, and within the time for it.
+// `quorate start`: runs one node until it is stopped or fails. It prints one `ready` line when the node serves
+// requests. On a signal it drains the requests in progress, within the drain deadline, and exits with status 0.
 
 import { once } from 'node:events'
 import { flushCompileCache } from 'node:module'
@@ -17,11 +17,11 @@ import { onNpmGone } from '../npm-parent.ts'
 import { addSettingFlags, configurationOf } from '../setting-flags.ts'
 import { packageVersion } from '../version.ts'
 
-/** Of the time that a node has to end: for what is left of the process. */
+/** The part of the drain deadline that is reserved for exiting the process. */
 const EXIT_MS = 250
-/** Of that, for a slow reader to take the last log lines. */
+/** The part of `EXIT_MS` in which a slow reader may take the last log lines. */
 const FLUSH_MS = 60
-/** To close files and connections properly, even where no time is given to requests. */
+/** The minimum time to close files and connections cleanly, even if the drain deadline is 0. */
 const CLOSE_MS_MIN = 1000
 const STOP_MS = 2000
 const DISK_FULL =
@@ -29,12 +29,13 @@ const DISK_FULL =
 
 export function register(command: Command, io: CommandIo): void {
   addSettingFlags(command)
-    .option('--with-parent', 'stop when the process that started this one is gone (needs its IPC channel)')
+    .option('--with-parent', 'stop when the parent process exits (requires an IPC channel to it)')
     .action(async (flags: { readonly withParent?: boolean }) => {
       const configuration = configurationOf(command, io)
       tuneEngine()
       const { composeNode } = await import('../compose-node.ts')
-      // It blocks, so before anything listens. By itself Node does it at the exit: too late for those who join meanwhile.
+      // Flushing blocks, so it runs before anything listens. Node would flush only at exit, too late for nodes that
+      // start meanwhile.
       flushCompileCache()
       // A closed pipe or a full disk behind stdout or stderr must not end the node.
       const { stdout, stderr } = standardOutputs()
@@ -46,7 +47,7 @@ export function register(command: Command, io: CommandIo): void {
       } finally {
         collection.stop()
         await Promise.all([stdout.flush(FLUSH_MS), stderr.flush(FLUSH_MS)])
-        // What still hangs (a disk that does not answer) must not keep an ended node alive.
+        // A hung operation, such as a write to an unresponsive disk, must not keep the process alive.
         if (process.connected) process.disconnect()
         setTimeout(() => process.exit(), EXIT_MS / 2).unref()
       }
@@ -69,7 +70,7 @@ async function runNode(
   const unwatch = onNpmGone(io.env, () => stopAsked.resolve('npm is gone'))
   const onParentGone = (): void => stopAsked.resolve('its parent is gone')
   if (withParent) process.once('disconnect', onParentGone)
-  // It may have gone while this process was still loading.
+  // The parent may have exited while this process was still loading.
   if (withParent && process.connected === false) onParentGone()
   node.onFatal((error) => {
     if (error instanceof QuorateError && error.code === 'left') stopAsked.resolve('it has left the cluster')
@@ -93,7 +94,7 @@ async function runNode(
     stopBy = performance.now() + drainMs
     const finished = await explained(Promise.race([node.drain(drainMs, why), deadline(drainMs), broken.promise]))
     if (!finished) {
-      const late = `${settings.name}: not everything was finished within ${settings.drainMs} ms`
+      const late = `${settings.name}: some requests did not finish within ${settings.drainMs} ms`
       const cause = node.isWaitingForSpace() ? `: ${DISK_FULL}` : ''
       stderr.write(`${styled(io.stderr, 'yellow', late + cause)}\n`)
     }
@@ -105,7 +106,9 @@ async function runNode(
   await explained(stop())
 }
 
-/** Operating failures become one clear line and exit status 1; what else is thrown is a bug and keeps its stack. */
+/**
+ * Turns operational failures into a one-line message and exit status 1. Any other error is a bug and keeps its stack.
+ */
 async function explained<T>(promise: Promise<T>): Promise<T> {
   try {
     return await promise

@@ -1,4 +1,4 @@
-// `quorate version`: of the package and of the runtime.
+// `quorate version`: prints the versions of the package and of Node.
 
 import type { Command } from 'commander'
 import { print, printJson, type CommandIo } from '../command-io.ts'
