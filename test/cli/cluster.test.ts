@@ -1,4 +1,4 @@
-// `quorate cluster` and its changes: what is asked of the node, and when waiting for a change ends.
+// `quorate cluster` and its subcommands: the requests that they send, their warnings, and when `--wait` ends.
 
 import { afterEach, expect, test } from 'vitest'
 import { type FakeNode, fakeNode, problem, type Reply, runCli, saying } from './fake-node.ts'
@@ -19,7 +19,7 @@ const change = { step: 'gathering', joining: ['d'], leaving: [], waitingFor: ['d
 const progress = (open: number, done: number): object => ({ open, done, keys: 10, bytes: 2048, leaving: 0 })
 const settled = { change: null, replacements: [], nodes: [{ node: 'd', progress: progress(0, 8) }] }
 
-test('a place is given to a newcomer, and its coming awaited', async () => {
+test('replace --wait polls until the replacement has joined', async () => {
   const states = [
     { ...settled, replacements: [{ member: 'a', with: 'd' }] },
     {
@@ -46,8 +46,12 @@ test('a place is given to a newcomer, and its coming awaited', async () => {
     '--url',
     node.url,
   ])
-  expect([status, stdout.includes('a'), stderr]).toEqual([0, true, expect.stringContaining('7 of 24 copies')])
-  expect(stderr).toContain('done: every member has what it is to hold')
+  expect([status, stdout.includes('a'), stderr]).toEqual([
+    0,
+    true,
+    expect.stringContaining('7 of 24 partition replicas'),
+  ])
+  expect(stderr).toContain('done: all data has moved')
   expect(node.seen.map(({ method, url }) => `${method} ${url}`)).toEqual([
     'POST /v1/cluster/members/a/replace',
     ...states.map(() => 'GET /v1/transfers'),
@@ -55,16 +59,16 @@ test('a place is given to a newcomer, and its coming awaited', async () => {
   expect(JSON.parse(node.seen[0]!.body.toString())).toEqual({ with: 'd', force: false })
 })
 
-test('who leaves is gone when the change is over', async () => {
+test('leave --wait succeeds when the leaving node exits', async () => {
   const leaver = await fakeNode(({ method }) => {
     if (method === 'GET') setImmediate(() => void leaver.close())
     return { status: 200, body: method === 'GET' ? { ...settled, change } : plan }
   })
   const { status, stderr } = await runCli(['cluster', 'leave', '--wait', '--url', leaver.url])
-  expect([status, stderr]).toEqual([0, expect.stringContaining('the node has ended')])
+  expect([status, stderr]).toEqual([0, expect.stringContaining('the node has exited')])
 })
 
-test('a member that is asked to let itself go by name has left when it has ended', async () => {
+test('leave --wait succeeds when the named member is the node at --url and exits', async () => {
   const leaver = await fakeNode(({ method, url }) => {
     if (url === '/v1/transfers') setImmediate(() => void leaver.close())
     const members = [{ name: 'b', status: 'self', clientAddress: leaver.url.replace('http://', '') }]
@@ -73,8 +77,7 @@ test('a member that is asked to let itself go by name has left when it has ended
   expect((await runCli(['cluster', 'leave', 'b', '--wait', '--url', leaver.url])).status).toBe(0)
 })
 
-// Found by a review: the node that was asked for the address died, and the leaver was taken to have left.
-test('who waits is told when the node that was asked is gone, and not that the member has left', async () => {
+test('leave --wait fails if the node at --url goes down and is not the leaving member', async () => {
   const leaver = await fakeNode(({ method, url }) => {
     if (url === '/v1/transfers') setImmediate(() => void leaver.close())
     return { status: 200, body: method === 'GET' ? { ...settled, change } : plan }
@@ -87,7 +90,7 @@ test('who waits is told when the node that was asked is gone, and not that the m
   expect((await runCli(['cluster', 'leave', 'b', '--wait', '--url', asked.url])).status).toBe(1)
 })
 
-test('a member that is named is found through any other one', async () => {
+test("leave looks up the named member's address through the node at --url", async () => {
   const leaver = await fakeNode(() => ({ status: 200, body: plan }))
   const members = [{ name: 'b', clientAddress: leaver.url.replace('http://', '') }]
   node = await fakeNode(() => ({ status: 200, body: { members } }))
@@ -97,13 +100,13 @@ test('a member that is named is found through any other one', async () => {
   await leaver.close()
 })
 
-test('a name that holds data already is no newcomer', async () => {
+test('replace fails if the replacement is already a member', async () => {
   node = await fakeNode(() => problem(409, 'member-exists'))
   const { status, stderr } = await runCli(['cluster', 'replace', 'a', '--with', 'b', '--url', node.url])
   expect([status, stderr]).toEqual([1, expect.stringContaining('member-exists')])
 })
 
-test('--wait shows where the members are, and then how far', async () => {
+test('status --wait shows the change in progress and waits for it', async () => {
   node = await fakeNode(({ url }) => ({
     status: 200,
     body:
@@ -113,7 +116,7 @@ test('--wait shows where the members are, and then how far', async () => {
   expect([status, stderr]).toEqual([0, expect.stringContaining('d joins; waiting for d')])
 })
 
-test('a plan names whom the quorums lack that it risks, and takes weights and zones', async () => {
+test('plan names the members whose absence risks quorums, and accepts weights and zones', async () => {
   const seen: unknown[] = []
   node = await fakeNode(({ body }) => {
     seen.push(JSON.parse(body.toString()))
@@ -131,7 +134,7 @@ test('a plan names whom the quorums lack that it risks, and takes weights and zo
     '--url',
     node.url,
   ])
-  expect(stderr).toContain('12 partitions lack too many of theirs: b, c')
+  expect(stderr).toContain('12 partitions would lose their quorum without b, c')
   expect(seen).toMatchObject([
     {
       set: [
@@ -228,12 +231,12 @@ test('repair fails when no peer is reachable, and warns when some are not', asyn
   }
 })
 
-test('a plan of nothing is a mistake, whoever is asked', async () => {
+test('an empty plan is a usage error, before any node is contacted', async () => {
   const { status, stderr } = await runCli(['cluster', 'plan', '--json', '--url', 'http://127.0.0.1:1'])
   expect([status, stderr]).toEqual([2, expect.stringContaining('nothing to plan')])
 })
 
-test('a plan takes any number of newcomers, with their zones', async () => {
+test('plan accepts any number of joining nodes, with their zones', async () => {
   const seen: unknown[] = []
   node = await fakeNode(({ body }) => {
     seen.push(JSON.parse(body.toString()))

@@ -1,4 +1,4 @@
-// What a node of a clone leaves for the next one that starts.
+// In a clone, a node leaves a compile cache for the next node that starts.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -11,7 +11,7 @@ import { expect, it, onTestFinished } from 'vitest'
 const PROJECT = resolve(import.meta.dirname, '../..')
 const FOUND = /cache for \S+ \S+compose-node\.ts was accepted/
 
-/** With a `node_modules` of its own, which is empty: packages are found in the folder above. */
+/** Creates a clone with an empty `node_modules` of its own. Packages resolve from the parent folder. */
 function freshClone(): string {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-compiled-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
@@ -22,7 +22,7 @@ function freshClone(): string {
   return clone
 }
 
-/** Starts a node and kills it once it is ready. Resolves with what the runtime said of its cache. */
+/** Starts a node and kills it once it is ready. Resolves with Node's debug output about the compile cache. */
 async function startedAndKilled(clone: string): Promise<string> {
   const args = ['src/main.ts', 'start', '--memory', '--name', 'a', '--port', '0', '--peer-port', '0']
   const child = spawn(process.execPath, args, { cwd: clone, env: { NODE_DEBUG_NATIVE: 'COMPILE_CACHE' } })
@@ -33,17 +33,13 @@ async function startedAndKilled(clone: string): Promise<string> {
   return reported
 }
 
-it(
-  'a node finds compiled what one before it has loaded, which never came to its end',
-  { timeout: 120_000 },
-  async () => {
-    const clone = freshClone()
-    expect(FOUND.test(await startedAndKilled(clone))).toBe(false)
-    expect(FOUND.test(await startedAndKilled(clone))).toBe(true)
-  },
-)
+it('a node uses the compile cache of an earlier node that was killed', { timeout: 120_000 }, async () => {
+  const clone = freshClone()
+  expect(FOUND.test(await startedAndKilled(clone))).toBe(false)
+  expect(FOUND.test(await startedAndKilled(clone))).toBe(true)
+})
 
-it('it serves all the same where nothing can be kept', { timeout: 120_000 }, async () => {
+it('a node starts even if the cache cannot be written', { timeout: 120_000 }, async () => {
   const clone = freshClone()
   writeFileSync(join(clone, 'node_modules/.cache'), 'no folder')
   expect(FOUND.test(await startedAndKilled(clone))).toBe(false)

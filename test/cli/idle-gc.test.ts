@@ -4,7 +4,7 @@ import { collectGarbageWhenIdle } from '../../src/cli/idle-gc.ts'
 
 vi.mock('../../src/cli/engine-flags.ts', () => ({ collectGarbage: vi.fn() }))
 
-/** Microseconds of CPU, at each look. */
+/** The microseconds of CPU time that each poll adds. */
 let usedEachSecond = 0
 
 beforeEach(() => {
@@ -18,7 +18,7 @@ afterEach(() => {
   vi.restoreAllMocks()
 })
 
-it('leaves a process alone that steadily does little, and one that works', () => {
+it('does not collect in a process that is always nearly idle, or always busy', () => {
   for (const used of [50_000, 900_000]) {
     usedEachSecond = used
     const watch = collectGarbageWhenIdle()
@@ -28,7 +28,7 @@ it('leaves a process alone that steadily does little, and one that works', () =>
   expect(collectGarbage).not.toHaveBeenCalled()
 })
 
-it('collects once when work is over', () => {
+it('collects once after a burst of work', () => {
   usedEachSecond = 900_000
   const watch = collectGarbageWhenIdle()
   vi.advanceTimersByTime(10_000)

@@ -1,4 +1,4 @@
-// Importing: how input is cut, what becomes a key, what is retried, and what is counted.
+// `quorate import`: splitting the input, deriving keys, retrying and counting.
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -18,7 +18,7 @@ async function cut(text: string, chunkBytes: number): Promise<string[]> {
   return items
 }
 
-describe('cutting', () => {
+describe('splitting the input', () => {
   it('finds the same items wherever the chunks end, as an array, indented, and as lines', async () => {
     await fc.assert(
       fc.asyncProperty(
@@ -30,14 +30,14 @@ describe('cutting', () => {
             (await cut(text, chunkBytes)).map((item) => JSON.stringify(JSON.parse(item)))
           expect(await normal(JSON.stringify(values))).toEqual(wanted)
           expect(await normal(JSON.stringify(values, null, 2))).toEqual(wanted)
-          // A first line that is an array would itself be taken for the whole.
+          // An array on the first line would be read as the enclosing array.
           if (!Array.isArray(values[0])) expect(await normal(wanted.join('\n'))).toEqual(wanted)
         },
       ),
     )
   })
 
-  it('refuses what does not end', async () => {
+  it('refuses unterminated or trailing input', async () => {
     for (const text of ['[1, 2', '{"a": ', '[1] 2', '{"a": "x']) await expect(cut(text, 3)).rejects.toThrow(SyntaxError)
   })
 })
@@ -76,7 +76,7 @@ describe('import', () => {
     expect(node.seen.find((one) => one.url.endsWith('k2'))?.body.toString()).toBe('{"a":1}')
   })
 
-  it('stores a value byte for byte as the file says it', async () => {
+  it('stores a value byte for byte as it is in the file', async () => {
     reply = () => ({ status: 201 })
     const values = [
       '{"id":12345678901234567890, "2":1.0,"1":"\\u00e9 } \\" , {"}',
@@ -91,7 +91,7 @@ describe('import', () => {
     expect(stored).toEqual(values)
   })
 
-  it('refuses an item of which it would drop a field, and says which and where', async () => {
+  it('refuses an item that would lose a field, and names the field and line', async () => {
     reply = () => ({ status: 201 })
     const lines = [
       '{"key":"a","value":1,"contentType":"application/json"}',
@@ -107,7 +107,7 @@ describe('import', () => {
     expect(stderr).toMatch(/line 4\b.*"value"/)
   })
 
-  it('tries again under the same idempotency key, and counts what happened', async () => {
+  it('retries with the same idempotency key, and counts the retries', async () => {
     let refusals = 3
     reply = () => (refusals-- > 0 ? problem(503, 'quorum-not-met', { outcome: 'unknown' }) : { status: 201 })
     const { status, stdout } = await importText(
@@ -122,14 +122,14 @@ describe('import', () => {
     expect(new Set([...tags.values()].flatMap((of) => [...of])).size).toBe(500)
   })
 
-  it('gives an item the same idempotency key in a run that goes on', async () => {
+  it('gives an item the same idempotency key in a resumed run', async () => {
     reply = () => ({ status: 204 })
     for (let time = 0; time < 2; time++) await importText('[{"key":"a"},{"key":"b"}]', '--run', 'r1')
     const tags = node.seen.map((one) => `${one.url} ${String(one.headers['idempotency-key'])}`)
     expect(tags.toSorted()).toEqual(['/a r1-0', '/a r1-0', '/b r1-1', '/b r1-1'].map((tag) => `/v1/kv/b${tag}`))
   })
 
-  it('retries neither a refusal nor a bad item, tells both, and exits with 1', async () => {
+  it('does not retry a refusal or a bad item, reports both, and exits with 1', async () => {
     reply = ({ url }) => (url.endsWith('/big') ? problem(413, 'value-too-large') : { status: 204 })
     const { status, stdout, stderr } = await importText('[{"id":"a"},{"id":"big"},{"no":1}]', '--key-field', 'id')
     expect(status).toBe(1)
@@ -139,7 +139,7 @@ describe('import', () => {
     expect(stderr).toMatch(/--run [0-9a-f]{12}/)
   })
 
-  it('gives up after the time for retries, and stops after too many failures', async () => {
+  it('gives up after --retry-for, and stops at --failures-max', async () => {
     reply = () => problem(503, 'quorum-not-met')
     const items = JSON.stringify(Array.from({ length: 50 }, (_, i) => ({ key: `k${i}` })))
     const { status, stdout } = await importText(items, '--retry-for', '0', '--failures-max', '5', '--concurrency', '2')
@@ -147,7 +147,7 @@ describe('import', () => {
     expect(JSON.parse(stdout)).toMatchObject({ stored: 0, failed: 6 })
   })
 
-  it('says that a broken file is broken, after what came before the break', async () => {
+  it('reports a malformed file after storing the items before the error', async () => {
     reply = () => ({ status: 201 })
     const { status, stdout, stderr } = await importText('[{"key":"a"},{"key":')
     expect([status, JSON.parse(stdout)]).toMatchObject([1, { stored: 1 }])

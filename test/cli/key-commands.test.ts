@@ -1,4 +1,4 @@
-// get, put, delete, keys and the rest: which request each flag becomes, and what is printed where.
+// The client commands: the request that each flag produces, and what goes to stdout and stderr.
 
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { fakeNode, runCli, type FakeNode, type Ran, type Reply, type Seen } from './fake-node.ts'
@@ -42,7 +42,7 @@ describe('get', () => {
     })
   })
 
-  it('sends the key "..", for the node to judge', async () => {
+  it('sends the key ".." unchanged, for the node to validate', async () => {
     reply = () => ({ status: 200, body: '' })
     await cli('get', 'b', '..')
     expect(node.seen[0]?.url).toBe('/v1/kv/b/..')
@@ -63,7 +63,7 @@ describe('get', () => {
     expect(stderr).toBe('')
   })
 
-  it('lists siblings, and says how to get on', async () => {
+  it('lists siblings, and explains how to select or replace them', async () => {
     const siblings = [
       { version: 'v1', href: '/x', contentType: 'text/plain', lastModified: 'now', meta: {}, text: 'one\ntwo' },
       { version: 'v2', href: '/y', contentType: 'image/png', lastModified: 'now', meta: {}, base64: 'AAA=' },
@@ -116,7 +116,7 @@ describe('put', () => {
     expect(node.seen[0]?.body.toString()).toBe('tea')
   })
 
-  it('takes standard input where there is no argument', async () => {
+  it('reads standard input if there is no value argument', async () => {
     reply = () => ({ status: 204 })
     const { status } = await runCli(['put', 'b', 'k', '--url', node.url, '--content-type', 'a/b'], {
       stdin: 'from afar',
@@ -162,7 +162,7 @@ it('bucket sets typed properties', async () => {
   })
 })
 
-it('repair fails when the round that it asked for did, not for an older failure', async () => {
+it('repair fails if the requested round failed, but not for an earlier failure', async () => {
   const peer = { node: 'node-1', lastRoundMs: null, differing: 0, error: 'too late' }
   const body = { running: false, rounds: 2, peers: [peer], lastError: 'node-1: too late' }
   reply = ({ method }) => ({ status: 200, body: method === 'POST' ? { ...body, failed: ['node-1: too late'] } : body })

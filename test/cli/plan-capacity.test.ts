@@ -1,4 +1,4 @@
-// What a person gets who has to order machines: an answer, or a reason; what is said and what is printed; exit statuses.
+// `quorate plan-capacity`: its report, its JSON, its explanations and its exit statuses.
 
 import { describe, expect, it } from 'vitest'
 import type { Span } from '../../src/capacity/loss.ts'
@@ -14,19 +14,19 @@ interface Printed {
   readonly loss: { readonly refillSeconds: Span }
 }
 
-/** The value behind a name at the beginning of a line. */
+/** Returns the value on the line that starts with `name`. */
 function fact(printed: string, name: string): string {
   const line = printed.split('\n').find((candidate) => candidate.startsWith(`${name}  `))
   return line?.slice(name.length).trim() ?? ''
 }
 
 describe('quorate plan-capacity', () => {
-  it('says how many nodes, and what decides', async () => {
+  it('reports the number of nodes and copies', async () => {
     const { status, stdout, stderr } = await plan(...CARTS, '--lose-nodes', '2', '--lose-zones', '1')
     expect([status, stderr]).toEqual([0, ''])
     expect(fact(stdout, 'nodes')).toMatch(/^\d+, \d+ in each of 3 zones$/)
     expect(fact(stdout, 'copies')).toBe('5 of each item; 3 acknowledge a write, 3 answer a read')
-    // 1.05 to the twelfth.
+    // Twelve months of 5% growth: 3M × 1.05^12.
     expect(fact(stdout, 'items')).toMatch(/^5,387,5\d\d of 7\.8 KiB$/)
     expect(stdout).toContain('with 2 nodes or 1 zone lost')
     expect(stdout).toContain('quorate bucket NAME n=5 r=quorum w=quorum')
@@ -42,15 +42,15 @@ describe('quorate plan-capacity', () => {
     expect(loss.refillSeconds.busy).toBeGreaterThan(loss.refillSeconds.calm)
   })
 
-  it('says how long a lost node takes to fill, at best and at worst, and what one copy is worth', async () => {
+  it('reports the best and worst rebuild time, and data loss with a single copy', async () => {
     const { stdout } = await plan(...CARTS)
-    expect(fact(stdout, 'back empty, or replaced')).toMatch(/ again after \S+ \w+, on busy machines up to \S+ \w+$/)
+    expect(fact(stdout, 'back empty, or replaced')).toMatch(/^rebuilds .+ in \S+ \w+, or up to \S+ \w+ under load$/)
     expect(fact(stdout, 'until then')).toBe('no other node may be lost')
     const single = await plan(...CARTS, '--lose-nodes', '0', '--nodes', '9')
-    expect(fact(single.stdout, 'back empty, or removed')).toBe('what it held is lost')
+    expect(fact(single.stdout, 'back empty, or removed')).toBe('its data is lost')
   })
 
-  it('tells whether nodes that are there do, by its exit status too', async () => {
+  it('reports whether a given number of nodes suffices, also in its exit status', async () => {
     const { plan: fewest } = JSON.parse((await plan(...CARTS, '--json')).stdout) as Printed
     const { nodes } = fewest.fleet
     const enough = await plan(...CARTS, '--nodes', String(nodes))
@@ -62,7 +62,7 @@ describe('quorate plan-capacity', () => {
     expect(fact(tooFew.stdout, 'nodes')).toBe(String(nodes - 1))
   })
 
-  it('knows what is usual for a use case, and says what it took', async () => {
+  it('applies the defaults of a use case, and prints them', async () => {
     for (const [useCase, reported] of [
       ['carts', '--items'],
       ['sessions', '--expire-after 30min'],
@@ -70,13 +70,13 @@ describe('quorate plan-capacity', () => {
     ] as const) {
       const { status, stdout, stderr } = await plan('--use-case', useCase)
       expect([useCase, status]).toEqual([useCase, 0])
-      expect(stderr).toContain(`usual for ${useCase}: `)
+      expect(stderr).toContain(`Defaults for ${useCase}: `)
       expect(stderr).toContain(reported)
       expect(Number(fact(stdout, 'nodes'))).toBeGreaterThan(0)
     }
   })
 
-  it('says why something cannot be had', async () => {
+  it('explains why the requirements cannot be met', async () => {
     const twoZones = await plan('--zones', '2', '--lose-zones', '1')
     expect([twoZones.status, twoZones.stdout]).toEqual([1, ''])
     expect(twoZones.stderr).toContain('it takes 3 zones')
@@ -87,7 +87,7 @@ describe('quorate plan-capacity', () => {
     expect(JSON.parse((await plan('--zones', '2', '--lose-zones', '1', '--json')).stdout)).toMatchObject({ plan: null })
   })
 
-  it('refuses what makes no sense, with status 2', async () => {
+  it('refuses invalid options with status 2', async () => {
     for (const wrong of [
       ['--items', 'many'],
       ['--use-case', 'ledger'],

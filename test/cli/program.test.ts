@@ -1,4 +1,4 @@
-// Exit statuses and usage: what a script may rely on.
+// The exit statuses and usage errors that scripts may rely on.
 
 import { writeFileSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -21,7 +21,7 @@ async function statusFor(reply: Reply, argv: readonly string[]): Promise<number>
 }
 
 describe('exit status', () => {
-  it('is 2 for what cannot be understood', async () => {
+  it('is 2 for an invalid command line', async () => {
     const wrong = [
       [],
       ['frobnicate'],
@@ -60,7 +60,7 @@ describe('exit status', () => {
     for (const { name } of COMMANDS) expect([name, (await runCli(['help', name])).status]).toEqual([name, 0])
   })
 
-  it('is 3 for what is not there and 4 for a quorum that was not met', async () => {
+  it('is 3 for not found and 4 for quorum not met', async () => {
     expect(await statusFor(problem(404, 'not-found'), ['get', 'b', 'k'])).toBe(3)
     expect(await statusFor(problem(503, 'quorum-not-met', { required: 2, acknowledged: 1 }), ['get', 'b', 'k'])).toBe(4)
     expect(await statusFor(problem(503, 'quorum-not-met', { outcome: 'unknown' }), ['put', 'b', 'k', 'v'])).toBe(4)
@@ -68,7 +68,7 @@ describe('exit status', () => {
     expect(await statusFor(problem(503, 'quorum-not-met'), ['keys', 'b'])).toBe(4)
   })
 
-  it('is 2 for what the node finds wrong with the words', async () => {
+  it('is 2 if the node rejects the input as invalid', async () => {
     for (const [code, status, argv] of [
       ['bad-header', 400, ['put', 'b', 'k', 'v', '--ttl', 'abc']],
       ['bad-header', 400, ['put', 'b', 'k', 'v', '--idempotency-key', 'x'.repeat(65)]],
@@ -80,9 +80,9 @@ describe('exit status', () => {
       expect(await statusFor(problem(status, code), argv), argv.join(' ')).toBe(2)
   })
 
-  it('is 1 for every other failure, and for a node that is not there', async () => {
+  it('is 1 for every other failure, including an unreachable node', async () => {
     expect(await statusFor(problem(409, 'too-many-siblings'), ['put', 'b', 'k', 'v'])).toBe(1)
-    expect(await statusFor({ status: 400, body: 'somebody else’s' }, ['get', 'b', 'k'])).toBe(1)
+    expect(await statusFor({ status: 400, body: 'another server’s' }, ['get', 'b', 'k'])).toBe(1)
     expect(await statusFor(problem(503, 'not-serving'), ['cluster'])).toBe(1)
     expect(await statusFor({ status: 502, body: 'bad gateway' }, ['hints'])).toBe(1)
     const { status, stderr } = await runCli(['get', 'b', 'k'], { env: { QUORATE_URL: 'http://127.0.0.1:1' } })
@@ -97,7 +97,7 @@ it('prints the problem itself with --json', async () => {
   expect(JSON.parse(stdout)).toMatchObject({ code: 'quorum-not-met', required: 2 })
 })
 
-it('tells all violations of the settings together, and where each value in force came from', async () => {
+it('reports all invalid settings together, and the source of each effective value', async () => {
   const wrong = await runCli(['config', '--port', 'x'], { env: { QUORATE_WEIGHT: '-1', QUORATE_NO_SUCH: '1' } })
   expect(wrong.status).toBe(2)
   for (const name of ['--port', 'QUORATE_WEIGHT', 'QUORATE_NO_SUCH']) expect(wrong.stderr).toContain(name)

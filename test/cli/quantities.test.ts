@@ -17,12 +17,12 @@ describe('quantities', () => {
     [time, { 1800: ['30min', '30m', '1800000ms', '1800', '1800s', '0.5h'], 604800: ['7d', '7 days'] }],
     [percentage, { 0.05: ['5%', '5', '5 %'] }],
     [factor, { 2.5: ['2.5', '2.5x'] }],
-  ] as const)('are read as people write them', (parse, expected) => {
+  ] as const)('are parsed in their common spellings', (parse, expected) => {
     for (const [value, texts] of Object.entries<readonly string[]>(expected))
       for (const text of texts) expect([text, parse(text)]).toEqual([text, Number(value)])
   })
 
-  it('are refused where they could mean something else', () => {
+  it('are refused if they are malformed or ambiguous', () => {
     const wrong = [
       '',
       'many',
@@ -38,7 +38,7 @@ describe('quantities', () => {
       '3constructor',
     ]
     for (const text of wrong) expect(() => count(text), text).toThrow('Not a count')
-    for (const text of ['1GB/s', '1GBps']) expect(() => bitRate(text), text).toThrow('Not bits')
+    for (const text of ['1GB/s', '1GBps']) expect(() => bitRate(text), text).toThrow('Not a rate in bits')
     for (const text of ['8X', '5%', '8 KB B', 'toString']) expect(() => size(text), text).toThrow('Not a size')
   })
 })

@@ -1,4 +1,4 @@
-// A process that begins itself anew as a server, and one that must not or can not.
+// `becomeServer` re-executes the process with the server flags, unless that is disabled or impossible.
 
 import { spawnSync } from 'node:child_process'
 import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -28,21 +28,21 @@ function run(env: Readonly<Record<string, string>>, file: string = process.execP
   return JSON.parse(stdout) as [string[], string | null, string[]]
 }
 
-it('begins anew once, with flags and settings, and the same arguments', () => {
+it('re-executes once, with the server flags, the allocator settings and the same arguments', () => {
   const [flags, arenas, args] = run({})
   expect(flags).toContain('--max-semi-space-size=16')
   expect(arenas).toBe('1')
   expect(args).toEqual(['start', '', 'a b'])
 })
 
-it('lets win what the user set', () => {
+it("lets the user's settings take precedence", () => {
   const [flags, arenas] = run({ NODE_OPTIONS: '--max-semi-space-size=64', MALLOC_ARENA_MAX: '3' })
   expect(flags.filter((flag) => flag.startsWith('--max-semi-space-size'))).toEqual([])
   expect(arenas).toBe('3')
   expect(run({}, process.execPath, ['--max-semi-space-size=32'])[0].at(-1)).toBe('--max-semi-space-size=32')
 })
 
-it('stays as it is where it is told so, or can not begin anew', () => {
+it('does not re-execute if that is disabled, or if the executable is gone', () => {
   expect(run({ RUNTIME_OF_QUORATE: 'mine' })[0]).toEqual([])
   const copy = join(folder, 'node')
   copyFileSync(process.execPath, copy)

@@ -35,7 +35,7 @@ test.each([
   expect(node.seen[0]?.headers).toMatchObject(headers)
 })
 
-test('a word that can be an argument or the value of an option stays one', async () => {
+test("a word that can be an argument or an option's value is not read as a switch or its value", async () => {
   await cli('put b k --sloppy false')
   await cli('put --create=false b k -- --quiet=1')
   await cli('keys b --prefix --quiet=1')

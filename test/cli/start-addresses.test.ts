@@ -1,4 +1,4 @@
-// The addresses that a node listens on and advertises, and what it says about them.
+// The addresses that a node listens on and advertises, and its warnings and errors about them.
 
 import { once } from 'node:events'
 import { request } from 'node:http'
@@ -32,7 +32,7 @@ test.skipIf(IPV6_LOOPBACK === undefined)('nodes form a cluster over IPv6, with o
   for (const node of nodes) expect(node.stderr).not.toContain('beyond loopback')
 })
 
-/** The status that a browser gets if it knows the node as `name`. */
+/** Returns the status of a browser's request that has `name` as its Host. */
 function statusAs(url: string, name: string): Promise<number | undefined> {
   const headers = { host: name, origin: `http://${name}`, 'user-agent': 'Mozilla/5.0', 'sec-fetch-site': 'same-origin' }
   return new Promise((resolve, reject) => {

@@ -1,4 +1,4 @@
-// A node that runs out of file descriptors, of disk space, or of somewhere to log, keeps running.
+// A node keeps running if it runs out of file descriptors or disk space, or cannot write its log.
 
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
@@ -46,28 +46,31 @@ describe('file descriptors', () => {
     expect(await node.terminate()).toBe(0)
   })
 
-  test.skipIf(!HAS_PRLIMIT)('a node with none left loses nothing, and goes on when it has some again', async () => {
-    const data = scratchDirectory()
-    const node = new StartedNode({ data, 'segment-bytes-max': '64KiB' }, 'ulimit -n 256')
-    const url = await node.ready()
-    const value = 'x'.repeat(70_000)
-    await Promise.all([put(url, 'first', value), put(url, 'second', value)])
-    const limit = (soft: number): unknown =>
-      execFileSync('prlimit', [`--pid=${node.child.pid}`, `--nofile=${soft}:256`])
-    const open = new Set(readdirSync(`/proc/${node.child.pid}/fd`).map(Number))
-    let lowestFree = 0
-    while (open.has(lowestFree)) lowestFree++
-    limit(lowestFree)
-    await flood(Number(new URL(url).port), 10, 1)
-    // The segment is full and the next one cannot be opened. The wait also spans a sample of the process's memory.
-    expect(await put(url, 'waiting', value, { 'quorate-timeout': '1500' })).toBe(503)
-    limit(256)
-    expect(await put(url, 'after', value)).toBe(201)
-    expect(await node.terminate()).toBe(0)
-    const again = await new StartedNode({ data }).ready()
-    for (const key of ['first', 'second', 'after'])
-      expect(await (await fetch(`${again}/v1/kv/b/${key}`)).text()).toBe(value)
-  })
+  test.skipIf(!HAS_PRLIMIT)(
+    'a node that runs out loses no data, and recovers when descriptors are available again',
+    async () => {
+      const data = scratchDirectory()
+      const node = new StartedNode({ data, 'segment-bytes-max': '64KiB' }, 'ulimit -n 256')
+      const url = await node.ready()
+      const value = 'x'.repeat(70_000)
+      await Promise.all([put(url, 'first', value), put(url, 'second', value)])
+      const limit = (soft: number): unknown =>
+        execFileSync('prlimit', [`--pid=${node.child.pid}`, `--nofile=${soft}:256`])
+      const open = new Set(readdirSync(`/proc/${node.child.pid}/fd`).map(Number))
+      let lowestFree = 0
+      while (open.has(lowestFree)) lowestFree++
+      limit(lowestFree)
+      await flood(Number(new URL(url).port), 10, 1)
+      // The segment is full and the next one cannot be opened. The wait also spans a sample of the process's memory.
+      expect(await put(url, 'waiting', value, { 'quorate-timeout': '1500' })).toBe(503)
+      limit(256)
+      expect(await put(url, 'after', value)).toBe(201)
+      expect(await node.terminate()).toBe(0)
+      const again = await new StartedNode({ data }).ready()
+      for (const key of ['first', 'second', 'after'])
+        expect(await (await fetch(`${again}/v1/kv/b/${key}`)).text()).toBe(value)
+    },
+  )
 })
 
 test.skipIf(!HAS_PRLIMIT)('a file size limit counts as a full disk', async () => {

@@ -1,4 +1,4 @@
-// What a web page can do through a visitor's browser: nothing that changes a node, and nothing under a rebound name.
+// A web page cannot use a visitor's browser to change a node (CSRF) or to reach it under a rebound DNS name.
 
 import { afterEach, describe, expect, test } from 'vitest'
 import { buildHttpApp } from '../../src/http/app.ts'
@@ -75,7 +75,7 @@ describe('Host', () => {
     ['Origin: http://rebound.test:7480'],
     ['Sec-Fetch-Site: same-origin'],
     ['User-Agent: curl/8', 'Accept-Language: en', 'Accept-Encoding: gzip, deflate'],
-  ])('a browser known by %s is refused under a foreign name', async (headers) => {
+  ])('a browser identified by %s is refused under an unlisted host name', async (headers) => {
     await start()
     for (const request of ['GET /v1/kv/b/k', 'PUT /v1/kv/b/k', 'GET /v1/cluster', 'POST /v1/cluster/leave'])
       expect(await send(request, 'Host: rebound.test:7480', ...headers), request).toBe('host-not-allowed')
@@ -100,7 +100,7 @@ describe('Host', () => {
       expect(await send('GET /healthz', `Host: ${host}`, BROWSER), host).toBe('host-not-allowed')
   })
 
-  test('only loopback addresses turn the check on by themselves', async () => {
+  test('only loopback addresses enable the check by default', async () => {
     const hosts = ['127.0.0.1', '127.8.0.1', '::1', '::ffff:127.0.0.1', '0.0.0.0', '::', '192.0.2.1']
     const resolved = await Promise.all(hosts.map(resolveListenAddresses))
     expect(resolved.map(({ isLoopback }) => isLoopback)).toEqual([true, true, true, true, false, false, false])

@@ -35,7 +35,7 @@ test('a connection beyond the limit gets one 503 and is closed, and its requests
   expect(node.asked).toEqual([])
 })
 
-test('admitted connections are still served, and closing one makes room', async () => {
+test('admitted connections are still served, and closing one frees a slot', async () => {
   admitted[0]?.socket.write(get('/v1/kv/b/k'))
   await expect.poll(() => admitted[0]?.text(), SOON).toContain('HTTP/1.1 404')
   admitted[1]?.socket.destroy()

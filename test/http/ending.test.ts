@@ -1,4 +1,5 @@
-// How connections end when the server does: no answer is cut off, no request is lost, and nobody who says nothing is waited for.
+// Draining connections at shutdown: no response is cut off, no request is lost, and idle connections are not waited
+// for.
 
 import { once } from 'node:events'
 import type { Socket } from 'node:net'
@@ -51,7 +52,7 @@ const get = (key: string): string => `GET /v1/kv/b/${key} HTTP/1.1\r\nHost: x\r\
 const statuses = (text: string): string[] => text.match(/HTTP\/1\.1 \d+/g) ?? []
 const connections = (text: string): string[] => text.match(/(?<=\r\nConnection: )\S+/g) ?? []
 
-test('the answer to what was asked before says that it is the last one', async () => {
+test('a request in progress is answered with Connection: close, and idle connections are closed', async () => {
   const slow = await client(get('slow'))
   const idle = await client(get('k'))
   const silent = await client('')
@@ -66,12 +67,12 @@ test('the answer to what was asked before says that it is the last one', async (
   expect([statuses(slow.text()), connections(slow.text())]).toEqual([['HTTP/1.1 404'], ['close']])
 })
 
-test('of requests sent one behind the other each is answered', async () => {
+test('all pipelined requests that arrived before the drain are answered', async () => {
   const put = 'PUT /v1/kv/b/k HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nx'
   const pipelining = await client(get('slow') + get('slow') + put + get('k'))
   await expect.poll(() => node.waiting).toBe(1)
   const finished = server.finish(SOON_MS)
-  // Those that wait for their turn had begun, too.
+  // Requests that are waiting for their turn also count as arrived before the drain.
   node.ready = { ready: false, reason: 'ending', finishes: true }
   node.open.resolve()
   expect(await finished).toBe(true)
@@ -79,7 +80,7 @@ test('of requests sent one behind the other each is answered', async () => {
   expect(statuses(pipelining.text())).toEqual(['HTTP/1.1 404', 'HTTP/1.1 404', 'HTTP/1.1 201', 'HTTP/1.1 200'])
 })
 
-test('whoever comes late is answered, and told to go', async () => {
+test('a request that arrives during the drain gets a 503 with Connection: close', async () => {
   const slow = await client(get('slow'))
   await expect.poll(() => node.waiting).toBe(1)
   void server.finish(SOON_MS)
@@ -99,7 +100,7 @@ test('whoever comes late is answered, and told to go', async () => {
   expect(statuses(slow.text())).toEqual(['HTTP/1.1 404'])
 })
 
-test('an upload that had begun is stored though the node is not ready any more', async () => {
+test('an upload in progress is stored although the node is no longer ready', async () => {
   const head = 'HTTP/1.1\r\nHost: x\r\nContent-Length: 4\r\n\r\n'
   const uploads = [await client(`PUT /v1/kv/b/k ${head}ab`), await client(`PUT /v1/kv/b/%6C ${head}ab`)]
   await answered(await client(get('k')))
@@ -111,7 +112,7 @@ test('an upload that had begun is stored though the node is not ready any more',
   for (const { text } of uploads) expect([statuses(text()), connections(text())]).toEqual([['HTTP/1.1 201'], ['close']])
 })
 
-test('an answer that is read slowly is not cut off while there is time, and is in the end', async () => {
+test('a response that is read slowly is cut off only at the deadline', async () => {
   const value = Buffer.alloc(LARGE_BYTES, 'x')
   await fetch(`${server.address}/v1/kv/b/large`, { method: 'PUT', body: value })
   const paused = async (): Promise<RawClient> => {
@@ -134,7 +135,7 @@ test('an answer that is read slowly is not cut off while there is time, and is i
   expect(stuck.text().length).toBeLessThan(LARGE_BYTES)
 })
 
-test('who does not read an answer keeps no idle connection open', async () => {
+test('a client that does not read its response does not delay closing idle connections', async () => {
   await fetch(`${server.address}/v1/kv/b/large`, { method: 'PUT', body: Buffer.alloc(LARGE_BYTES, 'x') })
   const stuck = await client(get('large'))
   await once(stuck.socket, 'data')
@@ -149,7 +150,7 @@ test('who does not read an answer keeps no idle connection open', async () => {
   expect(stuck.text().length).toBeGreaterThan(LARGE_BYTES)
 })
 
-test('half a head or half a body is waited for as long as is said, and then cut off', async () => {
+test('a partial head or body is waited for until the deadline, and then cut off', async () => {
   const halves = [
     await client('GET /v1/kv/b'),
     await client('PUT /v1/kv/b/k HTTP/1.1\r\nHost: x\r\nContent-Length: 4\r\n\r\nab'),

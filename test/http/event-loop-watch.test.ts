@@ -1,4 +1,4 @@
-// Shows that a loop that is held up is seen to be late, by whoever reads the figures before and after.
+// A blocked event loop shows in the difference between two readings of the delay histogram.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { expect, test } from 'vitest'
@@ -6,7 +6,7 @@ import { percentileOf, windowOf } from '../../scripts/bench/parts/metrics.ts'
 import { watchEventLoop } from '../../src/http/event-loop-watch.ts'
 import type { LatencyHistogram } from '../../src/telemetry/latency.ts'
 
-test('a loop that is held up is late by as much', async () => {
+test('blocking the event loop is recorded as a delay of that length', async () => {
   const watch = watchEventLoop()
   const read = (): LatencyHistogram => structuredClone(watch.metrics().eventLoopDelaySeconds)
   while (read().count < 3) await delay(5)

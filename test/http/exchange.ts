@@ -1,4 +1,4 @@
-// One exchange over a raw socket: bytes in, everything that came back out. For what no HTTP client would send.
+// Sends raw bytes over a socket and returns the raw response, for requests that no HTTP client would send.
 
 import { connect } from 'node:net'
 
@@ -22,7 +22,7 @@ export function exchange(
   })
 }
 
-/** Sends, sends no more, and reads until the server closes. */
+/** Sends the bytes, half-closes the connection, and reads until the server closes it. */
 export function halfClosed(port: number, bytes: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true })

@@ -1,5 +1,5 @@
-// A whole node in one Map: naive, alone, in memory. It keeps the causal rules that clients can see (blind writes make siblings, a
-// context supersedes what it saw) and lets a test choose any outcome instead. Knows nothing of HTTP.
+// A single in-memory node for HTTP tests. It follows the causal rules that clients can observe (blind writes create
+// siblings, and a context supersedes the versions that it covers), and lets a test inject any outcome.
 
 import { createHmac } from 'node:crypto'
 import { type CausalContext, SEAL_CHARS, sealContext, type Sealer } from '../../src/core/causality/context-token.ts'
@@ -49,13 +49,13 @@ export class FakeNode implements NodeApi, Coordinator {
   readonly name = 'node-0'
   readonly version = '0.1.0-test'
   readonly coordinator: Coordinator = this
-  /** Changes of members that were asked for; first whether they were to be made. */
+  /** The requested membership changes. Each entry starts with whether the change was applied or only planned. */
   readonly changed: (readonly [boolean, ...(readonly Change[])])[] = []
   clusterId: string | null = CLUSTER
   isRecovered = true
   ready: Readiness = { ready: true }
   now: number = Date.UTC(2030, 0, 2, 3, 4, 5, 678)
-  /** When set, the next operations answer with it. */
+  /** While one of these is set, operations of that type return it. */
   nextGet: GetOutcome | null = null
   nextPut: PutOutcome | null = null
   nextDelete: DeleteOutcome | null = null
@@ -63,9 +63,9 @@ export class FakeNode implements NodeApi, Coordinator {
   readonly away: Set<string> = new Set()
   nextBucket: BucketOutcome | null = null
   throwNext: Error | null = null
-  /** What operations were asked for, last first. */
+  /** The options of all operations, newest first. */
   readonly asked: (GetOptions | PutOptions | DeleteOptions | ListOptions)[] = []
-  /** Of the members, in order; where there is none nobody listens. */
+  /** The members' client addresses, in order. A member without one gets a closed port. */
   clientAddresses: readonly string[] = []
   links: DevLinks | null = null
   devLinks: ((links: DevLinks) => void) | null = (links) => {
@@ -82,7 +82,7 @@ export class FakeNode implements NodeApi, Coordinator {
   readonly #keys = new Map<string, Held>()
   readonly #buckets = new Map<string, BucketSettings>()
   readonly #clock = new HybridClock()
-  readonly #tokenTombstones = new Map<string, { readonly body: string; readonly outcome: PutOutcome }>()
+  readonly #idempotentWrites = new Map<string, { readonly body: string; readonly outcome: PutOutcome }>()
   #counter = 0
 
   #held(bucket: string, key: string): Held {
@@ -162,7 +162,7 @@ export class FakeNode implements NodeApi, Coordinator {
       return Promise.resolve({ type: 'bad-quorum', detail: `W=${level} of 3`, ...reported })
     const body = Buffer.from(options.content.bytes).toString('latin1')
     if (options.idempotencyKey !== undefined) {
-      const known = this.#tokenTombstones.get(JSON.stringify([options.bucket, options.key, options.idempotencyKey]))
+      const known = this.#idempotentWrites.get(JSON.stringify([options.bucket, options.key, options.idempotencyKey]))
       if (known !== undefined) {
         return Promise.resolve(known.body === body ? known.outcome : { type: 'idempotency-mismatch', ...reported })
       }
@@ -198,7 +198,7 @@ export class FakeNode implements NodeApi, Coordinator {
       ...reported,
     }
     if (options.idempotencyKey !== undefined) {
-      this.#tokenTombstones.set(JSON.stringify([options.bucket, options.key, options.idempotencyKey]), {
+      this.#idempotentWrites.set(JSON.stringify([options.bucket, options.key, options.idempotencyKey]), {
         body,
         outcome,
       })
@@ -206,7 +206,7 @@ export class FakeNode implements NodeApi, Coordinator {
     return Promise.resolve(outcome)
   }
 
-  /** What is there instead when the precondition fails; null when it holds. */
+  /** Returns the current ETag if the precondition fails, or null if it holds. */
   #guard(
     { precondition }: PutOptions | DeleteOptions,
     live: readonly Version[],
@@ -413,7 +413,7 @@ export class FakeNode implements NodeApi, Coordinator {
     return this.now
   }
 
-  /** A receipt for outcomes that tests make up. */
+  /** Builds a receipt for an injected outcome. */
   receipt(more: Partial<Receipt> = {}): Receipt {
     return this.#receipt({ bucket: 'b', key: 'k', timeoutMs: 1 }, 'quorum', more)
   }

@@ -1,4 +1,4 @@
-// Whatever is asked, the answer is one of HTTP's own: never a 500, never an error that is not a problem.
+// Random requests never cause a 500, and every error response is a well-formed problem.
 
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import fc from 'fast-check'
@@ -21,7 +21,7 @@ const body = fc.oneof(
   fc.json({ maxDepth: 3 }).map((text) => Buffer.from(text)),
   fc.constant(Buffer.alloc(3000)),
 )
-test('thousands of odd requests', { timeout: 120_000 }, async () => {
+test('thousands of random requests get well-formed responses', { timeout: 120_000 }, async () => {
   const statuses = new Map<number, number>()
   await fc.assert(
     fc.asyncProperty(
@@ -62,7 +62,7 @@ test('thousands of odd requests', { timeout: 120_000 }, async () => {
     ),
     { numRuns: 4000 },
   )
-  // Otherwise the generator asks for nonsense only.
+  // Checks that the generator reaches valid requests as well as each kind of error.
   for (const status of [200, 201, 204, 400, 404, 405, 413, 414])
     expect(statuses.get(status), String(status)).toBeGreaterThan(0)
 })

@@ -30,7 +30,7 @@ const codeOf = (text: string): unknown => {
   return problem['code']
 }
 
-test('a key of any UTF-8 comes back under every way to spell it', async () => {
+test('any UTF-8 key is decoded correctly, however much of it is percent-encoded', async () => {
   const encodeAll = (text: string): string =>
     [...Buffer.from(text)].map((byte) => `%${byte.toString(16).padStart(2, '0')}`).join('')
   const anyKey = fc
@@ -48,13 +48,13 @@ test('a key of any UTF-8 comes back under every way to spell it', async () => {
   )
 })
 
-test('raw bytes beyond ASCII in a path are no request', async () => {
+test('a path with raw non-ASCII bytes or a space is a bad request', async () => {
   for (const target of ['/v1/kv/b/gr\xc3\xbc\xc3\x9fe', '/v1/kv/b/\xff', '/v1/kv/b/a b']) {
     expect(codeOf(await exchange(server.port, request('GET', target)))).toBe('bad-request')
   }
 })
 
-test('absolute form, encoded slash, plus, semicolon, percent', async () => {
+test('the key is parsed from absolute-form targets and with special characters', async () => {
   for (const [target, key] of [
     ['http://127.0.0.1:1/v1/kv/b/abs', 'abs'],
     ['/v1/kv/b/a%2Fb', 'a/b'],
@@ -69,7 +69,7 @@ test('absolute form, encoded slash, plus, semicolon, percent', async () => {
   }
 })
 
-test('names that cannot be are refused', async () => {
+test('invalid bucket names and keys are refused', async () => {
   const refused: [string, number, string][] = [
     ['/v1/kv/b/.', 400, 'bad-key'],
     ['/v1/kv/b/..', 400, 'bad-key'],
@@ -103,7 +103,7 @@ test('names that cannot be are refused', async () => {
   }
 })
 
-test('what is not HTTP is 400, too much of it 431, each a problem', async () => {
+test('malformed HTTP is a 400 problem, and oversized headers are a 431 problem', async () => {
   for (const bytes of [
     'nonsense\r\n\r\n',
     'GET / HTTP/9.9\r\n\r\n',
@@ -159,7 +159,7 @@ test('only complete bodies are acted upon', async () => {
   expect(node.asked).toHaveLength(asked)
 })
 
-test('a type without a body is answered, not waited upon', async () => {
+test('a request with a Content-Type and no body is answered without waiting for one', async () => {
   const json = ['Content-Type: application/json']
   for (const [method, target] of [
     ['PUT', '/v1/buckets/b'],
@@ -176,7 +176,7 @@ test('a type without a body is answered, not waited upon', async () => {
   expect(statusOf(await exchange(server.port, request('GET', '/v1/kv/b', json)))).toBe(200)
 })
 
-test('a body that waits to be asked for is refused unsent, or asked for', async () => {
+test('Expect: 100-continue gets a 413 for an oversized body, and a 100 otherwise', async () => {
   const large = await exchange(
     server.port,
     request('PUT', '/v1/kv/b/k', ['Expect: 100-continue', 'Content-Length: 9999']),
@@ -201,13 +201,13 @@ test('slow requests are 408', async () => {
   expect(node.asked).toHaveLength(0)
 })
 
-test('a body that goes wrong halfway is refused with a receipt', async () => {
+test('a malformed chunked body is refused with a receipt', async () => {
   const text = await exchange(server.port, request('PUT', '/v1/kv/b/%6B', ['Transfer-Encoding: chunked'], 'zz\r\n'))
   expect([statusOf(text), codeOf(text)]).toEqual([400, 'bad-request'])
   expect(text).toContain(`\r\nQuorate-Receipt: ${NOTHING}\r\n`)
 })
 
-test('who sends no more is answered all the same, unless half of it is missing', async () => {
+test('a client that half-closes gets its responses, or a 400 if its request is incomplete', async () => {
   const put = 'PUT /v1/kv/b/k HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\n'
   const get = 'GET /v1/kv/b/k HTTP/1.1\r\nHost: x\r\n\r\n'
   expect(await halfClosed(server.port, `${put}tea`)).toMatch(/^HTTP\/1\.1 201 /)
@@ -227,7 +227,7 @@ test('who sends no more is answered all the same, unless half of it is missing',
   expect(node.asked).toHaveLength(length)
 })
 
-test('CONNECT is refused in words, behind an answer under way only by the end', async () => {
+test('CONNECT gets a 405, or only closes the connection if a response is in progress', async () => {
   const connect = 'CONNECT example.org:443 HTTP/1.1\r\nHost: example.org:443\r\n\r\n'
   const refused = await exchange(server.port, `${connect}bytes of the tunnel`)
   expect([statusOf(refused), codeOf(refused)]).toEqual([405, 'method-not-allowed'])
@@ -242,8 +242,7 @@ test('CONNECT is refused in words, behind an answer under way only by the end', 
   expect(statusOf(await exchange(server.port, request('GET', '/healthz')))).toBe(200)
 })
 
-// Found by fuzzing: it was cut off.
-test('an answer that is on its way when the body of its request goes wrong comes to its end', async () => {
+test('a response that is being sent completes even if its request body turns out malformed', async () => {
   const content = { contentType: 'text/plain', meta: [], bytes: Buffer.alloc(8 << 20, 'x') }
   await node.put({ bucket: 'b', key: 'k', content, timeoutMs: 1000 })
   const socket = connect(server.port, '127.0.0.1')
@@ -255,7 +254,7 @@ test('an answer that is on its way when the body of its request goes wrong comes
   expect(isWhole(Buffer.concat(chunks).toString('latin1'))).toBe(true)
 })
 
-test('garbage behind a complete write does not take its answer', async () => {
+test('garbage after a complete write does not replace its response', async () => {
   const put = node.put.bind(node)
   node.put = async (options) => {
     // The garbage came in the same segment: one turn later it has been parsed.
@@ -305,15 +304,14 @@ test('a request that was answered early gets no second answer when its body fail
     socket.setEncoding('latin1').on('data', (chunk: string) => (text += chunk))
     socket.write(start)
     await expect.poll(() => isWhole(text)).toBe(true)
-    // Otherwise it is late, and that is found out by the server.
+    // If nothing more is sent, the request times out on the server.
     if (then !== null) socket.write(then)
     await once(socket, 'close')
     expect(text.match(/HTTP\/1\.1 \d+/g), `${start}${then}`).toEqual([`HTTP/1.1 ${status}`])
   }
 })
 
-// Found by a review: each byte kept its own buffer until the body was whole.
-test('a body in chunks of one byte each costs little more than its bytes', async () => {
+test('a body in one-byte chunks does not keep a buffer for each chunk', async () => {
   const socket = connect(server.port, '127.0.0.1')
   const bytes = 4000
   socket.write('PUT /v1/kv/b/k HTTP/1.1\r\nHost: x\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n')

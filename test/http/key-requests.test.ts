@@ -54,7 +54,7 @@ describe('an onRequest hook', () => {
   const finalStatus = async (text: string): Promise<number> =>
     statusOf((await exchange(server.port, text)).replace('HTTP/1.1 100 Continue\r\n\r\n', ''))
 
-  test('sees every request, and may take its time', async () => {
+  test('sees every request, and may be asynchronous', async () => {
     const seen: string[] = []
     await restartWith(async ({ method, url }) => {
       seen.push(`${method} ${url}`)
@@ -124,7 +124,7 @@ test('requests in one segment are answered in their order', async () => {
   expect(text.match(/HTTP\/1\.1 \d+/g)).toEqual(['HTTP/1.1 201', 'HTTP/1.1 200', 'HTTP/1.1 200', 'HTTP/1.1 200'])
 })
 
-test('a body in pieces is one value, a body cut short is none', async () => {
+test('a body that arrives in pieces is one value, and a truncated body is not stored', async () => {
   const head = 'PUT /v1/kv/b/k HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n'
   const socket = connect(server.port, '127.0.0.1')
   await once(socket, 'connect')

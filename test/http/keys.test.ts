@@ -1,4 +1,4 @@
-// The routes of one key, over a node in one Map: what goes in comes out, and every outcome has its answer.
+// The key routes against an in-memory fake node: values round-trip, and every outcome maps to its response.
 
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import type { FastifyInstance } from 'fastify'
@@ -53,7 +53,7 @@ describe('values', () => {
       expect(found.headers['content-length']).toBe('6')
     }
   })
-  test('may be empty, and HEAD says what GET would', async () => {
+  test('may be empty, and HEAD returns the headers of GET', async () => {
     expect((await put('')).statusCode).toBe(201)
     expect((await put('abc', { 'quorate-context': 'latest' })).statusCode).toBe(204)
     const head = await app.inject({ method: 'HEAD', url: URL })
@@ -66,7 +66,7 @@ describe('values', () => {
     expect((await put('', { 'quorate-context': 'latest' })).statusCode).toBe(204)
     expect((await get()).rawPayload).toHaveLength(0)
   })
-  test('up to the limit, not beyond it', async () => {
+  test('are accepted up to the size limit', async () => {
     expect((await put(Buffer.alloc(1024 * 1024))).statusCode).toBe(201)
     const tooLarge = await put(Buffer.alloc(1024 * 1024 + 1))
     expect(tooLarge.statusCode).toBe(413)
@@ -94,7 +94,7 @@ describe('PUT', () => {
     expect((await get()).body).toBe('b')
     for (const name of Object.keys({ ...first.headers, ...second.headers })) expect(name).not.toMatch(/^x-/)
   })
-  test('passes levels, sloppiness, time-out, time to live, idempotency key and trace on', async () => {
+  test('passes on the quorum levels, sloppy flag, timeout, TTL, idempotency key and trace', async () => {
     const trace = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01'
     await put('a', {
       'quorate-r': 'one',
@@ -118,7 +118,7 @@ describe('PUT', () => {
     expect(Object.keys(node.asked[0] ?? {}).sort()).toEqual(['bucket', 'content', 'key', 'timeoutMs', 'trace'])
     expect((await get()).headers['quorate-expires']).toBeUndefined()
   })
-  test('expiry is told as RFC 3339', async () => {
+  test('expiry is reported in RFC 3339 format', async () => {
     await put('a', { 'quorate-ttl': '60' })
     expect((await get()).headers['quorate-expires']).toBe('2030-01-02T03:05:05.678Z')
   })
@@ -211,7 +211,7 @@ describe('PUT', () => {
 })
 
 describe('contexts', () => {
-  test('of another key, another bucket, another cluster or altered are refused', async () => {
+  test('are refused if altered, or from another key, bucket or cluster', async () => {
     const token = header(await put('a'), 'quorate-context')
     expect((await put('a', { 'quorate-context': token }, '/v1/kv/b/other')).statusCode).toBe(400)
     expect((await put('a', { 'quorate-context': token }, '/v1/kv/c/k')).statusCode).toBe(400)
@@ -223,12 +223,12 @@ describe('contexts', () => {
     expect((await put('a', { 'quorate-context': token })).statusCode).toBe(400)
     expect(node.asked).toHaveLength(2)
   })
-  test('no two (bucket, key) share a scope', async () => {
+  test('are bound to the exact bucket and key, even if the names concatenate to the same text', async () => {
     const token = header(await put('a', {}, '/v1/kv/a/b%0Ac'), 'quorate-context')
     expect((await put('a', { 'quorate-context': token }, '/v1/kv/a%0Ab/c')).statusCode).toBe(400)
     expect((await put('a', { 'quorate-context': token }, '/v1/kv/a/b%0Ac')).statusCode).toBe(204)
   })
-  test('that would not fit are 409', async () => {
+  test('that exceed the size limit are a 409', async () => {
     const seen = DotSet.empty()
     for (let i = 0; i < 400; i++) seen.add({ actor: i.toString(16).padStart(16, '0'), counter: 7 })
     node.nextGet = { type: 'not-found', context: { ...EMPTY_CONTEXT, seen }, receipt: node.receipt() }
@@ -238,7 +238,7 @@ describe('contexts', () => {
 })
 
 describe('GET', () => {
-  test('answers siblings as 300, and each by its name', async () => {
+  test('returns siblings as a 300, and one sibling by its version', async () => {
     await put('text', { 'quorate-meta-a': '1', 'content-type': 'text/plain' })
     await put(Buffer.from([255, 254]), { 'quorate-ttl': '9' })
     const answer = await get()
@@ -282,7 +282,7 @@ describe('GET', () => {
     ).toBe('1')
     expect((await get()).body).toBe('merged')
   })
-  test('leaves values out beyond 1 MiB in all', async () => {
+  test('omits sibling values beyond a total of 1 MiB', async () => {
     for (const size of [600_000, 600_000, 400_000]) await put(Buffer.alloc(size, 'x'))
     const { siblings } = (await get()).json<{ siblings: { text?: string }[] }>()
     expect(siblings.map((sibling) => sibling.text?.length)).toEqual([600_000, undefined, 400_000])
@@ -297,7 +297,7 @@ describe('GET', () => {
       [{ 'if-none-match': etag }, found.headers['quorate-context']],
       [{ 'if-none-match': `"x", W/${etag}` }, found.headers['quorate-context']],
       [{ 'if-none-match': etag, 'if-modified-since': date }, found.headers['quorate-context']],
-      // These do not say what the client holds.
+      // These conditions do not identify the client's version, so the response has no context.
       [{ 'if-none-match': '*' }, undefined],
       [{ 'if-modified-since': date }, undefined],
     ] as const) {
@@ -313,11 +313,11 @@ describe('GET', () => {
     expect((await get({ 'if-match': etag })).statusCode).toBe(200)
     expect((await get({ 'if-none-match': 'x' })).statusCode).toBe(400)
   })
-  test('a write that was sent twice goes by the names of both attempts', async () => {
+  test('a write with a duplicate attempt matches the version of either attempt', async () => {
     await put('a')
     const [shown, duplicate] = ['0123456789abcdef-1', '0123456789abcdef-2']
     const found = await node.get({ bucket: 'b', key: 'k', timeoutMs: 1 })
-    if (found.type !== 'found') throw new Error('it is')
+    if (found.type !== 'found') throw new Error('the key must be found')
     node.nextGet = { ...found, aliases: new Map([[duplicate, shown]]) }
     const statuses = async (name: string): Promise<number[]> => [
       (await get({ 'if-match': `"${name}"` })).statusCode,
@@ -329,14 +329,14 @@ describe('GET', () => {
     expect(await statuses('0123456789abcdef-3')).toEqual([412, 200, 404])
     expect((await get({ 'if-none-match': `"${duplicate}"` })).headers['etag']).toBe(`"${shown}"`)
   })
-  test('a date within whose second there was another write brings no context of it', async () => {
+  test('a 304 by date has no context, because another write may fall in the same second', async () => {
     await put('a')
     const date = header(await get(), 'last-modified')
     await put('b', { 'quorate-context': 'latest' })
     const unseen = await get({ 'if-modified-since': date })
     expect([unseen.statusCode, unseen.headers['quorate-context']]).toEqual([304, undefined])
   })
-  test('an answer that shows nothing of what is there brings no context of it', async () => {
+  test('a response that does not show the current value has no context', async () => {
     await put('a')
     for (const [headers, url, status] of [
       [{ 'if-match': '"x"' }, URL, 412],
@@ -350,7 +350,7 @@ describe('GET', () => {
         expect(answer.headers[name], `${status} ${name}`).toBeUndefined()
     }
   })
-  test('404 carries a receipt, and a context where a deletion is known', async () => {
+  test('404 carries a receipt, and a context if the key has a tombstone', async () => {
     const never = await get()
     expect([never.statusCode, problem(never)['code'], never.headers['quorate-context']]).toEqual([
       404,
@@ -387,14 +387,14 @@ describe('GET', () => {
     node.nextGet = { ...node.nextGet, explain: [] }
     expect((await get({}, `${URL}?explain=1`)).headers).not.toHaveProperty('quorate-explain')
   })
-  test('explain lists who has not answered, too', async () => {
+  test('explain also lists the replicas that have not responded', async () => {
     const replicas = [
       { node: 'node-0', answer: 'in-flight' },
       { node: 'node-1', answer: 'in-flight' },
       { node: 'node-2', answer: 'unreachable' },
       { node: 'node-3', answer: 'acknowledged' },
     ]
-    // Of its first round, a read.
+    // An entry from the read that preceded the write.
     const before = { node: 'node-0', role: 'home', answer: 'same', versions: [], elapsedMs: 1 } as const
     const noted = { node: 'node-2', role: 'home', answer: 'unreachable', versions: [], elapsedMs: 0 } as const
     const lost = { type: 'quorum-not-met', required: 2, acknowledged: 1, replicas, outcome: 'unknown' } as const
@@ -424,7 +424,7 @@ describe('DELETE', () => {
     expect([again.statusCode, again.headers['quorate-version']]).toEqual([204, undefined])
     expect(again.headers['quorate-receipt']).toMatch(/, superseded=0$/)
   })
-  test('leaves what its context had not seen', async () => {
+  test('keeps versions that its context does not cover', async () => {
     const first = await put('a')
     await put('b')
     await remove({ 'quorate-context': header(first, 'quorate-context') })
@@ -432,7 +432,7 @@ describe('DELETE', () => {
   })
 })
 
-test('writes take no ?sibling: it would not be what they supersede', async () => {
+test('writes refuse ?sibling, because the context selects what they supersede', async () => {
   await put('a')
   await put('b')
   const { length } = node.asked
@@ -486,12 +486,12 @@ describe('failures', () => {
       replicas: [{ node: 'node-1', answer: 'unreachable' }],
     })
   })
-  test('what was not waited for did not come late', async () => {
+  test('the detail blames a timeout only if a replica was still awaited or had failed', async () => {
     const lost = unmet('unknown')
-    if (lost.type !== 'quorum-not-met') throw new Error('it is')
+    if (lost.type !== 'quorum-not-met') throw new Error('the failure must be quorum-not-met')
     for (const [others, words] of [
-      [['unreachable', 'complete'], '1 of 2 required answers could be had; no other replica can be asked'],
-      [['unreachable', 'refused:not-serving'], '1 of 2 required answers could be had; no other replica can be asked'],
+      [['unreachable', 'complete'], '1 of 2 required answers were received; no other replica is reachable'],
+      [['unreachable', 'refused:not-serving'], '1 of 2 required answers were received; no other replica is reachable'],
       [['in-flight', 'complete'], '1 of 2 required answers came in time'],
       [['failed', 'unreachable'], '1 of 2 required answers came in time'],
     ] as const) {
@@ -500,7 +500,7 @@ describe('failures', () => {
       expect(problem(await get())['detail']).toBe(words)
     }
   })
-  test('not ready is 503 with Retry-After and asks nobody', async () => {
+  test('a node that is not ready returns 503 with Retry-After, without calling the coordinator', async () => {
     node.ready = { ready: false, reason: 'joining' }
     for (const answer of [await put('x'), await get(), await remove(), await get({}, '/v1/kv/b')]) {
       expect([answer.statusCode, answer.headers['retry-after'], problem(answer)['reason']]).toEqual([
@@ -511,7 +511,7 @@ describe('failures', () => {
     }
     expect(node.asked).toHaveLength(0)
   })
-  test('a refusal that can claim nothing says so in its receipt', async () => {
+  test('a refusal has an empty receipt if the key cannot be placed', async () => {
     const nothing = 'n=0, required=0, replied=0, hinted=0, durable=0, guarantee="eventual", node="node-0", ring=0'
     const refused = [
       await get({}, '/v1/kv/b/'),
@@ -523,14 +523,14 @@ describe('failures', () => {
     node.ready = { ready: false, reason: 'joining' }
     refused.push(await get(), await put('x'), await remove(), await app.inject({ method: 'POST', url: URL }))
     node.ready = { ready: true }
-    node.throwNext = new Error('a defect')
+    node.throwNext = new Error('a bug')
     refused.push(await get())
     expect(refused.map((answer) => answer.statusCode)).toEqual([400, 400, 400, 414, 405, 503, 503, 503, 405, 500])
     for (const answer of refused) expect(answer.headers['quorate-receipt'], answer.body).toBe(nothing)
     for (const url of ['/v1/kv/b', '/v1/kv/%zz', '/v1/ring/b/..'])
       expect((await get({}, url)).headers['quorate-receipt'], url).toBeUndefined()
   })
-  test('a defect is 500 without its message; coded errors are not', async () => {
+  test('a bug is a 500 without its message; coded errors keep their own status', async () => {
     node.throwNext = new Error('secret detail')
     const bug = await get()
     expect([bug.statusCode, bug.body.includes('secret')]).toEqual([500, false])

@@ -77,7 +77,7 @@ describe.runIf(hasIpv6 || process.platform === 'linux')('on the second address o
   })
 })
 
-test('a failure to accept is reported, and the server goes on', async () => {
+test('a failure to accept is reported, and the server keeps running', async () => {
   const app = await buildHttpApp({ node: new FakeNode(), logger: null })
   const errors: unknown[] = []
   const addresses = { first: '127.0.0.1', others: [], isLoopback: true }

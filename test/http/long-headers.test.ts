@@ -1,4 +1,4 @@
-// Headers as long as a request's head may be, made to be tried in many ways: each is read in time that grows with its length.
+// Headers of the maximum length that are designed to cause regex backtracking must be parsed in linear time.
 
 import { describe, expect, it } from 'vitest'
 import { parseEntityTags } from '../../src/http/conditions.ts'
@@ -8,7 +8,7 @@ import { HTTP_LIMITS } from '../../src/http/limits.ts'
 const LENGTH = HTTP_LIMITS.headerBytesMax
 const CPU_MS_MAX = 50
 
-/** The least of three, of this thread alone: what else runs on the machine does not count. */
+/** Returns the minimum of three runs, in this thread's CPU time, so that other load on the machine does not count. */
 function cpuMs(act: () => void): number {
   const once = (): number => {
     const before = process.threadCpuUsage()
@@ -24,19 +24,19 @@ const filled = (before: string, piece: string, after: string): string =>
 
 describe('entity tags', () => {
   for (const [what, text] of [
-    ['blanks before what is no tag', filled('"a",', ' ', 'x')],
-    ['blanks behind a tag', filled('"a"', '\t', 'x')],
+    ['whitespace before an invalid tag', filled('"a",', ' ', 'x')],
+    ['whitespace after a tag', filled('"a"', '\t', 'x')],
     ['commas', filled('', ',', 'x')],
     ['quotes', filled('', '"', '')],
     ['tags without a comma', filled('', '"a" ', '')],
   ] as const) {
-    it(`are read at once: ${what}`, () => {
+    it(`are parsed in linear time: ${what}`, () => {
       expect(parseEntityTags(text)).toBeNull()
       expect(cpuMs(() => parseEntityTags(text))).toBeLessThan(CPU_MS_MAX)
     })
   }
 
-  it('stand between blanks', () => {
+  it('may be surrounded by whitespace', () => {
     const two = [
       { weak: false, tag: 'a' },
       { weak: true, tag: 'b' },
@@ -48,19 +48,19 @@ describe('entity tags', () => {
 
 describe('preferences', () => {
   for (const [what, text] of [
-    ['a quote without an end', filled('return=representation, x="', '\\"', '')],
+    ['an unterminated quote', filled('return=representation, x="', '\\"', '')],
     ['a quote that ends in a backslash', filled('"', '\\"', '\\')],
-    ['blanks before what is no value', filled('return=', ' ', 'x y')],
-    ['blanks behind the name', filled('return', ' ', 'x')],
+    ['whitespace before an invalid value', filled('return=', ' ', 'x y')],
+    ['whitespace after the name', filled('return', ' ', 'x')],
     ['quotes', filled('"', '""', '')],
   ] as const) {
-    it(`are read at once: ${what}`, () => {
+    it(`are parsed in linear time: ${what}`, () => {
       expect(prefersRepresentation({ prefer: text })).toBe(false)
       expect(cpuMs(() => prefersRepresentation({ prefer: text }))).toBeLessThan(CPU_MS_MAX)
     })
   }
 
-  it('mean what they meant', () => {
+  it('are parsed correctly at ordinary lengths', () => {
     for (const prefer of [
       'return=representation',
       'a, return = "representation" ; x=1',

@@ -1,4 +1,4 @@
-// The routes that change who is a member: what they ask of the node, and what they refuse.
+// The membership routes: the changes that they pass to the node, and the requests that they refuse.
 
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import type { FastifyInstance, InjectOptions } from 'fastify'
@@ -42,22 +42,22 @@ test('a plan changes nothing, and says what would move', async () => {
   ])
 })
 
-test('who is asked to leave is the node itself', async () => {
+test('leave applies to the node that receives the request', async () => {
   expect((await ask('POST', '/leave'))[0]).toBe(200)
   expect(node.changed).toEqual([[true, { type: 'leave', name: 'node-0' }]])
 })
 
-test('a member is removed by force alone where quorums are at risk', async () => {
+test('removing a member requires force if quorums are at risk', async () => {
   const [status, problem] = await ask('POST', '/members/node-1/remove')
   expect([status, problem]).toMatchObject([409, { code: 'quorum-at-risk', partitions: 7 }])
-  // As the command line shows it, too.
+  // The detail also names the flag, because the CLI prints it.
   expect(problem['detail']).toContain('"force": true (--force)')
   expect(await ask('POST', '/members/node-1/remove', { force: false })).toMatchObject([409, {}])
   expect((await ask('POST', '/members/node-1/remove', { force: true }))[0]).toBe(200)
   expect(node.changed).toEqual([[true, { type: 'remove', name: 'node-1', isForced: true }]])
 })
 
-test('with an heir, who is in reach hands over what it has; the others are given up', async () => {
+test('replace makes a reachable member leave, and removes an unreachable one', async () => {
   node.away.add('node-2')
   expect((await ask('POST', '/members/node-1/replace', { with: 'node-9' }))[0]).toBe(200)
   expect((await ask('POST', '/members/node-2/replace', { with: 'node-9', force: true }))[0]).toBe(200)
@@ -67,19 +67,19 @@ test('with an heir, who is in reach hands over what it has; the others are given
   ])
 })
 
-test('each member tells how far it is', async () => {
+test('transfers reports the progress of each reachable member', async () => {
   node.away.add('node-2')
   const { statusCode, body } = await app.inject({ url: '/v1/transfers' })
   const { nodes } = JSON.parse(body) as { nodes: { progress: object | null }[] }
   expect([statusCode, nodes.map(({ progress }) => progress !== null)]).toEqual([200, [true, true, false]])
 })
 
-test('of weight and zone what is not said stays', async () => {
+test('an omitted weight or zone keeps its value', async () => {
   expect((await ask('PATCH', '/members/node-1', { weight: 2.5 }))[0]).toBe(200)
   expect(node.changed).toEqual([[true, { type: 'set', name: 'node-1', weight: 2.5, zone: '' }]])
 })
 
-test('a weight alone can be planned, and no zone is said as it is shown', async () => {
+test('a weight change alone can be planned, and a null zone means no zone', async () => {
   expect((await ask('POST', '/plan', { set: [{ name: 'node-1', weight: 2 }] }))[0]).toBe(200)
   expect((await ask('PATCH', '/members/node-1', { zone: null }))[0]).toBe(200)
   expect(node.changed).toEqual([
@@ -89,7 +89,7 @@ test('a weight alone can be planned, and no zone is said as it is shown', async 
 })
 
 test.each(['application/json', 'application/x-www-form-urlencoded', 'text/plain'])(
-  'where no body is needed an empty one may have any type: %s',
+  'a route that needs no body accepts an empty one of any type: %s',
   async (type) => {
     const headers = { 'content-type': type }
     for (const payload of [undefined, ''])

@@ -1,5 +1,5 @@
-// Runs each use of an undocumented part of Node against a plain HTTP server. A failure after an upgrade of Node points to the function
-// of node-internals.ts that needs another way.
+// Runs each use of an undocumented part of Node against a plain HTTP server. A failure after a Node upgrade identifies
+// the function in node-internals.ts that must be reimplemented.
 
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'

@@ -1,4 +1,5 @@
-// The document is made from the routes; these tests hold it and the table of problems together.
+// The OpenAPI document is generated from the routes. These tests check it against the problem table and actual
+// responses.
 
 import { expect, test } from 'vitest'
 import { Compile } from 'typebox/compile'
@@ -50,7 +51,7 @@ test('every code of the table is documented under its status, and no other', asy
   expect(components.schemas.Problem.properties.code.enum).toEqual(PROBLEM_CODES)
 })
 
-test('every route and header stands in it', async () => {
+test('every route and request header is documented', async () => {
   const { openapi, paths } = await openApi()
   expect(openapi).toMatch(/^3\.1/)
   expect(
@@ -93,7 +94,7 @@ test('every route and header stands in it', async () => {
   })
 })
 
-test('who may be refused to go is told so', async () => {
+test('every route that can fail with quorum-at-risk documents it', async () => {
   const { paths } = await openApi()
   const refusable = Object.entries(paths).filter(([, { post }]) =>
     post?.responses['409']?.description.includes('`quorum-at-risk`'),
@@ -102,14 +103,14 @@ test('who may be refused to go is told so', async () => {
   expect(refusable.map(([path]) => path).sort()).toEqual(['/v1/cluster/leave', `${member}/remove`, `${member}/replace`])
 })
 
-test('the conditions of a read stand at GET and HEAD', async () => {
+test('the conditional headers are documented for GET and HEAD', async () => {
   const { get, head } = (await openApi()).paths['/v1/kv/{bucket}/{key}'] ?? {}
   for (const name of ['if-match', 'if-none-match', 'if-modified-since', 'if-unmodified-since'])
     for (const operation of [get, head])
       expect(operation?.parameters).toContainEqual(expect.objectContaining({ in: 'header', name }))
 })
 
-test('a value’s body, its metadata, and every header of an answer stand in it', async () => {
+test('the value body, its metadata and every response header are documented', async () => {
   const { paths } = await openApi()
   const { get, put, delete: remove, head } = paths['/v1/kv/{bucket}/{key}'] ?? {}
   expect(put?.requestBody).toHaveProperty(['content', '*/*'])
@@ -131,7 +132,7 @@ test('a value’s body, its metadata, and every header of an answer stand in it'
 
 test('its schemas are those of JSON Schema 2020-12, not of an older draft', async () => {
   const old: string[] = []
-  const poll = (value: unknown, at: string): void => {
+  const visit = (value: unknown, at: string): void => {
     if (typeof value !== 'object' || value === null) return
     for (const [name, part] of Object.entries(value)) {
       if (
@@ -139,10 +140,10 @@ test('its schemas are those of JSON Schema 2020-12, not of an older draft', asyn
         ['additionalItems', 'definitions', 'dependencies'].includes(name)
       )
         old.push(`${at}/${name}`)
-      poll(part, `${at}/${name}`)
+      visit(part, `${at}/${name}`)
     }
   }
-  poll(await openApi(), '')
+  visit(await openApi(), '')
   expect(old).toEqual([])
 })
 
@@ -153,7 +154,7 @@ interface FieldsSchema {
   readonly additionalProperties?: unknown
 }
 
-/** The names in a value that its schema does not mention. */
+/** Returns the paths of the properties in a value that its schema does not declare. */
 function unmentioned(value: unknown, schema: FieldsSchema | undefined, at: string): string[] {
   if (Array.isArray(value)) return value.flatMap((one) => unmentioned(one, schema?.items, `${at}[]`))
   if (typeof value !== 'object' || value === null || typeof schema?.additionalProperties === 'object') return []
@@ -163,7 +164,7 @@ function unmentioned(value: unknown, schema: FieldsSchema | undefined, at: strin
   })
 }
 
-test('every field of a status stands in it, and may be joined by others', async () => {
+test('every field of a status response is documented, and additional fields are allowed', async () => {
   const { paths } = await openApi()
   const app = await buildHttpApp({ node: new FakeNode(), logger: null })
   for (const [method, path, url] of [
@@ -192,7 +193,7 @@ test('every field of a status stands in it, and may be joined by others', async 
   await app.close()
 })
 
-test('no answer on a key has a header that does not stand in it', async () => {
+test('no response for a key has an undocumented header', async () => {
   const { paths } = await openApi()
   const app = await buildHttpApp({ node: new FakeNode(), logger: null })
   const url = '/v1/kv/b/k'

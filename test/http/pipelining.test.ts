@@ -1,4 +1,4 @@
-// Requests that come before the answer to the one before: each is carried out after that, and none is lost or waits for ever.
+// Pipelined requests run one after the other, and none is lost or waits forever.
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { IncomingMessage } from 'node:http'
@@ -53,7 +53,10 @@ const remove = (key: string): string => `DELETE /v1/kv/b/${key} HTTP/1.1\r\nHost
 const put = (key: string, body: string, more = ''): string =>
   `PUT /v1/kv/b/${key} HTTP/1.1\r\nHost: x\r\nContent-Length: ${body.length}\r\n${more}\r\n${body}`
 const statuses = (text: string): number[] => [...text.matchAll(/HTTP\/1\.1 (\d+)/g)].map(([, status]) => Number(status))
-/** Another connection's request was answered: what came before has been read, as far as it will be. */
+/**
+ * Completes a request on another connection. By then the server has read as much of the earlier input as it is going
+ * to.
+ */
 const aTurnLater = async (): Promise<void> => {
   await exchange(server.port, get('other'), isWhole)
 }
@@ -61,7 +64,7 @@ const aTurnLater = async (): Promise<void> => {
 describe('requests on a key', () => {
   const key = 'k'
 
-  test('each request sees what the one before did', async () => {
+  test('each request sees the effect of the previous one', async () => {
     const { text } = await client(put(key, 'a') + get(key) + remove(key) + get(key))
     await expect.poll(() => statuses(text())).toEqual([201, 200, 204, 404])
     const again = await client(put(key, 'b') + get(key) + put(key, 'c', 'Quorate-Context: latest\r\n') + get(key))
@@ -69,8 +72,8 @@ describe('requests on a key', () => {
     expect(again.text().endsWith('\r\n\r\nc')).toBe(true)
   })
 
-  // Found by fuzzing: 320 listings sent in one piece kept everybody else waiting for more than a second.
-  test('each has a turn of the event loop of its own', async () => {
+  // Otherwise hundreds of requests in one packet would block all other clients.
+  test('each request gets its own turn of the event loop', async () => {
     let turn = 0
     const turns: number[] = []
     const tick = (): void => void (turn++, (ticking = setImmediate(tick)))
@@ -82,7 +85,7 @@ describe('requests on a key', () => {
     expect(new Set(turns).size).toBe(50)
   })
 
-  test('a body that comes while its request waits is whole', async () => {
+  test('a body that arrives while its request waits is stored intact', async () => {
     const value = Array.from({ length: LARGE_BYTES / 16 }, (_, i) => String(i).padStart(16, '.')).join('')
     const small = await client(get('slow') + put(key, 'small') + put(key, '', 'Quorate-Context: latest\r\n'))
     const whole = await client(get('slow') + put(`${key}l`, value))
@@ -107,12 +110,12 @@ describe('requests on a key', () => {
     ] as const)
       expect(bodyOf(await exchange(server.port, get(`${key}${name}`), isWhole)) === stored, name).toBe(true)
     expect(statusOf(await exchange(server.port, get(key), isWhole))).toBe(200)
-    // The connection is as good as new.
+    // The connection is still usable.
     pieces.socket.write(get('none'))
     await expect.poll(() => statuses(pieces.text())).toEqual([404, 201, 404])
   })
 
-  test('what its client has left before its turn is not carried out', async () => {
+  test('a waiting request is not executed if its client disconnects', async () => {
     const { socket } = await client(get('slow') + put(key, 'x') + remove(key))
     await expect.poll(() => node.begun).toBe(1)
     await aTurnLater()
@@ -124,7 +127,7 @@ describe('requests on a key', () => {
     expect(node.asked.filter((options) => 'key' in options && options.key === 'k')).toHaveLength(1)
   })
 
-  test('a body is asked for when its turn has come', async () => {
+  test("100 Continue is sent only when the request's turn comes", async () => {
     const { socket, text } = await client(get('slow') + put(key, 'tea', 'Expect: 100-continue\r\n').slice(0, -3))
     await expect.poll(() => node.begun).toBe(1)
     await aTurnLater()
@@ -136,8 +139,7 @@ describe('requests on a key', () => {
   })
 })
 
-// Found by fuzzing: such a connection stayed open until it had been idle for long.
-test('who has said all is let go with the last answer, also where that is a refusal', async () => {
+test('a half-closed connection is closed after the last response, even if that is a refusal', async () => {
   const { promise: closed, resolve } = Promise.withResolvers<void>()
   const socket = connect({ port: server.port, host: '127.0.0.1', allowHalfOpen: true })
   sockets.push(socket)
@@ -148,14 +150,14 @@ test('who has said all is let go with the last answer, also where that is a refu
   socket.write(refused(20_000).slice(0, 15_000))
   socket.end(refused(20_000).slice(15_000) + get('slow') + refused(50))
   await expect.poll(() => node.begun).toBe(1)
-  // Until the end of what was said has come, too.
+  // Wait until the server has also received the client's FIN.
   for (let i = 0; i < 200; i++) await new Promise((turn) => setImmediate(turn))
   node.gate.resolve()
   await closed
   expect(statuses(text)).toEqual([400, 404, 400])
 })
 
-test('what comes when the server is ending is told to go, behind what had begun', async () => {
+test('a request that arrives during the drain is refused, after the earlier ones are answered', async () => {
   const { socket, text } = await client(put('slow', 'a') + get('slow'))
   await expect.poll(() => node.begun).toBe(1)
   const finished = server.finish(20_000)
@@ -167,7 +169,7 @@ test('what comes when the server is ending is told to go, behind what had begun'
   expect([[], [503]]).toContainEqual(statuses(text()).slice(2))
 })
 
-test('whoever sends and sends while nothing is answered is read no further', async () => {
+test('the server stops reading a flood of requests while one is pending', async () => {
   const flood = get('flood').repeat(1000)
   const { socket } = await client(get('slow'))
   await expect.poll(() => node.begun).toBe(1)
@@ -176,7 +178,7 @@ test('whoever sends and sends while nothing is answered is read no further', asy
   expect(socket.writableLength).toBeGreaterThan(FLOOD_BYTES / 2)
 })
 
-test('nor is the body of a request that waits, after a long answer', async () => {
+test('the server does not read the body of a waiting request, even after a large response', async () => {
   const head = `PUT /v1/kv/b/k HTTP/1.1\r\nHost: x\r\nContent-Length: ${FLOOD_BYTES}\r\n\r\n`
   const { socket } = await client(`GET /openapi.json HTTP/1.1\r\nHost: x\r\n\r\n${get('slow')}${head}`)
   await expect.poll(() => node.begun).toBe(1)
@@ -185,7 +187,7 @@ test('nor is the body of a request that waits, after a long answer', async () =>
   expect(socket.writableLength).toBeGreaterThan(FLOOD_BYTES / 2)
 })
 
-test('nor is who sends whole requests with bodies, one by one', async () => {
+test('the server stops reading complete requests with bodies that arrive one by one', async () => {
   let came = 0
   const onRequest = (message: unknown): void => {
     if ((message as { request: IncomingMessage }).request.method === 'PUT') came++
@@ -203,8 +205,8 @@ test('nor is who sends whole requests with bodies, one by one', async () => {
   await expect.poll(() => statuses(text()).length).toBe(21)
 })
 
-describe('one connection has its share of a turn of the event loop', () => {
-  /** Notes the turn in which each answer ends, and the most bytes read in any one. */
+describe('one connection cannot monopolize a turn of the event loop', () => {
+  /** Records the turn in which each response finishes, and the most bytes that were read in one turn. */
   function watchTurns(): { answered: number[]; bytesMax: number } {
     const seen = { answered: [] as number[], bytesMax: 0 }
     let turn = 0
@@ -229,10 +231,10 @@ describe('one connection has its share of a turn of the event loop', () => {
     return seen
   }
 
-  // Found by fuzzing: what was answered before the parser had got to the next request never had to wait, 434 times in a row.
+  // These requests are answered before the parser reaches the next one, so no response is pending to make them wait.
   test.each([
     ['for their route', 'POST /nowhere HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\na'],
-    ['for what they expect', 'GET /healthz HTTP/1.1\r\nHost: x\r\nExpect: wonders\r\n\r\n'],
+    ['for their Expect header', 'GET /healthz HTTP/1.1\r\nHost: x\r\nExpect: wonders\r\n\r\n'],
   ])('with requests that are refused at once %s', async (_, request) => {
     const { answered } = watchTurns()
     const { text } = await client(request.repeat(50))
@@ -244,7 +246,7 @@ describe('one connection has its share of a turn of the event loop', () => {
     ['is stored', 'PUT /v1/kv/b/k', [201, 200]],
     ['had to wait', `${get('k')}PUT /v1/kv/b/k`, [404, 201, 200]],
     ['is refused', 'PUT /nowhere', [404, 404]],
-    ['nobody reads', 'GET /v1/kv/b/k', [404, 404]],
+    ['is never read', 'GET /v1/kv/b/k', [404, 404]],
   ])('with a body in chunks of one byte that %s', async (_, start, expected) => {
     const seen = watchTurns()
     const head = `${start} HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n`

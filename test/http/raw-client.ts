@@ -1,4 +1,4 @@
-// A client that says exactly what it is told, in one piece, and keeps what it hears. Whoever opens it closes its socket.
+// A raw TCP client that sends the given text in one write and records what it receives. The caller closes the socket.
 
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
@@ -9,7 +9,7 @@ export interface RawClient {
   readonly ended: Promise<void>
 }
 
-/** `sockets`: gets the socket before it is connected, to be closed in any case. */
+/** The socket is added to `sockets` before it connects, so that the caller can close it even after a failure. */
 export async function rawClient(port: number, sent: string, sockets: Socket[], host = '127.0.0.1'): Promise<RawClient> {
   const socket = connect(port, host)
   sockets.push(socket)

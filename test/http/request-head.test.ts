@@ -1,5 +1,4 @@
-// Heads that are refused before anything is read of the body or tried, over a real socket: what a client is told, and that nothing is
-// stored.
+// Requests that are refused by their head alone, over a real socket: the client gets a problem, and nothing is stored.
 
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
@@ -15,36 +14,36 @@ beforeEach(async () => {
 })
 afterEach(async () => await server.close())
 
-/** One is plain, one is not. */
+/** The same key, plain and percent-encoded. */
 const KEYS = ['/v1/kv/b/k', '/v1/kv/b/%6b']
 
 const send = (method: string, target: string, headers: readonly string[], body = ''): Promise<string> =>
   exchange(server.port, [`${method} ${target} HTTP/1.1`, ...headers, '', body].join('\r\n'), isWhole)
 
-const reported = (text: string): unknown[] => {
+const statusAndCode = (text: string): unknown[] => {
   expect(text).toMatch(/\r\ncontent-type: application\/problem\+json\r\n/i)
   return [statusOf(text), (JSON.parse(bodyOf(text)) as Record<string, unknown>)['code']]
 }
 
 const receiptOf = (text: string): string | undefined => /\r\nquorate-receipt: ([^\r]*)\r\n/i.exec(text)?.[1]
 
-test('a part of a value is no value', async () => {
+test('a PUT with Content-Range is refused', async () => {
   for (const target of KEYS) {
     const headers = ['Host: x', 'Content-Range: bytes 0-0/5', 'Content-Length: 1']
     const text = await send('PUT', target, headers, 'x')
-    expect(reported(text)).toEqual([400, 'bad-header'])
+    expect(statusAndCode(text)).toEqual([400, 'bad-header'])
     expect(receiptOf(text)).toContain('required=0, replied=0')
   }
   expect(node.asked).toEqual([])
   expect(statusOf(await send('GET', KEYS[0] as string, ['Host: x', 'Content-Range: bytes 0-0/5']))).toBe(404)
 })
 
-test('a value under a coding is refused, whatever the coding; identity is none', async () => {
+test('any Content-Encoding other than identity is refused', async () => {
   for (const target of [...KEYS, '/v1/buckets/b', '/v1/dev/links']) {
     for (const coding of ['gzip', 'br', 'identity, gzip', 'x', '"identity"']) {
       const headers = ['Host: x', `Content-Encoding: ${coding}`, 'Content-Type: application/json', 'Content-Length: 2']
       const text = await send('PUT', target, headers, '{}')
-      expect(reported(text), `${target} ${coding}`).toEqual([415, 'unsupported-encoding'])
+      expect(statusAndCode(text), `${target} ${coding}`).toEqual([415, 'unsupported-encoding'])
       expect(text).toMatch(/\r\naccept-encoding: identity\r\n/i)
       if (KEYS.includes(target)) expect(receiptOf(text)).toContain('required=0')
     }
@@ -58,16 +57,16 @@ test('a value under a coding is refused, whatever the coding; identity is none',
   }
 })
 
-test('a transfer coding that nobody undid is refused, and the connection ends', async () => {
+test('a transfer coding other than chunked is refused, and the connection is closed', async () => {
   for (const target of [...KEYS, '/v1/buckets/b']) {
     for (const method of ['PUT', 'GET', 'DELETE']) {
       const headers = ['Host: x', 'Transfer-Encoding: gzip, chunked']
-      // Until the server closes.
+      // This reads until the server closes the connection.
       const text = await exchange(
         server.port,
         [`${method} ${target} HTTP/1.1`, ...headers, '', '1\r\nx\r\n0\r\n\r\n'].join('\r\n'),
       )
-      expect(reported(text), `${method} ${target}`).toEqual([501, 'unsupported-transfer-coding'])
+      expect(statusAndCode(text), `${method} ${target}`).toEqual([501, 'unsupported-transfer-coding'])
       expect(text).toMatch(/\r\nconnection: close\r\n/i)
     }
   }
@@ -76,7 +75,7 @@ test('a transfer coding that nobody undid is refused, and the connection ends', 
   expect(statusOf(await send('PUT', KEYS[0] as string, chunked, '1\r\nx\r\n0\r\n\r\n'))).toBe(201)
 })
 
-test('a Host is one host, or empty', async () => {
+test('Host must be one valid host, or empty', async () => {
   for (const target of [...KEYS, '/v1/cluster', '/nowhere']) {
     for (const hosts of [
       ['Host: a', 'Host: b'],
@@ -91,7 +90,7 @@ test('a Host is one host, or empty', async () => {
       [],
     ]) {
       const text = await send('GET', target, hosts)
-      expect(reported(text), `${target} ${hosts.join(' + ')}`).toEqual([400, 'bad-request'])
+      expect(statusAndCode(text), `${target} ${hosts.join(' + ')}`).toEqual([400, 'bad-request'])
       if (KEYS.includes(target)) expect(receiptOf(text)).toContain('required=0')
     }
     const status = KEYS.includes(target) || target === '/nowhere' ? 404 : 200
@@ -103,13 +102,13 @@ test('a Host is one host, or empty', async () => {
 test('a query that is not UTF-8 is refused, for a key as for a listing', async () => {
   for (const target of ['/v1/kv/b/k', '/v1/kv/b', '/v1/cluster', '/v1/buckets/b']) {
     for (const query of ['x=%', 'x=%ff', '%e2%82=1'])
-      expect(reported(await send('GET', `${target}?${query}`, ['Host: x'])), target).toEqual([400, 'bad-url'])
+      expect(statusAndCode(await send('GET', `${target}?${query}`, ['Host: x'])), target).toEqual([400, 'bad-url'])
     expect(statusOf(await send('GET', `${target}?x=%25`, ['Host: x']))).not.toBe(400)
   }
   expect(receiptOf(await send('GET', '/v1/kv/b/k?x=%', ['Host: x']))).toContain('required=0')
 })
 
-test('a body that is refused unsent ends the connection, and says so', async () => {
+test('refusing an Expect: 100-continue request closes the connection', async () => {
   for (const more of ['Content-Length: 9999', 'Content-Encoding: gzip\r\nContent-Length: 9']) {
     const head = `PUT /v1/kv/b/k HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\n${more}\r\n\r\n`
     const text = await exchange(server.port, head)
@@ -119,13 +118,13 @@ test('a body that is refused unsent ends the connection, and says so', async () 
   }
 })
 
-test('a key’s receipt is in refusals that no route gave', async () => {
+test('refusals for a key carry a receipt even if no route handled the request', async () => {
   const teapot = await send('PUT', '/v1/kv/b/k', ['Host: x', 'Expect: tea', 'Content-Length: 1'], 'x')
-  expect(reported(teapot)).toEqual([417, 'expectation-failed'])
+  expect(statusAndCode(teapot)).toEqual([417, 'expectation-failed'])
   expect(receiptOf(teapot)).toContain('n=3, required=0, replied=0')
   for (const target of [...KEYS, '/v1/kv/b/k?x=1', 'http://x/v1/kv/b/k', '/v1/%6Bv/b/k', '/%761/kv/b/%6b']) {
     const text = await send('POST', target, ['Host: x', 'Content-Length: 1'], 'x')
-    expect(reported(text)).toEqual([405, 'method-not-allowed'])
+    expect(statusAndCode(text)).toEqual([405, 'method-not-allowed'])
     expect(text).toMatch(/\r\nallow: DELETE, GET, HEAD, PUT\r\n/i)
     expect(receiptOf(text), target).toContain('n=3, required=0, replied=0')
   }
@@ -135,7 +134,7 @@ test('a key’s receipt is in refusals that no route gave', async () => {
     expect(receiptOf(await send('POST', target, ['Host: x'])), target).toBeUndefined()
 })
 
-test('whatever is answered is counted', async () => {
+test('responses that no route handled are counted in the metrics', async () => {
   const counted = async (status: string): Promise<number> => {
     const text = await send('GET', '/metrics', ['Host: x'])
     const line = `quorate_http_request_duration_seconds_count{method="*",route="none",class="${status}"} `
@@ -159,8 +158,8 @@ test('whatever is answered is counted', async () => {
   }
 })
 
-// A browser asks nobody before it sends a POST without a body: any page could have made a node leave.
-test('a page of another site reads what it can, and changes nothing', async () => {
+// A browser sends a bodiless POST without a preflight, so without this check any page could make a node leave.
+test('a cross-site request may read, but not change anything', async () => {
   const foreign = ['Host: localhost', 'Sec-Fetch-Site: cross-site', 'Content-Length: 0']
   for (const [method, target] of [
     ['POST', '/v1/cluster/leave'],
@@ -168,7 +167,7 @@ test('a page of another site reads what it can, and changes nothing', async () =
     ['PUT', '/v1/kv/b/k'],
     ['PUT', '/v1/kv/b/%6b'],
   ] as const)
-    expect(reported(await send(method, target, foreign)), target).toEqual([400, 'bad-header'])
+    expect(statusAndCode(await send(method, target, foreign)), target).toEqual([400, 'bad-header'])
   expect([node.changed, node.asked]).toEqual([[], []])
   expect(statusOf(await send('GET', '/healthz', foreign))).toBe(200)
   expect(

@@ -1,4 +1,4 @@
-// The routes beside those of one key: listing, buckets, cluster, process; and what unknown ones answer.
+// The routes other than those for one key (listing, buckets, cluster, process), and the responses for unknown routes.
 
 import { createServer } from 'node:http'
 import { afterEach, beforeEach, expect, test } from 'vitest'
@@ -49,7 +49,7 @@ test('listing pages through a bucket', async () => {
   expect(node.asked[0]).toMatchObject({ prefix: 'ä' })
 })
 
-test('listing refuses what it cannot mean', async () => {
+test('listing refuses invalid parameters', async () => {
   for (const query of [
     'limit=0',
     'limit=1001',
@@ -84,7 +84,7 @@ test('listing refuses what it cannot mean', async () => {
   })
 })
 
-test('a prefix is as long as a key at most, in bytes', async () => {
+test('a prefix has the same byte limit as a key', async () => {
   for (const [prefix, status] of [
     ['%E2%82%AC'.repeat(341), 200],
     ['%E2%82%AC'.repeat(342), 414],
@@ -99,7 +99,7 @@ test('a prefix is as long as a key at most, in bytes', async () => {
   }
 })
 
-test('buckets have defaults, take changes, and keep what is fixed', async () => {
+test('buckets have defaults, accept changes, and refuse changes to fixed properties', async () => {
   expect((await ask('GET', '/v1/buckets/b')).body).toEqual({
     n: 3,
     r: 'quorum',
@@ -148,7 +148,7 @@ test('buckets have defaults, take changes, and keep what is fixed', async () => 
   expect((await ask('PUT', '/v1/buckets/b', {})).body).toMatchObject({ status: 503, members: ['node-2'] })
 })
 
-test('the cluster, its ring, hints, repair and figures', async () => {
+test("the cluster, ring, hints, repair and stats routes return the node's status", async () => {
   expect((await ask('GET', '/v1/cluster')).body).toMatchObject({
     partitions: 64,
     members: [{ name: 'node-0', status: 'self' }, {}, {}],
@@ -199,7 +199,7 @@ test('dev links are set in dev, and absent elsewhere', async () => {
   await outside.close()
 })
 
-test('dev links are set at every member, by whomever is asked', async () => {
+test('the receiving node forwards dev links to every member', async () => {
   const others = [new FakeNode(), new FakeNode()]
   const servers = await Promise.all(
     others.map((other) => createHttpServer({ node: other, host: '127.0.0.1', port: 0, logger: null })),
@@ -209,18 +209,18 @@ test('dev links are set at every member, by whomever is asked', async () => {
   const silent = never.address()
   try {
     const addresses = servers.map(({ port }) => `127.0.0.1:${port}`)
-    node.clientAddresses = ['nobody asks itself:0', ...addresses]
+    node.clientAddresses = ['never contacted:0', ...addresses]
     for (const other of others) other.clientAddresses = addresses
     const cut = [['node-1', 'node-2']]
     const links = { cut, delayMs: 5, dropRate: 0 }
     const set = await ask('PUT', '/v1/dev/links', { cut, delayMs: 5 })
     expect(set.body).toEqual({ ...links, unreached: [] })
     expect([node, ...others].map((one) => one.links)).toEqual([links, links, links])
-    // Nobody listens, nobody answers.
+    // One member has no valid address, and the other never responds.
     node.clientAddresses = ['', '', `127.0.0.1:${typeof silent === 'object' ? silent?.port : 0}`]
     expect((await ask('PUT', '/v1/dev/links', {})).body['unreached']).toEqual(['node-1', 'node-2'])
     expect([node, ...others].map((one) => one.links?.delayMs)).toEqual([0, 5, 5])
-    // Not in dev.
+    // A member that is not in dev mode.
     const plain = new FakeNode()
     plain.devLinks = null
     const outside = await createHttpServer({ node: plain, host: '127.0.0.1', port: 0, logger: null })

@@ -1,5 +1,5 @@
-// More values on their way than there is room for: what does not fit is refused, all else goes on, and however a request ends, the room
-// that it took is there again, once.
+// Load shedding by the body budget: bodies that do not fit are refused while other requests are served. However a
+// request ends, its reservation is released exactly once.
 
 import type { Socket } from 'node:net'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
@@ -59,14 +59,14 @@ const ask = (bytes: string): Promise<string> => exchange(server.port, bytes, isW
 const statusTo = async (bytes: string): Promise<number> => statusOf(await ask(bytes))
 const statuses = (text: string): number[] => [...text.matchAll(/HTTP\/1\.1 (\d+)/g)].map(([, status]) => Number(status))
 
-/** An upload that takes so much and does not go on. */
+/** Starts an upload that reserves `bytes` and never sends its body. */
 async function stalled(bytes: number): Promise<RawClient> {
   const upload = await client(announced('stalled', bytes))
   await expect.poll(() => statusTo(put('probe', SPACE - bytes + 1)), SOON).toBe(429)
   return upload
 }
 
-/** All of it, and not a byte more. */
+/** Asserts that exactly the whole budget is available. */
 async function allSpaceIsBack(valueBytes = SPACE): Promise<void> {
   await expect.poll(() => statusTo(put('whole', valueBytes)), SOON).toBeLessThan(300)
   const uploads: RawClient[] = []
@@ -76,14 +76,14 @@ async function allSpaceIsBack(valueBytes = SPACE): Promise<void> {
   for (const { text } of uploads) await expect.poll(() => statuses(text())[0], SOON).toBeLessThan(300)
 }
 
-test('by default there is room for a few of the largest values', () => {
+test('the default budget holds sixteen values of the largest size', () => {
   expect(HTTP_LIMITS.bodyBytesMax).toBeGreaterThanOrEqual(16 * (16 << 20))
 })
 
 describe('requests on a key', () => {
   const key = 'k'
 
-  test('what does not fit is refused, and what does goes on', async () => {
+  test('a body that does not fit is refused, and other requests are served', async () => {
     const { socket, text } = await stalled(SPACE - 1000)
     const refused = await ask(put(key, 1001))
     expect(statusOf(refused)).toBe(429)
@@ -100,7 +100,7 @@ describe('requests on a key', () => {
     await allSpaceIsBack()
   })
 
-  test('a body that comes in chunks is refused once it has outgrown the room', async () => {
+  test('a chunked body is refused once it outgrows the budget', async () => {
     await stalled(SPACE / 2)
     const upload = await client(inChunks(key, 40_000))
     await expect.poll(() => statusTo(put('probe', SPACE / 2 - 30_000)), SOON).toBe(429)
@@ -111,7 +111,7 @@ describe('requests on a key', () => {
     await expect.poll(() => statuses(upload.text()), SOON).toEqual([429, 404])
   })
 
-  test('after it the connection goes on as it does after a body that is too large', async () => {
+  test('after a 429 the connection stays usable, as it does after a 413', async () => {
     await stalled(SPACE - 1000)
     const answers = async (bytes: number): Promise<string> => {
       const { socket, text } = await client(announced(key, bytes))
@@ -130,7 +130,7 @@ describe('requests on a key', () => {
     expect(await answers(1001)).toBe(tooLarge.replace('413', '429'))
   })
 
-  test('whoever waits to be asked for a body is refused without having sent it', async () => {
+  test('an Expect: 100-continue request is refused before it sends its body', async () => {
     await stalled(SPACE - 1000)
     const refused = await exchange(server.port, announced(key, 1001, 'Expect: 100-continue'))
     expect(statuses(refused)).toEqual([429])
@@ -139,7 +139,7 @@ describe('requests on a key', () => {
     await expect.poll(() => statuses(text())).toEqual([100])
   })
 
-  test('small ones go on, however much large ones take', async () => {
+  test('small bodies are accepted even if large ones exhaust the budget', async () => {
     await server.close(0)
     await start({ ...LIMITS, smallBodyBytesMax: 2 * SMALL_BODY_BYTES })
     const large = await client(announced('stalled', SPACE))
@@ -158,11 +158,11 @@ describe('requests on a key', () => {
     socket.resetAndDestroy()
   }
   const endings: readonly (readonly [string, () => Promise<void>])[] = [
-    ['refused when it is whole', async () => expect(await statusTo(put(key, SPACE, 'Quorate-W: tea'))).toBe(400)],
-    ['left in the middle of its body', async () => await leave(await client(put(key, SPACE).slice(0, -1)))],
-    ['left in the middle of its chunks', async () => await leave(await client(inChunks(key, 40_000, 40_000)))],
+    ['refused after its body arrived', async () => expect(await statusTo(put(key, SPACE, 'Quorate-W: tea'))).toBe(400)],
+    ['abandoned in the middle of its body', async () => await leave(await client(put(key, SPACE).slice(0, -1)))],
+    ['abandoned in the middle of its chunks', async () => await leave(await client(inChunks(key, 40_000, 40_000)))],
     [
-      'left before its answer',
+      'abandoned before its response',
       async () => {
         const gone = await client(put(`slow${key}`, SPACE))
         await expect.poll(() => node.begun).toBe(1)
@@ -171,7 +171,7 @@ describe('requests on a key', () => {
       },
     ],
     [
-      'left while it waits for its turn',
+      'abandoned while it waits for its turn',
       async () => {
         const gone = await client(put('slow', 1) + put(key, SPACE))
         await expect.poll(() => node.begun).toBe(1)
@@ -180,7 +180,7 @@ describe('requests on a key', () => {
       },
     ],
     [
-      'broken off by its own chunks',
+      'ended by a malformed chunk',
       async () => expect(statusOf(await exchange(server.port, `${inChunks(key, 40_000)}zz\r\n`))).toBe(400),
     ],
     [
@@ -192,13 +192,13 @@ describe('requests on a key', () => {
       },
     ],
   ]
-  test.each(endings)('room comes back from a request that is %s', async (_name, end) => {
+  test.each(endings)('the budget is released by a request that is %s', async (_name, end) => {
     await end()
     await allSpaceIsBack()
   })
 })
 
-test('what still comes of a body that was too large takes no room', async () => {
+test('the rest of an oversized body reserves no budget', async () => {
   await server.close(0)
   await start({ ...LIMITS, valueBytesMax: SPACE / 2 })
   const { socket, text } = await client(inChunks('k', SPACE / 2, 40_000))
@@ -208,7 +208,7 @@ test('what still comes of a body that was too large takes no room', async () => 
   await allSpaceIsBack(SPACE / 2)
 })
 
-test('operators are served while there is no room', async () => {
+test('administrative routes are served while the budget is exhausted', async () => {
   await stalled(SPACE)
   expect(await statusTo(put('k', 1))).toBe(429)
   for (const target of ['/healthz', '/readyz', '/v1/cluster']) expect(await statusTo(head('GET', target))).toBe(200)

@@ -1,4 +1,5 @@
-// Answers that nobody reads: the connection ends with them after a while. One that is still being made may take longer than that.
+// A connection whose response is not read is closed after a timeout. The timeout does not apply while a response is
+// being computed.
 
 import { once } from 'node:events'
 import { type AddressInfo, connect, type Socket } from 'node:net'
@@ -39,7 +40,7 @@ afterEach(async () => {
   await app.close()
 })
 
-/** Reads nothing until told to. */
+/** Sends a request and does not read the response. */
 async function client(sent: string): Promise<Socket> {
   const socket = connect((app.server.address() as AddressInfo).port, '127.0.0.1')
   sockets.push(socket)
@@ -52,19 +53,19 @@ async function client(sent: string): Promise<Socket> {
 const connections = (): Promise<number> => promisify(app.server.getConnections.bind(app.server))()
 const LARGE = 'GET /v1/kv/b/large HTTP/1.1\r\nHost: x\r\n\r\n'
 
-test('an answer that nobody reads is not kept for ever', async () => {
+test('a connection with an unread response is closed', async () => {
   await client(LARGE)
   expect(await connections()).toBe(1)
   await expect.poll(connections, SOON).toBe(0)
 })
 
-test('nor is it with a CONNECT behind it, after which Node looks after the connection no more', async () => {
+test('it is also closed if a CONNECT follows, after which Node stops managing the connection', async () => {
   await client(`${LARGE}CONNECT example.org:443 HTTP/1.1\r\nHost: example.org:443\r\n\r\n`)
   expect(await connections()).toBe(1)
   await expect.poll(connections, SOON).toBe(0)
 })
 
-test('an answer that takes longer to be made is waited for, and then must be read, too', async () => {
+test('a slow response is waited for, and the timeout applies again afterwards', async () => {
   const slow = await client('POST /v1/repair HTTP/1.1\r\nHost: x\r\n\r\n')
   await expect.poll(() => node.isRepairing).toBe(true)
   await client(LARGE)
