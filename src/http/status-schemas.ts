@@ -176,7 +176,7 @@ const repairFields = {
   bytesSent: count,
   bytesReceived: count,
   readRepairs: count,
-  collected: Type.Integer({ minimum: 0, description: 'Purged tombstones.' }),
+  collected: Type.Integer({ minimum: 0, description: 'Purged tombstones and expired versions.' }),
   oldestComparisonMs: orNull(
     Type.Number(),
     'Time since the last round with the least recently synced member, or null if there is no other member.',

@@ -55,7 +55,7 @@ async function showRepair(io: CommandIo, repair: JsonObject): Promise<void> {
     ['syncs', count('comparisons')],
     ['keys repaired', count('keysRepaired')],
     ['read repairs', count('readRepairs')],
-    ['tombstones purged', count('collected')],
+    ['purged', count('collected')],
     ['partitions bootstrapping', count('filling')],
     ['bytes sent', formatSize(count('bytesSent'))],
     ['bytes received', formatSize(count('bytesReceived'))],
