@@ -1,4 +1,4 @@
-// A logger that remembers, for tests of what operators are told.
+// A logger that records its lines, for tests of log output.
 
 import type { Logger } from '../src/telemetry/log.ts'
 

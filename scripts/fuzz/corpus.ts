@@ -1,5 +1,5 @@
-// The samples that are kept: `test/fuzz/corpus/<target>/<door>--<what>.bin`, each the bytes that go through that door, nothing else.
-// Knows nothing of doors. Invariant: a file once written is never overwritten by another sample.
+// Reads and writes the saved inputs, `test/fuzz/corpus/<target>/<harness>--<description>.bin`. Each file holds only the
+// raw input for that harness. New file names include a checksum, so one input does not overwrite another.
 
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -19,14 +19,14 @@ export function corpusOf(target: string, folder: string = CORPUS): KeptSample[] 
   try {
     names = readdirSync(dir).sort()
   } catch {
-    // Nothing was kept yet.
+    // This target has no corpus yet.
   }
   return names
     .filter((name) => name.endsWith('.bin'))
     .map((name) => ({ file: name, harness: name.split(BETWEEN)[0] as string, bytes: readFileSync(join(dir, name)) }))
 }
 
-/** Returns the file's path. */
+/** Saves a failing input and returns the file's path. */
 export function keep(target: string, { harness, bytes, signature }: Failure, folder: string = CORPUS): string {
   const dir = join(folder, target)
   mkdirSync(dir, { recursive: true })

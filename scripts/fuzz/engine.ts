@@ -1,6 +1,8 @@
-// Feeds the doors of one target and judges every execution: what it throws, its own CPU time, what it allocates, the laws. Knows nothing
-// of formats. Invariant: equal seeds and numbers of executions feed equal bytes; what is slow or large once is only said so when it is
-// so each of three times, so that neither the collector nor neighbours on the machine count.
+// The fuzzing loop. It feeds inputs to the harnesses of one target and checks each execution for unexpected exceptions,
+// CPU time, allocation and violated properties.
+//
+// The same seed and number of executions produce the same inputs. An execution that is slow or allocates too much is
+// repeated and its best result counts, so garbage collection and other load on the machine do not cause failures.
 
 import { getHeapStatistics } from 'node:v8'
 import fc from 'fast-check'
@@ -10,10 +12,12 @@ import { InputBuilder } from './input-builder.ts'
 import { minimised } from './minimise.ts'
 import { mutated } from './mutate.ts'
 
-/** One execution may take so much CPU time. */
+/** The CPU time limit for one execution. */
 export const CPU_MS_MAX = 50
-/** And allocate so many bytes for each that came, beside what every execution may. An empty array of MessagePack is one byte, and one
- * life of eight bytes a string and its place in three lists. */
+/**
+ * An execution may allocate this many bytes per input byte, on top of `BYTES_FREE`. The factor is large because an
+ * empty MessagePack array takes one input byte, and an eight-byte actor becomes a string and an entry in three lists.
+ */
 export const BYTES_PER_BYTE_MAX = 512
 export const BYTES_FREE: number = 160 << 10
 
@@ -23,7 +27,7 @@ export interface Sample {
 }
 
 export interface Failure extends Sample {
-  /** Two failures with the same are one. */
+  /** Failures with the same signature are reported once. */
   readonly signature: string
   readonly detail: string
 }
@@ -31,13 +35,13 @@ export interface Failure extends Sample {
 export interface Tally {
   executions: number
   accepted: number
-  /** Door and kind of outcome → how often. */
+  /** Execution counts by harness and kind of outcome. */
   readonly kinds: Map<string, number>
   readonly failures: Failure[]
-  /** Confirmed. */
+  /** The CPU time of the slowest execution, after repeats. */
   worstMs: number
   worstBytes: number
-  /** Allocated for each byte that came, beyond what is free. */
+  /** The most bytes allocated per input byte, beyond the fixed allowance. */
   worstRatio: number
   bytesFed: number
   seconds: number
@@ -49,9 +53,9 @@ export interface EngineOptions {
   readonly executions: number
   readonly seconds: number
   readonly corpus: readonly Sample[]
-  /** Spent on making one failure small (default 15 s). */
+  /** The time limit for minimizing one failure (default 15 s). */
   readonly minimiseMs?: number
-  /** Told of each execution before it begins, so that somebody can say which one never ended. */
+  /** Called before each execution, so that a supervisor can identify the input that hangs. */
   readonly before?: (harness: string, bytes: Buffer) => void
 }
 
@@ -63,14 +67,14 @@ interface Outcome {
   readonly allocated: number
 }
 
-/** Of all executions: at the door that the target is named after, its first one. */
+/** The share of executions that goes to the target's first harness, its main decoder. */
 export const FIRST_SHARE: number = 2 / 3
 const DRAFTS = 8
 const MALFORMATIONS_PER_DRAFT = 12
 const MUTATIONS_PER_DRAFT = 30
 const ROUND = DRAFTS * (1 + MALFORMATIONS_PER_DRAFT + MUTATIONS_PER_DRAFT)
 const POOL_MAX = 2000
-/** Larger ones cost as much as hundreds of small ones. */
+/** Larger inputs rarely enter the mutation pool, because each costs as much as hundreds of small ones. */
 const POOLED_BYTES_MAX = 8192
 const DISTINCT_FAILURES_MAX = 40
 const AGAIN_MAX = 12
@@ -89,14 +93,14 @@ export function emptyTally(): Tally {
   }
 }
 
-/** One execution, judged. */
+/** Runs one input and checks the result and the resource limits. */
 export async function judge(harness: Harness, bytes: Buffer): Promise<Outcome> {
   const first = await measured(harness, bytes)
   let { ms, allocated } = first
   const allowed = allowedBytes(harness, bytes)
   const isSuspect = (): boolean => ms > CPU_MS_MAX / 2 || allocated > allowed
   if (isSuspect()) {
-    // The heap tells what it holds by whole pages, and a busy machine takes its time: what is so every time is the reader's.
+    // Heap statistics move in whole pages and a busy machine inflates timings, so take the minimum of several runs.
     for (let again = 0; again < AGAIN_MAX && isSuspect(); again++) {
       const next = await measured(harness, bytes)
       ms = Math.min(ms, next.ms)
@@ -118,7 +122,7 @@ function allowedBytes(harness: Harness, bytes: Buffer): number {
 }
 
 async function measured(harness: Harness, bytes: Buffer): Promise<Outcome> {
-  // A copy: what is read may be views, and a reader that writes into its input would spoil the pool.
+  // Copy the input: decoded values may share its memory, and a decoder that writes to it would corrupt the pool.
   const input = Buffer.from(bytes)
   let value: unknown
   let error: unknown = null
@@ -134,7 +138,7 @@ async function measured(harness: Harness, bytes: Buffer): Promise<Outcome> {
   }
   const { user, system } = process.threadCpuUsage(spent)
   const ms = (user + system) / 1000
-  // Negative where the collector ran.
+  // Negative if a garbage collection ran.
   const allocated = heldBytes() - held
   const done = { ms, allocated, accepted: !threw }
   if (threw) {
@@ -144,7 +148,7 @@ async function measured(harness: Harness, bytes: Buffer): Promise<Outcome> {
   try {
     harness.check?.(value, input)
   } catch (thrown) {
-    return { ...done, kind: 'unlawful', failure: failureOf(thrown) }
+    return { ...done, kind: 'violation', failure: failureOf(thrown) }
   }
   return { ...done, kind: harness.kindOf(value), failure: null }
 }
@@ -160,8 +164,8 @@ function shapeOf(error: unknown): string {
 }
 
 function failureOf(error: unknown): { signature: string; detail: string } {
-  if (error instanceof PropertyViolation) return { signature: `law: ${shapeOf(error)}`, detail: error.message }
-  if (!(error instanceof Error)) return { signature: 'no error at all', detail: String(error) }
+  if (error instanceof PropertyViolation) return { signature: `property: ${shapeOf(error)}`, detail: error.message }
+  if (!(error instanceof Error)) return { signature: 'threw a non-Error value', detail: String(error) }
   const place = /\/(src\/[^:]+:\d+)/.exec(error.stack ?? '')?.[1] ?? ''
   return { signature: `${error.name}: ${shapeOf(error)} ${place}`, detail: error.stack ?? error.message }
 }
@@ -200,7 +204,8 @@ export async function fuzz(options: EngineOptions): Promise<Tally> {
     const times = known.get(outcome.kind) ?? 0
     known.set(outcome.kind, times + 1)
     const pool = pools.get(harness) as Buffer[]
-    // The first few of each kind: what is rare stays in the pool, where half of all mutations begin.
+    // Pool the first few inputs of each kind of outcome. Half of all mutations start from the pool, which favours rare
+    // outcomes.
     if (times < 8 && (bytes.length <= POOLED_BYTES_MAX || rng.chance(0.05))) {
       if (pool.length < POOL_MAX) pool.push(bytes)
       else pool[rng.below(POOL_MAX)] = bytes
@@ -225,7 +230,7 @@ export async function fuzz(options: EngineOptions): Promise<Tally> {
     Array.from({ length: Math.round(harness.weight * 4) }, () => harness),
   )
   while (!isOver()) {
-    // Never behind its share, so that so many in all are surely so many there.
+    // The first harness never falls behind its share, so the total guarantees its number of executions.
     const isBehind = atFirst < (tally.executions + ROUND) * FIRST_SHARE
     const drawn = rng.pick(weights)
     const harness = isBehind ? (first ?? drawn) : drawn

@@ -1,5 +1,6 @@
-// A place where bytes from outside come in: what is fed to it, what reads them, what must hold of the result. Types, and the one error
-// that says a law is broken. Invariant: `read` is what production does with the bytes; laws cost nothing there and are checked after.
+// The types of a fuzz harness, which covers one place where outside bytes enter the system. `read` does only what
+// production does with the bytes. Properties are checked afterwards, so they do not count against the time and memory
+// limits.
 
 import type { Arbitrary } from 'fast-check'
 import type { Rng } from './rng.ts'
@@ -7,38 +8,41 @@ import type { Draft } from './input-builder.ts'
 
 export interface Harness<T = unknown> {
   readonly name: string
-  /** How often beside the others of its target; the first one has a share of its own. */
+  /**
+   * How often this harness is picked, relative to the others of its target. The first harness also has a guaranteed
+   * share.
+   */
   readonly weight: number
   readonly grammar: Arbitrary<Draft>
-  /** Valid ones, to be mutated. */
+  /** Valid inputs to mutate. */
   readonly samples: () => readonly Buffer[] | Promise<readonly Buffer[]>
-  /** Puts checksums and lengths right after a mutation, so that what is behind them is reached. */
+  /** Fixes checksums and lengths after a mutation, so that the input reaches the code behind those checks. */
   readonly reseal?: (bytes: Buffer, rng: Rng) => Buffer
-  /** Bytes that may be set aside whatever came, because a bound of the format says how many. */
+  /** Extra bytes that any input may cause to be allocated, up to a limit of the format. */
   readonly reservedBytes?: number
-  /** Throws what `isDeclared`, nothing else. */
+  /** Decodes the input. It may throw only errors that `isDeclared` accepts. */
   readonly read: (bytes: Buffer) => T | Promise<T>
-  /** What `read` may throw: a refusal. */
+  /** Whether an error is an expected rejection of bad input. */
   readonly isDeclared: (error: unknown) => boolean
-  /** Laws of what was accepted; throws `PropertyViolation`. */
+  /** Checks the properties of an accepted input. Throws `PropertyViolation`. */
   readonly check?: (value: T, bytes: Buffer) => void
-  /** In a few words and without particulars: outcomes of a new kind are kept to be mutated further. */
+  /** A short, coarse description of the outcome. Inputs with a new kind of outcome are kept for further mutation. */
   readonly kindOf: (value: T) => string
 }
 
 export interface Target {
   readonly name: 'frames' | 'records' | 'contexts'
-  /** Files of src/ that these bytes go through, for the figure of how much of them was reached. */
+  /** The source files that the coverage report includes. */
   readonly sources: readonly string[]
-  /** The first is the one that the target is named after. */
+  /** The first harness is the target's main decoder. */
   readonly harnesses: readonly Harness[]
 }
 
-/** Something was accepted that should not have been, or came back as something else. */
+/** A decoder accepted invalid input, or a value changed in a round trip. */
 export class PropertyViolation extends Error {
   constructor(message: string) {
     super(message)
-    this.name = 'LawBroken'
+    this.name = 'PropertyViolation'
   }
 }
 
@@ -46,12 +50,12 @@ export function assertProperty(holds: boolean, message: string): asserts holds {
   if (!holds) throw new PropertyViolation(message)
 }
 
-/** Whatever a door reads, the engine handles as unknown. */
+/** Erases the value type, so that the engine can treat all harnesses alike. */
 export function harness<T>(given: Harness<T>): Harness {
   return given as Harness
 }
 
-/** So that structures of similar size count as one kind. */
+/** Rounds a count down to a power of two, so that structures of similar size count as one kind of outcome. */
 export function about(count: number): string {
   return count < 3 ? String(count) : `2^${Math.floor(Math.log2(count))}`
 }

@@ -1,15 +1,15 @@
-// Writes a structure's bytes field by field, and lies about some of them: lengths, counts, types. Knows the primitives (varints, hex,
-// MessagePack items), not the structures. Invariant: without lies the bytes are those of an honest encoder; lies are numbers, so that
-// the same ones can be told again.
+// Writes a structure field by field and malforms chosen fields, such as lengths, counts and types. Without
+// malformations the output is what a correct encoder writes. A malformation is a pair of numbers, so it can be
+// reproduced.
 
 export interface Malformation {
-  /** Which field, in the order of writing. */
+  /** The index of the field, in writing order. */
   readonly at: number
-  /** What is said instead; every number means something for every kind of field. */
+  /** Selects the malformation. Any non-negative integer is valid for any type of field. */
   readonly form: number
 }
 
-/** What writes itself, honestly but for the ink's lies. */
+/** Writes a valid structure to the builder, which applies the malformations. */
 export type Draft = (builder: InputBuilder) => void
 
 export class InputBuilder {
@@ -79,11 +79,11 @@ export class InputBuilder {
     this.raw(bytes)
   }
 
-  /** A MessagePack item: null, boolean, number, text, binary, or an array of these. */
+  /** Writes a MessagePack item: null, a boolean, a number, a string, binary data, or an array of these. */
   pack(value: unknown): void {
     const form = this.#form()
     if (form >= 0) this.#parts.push(Buffer.from(PACK_MALFORMATIONS[form % PACK_MALFORMATIONS.length] as string, 'hex'))
-    // Some stand before the item and make it the payload of something else.
+    // Every third malformation is a prefix to the real item; the others replace it.
     if (form >= 0 && form % 3 > 0) return
     if (Array.isArray(value)) {
       this.#put(...(value.length < 16 ? [0x90 | value.length] : [0xdc, value.length >> 8, value.length & 0xff]))
@@ -122,7 +122,7 @@ export class InputBuilder {
 
 type MalformingBuilder = (value: number) => number[]
 
-/** LEB128, of numbers up to 2^53. */
+/** Encodes a number up to 2^53 as LEB128. */
 export function leb(value: number): number[] {
   const bytes: number[] = []
   let rest = value
@@ -151,7 +151,7 @@ const VARINT_MALFORMATIONS: readonly MalformingBuilder[] = [
   () => leb(2 ** 32 + 1),
   () => leb(Number.MAX_SAFE_INTEGER),
   () => leb(2 ** 53),
-  // Not the shortest.
+  // An overlong encoding.
   (value) => [...leb(value).slice(0, -1), (leb(value).at(-1) as number) | 0x80, 0],
   (value) => [...leb(value), ...leb(value)],
   () => Array.from({ length: 12 }, () => 0xff),
@@ -169,14 +169,17 @@ const RAW_MALFORMATIONS: readonly ((bytes: Uint8Array) => Uint8Array)[] = [
   (bytes) => new Uint8Array(bytes.length),
   (bytes) => new Uint8Array(bytes.length).fill(0xff),
   (bytes) => bytes.toReversed(),
-  // A lone surrogate, and a character that is too long.
+  // Invalid UTF-8: a lone surrogate, and an overlong character.
   (bytes) => Buffer.concat([bytes.subarray(3), Buffer.from('eda080', 'hex')]),
   () => Buffer.from('c080', 'hex'),
 ]
 
-/** Items that no encoder of ours writes, or writes elsewhere. Each third stands before what should be there. */
+/**
+ * MessagePack items that Quorate's encoder never writes, or writes in other places. Every third one is used as a
+ * prefix.
+ */
 const PACK_MALFORMATIONS: readonly string[] = [
-  '', // nothing: twice the item's place, or none
+  '', // nothing
   'c0',
   'c3',
   'ff', // −1
@@ -209,7 +212,7 @@ const PACK_MALFORMATIONS: readonly string[] = [
   'c1',
   'ceffffffff',
   'a95f5f70726f746f5f5f', // "__proto__"
-  '4040', // what record extensions take for records
-  'd4724000', // a record's definition
+  '4040', // record references in msgpackr's record extension
+  'd4724000', // a record definition
   'd9205f5f70726f746f5f5f5f5f70726f746f5f5f5f5f70726f746f5f5f00000000',
 ]

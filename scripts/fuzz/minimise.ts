@@ -1,5 +1,5 @@
-// Makes a failing input small: leaves out ranges, then bytes become zero, as long as it fails in the same way (Zeller and Hildebrandt,
-// "Simplifying and isolating failure-inducing input", 2002). Knows nothing of why. Invariant: what comes back fails.
+// Shrinks a failing input by removing ranges and then zeroing bytes, as long as it still fails in the same way (Zeller
+// and Hildebrandt, "Simplifying and isolating failure-inducing input", 2002).
 
 const TRIES_MAX = 3000
 const MS_MAX = 15_000

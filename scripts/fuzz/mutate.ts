@@ -1,5 +1,5 @@
-// Changes bytes that were valid, or nearly so: bits, ranges, lengths, splices of two. Knows nothing of formats. Invariant: the input is
-// left as it is, and the result is at most `bytesMax` long.
+// Format-independent mutations: bit flips, range edits, boundary values and splices of two inputs. The input is not
+// modified, and the result is at most `bytesMax` long.
 
 import { leb } from './input-builder.ts'
 import type { Rng } from './rng.ts'
@@ -38,7 +38,7 @@ function once(bytes: Buffer, other: Buffer, rng: Rng): Buffer {
     case 6:
       return inserted(range)
     case 7: {
-      // Often enough to make a structure of many parts, now and then of very many.
+      // Repeat the range to build structures with many elements, and occasionally with thousands.
       const times = rng.chance(0.05) ? rng.below(4000) : rng.below(20)
       const copies = Math.min(times, Math.floor(bytesMax / (range.length + 1)))
       return inserted(...Array.from({ length: copies }, () => range))

@@ -1,6 +1,5 @@
-// Runs one target's fuzzing in worker threads and brings together what they found. Decides when a thread hangs: no execution ended for
-// a while, and none again with the same bytes. Invariant: a thread that hangs, dies or runs out of memory is a failure with the bytes that
-// it was at.
+// Fuzzes one target in worker threads and combines their results. A thread that hangs, crashes or runs out of memory is
+// reported as a failure with the input that it was running.
 
 import { fileURLToPath } from 'node:url'
 import { Worker } from 'node:worker_threads'
@@ -8,14 +7,14 @@ import type { Target } from './harness.ts'
 import { emptyTally, FIRST_SHARE, type Tally } from './engine.ts'
 import { SHARED_BYTES, SHARED_HEAD_BYTES, type Work, type WorkDone } from './worker.ts'
 
-/** Far more than an execution may take, and than minimising a slow one does between two. */
+/** Far longer than one execution may take, even a slow one that is being minimized. */
 const HANG_MS = 20_000
 const CHECK_MS = 1000
 const HANGS = 'hangs'
 
 export interface PoolOptions {
   readonly target: Target['name']
-  /** At the door that the target is named after; the others have theirs beside. */
+  /** Executions of the target's first harness. The other harnesses add to this number. */
   readonly executions: number
   readonly seconds: number
   readonly seed: number
@@ -49,8 +48,8 @@ type Task = Omit<Work, 'shared'>
 const TRIES_MAX = 3
 
 /**
- * Like what is slow, what hangs is tried again: a machine may keep a thread from running for long. What that thread had found is gone with
- * it, so another one does all of its work anew.
+ * Runs the work in a thread and confirms an apparent hang by running that input alone, because a busy machine can
+ * starve a thread. If the hang does not repeat, the work starts over, since the first thread's results are lost.
  */
 async function throughStalls(work: Task, progress: (executions: number) => void): Promise<WorkDone> {
   for (let tries = 1; ; tries++) {
@@ -79,9 +78,9 @@ function inThread(work: Task, progress: (executions: number) => void): Promise<W
     const watch = setInterval(() => {
       const count = Atomics.load(head, 0)
       progress(count)
-      // Before the first one it is being loaded, on a busy machine for long.
+      // A count of zero means that the worker is still loading, which can take long on a busy machine.
       if (count !== last || count === 0) at = performance.now()
-      else if (performance.now() - at > HANG_MS) end(lost(shared, `${HANGS}: no end after ${HANG_MS} ms`))
+      else if (performance.now() - at > HANG_MS) end(lost(shared, `${HANGS}: still running after ${HANG_MS} ms`))
       last = count
     }, CHECK_MS)
     const end = (result: WorkDone): void => {
@@ -97,7 +96,7 @@ function inThread(work: Task, progress: (executions: number) => void): Promise<W
   })
 }
 
-/** Bytes come from another thread as plain arrays. */
+/** Buffers arrive from another thread as plain `Uint8Array`s. */
 function asBuffers(failure: Tally['failures'][number]): Tally['failures'][number] {
   return { ...failure, bytes: Buffer.from(failure.bytes) }
 }

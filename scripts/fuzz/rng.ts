@@ -1,4 +1,4 @@
-// Chance that a seed repeats: the same seed draws the same numbers, on every machine. Knows nothing of what they decide.
+// A seeded random number generator. The same seed gives the same numbers on every machine.
 
 export class Rng {
   #a: number
@@ -13,7 +13,7 @@ export class Rng {
     for (let i = 0; i < 12; i++) this.next()
   }
 
-  /** 32 bits, unsigned (sfc32 of PractRand). */
+  /** Returns an unsigned 32-bit integer (PractRand's sfc32). */
   next(): number {
     const sum = (this.#a + this.#b + this.#d) | 0
     this.#d = (this.#d + 1) | 0
@@ -23,7 +23,7 @@ export class Rng {
     return sum >>> 0
   }
 
-  /** 0 to `count` − 1. */
+  /** Returns an integer from 0 to `count` − 1. */
   below(count: number): number {
     return Math.floor((this.next() / 2 ** 32) * count)
   }

@@ -1,5 +1,5 @@
-// `npm run fuzz -- frames --executions 2000000`: hostile bytes for every decoder and for the client port, and a verdict. Invariant: exit
-// status 0 only when every execution asked for was done (or the time asked for is over) and none failed.
+// The `npm run fuzz` command. It exits with 0 only if it reached the requested number of executions or the time limit
+// without a failure.
 
 import { relative } from 'node:path'
 import { readFileSync } from 'node:fs'
@@ -14,14 +14,14 @@ import type { WorkDone } from './worker.ts'
 const USAGE = `fuzz [frames | records | contexts | http | all] [--executions N] [--seconds N] [--seed N] [--jobs N] [--coverage]
 fuzz --replay FILE
 
-  --executions N  of the frame, record or context decoder, and half as many more of what is around it (default 2000000);
-                  http: requests (default 200000)
-  --seconds N     end after that long, however many were done
-  --seed N        begin here (default: drawn, and printed)
-  --jobs N        threads for each target but http (default 2)
-  --coverage      say how much of the decoders was reached (slower)
+  --executions N  inputs for the main decoder of each target; its other harnesses get half as many (default 2000000);
+                  for http, the number of requests (default 200000)
+  --seconds N     time limit for each target
+  --seed N        random seed (default: chosen at random and printed)
+  --jobs N        threads for each target except http (default 2)
+  --coverage      report line coverage of the decoders (slower)
   --kinds N       show the N most frequent kinds of outcome (default 12)
-  --replay FILE   one sample of test/fuzz/corpus again
+  --replay FILE   run one input from test/fuzz/corpus
 `
 
 const EXECUTIONS = { frames: 2_000_000, records: 2_000_000, contexts: 2_000_000, http: 200_000 }
@@ -54,7 +54,7 @@ async function main(args: readonly string[]): Promise<number> {
   const names = given.flatMap((name): readonly Name[] => {
     if (name === 'all') return NAMES
     const known = NAMES.find((one) => one === name)
-    return known === undefined ? refuse(`"${name}" is no target`, USAGE) : [known]
+    return known === undefined ? refuse(`unknown target "${name}"`, USAGE) : [known]
   })
   const asked = values.executions === undefined ? null : wholeNumber('executions', values.executions, 1, USAGE)
   const seed = number('seed', 0)
@@ -66,7 +66,7 @@ async function main(args: readonly string[]): Promise<number> {
       failures += await fuzzHttp({ executions, seconds, seed, printStatus })
       continue
     }
-    printStatus(`${name}: seed ${seed}, ${executions} executions, and half as many more through its other doors`)
+    printStatus(`${name}: seed ${seed}, ${executions} executions, plus half as many for its other harnesses`)
     const done = await fuzzInThreads({
       ...{ target: name, executions, seconds, seed, coverage: values.coverage },
       jobs: number('jobs', 1),
@@ -101,20 +101,20 @@ function report(name: keyof typeof TARGETS, { tally, coverage }: WorkDone, kinds
   const share = (count: number): string => `${((100 * count) / Math.max(1, executions)).toFixed(1)} %`
   const rate = Math.round(executions / seconds)
   printStatus(`${name}: ${executions} executions in ${seconds.toFixed(0)} s (${rate} a second), ${bytesFed} bytes fed`)
-  printStatus(`  ${share(accepted)} accepted; ${kinds.size} kinds of outcome; by door:`)
+  printStatus(`  ${share(accepted)} accepted; ${kinds.size} kinds of outcome; by harness:`)
   for (const [harness, { all, taken }] of byHarness(tally))
     printStatus(`    ${harness.padEnd(10)} ${String(all).padStart(9)}, ${((100 * taken) / all).toFixed(1)} % accepted`)
   const ordered = [...kinds].sort((a, b) => b[1] - a[1])
   for (const [kind, times] of ordered.slice(0, kindsMax)) printStatus(`    ${share(times).padStart(7)}  ${kind}`)
   printStatus(
-    `  worst: ${worstMs.toFixed(1)} ms of CPU time (${worstBytes} bytes), ${worstRatio.toFixed(0)} bytes allocated a byte`,
+    `  worst: ${worstMs.toFixed(1)} ms of CPU time (${worstBytes} bytes), ${worstRatio.toFixed(0)} bytes allocated per input byte`,
   )
   printStatus(`  resident at the end: ${Math.round(process.memoryUsage().rss / 2 ** 20)} MiB`)
   for (const { file, reached, lines } of coverage) printStatus(`  ${file}: ${reached} of ${lines} lines reached`)
   for (const failure of tally.failures) {
     const file = relative(process.cwd(), keep(name, failure))
     printStatus(`FAILED ${name} ${failure.signature}\n  ${failure.detail.split('\n').slice(0, 6).join('\n  ')}`)
-    printStatus(`  again: npm run fuzz -- --replay ${file}`)
+    printStatus(`  reproduce: npm run fuzz -- --replay ${file}`)
   }
 }
 
@@ -124,7 +124,7 @@ function byHarness({ kinds }: Tally): Map<string, { all: number; taken: number }
     const [name = '', outcome = ''] = kind.split(' | ')
     const harness = harnesses.get(name) ?? { all: 0, taken: 0 }
     harness.all += times
-    if (!/^(?:refused: |undeclared|unlawful)/.test(outcome)) harness.taken += times
+    if (!/^(?:refused: |undeclared|violation)/.test(outcome)) harness.taken += times
     harnesses.set(name, harness)
   }
   return harnesses
@@ -137,7 +137,10 @@ async function replay(file: string): Promise<number> {
     .find(({ name }) => name === target)
     ?.harnesses.find(({ name }) => name === harness)
   if (found === undefined)
-    refuse(`${file}: not .../<target>/<door>--<what>.bin of a target and door that there are`, USAGE)
+    refuse(
+      `${file}: the path must end in <target>/<harness>--<description>.bin, with a known target and harness`,
+      USAGE,
+    )
   const { kind, failure, ms, allocated } = await judge(found, readFileSync(file))
   printStatus(`${target}, ${harness}: ${kind}; ${ms.toFixed(2)} ms of CPU time, ${allocated} bytes allocated`)
   if (failure !== null) printStatus(`FAILED ${failure.signature}\n${failure.detail}`)

@@ -1,4 +1,4 @@
-// The targets by name, with their doors and the files of src/ that these lead to. A table; decides nothing.
+// The in-process fuzz targets, with their harnesses and the source files for the coverage report.
 
 import type { Target } from './harness.ts'
 import { CONTEXT_HARNESSES } from './harnesses/context-harnesses.ts'

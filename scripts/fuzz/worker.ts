@@ -1,5 +1,5 @@
-// One thread that fuzzes one target. Tells its parent in shared memory which execution it is at, so that one that never ends, or takes
-// the thread with it, is known; and at the end what it found.
+// A worker thread that fuzzes one target. It publishes the current input in shared memory, so that the parent can
+// report an input that hangs or kills the thread.
 
 import { Session } from 'node:inspector/promises'
 import { parentPort, workerData } from 'node:worker_threads'
@@ -14,9 +14,12 @@ export interface Work {
   readonly executions: number
   readonly seconds: number
   readonly coverage: boolean
-  /** This alone, once. */
+  /** If set, run only this input, once. */
   readonly again: { readonly harness: string; readonly bytes: Uint8Array } | null
-  /** How many executions were begun, the length of the present one's door and bytes, then both. */
+  /**
+   * Three 32-bit integers (executions started, length of the harness name, length of the input), then the name and the
+   * input.
+   */
   readonly shared: SharedArrayBuffer
 }
 
@@ -25,7 +28,7 @@ export const SHARED_BYTES: number = 1 << 22
 
 export interface WorkDone {
   readonly tally: Tally
-  /** Lines reached, of all that can be, by file. */
+  /** Covered and coverable lines per file. */
   readonly coverage: readonly { readonly file: string; readonly reached: number; readonly lines: number }[]
 }
 
@@ -67,7 +70,7 @@ async function startCoverage(): Promise<Session> {
   return session
 }
 
-/** Type annotations are blanks at run time, so places are those of the source. */
+/** Node replaces type annotations with blanks, so coverage offsets match the source. */
 async function coverageOf(session: Session, sources: readonly string[]): Promise<WorkDone['coverage']> {
   const { readFileSync } = await import('node:fs')
   const { fileURLToPath } = await import('node:url')
@@ -77,7 +80,7 @@ async function coverageOf(session: Session, sources: readonly string[]): Promise
     if (script === undefined) return [{ file, reached: 0, lines: 0 }]
     const text = readFileSync(fileURLToPath(script.url), 'utf8')
     const counts = new Int32Array(text.length).fill(-1)
-    // Outer ranges come before inner ones.
+    // Apply outer ranges first, so that inner ranges override them.
     const ranges = script.functions.flatMap((one) => one.ranges)
     for (const { startOffset, endOffset, count } of ranges.sort(
       (a, b) => a.startOffset - b.startOffset || b.endOffset - a.endOffset,

@@ -1,4 +1,5 @@
-// The kept samples again, and a few thousand fresh ones for every target. A failure prints the seed and the command that shows it again.
+// Replays the corpus and runs a few thousand new inputs for each target. A failure prints the seed and the command that
+// reproduces it.
 
 import { describe, expect, it } from 'vitest'
 import { corpusOf } from '../../scripts/fuzz/corpus.ts'
@@ -10,29 +11,29 @@ const SEED = Number(process.env['QUORATE_FUZZ_SEED'] ?? Math.floor(Math.random()
 
 for (const target of Object.values(TARGETS)) {
   describe(target.name, () => {
-    it('take the corpus as they should', async () => {
+    it('every corpus input gives the expected outcome', async () => {
       const samples = corpusOf(target.name)
       expect(samples.length).toBeGreaterThan(5)
       const failed: string[] = []
       for (const { file, harness: name, bytes } of samples) {
         const harness = target.harnesses.find((one) => one.name === name)
-        if (harness === undefined) throw new Error(`${file} is for no door of ${target.name}`)
+        if (harness === undefined) throw new Error(`${file} matches no harness of ${target.name}`)
         const { failure, kind } = await judge(harness, bytes)
         if (failure !== null) failed.push(`${file}: ${failure.detail}`)
-        // The name says what must come of it.
+        // The file name gives the expected outcome.
         if (file.includes('--valid-') && kind.startsWith('refused')) failed.push(`${file}: ${kind}`)
         if (file.includes('--bad-') && !kind.startsWith('refused')) failed.push(`${file}: ${kind}`)
       }
       expect(failed).toEqual([])
     })
 
-    it(`take ${EXECUTIONS} fresh samples, seed ${SEED}`, { timeout: 120_000 }, async () => {
+    it(`${EXECUTIONS} new inputs cause no failure, seed ${SEED}`, { timeout: 120_000 }, async () => {
       const { failures, kinds, executions, accepted } = await fuzz({
         target,
         seed: SEED,
         executions: EXECUTIONS,
         seconds: 90,
-        // As the command below has them: otherwise it would not feed the same.
+        // The command below loads the corpus too, and must generate the same inputs.
         corpus: corpusOf(target.name),
         minimiseMs: 3000,
       })
@@ -40,7 +41,7 @@ for (const target of Object.values(TARGETS)) {
       expect(
         failures.map(({ signature, detail, bytes }) => `${signature}\n${detail}\n${bytes.toString('hex')}\n${again}`),
       ).toEqual([])
-      // Otherwise the generators make nonsense only, or nothing but what is valid.
+      // The generators must produce a mix of valid and invalid inputs.
       expect(executions).toBeGreaterThanOrEqual(EXECUTIONS)
       expect(accepted / executions).toBeGreaterThan(0.1)
       expect(accepted / executions).toBeLessThan(0.9)

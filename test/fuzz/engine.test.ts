@@ -1,4 +1,5 @@
-// The fuzzer's own promises: it finds what is broken, makes it small, repeats itself, and its grammars are honest when they do not lie.
+// Tests of the fuzzer itself: it finds planted bugs, minimizes inputs, is deterministic, and its grammars match the
+// real formats.
 
 import { describe, expect, it } from 'vitest'
 import fc from 'fast-check'
@@ -17,7 +18,7 @@ const list = fc.array(fc.nat(300), { maxLength: 26, size: 'max' }).map((numbers)
   for (const number of numbers) builder.varint(number)
 })
 
-/** A list of numbers, read by somebody who makes one mistake. */
+/** A harness around the given decoder for a list of numbers, which may have a planted bug. */
 function mistaken(read: (reader: ByteReader) => number[], encode?: (numbers: number[]) => Buffer): Harness {
   return harness<number[]>({
     name: 'list',
@@ -27,7 +28,7 @@ function mistaken(read: (reader: ByteReader) => number[], encode?: (numbers: num
     isDeclared: (error) => error instanceof MalformedBytes,
     read: (bytes) => read(new ByteReader(bytes)),
     kindOf: (numbers) => String(numbers.length),
-    ...(encode && { check: (numbers, bytes) => assertProperty(encode(numbers).equals(bytes), 'two spellings') }),
+    ...(encode && { check: (numbers, bytes) => assertProperty(encode(numbers).equals(bytes), 'two encodings') }),
   })
 }
 
@@ -54,12 +55,12 @@ function encoded(numbers: number[]): Buffer {
   }, []).bytes
 }
 
-describe('a decoder', () => {
-  it('that makes no mistake passes', async () => {
+describe('fuzzing a decoder', () => {
+  it('reports nothing if the decoder is correct', async () => {
     expect((await run(mistaken(right, encoded))).failures).toEqual([])
   })
 
-  it('that checks no bounds is found, and the sample is small', async () => {
+  it('finds a missing bounds check and minimizes the input', async () => {
     const { failures } = await run(
       mistaken((reader) => {
         const numbers = right(reader)
@@ -71,7 +72,7 @@ describe('a decoder', () => {
     expect(failures[0]?.bytes.length).toBeLessThan(40)
   })
 
-  it('that believes a count is found by what it allocates', async () => {
+  it('finds an allocation that is sized by an unchecked count', async () => {
     const { failures } = await run(
       mistaken((reader) => {
         const count = Math.min(reader.varint(), 2 ** 24)
@@ -84,15 +85,15 @@ describe('a decoder', () => {
     expect(failures[0]?.bytes.length).toBeLessThan(9)
   })
 
-  it('that takes two spellings is found', async () => {
+  it('finds a value with two accepted encodings', async () => {
     const { failures } = await run(
-      mistaken((reader) => numbersOf(reader, reader.count(1)), encoded), // and no end
+      mistaken((reader) => numbersOf(reader, reader.count(1)), encoded), // trailing bytes are not rejected
     )
-    expect(failures).toMatchObject([{ signature: 'list law: two spellings' }])
+    expect(failures).toMatchObject([{ signature: 'list property: two encodings' }])
     expect(failures[0]?.bytes.length).toBeLessThan(40)
   })
 
-  it('that is exponential is found', async () => {
+  it('finds exponential running time', async () => {
     const tries = (numbers: readonly number[], at: number): number =>
       at >= numbers.length ? 0 : tries(numbers, at + 1) + tries(numbers, at + 1)
     const { failures } = await run(
@@ -107,7 +108,7 @@ describe('a decoder', () => {
   }, 120_000)
 })
 
-it('tells the same story twice, and another with another seed', async () => {
+it('the same seed gives the same outcomes, and another seed gives different ones', async () => {
   const kinds = async (seed: number): Promise<string> => {
     const target = { name: 'frames', sources: [], harnesses: [mistaken(right)] } as const
     return JSON.stringify([...(await fuzz({ target, seed, executions: 500, seconds: 60, corpus: [] })).kinds])
@@ -116,7 +117,7 @@ it('tells the same story twice, and another with another seed', async () => {
   expect(await kinds(1)).not.toBe(await kinds(2))
 })
 
-it('serves the door that a target is named after before all others', async () => {
+it('the first harness gets its share of executions regardless of weights', async () => {
   const harnesses = ['list', 'other', 'third'].map((name) => ({
     ...mistaken(right),
     name,
@@ -129,21 +130,21 @@ it('serves the door that a target is named after before all others', async () =>
   expect(countAt('other', kinds)).toBeGreaterThan(0)
 })
 
-it('writes honest views as production does, where nothing is a lie', () => {
+it('without malformations, the key state grammar matches the production encoder', () => {
   let same = 0
   for (const draft of fc.sample(keyStateGrammar, { numRuns: 300, seed: 1 })) {
     const { bytes } = InputBuilder.render(draft, [])
     try {
       if (encodeKeyState(decodeKeyState(bytes)).equals(bytes)) same++
     } catch (error) {
-      // Unknown content types, and more dots than can be counted.
+      // The grammar also generates unknown content types and counters that overflow.
       expect(error).toBeInstanceOf(MalformedBytes)
     }
   }
   expect(same).toBeGreaterThan(100)
 })
 
-it('runs in threads, which tell what they found', { timeout: 60_000 }, async () => {
+it('worker threads report their executions and coverage', { timeout: 60_000 }, async () => {
   const { tally, coverage } = await fuzzInThreads({
     ...{ target: 'contexts', executions: 400, seconds: 60, seed: 1, jobs: 1, coverage: true },
     onProgress: () => {},
@@ -155,7 +156,7 @@ it('runs in threads, which tell what they found', { timeout: 60_000 }, async () 
   expect(token?.reached).toBeGreaterThan((token?.lines ?? Infinity) / 2)
 })
 
-it('readers whose peers promise much and send little keep to what came', async () => {
+it('a frame reader uses memory for the bytes received, not for the announced length', async () => {
   const promise = Buffer.alloc(2 * LENGTH_BYTES + 1)
   writeLength(promise, writeLength(promise, 0, PART + LENGTH_BYTES + 1), 24 << 20)
   const readers = Array.from({ length: 40 }, () => new FrameReader())
@@ -164,7 +165,7 @@ it('readers whose peers promise much and send little keep to what came', async (
     reader.push(promise)
     expect(reader.advance()).toBe(false)
   }
-  // 960 MiB were promised.
+  // The announced lengths add up to 960 MiB.
   expect(process.memoryUsage().rss - before).toBeLessThan(60 << 20)
   for (const claim of [1 << 30, PART - 1, 0])
     expect(() => {
@@ -176,7 +177,7 @@ it('readers whose peers promise much and send little keep to what came', async (
     }).toThrow('is not allowed')
 })
 
-it('judges by its own thread: what is slow once is not slow', async () => {
+it('an execution that is slow only once is not a failure', async () => {
   let times = 0
   const slowOnce = mistaken((reader) => {
     const before = process.threadCpuUsage()

@@ -1,4 +1,4 @@
-// A few thousand hostile requests to a real node, and the kept ones again.
+// Replays the HTTP corpus and sends a few thousand new hostile requests to a real node.
 
 import { execFile } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -16,7 +16,7 @@ import { conversation } from '../../scripts/fuzz/http/conversation.ts'
 
 const SEED = Number(process.env['QUORATE_FUZZ_SEED'] ?? Math.floor(Math.random() * 2 ** 31))
 
-it(`a node takes what it is sent, seed ${SEED}`, { timeout: 120_000 }, async () => {
+it(`a node survives fuzzed requests and answers them correctly, seed ${SEED}`, { timeout: 120_000 }, async () => {
   const lines: string[] = []
   const failures = await fuzzHttp({
     executions: 3000,
@@ -26,34 +26,38 @@ it(`a node takes what it is sent, seed ${SEED}`, { timeout: 120_000 }, async () 
     keeps: false,
   })
   expect(failures, lines.join('\n')).toBe(0)
-  // Otherwise the requests are nonsense only.
+  // The generators must reach a range of successful and failing outcomes.
   for (const kind of ['grammar 200', 'grammar 201', 'grammar 204', 'mutated 400', 'grammar 404', 'grammar 405'])
     expect(lines.join('\n')).toContain(`${kind}: `)
 })
 
-it('whatever the OpenAPI document names is done, or refused by the node itself', { timeout: 120_000 }, async () => {
-  const node = await WatchedNode.start()
-  try {
-    // The last ones first: a key is written before it is read.
-    const operations = (await operationsOf(node.port)).toReversed()
-    const undone: string[] = []
-    for (const operation of operations) {
-      // Always these: with another seed it is a matter of luck, if seldom bad.
-      const conversations = fc.sample(conversationsOf(askedOf(operation)), { numRuns: 12, seed: 3 })
-      const reported = await Promise.all(conversations.map(({ bytes }) => conversation(node.port, [bytes])))
-      const heard = Buffer.concat(reported.map((one) => one.heard)).toString()
-      // The only member neither leaves nor is removed.
-      if (!/HTTP\/1\.1 [23]\d\d |"code":"quorum-at-risk"/.test(heard))
-        undone.push(`${operation.method} ${operation.path}`)
+it(
+  'generated requests get past validation for every operation in the OpenAPI document',
+  { timeout: 120_000 },
+  async () => {
+    const node = await WatchedNode.start()
+    try {
+      // Reverse the order, so that a key is written before it is read.
+      const operations = (await operationsOf(node.port)).toReversed()
+      const undone: string[] = []
+      for (const operation of operations) {
+        // The seed is fixed because a few seeds generate no valid request for some operation.
+        const conversations = fc.sample(conversationsOf(askedOf(operation)), { numRuns: 12, seed: 3 })
+        const reported = await Promise.all(conversations.map(({ bytes }) => conversation(node.port, [bytes])))
+        const heard = Buffer.concat(reported.map((one) => one.heard)).toString()
+        // The only member cannot leave or be removed, so `quorum-at-risk` counts as reaching the handler.
+        if (!/HTTP\/1\.1 [23]\d\d |"code":"quorum-at-risk"/.test(heard))
+          undone.push(`${operation.method} ${operation.path}`)
+      }
+      expect(operations.length).toBeGreaterThan(20)
+      expect(undone).toEqual([])
+    } finally {
+      await node.end()
     }
-    expect(operations.length).toBeGreaterThan(20)
-    expect(undone).toEqual([])
-  } finally {
-    await node.end()
-  }
-})
+  },
+)
 
-it('a kept talk is said again by the command that is printed', { timeout: 120_000 }, async () => {
+it('--replay reproduces a saved conversation', { timeout: 120_000 }, async () => {
   const folder = join(mkdtempSync(join(tmpdir(), 'quorate-')), 'http')
   mkdirSync(folder)
   const file = join(folder, 'talk--found.bin')
@@ -85,17 +89,17 @@ const MALFORMED = JSON.stringify({
   code: 'bad-request',
 })
 
-it('an answer that breaks the contract is seen', () => {
+it('responses that break the contract are detected', () => {
   const good = Buffer.concat([answer('200 OK', '', 'value'), answer('400 Bad Request', PROBLEM, MALFORMED)])
   expect(judgeAnswers(good, ['GET', 'PUT'])).toEqual({ statuses: [200, 400], ends: false, wrong: null })
   for (const [wrong, bytes] of [
     ['status 500', answer('500 Internal Server Error', PROBLEM, MALFORMED)],
     ['of type text/plain', answer('400 Bad Request', 'Content-Type: text/plain\r\n', MALFORMED)],
-    ['no JSON', answer('400 Bad Request', PROBLEM, '{')],
+    ['not JSON', answer('400 Bad Request', PROBLEM, '{')],
     ['with the problem', answer('404 Not Found', PROBLEM, MALFORMED)],
     ['405 without Allow', answer('405 Method Not Allowed', PROBLEM, MALFORMED)],
     ['the body is cut off', good.subarray(0, -1)],
-    ['without an end of its head', good.subarray(0, 20)],
+    ['unterminated head', good.subarray(0, 20)],
     ['no status line', Buffer.from('hello\r\n\r\n')],
     ['status 202', answer('202 Accepted', '', '')],
   ] as const)

@@ -1,5 +1,6 @@
-// Nodes as an orchestrator's containers, but without an engine: each in a network namespace of its own, with a host name, a hosts file and an
-// address that are new at every start, and one name by which all that are healthy are found. Invariant: nothing is left after `end`.
+// Imitates an orchestrator's containers without a container engine. Each node runs in its own network namespace and
+// gets a new host name, hosts file and address at every start. One DNS name resolves to all healthy nodes. `end`
+// removes everything.
 
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -11,20 +12,20 @@ import { until } from '../../scripts/torture/waiting.ts'
 import { NameServer } from './name-server.ts'
 
 export const NODES = 5
-/** How often each may be started. */
-const ACTORS = 3
+/** How many times each node may be started. */
+const STARTS_MAX = 3
 const NAME = 'tasks.quorate'
 const PORTS = { clientPort: 7480, peerPort: 7481 }
 
 export class Containers {
   readonly #folder = mkdtempSync(join(tmpdir(), 'quorate-names-'))
-  readonly #network = new Namespaces(NODES * ACTORS)
+  readonly #network = new Namespaces(NODES * STARTS_MAX)
   readonly #http = new HttpClient()
   #names: NameServer | null = null
-  /** Those that a health check has found, in the order of their start. */
+  /** The nodes that have passed a health check, in start order. */
   #found: readonly NodeProcess[] = []
   nodes: readonly NodeProcess[] = []
-  /** Who hears of whom; everybody of all that are found, unless told otherwise. */
+  /** Whether DNS answers for `asker` include `other`. By default every node sees all healthy nodes. */
   sees: (asker: NodeProcess, other: NodeProcess) => boolean = () => true
 
   async begin(): Promise<void> {
@@ -35,9 +36,9 @@ export class Containers {
     this.nodes = Array.from({ length: NODES }, (_, index) => this.#container(index, 0))
   }
 
-  /** Its volume is that of the host; all else is new with each life. */
-  #container(index: number, actor: number): NodeProcess {
-    const place = actor * NODES + index
+  /** The data directory persists across starts, like a volume. Everything else is new each time. */
+  #container(index: number, generation: number): NodeProcess {
+    const place = generation * NODES + index
     const host = this.#network.hostOf(place)
     const name = `host-${index}`
     const etc = join(this.#folder, `etc-${place}`)
@@ -64,7 +65,7 @@ export class Containers {
     })
   }
 
-  /** Found by its name once it is healthy, and not before. */
+  /** Starts a node and adds it to DNS once it is healthy. */
   async start(node: NodeProcess): Promise<void> {
     node.start()
     await until(
@@ -85,9 +86,9 @@ export class Containers {
     if (code !== 0) throw new Error(`${node.name} ended with ${code}; its log ends:\n${node.logTail()}`)
   }
 
-  /** The same volume under another address. Serves when this resolves. */
-  async startAgain(index: number, actor: number): Promise<void> {
-    const next = this.#container(index, actor)
+  /** Restarts a node with the same data directory at a new address, and waits until it is ready. */
+  async startAgain(index: number, generation: number): Promise<void> {
+    const next = this.#container(index, generation)
     this.nodes = this.nodes.with(index, next)
     await this.start(next)
     await next.ready()
@@ -101,7 +102,10 @@ export class Containers {
     return [answer.status, answer.body.toString()]
   }
 
-  /** Waits until all serve and see each other as members of one cluster, and says its id. Fails where there are two. */
+  /**
+   * Waits until all nodes are ready and reach each other in one cluster, and returns its id. Throws if there are
+   * several clusters.
+   */
   async whole(): Promise<string> {
     let seen = ''
     let ids: readonly string[] = []
@@ -110,7 +114,7 @@ export class Containers {
       async () => {
         const ask = (path: string) => Promise.all(this.nodes.map((node) => this.ask(node, 'GET', path)))
         const answers = await ask('/v1/cluster')
-        // A node knows its cluster a moment before it serves in it.
+        // A node reports its cluster shortly before it is ready to serve.
         const ready = await ask('/readyz')
         seen = [...answers, ...ready].map(([status, body]) => `${status} ${body}`).join('\n')
         if ([...answers, ...ready].some(([status]) => status !== 200)) return false

@@ -1,4 +1,4 @@
-// `quorate dev` as users meet it: real processes, real sockets, real directories.
+// Tests `quorate dev` and `quorate start` with real processes, sockets and directories.
 
 import { spawn, type ChildProcess } from 'node:child_process'
 import { existsSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
@@ -95,7 +95,7 @@ async function noneLeft(cluster: Cluster): Promise<void> {
 }
 
 describe('quorate dev', { timeout: 180_000 }, () => {
-  it("starts five nodes that serve one another's writes, ends with all of them, and finds its data again", async () => {
+  it('starts a cluster of five nodes, stops them all on exit, and keeps their data across a restart', async () => {
     const basePort = await freeBasePort(5)
     const data = newFolder()
     const first = await dev(5, basePort, '--data', data)
@@ -144,11 +144,11 @@ describe('quorate dev', { timeout: 180_000 }, () => {
     await noneLeft(cluster)
   }, 120_000)
 
-  it('says which node ended and how it comes back, restarts none, and takes its nodes along when it is killed', async () => {
+  it('prints a restart command for a dead node without restarting it, and leaves no nodes running when it is killed', async () => {
     const cluster = await dev(3, await freeBasePort(3), '--memory')
     expect(cluster.nodes).toHaveLength(3)
     process.kill(cluster.nodes[2]?.pid ?? 0, 'SIGKILL')
-    await until('it says so', () => /comes back by: .*\n/.test(cluster.stderr()), 10_000)
+    await until('it prints the restart command', () => /comes back by: .*\n/.test(cluster.stderr()), 10_000)
     expect(cluster.stderr()).toContain('node-2 (pid')
     expect(cluster.stderr()).toMatch(/comes back by: npm run -s quorate -- start --name node-2 .*--join/)
     expect((await fetch(`${cluster.nodes[0]?.url}/healthz`)).status).toBe(200)
@@ -157,7 +157,7 @@ describe('quorate dev', { timeout: 180_000 }, () => {
     await noneLeft(cluster)
   })
 
-  it('ends with its nodes when it runs through npm and npm is told to stop', async () => {
+  it('stops its nodes when it runs under npm and npm receives SIGTERM', async () => {
     const args = ['dev', '--nodes', '1', '--base-port', String(await freeBasePort(1)), '--memory']
     const npm = spawn('npm', ['run', '-s', 'quorate', '--', ...args], {
       cwd: ROOT,
@@ -173,7 +173,7 @@ describe('quorate dev', { timeout: 180_000 }, () => {
     await until('the node has ended', () => !alive(pid), 20_000)
   })
 
-  it('says which port is taken and exits with 1', async () => {
+  it('reports a port that is in use and exits with 1', async () => {
     const basePort = await freeBasePort(2)
     const taken = createServer()
     await new Promise<void>((done) => taken.listen(basePort + 10, '127.0.0.1', done))
@@ -189,7 +189,7 @@ describe('quorate dev', { timeout: 180_000 }, () => {
 })
 
 describe('quorate start', { timeout: 60_000 }, () => {
-  it('forms a cluster alone, and ends with 0 when it is told to', async () => {
+  it('forms a single-node cluster and exits with 0 on SIGTERM', async () => {
     const { child, stdout, stderr, exited } = quorate(
       'start',
       '--name',

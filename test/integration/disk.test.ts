@@ -1,5 +1,5 @@
-// Disks that are full, that fail and that are slow, once of each kind. Needs to mount a tmpfs, and strace; what cannot be done is skipped,
-// with the reason.
+// Short runs with a full disk and with failing fsyncs. They need a tmpfs mount and strace respectively, and are skipped
+// with a reason if that is unavailable.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -21,7 +21,7 @@ async function withFolder<T>(work: (folder: string) => Promise<T>): Promise<T> {
   }
 }
 
-/** The part of the story that this is about. */
+/** Wraps one part of the `disk` torture scenario as a scenario of its own. */
 function disk(part: typeof fullDisks): Scenario {
   return async function disk(options) {
     const verdict = new Verdict()
@@ -31,7 +31,7 @@ function disk(part: typeof fullDisks): Scenario {
 }
 
 test(
-  'a full disk costs no write that others can take, and nothing acknowledged',
+  'a full disk loses no acknowledged write, and fails no write that other nodes can accept',
   { timeout: SCENARIO_WITHIN_MS },
   async (ctx) => {
     const why = await withFolder(async (folder) => whyNoSmallDisk(folder))
@@ -42,7 +42,7 @@ test(
 )
 
 test(
-  'a node whose disk fails ends, and all that it acknowledged is there',
+  'a node whose disk fails exits and keeps every acknowledged write',
   { timeout: SCENARIO_WITHIN_MS },
   async (ctx) => {
     const why = await withFolder((folder) => whyNoInjection(join(folder, 'probe.log')))

@@ -4,7 +4,11 @@ import { test } from 'vitest'
 import { elastic } from '../../scripts/torture/scenarios/elastic.ts'
 import { atLeast, shortScenario, SCENARIO_WITHIN_MS } from './short-scenario.ts'
 
-test('three nodes become six and three again, and no request fails', { timeout: SCENARIO_WITHIN_MS }, async () => {
-  const verdict = await shortScenario(elastic, 0)
-  atLeast(verdict, { 'strict reads': 500 })
-})
+test(
+  'no request fails while the cluster grows from three nodes to six and shrinks back',
+  { timeout: SCENARIO_WITHIN_MS },
+  async () => {
+    const verdict = await shortScenario(elastic, 0)
+    atLeast(verdict, { 'strict reads': 500 })
+  },
+)

@@ -1,5 +1,5 @@
-// SIGTERM to a node whose clients have not finished: it ends with 0 within its drain deadline whatever they do, and what they had begun
-// is answered where it is completed in time.
+// Sends SIGTERM to a node with unfinished client requests. The node must exit with 0 within its drain deadline whatever
+// the clients do, and must answer the requests that are completed in time.
 
 import { afterEach, expect, test } from 'vitest'
 import { Cluster } from '../../scripts/torture/cluster.ts'
@@ -46,7 +46,7 @@ async function begin(node: NodeProcess, kind: Kind): Promise<Client> {
   return client
 }
 
-/** Milliseconds from the signal to the end. */
+/** Waits for a clean exit and returns the milliseconds since the signal. */
 async function endOf(node: NodeProcess, signalledAt: number): Promise<number> {
   const exit = await within(3 * DRAIN_MS, node.exited)
   const ms = performance.now() - signalledAt
@@ -59,25 +59,25 @@ function terminate(node: NodeProcess): number {
   return performance.now()
 }
 
-test('no client keeps a node beyond its drain deadline', { timeout: TEST_WITHIN_MS }, async () => {
+test('no client keeps a node running past its drain deadline', { timeout: TEST_WITHIN_MS }, async () => {
   const node = await started()
   for (const kind of [halfHead, halfBody, halfBodyOfFastify, halfChunked, trickling, notReading])
     await begin(node, kind)
   expect(await endOf(node, terminate(node))).toBeLessThanOrEqual(DRAIN_MS)
 })
 
-test('connections without a request keep nothing waiting', { timeout: TEST_WITHIN_MS }, async () => {
+test('connections with no request in progress do not delay shutdown', { timeout: TEST_WITHIN_MS }, async () => {
   const node = await started()
   for (const kind of [silent, silent, idle, idle, asking, asking, asking]) await begin(node, kind)
   expect(await endOf(node, terminate(node))).toBeLessThan(DRAIN_MS / 2)
   for (const { text } of clients) {
-    // Not one answer is cut off in its midst.
+    // No response is truncated.
     const last = text().slice(text().lastIndexOf('HTTP/1.1 '))
     expect(last === '' || isWhole(last), last).toBe(true)
   }
 })
 
-test('what had begun is finished, what comes then is refused', { timeout: TEST_WITHIN_MS }, async () => {
+test('requests in progress are finished and new requests are refused', { timeout: TEST_WITHIN_MS }, async () => {
   const node = await started()
   const bodies = [await begin(node, halfBody), await begin(node, halfBodyOfFastify)]
   const chunked = await begin(node, halfChunked)
@@ -85,12 +85,12 @@ test('what had begun is finished, what comes then is refused', { timeout: TEST_W
   const reader = await begin(node, notReading)
   const signalledAt = terminate(node)
   const isUnready = (): Promise<boolean> =>
-    // Where a connection is kept for it that has just been ended, it asks again.
+    // Retry if the pooled connection has just been closed.
     fetch(`${node.url}/readyz`).then(
       ({ status }) => status === 503,
       () => false,
     )
-  await until('it says that it is not ready', isUnready, DRAIN_MS)
+  await until('the node reports that it is not ready', isUnready, DRAIN_MS)
   const late = await fetch(`${node.url}/v1/kv/drain/late`, { method: 'PUT', body: 'x' })
   expect([late.status, late.headers.get('connection'), late.headers.get('retry-after')]).toEqual([503, 'close', '1'])
   for (const { socket } of bodies) socket.write('y'.repeat(60))
@@ -107,18 +107,22 @@ test('what had begun is finished, what comes then is refused', { timeout: TEST_W
   expect(bodyOf(reader.text())).toHaveLength(LARGE_BYTES)
 })
 
-test('a round that waits for a silent replica is answered', { timeout: TEST_WITHIN_MS }, async () => {
-  const node = await started(2, '--failure-timeout-ms', '60000')
-  const other = cluster!.node(1)
-  other.signal('SIGSTOP')
-  const answer = fetch(`${node.url}/v1/kv/drain/round`, {
-    method: 'PUT',
-    body: 'x',
-    headers: { 'quorate-w': 'all', 'quorate-timeout': '60000' },
-  })
-  await seen(node.plan.clientPort)
-  const signalledAt = terminate(node)
-  const { status, headers } = await answer
-  expect([status, headers.get('connection')]).toEqual([503, 'close'])
-  expect(await endOf(node, signalledAt)).toBeLessThanOrEqual(DRAIN_MS)
-})
+test(
+  'a write that waits for an unresponsive replica gets 503 before the node exits',
+  { timeout: TEST_WITHIN_MS },
+  async () => {
+    const node = await started(2, '--failure-timeout-ms', '60000')
+    const other = cluster!.node(1)
+    other.signal('SIGSTOP')
+    const answer = fetch(`${node.url}/v1/kv/drain/round`, {
+      method: 'PUT',
+      body: 'x',
+      headers: { 'quorate-w': 'all', 'quorate-timeout': '60000' },
+    })
+    await seen(node.plan.clientPort)
+    const signalledAt = terminate(node)
+    const { status, headers } = await answer
+    expect([status, headers.get('connection')]).toEqual([503, 'close'])
+    expect(await endOf(node, signalledAt)).toBeLessThanOrEqual(DRAIN_MS)
+  },
+)

@@ -1,4 +1,4 @@
-// A node on a small file system that others fill to the last byte, and empty again. Needs to mount a tmpfs; skipped where that is not allowed.
+// Another file fills a node's small file system completely and is then removed. Needs permission to mount a tmpfs.
 
 import { rmSync, statfsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -11,7 +11,7 @@ import { smallFileSystem } from '../io/small-file-system.ts'
 const { path, mounted } = smallFileSystem('24m')
 
 test.skipIf(!mounted)(
-  'refuses writes, serves reads and deletions, and takes writes when there is room again (skipped where mount is not allowed)',
+  'a node on a full disk refuses writes, serves reads and deletes, and accepts writes once space is freed (needs mount)',
   { timeout: 60_000 },
   async () => {
     await using cluster = await Cluster.start({ nodes: 1, dirOf: () => join(path, 'data') })
@@ -34,7 +34,7 @@ test.skipIf(!mounted)(
     )
     expect(problemCode(answer)).toBe('storage-full')
     for (let i = 0; i < 20; i++) expect((await call('GET', `k${i}`)).body.equals(body)).toBe(true)
-    // The log has made room ahead: a few deletions fit in that.
+    // The WAL preallocates space, which is enough for a few tombstones.
     let deleted = 0
     for (; deleted < 10; deleted++) expect((await call('DELETE', `k${deleted}`)).status).toBe(204)
     rmSync(others)

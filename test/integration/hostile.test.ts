@@ -1,11 +1,11 @@
-// Hostile input on both ports.
+// Sends hostile input to the client port and the peer port.
 
 import { test } from 'vitest'
 import { hostile } from '../../scripts/torture/scenarios/hostile.ts'
 import { atLeast, shortScenario, SCENARIO_WITHIN_MS } from './short-scenario.ts'
 
 test(
-  'every limit is answered clearly, and no node dies of what it is sent',
+  'exceeding a limit gives a clear error, and no input crashes a node',
   { timeout: SCENARIO_WITHIN_MS },
   async () => {
     const verdict = await shortScenario(hostile, 1)

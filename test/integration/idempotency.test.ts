@@ -1,11 +1,11 @@
-// One Idempotency-Key through five nodes, across a partition.
+// Sends the same Idempotency-Key through five nodes, across a network partition.
 
 import { test } from 'vitest'
 import { idempotency } from '../../scripts/torture/scenarios/idempotency.ts'
 import { atLeast, shortScenario, SCENARIO_WITHIN_MS } from './short-scenario.ts'
 
 test(
-  'an idempotent write is one write, across a partition and after an overwrite',
+  'an idempotent write takes effect once, across a network partition and after an overwrite',
   { timeout: SCENARIO_WITHIN_MS },
   async () => {
     const verdict = await shortScenario(idempotency, 1)

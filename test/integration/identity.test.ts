@@ -1,11 +1,11 @@
-// Directories that were wiped, copied and put back from an old copy.
+// Starts nodes on data directories that were wiped, cloned or restored from an old backup.
 
 import { test } from 'vitest'
 import { identity } from '../../scripts/torture/scenarios/identity.ts'
 import { atLeast, shortScenario, SCENARIO_WITHIN_MS } from './short-scenario.ts'
 
 test(
-  'a directory that was wiped, copied or put back loses nothing that was acknowledged',
+  'no acknowledged write is lost when a data directory is wiped, cloned or restored',
   { timeout: SCENARIO_WITHIN_MS },
   async () => {
     const verdict = await shortScenario(identity, 0, 1)

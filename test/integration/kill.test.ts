@@ -1,11 +1,11 @@
-// SIGKILL of nodes under writers of all kinds, with an audit log.
+// Kills nodes with SIGKILL under a mixed write load, and compares the data with an audit log.
 
 import { test } from 'vitest'
 import { kill } from '../../scripts/torture/scenarios/kill.ts'
 import { atLeast, shortScenario, SCENARIO_WITHIN_MS } from './short-scenario.ts'
 
 test(
-  'nodes that are killed lose nothing that was acknowledged, and bring nothing back',
+  'killing nodes loses no acknowledged write and resurrects no old value',
   { timeout: SCENARIO_WITHIN_MS },
   async () => {
     const verdict = await shortScenario(kill, 8)

@@ -1,5 +1,5 @@
-// Values of the largest size over real sockets and disks: whole through every node, after a kill of all and after a wipe, while small
-// requests go on. How late event loops are meanwhile is a benchmark's business.
+// Values of the maximum size must be readable intact through every node, also after all nodes are killed and after one
+// is wiped. Small requests run at the same time. Event loop delay is left to the benchmarks.
 
 import { expect, test } from 'vitest'
 import { Cluster } from '../../scripts/torture/cluster.ts'
@@ -14,7 +14,7 @@ function valueOf(mark: number): Buffer {
   return value
 }
 
-test('values of 16 MiB come back as they were written', { timeout: 180_000 }, async () => {
+test('16 MiB values are read back intact', { timeout: 180_000 }, async () => {
   await using cluster = await Cluster.start({
     nodes: 3,
     args: ['--value-bytes-max', '16MiB', '--sibling-bytes-max', '32MiB'],
@@ -44,7 +44,7 @@ test('values of 16 MiB come back as they were written', { timeout: 180_000 }, as
   await isThere('v2', 3)
   const { status } = await ask(0, 'PUT', 'too-large', Buffer.alloc(BYTES + 1))
   expect(status).toBe(413)
-  // Concurrent ones of that size, side by side in one record.
+  // Two siblings of that size must fit in one record.
   expect((await ask(1, 'PUT', 'v1', valueOf(4))).status).toBe(204)
   expect((await ask(2, 'GET', 'v1')).status).toBe(300)
   isOver = true
@@ -64,7 +64,7 @@ test('values of 16 MiB come back as they were written', { timeout: 180_000 }, as
   wiped.start()
   await wiped.ready()
   await cluster.whole()
-  await until('the wiped node is filled', async () => (await cluster.repair(wiped)).filling === 0, 60_000)
+  await until('the wiped node is rebuilt', async () => (await cluster.repair(wiped)).filling === 0, 60_000)
   await cluster.node(0).kill()
   const { body } = await ask(1, 'GET', 'v2')
   expect(body.equals(valueOf(3))).toBe(true)

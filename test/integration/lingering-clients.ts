@@ -1,5 +1,5 @@
-// Clients that have not finished when their node is told to stop, each in its own way, over raw sockets. Each is in its place, as far
-// as the node can tell, when `begin` resolves. Invariant: none ends by itself; `leave` ends what the node has not ended.
+// Raw-socket clients that are in various unfinished states when their node shuts down. When a `Kind` resolves, the node
+// has seen the client's state. No client disconnects by itself; `leave` closes a connection that the node left open.
 
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
@@ -7,7 +7,7 @@ import { isWhole } from '../http/exchange.ts'
 
 export interface Client {
   readonly socket: Socket
-  /** Latin-1. */
+  /** Everything received so far, as Latin-1. */
   text(): string
   readonly ended: Promise<void>
   leave(): void
@@ -17,14 +17,14 @@ export type Kind = (port: number) => Promise<Client>
 
 const KEY = '/v1/kv/drain/'
 const TRICKLE_MS = 100
-/** More than sockets hold between two processes. */
+/** More than the socket buffers between two processes can hold. */
 export const LARGE_BYTES: number = 16 << 20
 
 async function client(port: number, ...pieces: readonly string[]): Promise<Client> {
   const socket = connect(port, '127.0.0.1')
   let text = ''
   socket.setEncoding('latin1')
-  // A connection that is cut may end in a reset: how it ends is the node's affair.
+  // The node may reset the connection when it closes it.
   socket.on('error', () => {})
   socket.on('data', (chunk: string) => (text += chunk))
   const ended = new Promise<void>((done) => socket.once('close', () => done()))
@@ -33,7 +33,7 @@ async function client(port: number, ...pieces: readonly string[]): Promise<Clien
   return { socket, text: () => text, ended, leave: () => void socket.destroy() }
 }
 
-/** What was sent to the node before has been seen by it: it has answered somebody who came later. */
+/** Waits until the node has processed the bytes sent so far, by waiting for its response to a later request. */
 export async function seen(port: number): Promise<void> {
   const response = await fetch(`http://127.0.0.1:${port}/healthz`, { headers: { connection: 'close' } })
   await response.arrayBuffer()
@@ -54,7 +54,7 @@ export const get = (key: string): string => `GET ${KEY}${key} HTTP/1.1\r\nHost: 
 export const silent: Kind = sending()
 export const halfHead: Kind = sending(`PUT ${KEY}half-head HTTP/1.1\r\nHost: x\r\nConte`)
 export const halfBody: Kind = sending(put('half-body', 'Content-Length: 100'), 'x'.repeat(40))
-/** An encoded name is not for the short way. */
+/** Like `halfBody`, with a percent-encoded key. */
 export const halfBodyOfFastify: Kind = sending(put('half%2Dbody-2', 'Content-Length: 100'), 'x'.repeat(40))
 export const halfChunked: Kind = sending(put('half-chunked', 'Transfer-Encoding: chunked'), '5\r\nabcde\r\n')
 
@@ -64,7 +64,7 @@ export const idle: Kind = async (port) => {
   return begun
 }
 
-/** One byte at a time, for ever. */
+/** Sends its body one byte at a time and never finishes. */
 export const trickling: Kind = async (port) => {
   const begun = await client(port, put('trickle', 'Content-Length: 100000'), 'x')
   const timer = setInterval(() => begun.socket.write('x'), TRICKLE_MS)
@@ -73,7 +73,7 @@ export const trickling: Kind = async (port) => {
   return begun
 }
 
-/** The next request as soon as an answer is there. */
+/** Sends the next request as soon as a response arrives. */
 export const asking: Kind = async (port) => {
   const begun = await client(port)
   let answers = 0
@@ -88,7 +88,7 @@ export const asking: Kind = async (port) => {
   return begun
 }
 
-/** Has asked for a large value and reads nothing of it until it is resumed. */
+/** Requests a large value and stops reading the response until its socket is resumed. */
 export const notReading: Kind = async (port) => {
   const url = `http://127.0.0.1:${port}${KEY}large`
   await fetch(url, { method: 'PUT', body: Buffer.alloc(LARGE_BYTES, 'x'), headers: { 'quorate-context': 'latest' } })

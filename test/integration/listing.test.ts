@@ -1,11 +1,11 @@
-// Listing a bucket that `quorate import` has loaded, through faults.
+// Lists a bucket that was loaded with `quorate import` while faults are injected.
 
 import { test } from 'vitest'
 import { listing } from '../../scripts/torture/scenarios/listing.ts'
 import { atLeast, shortScenario, SCENARIO_WITHIN_MS } from './short-scenario.ts'
 
 test(
-  'a listing shows each key once, or stops where too few homes are complete and goes on later',
+  'a listing returns each key once, stops when too few primary replicas are complete, and can be resumed',
   { timeout: SCENARIO_WITHIN_MS },
   async () => {
     const verdict = await shortScenario(listing, 1)

@@ -1,12 +1,12 @@
-// A name server that answers as an orchestrator's does: one name stands for those tasks that are found healthy by now, their addresses
-// in any order; for all other names it asks a server that is never there, so nobody hears anything. Knows nothing of nodes.
+// A DNS server that behaves like an orchestrator's. One name resolves to the tasks that are currently healthy. Queries
+// for other names get no reply, as if the upstream server were unreachable.
 
 import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import { type Answer, decode, encode } from 'dns-packet'
 
 export class NameServer {
-  /** The name, and the addresses that it stands for now. `asker`: who wants to know. */
+  /** Returns the name's current addresses for the client at the address `asker`. */
   readonly #addresses: (asker: string) => readonly string[]
   readonly #name: string
   readonly #socket: Socket = createSocket('udp4')
@@ -37,7 +37,7 @@ export class NameServer {
     if (question?.name !== this.#name) return null
     const found = question.type === 'A' ? this.#addresses(asker) : []
     const answers = found.map((data): Answer => ({ type: 'A', name: this.#name, ttl: 600, data }))
-    // A name that stands for nobody yet is not known, as there.
+    // Like an orchestrator, answer NXDOMAIN while the name has no addresses.
     const isUnknown = question.type === 'A' && answers.length === 0
     return encode({ type: 'response', id: id ?? 0, flags: isUnknown ? NOT_FOUND : 0, questions, answers })
   }

@@ -1,4 +1,5 @@
-// Packets between nodes are lost: one node alone, one way, flapping. Needs network namespaces; skipped, with the reason, where there are none.
+// Network partitions: an isolated node, one-way loss and flapping links. Skipped with a reason if network namespaces
+// are unavailable.
 
 import { test } from 'vitest'
 import { whyNoNamespaces } from '../../scripts/torture/namespaces.ts'
@@ -6,7 +7,7 @@ import { partition } from '../../scripts/torture/scenarios/partition.ts'
 import { atLeast, shortScenario, SCENARIO_WITHIN_MS } from './short-scenario.ts'
 
 test(
-  'clients go on writing while packets between nodes are lost, and nothing is lost after',
+  'clients keep writing during network partitions, and no acknowledged write is lost',
   { timeout: SCENARIO_WITHIN_MS },
   async (ctx) => {
     const why = whyNoNamespaces()

@@ -1,11 +1,11 @@
-// Nodes are stopped for a while and go on as if nothing had been.
+// Nodes are suspended with SIGSTOP for a while and then resumed.
 
 import { test } from 'vitest'
 import { pause } from '../../scripts/torture/scenarios/pause.ts'
 import { atLeast, shortScenario, SCENARIO_WITHIN_MS } from './short-scenario.ts'
 
 test(
-  'paused nodes that awake acknowledge nothing wrongly and lose nothing',
+  'nodes that resume after a pause give no false acknowledgements and lose no data',
   { timeout: SCENARIO_WITHIN_MS },
   async (ctx) => {
     if (process.platform === 'win32') ctx.skip('this needs signals that stop a process')

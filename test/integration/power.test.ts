@@ -1,4 +1,4 @@
-// The power of every disk is cut under load.
+// Simulates a power cut on every disk under load.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -12,7 +12,7 @@ const folder = mkdtempSync(join(tmpdir(), 'quorate-power-probe-'))
 const reason = whyNoPowerCut(folder)
 rmSync(folder, { recursive: true, force: true })
 
-const title = 'what was acknowledged survives a power cut of all disks'
+const title = 'acknowledged writes survive a power cut on all disks'
 test.skipIf(reason !== null)(
   reason === null ? title : `${title} (skipped: ${reason})`,
   { timeout: SCENARIO_WITHIN_MS },

@@ -1,11 +1,11 @@
-// Nodes are killed, fall silent, are stopped, and lose packets: who is gone is missed soon, and nobody else ever.
+// Failure detection while nodes are killed, cut off, suspended or losing packets.
 
 import { test } from 'vitest'
 import { reachability } from '../../scripts/torture/scenarios/reachability.ts'
 import { atLeast, shortScenario, SCENARIO_WITHIN_MS } from './short-scenario.ts'
 
 test(
-  'others say soon who is gone, never that somebody is who is not, and nobody loses what he owns',
+  'failed nodes are detected quickly, healthy nodes are never reported as failed, and ownership does not change',
   { timeout: SCENARIO_WITHIN_MS },
   async (ctx) => {
     if (process.platform === 'win32') ctx.skip('this needs signals that stop a process')

@@ -1,11 +1,11 @@
-// Ends and beginnings: drain, newcomers, all nodes killed at once.
+// Graceful shutdown, nodes that must not be admitted, and a restart after all nodes are killed at once.
 
 import { test } from 'vitest'
 import { restart } from '../../scripts/torture/scenarios/restart.ts'
 import { atLeast, shortScenario, SCENARIO_WITHIN_MS } from './short-scenario.ts'
 
 test(
-  'nodes drain in time, turn newcomers away, and find everything again',
+  'nodes drain in time, refuse nodes that must not join, and recover all data after a restart',
   { timeout: SCENARIO_WITHIN_MS },
   async () => {
     const verdict = await shortScenario(restart, 1)

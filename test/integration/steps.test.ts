@@ -1,11 +1,11 @@
-// Real nodes killed at durable steps of joining and leaving.
+// Kills real nodes at the points where a join or a leave persists its progress.
 
 import { test } from 'vitest'
 import { steps } from '../../scripts/torture/scenarios/steps.ts'
 import { atLeast, shortScenario, SCENARIO_WITHIN_MS } from './short-scenario.ts'
 
 test(
-  'a node that is killed at a durable step of a change goes on with it',
+  'a node that is killed at a persisted step of a membership change resumes the change',
   { timeout: SCENARIO_WITHIN_MS },
   async () => {
     const verdict = await shortScenario(steps, 0, 2)

@@ -1,11 +1,11 @@
-// A wiped directory, calm and under load.
+// Wipes a node's data directory, in an idle cluster and under load.
 
 import { test } from 'vitest'
 import { wipe } from '../../scripts/torture/scenarios/wipe.ts'
 import { atLeast, shortScenario, SCENARIO_WITHIN_MS } from './short-scenario.ts'
 
 test(
-  'a wiped node is filled while strict reads stay right, at little more than what differs',
+  'a wiped node is rebuilt with little excess transfer while strict reads stay correct',
   { timeout: SCENARIO_WITHIN_MS },
   async () => {
     const verdict = await shortScenario(wipe, 4)

@@ -1,4 +1,4 @@
-// What clients say in headers and queries: contexts, cursors, entity tags, and all headers that an operation is made of.
+// Harnesses for the contexts, cursors and entity tags that clients send in headers and query strings.
 
 import fc from 'fast-check'
 import { ByteReader, MalformedBytes } from '../../../src/core/bytes.ts'
@@ -35,7 +35,7 @@ const payload: fc.Arbitrary<Draft> = fc
     writeTokens(builder, draft)
   })
 
-/** Zeros until it is groups of three bytes: the length that tokens have. */
+/** Pads with zeros to a multiple of three bytes, as sealed contexts are padded. */
 function padded(bytes: Buffer): Buffer {
   return Buffer.concat([bytes, Buffer.alloc((3 - (bytes.length % 3)) % 3)])
 }
@@ -45,7 +45,7 @@ function tokenOf(bytes: Buffer, by: Sealer): string {
   return text + by.seal('bucket', 'key', text)
 }
 
-/** Why the payload is none, by the same steps in the same order; null: it is one. */
+/** Repeats the decoder's steps in order to find out why a payload is invalid. Returns null if it is valid. */
 function whyNot(bytes: Buffer): string | null {
   try {
     const reader = new ByteReader(padded(bytes))
@@ -76,18 +76,18 @@ function opened(token: string, by: Sealer): Opened {
 function checkContext({ token, context }: Opened, by: Sealer): void {
   checkNormal(context.seen)
   const again = sealContext(context, 'bucket', 'key', by)
-  // What is sealed by an older secret opens, and is sealed by the first one from then on. Another alphabet's characters come through only
-  // with a seal over them: a forger's own spelling.
+  // A context sealed with an older secret opens but is resealed with the current one, so the seal is not compared.
+  // Characters outside base64url get through only if the fuzzer sealed them itself.
   const isForged = !/^[\w-]*$/.test(token)
   assertProperty(
     isForged || again?.slice(0, -SEAL_CHARS) === token.slice(0, -SEAL_CHARS),
-    'a context has two spellings',
+    'a context has two encodings',
   )
   assertProperty(openContext(token, 'bucket', 'kez', by) === null, 'a context opens for another key')
   assertProperty(openContext(token, 'bucke', 'tkey', by) === null, 'a context opens for another bucket')
   assertProperty(
     sealContext(uniteContexts(context, context), 'bucket', 'key', by) === again,
-    'a context and itself make another',
+    'the union of a context with itself differs from it',
   )
 }
 
@@ -100,21 +100,21 @@ const payloads: Harness = harness<Opened>({
   grammar: payload,
   samples: () => honest(payload, 40),
   isDeclared: isRefused,
-  // Sealed here, so that the seal is never what refuses it; why not is for the kinds alone.
+  // Seal the payload here, so that it is never rejected for its seal. The reason only classifies the outcome.
   read: (bytes) => {
     const token = tokenOf(bytes, sealer)
     if (openContext(token, 'bucket', 'key', sealer) !== null) return opened(token, sealer)
     const why = token.length > 4096 ? 'too long' : whyNot(bytes)
-    throw why === null ? new Error('refused for no reason') : new Refused(why)
+    throw why === null ? new Error('a valid payload was rejected') : new Refused(why)
   },
   check: (found, bytes) => {
     checkContext(found, sealer)
-    assertProperty(whyNot(bytes) === null, 'a context opens that should not')
+    assertProperty(whyNot(bytes) === null, 'an invalid payload was accepted')
   },
   kindOf: shapeOf,
 })
 
-/** Text as it comes in a header: Latin-1. */
+/** Encodes text as Latin-1, as in a header. */
 const texts = (grammar: fc.Arbitrary<string>): fc.Arbitrary<Draft> =>
   grammar.map(
     (text): Draft =>
@@ -153,9 +153,9 @@ const tokens: Harness = harness<Opened>({
   read: (bytes) => opened(bytes.toString('latin1'), secretive),
   check: (found) => checkContext(found, secretive),
   kindOf: shapeOf,
-  // What was changed is sealed anew: a forger who knows the secret.
+  // Reseal the mutated text, as a forger who knows the secret would.
   reseal: (bytes, rng) => {
-    // Groups of four: what has another length is refused without a look.
+    // Truncate to a multiple of four characters; other lengths are rejected before decoding.
     const end = bytes.length - SEAL_CHARS
     const text = bytes.toString('latin1', 0, Math.max(0, end - (end % 4)))
     const by = rng.chance(0.9) ? secretive : sealer
@@ -182,25 +182,32 @@ const cursorHarness: Harness = harness<{ readonly text: string; readonly positio
   samples: () => honest(cursor, 20),
   isDeclared: isRefused,
   read: (bytes) => {
-    // Bytes that end in "!" are the text itself, so that its spelling is mutated too.
+    // An input that ends in "!" is taken as the cursor text itself, so that mutations also reach the base64url
+    // encoding.
     const text = bytes.at(-1) === 0x21 ? bytes.subarray(0, -1).toString('latin1') : bytes.toString('base64url')
     const position = cursors.decode(text)
-    if (position === undefined) throw new Refused('no cursor')
+    if (position === undefined) throw new Refused('invalid cursor')
     return { text, position }
   },
   check: ({ text, position }) => {
-    assertProperty(cursors.encode(position) === text, 'a cursor has two spellings')
-    assertProperty(new ListingCursors('bucket', 'other').decode(text) === undefined, 'a cursor is of two listings')
+    assertProperty(cursors.encode(position) === text, 'a cursor has two encodings')
+    assertProperty(
+      new ListingCursors('bucket', 'other').decode(text) === undefined,
+      'a cursor is valid for another listing',
+    )
   },
   kindOf: ({ position }) => `a cursor, ${about(position.key.length)}`,
 })
 
-/** What the parser before us lets through: Latin-1 without control characters, but for tabs. */
+/** Keeps what the HTTP parser lets through: Latin-1 without control characters other than tab. */
 export function fieldText(bytes: Buffer): string {
   return Buffer.from(bytes.filter((byte) => byte === 9 || (byte >= 0x20 && byte !== 0x7f))).toString('latin1')
 }
 
-/** Pieces again and again: where a pattern can be matched in many ways it shows here, within what a request's head may hold. */
+/**
+ * Header text made of repeated fragments, up to the size limit of a request head. It exposes regular expressions that
+ * backtrack.
+ */
 export const headText: fc.Arbitrary<string> = fc
   .array(
     fc.oneof(
@@ -284,13 +291,16 @@ const etags: Harness = harness<ReturnType<typeof parseEntityTags>>({
     judgeConditions({ 'if-none-match': text, 'if-match': text }, { etag: 'a', lastModifiedMs: 0 })
     judgeConditions({ 'if-modified-since': text }, { etag: 'a', lastModifiedMs: 0 })
     const tokens = parseEntityTags(text)
-    if (tokens === null) throw new Refused('no tags')
+    if (tokens === null) throw new Refused('invalid entity tags')
     return tokens
   },
   check: (tokens) => {
     if (tokens === null || tokens === '*') return
     const text = tokens.map(({ weak, tag: token }) => `${weak ? 'W/' : ''}"${token}"`).join(', ')
-    assertProperty(JSON.stringify(parseEntityTags(text)) === JSON.stringify(tokens), 'entity tags come back as others')
+    assertProperty(
+      JSON.stringify(parseEntityTags(text)) === JSON.stringify(tokens),
+      'entity tags change in a round trip',
+    )
   },
   kindOf: (tokens) => (tokens === null ? 'none' : tokens === '*' ? '*' : about(tokens.length)),
 })

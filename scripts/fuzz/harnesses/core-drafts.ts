@@ -1,5 +1,6 @@
-// Dots, sets, views and records, written field by field as their formats say, so that any field can be a lie. A second writer beside
-// the production's: without lies both give the same bytes (`test/fuzz` holds them together).
+// Grammars for dot sets, key states and versions. They write each format field by field, so that any field can be
+// malformed. Without malformations they produce the same bytes as the production encoders, which
+// `test/fuzz/engine.test.ts` checks.
 
 import fc from 'fast-check'
 import type { DotSet } from '../../../src/core/causality/dot-set.ts'
@@ -7,7 +8,7 @@ import { codeOfContentType, type Version } from '../../../src/core/causality/ver
 import type { KeyState } from '../../../src/core/causality/key-state.ts'
 import type { Draft, InputBuilder } from '../input-builder.ts'
 
-/** Lives that look like any, next to each other, and extreme. */
+/** Typical, adjacent and extreme actors. */
 const ACTORS = ['0000000000000000', '0000000000000001', 'a0b1c2d3e4f50617', 'a0b1c2d3e4f50618', 'ffffffffffffffff']
 
 const counter = fc.oneof(
@@ -24,7 +25,7 @@ const hex = (bytes: number): fc.Arbitrary<string> =>
 
 interface ActorDraft {
   readonly actor: string
-  /** (gap before, length − 1) */
+  /** Pairs of the gap before the interval and its length minus one. */
   readonly intervals: readonly (readonly [number, number])[]
 }
 
@@ -110,7 +111,7 @@ export function writeTokens(builder: InputBuilder, { actors: table, tokenTombsto
     builder.hex(id)
     builder.hex(fingerprint)
     builder.varint(2 * known + (replaces ? 1 : 0))
-    // A life that is in no table: these begin with 7.
+    // Index 0 means that the actor is not in the table and follows inline. These generated actors start with 7.
     if (known === 0) builder.hex(`7${id.slice(1)}`)
     builder.varint(count)
     builder.varint(timestamp)
@@ -121,7 +122,8 @@ export function writeVersions(builder: InputBuilder, { actors: table, versions }
   const placed = versions.filter(({ place }) => place < table.length).sort((a, b) => a.place - b.place)
   builder.varint(placed.length)
   for (const { place, timestamp, flags, type, meta, value } of placed) {
-    // Honest flags: none that are unknown, no replacement without a tag, no metadata of a deletion.
+    // Keep the flags valid: no unknown bits, no "replaces" flag without an idempotency token, and no metadata on a
+    // tombstone.
     let reported = flags & (flags & 4 ? 31 : 15)
     if (reported & 1) reported &= ~8
     builder.u8(reported)
@@ -156,7 +158,7 @@ function firstCounter({ intervals }: ActorDraft): number {
 
 export const dotsGrammar: fc.Arbitrary<Draft> = actors.map((drafts) => (builder) => writeDots(builder, drafts))
 
-/** Now and then thousands of lives or tags, where what is quadratic shows. */
+/** Key states with thousands of actors or token tombstones, which expose quadratic behaviour. */
 const crowds: fc.Arbitrary<Draft> = fc
   .tuple(fc.nat(6000), fc.nat(4000), fc.boolean())
   .map(([count, tokens, named]): Draft => (builder) => {
@@ -171,12 +173,12 @@ const crowds: fc.Arbitrary<Draft> = fc
     const table = Buffer.alloc(23 * tokens)
     for (let i = 0; i < tokens; i++) {
       table.writeUInt32BE(i, 23 * i + 4)
-      // A life beside the table, or the table's first.
+      // 2 refers to the first actor in the table; 0 means that the actor follows inline.
       table[23 * i + 12] = named ? 2 : 0
       table.fill(named ? 1 : 0x77, 23 * i + 13, 23 * i + 21)
       table[23 * i + 21] = 1
     }
-    // With a life of its own a tag is 12 + 1 + 8 + 1 + 1 bytes, without eight fewer.
+    // A token tombstone takes 12 + 1 + 8 + 1 + 1 bytes with an inline actor, and eight fewer without.
     builder.raw(named ? without(table, tokens) : table)
     builder.varint(0)
   })
@@ -189,14 +191,14 @@ function without(table: Buffer, tokens: number): Buffer {
   )
 }
 
-/** Thousands of siblings of one life. */
+/** Key states with thousands of versions from one actor. */
 const siblings: fc.Arbitrary<Draft> = fc.nat(5000).map((count): Draft => (builder) => {
   builder.varint(1)
   builder.hex('a0b1c2d3e4f50617')
   for (const number of [1, 0, count + 200]) builder.varint(number)
   builder.varint(0)
   builder.varint(count)
-  // Flags, life, counter in two bytes, stamp: deletions.
+  // Each version is a tombstone: flags, actor index, two-byte counter, timestamp.
   const table = Buffer.alloc(5 * count)
   for (let i = 0; i < count; i++) table.set([1, 0, ((i + 128) & 0x7f) | 0x80, (i + 128) >> 7, 1], 5 * i)
   builder.raw(table)
@@ -215,7 +217,7 @@ export const keyStateGrammar: fc.Arbitrary<Draft> = fc.oneof(
   { weight: 1, arbitrary: siblings },
 )
 
-/** In a few words. */
+/** Summarizes a key state for `Harness.kindOf`. */
 export function shapeOfKeyState({ seen, versions, tokenTombstones }: KeyState): string {
   return `${shapeOfDots(seen)} ${versions.length}v${tokenTombstones.length}t ${versions.map(shapeOfVersion).join('')}`.slice(
     0,

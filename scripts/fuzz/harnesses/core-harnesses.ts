@@ -1,4 +1,5 @@
-// What peers send inside of frames and what lies inside of records: views and sets of dots. Read as a replica reads them, and merged.
+// Harnesses for key states and dot sets, which appear inside peer frames and stored records. Key states are decoded and
+// then merged, as a replica would do.
 
 import { MalformedBytes } from '../../../src/core/bytes.ts'
 import { decodeDotSet, encodeDotSet } from '../../../src/core/causality/dot-set-bytes.ts'
@@ -12,20 +13,23 @@ import { dotsGrammar, shapeOfDots, shapeOfKeyState, keyStateGrammar } from './co
 
 export const isMalformed = (error: unknown): boolean => error instanceof MalformedBytes
 
-/** Drafts as honest bytes: valid samples. */
+/** Renders drafts without malformations, for use as valid samples. */
 export function honest(grammar: fc.Arbitrary<(builder: InputBuilder) => void>, count: number): Buffer[] {
   return fc.sample(grammar, { numRuns: count, seed: 7 }).map((draft) => InputBuilder.render(draft, []).bytes)
 }
 
-/** Sets that are equal have one form: otherwise one could be told in several ways, each of which comes back as itself. */
+/**
+ * Checks that a set is in canonical form. A round trip alone would miss two encodings of one set that each decode to
+ * themselves.
+ */
 export function checkNormal(set: DotSet): void {
   let last = ''
   for (const actor of set.actors()) {
-    assertProperty(actor > last, 'lives are out of order')
+    assertProperty(actor > last, 'actors are out of order')
     last = actor
     const bounds = set.of(actor)
-    assertProperty(bounds.length > 0, 'a life has no dots')
-    // Not adjacent either: a gap of one dot at least.
+    assertProperty(bounds.length > 0, 'an actor has no dots')
+    // Intervals must be separated by at least one missing dot.
     let end = -1
     for (let i = 0; i < bounds.length; i += 2) {
       assertProperty((bounds[i] as number) > end + 1, 'intervals are adjacent or out of order')
@@ -35,7 +39,7 @@ export function checkNormal(set: DotSet): void {
   }
 }
 
-/** What becomes of a view at a replica that knows nothing of the key, and at one that has it already. */
+/** Merges a key state into a replica that does not have the key, and then again into the resulting record. */
 export function merged(keyState: KeyState): void {
   const clock = DotSet.empty()
   const first = mergeIntoRecord(undefined, clock, keyState, 'siblings')
@@ -60,9 +64,9 @@ export const keyStateHarness: Harness = harness<KeyState>({
   check: (keyState) => {
     checkNormal(keyState.seen)
     const again = encodeKeyState(keyState)
-    assertProperty(encodeKeyState(decodeKeyState(again)).equals(again), 'a view that was encoded decodes to another')
+    assertProperty(encodeKeyState(decodeKeyState(again)).equals(again), 'a key state changes in a round trip')
     const twice = encodeKeyState(mergeKeyStates(keyState, keyState, 'siblings'))
-    assertProperty(encodeKeyState(decodeKeyState(twice)).equals(twice), 'a merged view decodes to another')
+    assertProperty(encodeKeyState(decodeKeyState(twice)).equals(twice), 'a merged key state changes in a round trip')
   },
   kindOf: shapeOfKeyState,
 })
@@ -76,7 +80,7 @@ export const dotsHarness: Harness = harness<DotSet>({
   read: (bytes) => decodeDotSet(bytes),
   check: (set, bytes) => {
     checkNormal(set)
-    assertProperty(encodeDotSet(set).equals(bytes), 'a set of dots has two spellings')
+    assertProperty(encodeDotSet(set).equals(bytes), 'a dot set has two encodings')
   },
   kindOf: shapeOfDots,
 })

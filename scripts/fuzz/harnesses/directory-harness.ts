@@ -1,5 +1,5 @@
-// A whole data directory through recovery, one of its files changed. A sample is the directory's files, one after the other: length of
-// the name, name, length of the content (u32), content. Async, and slow beside the others: a few per cent of all executions.
+// Runs recovery on a mutated data directory. An input is a sequence of files, each as name length (u8), name, content
+// length (u32) and content. This harness is slow, so it gets only a few per cent of the executions.
 
 import fc from 'fast-check'
 import { crc32 } from 'node:zlib'
@@ -44,7 +44,10 @@ function unpacked(bytes: Buffer): Files {
   return [...files]
 }
 
-/** Every header's checksum, and of every place that begins like a frame those of its head and body. */
+/**
+ * Recomputes the checksum of each file header, and the header and body checksums wherever a frame's magic number
+ * appears.
+ */
 function resealed(bytes: Buffer, _rng: Rng): Buffer {
   const files = unpacked(Buffer.from(bytes))
   for (const [, content] of files) {
@@ -57,7 +60,7 @@ function resealed(bytes: Buffer, _rng: Rng): Buffer {
       const from = at + FRAME_HEADER_BYTES
       const next = nextMagic(content, from)
       const claimed = content.readUInt32LE(at + 4)
-      // A body that has another length by now is what lies there, up to the next frame.
+      // If the claimed length overruns the next frame, end the body there.
       const length = from + claimed <= next ? claimed : next - from
       content.writeUInt32LE(length, at + 4)
       content.writeUInt32LE(crc32(content.subarray(from, from + length), salt), at + 8)
@@ -91,7 +94,7 @@ const NAMES = [
   'x',
 ]
 
-/** No directory of ours, but its names. What is nearly right comes from mutations. */
+/** Random content under real file names. Nearly valid directories come from mutating the samples. */
 const grammar: fc.Arbitrary<Draft> = fc
   .array(fc.tuple(fc.constantFrom(...NAMES), fc.uint8Array({ maxLength: 200 })), { maxLength: 4 })
   .map((files): Draft => (builder) => {
@@ -111,7 +114,7 @@ export const directoryHarness: Harness = harness<Recovered>({
   grammar,
   samples: directories,
   reseal: resealed,
-  // An arena, and what the disk is made of.
+  // Covers a memtable arena and the in-memory disk.
   reservedBytes: 4 << 20,
   isDeclared: (error) =>
     error instanceof QuorateError &&
@@ -132,7 +135,7 @@ export const directoryHarness: Harness = harness<Recovered>({
     `${about(tornBytes).length} torn, ${state.partitions().length} partitions`.slice(0, 120),
 })
 
-/** What the engine throws of itself is no error of a disk. */
+/** These errors come from the JavaScript engine, so they indicate a bug and not a disk failure. */
 function isBug(cause: unknown): boolean {
   return cause instanceof TypeError || cause instanceof RangeError || cause instanceof SyntaxError
 }

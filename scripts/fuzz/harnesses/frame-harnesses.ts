@@ -1,4 +1,4 @@
-// The peer port: bytes on a connection, frames, what the rooms above read out of them, and a whole link before and after its greeting.
+// Harnesses for the peer protocol: byte streams, frames, and the payloads that higher modules decode from frames.
 
 import { crc32 } from 'node:zlib'
 import fc from 'fast-check'
@@ -22,11 +22,11 @@ import { dotsHarness, honest, isMalformed, merged, keyStateHarness } from './cor
 import { dotsGrammar, keyStateGrammar } from './core-drafts.ts'
 import { bucketsGrammar, entriesGrammar, gossipGrammar, tableGrammar } from './table-drafts.ts'
 
-/** Not where the engine's own error stands behind it: a stack that overflowed was not bounded before. */
+/** A protocol error caused by a `RangeError` does not count: a stack overflow means that a limit is missing. */
 const isProtocol = (error: unknown): boolean =>
   error instanceof QuorateError && error.code === 'protocol' && !(error.cause instanceof RangeError)
 
-/** Frames whose binary fields are what they are in a cluster. */
+/** Frames whose binary fields hold realistic payloads. */
 export const frames: fc.Arbitrary<Frame> = fc
   .tuple(anyFrame, keyStateGrammar, dotsGrammar, tableGrammar, bucketsGrammar, entriesGrammar)
   .map(([given, ...drafts]) => {
@@ -58,7 +58,7 @@ function filled(given: Frame, { keyState, dots, table, settings, entries }: Payl
       case 'members':
         return { ...given, request: { ...request, table: table() } }
       case 'settings':
-        // Behind a byte that says that they are a table.
+        // The leading zero byte marks the payload as a bucket table.
         return { ...given, request: { ...request, settings: Buffer.concat([Buffer.of(0), settings()]) } }
       case 'compare':
         return { ...given, request: { ...request, entries: request.entries && entries() } }
@@ -85,7 +85,7 @@ function filled(given: Frame, { keyState, dots, table, settings, entries }: Payl
   }
 }
 
-/** What the rooms above take out of a frame. Throws `MalformedBytes`. */
+/** Decodes a frame's payloads as the modules above the link do. Throws `MalformedBytes`. */
 function readPayload(frame: Frame): void {
   if (frame.type === 'hello') decodeTable(frame.table)
   if (frame.type === 'heartbeat' && frame.gossip) decodeGossip(frame.gossip)
@@ -135,7 +135,7 @@ function nameOf(frame: Frame): string {
   return `${frame.type} ${frame.type === 'request' ? frame.request.type : frame.type === 'reply' ? frame.reply.type : ''}`
 }
 
-/** Every slot of a message that is a number counts something, or is a time. */
+/** Every number in a message is a count or a time, so it must be between 0 and `Number.MAX_SAFE_INTEGER`. */
 function isSound(value: unknown): boolean {
   if (typeof value === 'number') return value >= 0 && value <= Number.MAX_SAFE_INTEGER
   if (value === null || typeof value !== 'object' || value instanceof Uint8Array) return true
@@ -143,16 +143,13 @@ function isSound(value: unknown): boolean {
 }
 
 function checkFrame(frame: Frame, bytes: Buffer): void {
-  assertProperty(isSound(frame), 'a frame says a number that is none')
+  assertProperty(isSound(frame), 'a frame contains a number that is out of range')
   const again = encodeFrame(frame)
-  assertProperty(encodeFrame(decodeFrame(again)).equals(again), 'a frame that was encoded decodes to another')
-  assertProperty(
-    encodeFrame(decodeAnyFrame(bytes)).equals(again),
-    'the short and the general way read different frames',
-  )
+  assertProperty(encodeFrame(decodeFrame(again)).equals(again), 'a frame changes in a round trip')
+  assertProperty(encodeFrame(decodeAnyFrame(bytes)).equals(again), 'the fast path and the general decoder disagree')
 }
 
-/** Array by array and item by item, each of which may be a lie. */
+/** Writes a frame item by item, so that any MessagePack item can be malformed. */
 const bodyGrammar: fc.Arbitrary<Draft> = frames.map((frame): Draft => {
   const fields: unknown = unpack(encodeFrame(frame))
   return (builder) => builder.pack(fields)
@@ -171,7 +168,10 @@ const bodyHarness: Harness = harness<ReadFrame>({
 
 const STREAM_BYTES_MAX = 1 << 20
 
-/** Frames as they lie on a connection; each length may be a lie, some come in parts with others between. */
+/**
+ * A stream of frames in which any length can be malformed. Some frames are split into parts, with another frame in
+ * between.
+ */
 export const streamGrammar: fc.Arbitrary<Draft> = fc
   .tuple(fc.array(frames, { minLength: 1, maxLength: 4 }), fc.array(fc.nat(0xffff), { minLength: 12, maxLength: 12 }))
   .map(([list, chances]): Draft => {
@@ -205,7 +205,10 @@ export const streamGrammar: fc.Arbitrary<Draft> = fc
     }
   })
 
-/** Every length as somebody would write it who meant it, and the sum of every frame that is whole and in one piece. */
+/**
+ * Rewrites every length prefix in valid form, and recomputes the checksum of every frame that is complete and not
+ * split.
+ */
 export function resealedStream(bytes: Buffer): Buffer {
   const stream = Buffer.from(bytes)
   for (let at = 0; at + LENGTH_BYTES <= stream.length;) {
@@ -218,13 +221,13 @@ export function resealedStream(bytes: Buffer): Buffer {
   return stream
 }
 
-interface Heard {
+interface Received {
   readonly frames: readonly string[]
   readonly end: string
   readonly buffered: number
 }
 
-function receive(reader: FrameReader, chunks: Iterable<Buffer>): Heard {
+function receive(reader: FrameReader, chunks: Iterable<Buffer>): Received {
   const heard: string[] = []
   let end = 'waits'
   try {
@@ -242,7 +245,7 @@ function receive(reader: FrameReader, chunks: Iterable<Buffer>): Heard {
   return { frames: heard, end, buffered: reader.bufferedBytes }
 }
 
-/** Pieces whose sizes depend on the bytes alone. */
+/** Splits the input into chunks whose sizes depend only on the input, so that a replay is exact. */
 export function chunksOf(bytes: Buffer): Buffer[] {
   const rng = new Rng(bytes.length * 31 + (bytes[bytes.length >> 1] ?? 0))
   const chunks: Buffer[] = []
@@ -255,7 +258,7 @@ export function chunksOf(bytes: Buffer): Buffer[] {
   return chunks
 }
 
-const streamHarness: Harness = harness<Heard>({
+const streamHarness: Harness = harness<Received>({
   name: 'stream',
   weight: 3,
   grammar: streamGrammar,
@@ -268,9 +271,9 @@ const streamHarness: Harness = harness<Heard>({
     const inPieces = receive(new FrameReader(STREAM_BYTES_MAX), chunksOf(bytes))
     assertProperty(
       inPieces.end === heard.end && inPieces.frames.join() === heard.frames.join(),
-      'what is heard depends on the pieces in which it came',
+      'the decoded frames depend on how the stream was chunked',
     )
-    assertProperty(heard.buffered <= bytes.length, 'more bytes wait than came')
+    assertProperty(heard.buffered <= bytes.length, 'more bytes are buffered than were received')
   },
   kindOf: ({ frames: heard, end }) => `${heard.length} frames ${heard.at(-1)?.replace(/\d+/, '') ?? ''}, then ${end}`,
 })
@@ -286,9 +289,9 @@ const tableHarness: Harness = harness<ReturnType<typeof decodeTable>>({
     if (table.type === 'formed') table.table.merge(table.table)
     return table
   },
-  check: (table, bytes) => assertProperty(encodeTable(table).equals(bytes), 'a member table has two spellings'),
+  check: (table, bytes) => assertProperty(encodeTable(table).equals(bytes), 'a member table has two encodings'),
   kindOf: (table) =>
-    table.type === 'formed' ? `formed ${table.table.members.length}` : `founding ${table.view.candidates.length}`,
+    table.type === 'formed' ? `formed ${table.table.members.length}` : `formation ${table.view.candidates.length}`,
 })
 
 const gossipHarness: Harness = harness<ReturnType<typeof decodeGossip>>({
@@ -299,7 +302,7 @@ const gossipHarness: Harness = harness<ReturnType<typeof decodeGossip>>({
   reservedBytes: NEWS_BYTES_MAX,
   isDeclared: isMalformed,
   read: (bytes) => decodeGossip(bytes),
-  kindOf: ({ rumors, news }) => `${about(rumors.length)} rumours, ${news ? 'news' : 'no news'}`,
+  kindOf: ({ rumors, news }) => `${about(rumors.length)} rumors, ${news ? 'news' : 'no news'}`,
 })
 
 const bucketsHarness: Harness = harness<ReturnType<typeof decodeBucketTable>>({
@@ -311,7 +314,7 @@ const bucketsHarness: Harness = harness<ReturnType<typeof decodeBucketTable>>({
   read: (bytes) => decodeBucketTable(bytes),
   check: (table) => {
     const again = encodeBucketTable(table)
-    assertProperty(encodeBucketTable(decodeBucketTable(again)).equals(again), 'bucket settings come back as others')
+    assertProperty(encodeBucketTable(decodeBucketTable(again)).equals(again), 'bucket settings change in a round trip')
   },
   kindOf: (table) => `settings of ${about(table.size)}`,
 })
@@ -322,7 +325,7 @@ const entriesHarness: Harness = harness<readonly number[]>({
   grammar: entriesGrammar,
   samples: () => honest(entriesGrammar, 20),
   isDeclared: isMalformed,
-  // As it is answered: with the partitions that differ.
+  // Also build the reply, which lists the partitions that differ.
   read: (bytes) => {
     const partitions = differing(new Map(), unpackEntries(bytes))
     unpackPartitions(packPartitions(partitions))

@@ -1,4 +1,4 @@
-// Every header and target that an operation on a key is made of, each through its own reader. The first byte says which.
+// Harness for the parsers of request headers and request targets. The first byte of the input selects the parser.
 
 import fc from 'fast-check'
 import { areNames, isKeyTarget, keyPath, namesOfTarget, normalTarget } from '../../../src/http/key-target.ts'
@@ -58,7 +58,10 @@ function target(text: string): unknown {
   const names = namesOfTarget(normal)
   if (names === null || !isKeyTarget(normal) || !areNames(names)) return null
   const again = namesOfTarget(keyPath(names.bucket, names.key))
-  assertProperty(again?.bucket === names.bucket && again.key === names.key, 'a path leads to another key')
+  assertProperty(
+    again?.bucket === names.bucket && again.key === names.key,
+    'a key changes in a round trip through its path',
+  )
   return names
 }
 
@@ -85,7 +88,7 @@ export const headerHarness: Harness = harness<Read>({
   isDeclared: (error) => error instanceof Refusal,
   read: (bytes) => {
     const [what, read] = READERS[(bytes[0] ?? 0) % READERS.length] as (typeof READERS)[number]
-    // Control characters do not pass the parser before us.
+    // The HTTP parser rejects control characters before these parsers run.
     return { what, value: read(fieldText(bytes.subarray(1))) }
   },
   kindOf: ({ what, value }) => `${what} ${typeof value === 'string' ? about(value.length) : typeof value}`,

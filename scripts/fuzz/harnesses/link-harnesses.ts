@@ -1,4 +1,5 @@
-// A whole link of a node, over a connection that is a list: what a stranger says, and what a peer says once it is admitted.
+// Harnesses that feed a whole `PeerLink` through a fake connection: `stranger` before the handshake, and `link` after
+// it.
 
 import { Impairment } from '../../../src/link/impairment.ts'
 import { joinFrames } from '../../../src/link/framing.ts'
@@ -53,7 +54,7 @@ function meet(bytes: Buffer, greets: boolean): Met {
   let isGone = false
   let reportedAfterClose = false
   const connection: Connection = {
-    remote: 'a list',
+    remote: 'fake connection',
     pendingBytes: 0,
     write: () => {
       reportedAfterClose ||= isGone
@@ -118,12 +119,12 @@ function linkHarness(name: string, greets: boolean): Harness {
     samples: () => [...honest(streamGrammar, 30), greeting],
     reseal: resealedStream,
     reservedBytes: DEFAULT_LINK_SETTINGS[greets ? 'frameBytesMax' : 'greetingBytesMax'],
-    // Nothing at all: whatever comes ends the link at most.
+    // Nothing may throw: bad input at most closes the link.
     isDeclared: () => false,
     read: (bytes) => meet(bytes, greets),
     check: ({ handled, admitted, reportedAfterClose }) => {
-      assertProperty(admitted || handled === 0, 'a request of a stranger was handled')
-      assertProperty(!reportedAfterClose, 'something was said on a closed connection')
+      assertProperty(admitted || handled === 0, 'a request was handled before the peer was admitted')
+      assertProperty(!reportedAfterClose, 'the link wrote to a closed connection')
     },
     kindOf: ({ handled, closed, admitted }) =>
       `${admitted ? 'admitted' : 'not admitted'}, ${about(handled)} handled, ${closed ?? 'open'}`,

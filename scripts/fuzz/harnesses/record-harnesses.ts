@@ -1,5 +1,5 @@
-// What is read back from a disk: records, the entries of a batch, and whole directories through recovery. Checksums are put right after
-// a mutation, so that what they vouch for is hostile too.
+// Harnesses for data that is read back from disk: single records and the entries of a WAL batch. They start behind the
+// checksums, so the decoders see arbitrary bytes.
 
 import fc from 'fast-check'
 import { MalformedBytes, whole } from '../../../src/core/bytes.ts'
@@ -76,25 +76,28 @@ const recordHarness: Harness = harness<KeyRecord>({
   samples: () => honest(recordGrammar, 60),
   isDeclared: isMalformed,
   read: (bytes) => {
-    // Asked of bytes that may be anything, before and after.
+    // Storage calls `ownDotOf` and `expiryOf` on bytes that have not been validated, so neither may throw.
     try {
       ownDotOf(bytes)
     } catch (error) {
-      throw new PropertyViolation(`asked for its own dot, a record throws: ${String(error)}`)
+      throw new PropertyViolation(`ownDotOf threw: ${String(error)}`)
     }
     if (bytes.length > 0) expiryOf(bytes, 0)
     return decodeRecord(bytes)
   },
   check: (record, bytes) => {
     const again = encodeRecord(record)
-    assertProperty(encodeRecord(decodeRecord(again)).equals(again), 'a record that was encoded decodes to another')
+    assertProperty(encodeRecord(decodeRecord(again)).equals(again), 'a record changes in a round trip')
     const expiry = expiryOf(again, 0)
     const [only] = record.versions
-    assertProperty(expiry < 0 || expiry === (only?.expiresAtMs ?? Infinity), 'a record expires at two times')
+    assertProperty(
+      expiry < 0 || expiry === (only?.expiresAtMs ?? Infinity),
+      'expiryOf disagrees with the decoded record',
+    )
     encodeKeyState(keyStateOf(record, DotSet.empty()))
     memtable.put(3, 'b', 'key', bytes, 1)
     const kept = memtable.get(3, 'b', 'key')
-    assertProperty(kept !== undefined && whole(kept.bytes).equals(bytes), 'the memtable gives back another record')
+    assertProperty(kept !== undefined && whole(kept.bytes).equals(bytes), 'the memtable returned a different record')
     memtable.remove(3, 'b', 'key')
   },
   kindOf: ({ versions, past, span, tokenTombstones }) =>
@@ -115,7 +118,7 @@ interface Reported {
   readonly entries: readonly Entry[]
 }
 
-/** The count stands in the frame's header, behind a checksum: here in two bytes before the body. */
+/** On disk the entry count is in the frame header. In these inputs it takes the two bytes before the body. */
 const COUNT_BYTES = 2
 
 function reported(bytes: Buffer): Reported {
@@ -176,7 +179,7 @@ const anyEntry: fc.Arbitrary<Draft> = fc.oneof(
 const recordEntry: fc.Arbitrary<Draft> = fc
   .tuple(fc.nat(RECORD.all), partition, bucket, fc.string({ unit: 'grapheme' }), recordGrammar, keyStateDraft)
   .map(([flags, where, name, key, record, { actors }], i = 0): Draft => (builder) => {
-    // Honest flags: a removed record has no own dot.
+    // Keep the flags valid: a removed record has no dot of its own.
     const reported = flags & RECORD.removed ? flags & ~RECORD.ownDot : flags
     builder.u8(CODE.record | reported)
     if (!(reported & RECORD.samePartition)) builder.varint(where)
@@ -209,7 +212,7 @@ const batchHarness: Harness = harness<Reported>({
   isDeclared: isMalformed,
   read: reported,
   check: ({ records, entries }) => {
-    // What was read can be written, and is then read again as the same.
+    // Records that were decoded must survive a round trip.
     const frame = new FrameBuilder(7)
     for (const one of records) {
       encodeRecordEntry(frame, one.partition, one.bucket, one.key, one.record, one.received)
@@ -220,9 +223,9 @@ const batchHarness: Harness = harness<Reported>({
     count.writeUInt16LE(records.length)
     assertProperty(
       JSON.stringify(reported(Buffer.concat([count, body])).records) === JSON.stringify(records),
-      'records come back as others',
+      'records change in a round trip',
     )
-    // And be taken into a state, whose clocks can be written.
+    // The entries must also apply to a storage state, whose clocks must then be encodable.
     const state = new StorageState(new HintStore(1 << 20, () => 0))
     for (const one of records)
       state.record(one.partition, one.bucket, Buffer.from(one.key), one.record, one.received, 7, null)

@@ -1,4 +1,4 @@
-// Member tables, founding views, bucket settings and the entries of a comparison, field by field.
+// Field-by-field grammars for member tables, formation views, gossip, bucket settings and anti-entropy digest entries.
 
 import fc from 'fast-check'
 import { DEFAULT_BUCKET } from '../../../src/core/membership/bucket-settings.ts'
@@ -50,7 +50,9 @@ export const tableGrammar: fc.Arbitrary<Draft> = fc
     }
   })
 
-/** News are a table, packed: what they may be is the table's grammar. */
+/**
+ * Generates rumors only. The news that gossip can also carry is an encoded member table, which `tableGrammar` covers.
+ */
 export const gossipGrammar: fc.Arbitrary<Draft> = fc
   .array(
     fc.record({ name, liveness: fc.nat(3), incarnation: fc.nat(), confirmers: fc.array(name, { maxLength: 4 }) }),
@@ -81,7 +83,7 @@ const settingsText = fc.oneof(
       .tuple(fc.constantFrom(...Object.keys(DEFAULT_BUCKET), '__proto__', 'constructor', 'x'), setting)
       .map(([key, value]) => {
         const honest = JSON.stringify(DEFAULT_BUCKET)
-        // As text: an assignment would set the prototype.
+        // Append the field as text, because assigning to `__proto__` would set the prototype.
         return `${honest.slice(0, -1)},${JSON.stringify(key)}:${JSON.stringify(value)}}`
       }),
   },

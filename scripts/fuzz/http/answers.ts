@@ -1,13 +1,13 @@
-// Takes apart what came back on one connection, and judges it by the contract: a status that it lists, a problem body for every error,
-// nothing behind the last answer. Knows nothing of sockets. Invariant: what is judged fine is whole.
+// Parses the responses from one connection and checks them against the HTTP contract: each response is complete and has
+// a documented status, each error has a problem body, and no stray bytes follow the last response.
 
 import { PROBLEM_TYPE, PROBLEMS } from '../../../src/http/problems.ts'
 
 export interface Answers {
   readonly statuses: readonly number[]
-  /** The last one said that nothing comes after it. */
+  /** Whether the last response had `Connection: close`. */
   readonly ends: boolean
-  /** Null: as the contract has it. */
+  /** The contract violation, or null if there is none. */
   readonly wrong: string | null
 }
 
@@ -15,14 +15,14 @@ const GOOD = [200, 201, 204, 206, 300, 304]
 const MAY_BE = new Set([...GOOD, ...Object.values(PROBLEMS).map(({ status }) => status)])
 MAY_BE.delete(500)
 
-/** `methods`: of the requests, where they are known; a HEAD's answer has no body. */
+/** `methods` lists the request methods, if they are known, because a response to HEAD has no body. */
 export function judgeAnswers(bytes: Buffer, methods: readonly string[] | null): Answers {
   const statuses: number[] = []
   let at = 0
   let ends = false
   while (at < bytes.length) {
     const end = bytes.indexOf('\r\n\r\n', at)
-    if (end < 0) return { statuses, ends, wrong: `an answer without an end of its head: ${shown(bytes.subarray(at))}` }
+    if (end < 0) return { statuses, ends, wrong: `a response with an unterminated head: ${shown(bytes.subarray(at))}` }
     const [first = '', ...lines] = bytes.toString('latin1', at, end).split('\r\n')
     const status = Number(/^HTTP\/1\.1 (\d{3}) /.exec(`${first} `)?.[1])
     if (Number.isNaN(status)) return { statuses, ends, wrong: `no status line: ${shown(bytes.subarray(at))}` }
@@ -40,7 +40,7 @@ export function judgeAnswers(bytes: Buffer, methods: readonly string[] | null): 
     const announced = headers.get('content-length')
     const method = methods?.[statuses.length - 1]
     const next = bytes.toString('latin1', at, at + 9)
-    // Of a mutated request nobody knows whether it was a HEAD.
+    // The method of a mutated request is unknown, so infer HEAD from a missing body.
     const isBare = method === 'HEAD' || (methods === null && (at === bytes.length || next === 'HTTP/1.1 '))
     const length = status === 204 || status === 304 || isBare ? 0 : Number(announced)
     if (Number.isNaN(length)) return { statuses, ends, wrong: `status ${status} without a length` }
@@ -71,7 +71,7 @@ function wrongProblem(status: number, headers: ReadonlyMap<string, string>, body
       typeof problem['detail'] === 'string'
     return isRight ? null : `status ${status} with the problem ${shown(body)}`
   } catch {
-    return `status ${status}: the problem is no JSON: ${shown(body)}`
+    return `status ${status}: the problem body is not JSON: ${shown(body)}`
   }
 }
 

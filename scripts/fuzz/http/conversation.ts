@@ -1,5 +1,5 @@
-// One talk with a server over a connection of its own: everything is said in a few pieces, then no more, then what comes is heard until
-// the other side closes. Knows nothing of HTTP. Never rejects.
+// Opens a connection, sends the given chunks, half-closes it, and collects bytes until the server closes. The promise
+// never rejects.
 
 import { connect } from 'node:net'
 
@@ -14,7 +14,7 @@ let connections = 0
 export function conversation(port: number, pieces: readonly Buffer[]): Promise<Transcript> {
   return new Promise((resolve) => {
     const heard: Buffer[] = []
-    // Ports that wait for stray packets of the past are each address's own.
+    // Rotate the source address, so that sockets in TIME_WAIT do not exhaust the ephemeral ports of one address.
     const localAddress = `127.0.0.${2 + (connections++ % 200)}`
     const socket = connect({ port, host: '127.0.0.1', localAddress, allowHalfOpen: true })
     let end: Transcript['end'] = 'closed'

@@ -1,5 +1,5 @@
-// One node as a process of its own, in memory, with the watch in it. Decides nothing. Invariant: it is dead when `end` resolves, and
-// dies with its parent; what it logged beside requests is kept for whoever asks why.
+// Runs one in-memory node as a child process with `watch.ts` preloaded, and keeps the tail of its log for failure
+// reports. The process has exited when `end` resolves, and it also exits with its parent.
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
@@ -53,27 +53,26 @@ export class WatchedNode {
     })
   }
 
-  /** How it ended; null while it lives. */
+  /** The exit status, or null while the process is running. */
   get exit(): string | null {
     return this.#exit
   }
 
-  /** What it logged at the level of errors. */
+  /** The tail of the node's output, which is logged at error level. */
   get log(): string {
     return this.#log
   }
 
-  /** Null: it has ended. */
+  /** Fetches the measurements of `watch.ts`. Resolves to null if the process has exited. */
   watched(): Promise<Watched | null> {
     return new Promise((resolve) => {
       this.#child.once('message', (message) => resolve(message as Watched))
       void this.#exited.then(() => resolve(null))
-      // That it cannot be sent any more is said by the end.
+      // Ignore send errors: the exit handler above resolves the promise.
       this.#child.send('watched', () => {})
     })
   }
 
-  /** MiB. */
   get residentMiB(): number {
     const status = readFileSync(`/proc/${this.#child.pid}/status`, 'utf8')
     return Math.round(Number(/^VmRSS:\s*(\d+)/m.exec(status)?.[1]) / 1024)

@@ -1,5 +1,6 @@
-// What a node's own OpenAPI document says it can be asked, as requests that are nearly right: a new route is fuzzed though nobody here has
-// heard of it. Knows as much of JSON Schema as the routes use. Invariant: method and path are an operation's, whatever else is wrong.
+// Generates nearly valid requests from the node's own OpenAPI document, so that new routes are fuzzed automatically.
+// The method and route always belong to a documented operation. Only the JSON Schema features that the routes use are
+// supported.
 
 import fc from 'fast-check'
 import { fieldText } from '../harnesses/context-harnesses.ts'
@@ -44,7 +45,7 @@ export async function operationsOf(port: number): Promise<readonly Operation[]> 
   )
 }
 
-/** Seldom one that changes members: each such change is kept for ever, and makes the next one dearer. */
+/** Membership changes get a low weight, because each one is recorded permanently and makes the next more expensive. */
 export function nearlyRight(operations: readonly Operation[]): fc.Arbitrary<Asked> {
   const isLasting = ({ method, path }: Operation): boolean => method !== 'GET' && path.includes('{member}')
   return fc.oneof(...operations.map((one) => ({ weight: isLasting(one) ? 1 : 40, arbitrary: askedOf(one) })))
@@ -93,7 +94,7 @@ function exactly(schema: Schema): fc.Arbitrary<unknown> {
     case 'array':
       return fc.array(nearly(schema.items ?? {}), { minLength: schema.minItems ?? 0, maxLength: schema.maxItems ?? 20 })
     case 'string':
-      // Few names, so that they meet; and one that there is.
+      // Use few names so that requests collide. `node-0` is a member that exists.
       return schema.pattern === undefined
         ? fc.constantFrom('node-0', 'node-0', 'b', 'x'.repeat(maxLength))
         : fc.stringMatching(new RegExp(schema.pattern))
@@ -108,7 +109,7 @@ function exactly(schema: Schema): fc.Arbitrary<unknown> {
   }
 }
 
-/** What may be left out is so more often than not: with all of it at once something is always wrong. */
+/** Usually omits optional properties: with all of them present, at least one would nearly always be invalid. */
 function record({ properties = {}, required = [] }: Schema): fc.Arbitrary<Readonly<Record<string, unknown>>> {
   const optional = (value: fc.Arbitrary<unknown>): fc.Arbitrary<unknown> =>
     fc.oneof({ weight: 3, arbitrary: fc.constant(undefined) }, { weight: 1, arbitrary: value })

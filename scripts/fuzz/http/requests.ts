@@ -1,18 +1,18 @@
-// Requests as bytes: odd ones over the routes of the client port, written part by part, and how any request becomes bytes and several a
-// talk. Knows what the routes are called, not what they do. Invariant: a talk says how many answers it must get, or that nobody can know.
+// Generates unusual requests for the routes of the client port, serializes requests, and pipelines them into
+// conversations.
 
 import fc from 'fast-check'
 import { HEADERS } from '../../../src/http/header-schemas.ts'
 import { fieldText, headText } from '../harnesses/context-harnesses.ts'
 
 export interface Conversation {
-  /** What goes over one connection before it is half-closed. */
+  /** The bytes sent on one connection before it is half-closed. */
   readonly bytes: Buffer
-  /** Of well-formed requests, in order; null: mutated, so nobody knows. */
+  /** The methods of the requests in order, one per expected response. Null if the bytes were mutated. */
   readonly methods: readonly string[] | null
 }
 
-/** A request before it is bytes. */
+/** A request before serialization. */
 export interface Asked {
   readonly method: string
   readonly target: string
@@ -38,7 +38,7 @@ export const oddText: fc.Arbitrary<string> = fc.oneof(
     'é',
   ),
 )
-/** What may stand in a field line; the rest is for mutations. */
+/** Only characters that are legal in a header field. Mutation adds the others. */
 const headerText = fc
   .oneof({ weight: 12, arbitrary: oddText }, { weight: 1, arbitrary: headText.map((text) => text.slice(0, 9000)) })
   .map((text) => fieldText(Buffer.from(text)).trim())
@@ -92,7 +92,7 @@ export const method: fc.Arbitrary<string> = fc.oneof(
   { weight: 1, arbitrary: fc.constantFrom('PATCH', 'OPTIONS', 'TRACE', 'PROPFIND', 'PURGE') },
 )
 
-/** Whatever goes with whatever. */
+/** Combines any method, path, query, headers and body. */
 export const oddRequest: fc.Arbitrary<Asked> = fc
   .record({ method, path, query, headers, body, json: fc.boolean() })
   .map(({ method: verb, path: where, query: search, headers: given, body: content, json }) => ({
@@ -105,7 +105,7 @@ export const oddRequest: fc.Arbitrary<Asked> = fc
 interface Request {
   readonly method: string
   readonly bytes: Buffer
-  /** No more is heard after it. */
+  /** Whether the conversation must end after this request. */
   readonly isLast: boolean
 }
 
@@ -131,7 +131,7 @@ const written = (asked: fc.Arbitrary<Asked>): fc.Arbitrary<Request> =>
 function chunked(content: Buffer, pieces: readonly number[]): Buffer[] {
   const parts: Buffer[] = []
   for (let at = 0, i = 0; at < content.length; i++) {
-    // Very many small ones would be all that is tested.
+    // Use large chunks for large bodies, or tiny chunks would dominate the run.
     const size = content.length > 1000 ? 4096 : (pieces[i % pieces.length] as number)
     const piece = content.subarray(at, at + size)
     parts.push(
@@ -144,7 +144,7 @@ function chunked(content: Buffer, pieces: readonly number[]): Buffer[] {
   return [...parts, Buffer.from('0\r\n\r\n')]
 }
 
-/** Several in one go: pipelined. */
+/** Pipelines several requests on one connection. */
 export function conversationsOf(asked: fc.Arbitrary<Asked>): fc.Arbitrary<Conversation> {
   return fc.array(written(asked), { minLength: 1, maxLength: 12 }).map((requests) => {
     const last = requests.findIndex(({ isLast }) => isLast)

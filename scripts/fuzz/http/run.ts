@@ -1,5 +1,5 @@
-// Hostile requests to a real node in a process of its own, over real sockets. Judges every answer, and of the process: that it lives,
-// that its event loop is never busy for long, that memory and descriptors are given back. Invariant: a request is one execution.
+// Fuzzes a real node in a child process over real sockets. It checks every response, and that the process stays alive,
+// never blocks its event loop for long, and releases memory and file descriptors. One request counts as one execution.
 
 import { request as httpRequest, Agent } from 'node:http'
 import { relative } from 'node:path'
@@ -20,26 +20,26 @@ export interface HttpOptions {
   readonly seconds: number
   readonly seed: number
   readonly printStatus: (line: string) => void
-  /** Whether what fails is written to the corpus. */
+  /** Whether failing inputs are saved to the corpus. */
   readonly keeps?: boolean
-  /** Said before all else (default: the corpus). */
+  /** Inputs to send first (default: the corpus). */
   readonly samples?: readonly Buffer[]
 }
 
-/** Connections at a time. */
-const ABREAST = 12
+/** The number of concurrent connections. */
+const CONCURRENCY = 12
 const CONVERSATIONS = 60
-/** Each time cut at another place. */
+/** A replayed input is sent this many times, split at a random position. */
 const REPLAYS = 20
 const MUTATIONS_PER_CONVERSATION = 4
 const POOL_MAX = 3000
-/** Beyond what the keys and values stored take: the young generation, and what the allocator keeps. */
+/** Allowed growth in resident memory, which covers the young generation and memory that the allocator retains. */
 const GROWTH_MIB_MAX = 200
 const FAILURES_MAX = 12
-/** The machine itself stalls now and then, for several tries in a row. */
+/** The machine itself can stall for several tries in a row. */
 const STALL_TRIES = 8
 
-/** Returns how many failures there were. */
+/** Returns the number of failures. */
 export async function fuzzHttp(options: HttpOptions): Promise<number> {
   const node = await WatchedNode.start()
   try {
@@ -49,7 +49,7 @@ export async function fuzzHttp(options: HttpOptions): Promise<number> {
   }
 }
 
-/** One kept talk again. */
+/** Replays one saved conversation. */
 export function replayHttp(bytes: Buffer, printStatus: HttpOptions['printStatus']): Promise<number> {
   const samples = Array.from({ length: REPLAYS }, () => bytes)
   return fuzzHttp({ executions: 0, seconds: 0, seed: 1, printStatus, keeps: false, samples })
@@ -63,7 +63,7 @@ class HttpFuzz {
   readonly #statuses = new Map<string, number>()
   readonly #failures = new Map<string, Failure>()
   readonly #probeMs: number[] = []
-  /** Of the last while: among them is what stalled. */
+  /** The conversations since the last poll, which are the suspects if the node stalled or died. */
   #recent: Conversation[] = []
   #executions = 0
   #conversations = 0
@@ -123,7 +123,7 @@ class HttpFuzz {
       for (let next = waiting.pop(); next !== undefined && this.#node.exit === null; next = waiting.pop())
         await this.#conversation(next)
     }
-    await Promise.all(Array.from({ length: ABREAST }, one))
+    await Promise.all(Array.from({ length: CONCURRENCY }, one))
   }
 
   async #conversation(reported: Conversation): Promise<void> {
@@ -142,7 +142,7 @@ class HttpFuzz {
       else this.#pool[this.#rng.below(POOL_MAX)] = reported.bytes
     }
     if (wrong === null || this.#failures.size >= FAILURES_MAX || this.#failures.has(shapeOf(wrong))) return
-    // Who is dead answers nobody: that is one failure, not one for each who asked.
+    // If the node has died, `run` reports that once instead of once per unanswered conversation.
     if ((await this.#node.watched()) === null) return
     this.#fail(wrong, wrong, reported.bytes)
     const again = async (bytes: Buffer): Promise<boolean> =>
@@ -160,7 +160,8 @@ class HttpFuzz {
     const { statuses, ends, wrong } = judgeAnswers(heard, methods)
     const kind = methods === null ? 'mutated' : 'grammar'
     const kinds = statuses.length === 0 ? [`${kind} ${end}`] : statuses.map((status) => `${kind} ${status}`)
-    if (end === 'silent') return { kinds, wrong: `no end within 15 s, after ${statuses.join()}: ${kind}` }
+    if (end === 'silent')
+      return { kinds, wrong: `the connection was still open after 15 s (statuses ${statuses.join()}): ${kind}` }
     if (wrong !== null) return { kinds, wrong }
     if (methods !== null && statuses.length !== methods.length && !ends)
       return { kinds, wrong: `some requests were not answered: ${end}` }
@@ -182,7 +183,7 @@ class HttpFuzz {
       this.#worstStallMs = Math.max(this.#worstStallMs, worst)
       return
     }
-    // Which of them was it? One after the other; what stalls every time stalls.
+    // Replay the suspects one at a time. Only a stall that repeats on every try is a failure.
     for (const reported of recent) {
       let least = Infinity
       for (let again = 0; again < STALL_TRIES && least > CPU_MS_MAX; again++) {
@@ -199,7 +200,10 @@ class HttpFuzz {
     this.#unconfirmed++
   }
 
-  /** Of which of the last ones did it die? Another node hears them one after the other. Empty: of none alone. */
+  /**
+   * Replays the recent conversations against a new node to find the one that kills it. Returns an empty buffer if none
+   * does so alone.
+   */
   async #deadly(): Promise<Buffer> {
     const node = await WatchedNode.start()
     try {
@@ -213,7 +217,7 @@ class HttpFuzz {
     }
   }
 
-  /** Somebody else, who wants to know whether the node lives. */
+  /** Polls `/healthz` as an independent client while the fuzzing runs. */
   #probe(): { end(): Promise<void> } {
     const agent = new Agent({ keepAlive: true })
     let isOver = false
@@ -255,12 +259,12 @@ class HttpFuzz {
     const grown = node.residentMiB - resident
     const { heapUsed = 0, arrayBuffers = 0 } = (await node.watched()) ?? {}
     this.#options.printStatus(
-      `http: resident ${resident} MiB after a fifth, ${node.residentMiB} MiB at the end (heap ${heapUsed >> 20}, ` +
+      `http: resident ${resident} MiB after warm-up, ${node.residentMiB} MiB at the end (heap ${heapUsed >> 20}, ` +
         `buffers ${arrayBuffers >> 20}); descriptors ${descriptors} before, ${left} after`,
     )
     if (left > descriptors + 2) this.#fail('descriptors leak', `${descriptors} before, ${left} after`, Buffer.alloc(0))
     if (grown > GROWTH_MIB_MAX) this.#fail('memory grows', `by ${grown} MiB`, Buffer.alloc(0))
-    if (/defect/.test(node.log)) this.#fail('the node logged a defect', node.log.slice(-3000), Buffer.alloc(0))
+    if (/defect/.test(node.log)) this.#fail('the node logged a bug', node.log.slice(-3000), Buffer.alloc(0))
   }
 
   #report(seconds: number): void {
@@ -273,18 +277,20 @@ class HttpFuzz {
     )
     const ordered = [...this.#statuses].sort((a, b) => b[1] - a[1])
     printStatus(`  ${ordered.map(([kind, times]) => `${kind}: ${times}`).join(', ')}`)
-    printStatus(`  /healthz beside it: ${sorted.length} times, p50 ${at(0.5)} ms, p99 ${at(0.99)} ms, most ${at(1)} ms`)
     printStatus(
-      `  busiest turn: ${this.#worstStallMs.toFixed(0)} ms of CPU time; ${this.#unconfirmed} longer ones did not repeat`,
+      `  concurrent /healthz: ${sorted.length} requests, p50 ${at(0.5)} ms, p99 ${at(0.99)} ms, max ${at(1)} ms`,
+    )
+    printStatus(
+      `  longest stall: ${this.#worstStallMs.toFixed(0)} ms of CPU time; ${this.#unconfirmed} longer ones did not repeat`,
     )
     for (const failure of this.#failures.values()) {
       printStatus(`FAILED http ${failure.signature}\n  ${failure.detail.slice(0, 1500)}`)
-      // What has no bytes came of all of them together.
+      // A failure without an input was caused by the run as a whole.
       const isKept = keeps && failure.bytes.length > 0
       const again = isKept
         ? `--replay ${relative(process.cwd(), keep('http', failure))}`
         : `http --seed ${seed} --executions ${executions}`
-      if (executions > 0) printStatus(`  again: npm run fuzz -- ${again}`)
+      if (executions > 0) printStatus(`  reproduce: npm run fuzz -- ${again}`)
     }
   }
 }

@@ -1,10 +1,10 @@
-// Loaded into the node's process before anything else: how long its event loop was ever busy at a stretch, by the thread's own CPU time,
-// so that a neighbour on the machine counts for nothing. Tells the parent on request. Knows nothing of the node.
+// Preloaded into the node's process to measure event loop stalls, which it reports to the parent on request. It uses
+// the thread's CPU time, so other load on the machine does not count.
 
 const SAMPLE_MS = 5
 
 export interface Watched {
-  /** Of stretches of at least `STALL_MS`: when they ended (since the process began), and their CPU time. */
+  /** Stalls of at least `STALL_MS`: when each ended, measured from process start, and its CPU time. */
   readonly stalls: readonly (readonly [endMs: number, cpuMs: number])[]
   readonly worstMs: number
   readonly heapUsed: number
@@ -17,8 +17,8 @@ let worstMs = 0
 let last = process.threadCpuUsage()
 
 if (process.send !== undefined) {
-  // Within one turn of the loop at most: between two ticks of a timer of 5 ms, or of the next that comes in time, lies more than one
-  // turn only where the loop was not late.
+  // A tick that comes on time may cover many short turns of the event loop, so only the CPU time before a late tick
+  // counts as a stall.
   let at = performance.now()
   setInterval(() => {
     const now = performance.now()
