@@ -1,4 +1,5 @@
-// Stories T9 and T11: what it takes for the lives that are over to be one word in every clock and context.
+// Scenarios T9 and T11: the rules that let clocks and contexts summarize all retired actors in one entry. Tests that
+// start with "without the rule" show what goes wrong otherwise.
 
 import { describe, expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
@@ -30,18 +31,20 @@ function syncAll(primaries: readonly ModelReplica[]): void {
     for (const other of primaries) if (other !== primary) primary.takeSnapshot(other.snapshotFor(primary))
 }
 
-describe('T9 a life is closed only after all homes have exchanged', () => {
+describe('T9 an actor is retired only after all primary replicas have synced', () => {
   const scenario = (syncedBefore: boolean): string[][] => {
     const primaries = three()
-    primaries[1].receive('k', put(d0)) // acknowledged together with a hint, perhaps
+    primaries[1].receive('k', put(d0)) // the second acknowledgement may have come from a fallback
     if (syncedBefore) syncAll(primaries)
     for (const primary of primaries) primary.clock.addAll(RETIRED)
     syncAll(primaries)
     return primaries.map((primary) => texts(primary.check('k')))
   }
-  test('then every home has all that came of it', () => expect(scenario(true)).toEqual([['d0'], ['d0'], ['d0']]))
-  test('else the others take for over what one of them alone had', () => expect(scenario(false)).toEqual([[], [], []]))
-  test('what was nobody’s is over as well, and a late copy finds it so', () => {
+  test('every primary replica keeps the writes of the actor', () =>
+    expect(scenario(true)).toEqual([['d0'], ['d0'], ['d0']]))
+  test('without the rule, a write that only one replica had is treated as superseded', () =>
+    expect(scenario(false)).toEqual([[], [], []]))
+  test('a write that no replica had at retirement is ignored if it arrives late', () => {
     const [r0] = three()
     r0.clock.addAll(RETIRED)
     r0.receive('k', put(d0))
@@ -49,7 +52,7 @@ describe('T9 a life is closed only after all homes have exchanged', () => {
   })
 })
 
-describe('T11 a context says of closed lives that all of them was seen', () => {
+describe('T11 a context covers all dots of retired actors', () => {
   const silent: Rules = { ...RULES, contextOf: (record, clock) => contextOf(record, clock).open() }
   const scenario = (rules: Rules): string[] => {
     const primaries = three(rules)
@@ -61,10 +64,11 @@ describe('T11 a context says of closed lives that all of them was seen', () => {
     for (const primary of primaries) primary.receive('k', put(version(NEW, 1, 'd1'), seen))
     return texts(readFrom(primaries, 'k'))
   }
-  test('a write over d0 takes its place', () => expect(scenario(RULES)).toEqual(['d1']))
-  test('else d0 stands beside its successor', () => expect(scenario(silent)).toEqual(['d0', 'd1']))
+  test('a write with the context replaces d0', () => expect(scenario(RULES)).toEqual(['d1']))
+  test('without the rule, d0 remains as a sibling of its successor', () =>
+    expect(scenario(silent)).toEqual(['d0', 'd1']))
 
-  test('a context from before the closing still names what it saw, and no more', () => {
+  test('a context from before the retirement covers only what it saw', () => {
     const primaries = three()
     const other = version(OLD, 2, 'unseen')
     for (const primary of primaries) for (const written of [d0, other]) primary.receive('k', put(written))
@@ -73,7 +77,7 @@ describe('T11 a context says of closed lives that all of them was seen', () => {
     expect(texts(readFrom(primaries, 'k'))).toEqual(['unseen', 'd1'])
   })
 
-  test('what a home keeps of a key whose writers are all over is its version, and no more', () => {
+  test('a record whose writers are all retired keeps no causal metadata beyond its version', () => {
     const primaries = three()
     for (const primary of primaries) {
       primary.receive('k', put(version(OLD, 1, 'first')))
@@ -89,7 +93,7 @@ describe('T11 a context says of closed lives that all of them was seen', () => {
     }
   })
 
-  test('a new disk learns it with the records, from those who have them', () => {
+  test('a wiped replica learns of the retirement when it syncs the records', () => {
     const primaries = three()
     const [r0, r1, r2] = primaries
     for (const primary of primaries) primary.receive('k', put(d0))

@@ -1,4 +1,5 @@
-// Stories T1–T6: what a context must say, and what it must not. Each is told twice: with the rules, and with a rule that looks simpler.
+// Scenarios T1–T6: what contexts and clocks must and must not cover. Each runs with the real rules and with a simpler
+// rule that fails.
 
 import { describe, expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
@@ -22,7 +23,7 @@ function three(rules: Rules): [ModelReplica, ModelReplica, ModelReplica] {
   return [r0!, r1!, r2!]
 }
 
-describe('T1 a context names what was superseded, not only what is visible', () => {
+describe('T1 a context covers superseded versions as well as visible ones', () => {
   const scenario = (rules: Rules): string[] => {
     const [r0, r1, r2] = three(rules)
     const first = put(version(A, 1, 'd0'))
@@ -33,11 +34,13 @@ describe('T1 a context names what was superseded, not only what is visible', () 
     r0.receive('k', put(version(A, 3, 'd3'), seen))
     return texts(r0.check('k'))
   }
-  test('d3 supersedes d0, which its reader knew through d1', () => expect(scenario(RULES)).toEqual(['d3']))
-  test('else d0 shows beside d3', () => expect(scenario(naive.visibleDotsOnly)).toEqual(['d0', 'd3']))
+  test('d3 supersedes d0, because its writer read d1, which superseded d0', () =>
+    expect(scenario(RULES)).toEqual(['d3']))
+  test('without the rule, d0 remains as a sibling of d3', () =>
+    expect(scenario(naive.visibleDotsOnly)).toEqual(['d0', 'd3']))
 })
 
-describe('T2 a record remembers the past that its clock lacks', () => {
+describe('T2 a record keeps the superseded dots that the partition clock lacks', () => {
   const scenario = (rules: Rules): string[] => {
     const [r0, r1] = three(rules)
     const late = put(version(A, 1, 'd0'))
@@ -47,11 +50,11 @@ describe('T2 a record remembers the past that its clock lacks', () => {
     r1.receive('k', late)
     return texts(r1.check('k'))
   }
-  test('a late d0 is refused by the home of its successor', () => expect(scenario(RULES)).toEqual(['d1']))
-  test('else it is back', () => expect(scenario(naive.pastForgotten)).toEqual(['d0', 'd1']))
+  test('a replica that holds the successor of d0 ignores a late d0', () => expect(scenario(RULES)).toEqual(['d1']))
+  test('without the rule, d0 is resurrected', () => expect(scenario(naive.pastForgotten)).toEqual(['d0', 'd1']))
 })
 
-describe('T3 a clock knows its gaps', () => {
+describe('T3 a partition clock tracks gaps', () => {
   const scenario = (rules: Rules): string[] => {
     const [r0, r1] = three(rules)
     r1.receive('k', put(version(A, 1, 'a1')))
@@ -59,8 +62,8 @@ describe('T3 a clock knows its gaps', () => {
     r1.repair('k', readFrom([r0], 'k'))
     return texts(r1.check('k'))
   }
-  test('a1, which nobody saw, stays beside a2', () => expect(scenario(RULES)).toEqual(['a1', 'a2']))
-  test('else "up to 2" kills it', () => expect(scenario(naive.plainVectors)).toEqual(['a2']))
+  test('a1, which the writer of a2 did not see, remains a sibling', () => expect(scenario(RULES)).toEqual(['a1', 'a2']))
+  test('with a plain version vector, a1 is dropped', () => expect(scenario(naive.plainVectors)).toEqual(['a2']))
 })
 
 describe("T4 a client's context never enters the clock", () => {
@@ -73,12 +76,13 @@ describe("T4 a client's context never enters the clock", () => {
     r1.receive('key 0', d0)
     return texts(r1.check('key 0'))
   }
-  test('a dot of another key, named in a context, is taken in when it comes', () =>
+  test('a write to another key is accepted although a context already named its dot', () =>
     expect(scenario(RULES)).toEqual(['d0']))
-  test('else it counts as received, and is lost', () => expect(scenario(naive.contextIntoClock)).toEqual([]))
+  test('without the rule, the write counts as already received and is lost', () =>
+    expect(scenario(naive.contextIntoClock)).toEqual([]))
 })
 
-describe('T5 a record is repaired whole', () => {
+describe('T5 read repair sends the whole key state', () => {
   const scenario = (rules: Rules): string[] => {
     const [r0, r1, r2] = three(rules)
     const d0 = put(version(A, 1, 'd0'))
@@ -86,17 +90,18 @@ describe('T5 a record is repaired whole', () => {
     r2.receive('k', d0)
     r0.receive('k', put(version(A, 2, 'd1')))
     r0.receive('k', put(version(A, 3, 'd2'), DotSet.of({ actor: A, counter: 1 })))
-    // Read at R=1; the reader repairs r2, and the link breaks after the first piece.
+    // After a read at R=1, the coordinator repairs r2, and the link breaks after the first message.
     const [piece] = rules.pieces(r0.check('k')!)
     r2.receive('k', piece!)
     r2.receive('k', piece!)
     return texts(readFrom([r1, r2], 'k'))
   }
-  test('d0, or its successor, is in a strict read', () => expect(scenario(RULES)).toEqual(['d1', 'd2']))
-  test('else the siblings that did not travel are gone', () => expect(scenario(naive.siblingAlone)).toEqual(['d1']))
+  test('a strict read returns the successor of d0', () => expect(scenario(RULES)).toEqual(['d1', 'd2']))
+  test('if siblings are sent separately, d0 is dropped without its successor arriving', () =>
+    expect(scenario(naive.siblingAlone)).toEqual(['d1']))
 })
 
-describe("T6 a put's answer claims only what its client saw", () => {
+describe('T6 the context that a PUT returns covers only what the client has seen', () => {
   const scenario = (rules: Rules): string[] => {
     const [, r1] = three(rules)
     r1.receive('k', put(version(B, 1, 'unseen')))
@@ -106,10 +111,11 @@ describe("T6 a put's answer claims only what its client saw", () => {
     r1.receive('k', put(version(A, 2, 'mine again'), reported))
     return texts(r1.check('k'))
   }
-  test('the next put of the same client leaves the unseen sibling alone', () =>
+  test("the client's next PUT keeps the sibling that it has not seen", () =>
     expect(scenario(RULES)).toEqual(['mine again', 'unseen']))
-  test('else it drops it', () => expect(scenario(naive.wholeContextInAnswer)).toEqual(['mine again']))
-  test('and a home that holds exactly the new version keeps chains of puts short', () => {
+  test('without the rule, the unseen sibling is dropped', () =>
+    expect(scenario(naive.wholeContextInAnswer)).toEqual(['mine again']))
+  test('a replica that holds only the new version returns a context for the whole chain of PUTs', () => {
     const [r0] = three(RULES)
     const first = version(A, 1, '1')
     r0.receive('k', put(first))

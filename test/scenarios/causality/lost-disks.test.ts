@@ -1,4 +1,5 @@
-// Stories T10, T12 and T13: a storage that lost what it had knows so, and everybody else does too.
+// Scenarios T10, T12 and T13: a replica that lost data must not count as if it still had it. Each runs with the real
+// rules and with a simpler rule that fails.
 
 import { describe, expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
@@ -23,7 +24,7 @@ function three(rules: Rules): [ModelReplica, ModelReplica, ModelReplica] {
   return [r0!, r1!, r2!]
 }
 
-describe('T10 an acknowledgement of a replaced storage is void', () => {
+describe('T10 an acknowledgement from a disk that has since been replaced does not count', () => {
   const scenario = (rules: Rules): { acknowledged: boolean; shown: string[] } => {
     const [r0, r1, r2] = three(rules)
     const table = new Map([r0, r1, r2].map((primary) => [primary.name, primary.storage]))
@@ -38,13 +39,13 @@ describe('T10 an acknowledgement of a replaced storage is void', () => {
     expect(r1.isBootstrapping).toBe(false)
     return { acknowledged: acks.size >= 2, shown: texts(readFrom([r1, r2], 'k')) }
   }
-  test('r0, which served the new storage, refuses: the write is not acknowledged', () =>
+  test('r0 has synced with the new disk and refuses the write, so it is not acknowledged', () =>
     expect(scenario(RULES)).toEqual({ acknowledged: false, shown: [] }))
-  test('else W is met by a dead disk, and a strict read misses the write', () =>
+  test('without the rule, the lost disk counts towards W and a strict read misses the write', () =>
     expect(scenario(naive.acknowledgedByDeadDisk)).toEqual({ acknowledged: true, shown: [] }))
 })
 
-describe('T12 a new storage is complete after every other home was asked since its start', () => {
+describe('T12 a wiped replica is complete only after syncing with every other primary replica since the wipe', () => {
   // d0 is acknowledged by r0 and r1; r1's disk is lost.
   const begin = (rules: Rules): [ModelReplica, ModelReplica, ModelReplica] => {
     const primaries = three(rules)
@@ -58,31 +59,33 @@ describe('T12 a new storage is complete after every other home was asked since i
     r1.takeSnapshot(r2.snapshotFor(r1))
     return r1.isBootstrapping ? 'no answer' : texts(readFrom([r1, r2], 'k'))
   }
-  test('one peer is not enough', () => expect(bootstrappedFromOne(RULES)).toBe('no answer'))
-  test('else a strict read of it and that peer misses d0', () =>
+  test('syncing with one peer is not enough', () => expect(bootstrappedFromOne(RULES)).toBe('no answer'))
+  test('if one peer were enough, a strict read of the two would miss d0', () =>
     expect(bootstrappedFromOne(naive.bootstrappedFromOne)).toEqual([]))
 
   const oldSnapshot = (rules: Rules): string[] | 'no answer' => {
     const [r0, r1, r2] = three(rules)
-    const old = r0.snapshotFor(r1) // asked for before the wipe, delivered after it
+    const old = r0.snapshotFor(r1) // requested before the wipe, delivered after it
     for (const primary of [r0, r1]) primary.receive('k', put(d0))
     r1.wipe()
     for (const snapshot of [old, r2.snapshotFor(r1)]) r1.takeSnapshot(snapshot)
     return r1.isBootstrapping ? 'no answer' : texts(readFrom([r1, r2], 'k'))
   }
   test('a snapshot from before the wipe does not count', () => expect(oldSnapshot(RULES)).toBe('no answer'))
-  test('else what came between is missed', () => expect(oldSnapshot(naive.bootstrappedFromOldSnapshot)).toEqual([]))
+  test('if an old snapshot counted, later writes would be missed', () =>
+    expect(oldSnapshot(naive.bootstrappedFromOldSnapshot)).toEqual([]))
 
   const readWhileBootstrapping = (rules: Rules): string[] | 'no answer' => {
     const [, r1, r2] = begin(rules)
     r1.wipe()
     return r1.check('k') === null ? 'no answer' : texts(readFrom([r1, r2], 'k'))
   }
-  test('until then it counts in no R', () => expect(readWhileBootstrapping(RULES)).toBe('no answer'))
-  test('else an empty storage makes up a read quorum', () =>
+  test('a bootstrapping replica does not count towards R', () =>
+    expect(readWhileBootstrapping(RULES)).toBe('no answer'))
+  test('if it counted, an empty replica could complete a read quorum', () =>
     expect(readWhileBootstrapping(naive.readWhileBootstrapping)).toEqual([]))
 
-  test('filled from all, it has d0 again', () => {
+  test('after syncing with all peers, the replica has d0 again', () => {
     const [r0, r1, r2] = begin(RULES)
     r1.wipe()
     for (const primary of [r0, r2]) r1.takeSnapshot(primary.snapshotFor(r1))
@@ -90,7 +93,7 @@ describe('T12 a new storage is complete after every other home was asked since i
   })
 })
 
-describe('T13 after damage the clock claims no more than what was kept, and what was kept says what it had seen', () => {
+describe('T13 after corruption, the clock covers only surviving records, and those keep their causal history', () => {
   const lostRecord = (rules: Rules): string[] => {
     const [r0, r1, r2] = three(rules)
     for (const primary of [r0, r1, r2]) primary.receive('k', put(d0))
@@ -99,8 +102,8 @@ describe('T13 after damage the clock claims no more than what was kept, and what
     for (const primary of [r0, r2]) primary.takeSnapshot(r1.snapshotFor(primary))
     return texts(readFrom([r0, r2], 'k'))
   }
-  test('the good copies of the others survive', () => expect(lostRecord(RULES)).toEqual(['d0']))
-  test('else the peers drop theirs: the clock says that d0 was superseded', () =>
+  test('the intact copies on other replicas survive', () => expect(lostRecord(RULES)).toEqual(['d0']))
+  test('without the rule, peers drop their copies because the clock implies that d0 was superseded', () =>
     expect(lostRecord(naive.corruptedClockKept)).toEqual([]))
 
   const keptTombstone = (rules: Rules): number => {
@@ -111,6 +114,7 @@ describe('T13 after damage the clock claims no more than what was kept, and what
     r1.takeSnapshot(r0.snapshotFor(r1))
     return r1.records.get('k')!.versions.length
   }
-  test('a kept deletion refuses the d0 of a peer', () => expect(keptTombstone(RULES)).toBe(1))
-  test('else d0 stands beside its deletion', () => expect(keptTombstone(naive.corruptedWithoutUnstrip)).toBe(2))
+  test("a surviving tombstone still supersedes a peer's d0", () => expect(keptTombstone(RULES)).toBe(1))
+  test('without the rule, d0 becomes a sibling of its tombstone', () =>
+    expect(keptTombstone(naive.corruptedWithoutUnstrip)).toBe(2))
 })

@@ -1,4 +1,5 @@
-// Stories T7, T8, T16, T18, T20 and T21: a deletion leaves on proof, and what was superseded stays so.
+// Scenarios T7, T8, T16, T18, T20 and T21: a tombstone is purged only when that is provably safe, and superseded
+// versions stay superseded. Tests that start with "without the rule" show what goes wrong otherwise.
 
 import { describe, expect, test } from 'vitest'
 import {
@@ -38,20 +39,22 @@ function three(rules: Rules): [ModelReplica, ModelReplica, ModelReplica] {
 
 const reportsOf = (primaries: readonly ModelReplica[]): Report[] => primaries.map((primary) => primary.report()!)
 
-describe('T7 a deletion waits until every home has all that it superseded', () => {
+describe('T7 a tombstone is kept until every primary replica has received all that it superseded', () => {
   const scenario = (rules: Rules): { shown: string[]; purged: number } => {
     const primaries = three(rules)
     const [r0, r1, r2] = primaries
     r0.receive('k', put(d0))
-    r1.receive('k', put(d0)) // and a hint of d0, for r2, lies somewhere
+    r1.receive('k', put(d0)) // r2 gets d0 later, as a hint
     for (const primary of primaries) primary.receive('k', tombstone)
     const purged = r2.prune('k', reportsOf(primaries)).length
     r2.receive('k', put(d0))
     return { shown: texts(r2.check('k')), purged }
   }
-  test('the hint finds the deletion', () => expect(scenario(RULES)).toEqual({ shown: [], purged: 0 }))
-  test('else d0 lives again', () => expect(scenario(naive.purgedOnTheDot)).toEqual({ shown: ['d0'], purged: 1 }))
-  test('after full exchanges the proof is there, and the hint finds its dot covered', () => {
+  test('the tombstone is still there to supersede the late hint', () =>
+    expect(scenario(RULES)).toEqual({ shown: [], purged: 0 }))
+  test('without the rule, d0 is resurrected', () =>
+    expect(scenario(naive.purgedOnTheDot)).toEqual({ shown: ['d0'], purged: 1 }))
+  test('after full syncs the tombstone is purged, and the clock rejects the late hint', () => {
     const primaries = three(RULES)
     const [r0, , r2] = primaries
     r0.receive('k', put(d0))
@@ -64,7 +67,7 @@ describe('T7 a deletion waits until every home has all that it superseded', () =
   })
 })
 
-describe('T8 a deletion waits for the other homes', () => {
+describe('T8 a tombstone is kept until the other primary replicas have it', () => {
   const scenario = (rules: Rules): string[] => {
     const primaries = three(rules)
     const [r0, r1, r2] = primaries
@@ -72,17 +75,17 @@ describe('T8 a deletion waits for the other homes', () => {
     r0.receive('k', tombstone)
     r1.receive('k', tombstone)
     r1.prune('k', reportsOf(primaries))
-    // What a reader sees before it writes back.
+    // What a coordinator sees before read repair.
     return texts(mergeKeyStates(r1.check('k')!, r2.check('k')!, 'siblings'))
   }
-  test('a read of r1, r2 shows nothing', () => expect(scenario(RULES)).toEqual([]))
-  test('else it shows d0', () => expect(scenario(naive.purgedOnOwnClock)).toEqual(['d0']))
+  test('a read of r1 and r2 finds no value', () => expect(scenario(RULES)).toEqual([]))
+  test('without the rule, the read returns d0', () => expect(scenario(naive.purgedOnOwnClock)).toEqual(['d0']))
 })
 
 describe('T16 every attempt of an idempotent write has an ordinary dot', () => {
   const token = { id: '7777777777777777', fingerprint: '11111111', basis: 0, replaces: false }
   const HASH = 'ffffffffffffffff'
-  // The attempt, then its deletion; all collected; then a hint of the attempt. `dots`: how the two attempts were named.
+  // An attempt is written, deleted and purged, and then a hint of it arrives.
   const scenario = (attempt: Version, forget: boolean): string[] => {
     const primaries = three(RULES)
     const [r0, , r2] = primaries
@@ -91,17 +94,18 @@ describe('T16 every attempt of an idempotent write has an ordinary dot', () => {
     for (const primary of primaries)
       primary.receive('k', writeKeyState(version(B, 1, null), DotSet.of(attempt.dot), dead))
     for (const primary of primaries) expect(primary.prune('k', reportsOf(primaries), 1)).toHaveLength(1)
-    // A list of hash dots is no clock: it has no counters to close, so that one day it must be forgotten.
+    // Dots derived from a hash have no consecutive counters to merge into intervals, so a clock would have to drop them
+    // eventually.
     if (forget) for (const primary of primaries) primary.clock.remove(attempt.dot)
     r2.receive('k', put(attempt))
     expect(r0.records.size).toBe(0)
     return texts(r2.check('k'))
   }
-  test('the clock keeps the dot of a collected attempt for ever', () =>
+  test('the clock covers the dot of a purged attempt permanently', () =>
     expect(scenario(version(A, 1, 'once', { token }), false)).toEqual([]))
-  test('else, with a dot made from the hash, forgotten after a while, a hint brings the deleted back', () =>
+  test('with a hash-derived dot that is eventually forgotten, a hint resurrects the deleted value', () =>
     expect(scenario(version(HASH, 1, 'once', { token }), true)).toEqual(['once']))
-  test('a second attempt under another dot dies with the first', () => {
+  test('a duplicate attempt with another dot is superseded along with the first', () => {
     const [r0, r1] = three(RULES)
     const first = version(A, 1, 'once', { token })
     const second = version(B, 1, 'once', { token })
@@ -115,8 +119,9 @@ describe('T16 every attempt of an idempotent write has an ordinary dot', () => {
   })
 })
 
-// Found here: the versions of a record need not be above all that it has seen, once a tag or a stamp has dropped one.
-describe('T18 a record is stripped when every home has its whole context', () => {
+// A record's versions do not always account for every dot that it has seen, because a token tombstone or
+// last-writer-wins can drop a version without a successor.
+describe("T18 a record's context is stripped only when every primary replica's clock covers all of it", () => {
   const token = { id: '7777777777777777', fingerprint: '11111111', basis: 0, replaces: false }
   const scenario = (rules: Rules): string[] => {
     const primaries = three(rules)
@@ -125,17 +130,17 @@ describe('T18 a record is stripped when every home has its whole context', () =>
     const successor = putOver(version(A, 2, 'successor'), first)
     for (const primary of primaries) primary.receive('k', put(first))
     for (const primary of primaries) primary.receive('k', successor)
-    // A sibling at r0, r1; a late attempt under the dead tag has seen it, and reaches r0 and r2 alone.
+    // r0 and r1 hold a sibling. A late duplicate attempt supersedes it, but reaches only r0 and r2.
     for (const primary of [r0, r1]) primary.receive('k', put(version(B, 1, 'gone')))
     for (const primary of [r0, primaries[2]])
       primary.receive('k', put(version(B, 2, 'again', { token }), DotSet.of({ actor: B, counter: 1 })))
     r0.prune('k', reportsOf(primaries))
     return texts(mergeKeyStates(r0.check('k')!, r1.check('k')!, 'siblings'))
   }
-  test('r0 still says what the dropped attempt had superseded', () => expect(scenario(RULES)).toEqual(['successor']))
-  test('else it is back in a read of r0, r1', () =>
+  test('r0 still records what the discarded attempt superseded', () => expect(scenario(RULES)).toEqual(['successor']))
+  test('without the rule, the superseded sibling reappears in a read of r0 and r1', () =>
     expect(scenario(naive.strippedOnTheDots)).toEqual(['successor', 'gone']))
-  test('with every clock covering the context it is one life and a dot again', () => {
+  test('once every clock covers the context, the record shrinks to a single dot', () => {
     const { record } = mergeIntoRecord(
       undefined,
       DotSet.empty(),
@@ -149,7 +154,7 @@ describe('T18 a record is stripped when every home has its whole context', () =>
   })
 })
 
-describe('T20 an expired attempt of an idempotent write leaves its tag behind', () => {
+describe('T20 an expired attempt of an idempotent write leaves a token tombstone', () => {
   const token = { id: '7777777777777777', fingerprint: '11111111', basis: 0, replaces: false }
   const first = version(A, 1, 'once', { token, expiresAtMs: 1000 })
   const again = version(B, 1, 'once', { token, expiresAtMs: 9000 })
@@ -162,20 +167,21 @@ describe('T20 an expired attempt of an idempotent write leaves its tag behind', 
   }
   const scenario = (rules: Rules): string[] => {
     const primaries = purged(rules)
-    // The client did not hear the answer, and asks again through a node that never heard of the first attempt.
+    // The client missed the response and retries through a node that does not know the first attempt.
     for (const primary of primaries) primary.receive('k', put(again))
     return texts(readFrom(primaries, 'k'))
   }
-  test('a retry does not bring it back', () => expect(scenario(RULES)).toEqual([]))
-  test('else it lives again', () => expect(scenario(naive.purgedWithItsToken)).toEqual(['once']))
-  test('the tag says which attempt there was, until its window is over', () => {
+  test('a retry does not resurrect the value', () => expect(scenario(RULES)).toEqual([]))
+  test('without the rule, the retry resurrects the value', () =>
+    expect(scenario(naive.purgedWithItsToken)).toEqual(['once']))
+  test('the token tombstone identifies the attempt until the idempotency window ends', () => {
     const primaries = purged(RULES)
     const [r0] = primaries
     expect(r0.check('k')?.tokenTombstones).toEqual(tokenTombstonesOf([first], true))
     for (const primary of primaries) primary.prune('k', reportsOf(primaries), 1)
     expect(primaries.map(({ records }) => records.size)).toEqual([0, 0, 0])
   })
-  test('another attempt goes with it, also one that would have had more time, or all the time', () => {
+  test('a duplicate attempt is purged with it, even if it expires later or never', () => {
     for (const deadlineMs of [again.expiresAtMs, null]) {
       const primaries = three(RULES)
       for (const primary of primaries) primary.receive('k', put(first))
@@ -186,7 +192,7 @@ describe('T20 an expired attempt of an idempotent write leaves its tag behind', 
   })
 })
 
-describe('T21 a day later an Idempotency-Key names another write', () => {
+describe('T21 after the idempotency window, the same Idempotency-Key is a new write', () => {
   const token = { id: '7777777777777777', fingerprint: '11111111', basis: 0, replaces: false }
   const monday = version(A, 1, 'monday', { token })
   const at = (ms: number, text: string): Version => version(B, 1, text, { token, timestamp: hybridFromMs(ms) })
@@ -199,14 +205,15 @@ describe('T21 a day later an Idempotency-Key names another write', () => {
   }
   const all = DotSet.of({ actor: A, counter: 1 }, { actor: A, counter: 2 })
   const tuesday = at(IDEMPOTENCY_WINDOW_MS + 1, 'tuesday')
-  test('and is taken in, though the old tag is still about', () => {
+  test('the new write is accepted although the old token tombstone still exists', () => {
     expect(scenario(RULES, tuesday, all)).toEqual(['tuesday'])
     expect(scenario(RULES, tuesday)).toEqual(['shipped', 'tuesday'])
   })
-  test('else an acknowledged write is dropped', () => expect(scenario(naive.deadForEver, tuesday, all)).toEqual([]))
-  test('until then it is the same', () =>
+  test('without the rule, an acknowledged write is dropped', () =>
+    expect(scenario(naive.deadForEver, tuesday, all)).toEqual([]))
+  test('within the window it is still the same write', () =>
     expect(scenario(RULES, at(IDEMPOTENCY_WINDOW_MS, 'again'))).toEqual(['shipped']))
-  test('two writes of one key stand side by side', () => {
+  test('both writes can coexist as siblings', () => {
     const [primary] = three(RULES)
     for (const each of [monday, tuesday]) primary.receive('k', put(each))
     expect(texts(primary.check('k'))).toEqual(['monday', 'tuesday'])
@@ -214,7 +221,7 @@ describe('T21 a day later an Idempotency-Key names another write', () => {
   })
 })
 
-test('of a key that is written without end under ever new Idempotency-Keys the last ones are remembered, and homes agree', () => {
+test('a key that is written with many Idempotency-Keys keeps only the latest token tombstones, and replicas agree on which', () => {
   const token = { id: '7777777777777777', fingerprint: '11111111', basis: 0, replaces: false }
   const primaries = three(RULES)
   const [r0, r1, r2] = primaries
@@ -222,7 +229,7 @@ test('of a key that is written without end under ever new Idempotency-Keys the l
   for (let i = 1; i <= 2 * TOKEN_TOMBSTONES_MAX; i++) {
     const id = i.toString(16).padStart(16, '0')
     const written = put(version(A, i, `v${i}`, { timestamp: hybridFromMs(i), token: { ...token, id } }), context)
-    // One home sees every third write only.
+    // r2 receives only every third write.
     for (const primary of i % 3 === 0 ? primaries : [r0, r1]) primary.receive('k', written)
     context = context.union(DotSet.of({ actor: A, counter: i }))
   }

@@ -1,4 +1,5 @@
-// Nodes are started again and again, for years, and what clocks and contexts say does not grow with it (core/membership/actor-epochs.ts).
+// Actor retirement keeps clocks and contexts small however often nodes restart (see
+// src/core/membership/actor-epochs.ts).
 
 import { describe, expect, test } from 'vitest'
 import { formatDot } from '../../../src/core/causality/dot.ts'
@@ -6,15 +7,15 @@ import type { GetOutcome } from '../../../src/coordinator/operations.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { nodeOf, Scenario } from './scenario.ts'
 
-/** 10,000 of them take some ten minutes. */
+/** Set `RESTARTS` for a longer run; 10,000 take about ten minutes. */
 const RESTARTS = Number(process.env['RESTARTS'] ?? 60)
 const MEMBERS = 3
-/** With no others allowed besides, a clock of more lives than four of each member is made smaller: `repair/actor-retirement.ts`. */
+/** With `endedActorsMax: 0`, retirement starts when a clock has more than four actors per member. */
 const ACTORS_MAX = 4 * MEMBERS
 
 const epochOn = (host: Host): number => host.node?.components?.membership.table?.epochs.current ?? 0
 
-/** One of each life where none of its writes is missing. */
+/** The most intervals in any partition clock. A clock has one interval per actor if no writes are missing. */
 function mostIntervals({ cluster }: Scenario): number {
   const counts = cluster.hosts.flatMap(({ node }) => {
     const storage = node?.components?.storage
@@ -42,18 +43,18 @@ test(`after ${RESTARTS} restarts clocks and contexts are as small as after ten`,
     await scenario.restart(host)
     context = await scenario.write(host, `after ${restarts}`, { context })
     if (restarts % 10 !== 0) continue
-    // Ten come faster than eras end.
+    // Ten restarts come faster than epochs advance, so wait for retirement to catch up.
     await scenario.until(() => mostIntervals(scenario) <= ACTORS_MAX)
     expect(found(await scenario.get(host)).context.seen.intervalCount).toBeLessThanOrEqual(ACTORS_MAX)
   }
   expect(await scenario.shows(r0)).toEqual([`after ${RESTARTS}`])
-  // Of a life that was closed long ago: its name stays, and a context from then is as good as ever.
+  // This key was written by an actor that has long been retired. Its dot is unchanged, and its old context still works.
   expect(versionsOf(await scenario.get(r0, {}, 'never written again'))).toEqual(name)
   await scenario.write(r0, 'now', { context: first }, 'never written again')
   expect(await scenario.shows(cluster.hosts[2]!, {}, 'never written again')).toEqual(['now'])
 })
 
-test('a member that is away holds up the end of an era, until it is back', async () => {
+test('an unreachable member stops the actor epoch from advancing until it returns', async () => {
   const scenario = await Scenario.begin({ nodes: 4, partitions: 1, limits: { endedActorsMax: -1000 } })
   const { cluster, r0, r1, f } = scenario
   await scenario.write(r0, 'before')
@@ -69,7 +70,7 @@ test('a member that is away holds up the end of an era, until it is back', async
   expect(await scenario.shows(f)).toEqual(['while one is away'])
 })
 
-test('who comes, and who comes back with an empty disk, takes over what was closed before', async () => {
+test('a joining node and a wiped node both receive the data of retired actors', async () => {
   const scenario = await Scenario.begin({ nodes: 3, partitions: 1, limits: { endedActorsMax: -1000 } })
   const { cluster, r0, r1 } = scenario
   for (let i = 0; i < 5; i++) await scenario.write(r0, `value ${i}`, {}, `key ${i}`)
@@ -87,8 +88,8 @@ test('who comes, and who comes back with an empty disk, takes over what was clos
     for (let i = 0; i < 5; i++) expect(await scenario.shows(host, {}, `key ${i}`)).toEqual([`value ${i}`])
 })
 
-// Found by seed 1019: stand-ins took nothing of a life that is being closed, and it stays so while homes are away.
-describe('sent again three eras later, with two homes away', () => {
+// An actor stays in the middle of retirement while primary replicas are down. Fallbacks must still accept its versions.
+describe('a request that is retried three actor epochs later, with two primary replicas down', () => {
   async function later(first: (scenario: Scenario) => Promise<unknown>): Promise<Scenario> {
     const timings = { epochMsMin: 2000, purgeIntervalMs: 600_000 }
     const scenario = await Scenario.begin({ partitions: 1, limits: { endedActorsMax: -1000 }, timings })
@@ -99,7 +100,7 @@ describe('sent again three eras later, with two homes away', () => {
     return scenario
   }
 
-  test('a PUT succeeds as the first did, and is one value', async () => {
+  test('a PUT has the same outcome as the first attempt and leaves one value', async () => {
     const once = { idempotencyKey: 'once' }
     const scenario = await later((first) => first.write(first.r0, 'tea', once))
     const version = found(await scenario.get(scenario.r0)).versions[0]?.dot
@@ -109,7 +110,7 @@ describe('sent again three eras later, with two homes away', () => {
     expect(await scenario.shows(scenario.r1, { r: 'all' })).toEqual(['tea'])
   })
 
-  test.each(['siblings', 'lww'] as const)('a PUT that was overwritten stays so: %s', async (conflict) => {
+  test.each(['siblings', 'lww'] as const)('a PUT that was overwritten stays overwritten: %s', async (conflict) => {
     const once = { idempotencyKey: 'once' }
     const scenario = await later(async (first) => {
       await first.cluster.time.runToCompletion(nodeOf(first.r0).putBucket('kitchen', { conflict }))

@@ -1,5 +1,5 @@
-// One write of which several attempts are about, made where partitions kept the others from being known: which of them live, how long, and
-// what contexts say of them.
+// Several attempts of one idempotent write, made on different sides of a network partition: which of them survive, for
+// how long, and what contexts say about them.
 
 import { describe, expect, test } from 'vitest'
 import type { CausalContext } from '../../../src/core/causality/context-token.ts'
@@ -12,7 +12,10 @@ const HOUR_MS = 3600 * 1000
 const ONE = { sloppy: false, w: 1 }
 const ORDER = { ...ONE, idempotencyKey: 'order 41' }
 
-/** Three homes apart: the first attempt at r0, and replaced there; the second at r2, over a later write. */
+/**
+ * Isolates three replicas from each other. The first attempt goes to r0 and is overwritten there. The second goes to r2
+ * and supersedes a later write.
+ */
 async function twoAttempts(options: ScenarioOptions = {}): Promise<{ scenario: Scenario; context: CausalContext }> {
   const scenario = await Scenario.begin({ nodes: 3, ...options })
   const { r0, r2, cluster } = scenario
@@ -24,10 +27,10 @@ async function twoAttempts(options: ScenarioOptions = {}): Promise<{ scenario: S
   return { scenario, context: await scenario.write(r0, 'shipped', { ...ONE, context }) }
 }
 
-// Found by a review: where the third attempt's tag was remembered and the first one's was not, the second died, and took along what it
-// had replaced.
-describe('an attempt that outlives the first, for it knew what came later, lives on', () => {
-  /** The first at r0, superseded there; the second at r2, on top of a later write; the third at r1 dies when it hears of the first. */
+// If the third attempt's token tombstone were remembered without the first one's, it would discard the second attempt,
+// and with it the successor of the later write.
+describe('an attempt that superseded a later write survives the tombstone of the first attempt', () => {
+  /** Adds a third attempt at r1 to `twoAttempts`. It is discarded when r1 learns of the first attempt. */
   async function begin(chain: number, hoursToThird: number): Promise<{ scenario: Scenario; context: CausalContext }> {
     const first = await twoAttempts()
     const { scenario } = first
@@ -48,7 +51,7 @@ describe('an attempt that outlives the first, for it knew what came later, lives
   async function resumeAt(scenario: Scenario, host: Host): Promise<void> {
     const { r0, r1 } = scenario
     const found = await scenario.get(r0, { r: 2, sloppy: false })
-    invariant(found.type === 'found', 'there is something')
+    invariant(found.type === 'found', 'the key is found')
     await scenario.write(host, 'next', { ...ONE, context: found.context })
     expect(await scenario.shows(host, { r: 1, sloppy: false })).toEqual(['next', 'paid'])
     await scenario.reunite()
@@ -56,19 +59,19 @@ describe('an attempt that outlives the first, for it knew what came later, lives
     expect(await scenario.shows(r1, { r: 3 })).toEqual(['next', 'paid'])
   }
 
-  test('beside a context that came after more idempotent writes than it can name', async () => {
+  test("when a write's context follows more idempotent writes than a context can list", async () => {
     const { scenario } = await begin(CONTEXT_TOMBSTONES_MAX + 8, 0)
     await resumeAt(scenario, scenario.r2)
   })
 
-  test('beside a context that is a day later than the first', async () => {
+  test("when a write's context is a day newer than the first attempt", async () => {
     const { scenario, context } = await begin(0, 10)
     await scenario.stepClocks(15 * HOUR_MS)
     await scenario.write(scenario.r0, 'shipped again', { ...ONE, w: 2, context })
     await resumeAt(scenario, scenario.r2)
   })
 
-  test('when the first is forgotten', async () => {
+  test('when the token tombstone of the first attempt has been purged', async () => {
     const { scenario } = await begin(0, 10)
     const { r0, r1, cluster } = scenario
     await scenario.reunite()
@@ -81,9 +84,12 @@ describe('an attempt that outlives the first, for it knew what came later, lives
   })
 })
 
-// Found by a review: whether the second died depended on which dead one was heard of first.
-describe('of three attempts, of which two were replaced, the third goes if it had seen neither or only the first', () => {
-  /** The first at r0, replaced by "shipped"; the second at r2, over "later"; the third at r1, replaced by "next". */
+// The result must not depend on which of the two token tombstones arrives first.
+describe('when two of three attempts were overwritten, the remaining one is discarded if it saw neither or only the first', () => {
+  /**
+   * The first attempt is at r0, overwritten by "shipped". The second is at r2 and supersedes "later". The third is at
+   * r1, overwritten by "next".
+   */
   async function begin(handoff: boolean): Promise<Scenario> {
     const { scenario } = await twoAttempts({ repairOptions: { handoff } })
     await scenario.cluster.time.runFor(1000)
@@ -91,7 +97,7 @@ describe('of three attempts, of which two were replaced, the third goes if it ha
     return scenario
   }
 
-  test.for(['r0', 'r1'] as const)('whoever is heard first (%s)', async (first) => {
+  test.for(['r0', 'r1'] as const)('whichever replica reaches it first (%s)', async (first) => {
     const scenario = await begin(false)
     const { network, time } = scenario.cluster
     network.heal(scenario[first].name, scenario.r2.name)
@@ -102,7 +108,7 @@ describe('of three attempts, of which two were replaced, the third goes if it ha
     expect(await scenario.shows(scenario.r0, { r: 3 })).toEqual(['next', 'shipped'])
   })
 
-  test('though it was read before', async () => {
+  test('even if a read has returned it', async () => {
     const scenario = await begin(true)
     const { r0, r2, cluster } = scenario
     cluster.network.heal(r0.name, r2.name)
@@ -115,8 +121,8 @@ describe('of three attempts, of which two were replaced, the third goes if it ha
   })
 })
 
-// Found by a review: they counted as one sibling, whose number is bounded.
-test('attempts of one write are not stored without end', async () => {
+// Duplicate attempts count as one sibling, so the sibling limit alone does not bound them.
+test('the number of stored attempts of one write is bounded', async () => {
   const scenario = await Scenario.begin({ nodes: 3 })
   const { r0, cluster } = scenario
   const asked = { idempotencyKey: 'order 43', w: 3, sloppy: false }
@@ -129,8 +135,8 @@ test('attempts of one write are not stored without end', async () => {
   expect(await scenario.shows(r0, { r: 3 })).toEqual(['paid'])
 })
 
-// Found by a review: judged by the deadline of the attempt with the least dot, which may be the later one.
-test.for(['a', 'b', 'c', 'd', 'e', 'f'])('a retry of what has expired has no entity tag (seed %s)', async (seed) => {
+// The earliest attempt decides the expiry. It need not have the smallest dot, so several seeds are tried.
+test.for(['a', 'b', 'c', 'd', 'e', 'f'])('a retry of an expired write returns no ETag (seed %s)', async (seed) => {
   const scenario = await Scenario.begin({ seed })
   const { r0, r1, r2, f, cluster } = scenario
   const key = { idempotencyKey: 'order 42', w: 2 }
@@ -146,8 +152,8 @@ test.for(['a', 'b', 'c', 'd', 'e', 'f'])('a retry of what has expired has no ent
   expect(again).toMatchObject({ type: 'stored', siblings: 0, etag: null })
 })
 
-// Found by a review: told of the one with the least dot.
-test.for(['a', 'b', 'c', 'd'])('a retry is told of the earliest attempt (seed %s)', async (seed) => {
+// The earliest attempt need not have the smallest dot, so several seeds are tried.
+test.for(['a', 'b', 'c', 'd'])('a retry returns the version of the earliest attempt (seed %s)', async (seed) => {
   const scenario = await Scenario.begin({ seed })
   const { r0, r1, r2, f, cluster } = scenario
   const key = { idempotencyKey: 'order 44', w: 2 }
@@ -162,8 +168,7 @@ test.for(['a', 'b', 'c', 'd'])('a retry is told of the earliest attempt (seed %s
   expect(again.version).toEqual(first.version)
 })
 
-// Found by a review.
-test('a session of reads carries no more tags of superseded writes than one answer does', async () => {
+test('the token tombstones in a context stay bounded over a session of reads', async () => {
   const scenario = await Scenario.begin({ nodes: 3 })
   const { r0 } = scenario
   let context = await scenario.write(r0, 'first', { idempotencyKey: 'first' })
@@ -172,7 +177,7 @@ test('a session of reads carries no more tags of superseded writes than one answ
     context = await scenario.write(r0, `${i}`, { idempotencyKey: `${i}`, context })
     if (i % 10 !== 9) continue
     const found = await scenario.get(r0, { context: session })
-    invariant(found.type === 'found', 'there is something')
+    invariant(found.type === 'found', 'the key is found')
     session = found.context
     expect(session.tokenTombstones.length).toBeLessThanOrEqual(CONTEXT_TOMBSTONES_MAX)
   }

@@ -1,4 +1,4 @@
-// G15 and G16: wall clocks step, on one node or on all, and nothing acknowledged is lost.
+// Guarantees G15 and G16: no acknowledged write is lost when wall clocks step, on one node or on all.
 
 import { describe, expect, test } from 'vitest'
 import { EMPTY_CONTEXT } from '../../../src/core/causality/context-token.ts'

@@ -48,7 +48,7 @@ test.each([0, FEATURE_LEVEL])('an unreachable member keeps level %i, also across
   expect(levels(r0)).toMatchObject({ cluster: level, [r1.name]: level })
 })
 
-test('a member whose current storage was never heard counts as level 0', async () => {
+test('a member counts as level 0 until a node has had contact with its current disk', async () => {
   const scenario = await Scenario.begin({ nodes: 3 })
   const { r0, r1, r2 } = scenario
   await scenario.kill(r0, r1)

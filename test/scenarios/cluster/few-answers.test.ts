@@ -1,4 +1,5 @@
-// A PUT with an idempotency key whose R is not reached goes out all the same: its tag says what those have shown who did answer.
+// A PUT with an idempotency key proceeds even if its preliminary read does not reach R. Its token then reflects the
+// replicas that did answer.
 
 import { expect, test } from 'vitest'
 import { Scenario } from './scenario.ts'
@@ -6,8 +7,8 @@ import { Scenario } from './scenario.ts'
 const HOUR_MS = 3600 * 1000
 const ONE = { sloppy: false, w: 1 }
 
-// With R = 3 one home of the three is out of reach.
-test.for([2, 3])('another write under a key of the day before lives (r = %i)', async (r) => {
+// With R = 3 the read falls short, because one of the three replicas is unreachable.
+test.for([2, 3])("a new write that reuses yesterday's idempotency key survives (r = %i)", async (r) => {
   const key = { sloppy: false, idempotencyKey: 'order 41' }
   const scenario = await Scenario.begin({ nodes: 3 })
   const { r0, r2, cluster } = scenario
@@ -15,7 +16,7 @@ test.for([2, 3])('another write under a key of the day before lives (r = %i)', a
   await scenario.write(r0, 'paid', { ...key, w: 2 })
   await scenario.stepClocks(20 * HOUR_MS)
   await cluster.time.runFor(1000)
-  // An attempt of the first, which a partition kept from hearing of it, and which dies within a day of the other write.
+  // An isolated retry of the first write. It is overwritten less than a day before the new write.
   const context = await scenario.write(r2, 'paid', { ...key, ...ONE })
   await scenario.write(r2, 'shipped', { ...ONE, context })
   await scenario.stepClocks(5 * HOUR_MS)
@@ -26,7 +27,7 @@ test.for([2, 3])('another write under a key of the day before lives (r = %i)', a
   expect(await scenario.shows(r0, { r: 3 })).toEqual(['paid', 'shipped'])
 })
 
-test('an overwrite is no creation, with an idempotency key or without', async () => {
+test('an overwrite is not reported as a creation, with or without an idempotency key', async () => {
   const scenario = await Scenario.begin({ nodes: 3, bucket: { sloppy: false } })
   const { r0, r2 } = scenario
   await scenario.write(r0, 'old', { w: 3 })
@@ -37,7 +38,7 @@ test('an overwrite is no creation, with an idempotency key or without', async ()
   expect(keyed).toMatchObject({ type: 'stored', created: false })
 })
 
-test('nor where the home that takes it has missed the value and another one in reach holds it', async () => {
+test('an overwrite is not reported as a creation if the coordinator missed the value but a reachable replica has it', async () => {
   const repairOptions = { antiEntropy: false, handoff: false, readRepair: false, readAllRate: 0 }
   const scenario = await Scenario.begin({ nodes: 3, repairOptions, bucket: { sloppy: false } })
   const { r0, r1, r2 } = scenario
@@ -49,8 +50,9 @@ test('nor where the home that takes it has missed the value and another one in r
   expect(keyed).toMatchObject({ type: 'stored', created: false })
 })
 
-// Four of five homes take what they are asked and answer nothing. The node itself is the fifth, a stand-in takes the second copy.
-test('however many homes hang, asking them leaves the write its time', async () => {
+// Four of the five primary replicas receive requests, but their replies are lost. The coordinator is the fifth, and a
+// fallback takes the second copy.
+test('the preliminary read leaves time for the write however many replicas hang', async () => {
   const scenario = await Scenario.begin({ nodes: 6, bucket: { n: 5, r: 'all', w: 2 } })
   const { r0, last, cluster } = scenario
   for (const { name } of cluster.hosts) if (name !== r0.name && name !== last.name) cluster.network.cut(name, r0.name)

@@ -1,4 +1,5 @@
-// A home whose disk has no room cannot sync what it merged: whoever waits for that gives up in time, and everybody else is served.
+// A replica with a full disk cannot make a merged write durable. Requests that wait for it must time out, and all
+// others must still be served.
 
 import { expect, test } from 'vitest'
 import { NO_DISK_FAULTS } from '../../../src/simulator/simulated-disk.ts'
@@ -7,7 +8,7 @@ import { nodeOf, Scenario } from './scenario.ts'
 const REPAIR = { antiEntropy: false, handoff: false, readAllRate: 1 }
 const KITCHEN = { bucket: 'kitchen', key: 'kettle', timeoutMs: 300, r: 2 } as const
 
-/** r0 has merged the key, by a read's repair, and cannot sync it. */
+/** Returns a cluster in which read repair has merged the key on r0, which cannot write it to disk. */
 async function unsyncedAtR0(): Promise<Scenario> {
   const scenario = await Scenario.begin({ nodes: 3, repairOptions: REPAIR })
   const { r0, r1 } = scenario
@@ -21,8 +22,8 @@ async function unsyncedAtR0(): Promise<Scenario> {
   return scenario
 }
 
-// Found by a review: each took one of the places that its link has for requests under way, and for good; then the link read no more.
-test('reads of others that wait for the disk give their places up when their time is over', async () => {
+// A link has a limited number of slots for inbound requests, and stops reading when they are all taken.
+test('peer reads that wait for the disk release their link slots when they time out', async () => {
   const scenario = await unsyncedAtR0()
   const { r0, r1, cluster } = scenario
   const gets = Array.from({ length: 200 }, () => nodeOf(r1).coordinator.get(KITCHEN))
@@ -35,10 +36,10 @@ test('reads of others that wait for the disk give their places up when their tim
   expect(await scenario.shows(r1, { r: 3, timeoutMs: 2000 }, 'other')).toEqual(['calm'])
 })
 
-test('reads through the node itself leave nothing behind', async () => {
+test('local reads that time out leave no waiters behind', async () => {
   const scenario = await unsyncedAtR0()
   const { r0, cluster } = scenario
-  // The repair has a time of its own.
+  // Wait for the read repair to time out first.
   await scenario.until(() => r0.node?.components?.replica.waits.count === 0)
   const gets = Array.from({ length: 200 }, () => nodeOf(r0).coordinator.get({ ...KITCHEN, r: 3 }))
   await scenario.until(() => r0.node?.components?.replica.waits.count === 200)
@@ -46,7 +47,7 @@ test('reads through the node itself leave nothing behind', async () => {
   await scenario.until(() => r0.node?.components?.replica.waits.count === 0)
 })
 
-test('when there is room again, all is as it was', async () => {
+test('the replica recovers when space is freed', async () => {
   const scenario = await unsyncedAtR0()
   const { r0, r1 } = scenario
   await scenario.shows(r1, { r: 2 })

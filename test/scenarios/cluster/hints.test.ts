@@ -1,12 +1,13 @@
-// Hints come home, also to the node that holds them, and an old one does not speak against the homes.
+// Hinted handoff: hints are delivered, even to the node that holds them, and a stale hint does not override the primary
+// replicas.
 
 import { describe, expect, test } from 'vitest'
 import { invariant } from '../../../src/errors.ts'
 import { KEY, MIB, nodeOf, Scenario } from './scenario.ts'
 
 describe('hints', () => {
-  // Found by seed 2: the coordinator refused, as a home, what another home took, kept a hint for itself, and never delivered it.
-  test('a node delivers what it owes itself', async () => {
+  // A coordinator keeps a hint for itself if it refuses a write as a primary replica while another replica accepts it.
+  test('a node delivers a hint that is addressed to itself', async () => {
     const scenario = await Scenario.begin({
       nodes: 3,
       limits: { siblingsMax: 2 },
@@ -16,7 +17,7 @@ describe('hints', () => {
     await scenario.write(r0, 'a', { w: 3 })
     await scenario.cutOff(r2)
     await scenario.write(r0, 'b', { sloppy: false })
-    // Here it is one sibling too many, there it is not.
+    // The next write exceeds the sibling limit on r0 and r1, but not on r2.
     await scenario.reunite()
     const outcome = await scenario.put(r0, 'c', { sloppy: false })
     expect(outcome.type).not.toBe('stored')
@@ -25,8 +26,8 @@ describe('hints', () => {
     expect(await scenario.shows(r0, { r: 3 })).toEqual(shown)
   })
 
-  // Found by a review: stand-ins kept sibling beside sibling until no frame held them, and then nothing more came home from there.
-  test('a stand-in keeps no more of a key than a home would, and what it keeps comes home', async () => {
+  // Without a limit, a hint could outgrow a frame and block the delivery of other hints.
+  test('a fallback enforces the same sibling limits as a primary replica, and its hints are delivered', async () => {
     const scenario = await Scenario.begin({ limits: { siblingBytesMax: 4 * MIB, segmentBytesMax: 64 * MIB } })
     const { f, r0, last } = scenario
     await scenario.cutOff(f, last)
@@ -43,9 +44,9 @@ describe('hints', () => {
     expect(await scenario.shows(r0, { r: 3, sloppy: false })).toEqual([`0${large}`])
   })
 
-  // Found by a review: only the last of the writes that met in a hint reached a home's clock. What it had superseded stayed in its past for
-  // ever: the deletion was never collected, and contexts of the key grew with every restart until no token held them.
-  test('writes that replaced each other while no home was there keep no deletion from being collected', async () => {
+  // The dots of all writes that were merged into a hint must reach the partition clocks. Otherwise the tombstone is
+  // never purged, and the key's context grows with every restart.
+  test('writes that superseded each other on fallbacks do not prevent a later tombstone from being purged', async () => {
     const scenario = await Scenario.begin()
     const { r0, r1, r2, f, last } = scenario
     await scenario.cutOff(f, last)
@@ -58,8 +59,7 @@ describe('hints', () => {
     await scenario.until(() => [r0, r1, r2].every((host) => scenario.records(host) === 0))
   })
 
-  // Found by a review: each was told as the first.
-  test('a write that only stand-ins take is told with what they hold already', async () => {
+  test('the response to a write that only fallbacks accept reflects the hints that they already hold', async () => {
     const scenario = await Scenario.begin()
     const { f, last } = scenario
     await scenario.cutOff(f, last)
@@ -68,19 +68,19 @@ describe('hints', () => {
     expect(await scenario.shows(last)).toEqual(['one', 'two'])
   })
 
-  // Found by seed 86: a sloppy read merged a stand-in's hint with a stripped record, which no longer says what it had superseded.
-  test('an old hint is not shown beside what superseded it', async () => {
+  // A stripped record no longer lists what it superseded, which matters when a sloppy read merges it with a hint.
+  test('a stale hint is not returned as a sibling of the version that superseded it', async () => {
     const scenario = await Scenario.begin()
     const { r0, r1, r2 } = scenario
     const { network, hosts } = scenario.cluster
     await scenario.kill(r2)
     const seen = await scenario.write(r0, 'cold', { w: 3 })
     const keeper = hosts.find((host) => host !== r0 && host !== r1 && scenario.hints(host) > 0)
-    invariant(keeper !== undefined, 'somebody stands in')
+    invariant(keeper !== undefined, 'a fallback holds the hint')
     await scenario.cutOff(keeper)
     await scenario.restartAlone(r2)
     await scenario.write(r1, 'hot', { context: seen, w: 3, sloppy: false })
-    // Every home has all of it: the records are stripped.
+    // Wait until every primary replica has synced and stripped its record.
     await scenario.cluster.time.runFor(10_000)
     network.heal(keeper.name, r0.name)
     network.heal(r0.name, keeper.name)
@@ -93,8 +93,7 @@ describe('hints', () => {
   })
 })
 
-// Found by the torture story of full disks.
-test('where homes have no room others stand in, and bring it home when there is room again', async () => {
+test('fallbacks take writes for full primary replicas and deliver them when space is freed', async () => {
   const scenario = await Scenario.begin({ nodes: 7 })
   const { r0, r1, f, cluster } = scenario
   const full = [r0, r1]
@@ -111,8 +110,7 @@ test('where homes have no room others stand in, and bring it home when there is 
   expect(await scenario.shows(r0, { r: 3 })).toEqual(['yes'])
 })
 
-// Found by a review: stand-ins had room, and brought it all home at once.
-test('full homes stay as full as they are while others stand in for them', async () => {
+test('hinted handoff does not push full primary replicas over their quota', async () => {
   const scenario = await Scenario.begin({ nodes: 7, limits: { hintBytesMax: 60_000 } })
   const { r0, r1, r2, f, cluster } = scenario
   const full = [r0, r1, r2]
@@ -126,7 +124,7 @@ test('full homes stay as full as they are while others stand in for them', async
   expect(keys.length).toBeGreaterThan(60)
   const outcomes: string[] = []
   for (const key of keys) outcomes.push((await scenario.put(f, 'y'.repeat(5000), {}, key)).type)
-  // Until there is no room for hints either.
+  // Writes succeed until the hint quota is exhausted too.
   expect(outcomes[0]).toBe('stored')
   expect(outcomes.at(-1)).toBe('storage-full')
   await cluster.time.runFor(20_000)
@@ -134,8 +132,7 @@ test('full homes stay as full as they are while others stand in for them', async
   expect((await scenario.delete(f)).type).toBe('deleted')
 })
 
-// Found by a review.
-test('a deletion finds room at stand-ins whose storage is full', async () => {
+test('fallbacks whose storage is full still accept a DELETE', async () => {
   const scenario = await Scenario.begin({ limits: { bytesMax: 200_000 } })
   const { r0, r2, f } = scenario
   await scenario.write(r0, 'v', { w: 3 })
@@ -146,7 +143,7 @@ test('a deletion finds room at stand-ins whose storage is full', async () => {
   expect((await scenario.cluster.time.runToCompletion(nodeOf(r0).coordinator.delete(request))).type).toBe('deleted')
 })
 
-test('what has expired is no sibling, also where it cannot be collected', async () => {
+test('expired versions do not count towards the sibling limit, even if they cannot be purged', async () => {
   const scenario = await Scenario.begin({ limits: { siblingsMax: 5 } })
   await scenario.kill(scenario.r2)
   for (let i = 0; i < 15; i++) {

@@ -1,4 +1,5 @@
-// What a node says while its --join addresses lead to no member. Causes that need real sockets are in integration/joining.test.ts.
+// What a node reports while its --join addresses lead to no member. Causes that need real sockets are in
+// integration/joining.test.ts.
 
 import { expect, test } from 'vitest'
 import type { NodeOptions } from '../../../src/node/options.ts'

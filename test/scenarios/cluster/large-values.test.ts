@@ -1,4 +1,4 @@
-// The largest values that may be configured travel like any other: written, read, compared, as siblings.
+// Values of the largest configurable size can be written, read, synced and kept as siblings.
 
 import { describe, expect, test } from 'vitest'
 import { frameBounds } from '../../../src/link/settings.ts'
@@ -6,8 +6,8 @@ import { PART } from '../../../src/protocol/messages.ts'
 import { MIB, Scenario } from './scenario.ts'
 
 describe('large values', () => {
-  // Found by an audit: a value that fits in no frame stayed on one home, and stopped every comparison with it.
-  test('siblings of the greatest size reach a home that missed both, in one piece', async () => {
+  // A record that fits in no frame would block every anti-entropy sync with its replica.
+  test('anti-entropy delivers two siblings of the maximum size to a replica that missed both', async () => {
     const repairOptions = { readRepair: false, handoff: false, readAllRate: 0 }
     const scenario = await Scenario.begin({ repairOptions, limits: { siblingBytesMax: 32 * MIB } })
     const { r0, r1, r2 } = scenario
@@ -20,8 +20,8 @@ describe('large values', () => {
     expect(shown?.map((text) => `${text[0]}${text.length}`)).toEqual([`a${16 * MIB}`, `b${16 * MIB}`])
   })
 
-  // Found by a review: a record that had outgrown every frame kept its partition from ever being filled again.
-  test('hints that would make a record too large for a frame wait, until its siblings are resolved', async () => {
+  // A record that outgrew every frame would prevent its partition from being rebuilt.
+  test('hints that would make a record too large for a frame wait until its siblings are resolved', async () => {
     const siblingBytesMax = 40_000
     const scenario = await Scenario.begin({ limits: { siblingBytesMax } })
     const { r0, f, last } = scenario

@@ -1,12 +1,16 @@
-// A node whose links are just coming up waits for them a moment before it calls a quorum unreachable: for as many homes as its read is of.
+// A coordinator whose links are still coming up waits briefly for as many primary replicas as its read needs, before it
+// reports the quorum as unreachable.
 
 import { expect, test } from 'vitest'
 import { hears, Scenario } from './scenario.ts'
 
-// Whose turn it is to dial, and when, is chance: now and then the next attempt is a second away.
+// Which side dials, and when, is random, and the next attempt can be a second away.
 const timings = { reachGraceMs: 2000 }
 
-/** f hears another stand-in again and no home yet, whose links are on their way. */
+/**
+ * Returns a cluster in which f has reconnected to another fallback, while its links to the primary replicas are still
+ * coming up.
+ */
 async function begin(sloppy: boolean): Promise<Scenario> {
   const scenario = await Scenario.begin({ timings, bucket: { sloppy } })
   const { r0, r1, r2, f, last, cluster } = scenario
@@ -20,22 +24,25 @@ async function begin(sloppy: boolean): Promise<Scenario> {
   return scenario
 }
 
-// A stand-in takes a write, and knows nothing of what is the latest.
-test.for([false, true])('a deletion of the latest waits for homes, not for stand-ins (sloppy: %s)', async (sloppy) => {
-  const scenario = await begin(sloppy)
-  expect(await scenario.delete(scenario.f)).toMatchObject({ type: 'deleted', receipt: { superseded: 1 } })
-})
+// A fallback can accept a write, but does not know the latest version.
+test.for([false, true])(
+  'a DELETE without a context waits for primary replicas, not fallbacks (sloppy: %s)',
+  async (sloppy) => {
+    const scenario = await begin(sloppy)
+    expect(await scenario.delete(scenario.f)).toMatchObject({ type: 'deleted', receipt: { superseded: 1 } })
+  },
+)
 
 test.for([
   ['latest', false, { context: 'latest' }],
   ['latest', true, { context: 'latest' }],
   ['If-Match', true, { precondition: { type: 'match', etags: '*' } }],
-] as const)('a put on %s waits for homes, not for stand-ins (sloppy: %s)', async ([, sloppy, options]) => {
+] as const)('a PUT with %s waits for primary replicas, not fallbacks (sloppy: %s)', async ([, sloppy, options]) => {
   const scenario = await begin(sloppy)
   expect(await scenario.put(scenario.f, 'w', options)).toMatchObject({ type: 'stored', created: false })
 })
 
-test.for([2, 1])('a put on latest waits for R homes, whatever W is (w: %i)', async (w) => {
+test.for([2, 1])('a PUT with `latest` waits for R primary replicas regardless of W (w: %i)', async (w) => {
   const scenario = await Scenario.begin({ nodes: 3, timings, bucket: { sloppy: false } })
   const { r0, cluster } = scenario
   await scenario.write(r0, 'v', { w: 3 })

@@ -1,4 +1,5 @@
-// What some homes had to say of a write broke off with their links, and the others do not speak for them.
+// Some replicas' replies to a write are lost with their links. The remaining replies must not decide alone whether the
+// write created the key.
 
 import { expect, test } from 'vitest'
 import type { CausalContext } from '../../../src/core/causality/context-token.ts'
@@ -6,7 +7,10 @@ import { Scenario } from './scenario.ts'
 
 const REPAIR = { antiEntropy: false, handoff: false, readRepair: false, readAllRate: 0 }
 
-/** r0 has missed a value, and overwrites it; r1 and r2 hear of that, but what they answer is lost. Then all is sent again. */
+/**
+ * Writes through r0. r1 and r2 apply the write, but their replies are lost, so it is sent again after the links
+ * reconnect.
+ */
 async function overwrite(scenario: Scenario, context: CausalContext | undefined): Promise<unknown> {
   const { r0, r1, r2, cluster } = scenario
   const pending = scenario.beginPut(r0, 'new', { sloppy: false, ...(context && { context }) })
@@ -20,7 +24,7 @@ async function overwrite(scenario: Scenario, context: CausalContext | undefined)
   return cluster.time.runToCompletion(pending)
 }
 
-test('an overwrite is no creation for the word of the home that held nothing', async () => {
+test('an overwrite is not reported as a creation because one replica had no value', async () => {
   const scenario = await Scenario.begin({ nodes: 3, repairOptions: REPAIR })
   await scenario.cutOff(scenario.r0)
   const context = await scenario.write(scenario.r1, 'old', { sloppy: false, w: 2 })
@@ -28,7 +32,7 @@ test('an overwrite is no creation for the word of the home that held nothing', a
   expect(await overwrite(scenario, context)).toMatchObject({ type: 'stored', created: false })
 })
 
-test('a write that saw nothing is one', async () => {
+test('a write to a new key is reported as a creation', async () => {
   const scenario = await Scenario.begin({ nodes: 3, repairOptions: REPAIR })
   expect(await overwrite(scenario, undefined)).toMatchObject({ type: 'stored', created: true })
 })

@@ -1,4 +1,5 @@
-// A node forms a new cluster on an empty disk while its former peers still list it, and stray nodes call clusters that are healthy.
+// A node forms a new cluster on an empty disk while its former peers still list it, and stray nodes connect to healthy
+// clusters.
 
 import { describe, expect, test } from 'vitest'
 import { ESTABLISHED_AFTER_MS } from '../../../src/cluster/lost-cluster.ts'
@@ -29,7 +30,7 @@ async function formApart(scenario: Scenario, hosts: readonly Host[], options: Pa
 }
 
 describe('a node that has lost its cluster', () => {
-  test('stops at the first call, stays stopped on its directory, and rejoins on an empty one', async () => {
+  test('stops at the first contact, stays stopped on its directory, and rejoins on an empty one', async () => {
     const scenario = await begin()
     const { cluster, r0, r1, r2 } = scenario
     await formApart(scenario, [r0], ALONE)
@@ -73,7 +74,7 @@ describe('a node that has lost its cluster', () => {
     expect(await scenario.shows(r0)).toEqual(['new'])
   })
 
-  test('stops however late the call comes, also after a restart in between', async () => {
+  test('stops however late the contact comes, even after a restart in between', async () => {
     let offsetMs = 0
     const scenario = await begin({ clockOf: () => ({ offsetMs }) })
     const { cluster, r0, r1, r2 } = scenario

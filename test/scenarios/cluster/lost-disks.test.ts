@@ -1,11 +1,12 @@
-// Disks that are wiped, damaged or replaced at the worst moment: what was acknowledged survives, and nobody counts who does not know.
+// Disks are wiped, corrupted or replaced at the worst moment. Acknowledged writes must survive, and a replica that lost
+// data must not count in a quorum.
 
 import { describe, expect, test } from 'vitest'
 import { DEFAULT_TIMINGS } from '../../../src/node/options.ts'
 import { KEY, nodeOf, Scenario } from './scenario.ts'
 
 describe('lost disks', () => {
-  test('a repaired home keeps the siblings that it had', async () => {
+  test('a repaired replica keeps its siblings', async () => {
     const scenario = await Scenario.begin({ repairOptions: { antiEntropy: false } })
     const { r0, r1, r2 } = scenario
     await scenario.cutOff(r0)
@@ -22,7 +23,7 @@ describe('lost disks', () => {
     expect(await scenario.shows(r2, { sloppy: false })).toEqual(['blind', 'second'])
   })
 
-  test('the acknowledgement of a disk that was wiped meanwhile counts for nothing', async () => {
+  test('an acknowledgement from a disk that has since been wiped does not count', async () => {
     const scenario = await Scenario.begin({ nodes: 4 })
     const { r0, r1, r2, f } = scenario
     scenario.cluster.network.cut(f.name, r2.name)
@@ -47,8 +48,7 @@ describe('lost disks', () => {
     if (outcome.type === 'stored') expect(await scenario.shows(r1)).toEqual(['tea'])
   })
 
-  // Found by a review: each node said so of itself alone.
-  test('everybody says of a home with a new disk that it counts for nothing', async () => {
+  test('other nodes report a wiped replica as bootstrapping', async () => {
     const scenario = await Scenario.begin({ repairOptions: { antiEntropy: false } })
     const { cluster, r0, r1 } = scenario
     await scenario.write(r0, 'tea', { w: 'all' })
@@ -61,8 +61,9 @@ describe('lost disks', () => {
     expect(replicas.filter(({ state }) => state === 'filling').map(({ node }) => node)).toEqual([r1.name])
   })
 
-  // Found by a review: with the news that the first had taken its place, the second was told that it was replaced, and ended.
-  test('two that come back with empty disks at once both take their places', async () => {
+  // The second node must not take the announcement of the first node's new disk to mean that it has been replaced
+  // itself.
+  test('two nodes that return with empty disks at the same time both rejoin', async () => {
     const scenario = await Scenario.begin({ nodes: 5 })
     const { cluster, r0, r1, r2 } = scenario
     await scenario.write(r2, 'tea', { w: 3 })
@@ -77,13 +78,14 @@ describe('lost disks', () => {
     expect(await scenario.shows(r0, { r: 3 })).toEqual(['tea'])
   })
 
-  test('a filling home counts in no read before it has heard every complete home', async () => {
+  test('a bootstrapping replica counts in no read until it has synced with every complete replica', async () => {
     const scenario = await Scenario.begin()
     const { r0, r1, r2 } = scenario
     await scenario.cutOff(r2)
     await scenario.write(r0, 'tea', { sloppy: false })
     await scenario.reunite()
-    // The one that has it is cut off before anything heals, the other is wiped: the third knows nothing.
+    // Of the two replicas with the value, one is wiped and the other is cut off before any repair. The third never had
+    // it.
     await scenario.kill(r1)
     r1.disk.wipe()
     await scenario.cutOff(r0)
@@ -97,7 +99,7 @@ describe('lost disks', () => {
     expect(await scenario.shows(r1, { sloppy: false })).toEqual(['tea'])
   })
 
-  test('a damaged log is noticed, filled anew, and takes no good copy away', async () => {
+  test('a corrupt WAL is detected and the replica is rebuilt without destroying intact copies', async () => {
     const scenario = await Scenario.begin()
     const { r0, r1 } = scenario
     const keys = Array.from({ length: 30 }, (_, i) => `cup ${i}`)
@@ -115,10 +117,10 @@ describe('lost disks', () => {
   })
 })
 
-// One home is being filled; a write is acknowledged by it and by a second home; the second home's disk is lost. The third was away.
-// The filling one has the write. Whoever takes the second one's place must ask it.
+// A bootstrapping replica and a second replica acknowledge a write while the third is unreachable. The second then
+// loses its disk, so its rebuild must include the bootstrapping replica, which has the only copy.
 test.each(['a', 'b', 'c'])(
-  'one lost disk does not take a write that a filling home has from a strict read (%s)',
+  'after one lost disk, strict reads still find a write that only a bootstrapping replica has (%s)',
   async (seed) => {
     const scenario = await Scenario.begin({
       seed,
@@ -149,7 +151,7 @@ test.each(['a', 'b', 'c'])(
   },
 )
 
-test('how many partitions are still to be filled is told, and falls', async () => {
+test('the reported number of bootstrapping partitions falls during a rebuild', async () => {
   const scenario = await Scenario.begin()
   const { r0, r1, cluster } = scenario
   const keys = Array.from({ length: 60 }, (_, i) => `cup ${i}`)
@@ -164,21 +166,22 @@ test('how many partitions are still to be filled is told, and falls', async () =
     if (reported.at(-1) !== bootstrapping) reported.push(bootstrapping)
     return bootstrapping === 0
   })
-  // 1 as long as nobody was asked, then all of them, then fewer.
+  // The count is 1 until the first sync, then jumps to its maximum and falls.
   const fromMost = reported.slice(reported.indexOf(Math.max(...reported)))
   expect(fromMost[0]).toBeGreaterThan(1)
   expect(fromMost).toEqual(fromMost.toSorted((a, b) => b - a))
 })
 
-// Found by torture: only a wait for the clock's sake gave the members time to refuse it, and a recovery of a second had used that up.
-test.each(['an older copy', 'a twin'])('%s does not serve, however long its recovery takes', async (what) => {
+// Only peers can detect a stale or cloned directory. The node must wait for their handshakes, even if a slow recovery
+// has outlasted its other startup waits.
+test.each(['an older copy', 'a clone'])('%s does not serve, however long its recovery takes', async (what) => {
   const scenario = await Scenario.begin({ nodes: 3, timings: DEFAULT_TIMINGS })
   const { cluster, r0, r1 } = scenario
   await scenario.write(r0, 'before', { w: 'all' })
   const backup = r1.disk.syncedImage()
   await scenario.write(r0, 'since', { w: 'all' })
   await cluster.time.runFor(2000)
-  const copy = what === 'a twin' ? cluster.cloneOf(r1) : r1
+  const copy = what === 'a clone' ? cluster.cloneOf(r1) : r1
   if (copy === r1) {
     await scenario.kill(r1)
     r1.disk.restore(backup)

@@ -1,4 +1,4 @@
-// Members come and go while clients write and read, and nobody notices.
+// Members join, leave and are removed without affecting the clients that read and write.
 
 import { expect, test, vi } from 'vitest'
 import type { CausalContext } from '../../../src/core/causality/context-token.ts'
@@ -10,7 +10,7 @@ import { DEFAULT_TIMINGS } from '../../../src/node/options.ts'
 import { type Host, SimulatedCluster } from '../../../src/simulator/simulated-cluster.ts'
 import { nodeOf, Scenario } from './scenario.ts'
 
-const holdersOf = (scenario: Scenario): string[] => [
+const ringMembersOf = (scenario: Scenario): string[] => [
   ...(scenario.cluster.hosts[0]!.node?.components?.clusterView().ring.members ?? []),
 ]
 
@@ -23,12 +23,12 @@ test('a fourth node joins three, and takes over its share', async () => {
   const fourth = cluster.add()
   cluster.start(fourth)
   await scenario.until(() => changeAt(fourth)?.step === 'switching')
-  // Until then it was given what it lacks, and nobody asked it for that.
+  // During streaming the new node only receives data. No other node has requested a sync from it.
   expect(fourth.node!.components!.links.counters.received.get('request.exchange')).toBe(undefined)
   await scenario.until(
     () => fourth.serving && fourth.node?.components?.membership.table?.transitions.layouts.length === 2,
   )
-  expect(holdersOf(scenario)).toEqual(['node-0', 'node-1', 'node-2', 'node-3'])
+  expect(ringMembersOf(scenario)).toEqual(['node-0', 'node-1', 'node-2', 'node-3'])
   for (let i = 0; i < 50; i++) {
     expect(await scenario.shows(fourth, {}, `key ${i}`)).toEqual([`value ${i}`])
     expect(await scenario.shows(r1, {}, `key ${i}`)).toEqual([`value ${i}`])
@@ -41,12 +41,11 @@ test('a fourth node joins three, and takes over its share', async () => {
   expect([change, progress]).toMatchObject([null, { open: 0, keys: scenario.records(fourth) }])
 })
 
-// Found by a review: it read by its own number where keys lie, and then what it had to hold was never complete.
-test('a node that was told another number of partitions takes that of the cluster', async () => {
+test('a node that is configured with a different partition count adopts that of the cluster', async () => {
   const scenario = await Scenario.begin({ nodes: 4, partitions: 32 })
   const { cluster, r0, r1, r2 } = scenario
   for (let i = 0; i < 50; i++) await scenario.write(r0, `value ${i}`, {}, `key ${i}`)
-  // With somebody away it waits a while, and learns meanwhile.
+  // With another member down, the node waits before serving and learns the partition count meanwhile.
   await scenario.kill(r1, r2)
   r1.disk.wipe()
   r1.attributes = { ...r1.attributes, partitions: 8 }
@@ -57,8 +56,8 @@ test('a node that was told another number of partitions takes that of the cluste
   for (let i = 0; i < 50; i++) expect(await scenario.shows(r1, { r: 'all' }, `key ${i}`)).toEqual([`value ${i}`])
 })
 
-// Found by a review: a newcomer is a home before it serves, and with two of them nobody was left to stand in.
-test.each([1, 2, 3, 4])('while two newcomers join three nodes every write succeeds (seed %i)', async (seed) => {
+// A joining node becomes a primary replica before it serves, and with two of them no fallback is left.
+test.each([1, 2, 3, 4])('every write succeeds while two nodes join three (seed %i)', async (seed) => {
   const scenario = await Scenario.begin({ nodes: 3, seed })
   const { cluster, r0 } = scenario
   const joiningNodes = [cluster.add(), cluster.add()]
@@ -69,9 +68,9 @@ test.each([1, 2, 3, 4])('while two newcomers join three nodes every write succee
   expect([...outcomes]).toEqual(['stored'])
 })
 
-// Found by torture: its look for earlier attempts first brought the old value to the new homes, and waited for their disks.
-test('while homes move, a write under an idempotency key sends nothing but itself', async () => {
-  // Nobody is filled, so the change stays under way.
+// The read for earlier attempts must not write the old value back to the new replicas and wait for their disks.
+test('during streaming, a write with an idempotency key triggers no write-back', async () => {
+  // Without anti-entropy no data is streamed, so the change stays in progress.
   const scenario = await Scenario.begin({ nodes: 3, repairOptions: { antiEntropy: false } })
   const { cluster, r0 } = scenario
   const contexts: CausalContext[] = []
@@ -86,8 +85,8 @@ test('while homes move, a write under an idempotency key sends nothing but itsel
   expect(new Set(sent.mock.calls.map(([, { intent }]) => intent))).toEqual(new Set(['client']))
 })
 
-// Found by torture: the first came alone, and was given what he had to hand on to the others right afterwards.
-test('newcomers that are started a moment apart come with one transition', async () => {
+// If the first node joined alone, it would receive data only to hand it on to the others.
+test('nodes that start shortly after each other join in one transition', async () => {
   const scenario = await Scenario.begin({ nodes: 3, timings: DEFAULT_TIMINGS })
   const { cluster, r0 } = scenario
   for (let i = 0; i < 3; i++) {
@@ -114,7 +113,7 @@ test('a cluster of one may change its zone, and grow', async () => {
 
 const layouts = (host: Host): number => host.node?.components?.membership.table?.transitions.layouts.length ?? 0
 
-test('one of five leaves: what it held is elsewhere before it goes', async () => {
+test('a leaving node hands off its data before it exits', async () => {
   const scenario = await Scenario.begin()
   const { cluster, r0, r1, r2, f } = scenario
   for (let i = 0; i < 50; i++) await scenario.write(r0, `value ${i}`, {}, `key ${i}`)
@@ -125,8 +124,8 @@ test('one of five leaves: what it held is elsewhere before it goes', async () =>
   await scenario.until(() => cluster.hosts.reduce((sum, host) => sum + scenario.records(host), 0) === 150)
 })
 
-// Twice as much travelled: from who was being given it too, and again from who had had it all the time.
-test('when three of six leave under load, hardly anything moves twice', async () => {
+// Each record should be streamed from one source, not from an old replica and also from a new one.
+test('when three of six nodes leave under load, almost no record is transferred twice', async () => {
   const scenario = await Scenario.begin({ nodes: 6, partitions: 32 })
   const { cluster } = scenario
   const [first, , , ...leaving] = cluster.hosts
@@ -149,7 +148,7 @@ test('when three of six leave under load, hardly anything moves twice', async ()
   expect(moved).toBeLessThan(1.05 * lacking)
 })
 
-test('a newcomer takes over the place of a dead node, and nobody else has to move anything', async () => {
+test('a replacement takes over the partitions of a dead node, and no other partitions move', async () => {
   const scenario = await Scenario.begin()
   const { cluster, r0, r1, r2, f } = scenario
   for (let i = 0; i < 50; i++) await scenario.write(r0, `value ${i}`, {}, `key ${i}`)
@@ -174,8 +173,8 @@ test('a newcomer takes over the place of a dead node, and nobody else has to mov
   for (let i = 0; i < 50; i++) expect(await scenario.shows(joiningNode, {}, `key ${i}`)).toEqual([`value ${i}`])
 })
 
-test('a hint comes home when its heir has asked for everything already', async () => {
-  // Hints wait until they are called for, and nobody compares without a reason.
+test('a hint for a leaving node reaches its replacement, even after streaming has finished', async () => {
+  // Hints are delivered only on request, and no periodic anti-entropy sync runs.
   const scenario = await Scenario.begin({
     nodes: 4,
     bucket: { n: 1, r: 1, w: 1 },
@@ -202,11 +201,11 @@ test('a hint comes home when its heir has asked for everything already', async (
   expect(await scenario.shows(replacement)).toEqual(['late'])
 })
 
-test('who leaves dies with the last word written down and told to nobody: it comes back to say it', async () => {
+test('a leaving node that crashes after persisting its final acknowledgement sends it when it restarts', async () => {
   const scenario = await Scenario.begin()
   const { cluster, r0, r1, f } = scenario
   const { storage, membership } = r0.node!.components!
-  // As long as it has something for others it does not say that it goes.
+  // A leaving node withholds its final acknowledgement while it holds hints.
   const busy = vi.spyOn(storage.hints, 'count', 'get').mockReturnValue(1)
   await cluster.time.runToCompletion(f.node!.components!.membership.propose({ type: 'leave', name: r0.name }))
   await scenario.until(() => changeAt(r1)?.step === 'switching' && changeAt(r1)?.waitingFor.join() === r0.name)
@@ -224,13 +223,13 @@ test('who leaves dies with the last word written down and told to nobody: it com
   cluster.start(r0)
   await scenario.until(() => layouts(r1) === 2 && r0.fatal !== null)
   expect(r0.fatal).toMatch(/has left (the|this) cluster/)
-  // From now on there is nothing to be said.
+  // The leave is complete, so another start fails at once.
   cluster.start(r0)
   await scenario.until(() => r0.fatal !== null)
   expect(r0.fatal).toContain('with an empty directory it may join again')
 })
 
-test('a dead node is removed, and two come in at once', async () => {
+test('a dead node is removed while two nodes join', async () => {
   const scenario = await Scenario.begin()
   const { cluster, r0, r1, r2, f } = scenario
   for (let i = 0; i < 50; i++) await scenario.write(r0, `value ${i}`, {}, `key ${i}`)
@@ -255,8 +254,8 @@ test('a dead node is removed, and two come in at once', async () => {
   )
 })
 
-// Found by a review: the others could not read the table any more, and cut every link.
-test('who cannot be called so is nobody’s heir', async () => {
+// An invalid name in the member table would make it undecodable for the other members.
+test('a change with an invalid replacement, zone or member name is refused', async () => {
   const scenario = await Scenario.begin({ nodes: 3 })
   const { cluster, r0, r1 } = scenario
   const ask = (change: Change): Promise<MembersOutcome> =>
@@ -272,7 +271,7 @@ test('who cannot be called so is nobody’s heir', async () => {
   expect(changeAt(r0)?.step).toBe('settled')
 })
 
-test('of changes to one member that come one after the other the last one counts', async () => {
+test('the last of several consecutive changes to one member wins', async () => {
   const scenario = await Scenario.begin({ nodes: 3 })
   const { cluster, r0, r1 } = scenario
   const attributes = (): object | undefined => {
@@ -295,7 +294,7 @@ test('of changes to one member that come one after the other the last one counts
   expect(attributes()).toEqual({ weight: 1, zone: 'b' })
 })
 
-test('whose only copies would be gone is removed by force alone, also where most buckets have more', async () => {
+test('removing a member that holds the only copies needs force, even if most buckets have more replicas', async () => {
   const scenario = await Scenario.begin()
   const { cluster, r0, f } = scenario
   const remove = (isForced: boolean): Promise<MembersOutcome> =>
@@ -310,8 +309,8 @@ test('whose only copies would be gone is removed by force alone, also where most
   expect(await cluster.time.runToCompletion(unforced)).toMatchObject({ type: 'quorum-at-risk' })
 })
 
-// Found by a review: what it alone had acknowledged would have gone with it.
-test('where one copy is enough for an answer nobody is removed without force, but for a newcomer who holds nothing yet', async () => {
+// With W = 1, a member may hold the only copy of an acknowledged write.
+test('with a W = 1 bucket, removal needs force, except for a joining node that holds no data yet', async () => {
   const scenario = await Scenario.begin()
   const { cluster, r0, f } = scenario
   await cluster.time.runToCompletion(nodeOf(r0).putBucket('quick', { w: 'one' }))
@@ -325,7 +324,7 @@ test('where one copy is enough for an answer nobody is removed without force, bu
   expect(await remove(joiningNode)).toMatchObject({ type: 'ok' })
 })
 
-test('the last one of three goes on alone once the others are given up', async () => {
+test('the last of three nodes continues alone after the others are removed by force', async () => {
   const scenario = await Scenario.begin({ nodes: 3 })
   const { cluster, r0, r1, r2 } = scenario
   await scenario.write(r0, 'tea', { w: 'all' })
@@ -337,8 +336,8 @@ test('the last one of three goes on alone once the others are given up', async (
   expect(await scenario.shows(r0, { r: 'all' })).toEqual(['tea'])
 })
 
-// What was given away comes back while it is being removed: that it had been equal then says nothing.
-test('a newcomer that leaves at once takes nothing along, though the old homes are still removing what he took over', async () => {
+// Partitions return to their old replicas while those are still deleting them, so earlier sync results no longer hold.
+test('no data is lost when a node leaves right after joining, while the old replicas are still deleting its partitions', async () => {
   const scenario = await Scenario.begin({ nodes: 3, bucket: { n: 1, r: 'one', w: 'one', sloppy: false } })
   const { cluster, r0 } = scenario
   const keys = Array.from({ length: 500 }, (_, i) => `key ${i}`)
@@ -351,8 +350,7 @@ test('a newcomer that leaves at once takes nothing along, though the old homes a
   for (const key of keys) expect(await scenario.shows(r0, {}, key)).toEqual([key])
 })
 
-// Found by a review: there it was the members who stopped serving.
-test('newcomers whose clocks are wrong stop nobody, and hold nothing before they are right', async () => {
+test('joining nodes with wrong clocks do not stop the members, and get no partitions until their clocks are corrected', async () => {
   const isLate = (host: string): boolean => Number(host.slice(-1)) >= 3
   const scenario = await Scenario.begin({ nodes: 3, clockOf: (host) => ({ offsetMs: isLate(host) ? 5000 : 0 }) })
   const { cluster, r0 } = scenario
@@ -366,10 +364,10 @@ test('newcomers whose clocks are wrong stop nobody, and hold nothing before they
   expect(changeAt(r0)?.step).toBe('gathering')
   for (const joiningNode of joiningNodes) joiningNode.process!.clock.jump(-5000)
   await scenario.until(() => !cluster.isChanging && cluster.hosts.every(({ serving }) => serving))
-  expect(holdersOf(scenario)).toHaveLength(6)
+  expect(ringMembersOf(scenario)).toHaveLength(6)
 })
 
-// Found by a review: it was waited for as if it had only come.
+// Only joining nodes have to wait for a correct clock.
 test('a member whose clock is wrong can leave', async () => {
   const scenario = await Scenario.begin({ nodes: 4 })
   const { cluster, r0 } = scenario
@@ -381,8 +379,8 @@ test('a member whose clock is wrong can leave', async () => {
   expect(host.fatal).toContain('has left')
 })
 
-// Found by a review: it held a hint that nobody took, and so nobody could come who has room.
-test('who leaves brings full homes what it has for them', async () => {
+// Otherwise an undeliverable hint would block the leave, and with it any join that adds capacity.
+test('a leaving node delivers its hints even to full replicas', async () => {
   const scenario = await Scenario.begin({ nodes: 7 })
   const { r0, r1, r2, f, cluster } = scenario
   const full = [r0, r1, r2]
@@ -394,7 +392,7 @@ test('who leaves brings full homes what it has for them', async () => {
   await scenario.until(() => leaver.fatal !== null)
 })
 
-test('an older copy of a disk does not serve, and with an empty one the node is filled anew', async () => {
+test('a node does not serve from a stale backup, and is rebuilt on an empty disk', async () => {
   const scenario = await Scenario.begin({ nodes: 3 })
   const { r0, r1, cluster } = scenario
   await scenario.write(r0, 'old', { w: 3 })
@@ -412,8 +410,8 @@ test('an older copy of a disk does not serve, and with an empty one the node is 
   expect(await scenario.shows(r1, { r: 3 })).toEqual(['new'])
 })
 
-// Found by a review: what each knew of the others was further than their backups.
-test('all are started on backups that were taken one after the other, and find each other', async () => {
+// A later backup records more progress for the other members than their own earlier backups contain.
+test('the whole cluster can be restored from backups that were taken one after another', async () => {
   const scenario = await Scenario.begin({ nodes: 4 })
   const { r0, r1, cluster } = scenario
   await scenario.write(r0, 'old', { w: 3 })

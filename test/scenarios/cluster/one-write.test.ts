@@ -1,4 +1,5 @@
-// One Idempotency-Key is one write: at once through many nodes, across a partition, with a coordinator that dies, and again much later.
+// Requests with the same Idempotency-Key are one write: when sent through many nodes at once, across a network
+// partition, through a coordinator that dies, or much later.
 
 import { describe, expect, test } from 'vitest'
 import { IDEMPOTENCY_WINDOW_MS } from '../../../src/core/causality/attempts.ts'
@@ -9,8 +10,8 @@ import { NO_NETWORK_FAULTS } from '../../../src/simulator/network.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { KEY, nodeOf, Scenario } from './scenario.ts'
 
-describe('one write', () => {
-  test('through five nodes across a partition with the first coordinator killed, and again after an overwrite', async () => {
+describe('an idempotent write', () => {
+  test('takes effect once across five nodes, a network partition, a killed coordinator and a later overwrite', async () => {
     const scenario = await Scenario.begin()
     const { r0, r1, r2 } = scenario
     const { hosts } = scenario.cluster
@@ -34,8 +35,8 @@ describe('one write', () => {
     for (const host of hosts) expect(await scenario.shows(host, { r: 3 })).toEqual(['shipped'])
   })
 
-  // Found by the torture story of pauses: others have hung up on a node that awakes, and its first write ran into that.
-  test('links that break under a write and come back do not fail it', async () => {
+  // This happens to a node that resumes after a pause, because its peers have closed their links.
+  test('succeeds if links break during the write and reconnect', async () => {
     for (const sloppy of [true, false]) {
       const scenario = await Scenario.begin({ nodes: 5 })
       const { r0, cluster } = scenario
@@ -48,9 +49,9 @@ describe('one write', () => {
     }
   })
 
-  // Found by a review: those who had merged it heard of it again, and had nothing left to say of what it replaced.
+  // Replicas that receive the write a second time can no longer report what it replaced.
   test.each([true, false])(
-    'an overwrite whose acknowledgements were lost is no creation (replaces: %s)',
+    'is reported correctly as a creation or an overwrite when acknowledgements are lost (replaces: %s)',
     async (replaces) => {
       const scenario = await Scenario.begin()
       const { r0, r1, r2, f, cluster } = scenario
@@ -68,8 +69,8 @@ describe('one write', () => {
     },
   )
 
-  // Found by seed 10407: the request came a second time when there was room again.
-  test('what was refused stays so, though the network repeats it', async () => {
+  // A duplicate frame can arrive after the siblings have been resolved, when the write would be within the limit.
+  test('stays refused when the network duplicates the request', async () => {
     const scenario = await Scenario.begin({ nodes: 3, limits: { siblingsMax: 2 } })
     const { r0, r1, cluster } = scenario
     await scenario.write(r0, 'a', { w: 3 })
@@ -84,8 +85,7 @@ describe('one write', () => {
     expect(await scenario.shows(r0, { r: 3 })).toEqual(['merged'])
   })
 
-  // Found by seed 86: the retry's coordinator knew that the write was superseded, and let the third home take it for news.
-  test('a retry tells a home that has not heard of it that the write was superseded', async () => {
+  test('a retry informs a replica that missed the write that it was superseded', async () => {
     const repairOptions = { antiEntropy: false, readRepair: false, handoff: false, readAllRate: 0 }
     const scenario = await Scenario.begin({ repairOptions })
     const { r0, r1, r2 } = scenario
@@ -99,8 +99,7 @@ describe('one write', () => {
     expect(await scenario.shows(r1, { r: 3 })).toEqual(['shipped'])
   })
 
-  // Found by an audit from outside: the retry was stored, as news, once the first attempt was collected.
-  test('a retry after the value has expired and was collected writes nothing, and has the outcome of the first', async () => {
+  test('a retry after the value has expired and been purged writes nothing and returns the first outcome', async () => {
     const scenario = await Scenario.begin()
     const { r0, r1, f } = scenario
     const options = { idempotencyKey: 'order 19', ttlMs: 3000 }
@@ -116,7 +115,7 @@ describe('one write', () => {
     expect((await scenario.put(f, 'another', options)).type).toBe('idempotency-mismatch')
   })
 
-  test('a retry after an overwrite or a deletion has the outcome of the first, and another body is a mismatch', async () => {
+  test('a retry after an overwrite or a DELETE returns the first outcome, and another body is a mismatch', async () => {
     const scenario = await Scenario.begin()
     const { r0, r1, r2 } = scenario
     const options = { idempotencyKey: 'order 20' }
@@ -127,7 +126,7 @@ describe('one write', () => {
     const again = await scenario.put(r2, 'paid', options)
     const etag = first.type === 'stored' && first.etag
     expect(again).toMatchObject({ type: 'stored', created: true, version, siblings: 1, etag })
-    // Of what superseded it the client was shown nothing.
+    // The context must not cover the overwrite, which the client has not seen.
     expect(again.type === 'stored' && again.context.seen.dots()).toEqual([version])
     expect((await scenario.put(r2, 'paid twice', options)).type).toBe('idempotency-mismatch')
     await scenario.cluster.time.runToCompletion(
@@ -137,8 +136,8 @@ describe('one write', () => {
     expect(await scenario.shows(r2, { r: 3 })).toBeNull()
   })
 
-  // Found by a review: where a home's copy of an old tag had not been forgotten yet, it dropped the new write.
-  test('a day later the key names another write, also where the first was superseded or is still there', async () => {
+  // A replica that still has the old token tombstone must not drop the new write.
+  test('a day later the same idempotency key is a new write, whether or not the first was superseded', async () => {
     const scenario = await Scenario.begin()
     const { r0, r1, r2, f } = scenario
     const options = { idempotencyKey: 'order 21' }
@@ -146,7 +145,7 @@ describe('one write', () => {
     await scenario.write(r1, 'shipped', { context })
     const still = { idempotencyKey: 'order 22' }
     await scenario.write(r0, 'monday', still, 'kettle 2')
-    // Away, so that nobody can forget what its copy says.
+    // With r2 unreachable, the token tombstone cannot be purged.
     await scenario.cutOff(r2)
     await scenario.stepClocks(IDEMPOTENCY_WINDOW_MS + 1000)
     const found = await scenario.get(f)
@@ -161,7 +160,7 @@ describe('one write', () => {
     expect(await scenario.shows(r2, { r: 3 }, 'kettle 2')).toEqual(['monday', 'tuesday'])
   })
 
-  test('a retry of a write that replaced something says so, whatever is there by now', async () => {
+  test('a retry of an overwrite is reported as an overwrite, whatever the key holds by then', async () => {
     const scenario = await Scenario.begin()
     const { r0, r1, f } = scenario
     const context = await scenario.write(r0, 'ordered')
@@ -174,9 +173,9 @@ describe('one write', () => {
     expect(await scenario.put(f, 'paid', options)).toMatchObject({ created: false, siblings: 0, version })
   })
 
-  // Found by seed 31782: an answer spoke of its own write alone.
+  // A returned context must carry the token tombstones of earlier writes as well.
   test.each(['the answer to a put', 'the answer to a deletion', 'a read'])(
-    'who goes on from %s elsewhere meets no other attempt of what was there before',
+    'a write with the context from %s supersedes a duplicate attempt on another replica',
     async (from) => {
       const scenario = await Scenario.begin({ nodes: 3 })
       const { r0, r1, r2 } = scenario
@@ -202,8 +201,8 @@ describe('one write', () => {
     },
   )
 
-  // Found by seed 34079: the retry has a later deadline than the attempt that was called expired.
-  test('an expired write stays so when a retry comes home that a partition kept away', async () => {
+  // The retry expires later than the attempt that a read has reported as expired.
+  test('stays expired when a retry from the other side of a network partition arrives', async () => {
     const scenario = await Scenario.begin()
     const { r0, r1, r2, f } = scenario
     const options = { idempotencyKey: 'order 36', ttlMs: 20_000 }
@@ -218,14 +217,13 @@ describe('one write', () => {
     await scenario.untilNoHints()
     for (const host of [r0, r1, r2, f]) expect(await scenario.shows(host, { r: 3 })).toBeNull()
     expect(await scenario.shows(r2, { r: 1 })).toBeNull()
-    // Nor does what is collected make room for it.
+    // Purging the expired attempt does not resurrect the retry either.
     await scenario.cluster.time.runFor(60_000)
     expect(await scenario.shows(r2, { r: 3 })).toBeNull()
     expect(await scenario.put(f, 'paid', options)).toMatchObject({ type: 'stored', siblings: 0 })
   })
 
-  // Found by an audit from outside.
-  test('in an lww bucket too a retry writes nothing', async () => {
+  test('a retry also writes nothing in an lww bucket', async () => {
     const scenario = await Scenario.begin({ bucket: { conflict: 'lww' } })
     const { r0, r1, f, last } = scenario
     const options = { idempotencyKey: 'order 24' }
@@ -250,11 +248,12 @@ describe('one write', () => {
   })
 })
 
-// Found by a review: the retry replaced what its client had seen since, and then died of its own first attempt; both were gone.
-describe('a retry under a later context, where the first attempt is not known', () => {
+// The retry could supersede what its client has read since, and then be discarded as a duplicate, which would lose both
+// values.
+describe('a retry with a newer context, through a node that does not know the first attempt', () => {
   const options = { idempotencyKey: 'order 26' }
 
-  test('waits for those who know what became of it, and never empties the key', async () => {
+  test('fails until it reaches replicas that know the first attempt, and never leaves the key empty', async () => {
     const scenario = await Scenario.begin()
     const { r0, r1, r2, cluster } = scenario
     await scenario.cutOff(r0, r2)
@@ -269,7 +268,7 @@ describe('a retry under a later context, where the first attempt is not known', 
     expect(await scenario.shows(r0, { r: 3 })).toEqual(['shipped'])
   })
 
-  test('nor under latest, of what was written meanwhile', async () => {
+  test('does not leave the key empty when it uses `latest`', async () => {
     const scenario = await Scenario.begin()
     const { r0, r1, r2, cluster } = scenario
     await scenario.cutOff(r1)
@@ -287,8 +286,8 @@ describe('a retry under a later context, where the first attempt is not known', 
     expect(await scenario.shows(r2, { r: 3 })).not.toBeNull()
   })
 
-  // Found by seed 51317: stand-ins had heard of later writes only; the retry replaced those, and was back beside what had replaced it.
-  test('nor on the word of stand-ins that know of later writes alone', async () => {
+  // Otherwise the retry would supersede the writes on the fallbacks, and reappear as a sibling of its own successor.
+  test('does not rely on fallbacks that know only later writes', async () => {
     const scenario = await Scenario.begin()
     const { r0, r1, f, last } = scenario
     await scenario.write(r0, 'paid', { ...options, context: 'latest' })
@@ -302,7 +301,7 @@ describe('a retry under a later context, where the first attempt is not known', 
     for (const host of [r0, r1, f]) expect(await scenario.shows(host, { r: 3 })).toEqual(['beside', 'shipped'])
   })
 
-  test('asks those who know what its client has seen', async () => {
+  test('reads from replicas that cover the context of its client', async () => {
     const scenario = await Scenario.begin({ repairOptions: { antiEntropy: false, handoff: false } })
     const { r0, r1 } = scenario
     await scenario.cutOff(r1)
@@ -314,8 +313,7 @@ describe('a retry under a later context, where the first attempt is not known', 
   })
 })
 
-// Found by a review: of two acknowledged writes one was never shown, and the next write dropped it unseen.
-test('two bodies under one key on two sides of a partition are two writes', async () => {
+test('different bodies with one idempotency key on two sides of a network partition are two writes', async () => {
   const scenario = await Scenario.begin()
   const { cluster, r0, r1, r2, f } = scenario
   const options = { idempotencyKey: 'order 27' }
@@ -329,8 +327,7 @@ test('two bodies under one key on two sides of a partition are two writes', asyn
   expect((await scenario.put(r1, 'three', options)).type).toBe('idempotency-mismatch')
 })
 
-// Found by a review.
-test('what is left of the day before does no harm to the next write under its key', async () => {
+test("a late attempt of yesterday's write does not affect a new write with the same idempotency key", async () => {
   const scenario = await Scenario.begin()
   const { cluster, r0, r1, r2, f, last } = scenario
   const options = { idempotencyKey: 'order 28' }
@@ -347,8 +344,7 @@ test('what is left of the day before does no harm to the next write under its ke
   expect(await scenario.shows(r0, { r: 2 })).toEqual(['tuesday'])
 })
 
-// Found by a review: each of these three.
-test('a third attempt does not die of the second, which died of the first', async () => {
+test('a third attempt is not discarded because of a second attempt that was itself discarded', async () => {
   const scenario = await Scenario.begin()
   const { r0, r1, r2, last, cluster } = scenario
   const options = { idempotencyKey: 'order 29' }
@@ -364,7 +360,7 @@ test('a third attempt does not die of the second, which died of the first', asyn
   expect(await scenario.shows(r0, { r: 3 })).not.toBeNull()
 })
 
-test('a retry that has found its write never says that it was not applied', async () => {
+test('a retry that has found its first attempt never reports "not applied"', async () => {
   const scenario = await Scenario.begin()
   const { r0, r1, r2 } = scenario
   const options = { idempotencyKey: 'order 30', w: 3 }
@@ -374,7 +370,7 @@ test('a retry that has found its write never says that it was not applied', asyn
   expect(again).toMatchObject({ type: 'quorum-not-met', outcome: 'unknown' })
 })
 
-test('first and retry have one status, also where a home that was not read held something', async () => {
+test('the first attempt and a retry return the same status, even if a replica that was not read held a value', async () => {
   const repairOptions = { antiEntropy: false, handoff: false, readRepair: false, readAllRate: 0 }
   const scenario = await Scenario.begin({ repairOptions })
   const { r0, r1, r2 } = scenario
@@ -387,7 +383,7 @@ test('first and retry have one status, also where a home that was not read held 
   expect(first.type === 'stored' && first.created).toBe(again.type === 'stored' && again.created)
 })
 
-describe('what is asked before an idempotent write leaves it time', () => {
+describe('the read before an idempotent write leaves time for the write', () => {
   const slow = async (scenario: Scenario, from: Host, to: Host): Promise<void> => {
     for (let delayMs = 300; delayMs <= 6000; delayMs += 300) {
       scenario.cluster.network.setDelay(from.name, to.name, delayMs)
@@ -395,7 +391,7 @@ describe('what is asked before an idempotent write leaves it time', () => {
     }
   }
 
-  test('where a home is dead and another hangs', async () => {
+  test('when one primary replica is dead and another hangs', async () => {
     const scenario = await Scenario.begin()
     const { r0, r1, r2 } = scenario
     await scenario.kill(r2)
@@ -403,7 +399,7 @@ describe('what is asked before an idempotent write leaves it time', () => {
     expect((await scenario.put(r0, 'paid', { idempotencyKey: 'order 32' })).type).toBe('stored')
   })
 
-  test('where only a slow home knows the context', async () => {
+  test('when only a slow primary replica covers the context', async () => {
     const repairOptions = { antiEntropy: false, handoff: false, readAllRate: 0, readRepair: false }
     const scenario = await Scenario.begin({ repairOptions })
     const { r0, r1 } = scenario
@@ -416,7 +412,7 @@ describe('what is asked before an idempotent write leaves it time', () => {
   })
 })
 
-test('a precondition holds on the word of homes, not of a stand-in that knows nothing', async () => {
+test('a precondition is checked against primary replicas, not against a fallback without the key', async () => {
   const scenario = await Scenario.begin()
   const { r0, r1, f } = scenario
   const context = await scenario.write(r0, 'v1', { w: 3 })
@@ -428,7 +424,7 @@ test('a precondition holds on the word of homes, not of a stand-in that knows no
   expect(outcome.type).toBe('quorum-not-met')
 })
 
-test('a new key is created (201), also where a read has brought it to a home before its write came', async () => {
+test('a new key is reported as created even if read repair reaches a replica before the write does', async () => {
   const repairOptions = { antiEntropy: false, handoff: false, readAllRate: 0 }
   const scenario = await Scenario.begin({ repairOptions })
   const { r0, r1, r2, cluster } = scenario
@@ -441,7 +437,7 @@ test('a new key is created (201), also where a read has brought it to a home bef
 })
 
 test.each(['least', 'greatest'])(
-  'a deletion under the context of an acknowledged attempt deletes it, also where it has a twin (%s)',
+  'a DELETE with the context of one attempt also deletes its duplicate (%s dot)',
   async (which) => {
     const scenario = await Scenario.begin()
     const { r0, r1, r2, f, last } = scenario

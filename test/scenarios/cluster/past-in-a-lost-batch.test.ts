@@ -1,14 +1,17 @@
-// Seed 9193. A record leaves it to the partition's clock to say what it has superseded. Damage may take the batch that told the clock, and
-// no other home may have the later write: so its own entry in the log says what it has seen.
+// A record relies on the partition clock for what it has superseded. Corruption can destroy the WAL batch that updated
+// the clock, and no other replica may have the later write, so that write's own WAL entry must list what it has seen.
 
 import { expect, test } from 'vitest'
 import { Scenario } from './scenario.ts'
 
-/** What is shown once all is healed. The first write comes to all homes, the `later` ones to one, whose log loses all but the last. */
+/**
+ * Returns the values after the rebuild. The first write reaches all replicas, and the `later` ones reach only r0 if
+ * `isAlone`. Corruption then destroys all but the last write in r0's WAL.
+ */
 async function afterCorruption(later: readonly string[], { isAlone }: { isAlone: boolean }): Promise<string[] | null> {
   const scenario = await Scenario.begin({ nodes: 3 })
   const { r0, r1 } = scenario
-  // Through another node: then nothing in the later versions themselves names its life.
+  // Write through another node, so that the later versions do not mention this write's actor.
   let context = await scenario.write(r1, 'the first', { w: 'all' })
   if (isAlone) await scenario.cutOff(r0)
   for (const value of later)
@@ -25,14 +28,14 @@ async function afterCorruption(later: readonly string[], { isAlone }: { isAlone:
   return scenario.shows(r1, { r: 'all' })
 }
 
-test('another home that has the later write knows what it has superseded', async () => {
+test('another replica that has the later write knows what it superseded', async () => {
   expect(await afterCorruption(['the second'], { isAlone: false })).toEqual(['the second'])
 })
 
-test('a write that only the damaged home has still supersedes the one that was lost there', async () => {
+test('a write that only the corrupted replica has still supersedes the write that was lost there', async () => {
   expect(await afterCorruption(['the second'], { isAlone: true })).toEqual(['the second'])
 })
 
-test('also where the writes between the two were lost as well', async () => {
+test('it does so even if the writes in between were lost too', async () => {
   expect(await afterCorruption(['the second', 'the third'], { isAlone: true })).toEqual(['the third'])
 })

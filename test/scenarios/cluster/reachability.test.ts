@@ -1,4 +1,4 @@
-// Who is away, as each node sees it, and that it changes nothing about who is a member.
+// Each node's view of which members are reachable. Reachability never changes membership.
 
 import { expect, test } from 'vitest'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
@@ -12,13 +12,13 @@ const from = (host: Host, other: Host): string | undefined =>
 const revisions = ({ cluster }: Scenario): Set<string | undefined> =>
   new Set(cluster.hosts.map(({ node }) => node?.components?.membership.revision))
 
-test('with one link cut both ends know that others reach the other one', async () => {
+test('when one link is cut, each end knows that other nodes still reach its peer', async () => {
   const scenario = await Scenario.begin()
   const { cluster, r0, r1, r2 } = scenario
   cluster.network.cut(r0.name, r1.name)
   cluster.network.cut(r1.name, r0.name)
   await scenario.until(() => from(r0, r1) === 'others' && from(r1, r0) === 'others')
-  // It stays so: nobody comes to believe that one of them is gone.
+  // The state is stable: no node concludes that either of them is down.
   for (let i = 0; i < 50; i++) {
     await cluster.time.runFor(100)
     expect([from(r0, r1), from(r1, r0), from(r2, r0), from(r2, r1)]).toEqual(['others', 'others', 'here', 'here'])
@@ -27,7 +27,7 @@ test('with one link cut both ends know that others reach the other one', async (
   await scenario.until(() => from(r0, r1) === 'here' && from(r1, r0) === 'here')
 })
 
-test('a node that is cut off is reached from nowhere, accuses nobody, and comes back as what it was', async () => {
+test('an isolated node is reported as unreachable, reports no other node as down, and returns with its partitions', async () => {
   const scenario = await Scenario.begin()
   const { cluster, r0, r1, r2, f } = scenario
   const before = nodeOf(f).ring()
@@ -45,7 +45,7 @@ test('a node that is cut off is reached from nowhere, accuses nobody, and comes 
   expect(new Set(livenessStates)).toEqual(new Set(['alive']))
 })
 
-test('a process that stands still for 20 s is missed soon, removed by nobody, and blames nobody when it goes on', async () => {
+test('a node that pauses for 20 s is detected quickly, is not removed, and reports no other node as down when it resumes', async () => {
   const scenario = await Scenario.begin()
   const { cluster, r0, r1, r2, f } = scenario
   const before = nodeOf(f).ring()
@@ -61,8 +61,8 @@ test('a process that stands still for 20 s is missed soon, removed by nobody, an
   expect(revisions(scenario).size).toBe(1)
 })
 
-// Found by the simulator (seed 540421): it took him for a copy of himself, and he believed it.
-test('a node that was started again serves on when a member wakes that still has the link of before', async () => {
+// The member that resumes must not take the new connection for a clone of the node.
+test('a restarted node keeps serving when a paused member resumes with a link to its previous process', async () => {
   const scenario = await Scenario.begin()
   const { cluster, r0, r1 } = scenario
   r1.process?.pause(8000)
@@ -80,7 +80,7 @@ test('a node that was started again serves on when a member wakes that still has
   expect([...answers]).toEqual(['{"ready":true}'])
 })
 
-test('a change spreads by its news alone: no table travels as a whole', async () => {
+test('a membership change spreads by gossip without any full table transfer', async () => {
   const scenario = await Scenario.begin()
   const { cluster, r0, f } = scenario
   await cluster.time.runFor(1000)
@@ -100,7 +100,7 @@ test('a change spreads by its news alone: no table travels as a whole', async ()
   expect(f.node?.components?.membership.revision).not.toBe(before[1])
 })
 
-test('twelve nodes cost each other no more than five, and miss a silent one as soon', async () => {
+test('twelve nodes send no more heartbeats each than five, and detect a silent node as quickly', async () => {
   const metrics = []
   for (const nodes of [5, 12]) {
     const { cluster, r0 } = await Scenario.begin({ nodes })
@@ -121,12 +121,12 @@ test('twelve nodes cost each other no more than five, and miss a silent one as s
   }
   const [few, many] = metrics
   expect(many!.each / few!.each).toBeCloseTo(1, 1)
-  // The failure time-out is 500 ms here.
+  // The failure timeout is 500 ms here.
   expect([few!.missedMs < 700, many!.missedMs < 700]).toEqual([true, true])
 })
 
-// Found by seed 110501, with failed reads added: the members let the copy in, and from then on it did not listen to the node itself.
-test('a copy that is started while the node is cut off ends, if it reaches the node itself', async () => {
+// Members that cannot reach the original would admit the clone, so the original's refusal must stop it.
+test('a clone that starts while the original is cut off exits if it reaches the original', async () => {
   const scenario = await Scenario.begin({ timings: { heartbeatMs: 500, failureTimeoutMs: 2000 } })
   const { cluster, r1 } = scenario
   await scenario.cutOff(r1)

@@ -1,5 +1,5 @@
-// What a strict read tells must be found by whoever reads from the new homes later. What was there before the move, the move brings; all
-// else the read itself must.
+// What a strict read returns during a membership change must also be visible to later reads from the new replicas.
+// Streaming delivers the data from before the change; the read itself must write back anything newer.
 
 import { expect, test, vi } from 'vitest'
 import type { PutOptions } from '../../../src/coordinator/operations.ts'
@@ -8,7 +8,10 @@ import { Scenario } from './scenario.ts'
 
 const KEYS = Array.from({ length: 20 }, (_, i) => `key ${i}`)
 
-/** Three nodes with a value for each key, and three that join. Nobody is filled, so the change stays under way. */
+/**
+ * Three nodes hold a value for each key, and three more join. Without anti-entropy no data is streamed, so the change
+ * stays in progress.
+ */
 async function moving(options: Partial<PutOptions> = {}): Promise<{ scenario: Scenario; joiningNode: Host }> {
   const scenario = await Scenario.begin({ nodes: 3, repairOptions: { antiEntropy: false, readAllRate: 0 } })
   for (const key of KEYS) await scenario.write(scenario.r0, 'old', { w: 'all', ...options }, key)
@@ -27,7 +30,7 @@ async function join(scenario: Scenario, count: number): Promise<Host> {
   return joiningNodes[0]!
 }
 
-/** How many writes it takes to read every key strictly. */
+/** Reads every key strictly and returns the number of write-backs. */
 async function writtenBack(scenario: Scenario, through: Host): Promise<number> {
   const sent = vi.spyOn(through.node!.components!.replicas, 'write')
   for (const key of KEYS)
@@ -41,19 +44,19 @@ async function overwrite(scenario: Scenario): Promise<void> {
   for (const key of KEYS) await scenario.write(scenario.r0, 'new', { w: 'all' }, key)
 }
 
-test('what was there before is sent nowhere', async () => {
+test('a value from before the change is not written back', async () => {
   const { scenario, joiningNode } = await moving()
   expect([await writtenBack(scenario, scenario.r0), await writtenBack(scenario, joiningNode)]).toEqual([0, 0])
 })
 
-test('what came since is: it may have come behind the exchange, and to old homes alone', async () => {
+test('a value written since the change began is written back, because streaming may have missed it', async () => {
   const { scenario, joiningNode } = await moving()
   await overwrite(scenario)
   expect(await writtenBack(scenario, scenario.r0)).toBeGreaterThan(0)
   expect(await writtenBack(scenario, joiningNode)).toBeGreaterThan(0)
 })
 
-test('also where the old homes were started again since', async () => {
+test('it is written back even after the old replicas have restarted', async () => {
   const { scenario } = await moving()
   const { r0, r1, r2 } = scenario
   await overwrite(scenario)
@@ -62,7 +65,7 @@ test('also where the old homes were started again since', async () => {
   expect(await writtenBack(scenario, r0)).toBeGreaterThan(0)
 })
 
-test('or a storage was replaced: those who have all do not ask again for that', async () => {
+test('it is written back after a disk is replaced, because replicas that finished streaming do not stream again', async () => {
   const { scenario, joiningNode } = await moving()
   await overwrite(scenario)
   await scenario.kill(joiningNode)
@@ -71,15 +74,15 @@ test('or a storage was replaced: those who have all do not ask again for that', 
   expect(await writtenBack(scenario, scenario.r0)).toBeGreaterThan(0)
 })
 
-// Found by a review, both.
-test('or one more change came: the set without it may be agreed on all the same, and then nobody exchanges anew', async () => {
+// The earlier set of changes may still be committed without the new one, and then streaming is not repeated.
+test('it is written back after a further change is proposed', async () => {
   const { scenario } = await moving()
   await overwrite(scenario)
   await join(scenario, 1)
   expect(await writtenBack(scenario, scenario.r0)).toBeGreaterThan(0)
 })
 
-test('and so is what has expired: the new homes must know the time, or it would live again there', async () => {
+test('an expired value is written back, so that it cannot become live again on the new replicas', async () => {
   const { scenario } = await moving({ ttlMs: 30_000 })
   await scenario.cluster.time.runFor(30_000)
   expect(await writtenBack(scenario, scenario.r0)).toBeGreaterThan(0)

@@ -1,4 +1,4 @@
-// What a read may say while the key is overwritten, while a home writes to its disk, or while a disk is replaced.
+// What a read may return while the key is being overwritten, a replica is waiting for its disk, or a disk is replaced.
 
 import { describe, expect, test } from 'vitest'
 import type { GetOutcome } from '../../../src/coordinator/operations.ts'
@@ -9,8 +9,8 @@ import { hears, nodeOf, Scenario } from './scenario.ts'
 const KITCHEN = { bucket: 'kitchen', key: 'kettle', timeoutMs: 4000 } as const
 
 describe('reads', () => {
-  // Found by a review: the versions that homes had superseded meanwhile were cut out of the last round's answer, and nothing was left.
-  test('a key that is overwritten all the time is always there', async () => {
+  // The last round of a read must not drop versions that were superseded meanwhile and end up with none.
+  test('a key that is overwritten continuously is always found', async () => {
     const scenario = await Scenario.begin()
     const { r0, r1, r2, f, last, cluster } = scenario
     let context = await scenario.write(r0, 'first')
@@ -33,7 +33,7 @@ describe('reads', () => {
       const outcome = await scenario.beginPut(last, 'new', { precondition: { type: 'none' } })
       return `If-None-Match ${outcome.type}`
     }
-    // It would take away what it found, if the precondition held.
+    // The precondition never holds, so this DELETE only reports whether it found the key.
     const remove = async (): Promise<string> => {
       const precondition = { type: 'match', etags: ['"another"'] } as const
       const outcome = await nodeOf(r1).coordinator.delete({ ...KITCHEN, precondition })
@@ -57,8 +57,8 @@ describe('reads', () => {
     ])
   })
 
-  // Found by a review: the answer of a storage that was replaced before the write-back still counted.
-  test('a strict read does not rest on the answer of a disk that was wiped meanwhile', async () => {
+  // The disk is replaced between its reply and the write-back.
+  test('a strict read does not count a reply from a disk that has since been wiped', async () => {
     const scenario = await Scenario.begin({ nodes: 4, repairOptions: { readAllRate: 0 } })
     const { r0, r1, r2, f, cluster } = scenario
     const { network, time } = cluster
@@ -71,7 +71,7 @@ describe('reads', () => {
       network.heal(b.name, a.name)
     }
     cut(f, r2)
-    // Slower and slower, so that the link stays.
+    // Increase the delay gradually, so that the link does not time out.
     for (let delay = 300; delay <= 6000; delay += 300) {
       network.setDelay(f.name, r1.name, delay)
       await time.runFor(500)
@@ -104,36 +104,41 @@ describe('reads', () => {
     expect(isLost && read.type === 'found' && read.receipt.guarantee === 'strict').toBe(false)
   })
 
-  // Found by a review: the home took its view before the wait for the disk, and said after it what it knows.
-  test.each(['a home', 'another node'])('a home knows a write only of what it shows, read through %s', async (who) => {
-    const scenario = await Scenario.begin({ repairOptions: { readAllRate: 0 }, timings: { hedgeMs: 4000 } })
-    const { r0, r1, r2, f, cluster } = scenario
-    const { network, time } = cluster
-    const through = who === 'a home' ? r2 : f
-    let context = await scenario.write(r0, 'old', { w: 3 })
-    await time.runFor(3000)
-    if (through === f) {
-      // Only r2 is asked.
-      for (const primary of [r0, r1]) {
-        network.cut(f.name, primary.name)
-        network.cut(primary.name, f.name)
+  // A replica takes its key state before it waits for the disk, and must report its knowledge as of the same moment.
+  test.each(['a primary replica', 'another node'])(
+    'a replica never claims to cover a write that its reply lacks, read through %s',
+    async (who) => {
+      const scenario = await Scenario.begin({ repairOptions: { readAllRate: 0 }, timings: { hedgeMs: 4000 } })
+      const { r0, r1, r2, f, cluster } = scenario
+      const { network, time } = cluster
+      const through = who === 'a primary replica' ? r2 : f
+      let context = await scenario.write(r0, 'old', { w: 3 })
+      await time.runFor(3000)
+      if (through === f) {
+        // Only r2 is asked.
+        for (const primary of [r0, r1]) {
+          network.cut(f.name, primary.name)
+          network.cut(primary.name, f.name)
+        }
+        await scenario.until(() => !hears(f, r0) && !hears(f, r1))
       }
-      await scenario.until(() => !hears(f, r0) && !hears(f, r1))
-    }
-    r2.disk.faults = { ...r2.disk.faults, meanMs: 40 }
-    context = await scenario.write(r0, 'first', { context, sloppy: false })
-    await time.runFor(5)
-    // It comes to r2 while that waits for its disk.
-    network.setDelay(r0.name, r2.name, 20)
-    context = await scenario.write(r0, 'second', { context, sloppy: false })
-    const read = await scenario.get(through, { r: 1, context, sloppy: false, timeoutMs: 3500 })
-    const texts =
-      read.type === 'found' ? read.versions.map(({ content }) => Buffer.from(content?.bytes ?? []).toString()) : []
-    expect(read.type === 'context-not-reached' || texts.join() === 'second', `${read.type} ${texts.join()}`).toBe(true)
-  })
+      r2.disk.faults = { ...r2.disk.faults, meanMs: 40 }
+      context = await scenario.write(r0, 'first', { context, sloppy: false })
+      await time.runFor(5)
+      // The second write reaches r2 while r2 is waiting for its disk.
+      network.setDelay(r0.name, r2.name, 20)
+      context = await scenario.write(r0, 'second', { context, sloppy: false })
+      const read = await scenario.get(through, { r: 1, context, sloppy: false, timeoutMs: 3500 })
+      const texts =
+        read.type === 'found' ? read.versions.map(({ content }) => Buffer.from(content?.bytes ?? []).toString()) : []
+      expect(read.type === 'context-not-reached' || texts.join() === 'second', `${read.type} ${texts.join()}`).toBe(
+        true,
+      )
+    },
+  )
 
-  // Found by filling the disks of real nodes: what a home's log has no room for is not synced until there is some.
-  test('a read that brings its own node up to date does not outlive its deadline when that disk is full', async () => {
+  // A write that does not fit in the WAL stays non-durable until space is freed.
+  test('a read that repairs its own node meets its deadline when that disk is full', async () => {
     const scenario = await lateAtAFullPrimary()
     const { r0, cluster } = scenario
     let outcome: GetOutcome | null = null
@@ -141,23 +146,26 @@ describe('reads', () => {
       .coordinator.get(KITCHEN)
       .then((answer) => (outcome = answer))
     await cluster.time.runFor(2 * KITCHEN.timeoutMs)
-    // Found at one home, and no other is known to have it.
+    // The value is confirmed on only one replica, so the read is not strict.
     expect(outcome).toMatchObject({ type: 'found', receipt: { guarantee: 'eventual' } })
   })
 
-  // Found by seed 51333: the read that a deletion stands on took all its time.
-  test.each(['a deletion', 'a put on latest'])('%s has time left when its read finds such a disk', async (kind) => {
-    const scenario = await lateAtAFullPrimary()
-    const { r0, r1, r2 } = scenario
-    const outcome =
-      kind === 'a deletion' ? await scenario.delete(r0) : await scenario.put(r0, 'later', { context: 'latest' })
-    expect(outcome.type).toBe(kind === 'a deletion' ? 'deleted' : 'stored')
-    for (const host of [r1, r2])
-      expect(await scenario.shows(host, { r: 1, sloppy: false })).toEqual(kind === 'a deletion' ? null : ['later'])
-  })
+  // The preliminary read must not use up the whole timeout.
+  test.each(['a deletion', 'a put on latest'])(
+    '%s still has time to write when its read meets a full disk',
+    async (kind) => {
+      const scenario = await lateAtAFullPrimary()
+      const { r0, r1, r2 } = scenario
+      const outcome =
+        kind === 'a deletion' ? await scenario.delete(r0) : await scenario.put(r0, 'later', { context: 'latest' })
+      expect(outcome.type).toBe(kind === 'a deletion' ? 'deleted' : 'stored')
+      for (const host of [r1, r2])
+        expect(await scenario.shows(host, { r: 1, sloppy: false })).toEqual(kind === 'a deletion' ? null : ['later'])
+    },
+  )
 })
 
-/** What was written while r0 was away is at the others, and r0 has no room for it. */
+/** Returns a cluster in which r0 has missed a write and has no disk space for it. */
 async function lateAtAFullPrimary(): Promise<Scenario> {
   const repairOptions = { antiEntropy: false, handoff: false, readAllRate: 0 }
   const scenario = await Scenario.begin({ nodes: 3, repairOptions })
@@ -169,7 +177,7 @@ async function lateAtAFullPrimary(): Promise<Scenario> {
   return scenario
 }
 
-test('a node whose clock has stepped back does not call an expired value live', async () => {
+test('a node whose clock has stepped back does not return an expired value', async () => {
   const scenario = await Scenario.begin({ nodes: 3 })
   const { r0, r1, cluster } = scenario
   await scenario.write(r0, 'session', { w: 3, ttlMs: 2000 })
@@ -179,8 +187,8 @@ test('a node whose clock has stepped back does not call an expired value live', 
   expect((await scenario.get(r1)).type).toBe('not-serving')
 })
 
-// Found by a review. One clock that is wrong is noticed by the others; of all together nobody knows.
-test('clocks that were an hour ahead, all of them, and are put right: what is written then lives as long as it should', async () => {
+// Peers detect a single wrong clock, but cannot detect that all clocks are wrong together.
+test('after all clocks were an hour ahead and are corrected, a new write gets its full TTL and no more', async () => {
   const scenario = await Scenario.begin({ nodes: 3 })
   const { r0, r1, cluster } = scenario
   await scenario.stepClocks(3_600_000)
@@ -194,8 +202,8 @@ test('clocks that were an hour ahead, all of them, and are put right: what is wr
   expect([await shown(), await scenario.shows(r0)]).toEqual([null, ['early']])
 })
 
-// Found by seed 200044, with jumps of clocks added: it was held to what it had measured with its wrong clock, for half a minute.
-test('a node whose clock is put right serves again, though it has lost those who said that it was wrong', async () => {
+// The node must discard the clock offsets that it measured before the correction.
+test('a node whose clock is corrected serves again, even if the peers that showed it was wrong are unreachable', async () => {
   const scenario = await Scenario.begin({ nodes: 5 })
   const { r0, r1, cluster } = scenario
   r0.process?.clock.jump(-1500)

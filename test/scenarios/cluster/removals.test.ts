@@ -1,4 +1,5 @@
-// Members that are gone for good are removed while others come and go: what was acknowledged is there, and the change comes to its end, or is refused.
+// Dead members are removed while other membership changes are in progress. Acknowledged writes survive, and each change
+// completes or is refused.
 
 import { expect, test, vi } from 'vitest'
 import type { Change } from '../../../src/core/membership/changes.ts'
@@ -16,33 +17,34 @@ async function ofTwo(): Promise<SimulatedCluster> {
 
 const KEYS = Array.from({ length: 200 }, (_, i) => `key ${i}`)
 
-// Found by a review: the removal reached the others before the last word that everybody has all. One member had agreed on the changes as they
-// were, and the others had gone on with others: of what they took, its newcomers knew nothing.
+// The removal reaches most members before the last streaming acknowledgement does. One member has already moved to
+// cutover with the original changes, while the others continue with the removal included. The joining nodes must still
+// see the writes that those others accept.
 test.each([
-  { joiningNodes: 'with the others', word: 'heard by all' },
-  { joiningNodes: 'with who heard last', word: 'heard by all' },
-  { joiningNodes: 'with the others', word: 'heard by one' },
+  { joiningNodes: 'with the majority', ack: 'received by all' },
+  { joiningNodes: 'with the member in cutover', ack: 'received by all' },
+  { joiningNodes: 'with the majority', ack: 'received by one' },
 ])(
-  'who is removed just before all have agreed changes nothing of that: newcomers $newcomers, his word $word',
-  async ({ joiningNodes: place, word }) => {
+  'removing a member just before cutover loses no write: joining nodes $joiningNodes, its acknowledgement $ack',
+  async ({ joiningNodes: place, ack }) => {
     const scenario = await Scenario.begin({ nodes: 4, partitions: 64 })
     const { cluster } = scenario
     const initialMembers = [...cluster.hosts]
     const transitionsAt = (host: Host): Transitions => host.node!.components!.membership.table!.transitions
     const [through, gone, first] = initialMembers as [Host, Host, Host]
     for (const key of KEYS) await scenario.write(through, 'old', {}, key)
-    const unheard = word === 'heard by all' ? [first] : [gone, first]
-    const memberships = unheard.map(({ node }) => node!.components!.membership)
+    const lastToAck = ack === 'received by all' ? [first] : [gone, first]
+    const memberships = lastToAck.map(({ node }) => node!.components!.membership)
     const held = memberships.map((membership) => vi.spyOn(membership, 'hasAllData').mockResolvedValue(undefined))
     const joiningNodes = [cluster.add(), cluster.add()]
     for (const joiningNode of joiningNodes) cluster.start(joiningNode)
     await scenario.until(() => joiningNodes.every(({ serving }) => serving))
-    const names = unheard.map(({ name }) => name).sort()
+    const names = lastToAck.map(({ name }) => name).sort()
     await scenario.until(() =>
       initialMembers.every((host) => transitionsAt(host).waitingFor.toSorted().join() === names.join()),
     )
-    if (word === 'heard by all') cluster.crash(gone, 'reset', false)
-    await scenario.cutOff(...unheard, ...(place === 'with the others' ? [] : joiningNodes))
+    if (ack === 'received by all') cluster.crash(gone, 'reset', false)
+    await scenario.cutOff(...lastToAck, ...(place === 'with the majority' ? [] : joiningNodes))
     for (const spy of held) spy.mockRestore()
     for (const membership of memberships)
       await cluster.time.runToCompletion(membership.hasAllData(membership.table!.digest))
@@ -77,8 +79,7 @@ test.each([
   },
 )
 
-// Both found by a review: the answer was "ok", and the dead one was waited for.
-test('who dies while it leaves two is removed by force alone', async () => {
+test('a node that dies while leaving a cluster of two can be removed only by force', async () => {
   const cluster = await ofTwo()
   const [stays, leaves] = cluster.hosts as [Host, Host]
   const ask = (change: Change): Promise<MembersOutcome> =>
@@ -92,7 +93,7 @@ test('who dies while it leaves two is removed by force alone', async () => {
   expect(await cluster.time.runUntilCondition(() => !cluster.isChanging, 60_000)).toBe(true)
 })
 
-test('a second removal that would undo the first, or risk with it what both at once would, is refused', async () => {
+test('a second removal needs force if the two removals together put a quorum at risk', async () => {
   const scenario = await Scenario.begin({ nodes: 4 })
   const { cluster } = scenario
   const [through, last, first, second] = cluster.hosts as [Host, Host, Host, Host]
@@ -103,7 +104,7 @@ test('a second removal that would undo the first, or risk with it what both at o
   expect(await remove(second, false)).toMatchObject({ type: 'ok', plan: { needsForce: false } })
   await scenario.kill(first)
   expect(await remove(first, false)).toMatchObject({ type: 'quorum-at-risk' })
-  // Whatever they are called.
+  // With force it succeeds, regardless of how the two names sort.
   expect(await remove(first, true)).toMatchObject({ type: 'ok' })
   vi.restoreAllMocks()
   cluster.hosts = [through, last]

@@ -1,5 +1,5 @@
-// A small language for stories about whole nodes: who writes what through whom while who is away. It only tells; what must hold is each
-// story's own. Time is simulated: nothing sleeps, everything waits for a condition.
+// Helpers for scripted tests of whole nodes in the simulator: client requests, faults and waits. Time is virtual, so
+// waiting costs no real time.
 
 import type { CausalContext } from '../../../src/core/causality/context-token.ts'
 import type { BucketSettings } from '../../../src/core/membership/bucket-settings.ts'
@@ -24,11 +24,11 @@ export type ScenarioOptions = Partial<SimulatedClusterOptions> & { readonly buck
 
 export class Scenario {
   readonly cluster: SimulatedCluster
-  /** Homes of the key in preference order. */
+  /** The primary replicas of `KEY`, in preference order. */
   readonly r0: Host
   readonly r1: Host
   readonly r2: Host
-  /** The first and the last of those who stand in. */
+  /** The first and the last fallback. Both are `r2` in a cluster of three. */
   readonly f: Host
   readonly last: Host
 
@@ -37,7 +37,10 @@ export class Scenario {
     const placement = nodeOf(cluster.hosts[0]).place(BUCKET, KEY)
     const hosts = [...placement.preferenceList, ...placement.fallbacks].map((name) => cluster.host(name))
     const [r0, r1, r2, f = r2] = hosts
-    invariant(r0 !== undefined && r1 !== undefined && r2 !== undefined && f !== undefined, 'three homes')
+    invariant(
+      r0 !== undefined && r1 !== undefined && r2 !== undefined && f !== undefined,
+      'the key has three primary replicas',
+    )
     this.r0 = r0
     this.r1 = r1
     this.r2 = r2
@@ -55,7 +58,7 @@ export class Scenario {
 
   // ── clients ──────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Begins a put; `runToCompletion` its promise when the rest of the story has happened. */
+  /** Starts a PUT without advancing time. Pass the promise to `runToCompletion` later. */
   beginPut(through: Host, text: string, options: Partial<PutOptions> = {}, key: string = KEY): Promise<PutOutcome> {
     const content = { contentType: 'text/plain', meta: [], bytes: Buffer.from(text) }
     return nodeOf(through).coordinator.put({ bucket: BUCKET, key, content, timeoutMs: TIMEOUT_MS, ...options })
@@ -65,7 +68,7 @@ export class Scenario {
     return this.cluster.time.runToCompletion(this.beginPut(through, text, options, key))
   }
 
-  /** A put that must succeed; returns its context. */
+  /** Runs a PUT that must succeed, and returns its context. */
   async write(
     through: Host,
     text: string,
@@ -83,7 +86,7 @@ export class Scenario {
     )
   }
 
-  /** What a read shows, in order of text; `null`: not found. Fails when the read does. */
+  /** Reads the key and returns its values, sorted, or null if it is not found. Throws if the read fails. */
   async shows(through: Host, options: Partial<GetOptions> = {}, key: string = KEY): Promise<string[] | null> {
     const outcome = await this.get(through, options, key)
     if (outcome.type === 'not-found') return null
@@ -99,7 +102,7 @@ export class Scenario {
 
   // ── faults ───────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Nobody hears these hosts, and they hear only each other. Waits until everybody knows. */
+  /** Partitions these hosts from all others, and waits until every node has noticed. */
   async cutOff(...hosts: readonly Host[]): Promise<void> {
     const { network } = this.cluster
     for (const a of hosts) {
@@ -112,7 +115,7 @@ export class Scenario {
     await this.until(() => this.#pairs().every(([a, b]) => hosts.includes(a) === hosts.includes(b) || !hears(a, b)))
   }
 
-  /** All cuts are healed, and all that run hear each other again. */
+  /** Removes all network cuts and waits until all running nodes reach each other. */
   async reunite(): Promise<void> {
     this.cluster.network.healAll()
     await this.until(() => this.#pairs().every(([a, b]) => !a.node || !b.node || hears(a, b)))
@@ -129,7 +132,7 @@ export class Scenario {
     await this.reunite()
   }
 
-  /** Back, and heard by those who are not cut off. */
+  /** Restarts a host without removing network cuts, and waits for its links to the nodes that it can reach. */
   async restartAlone(host: Host): Promise<void> {
     this.cluster.start(host)
     const { network } = this.cluster
@@ -146,7 +149,9 @@ export class Scenario {
     await this.until(() => this.cluster.serving.every(({ node }) => node?.lifecycle.clockWatch.isOff === false))
   }
 
-  /** Started again with a budget that what they hold has used up. Whoever is started after them has it as well. */
+  /**
+   * Restarts the hosts with a storage quota that their data already exceeds. Nodes that start later get the same quota.
+   */
   async fill(...hosts: readonly Host[]): Promise<void> {
     for (const host of hosts) await this.kill(host)
     this.cluster.limits = { bytesMax: 4000 }
@@ -157,7 +162,10 @@ export class Scenario {
   // ── waiting ──────────────────────────────────────────────────────────────────────────────────────────────────────
 
   async until(condition: () => boolean, limitMs = 60_000): Promise<void> {
-    invariant(await this.cluster.time.runUntilCondition(condition, limitMs), 'what the story waits for happens')
+    invariant(
+      await this.cluster.time.runUntilCondition(condition, limitMs),
+      'the awaited condition holds within the time limit',
+    )
   }
 
   hints(host: Host): number {
@@ -172,7 +180,7 @@ export class Scenario {
     return this.until(() => hosts.every((host) => host.serving && host.node?.components?.bootstrap.isActive === false))
   }
 
-  /** Records of the key that are left on a host. */
+  /** The number of records that a host stores for the bucket. */
   records(host: Host): number {
     return host.node?.components?.storage.memtable.usageOf(BUCKET).keys ?? 0
   }
@@ -185,7 +193,7 @@ export class Scenario {
 }
 
 export function nodeOf(host: Host | undefined): NodeApi {
-  if (!host?.node) throw new RangeError(`${host?.name ?? 'nobody'} does not run`)
+  if (!host?.node) throw new RangeError(`${host?.name ?? 'the host'} is not running`)
   return host.node
 }
 

@@ -1,11 +1,11 @@
-// The settings of a bucket change while a node hears nothing of it: what it then does on the old ones is judged by the new ones.
+// A bucket's settings change while a node is unaware of it. That node's requests must still meet the new settings.
 
 import { expect, test } from 'vitest'
 import type { BucketSettings } from '../../../src/core/membership/bucket-settings.ts'
 import type { BucketOutcome } from '../../../src/node/api.ts'
 import { nodeOf, Scenario } from './scenario.ts'
 
-test('a write that is made under the new settings of its bucket has their W', async () => {
+test('a write through a node with outdated settings must meet the new W', async () => {
   const scenario = await Scenario.begin({ bucket: { sloppy: false, r: 'all', w: 'one' } })
   const { r0, r1, r2, f, cluster } = scenario
   await scenario.cutOff(f)
@@ -13,7 +13,8 @@ test('a write that is made under the new settings of its bucket has their W', as
   await scenario.kill(r1, r2)
   cluster.network.healAll()
   const outcome = await scenario.put(f, 'v', { timeoutMs: 2000 })
-  // Two homes are dead: a quorum of acknowledgements cannot be. What is called strict all the same, strict reads must find.
+  // Two primary replicas are dead, so a write quorum is impossible. If the write is reported as strict anyway, strict
+  // reads must find it.
   const isStrict = outcome.type === 'stored' && outcome.receipt.guarantee === 'strict'
   await scenario.kill(r0, f)
   await scenario.restartAlone(r1)
@@ -22,13 +23,13 @@ test('a write that is made under the new settings of its bucket has their W', as
   expect([isStrict, got.type, got.receipt.guarantee]).not.toEqual([true, 'not-found', 'strict'])
 })
 
-// No settings change at all: a node whose disk was replaced serves only once it has heard of the buckets' settings.
-test('a node that has just been replaced keeps to W and TTL of a bucket', async () => {
+// The settings do not change here. A wiped node must not serve until it has received them.
+test('a node that has just been wiped applies the W and TTL of a bucket', async () => {
   const scenario = await Scenario.begin({ bucket: { sloppy: false, w: 'all', ttlSeconds: 1 } })
   const { r2, r0, f, cluster } = scenario
   await scenario.kill(f)
   f.disk.wipe()
-  // What its peers say of settings comes a little after what they say of members.
+  // With this delay, bucket settings arrive noticeably later than the member table.
   for (const host of cluster.hosts) {
     if (host === f) continue
     cluster.network.setDelay(f.name, host.name, 150)
@@ -42,12 +43,12 @@ test('a node that has just been replaced keeps to W and TTL of a bucket', async 
   await cluster.time.runFor(20_000)
   await scenario.restart(r2)
   const shown = await scenario.shows(r0, { r: 3 })
-  // One home is dead: W=all cannot be met; and what was stored has expired.
+  // One primary replica is dead, so W = all fails. The copies that were stored have expired.
   expect({ type: outcome.type, required, shown }).toEqual({ type: 'quorum-not-met', required: 3, shown: null })
 })
 
-// Found by a review: each node had promised the bucket to itself, refused the other, and both were told that it was settled already.
-test('two that configure one bucket at once through two nodes: both succeed, or one hears what the other has settled', async () => {
+// Each node reserves the bucket for its own proposal first, and the two must not refuse each other.
+test('when two nodes configure one bucket at once, equal settings both succeed and of different ones exactly one does', async () => {
   const { r0, r1, cluster } = await Scenario.begin()
   const both = (bucket: string, ...changes: readonly Partial<BucketSettings>[]): Promise<BucketOutcome[]> =>
     cluster.time.runToCompletion(

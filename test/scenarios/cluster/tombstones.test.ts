@@ -1,17 +1,17 @@
-// What was deleted stays deleted, whoever was away and whatever comes late.
+// Deleted values stay deleted, whichever nodes were down and whatever arrives late.
 
 import { describe, expect, test } from 'vitest'
 import { KEY, nodeOf, Scenario } from './scenario.ts'
 
-describe('deletions', () => {
-  test('a late hint does not bring back what was deleted and collected', async () => {
+describe('tombstones', () => {
+  test('a late hint does not resurrect a value whose tombstone was purged', async () => {
     const scenario = await Scenario.begin()
     const { r0, r1, r2, f } = scenario
     await scenario.kill(r2)
     await scenario.write(r0, 'boiling')
     await scenario.until(() => scenario.cluster.hosts.some((host) => scenario.hints(host) > 0))
     const keepers = scenario.cluster.hosts.filter((host) => scenario.hints(host) > 0)
-    // Whoever holds the hint is away while the homes come together, delete and collect.
+    // The fallbacks that hold the hint are down while the primary replicas sync, delete and purge.
     await scenario.kill(...keepers.filter((host) => host !== r0 && host !== r1))
     await scenario.restart(r2)
     await scenario.delete(r1)
@@ -21,8 +21,8 @@ describe('deletions', () => {
     for (const host of [r0, r1, r2, f]) expect(await scenario.shows(host)).toBeNull()
   })
 
-  // A stand-in knows nothing of the key: "nothing to delete" was its word.
-  test('a deletion of the latest is refused where R homes cannot be asked', async () => {
+  // A fallback does not know the key, so it cannot establish that there is nothing to delete.
+  test('a DELETE without a context fails if R primary replicas are not reachable', async () => {
     const scenario = await Scenario.begin()
     const { r0, r1, f, last } = scenario
     await scenario.write(r0, 'boiling')
@@ -38,8 +38,8 @@ describe('deletions', () => {
     expect(await scenario.shows(r1, { r: 3 })).toBeNull()
   })
 
-  // Found by a review: the first attempt's own deletion was taken for "nothing is there".
-  test('a deletion that is tried again is told only once it is where it must be', async () => {
+  // The retry must not take the first attempt's tombstone to mean that there is nothing to delete.
+  test('a retried DELETE succeeds only once the tombstone has reached W replicas', async () => {
     const scenario = await Scenario.begin({ bucket: { sloppy: false, r: 'one', w: 'all' } })
     const { r0, r2, cluster } = scenario
     await scenario.write(r0, 'boiling')
@@ -52,13 +52,13 @@ describe('deletions', () => {
     expect(await scenario.shows(r2)).toBeNull()
   })
 
-  test('a deletion is kept until every home has it', async () => {
+  test('a tombstone is kept until every primary replica has it', async () => {
     const scenario = await Scenario.begin()
     const { r0, r1, r2 } = scenario
     await scenario.write(r0, 'boiling', { w: 3 })
     await scenario.cutOff(r2)
     await scenario.delete(r0)
-    // Many passes of collection.
+    // Long enough for many purge passes.
     await scenario.cluster.time.runFor(15_000)
     expect(scenario.records(r0)).toBe(1)
     await scenario.reunite()
@@ -70,7 +70,7 @@ describe('deletions', () => {
     expect(await scenario.shows(r2)).toBeNull()
   })
 
-  test('an idempotent write that was deleted and collected is neither brought back by its hint nor by a retry', async () => {
+  test('neither a hint nor a retry resurrects an idempotent write that was deleted and purged', async () => {
     const scenario = await Scenario.begin()
     const { r0, r1, r2 } = scenario
     await scenario.kill(r2)
@@ -106,8 +106,9 @@ describe('deletions', () => {
   })
 })
 
-// Found by a review: an older write that came after the collection was beaten by the late copy, which every home knew for dead.
-test('lww: a late hint of what was deleted does not bring it back', async () => {
+// An older write arrives after the purge. The late hint has a newer timestamp but is already superseded, so it must not
+// win.
+test('lww: a late hint does not resurrect a deleted value', async () => {
   const scenario = await Scenario.begin({ nodes: 6, bucket: { conflict: 'lww' } })
   const { r0, r1, r2, f } = scenario
   const others = scenario.cluster.hosts.filter((h) => ![r0, r1, r2, f].includes(h))
@@ -131,8 +132,8 @@ test('lww: a late hint of what was deleted does not bring it back', async () => 
   for (const primary of [r0, r1, r2]) expect(await scenario.shows(primary, { r: 3 })).toEqual(['w'])
 })
 
-// Found by a review: its time was that at which it had read what it stands on.
-test('lww: a deletion that is slow deletes nothing that was written after it was asked for', async () => {
+// The tombstone's timestamp must be from when the request arrived, not from when its read finished.
+test('lww: a slow DELETE does not delete a value that was written after it was requested', async () => {
   const scenario = await Scenario.begin({ bucket: { conflict: 'lww' } })
   const { cluster, r0, r1, r2, f } = scenario
   await scenario.write(r0, 'old', { w: 'all' })
@@ -144,8 +145,8 @@ test('lww: a deletion that is slow deletes nothing that was written after it was
   for (const primary of [r0, r1, r2]) expect(await scenario.shows(primary, { r: 3 })).toEqual(['new'])
 })
 
-// Found by a review: what it had replaced was still there for others.
-test('a deletion that finds only what has expired is told once that is where it must be', async () => {
+// The value that the expired version replaced is still live on a replica that missed it.
+test('a DELETE that finds only an expired version succeeds only once W replicas are up to date', async () => {
   const scenario = await Scenario.begin({ nodes: 3, bucket: { r: 'one', w: 'all', sloppy: false } })
   const { r0, r1, r2, cluster } = scenario
   const context = await scenario.write(r0, 'old')
