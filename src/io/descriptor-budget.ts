@@ -5,7 +5,7 @@ import { readdirSync } from 'node:fs'
 
 /** For WAL segments, checkpoints, directory listings, the listeners, DNS lookups and reads of /proc. */
 const RESERVED = 32
-/** Assumed to be open already if the system does not tell. Node itself holds about 20. */
+/** The number of descriptors assumed to be open if the system does not report it. Node itself holds about 20. */
 const OPEN_AT_START = 32
 const PEER_SHARE = 1 / 4
 const PEER_CONNECTIONS_MAX = 4096
@@ -24,7 +24,9 @@ export interface DescriptorBudget {
   readonly peerConnectionsMax: number
 }
 
-/** `turningAway` is how many descriptors the client port needs beyond its limit, to tell clients that they are refused. */
+/**
+ * `turningAway` is how many descriptors the client port needs beyond its limit, to send rejections to excess clients.
+ */
 export function descriptorBudget(
   { limit, open }: Descriptors,
   clientsWanted: number,

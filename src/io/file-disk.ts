@@ -1,7 +1,7 @@
-// The Disk port on one directory of a real file system. It knows nothing of what is stored. It never retries a failed write, but
-// it waits for a free file descriptor, because nothing has been attempted at that point.
-// Invariant: an append that is rejected leaves the file as it was, or the file takes no more; a sync covers every append
-// that was called before it.
+// The Disk port on one directory of a real file system. It never retries a failed write, but it does wait for a free
+// file descriptor, because nothing has been attempted at that point.
+// Invariants: a rejected append either leaves the file unchanged or makes every later append fail; a sync covers every
+// append that was called before it.
 
 import { constants, write, writev } from 'node:fs'
 import { open, readdir, rename, rm, statfs } from 'node:fs/promises'
@@ -15,18 +15,19 @@ import { lockDirectory } from './directory-lock.ts'
 import type { Release } from './directory-lock.ts'
 import { systemCode } from './system-error.ts'
 
-/** Below it one copy is cheaper than a long vector. */
+/** Up to this size, copying the chunks into one buffer is cheaper than a vectored write. */
 const GATHER_BYTES_MAX = 64 * 1024
 const VECTOR_MAX = 512
 
 /**
- * On Linux one call writes and syncs: "as though each write(2) was followed by a call to fdatasync(2)" (open(2), O_DSYNC); that saves
- * going through the thread pool a second time. Elsewhere it may say less than fdatasync does (macOS: the drive's cache), so it is two.
+ * On Linux, O_DSYNC writes and syncs in one call: "as though each write(2) was followed by a call to fdatasync(2)"
+ * (open(2)). That saves a second trip through the thread pool. On other systems it may guarantee less than fdatasync
+ * (macOS does not flush the drive's cache), so they use two calls.
  */
 const SYNCED_WRITES = process.platform === 'linux' ? constants.O_DSYNC : 0
 /**
- * Zeros are written so far ahead of a log. Where the file neither grows nor gets blocks, a sync has only the batch to write and no
- * metadata: half the CPU time, half the wait.
+ * Zeros that are preallocated after the end of a WAL segment. An append that neither grows the file nor allocates
+ * blocks has no metadata to sync, which halves its CPU time and its latency.
  */
 const SPACE_AHEAD = Buffer.alloc(256 << 10)
 
@@ -62,7 +63,7 @@ export class FileDisk implements Disk {
     }
   }
 
-  /** Files alone: the root of a volume may have a `lost+found`. */
+  /** Lists regular files only, since the root of a volume may have a `lost+found` directory. */
   async list(): Promise<readonly string[]> {
     const entries = await withDescriptor(() => readdir(this.#path, { withFileTypes: true }))
     return entries.flatMap((entry) => (entry.isFile() && !entry.name.startsWith('.') ? [entry.name] : [])).sort()
@@ -93,7 +94,7 @@ export class FileDisk implements Disk {
     return spaceOf(await statfs(this.#path))
   }
 
-  /** Frees the directory; open files stay usable until they are closed. */
+  /** Releases the directory lock. Open files stay usable until they are closed. */
   async close(): Promise<void> {
     await this.#directory.close()
     await this.#release()
@@ -143,11 +144,12 @@ class RealFile implements DiskFile {
   readonly #handle: FileHandle
   readonly #isLog: boolean
   #size: number
-  /** The end of what was written, with the room ahead. */
+  /** The physical end of the file, including preallocated space. */
   #end: number
-  /** Writes and cuts, one after the other. */
+  /** Serializes appends and truncations. */
   #tail: Promise<void> = Promise.resolve()
-  // Counts failed appends: those queued behind one stand at positions that will never be reached.
+  // Counts failed appends. Appends that were queued after a failed one must fail too, because their offsets are now
+  // wrong.
   #failures = 0
   #broken: Error | null = null
 
@@ -172,7 +174,8 @@ class RealFile implements DiskFile {
       if (failures !== this.#failures) throw new Error('an append before this one failed')
       try {
         const gathered = gather(chunks, length)
-        // Not behind the first append: a log that holds more is known to have been begun.
+        // The first append is not preallocated for: recovery takes a segment that is longer than its header to be in
+        // use.
         if (this.#isLog && position > 0 && position + length > this.#end) await this.#writeWithSpace(gathered, position)
         else await this.#writeAll(gathered, position)
         if (this.#isLog && SYNCED_WRITES === 0) await this.#handle.datasync()
@@ -190,7 +193,7 @@ class RealFile implements DiskFile {
       await this.#handle.truncate(size)
       this.#end = size
     } catch (error) {
-      // Whatever it was, it is not ENOSPC to whoever tries again.
+      // The new error has no `code`, so that a caller cannot mistake it for a retryable ENOSPC.
       this.#broken = new Error('a failed append could not be undone', { cause: error })
     }
   }
@@ -259,13 +262,13 @@ class RealFile implements DiskFile {
       await this.#writeAll([...chunks, SPACE_AHEAD], position)
     } catch (error) {
       if (systemCode(error) !== 'ENOSPC') throw error
-      // All of it once more, so nothing rests on what became of the first attempt.
+      // Rewrite everything without the preallocation, so that nothing depends on what the first attempt left.
       await this.#writeAll(chunks, position)
     }
   }
 }
 
-/** By callback: the promises of `FileHandle` cost several times as much, for every batch of the log. */
+/** Uses the callback API: `FileHandle` promises cost several times as much, and this runs for every WAL batch. */
 function writeChunks(fd: number, chunks: readonly Uint8Array[], position: number): Promise<number> {
   return new Promise((resolve, reject) => {
     const done = (error: Error | null, bytes: number): void => (error ? reject(asNoSpace(error)) : resolve(bytes))

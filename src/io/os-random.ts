@@ -1,4 +1,4 @@
-// The operating system's randomness behind the Random port. Decides nothing.
+// The Random port, backed by the operating system.
 
 import { randomBytes } from 'node:crypto'
 import type { Random } from '../ports/random.ts'

@@ -1,10 +1,11 @@
-// Where others reach this machine while it listens everywhere: the address of its own that its name stands for, or else the name.
-// Rather an address, for a container's name dies with it, and who looks for a dead name may wait long for nobody's answer.
+// Picks the address to advertise when a node listens on all interfaces: the local address that the hostname resolves
+// to, or else the hostname itself. An IP address is preferred because a container's name disappears with the container,
+// and a lookup of such a name can take a long time to fail.
 
 import { lookup } from 'node:dns/promises'
 import { hostname, networkInterfaces } from 'node:os'
 
-/** A name that no file knows and no server answers for must not hold up the start. */
+/** Bounds the lookup, so that an unresolvable hostname does not delay startup. */
 const LOOKUP_MS = 1000
 
 /** `family` 4 is for a listener on 0.0.0.0, which no IPv6 address reaches; 0 allows both. */

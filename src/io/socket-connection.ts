@@ -1,12 +1,13 @@
-// A TCP socket as a Connection: no delay, a high-water mark, and a close that still lets the last words out.
-// Knows nothing of HTTP or frames. Invariant: `onClose` runs once, and no `onData` after it.
+// A Connection over a TCP socket, with TCP_NODELAY, a high-water mark for back-pressure, and a close that flushes
+// queued bytes.
+// Invariant: `onClose` runs once, and no `onData` follows it.
 
 import type { Duplex } from 'node:stream'
 import { Socket } from 'node:net'
 import type { Connection } from '../ports/transport.ts'
 
 const HIGH_WATER_BYTES = 1 << 20
-/** How long a closed connection may take to send what was queued before. */
+/** How long a closed connection may take to flush its queued bytes. */
 const LINGER_MS = 1000
 
 export class SocketConnection implements Connection {
@@ -20,7 +21,7 @@ export class SocketConnection implements Connection {
   #closed = false
   #error: Error | undefined
 
-  /** Starts to read once the receiver of this connection has had its turn to set handlers. */
+  /** Starts reading on the next event-loop turn, so that the caller can set the handlers first. */
   constructor(socket: Duplex, remote: string) {
     this.#socket = socket
     this.remote = remote
@@ -40,7 +41,7 @@ export class SocketConnection implements Connection {
     socket.on('error', (error: Error) => {
       this.#error = error
     })
-    // Half-open connections are of no use to anybody here.
+    // The peer protocol has no use for half-open connections.
     socket.on('end', () => socket.destroy())
     socket.on('close', () => this.#end())
     socket.pause()
@@ -67,7 +68,8 @@ export class SocketConnection implements Connection {
     linger.unref()
     socket.once('close', () => clearTimeout(linger))
     socket.end(() => socket.destroy())
-    // Whatever the peer still sends is read and dropped: unread bytes would turn our close into a reset that eats them.
+    // Read and discard what the peer still sends. Unread bytes would turn the close into a TCP reset, which can discard
+    // our last bytes.
     socket.resume()
     setImmediate(() => this.#end())
   }

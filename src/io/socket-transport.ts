@@ -1,5 +1,5 @@
-// The Transport port on TCP: an HTTP/1.1 server on the peer port that upgrades to `quorate`, and a client that asks for it.
-// Decides how strangers are answered; knows nothing of frames. Invariant: nothing that a stranger sends reaches further than here.
+// The Transport port over TCP: an HTTP/1.1 server on the peer port that upgrades connections to the `quorate` protocol,
+// and the matching client. Any other request gets an HTTP error here and never reaches the link layer.
 
 import type { LookupAddress } from 'node:dns'
 import { lookup } from 'node:dns/promises'
@@ -19,8 +19,9 @@ const REQUEST_TIMEOUT_MS = 5000
 
 export class SocketTransport implements Transport {
   /**
-   * One at a time for each name: the system looks up few at once, and spends ten seconds on a name that nobody answers for. Attempts to
-   * reach it that are given up earlier must not line up before the names that matter.
+   * At most one DNS lookup per name is in flight. The system runs only a few lookups at once and can spend ten seconds
+   * on a name that gets no answer, so repeated attempts to connect to such a name must not queue up ahead of other
+   * lookups.
    */
   readonly #lookups = new Map<string, Promise<readonly LookupAddress[]>>()
   readonly #connectionsMax: number
@@ -66,7 +67,7 @@ export class SocketTransport implements Transport {
           address: bound !== null && typeof bound === 'object' ? joinAddress(host, bound.port) : address,
           close: () =>
             new Promise((closed) => {
-              // The address is free at once; connections that were upgraded belong to their links.
+              // The address is released immediately. Upgraded connections stay open, because their links own them.
               server.close()
               server.closeAllConnections()
               setImmediate(closed)
@@ -103,7 +104,7 @@ export class SocketTransport implements Transport {
       const found = await this.#find(host)
       return [...new Set(found.map(({ address }) => joinAddress(address, port)))]
     } catch {
-      // Not known, or not yet: the asker asks again.
+      // The name does not resolve, or not yet. The caller retries.
       return []
     }
   }

@@ -1,8 +1,8 @@
-// The operating system's time and timers behind the Clock port, and the end of a turn of the event loop. Decides nothing.
+// The Clock port, backed by the operating system's time and Node's timers.
 
 import type { Clock, Timer } from '../ports/clock.ts'
 
-/** setTimeout fires at once beyond this. */
+/** setTimeout fires immediately for a longer delay. */
 const TIMEOUT_MAX_MS = 0x7fffffff
 
 export class SystemClock implements Clock {
@@ -45,7 +45,7 @@ function flushAll(): void {
   for (const flush of flushes) flush()
 }
 
-/** Runs `flush` once what is at hand in this turn of the event loop was handled: links gather their frames until then. */
+/** Runs `flush` after the I/O callbacks of the current event-loop turn. Links coalesce their frames until then. */
 export function endOfTurn(flush: () => void): void {
   if (waiting.push(flush) === 1) setImmediate(flushAll)
 }

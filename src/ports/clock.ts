@@ -1,5 +1,6 @@
-// Time as a node sees it. The one source of "now" and of waiting; system time in production, virtual time in the simulator.
-// Invariant: callbacks run one at a time on the node's own event loop, never before their time.
+// The Clock port: a node's only source of time and timers. It is system time in production and virtual time in the
+// simulator.
+// Invariant: callbacks run one at a time on the node's own event loop, and never early.
 
 /** A pending callback. `cancel` is idempotent; after it the callback never runs. */
 export interface Timer {
@@ -15,7 +16,7 @@ export interface Clock {
   after(delayMs: number, callback: () => void): Timer
 }
 
-/** Resolves after `delayMs`, or at once when `signal` aborts (also then resolved, not rejected). */
+/** Resolves after `delayMs`, or as soon as `signal` aborts. It never rejects. */
 export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     if (signal?.aborted) return resolve()

@@ -1,14 +1,14 @@
-// Connections of bytes between nodes: an HTTP-upgraded socket in production, a simulated wire in the simulator.
-// A connection may break at any byte; framing, identity, deadlines and heartbeats are link's business, not this port's.
+// The Transport port: byte streams between nodes. A connection is an HTTP-upgraded socket in production and a simulated
+// wire in the simulator. It may break at any byte. Framing, identity, deadlines and heartbeats belong to `src/link`.
 
 export interface Connection {
-  /** Where the bytes come from, for logs only: addresses are hints, never identities. */
+  /** The remote address, for logging only. An address never identifies a node. */
   readonly remote: string
   /** Queues bytes, in order. Returns false when more than the high-water mark is queued; then wait for `onDrain`. Ignored after close. */
   write(bytes: Uint8Array): boolean
   /** Bytes queued locally and not yet handed to the wire. */
   readonly pendingBytes: number
-  /** Breaks the connection at once; `onClose` runs (once) on this side too. */
+  /** Closes the connection immediately. `onClose` also runs, once, on this side. */
   close(): void
   /** Stops/resumes delivery of `onData` (receive-side back-pressure). */
   pause(): void
@@ -16,12 +16,12 @@ export interface Connection {
   /** Exactly one handler each, set synchronously by the receiver of the connection. */
   onData: (bytes: Uint8Array) => void
   onDrain: () => void
-  /** Runs once, whoever closed and why; no `onData` after it. */
+  /** Runs exactly once, whichever side closed the connection. No `onData` follows it. */
   onClose: (error?: Error) => void
 }
 
 export interface Listener {
-  /** The address in force, `host:port` (after port 0 was resolved). */
+  /** The bound address as `host:port`, with port 0 resolved to the actual port. */
   readonly address: string
   close(): Promise<void>
 }
@@ -31,6 +31,6 @@ export interface Transport {
   listen(address: string, accept: (connection: Connection) => void): Promise<Listener>
   /** Opens a connection; rejects when refused, unreachable or not up within `timeoutMs`. */
   connect(address: string, timeoutMs: number): Promise<Connection>
-  /** The addresses (`host:port`) that stand behind `hostPort` now: a DNS name may stand for many. May be empty. */
+  /** Resolves `hostPort` to its current addresses (`host:port`). A DNS name may have many, or none. */
   resolve(hostPort: string): Promise<readonly string[]>
 }

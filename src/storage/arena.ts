@@ -1,84 +1,89 @@
-// Memory for items outside the JavaScript heap: segments that are filled one after the other and cleaned when too much in them is dead
-// (Rumble, Kejriwal, Ousterhout, "Log-structured memory for DRAM-based storage", FAST 2014). Decides where bytes lie and which segment
-// is cleaned next; its owner knows the items. Invariant: a reference stays where it is until its owner frees or moves it, and cleaning
-// works in steps that are bounded by what was made dead.
+// A log-structured allocator for items outside the JavaScript heap (Rumble, Kejriwal, Ousterhout, "Log-structured
+// memory for DRAM-based storage", FAST 2014). Items are appended to segments. When too many bytes are dead, a segment
+// is compacted: its live items are moved elsewhere and it is released. The arena chooses the segment; the `ArenaOwner`
+// parses and moves the items.
+// Invariants: a reference stays valid until the owner frees or moves its item. Compaction is incremental, with work
+// proportional to the bytes freed.
 
 import { invariant } from '../errors.ts'
 
-/** What an item begins at is a multiple of this. */
+/** The alignment of items. */
 export const UNIT_BYTES = 4
 const OFFSET_BITS = 18
-/** Up to 2^18 units: more than a segment is only for a single item. */
+/** An offset addresses 2^18 units. A larger segment only ever holds a single item. */
 const SEGMENT_BYTES_MAX = UNIT_BYTES << OFFSET_BITS
 const SEGMENT_BYTES_MIN = 16 << 10
-/** 14 bits of a reference: 16 GiB in segments of full size. */
+/** A reference has 14 bits for the segment number, which addresses 16 GiB of full-size segments. */
 const SEGMENTS_MAX = 1 << (32 - OFFSET_BITS)
-/** Numbers that are kept for cleaning. */
+/** Segment numbers reserved for compaction. */
 const SEGMENTS_RESERVED = 16
-/** And for deletions, once nothing else is taken any more. */
+/** Segment numbers reserved for deletes after other writes are refused. */
 const SEGMENTS_FOR_TOMBSTONES = 256
-/** A larger item gets a segment for itself; smaller ones leave at most this much of a segment empty. */
+/** A larger item gets a segment of its own, so at most this much is wasted at the end of a shared segment. */
 const ALONE_BYTES = SEGMENT_BYTES_MAX / 4
-/** The part of what is used that may be dead before cleaning begins. */
+/** The fraction of used bytes that may be dead before compaction starts. */
 const DEAD_SHARE_MAX = 0.08
-/** Bytes looked at for each that was made dead, however little a segment gives back. */
+/** The most bytes that compaction scans per byte freed, however little the segment reclaims. */
 const EFFORT_MAX = 24
-/** So much faster than things die. */
+/** Compaction aims to reclaim space this much faster than items are freed. */
 const URGENCY = 1.25
-/** Bytes looked at in one step. */
+/** The most bytes that one compaction step scans. */
 const STEP_BYTES_MAX = 128 << 10
-/** Empty segments that are kept for the next ones. */
+/** How many empty segments are kept for reuse. */
 const SPARE_MAX = 2
 
-/** Segment and offset in units, in 32 bits; 0 is none. */
+/** A segment number and an offset in units, packed into 32 bits. 0 is the null reference. */
 export type Ref = number
 
 interface Segment {
   readonly number: number
   readonly buffer: Buffer
-  /** Where the next item goes. */
+  /** The offset of the next item. */
   used: number
-  /** Of `used`, in items that are not freed. */
+  /** The part of `used` that belongs to live items. */
   live: number
 }
 
-/** Who knows the items. */
+/** Interprets the items, which are opaque to the arena. */
 export interface ArenaOwner {
-  /** Bytes of the item that begins here, whether it is live or dead; a multiple of `UNIT_BYTES`. */
+  /** The size of the item at this offset, live or dead. A multiple of `UNIT_BYTES`. */
   sizeAt(buffer: Buffer, offset: number): number
-  /** Copies the item to a place of `Arena.survive` if it is live. */
+  /** If the item is live, moves it to space from `Arena.survive` and frees the original. */
   compact(ref: Ref, buffer: Buffer, offset: number, bytes: number): void
 }
 
 export class Arena {
   readonly #owner: ArenaOwner
   readonly #deadBytesMin: number
-  /** By number; 0 is never used. */
+  /** Indexed by segment number. Number 0 is never used. */
   readonly #segments: (Segment | null)[] = [null]
   readonly #free: number[] = []
   #spare: Buffer[] = []
   readonly #own = new WeakSet<ArrayBufferLike>()
-  /** Where new items go, and where those that survive a cleaning go: what was overwritten lately will be again. */
+  /**
+   * New items go to `#head`, and items moved by compaction go to `#survivors`. Keeping them apart separates hot data
+   * from cold: a recently written item is likely to be overwritten again.
+   */
   #head: Segment | null = null
   #survivors: Segment | null = null
-  /** The segment that is being cleaned, and how far it is. */
+  /** The segment being compacted, and the offset reached in it. */
   #victim: Segment | null = null
   #compactedTo = 0
-  /** Bytes of it to be looked at for each that is made dead. */
+  /** Bytes of the victim to scan per byte freed. */
   #effort = 0
-  /** Bytes to be looked at, for what was made dead. */
+  /** Bytes that compaction still has to scan to pay for earlier frees. */
   #debt = 0
   #bytes = 0
   #live = 0
   #dead = 0
 
-  /** So many dead bytes are not worth cleaning, whatever their part is. */
+  /** Up to `deadBytesMin` dead bytes never trigger compaction, whatever their fraction. */
   constructor(owner: ArenaOwner, deadBytesMin = 0) {
     this.#owner = owner
     this.#deadBytesMin = deadBytesMin
   }
 
-  /** Of all segments, and of the spare ones. */
+  /** The total size of all segments, including the spare ones. */
   get bytes(): number {
     return this.#bytes
   }
@@ -87,18 +92,18 @@ export class Arena {
     return this.#live
   }
 
-  /** The part of the numbers for segments that are taken; from 1 on what brings more data is to be refused. */
+  /** The fraction of segment numbers in use. From 1 on, the caller must refuse writes that add data. */
   get addressesUsed(): number {
     const inUse = this.#segments.length - this.#free.length
     return inUse / (SEGMENTS_MAX - SEGMENTS_RESERVED - SEGMENTS_FOR_TOMBSTONES)
   }
 
-  /** No number for another segment is left. */
+  /** Whether the only segment numbers left are those reserved for compaction. */
   get isExhausted(): boolean {
     return this.#free.length === 0 && this.#segments.length >= SEGMENTS_MAX - SEGMENTS_RESERVED
   }
 
-  /** Bytes in it may change or move. */
+  /** Whether `buffer` backs a segment, in which case its bytes may change or move. */
   isOwn(buffer: ArrayBufferLike): boolean {
     return this.#own.has(buffer)
   }
@@ -107,14 +112,14 @@ export class Arena {
     return (this.#segments[ref >>> OFFSET_BITS] as Segment).buffer
   }
 
-  /** In `bufferOf`. */
+  /** The item's byte offset in `bufferOf(ref)`. */
   offsetOf(ref: Ref): number {
     return (ref & ((1 << OFFSET_BITS) - 1)) * UNIT_BYTES
   }
 
-  /** Room for so many bytes, a multiple of `UNIT_BYTES`; what is in it is left over. */
+  /** Allocates uninitialized space. `bytes` must be a multiple of `UNIT_BYTES`. */
   allocate(bytes: number): Ref {
-    if (this.isExhausted) throw new RangeError('the arena has no number for another segment')
+    if (this.isExhausted) throw new RangeError('the arena has run out of segment numbers')
     if (bytes > ALONE_BYTES) return this.#take(this.#newSegment(bytes), bytes)
     if (this.#head === null || this.#head.buffer.length - this.#head.used < bytes) {
       const before = this.#head
@@ -124,7 +129,7 @@ export class Arena {
     return this.#take(this.#head, bytes)
   }
 
-  /** Room for an item that is moved by cleaning. */
+  /** Allocates space for an item that compaction moves. */
   survive(bytes: number): Ref {
     if (this.#survivors === null || this.#survivors.buffer.length - this.#survivors.used < bytes) {
       const before = this.#survivors
@@ -144,14 +149,14 @@ export class Arena {
 
   #newSegment(bytes: number): Segment {
     const number = this.#free.at(-1) ?? this.#segments.length
-    if (number >= SEGMENTS_MAX) throw new RangeError('the arena has no number for another segment')
+    if (number >= SEGMENTS_MAX) throw new RangeError('the arena has run out of segment numbers')
     const segment = { number, buffer: this.#buffer(bytes), used: 0, live: 0 }
     if (number < this.#segments.length) this.#free.pop()
     this.#segments[number] = segment
     return segment
   }
 
-  /** Small as long as little is held: many storages are small, and half a segment is always empty. */
+  /** Segment size grows with the arena: many stores stay small, and an open segment is half empty on average. */
   #buffer(bytes: number): Buffer {
     if (bytes > ALONE_BYTES) return this.#made(bytes)
     const wanted = Math.min(
@@ -171,7 +176,7 @@ export class Arena {
     return made
   }
 
-  /** The item is dead. */
+  /** Marks an item as dead. */
   free(ref: Ref, bytes: number): void {
     const segment = this.#segments[ref >>> OFFSET_BITS] as Segment
     segment.live -= bytes
@@ -181,7 +186,7 @@ export class Arena {
   }
 
   #emptied(segment: Segment): void {
-    invariant(segment.live === 0, 'what is let go holds nothing')
+    invariant(segment.live === 0, 'a released arena segment holds no live items')
     this.#dead -= segment.used
     segment.used = 0
     if (segment === this.#head || segment === this.#survivors) return
@@ -192,7 +197,7 @@ export class Arena {
     else this.#bytes -= buffer.length
   }
 
-  /** To be called after so many bytes were freed: cleans a little where too much is dead. */
+  /** Call after freeing `deadBytes`. Runs one compaction step if too much is dead. */
   compactSome(deadBytes: number): void {
     const victim = (this.#victim ??= this.#nextVictim())
     if (victim === null) return
@@ -209,11 +214,11 @@ export class Arena {
     const offset = this.#compactedTo
     const bytes = this.#owner.sizeAt(victim.buffer, offset)
     this.#owner.compact(((victim.number << OFFSET_BITS) | (offset / UNIT_BYTES)) >>> 0, victim.buffer, offset, bytes)
-    // Not before: where nothing could be allocated, the item is looked at again.
+    // Advance only after the move, so that the item is retried if its allocation throws.
     this.#compactedTo += bytes
   }
 
-  /** The one that gives back most, when it is time. */
+  /** Picks the segment with the most dead bytes, or null if compaction is not due. */
   #nextVictim(): Segment | null {
     if (this.#dead <= Math.max(this.#deadBytesMin, DEAD_SHARE_MAX * (this.#live + this.#dead))) return null
     let best: Segment | null = null
@@ -224,7 +229,7 @@ export class Arena {
     if (best === null || best.used === best.live) return null
     this.#compactedTo = 0
     this.#debt = 0
-    // So that all of it has been looked at before as much again has died as it gives back.
+    // Pace the scan to finish before as many bytes are freed as this segment reclaims.
     this.#effort = Math.min(EFFORT_MAX, URGENCY * (best.used / (best.used - best.live)))
     return best
   }

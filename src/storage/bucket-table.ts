@@ -1,5 +1,6 @@
-// Numbers for the buckets that hold records, so that an item names its bucket in a byte or two, and what each of them holds.
-// Invariant: a number belongs to one bucket as long as any of its records is live; afterwards it may become another's.
+// Interns bucket names as small numbers, so that an item stores its bucket in a byte or two, and tracks each bucket's
+// usage.
+// Invariant: a number belongs to one bucket while that bucket has live records. Afterwards it may be reused.
 
 interface BucketUse {
   readonly name: string
@@ -12,10 +13,10 @@ export class BucketTable {
   readonly #byName = new Map<string, BucketUse>()
   readonly #byNumber: (BucketUse | undefined)[] = []
   readonly #free: number[] = []
-  /** Most changes in a row are of one bucket. */
+  /** Caches the last lookup, since consecutive changes are usually in the same bucket. */
   #last: BucketUse | undefined
 
-  /** '' where nothing live has this number. */
+  /** Returns '' if the number is not in use. */
   name(number: number): string {
     return this.#byNumber[number]?.name ?? ''
   }
@@ -24,7 +25,10 @@ export class BucketTable {
     return this.#byName.get(name)
   }
 
-  /** Its number; a new one where it has none. `add` must follow at once. */
+  /**
+   * Returns the bucket's number, assigning one if needed. The caller must call `add` before anything else uses the
+   * table.
+   */
   numberOf(name: string): number {
     if (this.#last?.name === name) return this.#last.number
     let use = this.#byName.get(name)

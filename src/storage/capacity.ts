@@ -1,44 +1,46 @@
-// Whether there is room for more data: in memory, on disk, and in what waits for the disk. Says in the log, once each, that there is none
-// and that there is again. Knows nothing of who asks. Invariant: while there is none it looks again by itself, so that writes come back
-// although nothing is written.
+// Checks whether the storage can accept more data, given the memory budget, the disk budget and the WAL backlog. Logs
+// once when the storage becomes full and once when it recovers.
+// Invariant: while the storage is full a timer repeats the check, so that it recovers even if no write arrives.
 
 import type { Clock, Timer } from '../ports/clock.ts'
 import type { Logger } from '../telemetry/log.ts'
 import type { DiskBudget, DiskMetrics } from './disk-budget.ts'
 import type { MemoryBudget, MemoryMetrics } from './memory-budget.ts'
 
-/** Changes waiting for the disk: beyond this no more are taken in, or memory would grow without end. */
+/**
+ * The most bytes that may wait for the disk. Beyond it writes are refused, so that a slow disk cannot exhaust memory.
+ */
 const PENDING_BYTES_MAX = 128 << 20
 const CHECK_AGAIN_MS = 1000
 
-/** What there is no room in. */
+/** Which limits are exceeded. The keys are public: they appear in `fullReason`. */
 export interface ExceededQuotas {
   readonly memory: boolean
-  /** The budget for the disk, or the file system. */
+  /** The disk budget or the file system is down to its reserve. */
   readonly disk: boolean
-  /** The disk has refused a batch of the log. */
+  /** A WAL append failed with ENOSPC. */
   readonly log: boolean
-  /** The disk has refused a checkpoint. */
+  /** A checkpoint failed with ENOSPC. */
   readonly checkpoint: boolean
-  /** The disk does not keep up. */
+  /** The WAL backlog is too large: the disk does not keep up with writes. */
   readonly pace: boolean
 }
 
 const WHY: Readonly<Record<keyof ExceededQuotas, string>> = {
-  memory: 'the budget for memory is used up',
-  disk: 'the budget for the disk, or the file system, is used up but for a reserve',
-  log: 'the disk has no room for the log; nothing is durable until it has',
-  checkpoint: 'the disk has no room for a checkpoint',
-  pace: 'the disk does not keep up',
+  memory: 'the memory budget is used up',
+  disk: 'the disk budget or the file system is down to its reserve',
+  log: 'the disk has no space for the WAL; no write becomes durable until space is freed',
+  checkpoint: 'the disk has no space for a checkpoint',
+  pace: 'the disk does not keep up with writes',
 }
 
 export interface CapacityMetrics {
   readonly full: boolean
-  /** Empty: there is room. */
+  /** The exceeded limits, separated by commas. Empty if the storage is not full. */
   readonly fullReason: string
   readonly exceeded: ExceededQuotas
   readonly memory: MemoryMetrics
-  /** Null in memory only. */
+  /** Null for an in-memory storage. */
   readonly disk: DiskMetrics | null
 }
 
@@ -46,19 +48,19 @@ export interface CapacityOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly memory: MemoryBudget
-  /** No more data can be addressed, whatever the budget is. */
+  /** Whether the arena is out of address space, regardless of the budget. */
   readonly isExhausted: () => boolean
-  /** Null in memory only. */
+  /** Null for an in-memory storage. */
   readonly disk: DiskBudget | null
   readonly wal: () => { readonly pendingBytes: number; readonly isOutOfSpace: boolean }
   readonly isStarved: () => boolean
-  /** Called again and again while there is no room. */
+  /** Called before each periodic check. */
   readonly onChecked: () => void
 }
 
 export class Capacity {
   readonly #options: CapacityOptions
-  /** The log says that it is full. */
+  /** Whether the last state logged was "full". */
   #loggedFull = false
   #again: Timer | null = null
   #isOver = false
@@ -67,7 +69,9 @@ export class Capacity {
     this.#options = options
   }
 
-  /** Before every write of a client, and when it may have changed and nobody asks. Returns whether there is no room. */
+  /**
+   * Returns whether the storage is full. Called before every client write, and whenever the answer may have changed.
+   */
   check(): boolean {
     const { memory, disk, clock, isExhausted, isStarved } = this.#options
     const wal = this.#options.wal()
@@ -113,18 +117,18 @@ export class Capacity {
   #report(isFull: boolean): void {
     const { logger, memory, disk } = this.#options
     const { pendingBytes } = this.#options.wal()
-    // A disk that lags may do so from one moment to the next.
+    // Wait until the backlog has halved before logging the recovery, so that a lagging disk does not flood the log.
     if (!isFull && pendingBytes > PENDING_BYTES_MAX / 2) return
     this.#loggedFull = isFull
     const metrics = { memory: memory.metrics, ...(disk && { disk: disk.metrics }), pendingBytes }
-    if (!isFull) return logger.info(metrics, 'the storage has room again')
+    if (!isFull) return logger.info(metrics, 'the storage has space again')
     const why = reasonsOf(this.exceeded)
       .map((reason) => WHY[reason])
       .join('; ')
-    logger.warn({ why, ...metrics }, 'the storage is full: writes are refused, reads and deletions go on')
+    logger.warn({ why, ...metrics }, 'the storage is full: writes are refused, reads and deletes are still served')
   }
 
-  /** Where the process's memory is watched, that goes on although nothing is written. */
+  /** Starts periodic checks if process memory is sampled, since that changes even without writes. */
   begin(): void {
     if (this.#options.memory.isSampled) this.#checkAgain()
   }

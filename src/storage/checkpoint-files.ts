@@ -1,5 +1,6 @@
-// Which checkpoints and segments are there, and which of them have had their time. Knows nothing of when a checkpoint is due.
-// Invariant: no file goes before what replaces it is durable under its name, and no segment that a checkpoint in force may need.
+// Tracks the checkpoints and WAL segments on disk, and removes the obsolete ones.
+// Invariant: a file is removed only after its replacement is durable under its final name, and a segment only when no
+// effective checkpoint needs it.
 
 import type { Disk } from '../ports/disk.ts'
 import { checkpointName, segmentName } from './file-header.ts'
@@ -7,7 +8,7 @@ import { highestOf, removeOrQuarantine, type StoredFile } from './inventory.ts'
 import type { WriteAheadLog } from './wal.ts'
 import { type Coverage, firstBatchOf, firstNeeded, type Layer, layered, layersOf, NOTHING } from './units.ts'
 
-/** A checkpoint that is there. */
+/** A checkpoint file on disk. */
 export interface HeldCheckpoint extends Coverage {
   readonly name: string
   readonly bytes: number
@@ -17,14 +18,14 @@ interface HeldSegment {
   readonly name: string
   readonly number: number
   readonly bytes: number
-  /** 0: unknown. */
+  /** The batch number in the segment's header, or 0 if the header is corrupt. */
   readonly batch: number
 }
 
 export interface CheckpointFilesOptions {
   readonly disk: Disk
   readonly wal: WriteAheadLog
-  /** What recovery found. */
+  /** The files that recovery found. */
   readonly files: readonly StoredFile[]
   readonly corrupted: ReadonlySet<string>
 }
@@ -34,12 +35,12 @@ export class CheckpointFiles {
   readonly #wal: WriteAheadLog
   #checkpoints: readonly HeldCheckpoint[]
   #discarded: readonly HeldCheckpoint[] = []
-  /** Of earlier runs. */
+  /** Segments from earlier runs. The WAL tracks those of this run. */
   #segments: readonly HeldSegment[]
   #corrupted: ReadonlySet<string>
   #layers: Layer<Coverage>[]
   #nextNumber: number
-  // Asked for after every sync.
+  // Cached, because they are read after every WAL sync.
   #checkpointBytes = 0
   #oldWalBytes = 0
 
@@ -52,7 +53,8 @@ export class CheckpointFiles {
     this.#segments = files
       .filter(({ kind }) => kind === 'segment')
       .map(({ name, number, bytes, header }) => ({ name, number, bytes, batch: header?.batch ?? 0 }))
-    // With damage it says nothing: then everything is written again before anything goes.
+    // After corruption these layers are unreliable. That is harmless: everything is rewritten before any file is
+    // removed.
     this.#layers = layersOf<Coverage>(NOTHING, this.#checkpoints)
     this.#nextNumber = highestOf(files, 'checkpoint') + 1
     this.#measure()
@@ -89,7 +91,7 @@ export class CheckpointFiles {
     return this.#nextNumber++
   }
 
-  /** A checkpoint is durable under its name. */
+  /** Records a checkpoint that is now durable under its final name. */
   published(number: number, coverage: Coverage, bytes: number): void {
     const held = { ...coverage, name: checkpointName(number), bytes }
     this.#checkpoints = [...this.#checkpoints, held]
@@ -97,13 +99,16 @@ export class CheckpointFiles {
     this.#measure()
   }
 
-  /** From now on nothing that was there before counts: the checkpoints to come replace all of it. */
+  /** Treats all existing checkpoints as obsolete. The checkpoints written next must cover every unit. */
   discardAll(): void {
     this.#discarded = this.#checkpoints
     this.#layers = layersOf<Coverage>(NOTHING, [])
   }
 
-  /** Removes what came since `discardAll`: nothing has gone for its sake. */
+  /**
+   * Removes the checkpoints written since `discardAll`. That is safe because no file has been removed in their favor
+   * yet.
+   */
   async withdraw(): Promise<void> {
     const added = this.#checkpoints.filter((file) => !this.#discarded.includes(file))
     this.#checkpoints = this.#discarded
@@ -112,10 +117,10 @@ export class CheckpointFiles {
     await this.#disk.syncDirectory()
   }
 
-  /** Removes what counts for nothing any more; of that, what is damaged is set aside. */
+  /** Removes obsolete checkpoints and segments. Corrupt ones are quarantined instead. */
   async clear(): Promise<void> {
     if (this.isCorrupted && this.#layers.some(({ by }) => by === NOTHING))
-      throw new Error('damage is settled by halves')
+      throw new Error('corrupt files cannot be quarantined before new checkpoints cover every unit')
     const effective = new Set(this.#layers.map(({ by }) => by))
     const checkpoints = this.#checkpoints.filter((file) => !effective.has(file))
     const own = [...this.#wal.segments].map(([number, { bytes, batch }]) => ({
@@ -126,7 +131,7 @@ export class CheckpointFiles {
     const needed = firstNeeded(all, firstBatchOf(this.#layers))
     const segments = all.filter(({ number }) => number < needed)
     if (checkpoints.length + segments.length === 0) return
-    // In order: what is left of the log after a crash has no hole.
+    // Segments are removed oldest first, so that a crash leaves no gap in the WAL.
     const names = [...checkpoints, ...segments].map(({ name }) => name)
     await removeOrQuarantine(this.#disk, names, this.#corrupted)
     this.#checkpoints = this.#checkpoints.filter((file) => effective.has(file))
@@ -135,7 +140,7 @@ export class CheckpointFiles {
     this.#measure()
   }
 
-  /** Everything damaged was replaced and set aside. */
+  /** Records that every corrupt file has been replaced and quarantined. */
   noteCorruptionReplaced(): void {
     this.#corrupted = new Set()
   }

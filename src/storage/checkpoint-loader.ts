@@ -1,6 +1,7 @@
-// Puts together what the checkpoints of a directory say: for each unit the newest whole file, and damaged ones only where the log does not
-// reach back to that. Knows nothing of the log's inside. Invariant: nothing of a file is kept whose damage was found later, unless what its
-// units were can't be told without it.
+// Loads the checkpoints of a data directory. Each unit comes from the newest intact file that covers it. A corrupt file
+// is used only where the WAL does not reach back to an intact one.
+// Invariant: if a file turns out to be corrupt partway through, nothing read from it is kept, unless its units cannot
+// be recovered without it.
 
 import type { Dot } from '../core/causality/dot.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
@@ -25,7 +26,7 @@ import {
 
 export interface CheckpointFile {
   readonly name: string
-  /** Null: damaged. Then nobody knows what it covers. */
+  /** Null if the header is corrupt. The file's range is then unknown. */
   readonly header: FileHeader | null
   readonly bytes: number
 }
@@ -33,44 +34,47 @@ export interface CheckpointFile {
 export interface Loaded {
   readonly state: StorageState
   readonly layers: readonly Layer<Coverage>[]
-  /** Every unit's checkpoint is whole. Otherwise all that is there of the log may tell something of what is missing. */
+  /**
+   * Whether every unit came from an intact checkpoint. If not, all of the WAL is replayed, since any of it may hold
+   * missing data.
+   */
   readonly isWhole: boolean
-  /** The first batch of the log that is needed; 0: unknown. */
+  /** The first WAL batch that must be replayed, or 0 if unknown. */
   readonly batch: number
-  /** Names of the files that count for a unit. */
+  /** The names of the files that supply at least one unit. */
   readonly effective: ReadonlySet<string>
-  /** What was loaded of a partition has all changes below this one, */
+  /** The loaded state of a partition contains every change below this LSN. */
   readonly lsnOf: (partition: PartitionId) => Lsn
-  /** and perhaps some up to this one; Infinity where it is damaged. */
+  /** The highest LSN that the loaded state of a partition may contain. Infinity if its checkpoint is corrupt. */
   readonly throughOf: (partition: PartitionId) => Lsn
-  /** What the log must reach, or its end is lost: it was synced so far when the files were published. */
+  /** How far the WAL was synced when the checkpoints were published. A WAL that ends earlier has lost its end. */
   readonly reaches: { readonly batch: number; readonly lsn: Lsn }
 }
 
 export interface LoaderWork {
   readonly disk: Disk
   readonly saltCrc: number
-  /** In order, the oldest first. */
+  /** Sorted oldest first. */
   readonly files: readonly CheckpointFile[]
-  /** The first batch of the log that is there. */
+  /** The first WAL batch that is still on disk. */
   readonly walFrom: number
   readonly newState: () => StorageState
   readonly onCorruption: (file: string, offset: number, bytes: number, what: string) => void
-  /** Called now and then. */
+  /** Called after each file is read. */
   readonly progress: (bytes: number, state: StorageState) => void
 }
 
-/** What counts for some units. */
+/** The files from which a range of units is loaded. */
 interface Source extends Coverage {
-  /** Each over those before it: one that is whole, or what is intact of several. */
+  /** Applied in order: either one intact file, or the intact parts of several. */
   readonly files: readonly CheckpointFile[]
   readonly isWhole: boolean
 }
 
-/** A file may turn out to be damaged when most of it is in the state already: then everything is read again without it. */
+/** A file may turn out to be corrupt after most of it has been applied. Loading then restarts from an empty state. */
 export async function loadCheckpoints(work: LoaderWork): Promise<Loaded> {
   const faulty = new Set(work.files.filter(({ header }) => header === null))
-  for (const { name } of faulty) work.onCorruption(name, 0, HEADER_BYTES, 'the header is damaged')
+  for (const { name } of faulty) work.onCorruption(name, 0, HEADER_BYTES, 'the header is corrupt')
   const reported = new Set<CheckpointFile>()
   for (;;) {
     const known = new Set(faulty)
@@ -117,8 +121,8 @@ async function loadOnce(
 }
 
 /**
- * A damaged file counts for nothing where a whole one and the log behind it tell all. Elsewhere what is intact of it is laid over what is
- * there, an older whole file among it.
+ * Assigns files to units. A corrupt file is ignored where an older intact checkpoint and the WAL after it give the full
+ * state. Elsewhere its intact blocks are applied on top of the older files.
  */
 function sourcesOf({ files, walFrom }: LoaderWork, faulty: ReadonlySet<CheckpointFile>): Layer<Source>[] {
   let layers = layersOf<Source>({ ...NOTHING, files: [], isWhole: true }, [])
@@ -131,7 +135,7 @@ function sourcesOf({ files, walFrom }: LoaderWork, faulty: ReadonlySet<Checkpoin
     for (const { by, ...layer } of layers) {
       const part = { from: Math.max(from, layer.from), to: Math.min(to, layer.to) }
       if (part.from >= part.to || (by.isWhole && by.batch >= walFrom)) continue
-      // What it lacks may be in the log: nothing is left out there.
+      // The WAL may hold what the corrupt file lost, so replay must skip nothing for these units.
       const since = { lsn: 1, batch: by.isWhole ? batch : Math.min(batch, by.batch) }
       layers = layered(layers, { ...part, ...since, files: [...by.files, file], isWhole: false })
     }
@@ -148,7 +152,7 @@ async function readOne(work: LoaderWork, file: CheckpointFile, target: EntryTarg
   }
 }
 
-/** Lets through what is of the units for which a file counts. */
+/** Passes on only the entries of units that are assigned to this file. */
 class UnitFilter implements EntryTarget {
   readonly #state: StorageState
   readonly #layers: readonly Layer<Source>[]
@@ -190,11 +194,11 @@ function unitOfEntry(entry: Entry): Unit {
   return entry.type === 'clock' ? unitOf(entry.partition) : FACTS
 }
 
-/** What a log is replayed into: leaves out the changes that a unit's checkpoint contains. */
+/** The target of WAL replay. Skips the changes that their unit's checkpoint already contains. */
 export class Uncontained implements EntryTarget {
   readonly #state: StorageState
   readonly #layers: readonly Layer<Coverage>[]
-  /** From here on nothing is contained anywhere. */
+  /** The highest LSN of any checkpoint. No change is skipped from here on. */
   readonly #lsn: Lsn
 
   constructor(state: StorageState, layers: readonly Layer<Coverage>[]) {

@@ -1,17 +1,24 @@
-// How fast a checkpoint may be written. While the log is busy each byte that it has synced earns some bytes of checkpoint; while it is idle
-// there is nobody to disturb. Knows nothing of what is written. Invariant: whoever waits is woken by the next sync, or by `wake`.
+// Rate-limits checkpoint writing with a token bucket. While the WAL is busy, each byte that it syncs earns a few bytes
+// of checkpoint. While it is idle there is no foreground write to slow down, so there is no limit.
+// Invariant: a waiting writer is woken by the next WAL sync or by `wake`.
 
-/** Checkpoint bytes for a byte of log that has its length: more than a whole round needs, so that a round ends before the next is due. */
+/**
+ * Checkpoint bytes earned per WAL byte at the WAL's target size. It is more than a full pass over the data needs, so
+ * that one pass ends before the next is due.
+ */
 const BYTES_EARNED = 4
-/** So many times as much for a log that has grown to twice its length. */
+/** The multiplier on that rate when the WAL has grown to twice its target size. */
 const URGENCY = 8
-/** What is encoded in one go, without giving others a turn: the second when the log has twice its length and others take all turns. */
+/**
+ * Bytes encoded without yielding to the event loop. Grows to `max` as the WAL reaches twice its target size, so that
+ * checkpoints keep up on a saturated event loop.
+ */
 const BLOCK_BYTES = { min: 64 << 10, max: 256 << 10 }
-/** What may be written before anything was earned: a burst, and the whole of a small file. */
+/** The burst size: bytes that may be written before any are earned. It covers the whole of a small file. */
 const CREDIT_MAX = 256 << 10
 
 export interface PacedWal {
-  /** Something is being synced or waits for it: another sync will come. */
+  /** Whether a batch is in flight or queued, so that another sync will follow. */
   readonly isBusy: boolean
 }
 
@@ -25,7 +32,7 @@ export class CheckpointPace {
     this.#wal = wal
   }
 
-  /** `excess`: by what part of its length the log is too long. */
+  /** `excess` is the fraction by which the WAL exceeds its target size. */
   synced(bytes: number, excess: number): void {
     this.#urgency = Math.min(1, Math.max(0, excess))
     const earned = bytes * BYTES_EARNED * (1 + (URGENCY - 1) * this.#urgency)
@@ -42,7 +49,10 @@ export class CheckpointPace {
     this.#woken = null
   }
 
-  /** `isOver`: whoever writes has given up. */
+  /**
+   * Spends credit and waits while it is negative. Stops waiting when `isOver` reports that the checkpoint was
+   * abandoned.
+   */
   async spent(bytes: number, isOver: () => boolean): Promise<void> {
     this.#credit -= bytes
     while (this.#credit < 0 && this.#wal.isBusy && !isOver()) {

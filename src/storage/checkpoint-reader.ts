@@ -1,5 +1,6 @@
-// Reads a checkpoint back and judges it. Knows nothing of the log, nor for which units it counts. Invariant: every intact block is
-// handed over, and a checkpoint that lacks anything is never reported as faultless: blocks are numbered, the footer counts and chains them.
+// Reads one checkpoint file and verifies it.
+// Invariant: every intact block is delivered, and an incomplete checkpoint is always reported. Blocks are numbered, and
+// the footer holds entry counts and a checksum chained over all blocks.
 
 import { crc32 } from 'node:zlib'
 import { MalformedBytes } from '../core/bytes.ts'
@@ -24,13 +25,13 @@ interface Units {
 }
 
 export interface CheckpointFound {
-  /** What is wrong with it; nothing, when it is whole. */
+  /** Empty if the checkpoint is intact. */
   readonly faults: readonly Fault[]
-  /** The last change that may be in it. */
+  /** The highest LSN that the checkpoint may contain. */
   readonly through: Lsn
 }
 
-/** `units`: those that it may speak of, as its header says; the header is the caller's business. */
+/** `units` is the range that the file's header declares. The caller has already read and checked the header. */
 export async function readCheckpoint(
   file: DiskFile,
   saltCrc: number,
@@ -39,24 +40,24 @@ export async function readCheckpoint(
 ): Promise<CheckpointFound> {
   const faults: Fault[] = []
   const frames = new FrameReader(file, 'block', saltCrc)
-  const judge = new Judge(units, target)
+  const verifier = new CheckpointVerifier(units, target)
   await frames.read(
     HEADER_BYTES,
     (frame) => {
-      const what = judge.take(frame)
+      const what = verifier.take(frame)
       if (what !== null) faults.push({ offset: frame.offset, bytes: frame.bytes, what })
     },
     (gap) => faults.push({ ...gap, what: 'no intact block' }),
   )
   for (const part of frames.unreadable) faults.push({ ...part, what: `unreadable: ${part.why}` })
-  const end = judge.end()
+  const end = verifier.end()
   if (faults.length === 0 && end !== null) faults.push({ offset: file.size, bytes: 0, what: end })
-  return { faults, through: judge.through }
+  return { faults, through: verifier.through }
 }
 
 const link = Buffer.alloc(4)
 
-class Judge implements EntryTarget {
+class CheckpointVerifier implements EntryTarget {
   readonly #target: EntryTarget
   readonly #units: Units
   readonly #entries = new EntryReader()
@@ -80,7 +81,7 @@ class Judge implements EntryTarget {
     return this.#footer?.through ?? 0
   }
 
-  /** What is wrong with the block, or null. */
+  /** Applies a block. Returns a description of its fault, or null if it has none. */
   take(frame: Frame): string | null {
     const wanted = this.#sequence
     this.#sequence = frame.sequence + 1
@@ -91,9 +92,9 @@ class Judge implements EntryTarget {
       this.#entries.read(frame.body, frame.count, Math.max(0, frame.firstLsn - 1), true, this)
     } catch (error) {
       if (!(error instanceof MalformedBytes)) throw error
-      return `an intact block holds what is not understood: ${error.message}`
+      return `a block with a valid checksum cannot be decoded: ${error.message}`
     }
-    return frame.sequence === wanted ? null : `block ${frame.sequence} where ${wanted} should be`
+    return frame.sequence === wanted ? null : `expected block ${wanted}, found block ${frame.sequence}`
   }
 
   record(
@@ -133,12 +134,13 @@ class Judge implements EntryTarget {
   }
 
   #within(unit: Unit): void {
-    if (unit < this.#units.from || unit >= this.#units.to) throw new MalformedBytes(`unit ${unit} is not in its range`)
+    if (unit < this.#units.from || unit >= this.#units.to)
+      throw new MalformedBytes(`unit ${unit} is outside the checkpoint's range`)
   }
 
   end(): string | null {
     const footer = this.#footer
-    if (footer === null) return 'the end is missing'
+    if (footer === null) return 'the footer is missing'
     const { records, clocks, catalog, hints } = this.#counts
     const isMatch =
       footer.records === records &&

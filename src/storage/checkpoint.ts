@@ -1,6 +1,8 @@
-// Writes a range of the state into one file while changes go on, so that recovery and disk use are bounded. Decides the order of steps;
-// knows nothing of the log's inside. Invariant: a checkpoint gets its name only when it is complete and synced, and when every
-// change that it may contain is synced in the log; replaying the log from its batch on then gives exactly the state of its units.
+// Writes a fuzzy checkpoint: one range of units goes into one file while changes continue. Checkpoints bound recovery
+// time and disk use.
+// Invariant: a checkpoint gets its final name only when it is complete and synced, and when every change that it may
+// contain is durable in the WAL. Replaying the WAL from the checkpoint's batch then yields exactly the state of its
+// units.
 
 import { crc32 } from 'node:zlib'
 import type { Dot } from '../core/causality/dot.ts'
@@ -21,7 +23,7 @@ import type { StorageState } from './storage-state.ts'
 import { type Coverage, FACTS, unitOf } from './units.ts'
 
 const BLOCK_BYTES_EXPECTED = 128 << 10
-/** Synced in parts, so that the log's own syncs never wait long for it. */
+/** The file is synced at this interval, so that a WAL sync never waits behind a large flush. */
 const SYNC_BYTES = 1 << 20
 
 export interface CheckpointWork {
@@ -32,13 +34,13 @@ export interface CheckpointWork {
   readonly number: number
   readonly coverage: Coverage
   readonly lastLsn: () => Lsn
-  /** Makes all changes up to now durable. */
+  /** Makes all changes so far durable. */
   readonly syncWal: () => Promise<void>
-  /** Called after so many bytes: resolves when more may be written. */
+  /** Called after writing `bytes`. Resolves when more may be written. */
   readonly pace: (bytes: number) => Promise<void>
-  /** What is encoded in one go, without giving others a turn. */
+  /** How many bytes to encode without yielding to the event loop. */
   readonly blockBytes: () => number
-  /** True: give up (the storage is closing). */
+  /** Whether to give up, because the storage is closing or the WAL needs the disk space. */
   readonly abandoned: () => boolean
 }
 
@@ -51,7 +53,8 @@ export async function writeCheckpoint(work: CheckpointWork): Promise<number | nu
   try {
     complete = await writeBlocks(work, file)
     if (complete) {
-      // It may contain changes that the log has not synced yet; published before them it would show what never happened.
+      // The file may contain changes that the WAL has not synced yet. Publishing it first could expose changes that a
+      // crash then loses.
       await work.syncWal()
       await file.sync()
     }
@@ -73,7 +76,10 @@ export async function writeCheckpoint(work: CheckpointWork): Promise<number | nu
 
 const NO_DOTS: readonly Dot[] = []
 
-/** False: abandoned. Whatever is told from the state is told as it is at that moment, and encoded before anybody else has a turn. */
+/**
+ * Returns false if the checkpoint was abandoned. Each entry is read from the live state and encoded without yielding in
+ * between.
+ */
 async function writeBlocks(work: CheckpointWork, file: DiskFile): Promise<boolean> {
   const { state, keys, number } = work
   const { from, to, lsn } = work.coverage
@@ -96,7 +102,7 @@ async function writeBlocks(work: CheckpointWork, file: DiskFile): Promise<boolea
       encodeRecordEntry(frame, partition, bucket, key, bytes, NO_DOTS)
       if (blocks.isFullAfter('records') && !(await blocks.flush())) return false
     }
-    // After its records: the clock then covers every dot that is among them.
+    // The clock is written after the partition's records, so that it covers all of their dots.
     const clock = state.clockOf(partition)
     if (clock.isEmpty) continue
     encodeClockEntry(frame, partition, clock, true)
@@ -128,14 +134,14 @@ class Blocks {
     this.frame = new FrameBuilder(work.coverage.lsn, BLOCK_BYTES_EXPECTED, true)
   }
 
-  /** Counts the entry that was just encoded. */
+  /** Counts the entry that was just encoded, and returns whether the block is full. */
   isFullAfter(kind: keyof CheckpointCounts): boolean {
     this.counts[kind]++
     this.frame.count++
     return this.frame.bytes >= this.#blockBytes
   }
 
-  /** False: the checkpoint is to be given up. */
+  /** Writes the current block. Returns false if the checkpoint must be abandoned. */
   async flush(): Promise<boolean> {
     const { frame } = this
     const number = this.#sequence++

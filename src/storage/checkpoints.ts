@@ -1,5 +1,6 @@
-// Decides when the next range is written, and which; one at a time. Knows nothing of what is in it, nor which files it replaces.
-// Invariant: no checkpoint is taken while damage is not settled (it would hide the loss), and none is begun that could free nothing.
+// Schedules checkpoints: when the next one is due and which range of units it covers. One runs at a time.
+// Invariants: no routine checkpoint is taken while corruption is unresolved, because it would hide the loss. No
+// checkpoint is started unless it can free something.
 
 import { QuorateError } from '../errors.ts'
 import type { Clock } from '../ports/clock.ts'
@@ -15,23 +16,29 @@ import { NoSpaceError } from './no-space.ts'
 import type { StorageState } from './storage-state.ts'
 import { type Coverage, FACTS, type Layer, NOTHING, type Unit, UNITS_END, unitOf } from './units.ts'
 
-/** The log may grow to this part of the checkpoints' size. Less of it means more writing: each of its bytes costs 1/share of checkpoint. */
+/**
+ * The WAL's target size as a fraction of the checkpoints' size. Each WAL byte costs 1 / `WAL_SHARE` bytes of checkpoint
+ * writes.
+ */
 const WAL_SHARE = 0.4
-/** What is no longer needed of the log is freed in pieces of this part of its length. */
+/** The segment size as a fraction of the WAL's target size. WAL space is freed one segment at a time. */
 const SEGMENT_SHARE = 1 / 8
-/** A range is this part of the live data, within bounds: so much is there twice while it is replaced. */
+/** A range's size as a fraction of the live data, with bounds. A range is on disk twice while it is replaced. */
 const RANGE = { share: 1 / 32, bytesLeast: 256 << 10, bytesMost: 16 << 20 }
-/** Checkpoints that are so much larger than what is live hold what was removed since: few bytes of log can remove many. */
+/**
+ * Checkpoints that exceed the live data by this factor are rewritten. The WAL's size would not trigger that, since a
+ * few bytes of WAL can remove many bytes of data.
+ */
 const STALE_SHARE = 1.5
-/** Where the disk is short of room, so much beyond what is live is enough to clear away. */
+/** When disk space is short, the factor by which the WAL and checkpoints together may exceed the live data. */
 const STALE_SHARE_SHORT = 1.1
-/** About what an entry costs beside its key, bucket and record, at most. */
+/** A rough upper bound on an entry's size beyond its key, bucket and record. */
 const ENTRY_BYTES = 16
 
-/** Every start begins a segment; so many more than the log's size explains are cleared away by checkpoints. */
+/** Every start creates a segment. This many segments beyond what the WAL's size explains trigger a checkpoint. */
 const SPARE_SEGMENTS_MAX = 64
 
-/** Without room for a checkpoint it is tried again after the first, then after twice as long, up to the second. Milliseconds. */
+/** The bounds of the exponential backoff after a checkpoint fails with ENOSPC. */
 const STARVED_RETRY_MS = { min: 1000, max: 30_000 }
 
 export interface CheckpointsOptions {
@@ -41,12 +48,12 @@ export interface CheckpointsOptions {
   readonly state: StorageState
   readonly wal: WriteAheadLog
   readonly logger: Logger
-  /** What recovery found. */
+  /** The files that recovery found. */
   readonly files: readonly StoredFile[]
   readonly corruptedFiles: ReadonlySet<string>
   readonly segmentBytesMax: number
   readonly checkpointBytesMin: number
-  /** The disk is used up but for a reserve. */
+  /** Whether the disk is down to its reserve. */
   readonly isShortOfSpace: () => boolean
   /** Called when `starved` may have changed. */
   readonly onSpace: () => void
@@ -59,12 +66,15 @@ export class Checkpoints {
   #running: Promise<void> | null = null
   #stopping = false
   #starved = false
-  /** Rejected when the log lacks room, with whatever is being written. */
+  /** Rejected when the WAL runs out of space, which aborts the checkpoint in progress. */
   #space: PromiseWithResolvers<never> | null = null
   #retryBytes = 0
   #retryMs = STARVED_RETRY_MS.min
   #published = 0
-  /** Of clocks and catalog, as of the last checkpoint: to count them costs a look at every partition. */
+  /**
+   * The size of the clocks and the catalog as of the last checkpoint. Cached, because computing it visits every
+   * partition.
+   */
   #besideBytes: number
 
   constructor(options: CheckpointsOptions) {
@@ -79,12 +89,12 @@ export class Checkpoints {
     return this.#published
   }
 
-  /** The disk had no room for the last attempt; the log will need as much before long. */
+  /** Whether the last attempt failed with ENOSPC. The WAL will soon run out of space too. */
   get starved(): boolean {
     return this.#starved
   }
 
-  /** Of all that are there. */
+  /** The total size of all checkpoint files. */
   get bytes(): number {
     return this.#files.checkpointBytes
   }
@@ -97,7 +107,7 @@ export class Checkpoints {
     return this.#files.segments
   }
 
-  /** A segment of the log is closed at this size. */
+  /** The size at which a WAL segment is closed. */
   get segmentBytes(): number {
     return Math.min(this.#options.segmentBytesMax, this.#walBytesMax * SEGMENT_SHARE)
   }
@@ -107,18 +117,21 @@ export class Checkpoints {
     return memtable.totalBytes + memtable.totalKeys * ENTRY_BYTES + hints.bytes + this.#besideBytes
   }
 
-  /** Both sizes: checkpoints are small before the first round, and too large after many removals. */
+  /**
+   * The WAL's target size. It follows the smaller of the checkpoints and the live data, since checkpoints are too large
+   * after many removals.
+   */
   get #walBytesMax(): number {
     return Math.max(this.#options.checkpointBytesMin, WAL_SHARE * Math.min(this.bytes, this.#liveBytes))
   }
 
-  /** Called after every sync, of so many bytes. */
+  /** Called after every WAL sync with the number of bytes synced. */
   synced(bytes: number): void {
     if (this.#running) this.#pace.synced(bytes, this.walBytes / this.#walBytesMax - 1)
     else this.consider()
   }
 
-  /** Begins a checkpoint when the log has outgrown the data. */
+  /** Starts a checkpoint if one is due. */
   consider(): void {
     if (this.#running || this.#stopping || this.#files.isCorrupted || this.#options.wal.failed) return
     if (this.#isDue && this.#frees) this.#begin()
@@ -134,7 +147,10 @@ export class Checkpoints {
     return this.segments > SPARE_SEGMENTS_MAX + (2 * walBytes) / this.segmentBytes
   }
 
-  /** Whether anything has changed since the oldest range was written. */
+  /**
+   * Whether a checkpoint can free anything: a change is newer than the oldest range, or segments of earlier runs
+   * remain.
+   */
   get #frees(): boolean {
     const { wal } = this.#options
     return this.#oldest().by.lsn <= wal.lastLsn || this.segments > wal.segments.size
@@ -145,7 +161,8 @@ export class Checkpoints {
   }
 
   #begin(): void {
-    // Every failure is dealt with where it happens; the promise is kept for whoever has to wait. Damage: settling it found no room.
+    // `#guarded` handles every failure; the promise is kept only to be awaited. Corruption is still unresolved here
+    // only when `replaceCorrupted` ran out of space and this is the retry.
     this.#running = this.#guarded(() => (this.#files.isCorrupted ? this.#takeAll() : this.#takeOldest()))
       .catch(() => {})
       .finally(() => {
@@ -154,7 +171,7 @@ export class Checkpoints {
       })
   }
 
-  /** Takes the checkpoints that replace damaged files. Rejects with `storage-full` or `storage-failed`. */
+  /** Writes the checkpoints that replace corrupt files. Rejects with `storage-full` or `storage-failed`. */
   async replaceCorrupted(): Promise<void> {
     if (!this.#files.isCorrupted) return
     if (this.#running) return this.#running
@@ -167,36 +184,39 @@ export class Checkpoints {
     await taken
   }
 
-  /** Gives up a checkpoint that is being written, and begins no more. */
+  /** Abandons the checkpoint in progress and starts no more. */
   async stop(): Promise<void> {
     this.#stopping = true
     this.#pace.wake()
     await this.#running
   }
 
-  /** The log has no room: it waits for what a checkpoint takes, and that waits for the log. */
+  /**
+   * Aborts the checkpoint in progress to avoid a deadlock: the WAL needs the space that it occupies, and it waits for
+   * the WAL to sync.
+   */
   noteWalOutOfSpace(): void {
     const running = this.#space
     this.#space = null
-    running?.reject(new NoSpaceError('the log needs it'))
+    running?.reject(new NoSpaceError('the WAL needs the remaining disk space'))
     this.#pace.wake()
   }
 
-  /** The log has failed: whoever waits for it waits for nothing. */
+  /** Wakes a paced checkpoint after the WAL has failed, since no further sync will. */
   failed(): void {
     this.#pace.wake()
   }
 
   async #takeOldest(): Promise<void> {
     const { wal } = this.#options
-    // What is in the segment that is being written can't be freed.
+    // The active segment cannot be freed, so close it first if it is large.
     if (wal.currentBytes > this.segmentBytes) await wal.rotate()
     await this.#take(this.#oldest().from)
     await this.#files.clear()
   }
 
   async #takeAll(): Promise<void> {
-    // The damaged ones are left behind as a whole.
+    // Start a new segment, so that the new checkpoints need none of the existing ones.
     await this.#options.wal.rotate()
     this.#files.discardAll()
     try {
@@ -207,7 +227,7 @@ export class Checkpoints {
       )
         await this.#take(from)
     } catch (error) {
-      // Halves settle nothing, and the next try needs the room that they take.
+      // A partial set of checkpoints cannot replace the corrupt files, and the next attempt needs its space.
       await this.#files.withdraw()
       throw error
     }
@@ -232,7 +252,9 @@ export class Checkpoints {
       abandoned: isOver,
     })
     if (bytes === null)
-      throw this.#isOver ? new QuorateError('closed', 'the storage is closing') : new NoSpaceError('the log needs it')
+      throw this.#isOver
+        ? new QuorateError('closed', 'the storage is closing')
+        : new NoSpaceError('the WAL needs the remaining disk space')
     this.#files.published(number, coverage, bytes)
     this.#published++
     this.#besideBytes = this.#options.state.bytesBesideRecords
@@ -243,13 +265,16 @@ export class Checkpoints {
     return this.#stopping || this.#options.wal.failed !== null
   }
 
-  /** Of a range; one large partition may have more. */
+  /** The target size of a range. A single large partition may exceed it. */
   get rangeBytes(): number {
     const bytesLeast = Math.min(RANGE.bytesLeast, this.#options.checkpointBytesMin / 4)
     return Math.min(RANGE.bytesMost, Math.max(bytesLeast, this.#liveBytes * RANGE.share))
   }
 
-  /** Where a range ends: behind the partition with which it is large enough. What would be left at the end is taken along. */
+  /**
+   * A range ends after the partition with which it reaches its target size. A remainder of less than half a range is
+   * included.
+   */
   #endOf(from: Unit): Unit {
     const { memtable, hints } = this.#options.state
     const wanted = this.rangeBytes
@@ -275,20 +300,20 @@ export class Checkpoints {
       this.#options.onSpace()
     } catch (error) {
       if (error instanceof QuorateError) throw error
-      // The log itself still has room: only what it would have freed stays.
+      // ENOSPC is not fatal: the WAL is unaffected, and the files that the checkpoint would have replaced stay.
       if (error instanceof Error && 'code' in error && error.code === 'ENOSPC') {
         this.#starved = true
         this.#options.onSpace()
         this.#tryAgain()
         this.#retryBytes = this.walBytes + this.#options.checkpointBytesMin
-        logger.warn({ error: error.message }, 'no room for a checkpoint')
-        throw new QuorateError('storage-full', 'no room for a checkpoint', { cause: error })
+        logger.warn({ error: error.message }, 'no disk space for a checkpoint')
+        throw new QuorateError('storage-full', 'no disk space for a checkpoint', { cause: error })
       }
       throw wal.fail(error)
     }
   }
 
-  /** While there is no room nothing is written, so nothing else would ever look whether there is room again. */
+  /** Retries on a timer. Writes are refused while space is short, so no WAL sync would trigger another attempt. */
   #tryAgain(): void {
     const delayMs = this.#retryMs
     this.#retryMs = Math.min(2 * delayMs, STARVED_RETRY_MS.max)

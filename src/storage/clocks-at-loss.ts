@@ -1,18 +1,22 @@
-// Partition clocks as they were where a part of the log turned out to be missing. A record that was written before may have been written
-// again in that part; the clock of later parts names what came with it, and the record would seem to have seen, and superseded, that.
-// Knows nothing of files. Invariant: what it tells of a record's past is never more than the record's own history, rather less.
+// Snapshots of the partition clocks at each gap that recovery finds in the WAL.
+//
+// A stored record leaves most of its causal context to the partition clock. A record from before a gap may have been
+// overwritten inside the gap, and later clock entries can include the dot of that lost write. Read with the current
+// clock, the old record would appear to supersede the write that replaced it. It is therefore read with the clock as it
+// was at the gap.
+// Invariant: the context derived for a record may understate its causal history, but never overstates it.
 
 import { DotSet } from '../core/causality/dot-set.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import type { Lsn } from './entries.ts'
 
 interface Loss {
-  /** That is missing. */
+  /** The last missing LSN. */
   readonly last: Lsn
   readonly clocks: ReadonlyMap<PartitionId, DotSet>
 }
 
-/** Beyond so many, a record from before the last of them is believed nothing but its own bytes. */
+/** Beyond this many gaps, a record from before the last one gets no context from the clock at all. */
 const LOSSES_MAX = 16
 
 const NOTHING: DotSet = DotSet.empty()
@@ -24,7 +28,7 @@ export class ClocksAtLoss {
     return this.#losses.length > 0
   }
 
-  /** The last of the changes that are missing. `clocks`: of all partitions, by then; where it has none, none is believed. */
+  /** Records a gap that ends at `last`. `clocks` returns the snapshots; a partition without one gets an empty clock. */
   note(last: Lsn, clocks: () => ReadonlyMap<PartitionId, DotSet>): void {
     const isOneTooMany = this.#losses.length === LOSSES_MAX
     if (isOneTooMany) this.#losses.pop()
@@ -32,8 +36,8 @@ export class ClocksAtLoss {
   }
 
   /**
-   * The clock by which a record's past is told that was last written with this change, or is as it was by then; `now` where nothing is
-   * missing after it.
+   * The clock that supplies the causal context of a record last written at `lsn`: the snapshot at the first later gap,
+   * or `now` if there is none.
    */
   clockFor(partition: PartitionId, lsn: Lsn, now: DotSet): DotSet {
     const loss = this.#losses.find(({ last }) => lsn < last)

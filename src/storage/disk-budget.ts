@@ -1,28 +1,29 @@
-// Whether the data directory may grow: by its own budget, and by what is left of the file system. Below both a reserve is kept, for what
-// must go on without room. Knows nothing of logs and checkpoints. Invariant: full and not full are half a reserve apart; a file system
-// that does not tell its space limits nothing.
+// Checks whether the data directory may grow, given its budget and the file system's free space. A reserve is kept
+// below both limits for work that must continue while writes are refused.
+// The storage stays full until half a reserve more is free (hysteresis). A file system that does not report its space
+// imposes no limit.
 
 import type { Clock } from '../ports/clock.ts'
 import type { MeteredDisk } from './metered-disk.ts'
 
-/** The file system is asked this far apart, at least. Milliseconds. */
+/** The interval between queries of the file system's free space. */
 const ASK_MS = 1000
-/** For deletions and healing, the log's tail, and checkpoints that are written before what they replace goes. */
+/** The reserve covers deletes, repair, the end of the WAL, and checkpoints that coexist with the files they replace. */
 const RESERVE = { bytesLeast: 32 << 20, ranges: 3, shareMost: 0.15 }
 const HYSTERESIS = 0.5
 
-/** `bytes`: the budget, or the size of the file system. `rangeBytes`: of one checkpoint. */
+/** `bytes` is the budget or the size of the file system. `rangeBytes` is the size of one checkpoint. */
 export function reserveOf(bytes: number, rangeBytes: number): number {
   return Math.min(bytes * RESERVE.shareMost, Math.max(RESERVE.bytesLeast, RESERVE.ranges * rangeBytes))
 }
 
 export interface DiskMetrics {
-  /** 0: none. */
+  /** 0 if there is no budget. */
   readonly bytesMax: number
   readonly usedBytes: number
-  /** Of budget or file system, whichever is smaller. */
+  /** The reserve of the budget or the file system, whichever is smaller. */
   readonly reserveBytes: number
-  /** Of the file system; 0: it does not tell. */
+  /** The file system's free space, or 0 if it is not reported. */
   readonly freeBytes: number
   readonly totalBytes: number
 }
@@ -30,18 +31,18 @@ export interface DiskMetrics {
 export interface DiskBudgetOptions {
   readonly disk: MeteredDisk
   readonly clock: Clock
-  /** Null: only the file system limits. */
+  /** Null if only the file system limits the directory. */
   readonly bytesMax: number | null
-  /** Of one checkpoint. */
+  /** The size of one checkpoint. */
   readonly rangeBytes: () => number
-  /** Not written yet, and will be. */
+  /** Bytes queued for the WAL and not yet written. */
   readonly pendingBytes: () => number
 }
 
 export class DiskBudget {
   readonly #options: DiskBudgetOptions
   #space: { readonly free: number; readonly total: number } | null = null
-  /** When, and what was used then. */
+  /** The time of the last query, and the bytes used at that time. */
   #askedAt = -Infinity
   #usedThen = 0
   #removals = 0
@@ -52,10 +53,10 @@ export class DiskBudget {
     this.#options = options
   }
 
-  /** `now`: of the monotonic clock. */
+  /** `now` is monotonic time. */
   isFullAt(now: number): boolean {
     const { disk, pendingBytes } = this.#options
-    // What was removed may be what was waited for.
+    // Query again right after a removal, which may have freed enough space.
     if (disk.removals !== this.#removals || now - this.#askedAt >= ASK_MS) void this.ask()
     const pending = pendingBytes()
     const budget = this.#options.bytesMax ?? Infinity
@@ -68,12 +69,12 @@ export class DiskBudget {
     return this.#isFull
   }
 
-  /** What a log may take of so little room is little. */
+  /** The smaller of the budget and the file system's size. It caps the WAL's target size on a small disk. */
   get size(): number {
     return Math.min(this.#options.bytesMax ?? Infinity, this.#space?.total ?? Infinity)
   }
 
-  /** One at a time. */
+  /** Queries the file system. Concurrent calls share one query. */
   ask(): Promise<void> {
     return (this.#asking ??= this.#ask().finally(() => {
       this.#asking = null
@@ -90,7 +91,7 @@ export class DiskBudget {
       this.#space = await disk.space()
       this.#usedThen = used
     } catch {
-      // As good as not asked: what limits then is the disk's own refusal.
+      // Treat the free space as unknown. Only the budget and ENOSPC limit the directory then.
       this.#space = null
     }
   }

@@ -1,5 +1,5 @@
-// What the log and the checkpoints are made of: one entry for each change, its meaning and its bytes. Knows nothing of files or batches.
-// Invariant: every entry states the full outcome (never a difference), so that replaying one again, in order, changes nothing.
+// The entries that make up the WAL and checkpoints, one per change, and their encoding. README.md has the format.
+// Invariant: an entry states a full outcome, never a delta, so replaying entries again in order changes nothing.
 
 import { ByteWriter, type Split } from '../core/bytes.ts'
 import { type Dot, sameDot } from '../core/causality/dot.ts'
@@ -10,7 +10,10 @@ import { wordsOfActor } from '../core/hex.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import { ownDotOf } from '../core/causality/record.ts'
 
-/** The number of a change: grows with every one; 0 is "nothing". Means nothing outside one run of the process. */
+/**
+ * A log sequence number, which grows with every change. 0 means "none". It is meaningful only within one run of the
+ * process.
+ */
 export type Lsn = number
 
 export interface HintAddress {
@@ -19,22 +22,22 @@ export interface HintAddress {
   readonly partition: PartitionId
 }
 
-/** A hint as it is kept: its view as bytes. */
+/** A hint in its stored form, with the key state encoded. */
 export interface StoredHint extends HintAddress {
   readonly target: string
   readonly conflict: Conflict
-  /** Encoded view (core/causality/key-state.ts). */
+  /** The encoded key state (core/causality/key-state.ts). */
   readonly keyState: Buffer | Split
-  /** Dots of versions that were held for the target and gave way to others in the view; never changed. */
+  /** The dots of versions that were held for the target and then superseded by a merge. Never mutated. */
   readonly mergedAway: DotSet
-  /** Another one after every change. */
+  /** The LSN of the hint's latest change. */
   readonly revision: number
   readonly sinceMs: number
-  /** Place in the target's queue, oldest first; kept when later writes are merged in. */
+  /** The position in the target's queue, oldest first. It is kept when later writes are merged in. */
   readonly order: number
 }
 
-/** All but records, which are too many to be made objects of. */
+/** Every entry type except records, which are too numerous to allocate an object for each. */
 export type Entry =
   | { readonly type: 'clock'; readonly partition: PartitionId; readonly clock: DotSet; readonly replace: boolean }
   | { readonly type: 'catalog'; readonly name: string; readonly bytes: Buffer | null }
@@ -44,10 +47,10 @@ export type Entry =
   | { readonly type: 'clean-shutdown' }
   | ({ readonly type: 'footer' } & CheckpointFooter)
 
-/** The end of a checkpoint: how much there must be, and a checksum chained over all frames before. */
+/** The last entry of a checkpoint: the expected entry counts, and a checksum chained over all earlier frames. */
 export interface CheckpointFooter extends CheckpointCounts {
   readonly chain: number
-  /** The last change that may be in it. */
+  /** The highest LSN that the checkpoint may contain. */
   readonly through: Lsn
 }
 
@@ -58,7 +61,7 @@ export interface CheckpointCounts {
   readonly hints: number
 }
 
-// The codes are on disks: only ever appended to.
+// These codes are part of the on-disk format. Add new ones, but never change or reuse one.
 export const CODE = {
   clockJoin: 3,
   clockReplace: 4,
@@ -69,46 +72,49 @@ export const CODE = {
   hintsDropped: 9,
   cleanShutdown: 10,
   footer: 11,
-  /** A hint with dots that were merged away. */
+  /** A hint with a non-empty `mergedAway`. */
   mergedHint: 12,
-  /** And above: with `RECORD` flags. */
+  /** A record entry's code is this value combined with `RECORD` flags. */
   record: 0x80,
 } as const
 
-/** What a record's entry leaves out. */
+/** Flags of a record entry, which say what fields it omits or adds. */
 export const RECORD = {
   removed: 1,
-  /** As in the record entry before it in the frame. */
+  /** The partition is the same as in the frame's previous record entry. `sameBucket` works likewise. */
   samePartition: 2,
   sameBucket: 4,
-  /** Received is the one dot that the record's bytes name. */
+  /** The only received dot is that of the record's own version, so it is not listed. */
   ownDot: 8,
   received: 16,
-  /** Not left out but added: what the record leaves to the clock, said again in case the entries that told the clock are lost. */
+  /**
+   * The entry includes the causal context that the record leaves to the partition clock, in case earlier WAL entries
+   * are lost.
+   */
   seen: 32,
   all: 63,
 } as const
 
 export const CONFLICTS: readonly Conflict[] = ['siblings', 'lww']
 
-/** Where entries are written: small parts are gathered, large blobs are referred to. */
+/** The destination of encoded entries. Small fields are copied; large blobs are referenced. */
 export interface EntrySink {
   readonly writer: ByteWriter
-  /** Of the last record entry in the frame. */
+  /** The partition and bucket of the frame's previous record entry. */
   readonly last: { partition: PartitionId; bucket: string | null }
-  /** Length-prefixed; not copied when large, so the bytes must not change any more. */
+  /** Writes a length-prefixed blob. A large one is not copied, so its bytes must not change afterwards. */
   blob(bytes: Uint8Array | Split): void
 }
 
-/** Whether these can be encoded; to be asked before anything is changed. Throws `RangeError`. */
+/** Throws `RangeError` if a dot cannot be encoded. Call it before changing any state. */
 export function checkDots(dots: readonly Dot[]): void {
   for (const { actor, counter } of dots) {
     wordsOfActor(actor)
-    if (!Number.isSafeInteger(counter) || counter < 1) throw new RangeError(`not a counter: ${counter}`)
+    if (!Number.isSafeInteger(counter) || counter < 1) throw new RangeError(`invalid dot counter: ${counter}`)
   }
 }
 
-/** The hot one. `received` passed `checkDots`. */
+/** On the hot path of every write. `received` must have passed `checkDots`. */
 export function encodeRecordEntry(
   sink: EntrySink,
   partition: PartitionId,
@@ -142,7 +148,7 @@ export function encodeRecordEntry(
     }
   }
   if (record !== null) sink.blob(record)
-  // With its length, so that a recovery which finds no damage need not read it.
+  // Length-prefixed, so that a recovery that finds no corruption can skip it without decoding.
   if (seen !== null) sink.blob(encodeDotSet(seen))
 }
 

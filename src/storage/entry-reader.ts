@@ -1,6 +1,7 @@
-// Reads entries back. Records go from the frame's bytes straight to whoever takes them: there are millions, and an object and strings
-// for each would cost more than all else in a recovery. Knows nothing of files or batches.
-// Invariant: never trusts a length, and takes nothing for a text that is not UTF-8: a replaced character would make it another key.
+// Decodes entries. Records go from the frame's bytes straight to the target: there can be millions, and an object and
+// strings for each would dominate recovery time.
+// Invariant: every length is bounds-checked, and text that is not valid UTF-8 is rejected, since a replacement
+// character would turn it into a different key.
 
 import { isUtf8 } from 'node:buffer'
 import { ByteReader, MalformedBytes } from '../core/bytes.ts'
@@ -13,8 +14,8 @@ import { ownDotOf } from '../core/causality/record.ts'
 
 export interface EntryTarget {
   /**
-   * `key` (UTF-8), `record` (null: removed) and `seen` (a dot set, see `RECORD.seen`) are views on the frame, for now only. Equal buckets are
-   * the same string.
+   * `key` (UTF-8), `record` (null for a removal) and `seen` (an encoded dot set, see `RECORD.seen`) alias the frame and
+   * are valid only during the call. Bucket names are interned.
    */
   record(
     partition: PartitionId,
@@ -25,7 +26,7 @@ export interface EntryTarget {
     lsn: Lsn,
     seen: Uint8Array | null,
   ): void
-  /** Blobs are views on the frame. */
+  /** Blobs in the entry alias the frame. */
   entry(entry: Entry, lsn: Lsn): void
 }
 
@@ -38,8 +39,9 @@ export class EntryReader {
   #at = 0
 
   /**
-   * Hands over the entries of one batch or block, the first with `firstLsn`, the others with the numbers after it (blocks: `isBlock`,
-   * all with the same). Throws `MalformedBytes`; what came before that was handed over.
+   * Delivers the entries of one frame. The entries of a WAL batch get consecutive LSNs from `firstLsn`; those of a
+   * checkpoint block (`isBlock`) all get `firstLsn`. Throws `MalformedBytes` after delivering the entries before the
+   * malformed one.
    */
   read(body: Buffer, count: number, firstLsn: Lsn, isBlock: boolean, target: EntryTarget): void {
     this.#bytes = body
@@ -58,7 +60,8 @@ export class EntryReader {
       if (code > (CODE.record | RECORD.all)) throw new MalformedBytes(`unknown entry type ${code}`)
       if ((code & RECORD.samePartition) === 0) partition = this.#varint()
       if ((code & RECORD.sameBucket) === 0) bucket = this.#bucket()
-      if (partition < 0 || bucket === null) throw new MalformedBytes('the same as nothing')
+      if (partition < 0 || bucket === null)
+        throw new MalformedBytes('a record entry refers to a previous one, but is the first in its frame')
       const key = this.#text()
       let received = (code & RECORD.received) === 0 ? NO_DOTS : this.#dots()
       const record = (code & RECORD.removed) === 0 ? this.#blob() : null
@@ -77,7 +80,8 @@ export class EntryReader {
   #varint(): number {
     const bytes = this.#bytes
     let at = this.#at
-    // Past the end a read is undefined, which is below nothing: then the general way tells what is wrong.
+    // Fast paths for one and two bytes. A read past the end gives undefined and fails both comparisons, so `ByteReader`
+    // reports it.
     const first = bytes[at] as number
     if (first < 0x80) {
       this.#at = at + 1
@@ -114,7 +118,7 @@ export class EntryReader {
     return text
   }
 
-  /** The same string object again and again, so that a comparison with the last one is a pointer's. */
+  /** Interns the name, so that comparing it with the previous bucket is a pointer comparison. */
   #bucket(): string {
     const bytes = this.#text()
     const text = this.#bytes.toString('utf8', this.#at - bytes.length, this.#at)
@@ -143,7 +147,7 @@ export class EntryReader {
 
 function ownDot(record: Uint8Array | null): Dot {
   const dot = record && ownDotOf(record)
-  if (!dot) throw new MalformedBytes('a record that names no dot')
+  if (!dot) throw new MalformedBytes('a record entry has the own-dot flag, but its record has no such dot')
   return dot
 }
 

@@ -1,5 +1,6 @@
-// The first 72 bytes of every file of a storage: what it is, whose, and where it belongs. Also the names of those files.
-// Knows nothing of what follows. Invariant: a header is either intact (its checksum says so) or it says nothing.
+// The 72-byte header of every storage file, and the files' names. A header gives the file's kind, the storage that owns
+// it, and its position in the WAL. README.md has the layout.
+// Invariant: no field of a header is used unless its checksum matches.
 
 import { crc32 } from 'node:zlib'
 import { QuorateError } from '../errors.ts'
@@ -8,12 +9,15 @@ import type { Random } from '../ports/random.ts'
 
 export const HEADER_BYTES = 72
 export const FORMAT_VERSION = 5
-/** Its record entries never say what they have seen; in all else it is the same. */
+/** Format 4 differs only in that its record entries have no `seen` field. */
 const OLDEST_READ = 4
-/** Up to format 3. */
+/** The header size up to format 3. */
 const OLD_HEADER_BYTES = 64
 
-/** No storage counts so far, files, batches or changes: who says so has no next number to give. */
+/**
+ * No real file number, batch number or LSN gets this high. A larger one counts as corruption, since it could not be
+ * incremented safely.
+ */
 export const COUNTED_MAX: number = 2 ** 52
 
 export type FileKind = 'segment' | 'checkpoint' | 'manifest'
@@ -28,24 +32,27 @@ export interface StorageKeys {
   /** UUID. */
   readonly identity: string
   /**
-   * 8 random bytes, never told to anybody, as hex: they go into every frame's checksums, so that nobody can put bytes into a value
-   * that a search for frames would take for one, and frames of another storage are not taken for this one's.
+   * 8 secret random bytes, as hex. They seed every frame checksum, so a client cannot craft a value that recovery would
+   * mistake for a frame, and frames of another storage fail the check.
    */
   readonly salt: string
 }
 
 export interface FileHeader extends StorageKeys {
   readonly kind: FileKind
-  /** Segment and checkpoint: its own. Manifest: that of the newest segment. */
+  /** Segment or checkpoint: the file's own number. Manifest: the number of the newest segment. */
   readonly number: number
-  /** Segment: the sequence of the next batch. Checkpoint: what it lacks is in this one and later ones. Manifest: of the clean shutdown, or 0. */
+  /**
+   * A batch number. Segment: its first new batch. Checkpoint: where WAL replay must start. Manifest: the batch with the
+   * clean shutdown, or 0.
+   */
   readonly batch: number
-  /** Segment: of the next change. Checkpoint: it has all changes below. Manifest: 0. */
+  /** Segment: its first new LSN. Checkpoint: it contains every change below this LSN. Manifest: 0. */
   readonly lsn: number
-  /** Checkpoint: the units that it covers, half-open. Else 0. */
+  /** Checkpoint: the half-open range of units that it covers. Otherwise 0. */
   readonly from: number
   readonly to: number
-  /** Segment: it begins with the batch before, again, since nobody knows whether that was durable. */
+  /** Segment: whether it starts with a copy of the previous batch, which was not known to be durable. */
   readonly repeats: boolean
 }
 
@@ -64,12 +71,14 @@ export function encodeHeader(header: FileHeader): Buffer {
   return bytes
 }
 
-/** The last four bytes of a header are the checksum of those before. */
+/** The last four bytes of a header are the checksum of the rest. */
 function headerChecksum(bytes: Buffer, length: number = HEADER_BYTES): number {
   return crc32(bytes.subarray(0, length - 4))
 }
 
-/** Null unless it is an intact header of this kind. Throws `config` when another version of this software wrote it. */
+/**
+ * Returns null unless `input` is an intact header of this kind. Throws `config` if its format version is not supported.
+ */
 function decodeHeader(kind: FileKind, input: Uint8Array): FileHeader | null {
   const bytes = Buffer.from(input.buffer, input.byteOffset, input.byteLength)
   if (bytes.length < OLD_HEADER_BYTES || bytes.toString('latin1', 0, 8) !== MAGIC[kind]) return null
@@ -79,7 +88,7 @@ function decodeHeader(kind: FileKind, input: Uint8Array): FileHeader | null {
   if (version < OLDEST_READ || version > FORMAT_VERSION) {
     throw new QuorateError(
       'config',
-      `the data directory has format ${version}; this version knows formats ${OLDEST_READ} to ${FORMAT_VERSION}`,
+      `the data directory has format ${version}; this version of Quorate reads formats ${OLDEST_READ} to ${FORMAT_VERSION}`,
     )
   }
   const [number, batch, lsn] = [36, 44, 52].map((at) => Number(bytes.readBigUInt64LE(at))) as [number, number, number]
@@ -99,7 +108,7 @@ function decodeHeader(kind: FileKind, input: Uint8Array): FileHeader | null {
   }
 }
 
-/** The header of a file and its size. A header that the disk refuses to give, twice, counts as damaged. */
+/** Reads a file's header and size. A header that cannot be read in two attempts counts as corrupt. */
 export async function readHeader(
   disk: Disk,
   kind: FileKind,
@@ -121,7 +130,7 @@ function uuid(hex: string): string {
   return [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20), hex.slice(20)].join('-')
 }
 
-/** A new storage: an identity as in RFC 9562, version 4. */
+/** Generates the keys of a new storage. The identity is a version 4 UUID (RFC 9562). */
 export function newKeys(random: Random): StorageKeys {
   const bytes = Buffer.from(random.bytes(16))
   bytes[6] = ((bytes[6] as number) & 0x0f) | 0x40
@@ -132,7 +141,10 @@ export function newKeys(random: Random): StorageKeys {
 export const MANIFEST = 'manifest'
 export const TEMPORARY = '.tmp'
 export const QUARANTINE = 'quarantine-'
-/** Before the name of a file that was found damaged: an empty file that says so until that is settled. */
+/**
+ * The prefix of a corruption marker: an empty file, named after a corrupt file, that stays until that file is
+ * quarantined.
+ */
 export const MARKER = 'damage-in-'
 
 export function segmentName(number: number): string {

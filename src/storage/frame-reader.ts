@@ -1,5 +1,6 @@
-// Finds the frames of a file, reading ahead while those before are worked on. Knows nothing of what entries mean.
-// Invariant: every intact frame is told, in order, and all bytes between; what the disk refuses to give hides nothing around it.
+// Scans a file for intact frames, with read-ahead. After corrupt bytes it resynchronizes on the next frame magic.
+// Invariant: every intact frame and every gap between frames is reported, in order. An unreadable region does not hide
+// the frames around it.
 
 import { crc32 } from 'node:zlib'
 import type { DiskFile } from '../ports/disk.ts'
@@ -9,18 +10,18 @@ import type { Lsn } from './entries.ts'
 
 export interface Frame {
   readonly offset: number
-  /** With its header. */
+  /** The frame's size, including its header. */
   readonly bytes: number
   readonly sequence: number
   readonly firstLsn: Lsn
   readonly count: number
-  /** Checksum of the header: with a chain of these a file's frames are vouched for as a whole. */
+  /** The header's checksum. A checkpoint's footer chains these to verify the file as a whole. */
   readonly headerCrc: number
-  /** A view on a larger buffer. */
+  /** Aliases the read buffer. */
   readonly body: Buffer
 }
 
-/** Bytes that are in no intact frame. */
+/** A range of bytes that belongs to no intact frame. */
 export interface Gap {
   readonly offset: number
   readonly bytes: number
@@ -37,7 +38,7 @@ export class FrameReader {
   readonly #unreadable: (Gap & { readonly why: string })[] = []
   #window: Buffer = Buffer.alloc(0)
   #windowAt = 0
-  /** What follows the window. */
+  /** The read-ahead of the bytes after the window. */
   #ahead: Promise<Buffer> | null = null
   #aheadAt = 0
 
@@ -48,12 +49,15 @@ export class FrameReader {
     this.#end = file.size
   }
 
-  /** Parts that the disk refused to give (seen so far); they were read as zeros. */
+  /** The regions found unreadable so far. They were treated as zeros. */
   get unreadable(): readonly (Gap & { readonly why: string })[] {
     return this.#unreadable
   }
 
-  /** By calls, not as an iterator: a log may hold millions of frames, and each step of one would cost as much as a frame. */
+  /**
+   * Takes callbacks instead of returning an async iterator: a WAL can hold millions of frames, and an iterator step
+   * costs as much as a frame.
+   */
   async read(from: number, take: (frame: Frame) => void, skipped: (gap: Gap) => void): Promise<void> {
     let at = Math.min(from, this.#end)
     let gapFrom = -1
@@ -76,13 +80,16 @@ export class FrameReader {
       }
       if (gapFrom >= 0) skipped({ offset: gapFrom, bytes: this.#end - gapFrom })
     } finally {
-      // Whoever closes the file next must not meet a read.
+      // Wait for the read-ahead, so that the caller can close the file.
       await this.#ahead
     }
   }
 
-  /** A number: so many bytes from there on must be in the window. */
-  // The header has its own checksum so that the search for frames costs a header for each chance magic, never a whole body.
+  /**
+   * Returns the intact frame at `at`, null if there is none, or the number of bytes from `at` that must first be loaded
+   * into the window. The header has its own checksum, so a false match of the magic costs one header check and never a
+   * whole body.
+   */
   #frameAt(at: number): Frame | number | null {
     if (at + FRAME_HEADER_BYTES > this.#end) return null
     const window = this.#window
@@ -122,7 +129,7 @@ export class FrameReader {
     return this.#end
   }
 
-  /** Moves the window on so that it holds these bytes. */
+  /** Advances the window so that it holds `length` bytes from `at`. */
   async #load(at: number, length: number): Promise<void> {
     const to = Math.min(at + length, this.#end)
     if (to <= this.#windowAt + this.#window.length) return
@@ -145,7 +152,8 @@ export class FrameReader {
     return this.#readOrZeros(at, size)
   }
 
-  // One bad sector must not hide what lies around it. Zeros are no frame, so the loss shows.
+  // After a read error, retry in small steps so that one bad sector does not hide its neighbors. Unreadable steps
+  // become zeros, which show up as a gap.
   async #readOrZeros(at: number, size: number): Promise<Buffer> {
     try {
       return await readFully(this.#file, at, size)
@@ -165,13 +173,13 @@ export class FrameReader {
   }
 }
 
-/** A double holds every number that was written: they count up from 1. */
+/** Reads a u64 as a double. That is exact for every number written, since they count up from 1. */
 function readNumber(bytes: Buffer, at: number): number {
   return bytes.readUInt32LE(at) + bytes.readUInt32LE(at + 4) * 0x1_0000_0000
 }
 
 async function readFully(file: DiskFile, at: number, size: number): Promise<Buffer> {
   const bytes = await file.read(at, size)
-  if (bytes.length !== size) throw new Error(`${bytes.length} bytes instead of ${size} at ${at}`)
+  if (bytes.length !== size) throw new Error(`expected ${size} bytes at offset ${at}, read ${bytes.length}`)
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }

@@ -1,5 +1,6 @@
-// Batches of the log and blocks of a checkpoint as bytes: a header of 36 bytes with a checksum of its own, then entries under another.
-// Knows nothing of what entries mean. Invariant: a frame that was sealed is handed out as it will be on the disk.
+// Encodes frames, which are WAL batches and checkpoint blocks. A frame is a 36-byte header followed by entries, with
+// one checksum for each part. README.md has the layout.
+// Invariant: sealing a frame yields exactly the bytes that go to disk.
 
 import { crc32 } from 'node:zlib'
 import { ByteWriter, Split } from '../core/bytes.ts'
@@ -9,13 +10,13 @@ import type { StorageKeys } from './file-header.ts'
 export const FRAME_HEADER_BYTES = 36
 export type FrameKind = 'batch' | 'block'
 
-// Different, so that a block is never taken for a batch.
+// The magics differ, so that a block is never mistaken for a batch.
 export const FRAME_MAGIC: Readonly<Record<FrameKind, Buffer>> = {
   batch: Buffer.from('b4d15e71', 'hex'),
   block: Buffer.from('b10cd17e', 'hex'),
 }
 
-/** From this size on a blob is handed to the disk as it is instead of being gathered. */
+/** A larger blob is passed to the disk by reference instead of being copied into the frame. */
 const BLOB_COPY_BYTES_MAX = 4096
 
 export function saltChecksum(keys: StorageKeys): number {
@@ -24,7 +25,10 @@ export function saltChecksum(keys: StorageKeys): number {
 
 const NO_HEADER_YET = new Uint8Array(FRAME_HEADER_BYTES)
 
-/** Gathers the entries of one frame behind room for its header: most frames are one piece of memory. */
+/**
+ * Collects the entries of one frame. Space for the header is reserved up front, so most frames are one contiguous
+ * buffer.
+ */
 export class FrameBuilder implements EntrySink {
   firstLsn: Lsn = 0
   count = 0
@@ -35,8 +39,8 @@ export class FrameBuilder implements EntrySink {
   #writer: ByteWriter
 
   /**
-   * `bytesExpected`: room to begin with, so that a large frame need not grow step by step. `copiesAll`: for blobs that change when others
-   * have had a turn.
+   * `bytesExpected` is the initial capacity, which saves a large frame from growing step by step. Set `copiesAll` if
+   * blobs may change before the frame is written.
    */
   constructor(firstLsn: Lsn, bytesExpected: number = 1024, copiesAll: boolean = false) {
     this.#blobCopyBytesMax = copiesAll ? Infinity : BLOB_COPY_BYTES_MAX
@@ -44,7 +48,7 @@ export class FrameBuilder implements EntrySink {
     this.restart(firstLsn)
   }
 
-  /** A new frame in the memory of the last: whoever got that must be done with it. */
+  /** Starts a new frame in the same memory. The previous frame's bytes must no longer be in use. */
   restart(firstLsn: Lsn): void {
     this.firstLsn = firstLsn
     this.count = 0
@@ -60,7 +64,7 @@ export class FrameBuilder implements EntrySink {
     return this.#writer
   }
 
-  /** With the header. */
+  /** The frame's size, including the header. */
   get bytes(): number {
     return this.#bytes + this.#writer.length
   }
@@ -94,7 +98,10 @@ export class FrameBuilder implements EntrySink {
     return this.#chunks
   }
 
-  /** The same, without holding others up for long however large the frame is: they have their `turn`s. Null: it is small, `seal` it. */
+  /**
+   * Like `seal`, but yields through `turn` while it checksums a large frame. Returns null for a small frame; use `seal`
+   * then.
+   */
   sealInTurns(
     kind: FrameKind,
     saltCrc: number,
@@ -121,7 +128,7 @@ export class FrameBuilder implements EntrySink {
   }
 }
 
-/** Some 300 microseconds. */
+/** Bytes checksummed between yields, which takes about 300 microseconds. */
 const CHECKED_AT_ONCE = 1 << 20
 
 interface Checksum {
@@ -168,7 +175,7 @@ interface FramePlace {
   readonly count: number
 }
 
-/** Puts a frame's header before its body. */
+/** Builds a frame from a body that is already encoded. */
 export function sealFrame(
   kind: FrameKind,
   saltCrc: number,

@@ -1,10 +1,10 @@
-// Group commit that adapts: whether the next batch is worth a wait, and when it has waited enough. A batch costs about as much as
-// coordinating a whole write, however few entries are in it; so under load it is. Knows nothing of batches but how many entries they hold.
-// Invariant: a lone write never waits, and nobody waits longer than `WITHIN_MS` after the last batch began.
+// Adaptive group commit: whether the next WAL batch should wait for more entries. Syncing a batch costs about as much
+// as coordinating a whole write, however few entries it holds, so under load a short wait pays off.
+// Invariant: a lone write never waits, and no wait lasts beyond `WITHIN_MS` after the previous batch began.
 
 import type { Clock } from '../ports/clock.ts'
 
-/** A smaller batch says nothing of load. */
+/** A batch with fewer entries does not indicate load. */
 const ENTRIES_MIN = 4
 const WITHIN_MS = 3
 
@@ -12,10 +12,10 @@ function none(): void {}
 
 export class GroupCommit {
   readonly #clock: Clock
-  /** Entries of the last batch, and when it began. */
+  /** The previous batch's entry count and start time. */
   #lastEntries = 0
   #lastBegun = 0
-  /** The next batch begins with this many entries, or when `#enough` is called. */
+  /** The wait ends when the next batch has this many entries, or when `#enough` is called. */
   #wanted = Infinity
   #enough: () => void = none
 
@@ -28,18 +28,21 @@ export class GroupCommit {
     this.#lastEntries = entries
   }
 
-  /** The next one holds so many by now. */
+  /** Reports how many entries the next batch now holds. */
   holds(entries: number): void {
     if (entries >= this.#wanted) this.#enough()
   }
 
-  /** Not when it holds as many as the last one: all who were answered then have come back. */
+  /**
+   * A batch as large as the previous one does not wait: the writers acknowledged by that one have probably all
+   * returned.
+   */
   isWorthWaiting(entries: number): boolean {
     if (this.#lastEntries < ENTRIES_MIN || entries >= this.#lastEntries) return false
     return this.#clock.monotonic() < this.#lastBegun + WITHIN_MS
   }
 
-  /** Resolves when the next one holds as many, or it is time. */
+  /** Resolves when the next batch is as large as the previous one, or at the deadline. */
   wait(): Promise<void> {
     return new Promise((resolve) => {
       this.#enough = (): void => {

@@ -1,6 +1,7 @@
-// Writes held for members that could not take them, durable through the node's log. Decides what is held, merged and given out;
-// who delivers them and when is repair's business. Invariant: a hint leaves only by `remove` of its current revision or by `dropTarget`,
-// and the whole store stays within its budget of bytes; no hint grows by merging beyond what a frame carries.
+// Stores hints: writes held for members that could not accept them. Hints are durable through the node's WAL, and hints
+// for the same target and key are merged. `src/repair` delivers them.
+// Invariants: a hint is removed only by `remove` of its current revision or by `dropTarget`. The store stays within its
+// byte budget, and merging never grows a hint beyond what a link frame can carry.
 
 import { areAlike, kept } from '../core/bytes.ts'
 import type { Actor } from '../core/causality/dot.ts'
@@ -23,15 +24,18 @@ export interface Hint extends HintAddress {
   readonly target: string
   readonly conflict: Conflict
   readonly keyState: KeyState
-  /** See `StoredHint`. The home counts them as received, as if the writes had come to it one by one: all homes may have missed them. */
+  /**
+   * See `StoredHint`. The target counts these dots as received, as if each write had arrived separately, because every
+   * primary replica may have missed them.
+   */
   readonly mergedAway: DotSet
   /** Changes whenever something is merged into the hint. */
   readonly revision: number
-  /** Wall time at which the first write of it was held. */
+  /** The wall-clock time at which the hint's first write was stored. */
   readonly sinceMs: number
-  /** What it counts against the budget. */
+  /** The hint's size as counted against the budget. */
   readonly bytes: number
-  /** Its place in the target's queue: `next` goes on after it. */
+  /** The hint's position in the target's queue. Pass it to `next` to continue after this hint. */
   readonly position: number
 }
 
@@ -49,7 +53,7 @@ export interface HintStats {
 /** How the store's changes become durable; set by `Storage`. */
 export interface HintWal {
   readonly nextLsn: Lsn
-  /** What this node has received as a home: of that the clocks tell the others, and no hint need. */
+  /** The dots that this node has received as a primary replica. Its clock passes those on, so hints need not. */
   clockOf(partition: PartitionId): DotSet
   hint(hint: StoredHint): Lsn
   hintRemoved(target: string, address: HintAddress): Lsn
@@ -57,12 +61,12 @@ export interface HintWal {
 }
 
 interface Queue {
-  /** In the order of `StoredHint.order`. */
+  /** Ordered by `StoredHint.order`. */
   readonly hints: Map<string, StoredHint>
   bytes: number
 }
 
-// Lengths instead of separators: names may hold any character.
+// Uses a length prefix instead of a separator, because names may contain any character.
 function addressKey({ partition, bucket, key }: HintAddress): string {
   return `${partition}/${bucket.length}/${bucket}${key}`
 }
@@ -70,14 +74,16 @@ function addressKey({ partition, bucket, key }: HintAddress): string {
 const OVERHEAD_BYTES = 64
 
 /**
- * A hint travels whole, and a stand-in answers a read with those for all homes of a key together: five of these fit in any frame. A
- * write that would make its hint larger is left to the comparison of replicas.
+ * The size up to which merging may grow a hint. A hint is sent in one piece, and a fallback answers a read with its
+ * hints for all of the key's primary replicas; five hints of this size fit in any link frame. A write that would exceed
+ * it is left to anti-entropy.
  */
 export const MERGED_BYTES_MAX: number = 4 << 20
 
 /**
- * By so many intervals the dots that were merged away in a hint may outnumber what it has seen. Where no home was there, contexts name the
- * key's own dots, one by one as these; where they name whole stretches they come from a home's clock, which has what was replaced.
+ * How many more intervals `mergedAway` may have than the hint's `seen` set before its older dots are dropped. While no
+ * primary replica is reachable, client contexts list the key's dots one by one, so both sets fragment alike. A compact
+ * `seen` comes from a primary's clock, and that primary already has the superseded dots.
  */
 const SCATTERED_MAX = 64
 
@@ -92,7 +98,9 @@ export class HintStore {
   readonly #bytesMax: number
   readonly #now: () => number
   readonly #queues = new Map<string, Queue>()
-  /** The first life, in order, that a version in it is of; what was read back from disk is taken for the oldest there is. */
+  /**
+   * The lowest actor among each hint's versions. A recovered hint has no entry and is assumed to hold the oldest actor.
+   */
   readonly #since = new WeakMap<StoredHint, Actor>()
   #wal: HintWal | null = null
   #order = 0
@@ -112,14 +120,15 @@ export class HintStore {
     return this.#bytes
   }
 
-  /** From now on changes are logged. */
+  /** Connects the store to the WAL. Changes are logged from now on. */
   attach(wal: HintWal): void {
     this.#wal = wal
   }
 
   /**
-   * Holds a view, merged with what is held already for the target and key. Not held: the budget is used up, or the hint would grow
-   * beyond `mergedBytesMax`, which is for those to raise who have seen to its size themselves.
+   * Stores a key state, merged with any existing hint for the same target and key. Returns `held: false` if the budget
+   * is used up, or if the hint would grow beyond `mergedBytesMax`. A caller may raise that limit if it has bounded the
+   * size itself.
    */
   add(
     target: string,
@@ -132,12 +141,13 @@ export class HintStore {
   }
 
   /**
-   * To these in place of its target, who will never take it. At least one gets it, whatever the budget says: it takes the room of the one
-   * that goes. False: nobody could, or it has changed since it was given out; it stays.
+   * Readdresses a hint to `targets`, because its own target will never accept it. The first copy may exceed the budget,
+   * since it replaces the original. Returns false and keeps the hint if no copy could be stored, or if the hint has
+   * changed since it was read.
    */
   handOn(hint: Hint, targets: readonly string[]): boolean {
     const { conflict, keyState, mergedAway, bytes } = hint
-    // Then it would not go, and the others would be held beside it.
+    // A hint that has changed would not be removed below, so the copies would only add to it.
     if (this.#queues.get(hint.target)?.hints.get(addressKey(hint))?.revision !== hint.revision) return false
     let isHeld = false
     for (const target of targets) {
@@ -162,7 +172,7 @@ export class HintStore {
     const bytes = splitKeyState(after)
     const mergedHere = before ? this.#mergedAway(held, [before, keyState], after) : NO_DOTS
     const mergedAway = given.mergedAway?.isEmpty === false ? mergedHere.union(given.mergedAway) : mergedHere
-    // Its revision is the change that wrote it: whoever waits for that waits for these very bytes.
+    // The merge changed nothing. The revision is the LSN that wrote these same bytes, so the caller can wait for that.
     if (held && held.conflict === conflict && areAlike(held.keyState, bytes) && held.mergedAway.equals(mergedAway))
       return { held: true, lsn: held.revision }
     if (held && bytes.length > given.mergedBytesMax && bytes.length > held.keyState.length) return { held: false }
@@ -186,7 +196,10 @@ export class HintStore {
     return { held: true, lsn }
   }
 
-  /** Only of versions that were held here: what a view has merely seen may not have come to anybody yet. */
+  /**
+   * Adds only the dots of versions that this hint actually held. A dot that is merely in a `seen` set may not have
+   * reached any replica yet.
+   */
   #mergedAway(held: StoredHint, keyStates: readonly KeyState[], after: KeyState): DotSet {
     const clock = this.#attached().clockOf(held.partition)
     const latest = DotSet.empty()
@@ -196,7 +209,7 @@ export class HintStore {
     return all.intervalCount > after.seen.intervalCount + SCATTERED_MAX ? latest : all
   }
 
-  /** The hints of a key for all targets: what a stand-in answers reads from. */
+  /** Returns a key's hints for all targets. A fallback answers reads from these. */
   get(address: HintAddress): Hint[] {
     const at = addressKey(address)
     const found: Hint[] = []
@@ -207,7 +220,7 @@ export class HintStore {
     return found
   }
 
-  /** Whether any hint may bring a version of a life up to this one. */
+  /** Whether any hint may hold a version from `last` or an earlier actor. */
   holdsUpTo(last: Actor): boolean {
     for (const { hints } of this.#queues.values())
       for (const hint of hints.values()) if ((this.#since.get(hint) ?? NONE_RETIRED) <= last) return true
@@ -221,7 +234,9 @@ export class HintStore {
     return false
   }
 
-  /** The oldest first, after a hint's `position`; at least one when there is any, then up to about `bytesMax`. */
+  /**
+   * Returns the target's oldest hints after position `after`: up to about `bytesMax`, but at least one if any exists.
+   */
   next(target: string, bytesMax: number, after: number = 0): Hint[] {
     const page: Hint[] = []
     let bytes = 0
@@ -234,7 +249,7 @@ export class HintStore {
     return page
   }
 
-  /** Null, and nothing happens, when the hint has changed since it was given out, or is gone. */
+  /** Removes a hint. Does nothing and returns null if the hint is gone or has changed since it was read. */
   remove(hint: Hint): Lsn | null {
     const held = this.#queues.get(hint.target)?.hints.get(addressKey(hint))
     if (held?.revision !== hint.revision) return null
@@ -243,7 +258,7 @@ export class HintStore {
     return lsn
   }
 
-  /** Gives up everything held for a member that left for good. Null: there was nothing. */
+  /** Drops all hints for a member that has left permanently. Returns null if there were none. */
   dropTarget(target: string): { readonly count: number; readonly bytes: number; readonly lsn: Lsn } | null {
     const queue = this.#queues.get(target)
     if (!queue) return null
@@ -256,7 +271,7 @@ export class HintStore {
     const perTarget = this.targets().map((target) => {
       const { hints, bytes } = this.#queues.get(target) as Queue
       let oldestMs = Infinity
-      // The first in the queue is the oldest, but for a wall clock that was set back.
+      // The first hint in the queue is the oldest, unless the wall clock was set back.
       for (const hint of hints.values()) {
         oldestMs = hint.sinceMs
         break
@@ -266,14 +281,14 @@ export class HintStore {
     return { count: this.#count, bytes: this.#bytes, perTarget }
   }
 
-  /** Members that something is held for, by name. */
+  /** The members for which hints are held, sorted by name. */
   targets(): string[] {
     return [...this.#queues.keys()].sort()
   }
 
   // ── for recovery and checkpoints ─────────────────────────────────────────────────────────────────────────────────
 
-  /** Takes a hint as it was logged. Its view must not be a view on a larger buffer. */
+  /** Installs a hint without logging it. Its `keyState` must not alias a larger buffer. */
   restore(hint: StoredHint): void {
     let queue = this.#queues.get(hint.target)
     if (!queue) this.#queues.set(hint.target, (queue = { hints: new Map(), bytes: 0 }))
@@ -307,7 +322,7 @@ export class HintStore {
     this.#count -= queue.hints.size
   }
 
-  /** After recovery: a checkpoint taken while hints changed may have brought them out of order. */
+  /** Restores queue order after recovery. A checkpoint taken while hints changed may list them out of order. */
   sort(): void {
     for (const queue of this.#queues.values()) {
       const sorted = [...queue.hints].sort(([, a], [, b]) => a.order - b.order)
@@ -316,13 +331,13 @@ export class HintStore {
     }
   }
 
-  /** Everything, for a checkpoint; changes between steps are tolerated. */
+  /** Iterates over all hints for a checkpoint. The store may change between steps. */
   *all(): IterableIterator<StoredHint> {
     for (const { hints } of this.#queues.values()) yield* hints.values()
   }
 
   #attached(): HintWal {
-    if (this.#wal === null) throw new Error('hints are changed before the log is open')
+    if (this.#wal === null) throw new Error('the hint store was changed before the WAL was attached')
     return this.#wal
   }
 }

@@ -1,28 +1,32 @@
-// A stretch of one partition's index: (hash, reference) pairs in the order of their hashes, in an open-addressing table whose home
-// positions ascend with the hash (ordered linear probing: Amble and Knuth, "Ordered hash tables", 1974). So one table serves look-ups
-// and listings, and growing it is a copy in order. Knows nothing of what references name; who has equal hashes is the caller's to order.
-// Invariant: from an entry's home to the entry there is no empty slot, and hashes ascend.
+// One page of a partition's index: an open-addressing table of (hash, reference) pairs, kept in hash order by ordered
+// linear probing (Amble and Knuth, "Ordered hash tables", 1974). A hash's home slot, where probing starts, ascends with
+// the hash. One table therefore serves both lookups and ordered scans, and growing it is an in-order copy. The caller
+// orders entries with equal hashes.
+// Invariant: hashes ascend, and there is no empty slot between an entry's home slot and the entry.
 
-/** Beyond this many entries a page is split in two, so that no insertion ever moves more than these. */
+/** A page with more entries is split when it is next rebuilt, which bounds the work of an insertion. */
 const ENTRIES_MAX = 3072
-/** A page is made anew when it is fuller than the first; then it is as full as the second. */
+/** Load factors: a page is rebuilt when it reaches `max`, and is at `made` afterwards. */
 const LOAD = { max: 0.86, made: 0.62 }
-/** What comes in ascending order, as checkpoints are read, finds so much more of the page's stretch made ready for it. */
+/** Extra hash range to allocate when entries arrive in ascending order, as they do while a checkpoint is loaded. */
 const AHEAD = 1.5
 const HOMES_MIN = 8
-/** Slots behind the last home, for what is pushed there. */
+/** Overflow slots after the last home slot. */
 const SPILL = 8
 
-/** What a page costs besides its slots: its object and that of the typed array. */
+/** The memory that a page takes besides its slots: its own object and that of the typed array. */
 export const PAGE_OVERHEAD_BYTES = 320
 
 export class IndexPage {
-  /** Where it begins: the least hash that belongs here. */
+  /** The lowest hash that belongs to this page. */
   readonly from: number
-  /** Two words an entry: hash, reference. A reference of 0 is an empty slot. */
+  /** Two words per slot: the hash and the reference. A reference of 0 marks an empty slot. */
   #slots: Uint32Array
   #count = 0
-  /** A hash's home is its place between these; what lies outside them (nothing, when it was made) is at home at the ends. */
+  /**
+   * A hash's home slot is `(hash - #low) * #scale`. A hash outside the range that the page was built for is clamped to
+   * the first or last home slot.
+   */
   #low = 0
   #scale = 0
   #homes = HOMES_MIN
@@ -40,12 +44,12 @@ export class IndexPage {
     return this.#slots.byteLength + PAGE_OVERHEAD_BYTES
   }
 
-  /** Slots there are; a slot is told by its number. */
+  /** The number of slots. */
   get size(): number {
     return this.#slots.length >>> 1
   }
 
-  /** 0: the slot is empty, or there is none of this number. */
+  /** Returns 0 if the slot is empty or out of range. */
   ref(slot: number): number {
     return this.#slots[2 * slot + 1] ?? 0
   }
@@ -63,7 +67,7 @@ export class IndexPage {
     return place < 0 ? 0 : place < this.#homes ? place : this.#homes - 1
   }
 
-  /** Where the first entry of this hash is, or would be inserted before all others of it. */
+  /** The slot of the first entry with this hash, or where such an entry would be inserted. */
   seek(hash: number): number {
     const slots = this.#slots
     let slot = this.#home(hash)
@@ -71,7 +75,7 @@ export class IndexPage {
     return slot
   }
 
-  /** The first entry at this slot or behind it; `size` where there is none. */
+  /** The first occupied slot at or after `slot`, or `size` if there is none. */
   next(slot: number): number {
     const { size } = this
     let at = slot
@@ -80,8 +84,8 @@ export class IndexPage {
   }
 
   /**
-   * `slot` is where `seek` led, or behind entries of the same hash. False: there is no room, nothing has changed, and the page must be
-   * made anew first.
+   * `slot` must be the result of `seek`, optionally advanced past entries with the same hash. Returns false, with
+   * nothing changed, if the page is full and must be rebuilt first.
    */
   insert(slot: number, hash: number, ref: number): boolean {
     const { size } = this
@@ -96,7 +100,7 @@ export class IndexPage {
     return true
   }
 
-  /** Those behind it move back as far as their homes allow. */
+  /** Removes an entry by backward shift: the following entries move back unless they are in their home slots. */
   remove(slot: number): void {
     const slots = this.#slots
     const { size } = this
@@ -108,18 +112,18 @@ export class IndexPage {
     this.#count--
   }
 
-  /** So few are left that the page is better made anew. */
+  /** Whether so few entries are left that the page should be rebuilt smaller. */
   get isSparse(): boolean {
     return this.#homes > HOMES_MIN && this.#count < LOAD.made * 0.5 * this.#homes
   }
 
-  /** What takes its place, with room for `hash` and more: one page, or two where one would be too large. */
+  /** Rebuilds the page with free slots for `hash` and more. Returns one page, or two if one would be too large. */
   remade(hash: number): IndexPage[] {
     const entries = this.#entries()
     const count = entries.length / 2
     const ahead = count > 0 && hash > (entries[2 * count - 2] as number) ? AHEAD : 1
     let middle = count > ENTRIES_MAX ? count >> 1 : 0
-    // Entries of one hash stay together.
+    // Entries with the same hash must stay in the same page.
     while (middle > 0 && middle < count && entries[2 * middle] === entries[2 * middle - 2]) middle++
     if (middle === 0 || middle === count) return [IndexPage.#of(this.from, entries, ahead)]
     return [
@@ -128,7 +132,7 @@ export class IndexPage {
     ]
   }
 
-  /** Without the empty slots. */
+  /** The entries in order, without empty slots. */
   #entries(): Uint32Array {
     const entries = new Uint32Array(2 * this.#count)
     let at = 0
@@ -147,7 +151,7 @@ export class IndexPage {
     page.#homes = Math.max(HOMES_MIN, Math.ceil((ahead * count) / LOAD.made))
     page.#low = low
     page.#scale = page.#homes / (ahead * ((entries[2 * count - 2] as number) - low + 1))
-    // Hashes that lie close together push each other on, in the worst case all of them behind the last home.
+    // Find the last slot needed. Clustered hashes displace each other, in the worst case far past the last home slot.
     let last = -1
     for (let i = 0; i < count; i++) last = Math.max(last + 1, page.#home(entries[2 * i] as number))
     const slots = new Uint32Array(2 * (Math.max(page.#homes, last + 1) + SPILL))

@@ -1,5 +1,6 @@
-// Which files a directory holds, whose they are, and which of them go when a storage starts. Knows nothing of what is behind their headers.
-// Invariant: a file that any start has found damaged is never removed, only renamed.
+// Lists the files of a data directory, works out which storage owns them, and removes or quarantines files. Only
+// headers are read.
+// Invariant: a file that any recovery has found corrupt is never removed, only renamed.
 
 import type { Disk } from '../ports/disk.ts'
 import {
@@ -21,7 +22,7 @@ export interface StoredFile {
   readonly kind: 'segment' | 'checkpoint'
   readonly name: string
   readonly header: FileHeader | null
-  /** In its header or, when that is damaged, in its name. */
+  /** From the header or, if that is corrupt, from the file name. */
   readonly number: number
   readonly bytes: number
 }
@@ -29,12 +30,12 @@ export interface StoredFile {
 export type CorruptionListener = (file: string, offset: number, bytes: number, what: string) => void
 
 export interface Inventory {
-  /** Null: there is none, it is damaged, or it is another storage's. */
+  /** Null if the manifest is missing, corrupt, or from another storage. */
   readonly manifest: FileHeader | null
-  /** Null: no header says whose this is. */
+  /** Null if no intact header identifies a storage. */
   readonly keys: StorageKeys | null
   readonly files: readonly StoredFile[]
-  /** Names of files in which an earlier start has found damage. */
+  /** The names of files that an earlier recovery marked as corrupt. */
   readonly marked: ReadonlySet<string>
 }
 
@@ -49,11 +50,11 @@ export async function takeInventory(disk: Disk, corruption: CorruptionListener):
     }
   }
   const keys = ownerOf(manifest, files)
-  const isUsurper = manifest !== null && keys !== null && isForeign(manifest, keys)
-  // It is not kept: the next segment's takes its place.
-  if (isUsurper) corruption(MANIFEST, 0, HEADER_BYTES, `belongs to storage ${manifest.identity}`)
+  const isForeignManifest = manifest !== null && keys !== null && isForeign(manifest, keys)
+  // A foreign manifest is not quarantined. It is overwritten when the next segment is created.
+  if (isForeignManifest) corruption(MANIFEST, 0, HEADER_BYTES, `belongs to storage ${manifest.identity}`)
   const marked = new Set(names.filter(isMarker).map((name) => name.slice(MARKER.length)))
-  return { manifest: isUsurper ? null : manifest, keys, files, marked }
+  return { manifest: isForeignManifest ? null : manifest, keys, files, marked }
 }
 
 async function removeLeftovers(disk: Disk, names: readonly string[]): Promise<string[]> {
@@ -75,8 +76,9 @@ interface Votes {
 }
 
 /**
- * The storage that most files name, since fewer strangers are likelier than more. Of equals the manifest's, then that with more segments
- * (there is no storage without one), then with more bytes. The others' files are damage, whoever wins.
+ * Picks the storage that most files belong to, since a few stray files are likelier than many. Ties go to the
+ * manifest's storage, then to the one with more segments (every storage has at least one), then to the one with more
+ * bytes. Files of any other storage count as corruption.
  */
 function ownerOf(manifest: FileHeader | null, files: readonly StoredFile[]): StorageKeys | null {
   const all = new Map<string, Votes>()
@@ -104,7 +106,10 @@ function ownerOf(manifest: FileHeader | null, files: readonly StoredFile[]): Sto
   return first?.keys ?? null
 }
 
-/** Reports files of other storages and wrong names; the former are left out, the latter stay at the place that they name. */
+/**
+ * Reports foreign and misnamed files. Foreign files are dropped; misnamed ones keep the position that their header
+ * gives.
+ */
 export function ownOnly(files: readonly StoredFile[], keys: StorageKeys, corruption: CorruptionListener): StoredFile[] {
   const seen = new Set<number>()
   return files.filter((file) => {
@@ -119,12 +124,12 @@ export function ownOnly(files: readonly StoredFile[], keys: StorageKeys, corrupt
   })
 }
 
-/** A header that is damaged names nobody. */
+/** A file with a corrupt header does not count as foreign. */
 export function isForeign(header: FileHeader | null, keys: StorageKeys): boolean {
   return header !== null && (header.identity !== keys.identity || header.salt !== keys.salt)
 }
 
-/** Of the segments that are what they are called. */
+/** The number and first batch of each of this storage's segments whose name matches its header, in order. */
 export function placesOf(
   files: readonly StoredFile[],
   keys: StorageKeys,
@@ -135,15 +140,16 @@ export function placesOf(
     .sort((a, b) => a.number - b.number)
 }
 
-/** The highest number that is taken, in headers and in names: a file under another one's name says a lower number. */
+/** The highest number in use, in headers or in file names. The two differ for a misnamed file. */
 export function highestOf(files: readonly StoredFile[], kind: StoredFile['kind']): number {
   const ofKind = files.filter((file) => file.kind === kind)
   return Math.max(0, ...ofKind.flatMap(({ number, name }) => [number, numberOf(kind, name) ?? 0]))
 }
 
 /**
- * Marks those that are there, durably. Later starts may find them replaced already, by checkpoints that were to settle the damage when a
- * crash came, or see the damage elsewhere; then nothing but the mark says that they are not to be removed.
+ * Durably creates a corruption marker for each of these files that exists. After a crash, a later recovery may find
+ * such a file already superseded by new checkpoints, or attribute the corruption to another file. Only the marker then
+ * keeps it from being removed.
  */
 export async function markCorrupted(disk: Disk, names: Iterable<string>): Promise<void> {
   const there = new Set(await disk.list())
@@ -156,7 +162,10 @@ export async function markCorrupted(disk: Disk, names: Iterable<string>): Promis
   await disk.syncDirectory()
 }
 
-/** Removes files, in this order; of these the damaged ones are set aside, and then all marks have had their time. */
+/**
+ * Removes files in the given order, quarantining the corrupt ones instead. If `corrupted` is not empty, it then removes
+ * all markers.
+ */
 export async function removeOrQuarantine(
   disk: Disk,
   names: readonly string[],
@@ -170,7 +179,8 @@ export async function removeOrQuarantine(
   }
   if (names.length > 0) await disk.syncDirectory()
   if (corrupted.size === 0) return
-  // Only now: names that changed without a sync may come back after a power cut, each for itself.
+  // Markers go only after that sync. Without it, a power loss could undo a rename and still keep the removal of its
+  // marker.
   for (const name of there) if (isMarker(name)) await disk.remove(name)
   await disk.syncDirectory()
 }
@@ -180,7 +190,7 @@ function isMarker(name: string): boolean {
   return numberOf('segment', marked) !== null || numberOf('checkpoint', marked) !== null
 }
 
-/** An earlier one of the same name is kept too. */
+/** Appends a counter if needed, so that an earlier quarantined file is not overwritten. */
 function freeName(wanted: string, taken: Set<string>): string {
   let name = wanted
   for (let i = 2; taken.has(name); i++) name = `${wanted}.${i}`

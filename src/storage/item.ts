@@ -1,14 +1,15 @@
-// One record in the arena, with what is needed to find its index entry from its bytes alone. Knows the layout and nothing else.
+// The layout of an item, which is one record in the arena. It holds enough to find its index entry from its bytes
+// alone.
 //
-//   lsn u32 (mod 2^32) | partition varint | bucket × 2 (+ 1: with a tail), varint | key length varint | record length varint | key (UTF-8)
-//   | record | [number of the tail, u32] | padding
+//   lsn u32 (mod 2^32) | partition varint | bucket × 2 (+ 1 with a tail) varint | key length varint
+//   | record length varint | key (UTF-8) | record | [tail number u32] | padding
 //
-// Where there is a tail, it is the end of the record, and not counted in its length (`tails.ts`).
-// Invariant: an item says its own size, also when it is dead.
+// A tail is the end of a large record, stored outside the arena (`tails.ts`). The record length does not include it.
+// Invariant: an item's size can be read from its bytes, even after it is freed.
 
 import { UNIT_BYTES } from './arena.ts'
 
-/** Numbers an item consists of; one object is used again and again. */
+/** The decoded head of an item. Callers reuse one object to avoid allocation. */
 export interface ItemHead {
   partition: number
   bucket: number
@@ -16,7 +17,7 @@ export interface ItemHead {
   keyBytes: number
   recordAt: number
   recordBytes: number
-  /** Of the record's end, which lies elsewhere; −1: all of it is here. */
+  /** The number of the record's tail, or −1 if the whole record is in the item. */
   tail: number
 }
 
@@ -27,7 +28,7 @@ function varintBytes(value: number): number {
   return value < 0x80 ? 1 : value < 0x4000 ? 2 : value < 0x20_0000 ? 3 : value < 0x1000_0000 ? 4 : 5
 }
 
-/** With the padding. */
+/** The size of an item, including padding. */
 export function itemBytes(
   partition: number,
   bucket: number,
@@ -52,7 +53,7 @@ function writeVarint(buffer: Buffer, at: number, value: number): number {
   return place
 }
 
-/** Returns where the key belongs; the record follows it. */
+/** Returns the offset for the key, which the record follows. */
 export function writeHead(
   buffer: Buffer,
   at: number,
@@ -70,7 +71,7 @@ export function writeHead(
   return writeVarint(buffer, place, recordBytes)
 }
 
-/** The lower 32 bits, also where `value` is a change's number or a tail's. */
+/** Writes the low 32 bits of `value`. */
 export function writeU32(buffer: Buffer, at: number, value: number): void {
   buffer[at] = value
   buffer[at + 1] = value >>> 8
@@ -78,7 +79,6 @@ export function writeU32(buffer: Buffer, at: number, value: number): void {
   buffer[at + 3] = value >>> 24
 }
 
-/** Unsigned. */
 export function readU32(buffer: Buffer, at: number): number {
   return (
     ((buffer[at] as number) |
@@ -89,7 +89,7 @@ export function readU32(buffer: Buffer, at: number): number {
   )
 }
 
-// Where the varint that was read last ended: a second result without an object.
+// The end offset of the last varint read. It serves as a second return value without allocating.
 let ended = 0
 
 function readVarint(buffer: Buffer, at: number): number {
@@ -117,12 +117,12 @@ export function readHead(buffer: Buffer, at: number, into: ItemHead): void {
   into.tail = bucket & 1 ? readU32(buffer, into.recordAt + into.recordBytes) : -1
 }
 
-/** With the padding, of an item that begins at `at` and was read. */
+/** The size, including padding, of the item at `at` whose head has been decoded. */
 export function sizeOf({ recordAt, recordBytes, tail }: ItemHead, at: number): number {
   return Math.ceil((recordAt - at + recordBytes + (tail < 0 ? 0 : TAIL_NUMBER_BYTES)) / UNIT_BYTES) * UNIT_BYTES
 }
 
-/** The same, unread. */
+/** Like `sizeOf`, but decodes the head itself. */
 export function sizeAt(buffer: Buffer, at: number): number {
   readVarint(buffer, at + LSN_BYTES)
   const tailBytes = readVarint(buffer, ended) & 1 ? TAIL_NUMBER_BYTES : 0
@@ -143,7 +143,7 @@ export function isKey(buffer: Buffer, at: number, bytes: number, key: KeyText): 
     return key.length === bytes && buffer.compare(key, 0, bytes, at, at + bytes) === 0
   }
   if (key.length !== bytes) return key.length < bytes && buffer.toString('utf8', at, at + bytes) === key
-  // As many bytes as UTF-16 units: either all of both are ASCII, or they differ.
+  // The byte length equals the UTF-16 length, so the keys can be equal only if both are ASCII.
   for (let i = 0; i < bytes; i++) {
     const unit = key.charCodeAt(i)
     if (unit >= 0x80 || buffer[at + i] !== unit) return false
@@ -151,7 +151,7 @@ export function isKey(buffer: Buffer, at: number, bytes: number, key: KeyText): 
   return true
 }
 
-/** Returns where it ends. */
+/** Returns the offset after the key. */
 export function writeKey(buffer: Buffer, at: number, key: KeyText): number {
   if (typeof key === 'string') return at + buffer.write(key, at, 'utf8')
   buffer.set(key, at)

@@ -1,11 +1,15 @@
-// A file that outlives the segments: whose storage this is, which segment is the newest, and whether the log was closed at a batch.
-// It makes a lost newest segment and a cut end of a closed log visible. Invariant: replaced as a whole, durable before it counts.
+// The manifest records the storage's identity, the newest WAL segment, and the batch at which the WAL was cleanly
+// closed. It lets recovery detect a missing newest segment and a truncated closed WAL.
+// Invariant: it is replaced atomically, and is durable before `writeManifest` resolves.
 
 import type { Disk } from '../ports/disk.ts'
 import { encodeHeader, type FileHeader, MANIFEST, readHeader, type StorageKeys, TEMPORARY } from './file-header.ts'
 import { isNoSpace, NoSpaceError } from './no-space.ts'
 
-/** Rejects with `NoSpaceError` where the one before is still in force. `closedAt`: the sequence of the clean shutdown's batch, or 0 while the log is open. */
+/**
+ * `closedAt` is the number of the clean-shutdown batch, or 0 while the WAL is open. If this rejects with
+ * `NoSpaceError`, the previous manifest is still in place.
+ */
 export async function writeManifest(disk: Disk, keys: StorageKeys, segment: number, closedAt: number): Promise<void> {
   const temporary = MANIFEST + TEMPORARY
   const rest = { lsn: 0, from: 0, to: 0, repeats: false }
@@ -31,7 +35,10 @@ export async function writeManifest(disk: Disk, keys: StorageKeys, segment: numb
   await disk.syncDirectory()
 }
 
-/** Null when it is damaged: everything in it but the two marks is in the segments too. */
+/**
+ * Returns null if the manifest is corrupt. Apart from the newest segment and the closing batch, the segments hold the
+ * same information.
+ */
 export async function readManifest(disk: Disk): Promise<FileHeader | null> {
   return (await readHeader(disk, 'manifest', MANIFEST)).header
 }

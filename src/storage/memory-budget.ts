@@ -1,54 +1,61 @@
-// How much of the process's resident memory data may take, and whether that is used up. The rest (the heap, code, hints, what requests
-// need) is sampled from outside and smoothed. Knows nothing of records. Invariant: full and not full are a part of the budget apart, and
-// what was freed counts only when the collector has freed it.
+// Checks whether data has used up its share of the process's resident memory. Everything else (heap, code, hints,
+// requests) is overhead, which is sampled and smoothed.
+// Invariant: the full state has hysteresis, and memory that data releases counts as free only after the garbage
+// collector has reclaimed it.
 
-/** It ends when this part of the budget is free again. */
+/** The full state ends when this fraction of the budget is free again. */
 const HYSTERESIS = 0.05
-/** For what the rest may need more in the next seconds than it did in the last. That does not depend on the budget, but a small one has little. */
+/**
+ * Headroom for overhead that grows between samples. The need does not depend on the budget, but a small budget cannot
+ * spare it all.
+ */
 const SLACK = { bytes: 20 << 20, shareLeast: 0.05, shareMost: 1 / 8 }
-/** Samples are this far apart, at least. Milliseconds. */
+/** The minimum interval between samples. */
 const SAMPLE_MS = 1000
 /**
- * What is not data goes up and down with the garbage of requests. It is taken to be near its peaks: it rises by half of the difference at
- * each sample, so that one collection that comes late counts little, and falls with this time constant. A mean would let data in between
- * two peaks that must leave again.
+ * Overhead rises and falls with the garbage of requests, and the estimate tracks its peaks. It rises by half the
+ * difference at each sample, so that one late collection counts little, and decays with the time constant `FALL_MS`. A
+ * mean would admit data between peaks and then exceed the budget at the next one.
  */
 const RISE = 0.5
 const FALL_MS = 30_000
-/** Data may have the smaller of these in any case, or a budget that is too small for the process itself would serve nobody. */
+/**
+ * Data may always use the larger of these, so that a node whose overhead alone exceeds the budget can still store
+ * something.
+ */
 const FLOOR = { bytes: 16 << 20, share: 1 / 8 }
 
-/** So far apart, at least, the process is asked to collect; ever further where that does not help. Milliseconds. */
+/** The interval between forced garbage collections. It doubles while they do not help. */
 const COLLECT_MS = { min: 5000, max: 600_000 }
 
-/** Of the process. */
+/** A sample of the process's memory use, in bytes. */
 export interface ProcessMemory {
   readonly resident: number
-  /** Of that, in buffers outside the heap, data's among them, until they are collected. */
+  /** The part in off-heap buffers, including those of data, until they are collected. */
   readonly buffers: number
-  /** Of that, the heap. */
+  /** The part in the JavaScript heap. */
   readonly heap: number
 }
 
 export interface MemoryMetrics {
   readonly bytesMax: number
-  /** Of the process; 0: nobody tells. */
+  /** The process's resident memory, or 0 if it is not sampled. */
   readonly residentBytes: number
-  /** Taken by data: live, dead, and not used yet. */
+  /** Memory allocated for data: live, dead and not yet used. */
   readonly dataBytes: number
-  /** What is not data, as it is counted: near its peaks of the last half minute. */
+  /** The estimate of non-data memory, close to its peaks of the last half minute. */
   readonly overheadBytes: number
-  /** Given back by data, and still resident: it is there for data to come. */
+  /** Memory that data has released but the allocator keeps resident. New data can reuse it. */
   readonly keptBytes: number
 }
 
 export interface MemoryBudgetOptions {
   readonly bytesMax: number
-  /** Taken from the system by data. */
+  /** Memory allocated for data. */
   readonly dataBytes: () => number
-  /** Null: nobody tells, and the budget is for data alone. */
+  /** Null if process memory is not sampled. The budget then applies to data alone. */
   readonly processMemory: (() => ProcessMemory) | null
-  /** Collects garbage, and gives back what can be given back; it may take a while. */
+  /** Forces a garbage collection, which may take a while. */
   readonly collectGarbage: (() => void) | null
 }
 
@@ -57,22 +64,22 @@ export class MemoryBudget {
   readonly #limit: number
   readonly #headroom: number
   readonly #floor: number
-  /** With more resident the process has no time to wait for the engine. */
+  /** Above this resident size, a collection is forced instead of waiting for V8 to run one. */
   readonly #near: number
   #sampledAt = -Infinity
   #sample: ProcessMemory = { resident: 0, buffers: 0, heap: 0 }
-  /** Of data, at the sample. */
+  /** The data size at the last sample. */
   #dataThen = 0
   #overhead = 0
-  /** Neither heap nor buffers nor kept. */
+  /** Resident memory that is not heap, buffers or `#kept`. */
   #native = 0
   #kept = 0
   #isFull = false
-  /** The most that data had since it is full, and when the process was asked to collect. */
+  /** The peak data size since the storage became full. */
   #dataMax = 0
   #collectedAt = -Infinity
   #collectMs = COLLECT_MS.min
-  /** Since then the process was within the budget. */
+  /** Whether resident memory has been below `#near` at some time since the last forced collection. */
   #wasWithin = true
   #isCollected = false
 
@@ -86,17 +93,17 @@ export class MemoryBudget {
     this.#floor = Math.min(bytesMax, Math.max(FLOOR.bytes, bytesMax * FLOOR.share))
   }
 
-  /** The process alone leaves no more than the floor. */
+  /** Whether the overhead alone leaves less than the floor for data. */
   get isTooSmall(): boolean {
     return this.#overhead + this.#floor > this.#options.bytesMax
   }
 
-  /** It changes by itself, so somebody must look once a second. */
+  /** Whether process memory is sampled. It changes without writes, so the caller must check once a second. */
   get isSampled(): boolean {
     return this.#options.processMemory !== null
   }
 
-  /** What data may have in any case. */
+  /** The memory that data may use regardless of overhead. */
   get floorBytes(): number {
     return this.#floor
   }
@@ -118,8 +125,9 @@ export class MemoryBudget {
   }
 
   /**
-   * Garbage has grown beyond the budget: the engine would let it grow to several times what is live. Or data has given back enough, but a
-   * process that refuses writes makes little garbage, and would not look for it for a long time.
+   * Forces a collection in two cases. Resident memory is near the budget, where V8 would let garbage grow to several
+   * times the live heap. Or data has released enough memory (`isGiven`), but a process that refuses writes makes little
+   * garbage and would not collect for a long time.
    */
   #collectGarbage(now: number, isGiven: boolean): void {
     const { collectGarbage } = this.#options
@@ -128,18 +136,19 @@ export class MemoryBudget {
     this.#wasWithin = false
     this.#collectedAt = now
     collectGarbage()
-    // Where data gave back much, peaks before it say nothing of what can be had now. Else they will come again.
+    // After data has released much memory, earlier peaks are no guide, so restart the estimate. Otherwise they will
+    // recur.
     this.#isCollected = isGiven
   }
 
   #take(now: number, sample: ProcessMemory, data: number): void {
     const isFirst = this.#sampledAt === -Infinity
-    // What buffers give back the allocator may keep, for those to come, although the system counts it as resident.
+    // The allocator may keep freed buffers for reuse, and the system still counts them as resident.
     const given = isFirst ? 0 : this.#sample.buffers - sample.buffers
     this.#kept = Math.max(0, this.#kept + given)
     let native = Math.max(0, sample.resident - sample.buffers - sample.heap - this.#kept)
     if (native < this.#native) {
-      // What the system got back was kept before, as far as that can be.
+      // Attribute memory that was returned to the system to `#kept` first.
       const back = Math.min(this.#kept, this.#native - native)
       this.#kept -= back
       native += back

@@ -1,5 +1,6 @@
-// What a node's records in memory can be asked, and what an entry is: the reading side of `packed-memtable.ts`. Knows bytes and where they
-// belong, nothing of their meaning or of disks. Invariant: a scan is in (hash, key, bucket) order whatever happens between its steps.
+// The read interface of the in-memory record table, which `packed-memtable.ts` implements. Records are opaque bytes
+// here.
+// Invariant: a scan yields records in (hash, key, bucket) order, even if the table changes between steps.
 
 import type { Split } from '../core/bytes.ts'
 import { compareHash64 } from '../core/hash64.ts'
@@ -15,52 +16,56 @@ export interface ScanPosition {
 }
 
 export interface MemtableEntry extends ScanPosition {
-  /** The encoded record (core/causality/record.ts). Of one that is split the tail may be kept as it is. */
+  /**
+   * The encoded record (core/causality/record.ts). The tail of a `Split` is immutable and may be kept without copying.
+   */
   readonly bytes: Buffer | Split
-  /** The change that wrote it; the record is durable once the storage has synced this. */
+  /** The LSN that wrote the record. The record is durable once the storage has synced it. */
   readonly lsn: Lsn
 }
 
-/** What is held, as it lies in memory: with the keys, and what an item costs besides. */
+/** The number of keys and their size in memory, including per-item overhead. */
 export interface Usage {
   readonly keys: number
   readonly bytes: number
 }
 
-/** Reading only: changes go through `Storage`, which logs them. */
+/** Read-only: changes go through `Storage`, which logs them. */
 export interface Memtable {
-  /** A copy, to be kept. */
+  /** Returns a copy that the caller may keep. */
   get(partition: PartitionId, bucket: string, key: string): MemtableEntry | undefined
-  /** Not a copy: `bytes` is good until the next change of the memtable. */
+  /** Does not copy: `bytes` is valid only until the memtable next changes. */
   peek(partition: PartitionId, bucket: string, key: string): MemtableEntry | undefined
   has(partition: PartitionId, bucket: string, key: string): boolean
   count(partition: PartitionId): number
   usageOf(bucket: string): Usage
   readonly totalKeys: number
-  /** Of live items. */
+  /** The size of all live items. */
   readonly totalBytes: number
-  /** Taken from the system: live items, dead ones, room that is not used yet, and the index. */
+  /** Allocated memory: live items, dead items, unused space and the index. */
   readonly memoryBytes: number
-  /** Of its live items. */
+  /** The size of the partition's live items. */
   bytesOf(partition: PartitionId): number
   /** Partitions that hold records, ascending. */
   partitions(): PartitionId[]
   /**
-   * Records in (hash, key, bucket) order, strictly after the position; `bytes` of each is good until the next change. Each step goes on
-   * from the one that was given last over what is there by then, so it may wait as long as it likes, whatever changes.
+   * Yields records in (hash, key, bucket) order, strictly after `after`. Each entry's `bytes` is valid until the next
+   * change. Each step resumes after the last record yielded, so the caller may pause for any time while the table
+   * changes.
    */
   scan(partition: PartitionId, after: ScanPosition | null): IterableIterator<MemtableEntry>
   /**
-   * The same, of those records in a range alone that `isWanted` names by their bytes in `buffer`, since an entry costs ten times that
-   * look. Null after every `SIFTED` records that were passed over: time to let others have a turn.
+   * Like `scan`, but yields only the records in `range` that `isWanted` accepts. The test runs on raw bytes, because
+   * building an entry costs ten times as much. Yields null after every `SIFTED` skipped records, so that the caller can
+   * yield to the event loop.
    */
   sift(partition: PartitionId, range: HashRange, isWanted: RecordTest): IterableIterator<MemtableEntry | null>
 }
 
-/** The record is `bytes` long, but for its tail, and begins at `at`. */
+/** The record starts at offset `at` and is `bytes` long, not counting its tail. */
 export type RecordTest = (buffer: Buffer, at: number, bytes: number) => boolean
 
-/** Records that `sift` passes over in one go. */
+/** How many records `sift` skips before it yields null. */
 export const SIFTED = 512
 
 export class Entry implements MemtableEntry {

@@ -1,10 +1,11 @@
-// A Disk that knows how much is in it: the bytes of all files, those being written among them. Decides nothing and changes no operation.
-// Invariant: what is counted is what files hold as this process sees them; room that a disk makes ahead of a log is not.
+// A Disk wrapper that tracks the total size of all files, including appends in progress. Operations pass through
+// unchanged.
+// Sizes are logical: space preallocated for a WAL segment is not counted.
 
 import type { Disk, DiskFile, OpenMode, Space } from '../ports/disk.ts'
 
 interface Metered {
-  /** Null: never opened. */
+  /** Null until the file is first opened. */
   bytes: number | null
   isThere: boolean
 }
@@ -23,7 +24,7 @@ export class MeteredDisk implements Disk {
     return this.#usedBytes
   }
 
-  /** How often something was removed or cut. */
+  /** The number of removals and truncations so far. */
   get removals(): number {
     return this.#removals
   }
@@ -32,12 +33,12 @@ export class MeteredDisk implements Disk {
     return this.#disk.space()
   }
 
-  /** Files that nobody has opened count too. */
+  /** Measures the listed files that have not been opened yet, so that they count too. */
   async measureRest(): Promise<void> {
     for (const [name, file] of this.#files) if (file.bytes === null) await (await this.open(name, 'existing')).close()
   }
 
-  /** Others may remove files too: an operator those that were set aside, to make room. */
+  /** Accounts for files removed from outside, such as quarantined files that an operator deleted to free space. */
   async noticeRemovals(): Promise<void> {
     const known = [...this.#files.keys()]
     const there = new Set(await this.#disk.list())
@@ -59,7 +60,7 @@ export class MeteredDisk implements Disk {
     const measured = (): void => this.#set(metered, file.size)
     const followed = (work: Promise<void>): Promise<void> => {
       measured()
-      // A disk may count at once or at the end, and takes back what failed.
+      // Measure again afterwards: a disk may update `size` only on completion, and rolls it back on failure.
       work.then(measured, measured)
       return work
     }

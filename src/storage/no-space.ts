@@ -1,12 +1,12 @@
-// The one failure of a disk after which everything is as it was: no room, told before anything took effect. Decides which errors those are.
+// ENOSPC is the only disk error that storage retries, because it can be reported before anything has taken effect.
 
-/** Nothing was changed, or it was undone durably: the same may be tried again. */
+/** The operation changed nothing, or was durably undone, so it may be retried. */
 export class NoSpaceError extends Error {
   readonly code = 'ENOSPC'
 
   constructor(cause: unknown) {
     super(cause instanceof Error ? cause.message : String(cause), { cause })
-    this.name = 'NoRoom'
+    this.name = 'NoSpaceError'
   }
 }
 

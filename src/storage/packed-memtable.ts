@@ -1,6 +1,7 @@
-// All records of this node in memory, by (partition, bucket, key): bytes in an arena outside the JavaScript heap, and an index for each
-// partition; no object for an entry. Knows bytes and where they belong, nothing of their meaning or of disks.
-// Invariant: every live item has one index entry, which names it; a scan is in (hash, key, bucket) order whatever happens between its steps.
+// All of a node's records in memory, keyed by (partition, bucket, key). The bytes live in an arena outside the
+// JavaScript heap, with one index per partition and no object per record.
+// Invariants: exactly one index entry refers to each live item. A scan yields records in (hash, key, bucket) order,
+// even if the table changes between steps.
 
 import { kept, Split } from '../core/bytes.ts'
 import { type HashRange, type KeyHash, keyHash, keyHashOfBytes } from '../core/ring/key-hash.ts'
@@ -49,9 +50,11 @@ export class PackedMemtable implements Memtable {
   #totalKeys = 0
   #indexBytes = 0
   #lastLsn: Lsn = 0
-  /** Grows when slots move: what remembers a slot looks again. */
+  /** Incremented whenever index slots move, which invalidates cached slot positions. */
   #moves = 0
-  /** What was looked for last: one request asks for one key several times (is it here, what is it, here is its successor). */
+  /**
+   * Caches the last lookup, because one request looks up the same key several times: to test, read and overwrite it.
+   */
   #sought: { partition: PartitionId; bucket: string; key: KeyText; hash: KeyHash; at: number } = {
     partition: -1,
     bucket: '',
@@ -59,12 +62,12 @@ export class PackedMemtable implements Memtable {
     hash: { hi: 0, lo: 0 },
     at: -1,
   }
-  /** Where it was found: the item, and its index entry. */
+  /** The result of the last lookup: the item and its index slot. */
   #ref: Ref = NO_REF
   #page: IndexPage | null = null
   #slot = 0
 
-  /** So many bytes of dead items are left lying in any case. */
+  /** Up to `deadBytesMin` bytes of dead items never trigger compaction. */
   constructor(deadBytesMin = 0) {
     const compact = this.#compact.bind(this)
     this.#arena = new Arena({ sizeAt, compact }, deadBytesMin)
@@ -90,7 +93,7 @@ export class PackedMemtable implements Memtable {
     return this.#arena.isExhausted
   }
 
-  /** The item of this key, or `NO_REF`; `#sought` and the fields after it then say more. */
+  /** Returns the key's item, or `NO_REF`. Also sets `#sought`, `#ref`, `#page` and `#slot`. */
   #find(partition: PartitionId, bucket: string, key: KeyText): Ref {
     const sought = this.#sought
     const isSame =
@@ -123,7 +126,7 @@ export class PackedMemtable implements Memtable {
     }
   }
 
-  /** The item's head, in `#head`. */
+  /** Decodes the item's head into `#head`, and returns the buffer that holds the item. */
   #read(ref: Ref): Buffer {
     const buffer = this.#arena.bufferOf(ref)
     readHead(buffer, this.#arena.offsetOf(ref), this.#head)
@@ -131,7 +134,8 @@ export class PackedMemtable implements Memtable {
   }
 
   #lsnOf(ref: Ref, buffer: Buffer): Lsn {
-    // The latest change with these lower bits. If it is in truth an older one, it only counts as not synced a little longer.
+    // An item stores only the low 32 bits, so assume the latest LSN that matches. If the real one is older, the record
+    // merely counts as unsynced a little longer.
     const behind = ((this.#lastLsn % 2 ** 32) - readU32(buffer, this.#arena.offsetOf(ref)) + 2 ** 32) % 2 ** 32
     return Math.max(0, this.#lastLsn - behind)
   }
@@ -149,7 +153,7 @@ export class PackedMemtable implements Memtable {
     return new Entry(bucket, key, this.#sought.hash, this.#record(buffer), this.#lsnOf(ref, buffer))
   }
 
-  /** Of the item that was read last. */
+  /** The record of the item last decoded by `#read`. */
   #record(buffer: Buffer): Buffer | Split {
     const { recordAt, recordBytes, tail } = this.#head
     const head = buffer.subarray(recordAt, recordAt + recordBytes)
@@ -245,8 +249,8 @@ export class PackedMemtable implements Memtable {
   }
 
   /**
-   * A tail outside of the memtable must not change any more; one of another record, as it lies in the arena, would change and is copied.
-   * Returns the record as it is kept: what else refers to it must refer to that.
+   * Stores a record. A tail is kept by reference and must not change afterwards; one that aliases the arena is copied.
+   * Returns the record as stored, and any other reference to the tail must be taken from that.
    */
   put<R extends Uint8Array>(
     partition: PartitionId,
@@ -276,7 +280,7 @@ export class PackedMemtable implements Memtable {
     const tailBefore = before === NO_REF ? -1 : this.#head.tail
     if (lsn > this.#lastLsn) this.#lastLsn = lsn
     const tailNumber = tail === null ? -1 : this.#tails.add(tail)
-    // What has the same size takes the place of the old one.
+    // An item of the same size is overwritten in place.
     const ref = bytes === bytesBefore ? before : this.#allocate(bytes, tailNumber)
     const buffer = this.#arena.bufferOf(ref)
     const keyAt = writeHead(
@@ -301,7 +305,7 @@ export class PackedMemtable implements Memtable {
     if (before !== NO_REF && ref !== before) this.#free(before, bytesBefore)
   }
 
-  /** Where there is no room, nothing has changed. */
+  /** If allocation fails, releases the new tail so that nothing has changed. */
   #allocate(bytes: number, tail: number): Ref {
     try {
       return this.#arena.allocate(bytes)
@@ -311,20 +315,20 @@ export class PackedMemtable implements Memtable {
     }
   }
 
-  /** Its head is read, for its tail. */
+  /** Also decodes the item's head into `#head`, where callers read the tail number. */
   #sizeOf(ref: Ref): number {
     this.#read(ref)
     return sizeOf(this.#head, this.#arena.offsetOf(ref))
   }
 
-  /** Returns its bytes. */
+  /** Releases a tail and returns its length. */
   #release(tail: number): number {
     const { length } = this.#tails.get(tail)
     this.#tails.remove(tail)
     return length
   }
 
-  /** An index entry for what was sought and not found. */
+  /** Adds an index entry for the key that `#find` just missed. */
   #insert(ref: Ref): void {
     const { partition, hash } = this.#sought
     let table = this.#tables.get(partition)
@@ -335,7 +339,7 @@ export class PackedMemtable implements Memtable {
     this.#moves++
   }
 
-  /** How many entries of the same hash the item belongs behind. */
+  /** The number of entries with the same hash that sort before this item. */
   #smallerOfHash(table: PartitionTable, ref: Ref): number {
     const { hi } = this.#sought.hash
     const page = table.pageOf(hi)
@@ -348,7 +352,7 @@ export class PackedMemtable implements Memtable {
     return slot - first
   }
 
-  /** Returns whether it was there. */
+  /** Returns whether the key existed. */
   remove(partition: PartitionId, bucket: string, key: KeyText): boolean {
     const ref = this.#find(partition, bucket, key)
     if (ref === NO_REF) return false
@@ -379,7 +383,7 @@ export class PackedMemtable implements Memtable {
     this.#arena.compactSome(bytes)
   }
 
-  /** Live is what an index entry names. */
+  /** Moves the item if it is live, which means that an index entry refers to it. */
   #compact(ref: Ref, buffer: Buffer, offset: number, bytes: number): void {
     readHead(buffer, offset, this.#head)
     const { partition, bucket, keyAt, keyBytes } = this.#head

@@ -1,10 +1,10 @@
-// One partition's index: pages in the order of their hashes. Decides when a page is made anew or split. Knows nothing of keys.
-// Invariant: the pages cover all hashes without overlap, and entries of one hash are in one page.
+// One partition's index: a list of pages in hash order. It rebuilds or splits a page that is full or sparse.
+// Invariant: the pages cover all hashes without overlap, and all entries with the same hash are in one page.
 
 import { IndexPage } from './index-page.ts'
 
 export class PartitionTable {
-  /** Of keys and records, as they lie in memory. */
+  /** The size of the partition's keys and records in memory. */
   bytes = 0
   #count = 0
   #pages: IndexPage[] = [new IndexPage(0)]
@@ -18,7 +18,7 @@ export class PartitionTable {
     return this.#indexBytes
   }
 
-  /** In order. */
+  /** In hash order. */
   get pages(): readonly IndexPage[] {
     return this.#pages
   }
@@ -28,7 +28,7 @@ export class PartitionTable {
     return (pages.length === 1 ? pages[0] : pages[this.numberOf(hash)]) as IndexPage
   }
 
-  /** The place in `pages` of the page that the hash belongs to. */
+  /** The index in `pages` of the page that covers the hash. */
   numberOf(hash: number): number {
     const pages = this.#pages
     let low = 0
@@ -41,7 +41,7 @@ export class PartitionTable {
     return low
   }
 
-  /** `behind`: how many entries of the same hash come before it. */
+  /** `behind` is the number of entries with the same hash that sort before the new one. */
   insert(hash: number, behind: number, ref: number): void {
     for (;;) {
       const page = this.pageOf(hash)
@@ -58,12 +58,12 @@ export class PartitionTable {
       if (page.isSparse) this.#remake(page, page.from)
       return
     }
-    // The page before it covers its hashes from now on.
+    // Drop the empty page. The previous page now covers its hashes.
     this.#pages.splice(this.#pages.indexOf(page), 1)
     this.#indexBytes -= page.bytes
   }
 
-  /** Room for an entry of this hash. */
+  /** Replaces the page with one or two that have space for an entry with this hash. */
   #remake(page: IndexPage, hash: number): void {
     const remade = page.remade(hash)
     this.#pages.splice(this.#pages.indexOf(page), 1, ...remade)

@@ -1,4 +1,4 @@
-// How far a recovery is, for the operator. Decides nothing. Invariant: a short recovery says nothing.
+// Logs the progress of a long recovery for the operator. A short recovery logs nothing.
 
 import type { Clock } from '../ports/clock.ts'
 import type { Logger } from '../telemetry/log.ts'

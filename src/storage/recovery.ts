@@ -1,6 +1,7 @@
-// Reads a directory back into a state: the checkpoints, then the log after them. Decides which files count, what is a torn tail (cut off)
-// and what is damage (reported, kept). Knows nothing of what entries mean.
-// Invariant: what is missing before the log's end is never taken for its end, and no file goes that might still tell something.
+// Rebuilds the state from a data directory by loading the checkpoints and replaying the WAL. It distinguishes a torn
+// tail, which is truncated, from corruption, which is reported and kept. README.md has the rules.
+// Invariants: a gap inside the WAL is never mistaken for its end, and no file is removed while it may still hold needed
+// data.
 
 import { QuorateError } from '../errors.ts'
 import type { Clock } from '../ports/clock.ts'
@@ -28,7 +29,7 @@ import type { WalStart } from './segments.ts'
 import type { StorageState } from './storage-state.ts'
 import { firstNeeded } from './units.ts'
 
-/** How far the numbers of changes leap after damage. */
+/** How far LSNs skip ahead after corruption. */
 const LEAP = 1 << 20
 
 export interface Corruption {
@@ -44,13 +45,13 @@ export interface Recovered {
   readonly isNew: boolean
   readonly wasClean: boolean
   readonly corrupted: readonly Corruption[]
-  /** Files that are damaged, or were at an earlier start, if anything is to be settled. */
+  /** If corruption was found, the files to quarantine: those found corrupt now or marked by an earlier recovery. */
   readonly toSetAside: ReadonlySet<string>
   readonly tornBytes: number
   readonly start: WalStart
   /** The last batch, to be written again (see `WalOptions.repeat`). */
   readonly repeat: Uint8Array | null
-  /** Segments and checkpoints that are there, useful or not. */
+  /** The segments and checkpoints that remain on disk, whether usable or not. */
   readonly files: readonly StoredFile[]
 }
 
@@ -62,14 +63,17 @@ export interface RecoveryWork {
   readonly newState: () => StorageState
 }
 
-/** Rejects with `storage-failed` when the directory can't be used at all, `config` when a later version wrote it. */
+/**
+ * Rejects with `storage-failed` if the directory cannot be used at all, and with `config` if its format is not
+ * supported.
+ */
 export async function recover(work: RecoveryWork): Promise<Recovered> {
   try {
     return await new Recovery(work).run()
   } catch (error) {
     if (error instanceof QuorateError) throw error
     const why = error instanceof Error ? error.message : String(error)
-    throw new QuorateError('storage-failed', `the data directory can not be read: ${why}`, { cause: error })
+    throw new QuorateError('storage-failed', `cannot read the data directory: ${why}`, { cause: error })
   }
 }
 
@@ -91,7 +95,7 @@ class Recovery {
     const keys = known ?? newKeys(this.#work.random)
     const mine = (kind: StoredFile['kind'], from: number): StoredFile[] => {
       const own = ownOnly(
-        // What is another storage's is told wherever it stands: it must not go with what is outdated of this one.
+        // Report foreign files whatever their number, so that they are not removed as obsolete files of this storage.
         files.filter((file) => file.kind === kind && (file.number >= from || isForeign(file.header, keys))),
         keys,
         this.#corruption,
@@ -100,7 +104,8 @@ class Recovery {
     }
     this.#progress.bytesTotal = files.reduce((sum, { bytes }) => sum + bytes, 0)
     const unbegun = await this.#findUnbegun(files, keys, manifest)
-    // It goes, so nothing may go for its sake: were it the first that is needed, the one that the manifest names would seem outdated.
+    // The unused segment is about to be removed, so it must not make any other obsolete. If it counted as the first
+    // needed segment, the one that the manifest names would be removed too.
     const places = placesOf(
       files.filter((file) => file !== unbegun),
       keys,
@@ -122,14 +127,16 @@ class Recovery {
     const wasClean = wal.wasClosed && !corrupted && manifest?.batch === wal.expected - 1
     const toSetAside = new Set(corrupted ? [...this.#corrupted.map(({ file }) => file), ...marked] : [])
     if (corrupted) await markCorrupted(this.#disk, toSetAside)
-    // Even an intact one: where its sync failed it is in the page cache only, and after the next power cut it would look damaged.
+    // Remove even an intact one: if its sync failed it exists only in the page cache, and would look corrupt after a
+    // power loss.
     const removed = unbegun && (unbegun.header === null || !corrupted) ? unbegun : null
     if (removed) await this.#removeTorn(removed)
-    // Left behind when a checkpoint had its name already and a crash came before this.
+    // Obsolete files remain if a crash came between publishing a checkpoint and removing what it replaced.
     const outdated = corrupted ? [] : files.filter((file) => isOutdated(file, from, loaded))
     const outdatedNames = outdated.map(({ name }) => name)
     if (!corrupted && outdated.length + marked.size > 0) {
-      // What takes their place may have its name in memory only, if whoever gave it was killed then: a power cut must not take both.
+      // The previous process may have been killed before it synced the rename of their replacement. Sync first, so that
+      // a power loss cannot take both.
       await this.#disk.syncDirectory()
       await removeOrQuarantine(this.#disk, outdatedNames, marked)
     }
@@ -147,9 +154,11 @@ class Recovery {
       tornBytes: this.#tornBytes,
       start: {
         segment: newest + 1,
-        // A scar: the missing sequence tells every later recovery of the damage until checkpoints have taken the log's place.
+        // Skip one batch number. The gap makes every later recovery report the corruption, until checkpoints replace
+        // this WAL.
         batch: corrupted ? Math.max(wal.expected, loaded.reaches.batch) + 1 : wal.expected,
-        // No file that could not be read this time may seem to contain what is written from now on.
+        // Skip LSNs too, so that a file that is unreadable now and readable later cannot appear to contain newer
+        // changes.
         lsn: corrupted ? Math.max(wal.lsn, loaded.reaches.lsn) + LEAP : wal.lsn,
       },
       repeat: repeat && Buffer.concat(repeat),
@@ -157,7 +166,10 @@ class Recovery {
     }
   }
 
-  /** The last segment, if the manifest does not name it: then nothing was written to it but its header, and a batch from before. */
+  /**
+   * Finds an unused last segment: one that the manifest does not name, and that holds only its header and perhaps a
+   * repeated batch.
+   */
   async #findUnbegun(
     files: readonly StoredFile[],
     keys: StorageKeys,
@@ -166,7 +178,7 @@ class Recovery {
     const own = files.filter(({ kind, header }) => kind === 'segment' && !isForeign(header, keys))
     const last = own.sort((a, b) => a.number - b.number).at(-1)
     if (!last || (manifest ? manifest.number >= last.number : last.bytes > HEADER_BYTES)) return null
-    // A manifest that was set back does not name what was begun all the same.
+    // Check the contents too: a manifest that was rolled back may fail to name a segment that is in use.
     return (await isUnbegun(this.#disk, saltChecksum(keys), last.name, last.header)) ? last : null
   }
 
@@ -179,16 +191,18 @@ class Recovery {
   ): Promise<WalReader> {
     const { state, layers, batch, isWhole } = loaded
     const segments = files.filter((file) => file !== unbegun)
-    // A segment may begin before the first batch that is needed; from there on it must be whole.
+    // The first segment may start before the first needed batch. The WAL must be contiguous from the start of that
+    // segment.
     const first = segments[0]?.header?.batch ?? (isWhole ? batch : 0)
     const lsns = layers.map(({ by }) => by.lsn)
     const start = {
       ...{ batch: Math.min(batch, first), lsn: Math.max(...lsns), applied: Math.min(...lsns) },
-      // Records of an older checkpoint may stand beside what is intact of a damaged one, and the log does not reach back to them.
+      // With a corrupt checkpoint, some records may come from an older checkpoint that the WAL does not reach back to.
       isLoose: !isWhole,
     }
     const target = new Uncontained(state, layers)
-    // What a checkpoint holds from beyond the loss is in its clocks, but not in a record that the log has set back since.
+    // Do not trust the clock of a partition whose checkpoint may extend into the gap. It would cover changes that are
+    // missing from records that replay has since set back to an older state.
     const lost = (from: Lsn, to: Lsn): void =>
       state.noteLoss(to - 1, (partition) => loaded.throughOf(partition) < Math.max(from, loaded.lsnOf(partition)))
     const wal = new WalReader(this.#disk, saltChecksum(keys), start, target, this.#corruption, lost)
@@ -202,10 +216,12 @@ class Recovery {
 
   readonly #corruption: CorruptionListener = (file, offset, bytes, what) => {
     this.#corrupted.push({ file, offset, bytes, what })
-    this.#work.logger.error({ file, offset, bytes, what }, 'damage in the data directory')
+    this.#work.logger.error({ file, offset, bytes, what }, 'corruption in the data directory')
   }
 
-  /** Resolves with where the last one's end without an intact batch begins, or −1. */
+  /**
+   * Returns the offset of the trailing bytes of the last segment that hold no intact batch, or −1 if there are none.
+   */
   async #readSegments(files: readonly StoredFile[], wal: WalReader, state: StorageState): Promise<number> {
     let gap = -1
     for (const { name, header, bytes } of files) {
@@ -216,15 +232,17 @@ class Recovery {
   }
 
   /**
-   * A batch that it repeats may be the only copy. But it was written again because nobody knew whether it was durable: where it is lost in
-   * both, it is a torn tail. What came before it was synced; where nothing is repeated, all that came before the segment.
+   * Replays the unused segment, whose repeated batch may be the only copy. That batch was not known to be durable, so
+   * if both copies are lost it is a torn tail. Every other batch before the segment was synced and must be present.
    */
   async #readUnbegun({ name, header, bytes }: StoredFile, wal: WalReader, state: StorageState): Promise<void> {
     await wal.read(name, header, header ? header.batch - Number(header.repeats) : 0)
     this.#progress.read(bytes, state)
   }
 
-  /** `files`: the segments that count. */
+  /**
+   * Checks whether the WAL has lost its end, and truncates a torn tail. `files` are the segments that were replayed.
+   */
   async #judgeEnd(
     files: readonly StoredFile[],
     wal: WalReader,
@@ -236,13 +254,13 @@ class Recovery {
     if (manifest && manifest.number > (last?.number ?? 0)) {
       this.#corruption(segmentName(manifest.number), 0, 0, 'the newest segment is missing')
     }
-    // The log was closed at this batch; without it the file was cut or its end is damaged.
+    // The WAL was closed at this batch. If replay did not reach it, the file was truncated or its end is corrupt.
     const closedAt = manifest?.batch ?? 0
     if (closedAt >= wal.expected) this.#endMissing(last, `batches up to ${closedAt}`)
     else if (reaches.batch > wal.expected) this.#endMissing(last, `batches up to ${reaches.batch - 1}`)
     else if (reaches.lsn > wal.lsn) this.#endMissing(last, `changes up to ${reaches.lsn - 1}`)
     for (const { name, header } of files) {
-      if (header === null) this.#corruption(name, 0, HEADER_BYTES, 'the header is damaged')
+      if (header === null) this.#corruption(name, 0, HEADER_BYTES, 'the header is corrupt')
     }
     if (last && gap >= 0 && this.#corrupted.every((corruption) => corruption.file !== last.name))
       await this.#cut(last, gap)
@@ -258,17 +276,17 @@ class Recovery {
     await file.truncate(offset)
     await file.sync()
     await file.close()
-    // Only the room that was made ahead of the log.
+    // Only preallocated zeros were removed, so there is nothing to report.
     if (bytes === 0) return
     this.#tornBytes += bytes
-    this.#work.logger.warn({ file: segment.name, offset, bytes }, 'cut off an incomplete last batch')
+    this.#work.logger.warn({ file: segment.name, offset, bytes }, 'truncated an incomplete last batch of the WAL')
   }
 
   async #removeTorn(segment: StoredFile): Promise<void> {
     await this.#disk.remove(segment.name)
     await this.#disk.syncDirectory()
     this.#tornBytes += segment.bytes
-    this.#work.logger.warn({ file: segment.name, bytes: segment.bytes }, 'removed a segment that was never begun')
+    this.#work.logger.warn({ file: segment.name, bytes: segment.bytes }, 'removed a WAL segment that was never used')
   }
 }
 
@@ -276,12 +294,12 @@ function isOutdated(file: StoredFile, firstSegment: number, { effective }: Loade
   return file.kind === 'segment' ? file.number < firstSegment : !effective.has(file.name)
 }
 
-/** Behind the last byte from `offset` on that is not zero. */
+/** The offset after the last non-zero byte, or `offset` if only zeros follow it. */
 async function endOfContent(file: DiskFile, offset: number): Promise<number> {
   const STEP = 1 << 20
   let end = offset
   for (let at = offset; at < file.size; at += STEP) {
-    // What can't be read is cut off too, and counts as content.
+    // Unreadable bytes count as content. They are truncated too.
     const bytes = await file.read(at, STEP).catch(() => null)
     const last = bytes === null ? STEP - 1 : bytes.findLastIndex((byte) => byte !== 0)
     if (last >= 0) end = Math.min(at + last + 1, file.size)

@@ -1,6 +1,6 @@
-// The files of the log: one is written, those before it wait until a checkpoint has taken their place. Knows nothing of batches, nor
-// when the next segment is due. Invariant: a segment is durable under its name before the manifest names it, and named there before a
-// new batch is written to it.
+// The WAL's segment files. One is active; the earlier ones stay until checkpoints make them obsolete.
+// Invariant: a segment is durable under its name before the manifest names it, and the manifest names it before a new
+// batch is written to it.
 
 import type { Disk, DiskFile } from '../ports/disk.ts'
 import type { Lsn } from './entries.ts'
@@ -8,7 +8,7 @@ import { encodeHeader, segmentName, type StorageKeys } from './file-header.ts'
 import { writeManifest } from './manifest.ts'
 import { isNoSpace, NoSpaceError } from './no-space.ts'
 
-/** Where the log goes on. */
+/** The position at which the WAL continues. */
 export interface WalStart {
   readonly segment: number
   readonly batch: number
@@ -16,8 +16,8 @@ export interface WalStart {
 }
 
 /**
- * Resolves when the segment is durable and in the manifest; rejects with `NoSpaceError` where the one before is still the last. `repeat`: a
- * batch from before, which it begins with.
+ * Resolves when the segment is durable and named in the manifest. If this rejects with `NoSpaceError`, the previous
+ * segment is still the last. `repeat` is an earlier batch to write at the start of the segment.
  */
 export async function createSegment(
   disk: Disk,
@@ -34,14 +34,14 @@ export async function createSegment(
     const place = { ...start, number: start.segment, from: 0, to: 0, repeats: repeat !== null }
     const header = encodeHeader({ kind: 'segment', ...keys, ...place })
     await file.append(repeat === null ? [header] : [header, repeat]).catch(noSpace)
-    // Before the manifest names it: a manifest that names a missing segment means that one was lost.
+    // Sync before the manifest names the segment, because recovery treats a named but missing segment as lost.
     await disk.syncDirectory()
     await writeManifest(disk, keys, start.segment, 0)
     return file
   } catch (error) {
     await file.close().catch(() => {})
     if (error instanceof NoSpaceError) {
-      // Before the log goes on in the one before it must be gone for good: else both would claim the next batch.
+      // Remove it durably before the WAL continues in the previous segment. Otherwise both would claim the next batch.
       await disk.remove(name)
       await disk.syncDirectory()
     }
@@ -51,7 +51,7 @@ export async function createSegment(
 
 export interface OwnSegment {
   readonly bytes: number
-  /** The next one when it was begun. */
+  /** The number of the segment's first new batch. */
   readonly batch: number
 }
 
@@ -60,7 +60,7 @@ export class Segments {
   #current: WalStart
   #bytes: number
   #file: DiskFile
-  /** The one before. */
+  /** Resolves when the previous segment is closed. */
   #closed: Promise<void> = Promise.resolve()
 
   constructor(start: WalStart, file: DiskFile) {
@@ -69,7 +69,7 @@ export class Segments {
     this.#bytes = file.size
   }
 
-  /** By number, those that this run began and that are still there; the last is being written. */
+  /** The segments that this run created and that still exist, by number. The last one is active. */
   get held(): ReadonlyMap<number, OwnSegment> {
     return this.#held.set(this.#current.segment, { bytes: this.#bytes, batch: this.#current.batch })
   }
@@ -82,7 +82,7 @@ export class Segments {
     return this.#bytes
   }
 
-  /** Resolves when it is durable; then `grew` must follow at once. */
+  /** Resolves when the bytes are durable. The caller must then call `grew` immediately. */
   append(chunks: readonly Uint8Array[]): Promise<void> {
     return this.#file.append(chunks)
   }
@@ -92,8 +92,8 @@ export class Segments {
   }
 
   /**
-   * Goes on in another segment. That before is closed meanwhile: all in it is durable, and the room ahead of it (all that closing cuts off)
-   * may stay. Rejects when closing the one before that failed.
+   * Switches to a new segment and closes the old one in the background. That is safe because its batches are durable,
+   * and closing only trims preallocated space. Rejects if the previous background close failed.
    */
   async turnTo(start: WalStart, file: DiskFile): Promise<void> {
     const before = this.#file
@@ -107,7 +107,7 @@ export class Segments {
     await closed
   }
 
-  /** The segments below this number were removed. */
+  /** Forgets the segments below this number, which have been removed. */
   forgetBelow(segment: number): void {
     for (const known of this.#held.keys()) if (known < segment) this.#held.delete(known)
   }

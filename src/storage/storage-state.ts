@@ -1,5 +1,7 @@
-// What a storage holds in memory: records, partition clocks, catalog, hints. One way to apply a change, live and in recovery.
-// Knows nothing of logs or disks. Invariant: equal sequences of changes give equal states, and a change applied twice in a row is one.
+// A storage's in-memory state: records, partition clocks, the catalog and hints. Live changes and recovery both go
+// through it.
+// Invariant: the same sequence of changes gives the same state, and applying a change twice in a row equals applying it
+// once.
 
 import { kept as keptBytes, MalformedBytes, type Split, TAIL_BYTES_MIN } from '../core/bytes.ts'
 import { type Dot, ACTOR_BYTES } from '../core/causality/dot.ts'
@@ -21,7 +23,7 @@ export class StorageState implements EntryTarget {
   readonly hints: HintStore
   readonly #clocks = new Map<PartitionId, DotSet>()
   readonly #atLoss = new ClocksAtLoss()
-  // One request asks for the clock of one partition several times.
+  // Caches the last lookup, because one request reads the same partition's clock several times.
   #lastPartition: PartitionId = -1
   #lastClock: DotSet = DotSet.empty()
 
@@ -30,7 +32,7 @@ export class StorageState implements EntryTarget {
     this.memtable = new PackedMemtable(deadBytesMin)
   }
 
-  /** Live: it grows with the partition. Another object after `replaceClock`. */
+  /** Returns the live clock, which later changes update in place. `replaceClock` swaps in a new object. */
   clockOf(partition: PartitionId): DotSet {
     if (partition === this.#lastPartition) return this.#lastClock
     let clock = this.#clocks.get(partition)
@@ -40,7 +42,7 @@ export class StorageState implements EntryTarget {
     return clock
   }
 
-  /** With a clock or records, ascending. Asked for several times a second. */
+  /** The partitions that have a clock or records, in ascending order. Called several times a second. */
   partitions(): PartitionId[] {
     const known = this.memtable.partitions()
     const withRecords = known.length
@@ -50,7 +52,7 @@ export class StorageState implements EntryTarget {
     return known.length === withRecords ? known : ascending(known)
   }
 
-  /** About what clocks and catalog take in checkpoints. Costs a look at every partition. */
+  /** The approximate size of the clocks and the catalog in checkpoints. Visits every partition. */
   get bytesBesideRecords(): number {
     let bytes = 0
     for (const clock of this.#clocks.values())
@@ -59,7 +61,7 @@ export class StorageState implements EntryTarget {
     return bytes
   }
 
-  /** Returns the record as it is kept. */
+  /** Returns the record as stored (see `PackedMemtable.put`). */
   putRecord(
     partition: PartitionId,
     bucket: string,
@@ -81,7 +83,10 @@ export class StorageState implements EntryTarget {
     this.clockOf(partition).addAll(clock)
   }
 
-  /** In recovery: changes up to this one are missing. `isReportedBy`: whether a partition's clock is that of the records as they are now. */
+  /**
+   * Records, during recovery, a WAL gap that ends at `last`. `isReportedBy` says whether a partition's clock matches
+   * its records at this point; only those clocks are snapshotted.
+   */
   noteLoss(last: Lsn, isReportedBy: (partition: PartitionId) => boolean): void {
     this.#atLoss.note(last, () => {
       const reported = [...this.#clocks].filter(([partition]) => isReportedBy(partition))
@@ -89,12 +94,15 @@ export class StorageState implements EntryTarget {
     })
   }
 
-  /** By which the past of a record that was last written with this change is told: `clock`, that of now, unless something is missing after it. */
+  /**
+   * The clock that supplies the causal context of a record last written at `lsn`. It is `clock`, the current one,
+   * unless a WAL gap follows `lsn`.
+   */
   clockFor(partition: PartitionId, lsn: Lsn, clock: DotSet): DotSet {
     return this.#atLoss.clockFor(partition, lsn, clock)
   }
 
-  /** What was lost is made up for. */
+  /** Drops the clock snapshots once the corruption has been resolved. */
   forgetLosses(): void {
     this.#atLoss.clear()
   }
@@ -109,7 +117,7 @@ export class StorageState implements EntryTarget {
     else this.catalog.set(name, bytes)
   }
 
-  /** What was read back. Views on what was read are copied: they must not keep a whole read buffer alive. */
+  /** Applies a recovered record. Its bytes are copied, so that they do not pin the read buffer. */
   record(
     partition: PartitionId,
     bucket: string,
@@ -124,7 +132,7 @@ export class StorageState implements EntryTarget {
       for (const dot of received) clock.add(dot)
     }
     if (record === null) return void this.memtable.remove(partition, bucket, key)
-    // Behind a loss the clock lacks what came in it.
+    // After a gap the clock lacks the dots from the lost entries, so the record must carry its own context.
     const kept = seen !== null && this.#atLoss.isAny ? withPast(record, seen, received) : withTail(record)
     this.memtable.put(partition, bucket, key, kept, lsn)
   }
@@ -149,14 +157,20 @@ export class StorageState implements EntryTarget {
   }
 }
 
-/** Saying by itself what it had left to the clock: `seen` before its entry, `received` with it. Throws `MalformedBytes`. */
+/**
+ * Makes a record's causal context explicit: `seen` from before its entry, plus the dots `received` with it. Throws
+ * `MalformedBytes`.
+ */
 function withPast(record: Uint8Array, seen: Uint8Array, received: readonly Dot[]): Buffer | Split {
   const clock = decodeDotSet(seen)
   for (const dot of received) clock.add(dot)
   return splitRecord(unstrip(decodeRecord(record), clock))
 }
 
-/** As it was when it was written; what is no record stays in one piece. */
+/**
+ * Splits a large record into head and tail, as it was when written. Bytes that do not decode as a record stay in one
+ * piece.
+ */
 function withTail(record: Uint8Array): Uint8Array | Split {
   if (record.length < TAIL_BYTES_MIN) return record
   try {

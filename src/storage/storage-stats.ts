@@ -1,5 +1,5 @@
-// What a storage holds and has done, in numbers, for metrics. Decides nothing. Invariant: taking them changes nothing, and without a disk
-// what belongs to files is 0.
+// Storage statistics for metrics. Reading them has no side effects. An in-memory storage reports 0 for everything about
+// files.
 
 import type { Checkpoints } from './checkpoints.ts'
 import type { WriteAheadLog, WalStats } from './wal.ts'
@@ -8,24 +8,27 @@ import type { StorageState } from './storage-state.ts'
 export interface StorageStats extends WalStats {
   readonly keys: number
   readonly bytes: number
-  /** The part of what can be addressed, 16 GiB without large values: at 1 the storage is full, whatever memory there is. */
+  /**
+   * The fraction in use of the arena's address space (16 GiB, excluding large values). At 1 the storage is full,
+   * whatever the budget.
+   */
   readonly addressesUsed: number
   readonly hints: number
   readonly hintBytes: number
-  /** Of all segments that are there, and how many. */
+  /** The total size and the number of WAL segments on disk. */
   readonly walBytes: number
   readonly segments: number
-  /** Not synced yet. */
+  /** WAL bytes that are not synced yet. */
   readonly pendingBytes: number
-  /** Since the start. */
+  /** Checkpoints published since startup. */
   readonly checkpoints: number
-  /** Of the current checkpoint; 0 when there is none. */
+  /** The total size of the checkpoint files. */
   readonly checkpointBytes: number
 }
 
 const NO_WAL: WalStats = { batches: 0, entries: 0, batchEntriesMax: 0, bytesWritten: 0, syncMsTotal: 0, syncMsMax: 0 }
 
-/** Log and checkpoints are null in memory only. */
+/** `wal` and `checkpoints` are null for an in-memory storage. */
 export function statsOf(state: StorageState, wal: WriteAheadLog | null, checkpoints: Checkpoints | null): StorageStats {
   const { memtable, hints } = state
   return {

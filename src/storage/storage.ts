@@ -1,6 +1,7 @@
-// The storage of one node: state in memory, every change in the log, checkpoints beside it. Composes the room and decides when to
-// checkpoint; knows nothing of merging or peers. Invariant: a change is visible at once and durable when `synced` of its lsn resolves;
-// after one failed write or sync no change is accepted and none is ever called durable again.
+// The storage of one node, and the entry point of this module. All state is in memory, every change goes to the
+// write-ahead log (WAL), and checkpoints bound the WAL's size.
+// Invariants: a change is visible immediately, and is durable once `synced` resolves for its LSN. After a failed write
+// or sync, no change is accepted or reported durable again.
 
 import type { Split } from '../core/bytes.ts'
 import type { Dot } from '../core/causality/dot.ts'
@@ -38,52 +39,55 @@ import { statsOf, type StorageStats } from './storage-stats.ts'
 export type { Lsn } from './entries.ts'
 
 export interface StorageOptions {
-  /** Null: memory only. Then every change counts as synced at once, and `durable` is false. */
+  /** Null for an in-memory storage, in which every change counts as synced immediately and `durable` is false. */
   readonly disk: Disk | null
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
-  /** A segment of the log is closed at this size, or at a part of what the log may grow to. */
+  /** The maximum size of a WAL segment. Segments are smaller while the WAL's target size is small. */
   readonly segmentBytesMax: number
-  /** The log may grow to this size before checkpoints shorten it, or to a part of theirs. */
+  /**
+   * The WAL may grow to this size, or to a fraction of the checkpoints' size if that is larger, before a checkpoint is
+   * due.
+   */
   readonly checkpointBytesMin: number
-  /** So many bytes of what was overwritten may stay in memory, however little is live; none by default. */
+  /** Bytes of overwritten records that may stay in memory however little is live. Defaults to 0. */
   readonly deadBytesMin?: number
   readonly hintBytesMax: number
-  /** Budget for the process's resident memory; where nobody tells that, for keys, records and hints alone. */
+  /** The budget for the process's resident memory. Without `processMemory` it covers only keys, records and hints. */
   readonly bytesMax: number
-  /** Budget for the data directory; null, and by default: what the file system has. */
+  /** The budget for the data directory. If null or omitted, only the file system limits it. */
   readonly diskBytesMax?: number | null
-  /** What the process takes; without it nobody tells. */
+  /** Samples the process's memory use. */
   readonly processMemory?: (() => ProcessMemory) | undefined
-  /** Makes the process collect its garbage. */
+  /** Forces a garbage collection. */
   readonly collectGarbage?: (() => void) | undefined
 }
 
 export interface RecoveryReport {
-  /** The directory held no storage: this one begins empty, under a new identity. */
+  /** The directory held no storage, so this one starts empty with a new identity. */
   readonly isNew: boolean
   readonly wasClean: boolean
-  /** Not empty: something that was synced is lost. Files are kept until `quarantineDone`. */
+  /** If not empty, synced data was lost. The corrupt files stay in place until `quarantineDone`. */
   readonly corrupted: readonly Corruption[]
-  /** Of a last batch that was being written at the crash and never acknowledged; cut off. */
+  /** Bytes truncated from a last batch that was being written at the crash and was never acknowledged. */
   readonly tornBytes: number
   readonly keys: number
   readonly hints: number
   readonly elapsedMs: number
 }
 
-/** Of a small disk the log may take this part before checkpoints shorten it, whatever `checkpointBytesMin` says. */
+/** Caps `checkpointBytesMin` at this fraction of the disk, so that the WAL cannot fill a small one. */
 const WAL_SHARE_MAX = 1 / 16
 
 export class Storage {
-  /** UUID: another one after a wipe, the same on a copied disk. */
+  /** A UUID. It changes when the directory is wiped, but a copy of the directory has the same one. */
   readonly identity: string
   readonly recovery: RecoveryReport
   readonly #options: StorageOptions
   readonly #state: StorageState
   readonly #listeners: ((error: Error) => void)[] = []
-  /** Both null in memory only. */
+  /** Both are null for an in-memory storage. */
   #wal: WriteAheadLog | null = null
   #checkpoints: Checkpoints | null = null
   #memoryLsn: Lsn = 0
@@ -104,7 +108,7 @@ export class Storage {
       isExhausted: () => state.memtable.addressesUsed >= 1,
       wal: () => this.#wal ?? NO_WAL,
       isStarved: () => this.#checkpoints?.starved === true,
-      // What is stale may be cleared away although nothing is written.
+      // Stale files may need a checkpoint to free them even though nothing is being written.
       onChecked: () => this.#checkpoints?.consider(),
     })
     this.identity = identity
@@ -127,7 +131,10 @@ export class Storage {
     })
   }
 
-  /** Recovers what is there. Rejects with `storage-failed`, `storage-full` or `config`; damage is no failure, it is reported. */
+  /**
+   * Opens and recovers the storage. Rejects with `storage-failed`, `storage-full` or `config`. Corruption does not
+   * reject; it is reported in `recovery`.
+   */
   static async open(options: StorageOptions): Promise<Storage> {
     const { clock, random, logger } = options
     const from = clock.monotonic()
@@ -220,25 +227,34 @@ export class Storage {
     return this.#state.hints
   }
 
-  /** The live clock (empty for an unknown partition), never to be changed by the caller; another object after `replaceClock`. */
+  /**
+   * The partition's live clock, which is empty for an unknown partition. The caller must not mutate it. `replaceClock`
+   * swaps in a new object.
+   */
   clockOf(partition: PartitionId): DotSet {
     return this.#state.clockOf(partition)
   }
 
-  /** With a clock or records, ascending. */
+  /** The partitions that have a clock or records, in ascending order. */
   partitions(): PartitionId[] {
     return this.#state.partitions()
   }
 
-  /** After damage: the clock by which the past of a record is told that was last written with this change: `clock`, that of now, or less. */
+  /**
+   * The clock that supplies the causal context of a record last written at `lsn`. It is `clock`, the current one,
+   * except after corruption (see `clocks-at-loss.ts`).
+   */
   clockFor(partition: PartitionId, lsn: Lsn, clock: DotSet): DotSet {
     return this.#state.clockFor(partition, lsn, clock)
   }
 
   /**
-   * Stores a record (null: removes it) and adds `received` to the partition's clock, as one change. The record's bytes belong to the
-   * storage from now on. Throws `storage-failed`, `closed` or `storage-full` (no more can be addressed), and then nothing has changed.
-   * `seen`: what the record leaves to the clock; it goes to the log alone, and is read only behind damage.
+   * Stores a record, or removes it if `record` is null, and adds `received` to the partition's clock, as one atomic
+   * change. The storage takes ownership of the record's bytes. `seen` is the causal context that the record leaves to
+   * the clock; it goes only to the WAL and is read only after corruption.
+   *
+   * Throws `storage-failed`, `closed` or `storage-full` (the arena is out of address space), and then nothing has
+   * changed.
    */
   putRecord(
     partition: PartitionId,
@@ -249,12 +265,12 @@ export class Storage {
     seen: DotSet | null = null,
   ): Lsn {
     if (record !== null && this.#state.memtable.isExhausted)
-      throw new QuorateError('storage-full', 'memory has no more addresses')
+      throw new QuorateError('storage-full', 'the in-memory record table has run out of address space')
     checkDots(received)
     const sink = this.#sink()
-    // Memory first: it may have to be allocated, and what could not be is not in the log either.
+    // Update memory first, so that a failed allocation leaves nothing in the WAL.
     const kept = this.#state.putRecord(partition, bucket, key, record, received, this.lastLsn + 1)
-    // The log refers to what is large until it is written, and in memory that alone does not change.
+    // The WAL references a large value until it is written, so encode `kept`, whose tail is immutable.
     if (sink) encodeRecordEntry(sink, partition, bucket, key, kept, received, seen)
     return this.#added()
   }
@@ -267,7 +283,7 @@ export class Storage {
     return lsn
   }
 
-  /** Of a partition that holds no record: nothing was ever received there. */
+  /** Resets the clock of a partition that holds no records, as if it had never received anything. */
   forgetClock(partition: PartitionId): Lsn {
     invariant(this.#state.memtable.count(partition) === 0, 'only an empty partition forgets its clock')
     const sink = this.#sink()
@@ -278,12 +294,13 @@ export class Storage {
   }
 
   /**
-   * After damage: another clock, and other records (null: none), for what is kept of a partition. In memory alone, so that neither the disk
-   * nor the log's queue needs room for all data at once: the checkpoints of `quarantineDone` tell of it, and whoever starts without them
-   * finds the damage again, and begins anew.
+   * Replaces a partition's clock and rewrites its records after corruption; `rewrite` returns null to drop one. The
+   * changes are not logged, so neither the disk nor the WAL queue needs space for all the data at once. The checkpoints
+   * of `quarantineDone` persist them. After an earlier crash, recovery finds the corruption again and the rebuild
+   * starts over.
    */
   rebuild(partition: PartitionId, clock: DotSet, rewrite: (entry: MemtableEntry) => Buffer | Split | null): void {
-    invariant(this.recovery.corrupted.length > 0, 'clocks never shrink without damage')
+    invariant(this.recovery.corrupted.length > 0, 'a partition clock is only rebuilt after corruption')
     this.#state.replaceClock(partition, clock)
     for (const entry of this.#state.memtable.scan(partition, null))
       this.#state.putRecord(partition, entry.bucket, entry.key, rewrite(entry), [], entry.lsn)
@@ -293,12 +310,15 @@ export class Storage {
     return this.#state.catalog.get(name)
   }
 
-  /** In order. */
+  /** The catalog names with this prefix, sorted. */
   catalogNames(prefix: string): string[] {
     return [...this.#state.catalog.keys()].filter((name) => name.startsWith(prefix)).sort()
   }
 
-  /** Small durable facts: members, settings, marks. Null removes. */
+  /**
+   * Sets a catalog entry, or removes it if `bytes` is null. The catalog holds small durable metadata such as members
+   * and settings.
+   */
   setCatalog(name: string, bytes: Uint8Array | null): Lsn {
     const kept = bytes && Buffer.from(bytes)
     const sink = this.#sink()
@@ -316,28 +336,31 @@ export class Storage {
     return this.#wal ? this.#wal.syncedLsn : this.#memoryLsn
   }
 
-  /** What `synced` would resolve for at once: to be asked where a promise for each change costs too much. */
+  /** Whether `synced` would resolve immediately. For hot paths, where a promise per change costs too much. */
   isSynced(lsn: Lsn): boolean {
     return this.#wal === null || (this.#wal.failed === null && lsn <= this.#wal.syncedLsn)
   }
 
-  /** Resolves when the change is durable. Once a write or sync has failed: rejects with `storage-failed`, for ever. */
+  /** Resolves when the change is durable. After a failed write or sync it always rejects with `storage-failed`. */
   synced(lsn: Lsn): Promise<void> {
     return this.#wal ? this.#wal.synced(lsn) : Promise.resolve()
   }
 
-  /** Runs once, when a write or sync has failed (at once, when it has already): the node must stop serving. */
+  /**
+   * Calls `listener` once when a write or sync fails, or immediately if one already has. The node must then stop
+   * serving.
+   */
   onFailed(listener: (error: Error) => void): void {
     if (this.#wal?.failed) listener(this.#wal.failed)
     else this.#listeners.push(listener)
   }
 
-  /** No room for more data: a budget is used up, or the disk has no room or does not keep up. */
+  /** Whether new data must be refused: a budget is used up, or the disk is full or does not keep up. */
   get isFull(): boolean {
     return this.#capacity.check()
   }
 
-  /** What there is room in, and how much. */
+  /** The usage of each budget, and which limits are exceeded. */
   get capacity(): CapacityMetrics {
     return this.#capacity.metrics
   }
@@ -351,15 +374,16 @@ export class Storage {
   }
 
   /**
-   * What damage touched is rebuilt or marked as filling: writes checkpoints that take the place of all older files, then sets the
-   * damaged ones aside as `quarantine-*`. Until then every start reports the damage again.
+   * Call once the partitions affected by corruption are rebuilt or marked as bootstrapping. Writes checkpoints that
+   * supersede all older files, then renames the corrupt ones to `quarantine-*`. Until then every start reports the
+   * corruption again.
    */
   async quarantineDone(): Promise<void> {
     await this.#checkpoints?.replaceCorrupted()
     this.#state.forgetLosses()
   }
 
-  /** Syncs everything and marks the log as closed. A storage that has failed is only let go. */
+  /** Syncs everything and records a clean shutdown. A storage that has failed writes nothing more. */
   close(): Promise<void> {
     return (this.#closing ??= this.#close())
   }
@@ -374,7 +398,7 @@ export class Storage {
     )
   }
 
-  /** Where to encode the next entry; null in memory only. */
+  /** The sink for the next entry, or null for an in-memory storage. */
   #sink(): EntrySink | null {
     if (this.#wal) return this.#wal.sink
     if (this.#closing) throw new QuorateError('closed', 'the storage is closed')
@@ -387,7 +411,7 @@ export class Storage {
 
   #failed(error: QuorateError): void {
     this.#checkpoints?.failed()
-    this.#options.logger.error({ error: error.message }, 'the storage failed and stops')
+    this.#options.logger.error({ error: error.message }, 'the storage failed and accepts no more changes')
     for (const listener of this.#listeners.splice(0)) listener(error)
   }
 }
@@ -396,14 +420,15 @@ const NO_WAL = { pendingBytes: 0, isOutOfSpace: false }
 
 function memoryBudget(options: StorageOptions, { memtable, hints }: StorageState): MemoryBudget {
   const { bytesMax, clock, logger, processMemory = null, collectGarbage = null } = options
-  // Of all that is resident what is not the memtable's is overhead, hints among it. Without that figure what is live must do.
+  // With process sampling, everything outside the memtable is overhead, including hints. Without it, live data and
+  // hints are counted.
   const dataBytes = processMemory ? (): number => memtable.memoryBytes : (): number => memtable.totalBytes + hints.bytes
   const budget = new MemoryBudget({ bytesMax, dataBytes, processMemory, collectGarbage })
   budget.isFullAt(clock.monotonic())
   if (budget.isTooSmall)
     logger.warn(
       { ...budget.metrics, dataBytesMax: budget.floorBytes },
-      'the budget for memory is too small for the process itself: data may have a little all the same, beyond the budget',
+      'the memory budget is too small for the process itself: data still gets a minimum, so the node will exceed the budget',
     )
   return budget
 }
@@ -412,6 +437,6 @@ function asStorageError(error: unknown): QuorateError {
   if (error instanceof QuorateError) return error
   const full = error instanceof Error && 'code' in error && error.code === 'ENOSPC'
   const why = error instanceof Error ? error.message : String(error)
-  const what = full ? 'the disk is full, free space and start again' : 'the log can not be opened'
+  const what = full ? 'the disk is full, free space and start again' : 'cannot open the WAL'
   return new QuorateError(full ? 'storage-full' : 'storage-failed', `${what}: ${why}`, { cause: error })
 }

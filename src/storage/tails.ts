@@ -1,8 +1,9 @@
-// Large values, one by one where they came: the ends of records, each in a buffer of its own that never changes, by number. Knows nothing
-// of whose they are. Invariant: a number stays with its tail until that is let go, and a tail keeps no more memory alive than it is long,
-// but for what is around it in a message.
+// A numbered table of tails. A tail is the large value at the end of a record, kept outside the arena in the immutable
+// buffer in which it arrived.
+// Invariants: a tail keeps its number until it is removed, and it pins at most `AROUND_BYTES_MAX` more memory than its
+// length.
 
-/** A tail's buffer may be so much larger than the tail: what it came in. */
+/** How much larger than the tail its buffer may be, to allow for the rest of the message that carried it. */
 const AROUND_BYTES_MAX = 16 << 10
 
 export class Tails {
@@ -11,12 +12,12 @@ export class Tails {
   #bytes = 0
   #memoryBytes = 0
 
-  /** Of all tails. */
+  /** The total length of all tails. */
   get bytes(): number {
     return this.#bytes
   }
 
-  /** Of their buffers. */
+  /** The total size of the buffers that back them. */
   get memoryBytes(): number {
     return this.#memoryBytes
   }
@@ -42,7 +43,7 @@ export class Tails {
   }
 }
 
-/** What may be kept for a tail: itself where it never changes and its buffer holds little else, a copy otherwise. */
+/** Returns the tail itself if it is immutable and its buffer holds little else, and a copy otherwise. */
 export function keptTail(tail: Uint8Array, isConstant: boolean): Uint8Array {
   if (isConstant && tail.buffer.byteLength <= tail.length + AROUND_BYTES_MAX) return tail
   const copy = Buffer.allocUnsafeSlow(tail.length)

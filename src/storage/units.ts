@@ -1,5 +1,6 @@
-// What checkpoints cover: unit 0 is the facts (catalog and hints), unit 1 + id a partition. Decides which file counts for which unit, and
-// how far back the log is needed. Knows nothing of disks. Invariant: layers always tile all units; the last one put on a unit counts.
+// A checkpoint covers a range of units. Unit 0 (`FACTS`) is the catalog and the hints, and unit 1 + id is the partition
+// with that id. Layers map each unit to its effective checkpoint, which determines how far back the WAL is needed.
+// Invariant: the layers always tile all units, and the checkpoint layered last over a unit is the effective one.
 
 import type { PartitionId } from '../core/ring/partition.ts'
 import type { Lsn } from './entries.ts'
@@ -7,33 +8,36 @@ import type { Lsn } from './entries.ts'
 export type Unit = number
 
 export const FACTS: Unit = 0
-/** Behind every unit. */
+/** The exclusive upper bound of all units. */
 export const UNITS_END: Unit = 0xffff_ffff
 
 export function unitOf(partition: PartitionId): Unit {
   return partition + 1
 }
 
-/** What a checkpoint stands for: all changes of its units, `from` to before `to`, that are below `lsn`; others from `batch` on. */
+/**
+ * A checkpoint contains every change below `lsn` to the units in [`from`, `to`). Later changes are in the WAL from
+ * `batch` on.
+ */
 export interface Coverage {
   readonly from: Unit
   readonly to: Unit
   readonly lsn: Lsn
-  /** 0: unknown, because its header is damaged (and reported). */
+  /** 0 if unknown, because the header is corrupt (which is reported). */
   readonly batch: number
 }
 
-/** Where no checkpoint is: the log from its beginning. */
+/** The coverage of units that have no checkpoint, which need the WAL from its beginning. */
 export const NOTHING: Coverage = { from: FACTS, to: UNITS_END, lsn: 1, batch: 1 }
 
-/** Consecutive units for which `by` counts. */
+/** A run of consecutive units whose effective checkpoint is `by`. */
 export interface Layer<T extends Coverage> {
   readonly from: Unit
   readonly to: Unit
   readonly by: T
 }
 
-/** Lays each over those before it. */
+/** Returns the layers with `by` placed on top. */
 export function layered<T extends Coverage>(over: readonly Layer<T>[], by: T): Layer<T>[] {
   const { from, to } = by
   const layers: Layer<T>[] = []
@@ -51,7 +55,7 @@ export function layersOf<T extends Coverage>(bottom: T, files: readonly T[]): La
   return layers
 }
 
-/** The one that covers a unit; all units are covered. */
+/** The layer that covers a unit. Every unit has one. */
 export function layerAt<T extends Coverage>(layers: readonly Layer<T>[], unit: Unit): Layer<T> {
   let low = 0
   let high = layers.length - 1
@@ -63,12 +67,15 @@ export function layerAt<T extends Coverage>(layers: readonly Layer<T>[], unit: U
   return layers[low] as Layer<T>
 }
 
-/** The first batch that is not contained everywhere; 0 when it is unknown. */
+/** The first WAL batch that any unit needs, or 0 if unknown. */
 export function firstBatchOf(layers: readonly Layer<Coverage>[]): number {
   return Math.min(...layers.map(({ by }) => by.batch))
 }
 
-/** The first of these segments, in order, that holds anything from the batch on. `batch` of a segment: the next one at its beginning. */
+/**
+ * The number of the segment in which `batch` lies, or 0 if none is known to. `segments` must be in order, each with the
+ * number of its first batch.
+ */
 export function firstNeeded(
   segments: readonly { readonly number: number; readonly batch: number }[],
   batch: number,

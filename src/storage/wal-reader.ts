@@ -1,6 +1,5 @@
-// Reads the log's segments back, in order, and hands over their batches. The batches' numbers are the judge: nothing is lost exactly when
-// they are contiguous. Knows nothing of manifests, nor which segments there should be.
-// Invariant: an intact batch is handed over, a broken one never, and every number that is left out is reported.
+// Replays WAL segments in order. Batches are numbered consecutively, so data was lost exactly when a number is missing.
+// Invariant: every intact batch is applied, a corrupt one never is, and every missing batch number is reported.
 
 import { MalformedBytes } from '../core/bytes.ts'
 import type { Disk } from '../ports/disk.ts'
@@ -9,7 +8,10 @@ import { EntryReader, type EntryTarget } from './entry-reader.ts'
 import { type FileHeader, HEADER_BYTES } from './file-header.ts'
 import { type Frame, FrameReader, type Gap } from './frame-reader.ts'
 
-/** Whether a segment holds nothing but its header and perhaps a batch from before it. False where the disk does not give all of it. */
+/**
+ * Whether a segment is unused: it holds only its header and perhaps a repeated batch. False if part of it is
+ * unreadable.
+ */
 export async function isUnbegun(
   disk: Disk,
   saltCrc: number,
@@ -30,22 +32,22 @@ export async function isUnbegun(
   return !begun && reader.unreadable.length === 0
 }
 
-/** Bytes of a file. */
+/** A byte range in a file. */
 interface Place {
   readonly name: string
   readonly offset: number
   readonly bytes: number
 }
 
-/** What is known before anything of the log is read. */
+/** What the checkpoints establish before the WAL is read. */
 export interface ReadStart {
-  /** That must come first; 0: unknown. */
+  /** The batch that must come first, or 0 if unknown. */
   readonly batch: number
-  /** After those that are known of. */
+  /** The next LSN after those known so far. */
   readonly lsn: Lsn
-  /** The first that is not in every checkpoint: those from there on are applied. */
+  /** The first LSN that some checkpoint may lack. Replay applies changes from here on. */
   readonly applied: Lsn
-  /** Changes may be missing before the first of the log, with whatever batch it begins. */
+  /** Whether changes may be missing before the WAL's first batch, whatever its number. */
   readonly isLoose: boolean
 }
 
@@ -62,10 +64,16 @@ export class WalReader {
   #isLoose: boolean
   #wasClosed = false
   #last: Frame | null = null
-  /** Since the last intact batch, perhaps in an earlier segment: where a missing batch was. */
+  /**
+   * The first unusable bytes since the last intact batch, possibly in an earlier segment. A missing batch is reported
+   * at this location.
+   */
   #gap: Place | null = null
 
-  /** `lost`: changes are missing, from this one on and before that one; those before were applied, none after yet. */
+  /**
+   * `lost(from, to)` reports that the changes in [from, to) are missing. It is called after the earlier changes are
+   * applied and before any later one.
+   */
   constructor(
     disk: Disk,
     saltCrc: number,
@@ -90,22 +98,25 @@ export class WalReader {
     return this.#expected
   }
 
-  /** Of the next change. */
+  /** The LSN for the next change. */
   get lsn(): Lsn {
     return this.#lsn
   }
 
-  /** The change after the last that was applied. Unlike `lsn` it is not beyond what some checkpoint alone has seen. */
+  /**
+   * The LSN after the last change replayed. Unlike `lsn`, it does not advance past changes that only some checkpoints
+   * contain.
+   */
   get applied(): Lsn {
     return this.#applied
   }
 
-  /** The same as at the start: nothing was read yet. */
+  /** `ReadStart.isLoose`, until the first segment header or batch has been read. */
   get isLoose(): boolean {
     return this.#isLoose
   }
 
-  /** What was read ends with a clean shutdown. */
+  /** Whether the WAL read so far ends with a clean shutdown. */
   get wasClosed(): boolean {
     return this.#wasClosed
   }
@@ -116,8 +127,9 @@ export class WalReader {
   }
 
   /**
-   * Applies what is intact in the next segment; resolves with where the end that holds no intact batch begins, or −1. `header`: null when
-   * it is damaged. `from`: the batch before which all must be there by then.
+   * Applies the intact batches of the next segment. Returns the offset of its trailing bytes that hold no intact batch,
+   * or −1 if there are none. `header` is null if it is corrupt. Every batch before `from` must be present by the time
+   * the segment's new batches start.
    */
   async read(name: string, header: FileHeader | null, from: number = header?.batch ?? 0): Promise<number> {
     const file = await this.#disk.open(name, 'existing')
@@ -126,7 +138,7 @@ export class WalReader {
     let isFirst = true
     let reached = header === null
     let disordered = false
-    // The header says with which batch the segment begins; only a repetition of an earlier one may stand before that.
+    // The header gives the segment's first batch. Only a repeat of an earlier batch may precede it.
     const reach = (): void => {
       if (reached || header === null) return
       reached = true
@@ -164,7 +176,7 @@ export class WalReader {
   }
 
   #skipTo(at: Place, sequence: number, lsn: Lsn): void {
-    // 0: unknown, because a checkpoint is damaged (and reported).
+    // `#expected` is 0 if it is unknown because a checkpoint is corrupt, which is already reported.
     const isGap = this.#expected > 0 && sequence > this.#expected
     if (isGap) {
       const { name, offset, bytes } = this.#gap ?? at
@@ -173,7 +185,7 @@ export class WalReader {
     if (isGap || this.#isLoose) this.#lost(this.#applied, lsn)
     this.#isLoose = false
     if (sequence > this.#expected) this.#expected = sequence
-    // Numbers that were given are not given again, though nothing that had them is left.
+    // Never reuse an LSN, even if the change that had it is lost.
     this.#lsn = Math.max(this.#lsn, lsn)
   }
 
@@ -198,7 +210,7 @@ export class WalReader {
         name,
         frame.offset,
         frame.bytes,
-        `an intact batch holds what is not understood: ${error.message}`,
+        `a batch with a valid checksum cannot be decoded: ${error.message}`,
       )
       this.#lost(frame.firstLsn, frame.firstLsn + frame.count)
     }

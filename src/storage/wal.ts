@@ -1,7 +1,8 @@
-// The write side of the log: entries gather into a batch, one batch at a time is appended durably, then the next takes all that came
-// meanwhile, under load a little more: a lone write waits for nobody, a burst shares its syncs. Knows nothing of what entries mean.
-// Invariant: batch k+1 is written only after batch k was synced (recovery tells damage from a torn tail by it); after a failed write
-// or sync nothing is ever written again (Rebello et al., "Can Applications Recover from fsync Failures?", ATC 2020).
+// The write side of the write-ahead log (WAL), with group commit. One batch at a time is appended durably, and the next
+// batch takes every entry that arrived meanwhile. A lone write never waits for others, and a burst shares its syncs.
+// Invariants: batch k+1 is written only after batch k is synced, which is how recovery tells corruption from a torn
+// tail. After a failed write or sync, nothing is written again (Rebello et al., "Can Applications Recover from fsync
+// Failures?", ATC 2020); see `#append` for the exception of ENOSPC.
 
 import { QuorateError } from '../errors.ts'
 import { type Clock, sleep } from '../ports/clock.ts'
@@ -14,27 +15,27 @@ import { writeManifest } from './manifest.ts'
 import { isNoSpace, NoSpaceError } from './no-space.ts'
 import { createSegment, type WalStart, type OwnSegment, Segments } from './segments.ts'
 
-/** A batch is closed to more entries beyond this; one entry may be larger. */
+/** A batch of this size takes no more entries. A single entry may be larger. */
 const BATCH_BYTES_MAX = 4 << 20
-/** A batch's memory is used again by a later one, unless it has grown beyond this. */
+/** A batch's buffer is reused unless it has grown beyond this. */
 const SPARE_BYTES_MAX = 1 << 20
 
 export interface WalOptions {
   readonly disk: Disk
   readonly clock: Clock
   readonly keys: StorageKeys
-  /** A segment is closed at this size. */
+  /** The size at which a segment is closed. */
   readonly segmentBytes: () => number
   readonly start: WalStart
   /**
-   * The last batch before, as it was read back, or null. A sync that failed may have left it in the page cache only, marked clean;
-   * so it is written again, under its old sequence, before anything new.
+   * The last batch that recovery read, or null. A failed sync may have left it only in the page cache, marked clean, so
+   * it is written again under its old number before anything new.
    */
   readonly repeat: Uint8Array | null
-  /** Called after every sync, of so many bytes. */
+  /** Called after every sync with the number of bytes synced. */
   readonly onSynced: (bytes: number) => void
   readonly onFailed: (error: QuorateError) => void
-  /** The disk has no room; it is tried again until it has, or until `close`. */
+  /** Called when an append first fails with ENOSPC. The append is retried until it succeeds or the WAL is closed. */
   readonly onOutOfSpace: () => void
 }
 
@@ -56,7 +57,7 @@ interface Batch {
   } | null
 }
 
-/** A batch that found no room is tried again after this. */
+/** The delay before retrying a batch that failed with ENOSPC. */
 const SPACE_RETRY_MS = 500
 
 const DONE: Promise<void> = Promise.resolve()
@@ -80,9 +81,9 @@ export class WriteAheadLog {
   #closed = false
   #closing = false
   #outOfSpace: PromiseWithResolvers<void> | null = null
-  /** So much longer the segment may become, since there was no room for the next one. */
+  /** Extra bytes allowed in the active segment, because there was no space to create the next one. */
   #grace = 0
-  /** Of a batch that is durable. */
+  /** The frame of a synced batch, kept for reuse. */
   #spare: FrameBuilder | null = null
   readonly #groupCommit: GroupCommit
   #batches = 0
@@ -102,7 +103,7 @@ export class WriteAheadLog {
     this.#syncedLsn = options.start.lsn - 1
   }
 
-  /** Creates the segment to start with; it is durable, and in the manifest, before this resolves. */
+  /** Creates the first segment of this run. It is durable and named in the manifest before this resolves. */
   static async start(options: WalOptions): Promise<WriteAheadLog> {
     const { disk, keys, start, repeat } = options
     const file = await createSegment(disk, keys, start, repeat)
@@ -121,39 +122,39 @@ export class WriteAheadLog {
     return this.#failed
   }
 
-  /** The disk has no room for the batch that it was given, or for the next segment. */
+  /** Whether an append is waiting for disk space. */
   get isOutOfSpace(): boolean {
     return this.#outOfSpace !== null
   }
 
-  /** Of entries that are not synced yet. */
+  /** The size of the entries that are not synced yet. */
   get pendingBytes(): number {
     let bytes = this.#inFlight?.frame.bytes ?? 0
     for (let i = 0; i < this.#queue.length; i++) bytes += (this.#queue[i] as Batch).frame.bytes
     return bytes
   }
 
-  /** By number, the segments that this run began; the last is being written. */
+  /** The segments that this run created, by number. The last one is active. */
   get segments(): ReadonlyMap<number, OwnSegment> {
     return this.#segments.held
   }
 
-  /** Of the segment that is being written. */
+  /** The size of the active segment. */
   get currentBytes(): number {
     return this.#segments.currentBytes
   }
 
-  /** Whether something is being synced or will be, so that `onSynced` is called again. */
+  /** Whether a batch is in flight or queued, so that `onSynced` will be called again. */
   get isBusy(): boolean {
     return this.#inFlight !== null || this.#queue.some(({ frame }) => frame.count > 0)
   }
 
-  /** All changes up to now are below `lsn`; those from there on will be in `batch` or after it. */
+  /** All changes so far are below `lsn`. Later ones will be in `batch` or after it. */
   get position(): { readonly lsn: Lsn; readonly batch: number } {
     return { lsn: this.#nextLsn, batch: this.#nextBatch }
   }
 
-  /** The segments below this number were removed. */
+  /** Forgets the segments below this number, which have been removed. */
   forgetBelow(segment: number): void {
     this.#segments.forgetBelow(segment)
   }
@@ -169,7 +170,7 @@ export class WriteAheadLog {
     }
   }
 
-  /** Where the next entry is encoded; `added` must follow at once. Throws `storage-failed` or `closed`. */
+  /** The sink for the next entry. Call `added` immediately after encoding it. Throws `storage-failed` or `closed`. */
   get sink(): EntrySink {
     if (this.#failed) throw this.#failed
     if (this.#closed) throw new QuorateError('closed', 'the storage is closed')
@@ -187,7 +188,7 @@ export class WriteAheadLog {
     return batch
   }
 
-  /** Numbers the entry that was just encoded. */
+  /** Assigns an LSN to the entry that was just encoded, and schedules its batch. */
   added(): Lsn {
     const batch = this.#queue.at(-1) as Batch
     this.#groupCommit.holds(++batch.frame.count)
@@ -198,7 +199,7 @@ export class WriteAheadLog {
     return this.#nextLsn++
   }
 
-  /** Resolves when the change is durable; rejects with `storage-failed` when it never will be known to be. */
+  /** Resolves when the change is durable. Rejects with `storage-failed` if the WAL has failed. */
   synced(lsn: Lsn): Promise<void> {
     if (this.#failed) return Promise.reject(this.#failed)
     if (lsn <= this.#syncedLsn) return DONE
@@ -207,7 +208,7 @@ export class WriteAheadLog {
       if (lsn >= batch.frame.firstLsn) return this.#waitFor(batch)
     }
     if (this.#inFlight) return this.#waitFor(this.#inFlight)
-    return Promise.reject(new Error(`change ${lsn} was never made`))
+    return Promise.reject(new Error(`LSN ${lsn} has not been assigned to a change`))
   }
 
   #waitFor(batch: Batch): Promise<void> {
@@ -215,7 +216,10 @@ export class WriteAheadLog {
     return batch.waiters.promise
   }
 
-  /** Begins a new segment between two batches. Resolves with where it starts: changes from `lsn` on are in it or after it. */
+  /**
+   * Starts a new segment between two batches. Resolves with its start: changes from `lsn` on are in that segment or a
+   * later one.
+   */
   rotate(): Promise<WalStart> {
     if (this.#failed) return Promise.reject(this.#failed)
     if (this.#closed) return Promise.reject(new QuorateError('closed', 'the storage is closed'))
@@ -233,11 +237,12 @@ export class WriteAheadLog {
    */
   async close(): Promise<boolean> {
     if (this.#closed) return true
-    // Whoever ends does not wait for room.
+    // Shutdown does not wait for disk space.
     this.#closing = true
     this.#outOfSpace?.resolve()
     while (this.#syncedLsn < this.lastLsn) await this.synced(this.lastLsn)
-    // A batch of its own: were it in the last batch of data, damage there would look like a torn tail.
+    // The shutdown record gets its own batch. If it shared the last batch of data, corruption there would look like a
+    // torn tail.
     encodeCleanShutdownEntry(this.sink)
     const last = this.added()
     this.#closed = true
@@ -256,7 +261,7 @@ export class WriteAheadLog {
 
   async #run(): Promise<void> {
     try {
-      // What is written in the same turn of the loop shares the first batch.
+      // Yield once, so that changes made in the same tick share the first batch.
       await DONE
       for (;;) {
         const full = this.#queue.length > 0 && this.#segments.currentBytes >= this.#segmentBytes
@@ -301,7 +306,7 @@ export class WriteAheadLog {
     this.#syncMsMax = Math.max(this.#syncMsMax, syncMs)
     batch.waiters?.resolve()
     if (bytes <= SPARE_BYTES_MAX) {
-      // What it refers to is let go now.
+      // Drop the frame's references to large values now.
       frame.restart(0)
       this.#spare = frame
     }
@@ -309,9 +314,9 @@ export class WriteAheadLog {
   }
 
   /**
-   * Tries again while the disk has no room. That is sound where another failure is not: the disk has cut the file back to where it was,
-   * what lies before was synced by appends of its own, and the whole batch is written again and synced again before it counts. Nothing of
-   * it was told to anybody, and a crash finds it torn or whole, as the last batch of any log.
+   * Appends a batch, retrying on ENOSPC. That is safe, unlike retrying other errors: the disk has truncated the file to
+   * its previous size, earlier batches were synced by their own appends, and the whole batch is written and synced
+   * again. None of it has been acknowledged, so a crash leaves it either torn or whole, like any last batch.
    */
   async #append(chunks: readonly Uint8Array[]): Promise<void> {
     for (;;) {
@@ -340,7 +345,7 @@ export class WriteAheadLog {
   async #nextSegment(): Promise<void> {
     const { disk, keys } = this.#options
     const rotation = this.#rotation
-    // Entries may come in while the segment is made: it begins with the batches that are queued now.
+    // Entries may arrive while the segment is being created. It starts with the batches that are queued now.
     const start = { segment: this.#segments.current + 1, batch: this.#nextBatch, lsn: this.#syncedLsn + 1 }
     try {
       await this.#segments.turnTo(start, await createSegment(disk, keys, start, null))
@@ -351,20 +356,20 @@ export class WriteAheadLog {
       if (!(error instanceof NoSpaceError)) throw error
       rotation?.reject(error)
       if (this.#rotation === rotation) this.#rotation = null
-      // The one that is there may become longer; a batch has a better chance than a file.
+      // Let the active segment grow instead, since an append is likelier to fit than a new file.
       this.#grace = this.#segments.currentBytes
     }
   }
 
-  /** At this size the next one is due. */
+  /** The size at which the next segment is due. */
   get #segmentBytes(): number {
     return this.#options.segmentBytes() + this.#grace
   }
 
-  /** Something that belongs to the log could not be written: the end of all writing. */
+  /** Fails the WAL permanently after a write error, and rejects everything that waits for it. */
   fail(error: unknown): QuorateError {
     if (this.#failed) return this.#failed
-    const failure = new QuorateError('storage-failed', `the log can not be written: ${messageOf(error)}`, {
+    const failure = new QuorateError('storage-failed', `cannot write the WAL: ${messageOf(error)}`, {
       cause: error,
     })
     this.#failed = failure
