@@ -1,4 +1,4 @@
-// What every Clock promises. Run on the real one and on the simulated one alike.
+// The contract of the Clock port, run against both the real and the simulated implementation.
 
 import { describe, expect, test } from 'vitest'
 import { sleep } from '../../src/ports/clock.ts'
@@ -43,7 +43,7 @@ export function clockContract(name: string, subject: () => ClockSubject): void {
       expect(ran).toBe(false)
     })
 
-    test('runs callbacks in the order of their times, never inside the call that set them', async () => {
+    test('runs callbacks in deadline order, and never synchronously', async () => {
       const { clock, complete } = subject()
       const order: number[] = []
       for (const delayMs of [25, 5, 15, 0]) clock.after(delayMs, () => order.push(delayMs))

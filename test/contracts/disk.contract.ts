@@ -1,4 +1,5 @@
-// What every Disk promises while nothing fails. Durability itself can only be judged where power can be cut: test/simulator.
+// The contract of the Disk port when nothing fails. Durability is tested in test/simulator, which can simulate a power
+// loss.
 
 import { describe, expect, test } from 'vitest'
 import type { Disk } from '../../src/ports/disk.ts'
@@ -23,7 +24,7 @@ export function diskContract(name: string, subject: () => Promise<DiskSubject>):
       expect(await disk.list()).toEqual(['a', 'b', 'c-1'])
     })
 
-    check('creating what exists is EEXIST, opening what does not is ENOENT', async (disk) => {
+    check('creating an existing file fails with EEXIST, and using a missing one with ENOENT', async (disk) => {
       await (await disk.open('a', 'create')).close()
       expect(await codeOf(disk.open('a', 'create'))).toBe('EEXIST')
       expect(await codeOf(disk.open('b', 'existing'))).toBe('ENOENT')
@@ -31,7 +32,7 @@ export function diskContract(name: string, subject: () => Promise<DiskSubject>):
       expect(await codeOf(disk.remove('b'))).toBe('ENOENT')
     })
 
-    check('appends all chunks in order, and size follows', async (disk) => {
+    check('appends all chunks in order and updates the size', async (disk) => {
       const file = await disk.open('a', 'create')
       expect(file.size).toBe(0)
       const first = file.append([bytes('one '), bytes(''), bytes('two ')])
@@ -64,7 +65,7 @@ export function diskContract(name: string, subject: () => Promise<DiskSubject>):
       await file.close()
     })
 
-    check('what was read stays as it was read', async (disk) => {
+    check('later writes do not change bytes that a read returned', async (disk) => {
       const file = await disk.open('a', 'create')
       await file.append([bytes('before')])
       const read = await file.read(0, 6)
@@ -75,7 +76,7 @@ export function diskContract(name: string, subject: () => Promise<DiskSubject>):
       await file.close()
     })
 
-    check('truncate cuts the end, and the next append follows it', async (disk) => {
+    check('truncate shortens the file, and the next append starts at the new end', async (disk) => {
       const file = await disk.open('a', 'create')
       await file.append([bytes('0123456789')])
       await file.sync()
@@ -87,7 +88,7 @@ export function diskContract(name: string, subject: () => Promise<DiskSubject>):
       await file.close()
     })
 
-    check('a log takes appends like any file, and shows no room behind them', async (disk) => {
+    check('a create-log file appends like any other and hides its preallocated space', async (disk) => {
       const log = await disk.open('a', 'create-log')
       expect(await codeOf(disk.open('a', 'create-log'))).toBe('EEXIST')
       for (const part of ['header ', 'one ', 'two']) await log.append([bytes(part), bytes('')])
@@ -122,7 +123,7 @@ export function diskContract(name: string, subject: () => Promise<DiskSubject>):
       expect(await disk.list()).toEqual([])
     })
 
-    check('says how much room there is', async (disk) => {
+    check('reports free and total space', async (disk) => {
       const { free, total } = await disk.space()
       expect(free).toBeGreaterThan(0)
       expect(total).toBeGreaterThanOrEqual(free)

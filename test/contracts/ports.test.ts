@@ -1,4 +1,5 @@
-// Every port's contract on both worlds: a fake that passes what the real one passes may stand in for it.
+// Runs each port's contract against the real and the simulated implementation, so that the simulator's results carry
+// over to production.
 
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -74,7 +75,8 @@ transportContract('simulated', () => {
     address: 'server:0',
     complete: (promise) => time.runToCompletion(promise),
     until: async (condition) => {
-      if (!(await time.runUntilCondition(condition, 60_000))) throw new Error('never happened')
+      if (!(await time.runUntilCondition(condition, 60_000)))
+        throw new Error('the condition was not met within 60 s of virtual time')
     },
   }
 })

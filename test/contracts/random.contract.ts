@@ -1,11 +1,11 @@
-// What every Random promises.
+// The contract of the Random port.
 
 import { describe, expect, test } from 'vitest'
 import type { Random } from '../../src/ports/random.ts'
 
 export function randomContract(name: string, subject: () => Random): void {
   describe(`random: ${name}`, () => {
-    test('bytes have the asked length and do not repeat', () => {
+    test('bytes have the requested length and do not repeat', () => {
       const random = subject()
       for (const length of [0, 1, 7, 8, 16, 33]) expect(random.bytes(length).length).toBe(length)
       const seen = new Set(Array.from({ length: 1000 }, () => Buffer.from(random.bytes(8)).toString('hex')))

@@ -1,4 +1,4 @@
-// What every Transport promises while nothing fails, and how it says that something did.
+// The contract of the Transport port: normal operation, and how failures are reported.
 
 import { describe, expect, test } from 'vitest'
 import { QuorateError } from '../../src/errors.ts'
@@ -7,13 +7,13 @@ import type { Connection, Listener, Transport } from '../../src/ports/transport.
 export interface TransportSubject {
   readonly server: Transport
   readonly client: Transport
-  /** Where the server can listen: any free port. */
+  /** An address on which the server can listen, with port 0. */
   readonly address: string
   complete<T>(promise: Promise<T>): Promise<T>
   until(condition: () => boolean): Promise<void>
 }
 
-/** One end, with all that happened to it. */
+/** One end of a connection, with a record of its events. */
 interface End {
   readonly connection: Connection
   readonly received: () => Buffer
@@ -82,7 +82,7 @@ export function transportContract(name: string, subject: () => TransportSubject)
     })
 
     check(
-      'delivers what the acceptor said at once',
+      'delivers bytes that the server writes immediately on accept',
       async (near, _far, world) => {
         await world.until(() => near.received().length === 7)
         expect(near.received().toString()).toBe('welcome')
@@ -92,7 +92,7 @@ export function transportContract(name: string, subject: () => TransportSubject)
       },
     )
 
-    check('close is heard on both sides, once', async (near, far, world) => {
+    check('onClose runs once on each side', async (near, far, world) => {
       near.connection.close()
       near.connection.close()
       await world.until(() => near.closes() > 0 && far.closes() > 0)
@@ -102,14 +102,14 @@ export function transportContract(name: string, subject: () => TransportSubject)
       expect([near.closes(), far.closes()]).toEqual([1, 1])
     })
 
-    check('what was written before close arrives', async (near, far, world) => {
+    check('bytes written before close are delivered', async (near, far, world) => {
       near.connection.write(Buffer.from('goodbye'))
       near.connection.close()
       await world.until(() => far.closes() > 0)
       expect(far.received().toString()).toBe('goodbye')
     })
 
-    check('a reader that pauses holds the writer back, and loses nothing', async (near, far, world) => {
+    check('a paused reader applies back-pressure to the writer and loses nothing', async (near, far, world) => {
       far.connection.pause()
       const chunk = Buffer.alloc(256 * 1024, 'x')
       let written = 0
@@ -119,7 +119,7 @@ export function transportContract(name: string, subject: () => TransportSubject)
       }
       expect(near.connection.pendingBytes).toBeGreaterThan(0)
       expect(near.connection.write(Buffer.from('!'))).toBe(false)
-      // More than any kernel buffers on its own, so that the writer stays blocked.
+      // Write more than any kernel buffers, so that the writer stays blocked.
       for (let i = 0; i < 64; i++) {
         near.connection.write(chunk)
         written += chunk.length
@@ -131,7 +131,7 @@ export function transportContract(name: string, subject: () => TransportSubject)
       expect(near.connection.write(Buffer.from('?'))).toBe(true)
     })
 
-    test('connecting to nobody is unreachable', async () => {
+    test('connecting to an address with no listener fails with unreachable', async () => {
       const world = subject()
       const listener = await world.complete(world.server.listen(world.address, () => {}))
       await world.complete(listener.close())
@@ -140,7 +140,7 @@ export function transportContract(name: string, subject: () => TransportSubject)
       await expect(world.complete(failed)).rejects.toBeInstanceOf(QuorateError)
     })
 
-    test('an address that is taken cannot be bound, and can after it was freed', async () => {
+    test('an address in use cannot be bound until its listener closes', async () => {
       const world = subject()
       const listener = await world.complete(world.server.listen(world.address, () => {}))
       await expect(world.complete(world.server.listen(listener.address, () => {}))).rejects.toMatchObject({
@@ -152,7 +152,7 @@ export function transportContract(name: string, subject: () => TransportSubject)
       await world.complete(again.close())
     })
 
-    test('an address of its own resolves to itself', async () => {
+    test("a listener's address resolves to itself", async () => {
       const world = subject()
       const listener = await world.complete(world.server.listen(world.address, () => {}))
       expect(await world.complete(world.client.resolve(listener.address))).toEqual([listener.address])

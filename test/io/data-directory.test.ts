@@ -1,4 +1,4 @@
-// Who may read a data directory, and what a node says when it cannot use one.
+// The permissions of a data directory, and the error messages for an unusable one.
 
 import { execFile } from 'node:child_process'
 import {

@@ -1,4 +1,4 @@
-// The descriptor budget, and what keeps working when no descriptor is left all the same.
+// The descriptor budget, and what keeps working if descriptors run out anyway.
 
 import { execFile } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'

@@ -19,7 +19,7 @@ afterEach(async () => {
   await rm(path, { recursive: true, force: true })
 })
 
-/** A process that locks the directory; its first word says how that went. */
+/** Spawns a process that tries to lock the directory. `word` is its output: `locked`, or the error code. */
 async function holder(): Promise<{ child: ChildProcess; word: string }> {
   const module = new URL('../../src/io/directory-lock.ts', import.meta.url).href
   const script = `import { lockDirectory } from ${JSON.stringify(module)}
@@ -37,24 +37,27 @@ function gone(child: ChildProcess): Promise<void> {
 }
 
 describe('a data directory', () => {
-  test('is held once, and free after its release', async () => {
+  test('has one holder at a time, and is free after its release', async () => {
     const release = await lockDirectory(path)
     await expect(lockDirectory(path)).rejects.toMatchObject({ code: 'config' })
     await release()
     const again = await lockDirectory(path)
     await again()
-    // Numbered locks never go back, and older ones are cleared away.
+    // Lock numbers only increase, and older lock files are removed.
     expect(await readdir(path)).toEqual(['.lock.2'])
   })
 
-  // Nobody, not even root, can make a socket in there.
-  test.skipIf(process.platform !== 'linux')('that cannot be written is named, with the reason', async () => {
-    await expect(lockDirectory('/proc/self')).rejects.toThrow(
-      /^cannot use \/proc\/self as the data directory: .*\(E[A-Z]+\)/,
-    )
-  })
+  // Not even root can create a socket in /proc/self.
+  test.skipIf(process.platform !== 'linux')(
+    'that is not writable is rejected with its path and the reason',
+    async () => {
+      await expect(lockDirectory('/proc/self')).rejects.toThrow(
+        /^cannot use \/proc\/self as the data directory: .*\(E[A-Z]+\)/,
+      )
+    },
+  )
 
-  test('that cannot be made is named, with the reason', async () => {
+  test('that cannot be created is rejected with its path and the reason', async () => {
     const below = join(path, 'file', 'below')
     await writeFile(join(path, 'file'), '')
     await expect(lockDirectory(below)).rejects.toMatchObject({
@@ -63,7 +66,7 @@ describe('a data directory', () => {
     })
   })
 
-  test('of a killed process is taken over at once', async () => {
+  test('locked by a killed process is taken over immediately', async () => {
     const { child, word } = await holder()
     expect(word).toBe('locked')
     await expect(lockDirectory(path)).rejects.toMatchObject({ code: 'config' })
@@ -74,13 +77,13 @@ describe('a data directory', () => {
     await release()
   })
 
-  test('of a stopped process is not', async () => {
+  test('locked by a suspended process stays locked', async () => {
     const { child } = await holder()
     child.kill('SIGSTOP')
     await expect(lockDirectory(path)).rejects.toMatchObject({ code: 'config' })
   })
 
-  test('goes to one of many that find it stale together', async () => {
+  test('with a stale lock goes to exactly one of many concurrent contenders', async () => {
     const { child } = await holder()
     child.kill('SIGKILL')
     await gone(child)
@@ -121,7 +124,7 @@ describe.each(['linux', 'darwin'] as const)('a path too long for a socket addres
     expect(await readdir(temporary)).toEqual([])
   })
 
-  test.each(['missing', 'x'.repeat(120)])('is locked although TMPDIR is of no use: %s', async (name) => {
+  test.each(['missing', 'x'.repeat(120)])('is locked even if TMPDIR is unusable: %s', async (name) => {
     vi.stubEnv('TMPDIR', join(path, name))
     const deep = join(path, 'd'.repeat(200))
     const release = await lockDirectory(deep)

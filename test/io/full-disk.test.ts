@@ -1,4 +1,4 @@
-// What a full file system does to a file. Needs to mount a small tmpfs; says so and is skipped where that is not allowed.
+// FileDisk on a full file system. The tests mount a small tmpfs, and are skipped where that is not allowed.
 
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -31,10 +31,10 @@ test.skipIf(!mounted)(
 )
 
 test.skipIf(!mounted)(
-  'a log takes the same append again when there is room (skipped where mount is not allowed)',
+  'an append to a create-log file can be retried once space is freed (skipped where mount is not allowed)',
   async () => {
     const disk = await FileDisk.open(path)
-    const log = await disk.open('room', 'create-log')
+    const log = await disk.open('segment', 'create-log')
     await log.append([bytes('header ')])
     await log.append([bytes('one ')])
     const { free } = await disk.space()
@@ -50,7 +50,7 @@ test.skipIf(!mounted)(
     expect(log.size).toBe(300_012)
     expect(text(await log.read(0, 12))).toBe('header one x')
     await log.close()
-    await disk.remove('room')
+    await disk.remove('segment')
     await disk.close()
   },
 )

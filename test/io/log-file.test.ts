@@ -1,4 +1,4 @@
-// What a log's file holds on a real disk: the room ahead of it, and that nothing of it stays.
+// Preallocation of WAL segments on a real disk, and which directory entries FileDisk lists.
 
 import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -7,7 +7,7 @@ import { expect, test } from 'vitest'
 import { FileDisk } from '../../src/io/file-disk.ts'
 import { bytes } from '../contracts/disk.contract.ts'
 
-test('an open log ends in zeros from its second append on, a closed one with its content', async () => {
+test('an open segment ends in zeros from its second append on, and closing removes them', async () => {
   const path = await mkdtemp(join(tmpdir(), 'quorate-log-'))
   const disk = await FileDisk.open(path)
   const stored = (): Promise<Buffer> => readFile(join(path, 'log'))
@@ -27,8 +27,8 @@ test('an open log ends in zeros from its second append on, a closed one with its
   await rm(path, { recursive: true })
 })
 
-// The root of a volume has one: such a node never started.
-test('a directory beside the files is nobody’s file', async () => {
+// The root of a volume has a lost+found directory.
+test('list ignores subdirectories', async () => {
   const path = await mkdtemp(join(tmpdir(), 'quorate-log-'))
   await mkdir(join(path, 'lost+found'))
   const disk = await FileDisk.open(path)

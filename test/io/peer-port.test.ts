@@ -1,4 +1,4 @@
-// What else may knock at the peer port, and links over real sockets.
+// How the peer port treats clients that are not peers, and links over real sockets.
 
 import { createConnection } from 'node:net'
 import { afterEach, describe, expect, test, vi } from 'vitest'
@@ -28,7 +28,7 @@ async function listening(received: string[] = []): Promise<{ listener: Listener;
   return { listener, accepted }
 }
 
-/** Everything the port answers to these bytes until it closes. */
+/** Sends `bytes` and returns everything that the port replies before it closes the connection. */
 function knock(address: string, bytes: string): Promise<string> {
   const [host = '', port = ''] = address.split(':')
   return new Promise((resolve) => {
@@ -43,7 +43,7 @@ function knock(address: string, bytes: string): Promise<string> {
 }
 
 describe('the peer port', () => {
-  test('turns strangers away shortly', async () => {
+  test('rejects other protocols with an HTTP error', async () => {
     const { listener, accepted } = await listening()
     expect(await knock(listener.address, 'GET / HTTP/1.1\r\nHost: x\r\n\r\n')).toMatch(/^HTTP\/1.1 426 /)
     expect(
@@ -54,7 +54,7 @@ describe('the peer port', () => {
     expect(accepted).toEqual([])
   })
 
-  test('hands over bytes that came together with the upgrade', async () => {
+  test('delivers bytes that arrive in the same packet as the upgrade request', async () => {
     const received: string[] = []
     const { listener } = await listening(received)
     const [host = '', port = ''] = listener.address.split(':')
@@ -92,7 +92,7 @@ describe('the peer port', () => {
     expect(remotes).toEqual([expect.stringMatching(/^\[::1\]:\d+$/), expect.stringMatching(/^\[::1\]:\d+$/)])
   })
 
-  test('a server that speaks something else is unreachable', async () => {
+  test('connecting to a plain HTTP server fails with unreachable', async () => {
     const { createServer } = await import('node:http')
     const server = createServer((_, response) => response.end('hello'))
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
@@ -104,7 +104,7 @@ describe('the peer port', () => {
     })
   })
 
-  test('a server that never answers is unreachable in time', async () => {
+  test('connecting to a server that never answers times out with unreachable', async () => {
     const { createServer } = await import('node:net')
     const server = createServer(() => {})
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
@@ -118,7 +118,7 @@ describe('the peer port', () => {
 })
 
 describe('links over sockets', () => {
-  test('find each other, answer, and carry a large value', async () => {
+  test('connect, answer requests, and carry a large value', async () => {
     const table = new Map<string, string>()
     const start = async (name: string): Promise<PeerLinks> => {
       const clock = new SystemClock()

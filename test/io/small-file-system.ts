@@ -1,4 +1,4 @@
-// A small file system of its own, for what happens when it is full. Needs to mount a tmpfs; says where that is not allowed.
+// Mounts a small tmpfs for tests of a full disk. `mounted` is false where mounting is not allowed.
 
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll } from 'vitest'
 
-/** `size` as mount takes it; gone after all tests of the file. */
+/** `size` is in the syntax of mount(8). The file system is removed after the test file has run. */
 export function smallFileSystem(size: string): { readonly path: string; readonly mounted: boolean } {
   const path = mkdtempSync(join(tmpdir(), 'quorate-full-'))
   let mounted = true

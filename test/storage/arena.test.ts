@@ -1,4 +1,4 @@
-// The arena beside a plain map of what is in it: random items come and go, cleaning moves them, and nothing of them changes.
+// Checks the arena against a plain map while random items are added, freed and moved by compaction.
 
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
@@ -15,11 +15,11 @@ const STEP: fc.Arbitrary<Step> = fc.tuple(
   fc.nat(SIZES.length - 1).map((at) => SIZES[at] as number),
 )
 
-/** Items that begin with their size and identity, and are filled with it. */
+/** Owns test items. Each starts with its size and id, and is filled with the id. */
 class Owner {
   readonly refs = new Map<number, { ref: Ref; bytes: number }>()
   readonly arena: Arena
-  /** In no order. */
+  /** Unordered. */
   readonly #ids: number[] = []
   moved = 0
   #nextId = 1
@@ -66,7 +66,7 @@ class Owner {
     this.arena.compactSome(held.bytes)
   }
 
-  /** Identities of what is held and is not as it was written. */
+  /** The ids of live items whose bytes differ from what was written. */
   get spoiled(): number[] {
     return this.#ids.filter((id) => {
       const { ref, bytes } = this.refs.get(id) ?? { ref: 0, bytes: 0 }
@@ -82,7 +82,7 @@ class Owner {
   }
 }
 
-it('keeps every item whole, wherever cleaning moves it', () => {
+it('keeps every item intact when compaction moves it', () => {
   let moved = 0
   fc.assert(
     fc.property(
@@ -100,7 +100,7 @@ it('keeps every item whole, wherever cleaning moves it', () => {
         const max = Math.max(0, ...[...owner.refs.values()].map(({ bytes }) => bytes))
         for (let left = owner.refs.size; left > 0; left--) owner.free(left)
         expect(owner.arena.liveBytes).toBe(0)
-        // Segments in use: that being filled, that of survivors, that being cleaned, spare ones; of a small arena they are small.
+        // Allow for the head, survivor, victim and spare segments.
         expect(owner.arena.bytes).toBeLessThan(6 * (1 << 20) + max)
       },
     ),
@@ -109,7 +109,7 @@ it('keeps every item whole, wherever cleaning moves it', () => {
   expect(moved).toBeGreaterThan(1000)
 })
 
-it('holds little more than what is live, and what it may leave lying', () => {
+it('uses little more memory than the live bytes plus deadBytesMin', () => {
   for (const deadBytesMin of [0, 1 << 20]) {
     const owner = new Owner(deadBytesMin)
     const live = 40_000 * 160
@@ -119,13 +119,13 @@ it('holds little more than what is live, and what it may leave lying', () => {
       owner.add(160)
     }
     expect(owner.arena.liveBytes).toBe(live)
-    // And five segments, as above.
+    // Plus five segments: the head, the survivors, the victim and two spares.
     expect(owner.arena.bytes).toBeLessThan(1.09 * live + deadBytesMin + 5 * (1 << 20))
     expect(owner.arena.bytes).toBeGreaterThan(live + deadBytesMin / 2)
   }
 })
 
-it('gives back what it does not use', () => {
+it('releases segments that become empty', () => {
   const table = new PackedMemtable()
   for (let kib = 8; kib < 250; kib += 8) {
     table.put(1, 'b', 'k', Buffer.alloc(kib << 10), 1)

@@ -1,4 +1,4 @@
-// The budgets' arithmetic: when memory and disk count as full, and that they do not flap.
+// When the memory and disk budgets count as full, and that they do not flap.
 
 import { describe, expect, test } from 'vitest'
 import type { Clock } from '../../src/ports/clock.ts'
@@ -12,9 +12,9 @@ const MIB = 1 << 20
 
 interface Process {
   data: number
-  /** Given back by data and not collected yet. */
+  /** Released by data but not yet garbage-collected. */
   garbage: number
-  /** Collected, and kept by the allocator. */
+  /** Collected, but kept resident by the allocator. */
   kept: number
   rest: number
 }
@@ -34,7 +34,7 @@ function memory(bytesMax: number, collect: (() => void) | null = null): { budget
 }
 
 describe('memory', () => {
-  test('is full where data and the rest of the process come near the budget, until a twentieth is free', () => {
+  test('is full when data plus overhead nears the budget, until 5% is free', () => {
     const { budget, state } = memory(300 * MIB)
     state.data = 179 * MIB
     expect(budget.isFullAt(0)).toBe(false)
@@ -46,7 +46,7 @@ describe('memory', () => {
     expect(budget.isFullAt(2000)).toBe(false)
   })
 
-  test('counts what was freed when the collector has it, although the allocator keeps it', () => {
+  test('counts released memory as free once it is collected, even if the allocator keeps it', () => {
     const { budget, state } = memory(300 * MIB)
     state.data = 190 * MIB
     expect(budget.isFullAt(0)).toBe(true)
@@ -56,7 +56,7 @@ describe('memory', () => {
     state.garbage = 0
     state.kept = 90 * MIB
     expect(budget.isFullAt(20_000)).toBe(false)
-    // What takes its place is counted no more than once.
+    // New data that reuses the kept memory is not counted twice.
     for (let now = 21_000; !budget.isFullAt(now); now += 1000) {
       state.data += 5 * MIB
       state.kept = Math.max(0, state.kept - 5 * MIB)
@@ -65,7 +65,7 @@ describe('memory', () => {
     expect(state.data).toBeLessThanOrEqual(190 * MIB)
   })
 
-  test('asks for a collection where data gave back enough and nothing shows it, not all the time', () => {
+  test('forces a rate-limited collection when released data has not been collected', () => {
     let asked = 0
     const { budget, state } = memory(300 * MIB, () => void asked++)
     state.data = 190 * MIB
@@ -79,7 +79,7 @@ describe('memory', () => {
     expect(budget.isFullAt(27_000)).toBe(false)
   })
 
-  test('asks for collections beyond the budget, ever more seldom where they do not help', () => {
+  test('forces collections above the budget, and backs off while they do not help', () => {
     const asked: number[] = []
     let now = 0
     const { budget, state } = memory(300 * MIB, () => void asked.push(now / 1000))
@@ -99,7 +99,7 @@ describe('memory', () => {
     expect(asked.slice(6)).toEqual([500, 505, 515])
   })
 
-  test('sees the heap shrink although the allocator keeps what data gave back', () => {
+  test('notices a shrinking heap while the allocator keeps released memory', () => {
     const { budget, state } = memory(300 * MIB)
     state.rest = 140 * MIB
     state.data = 150 * MIB
@@ -113,7 +113,7 @@ describe('memory', () => {
     expect(now).toBeLessThan(60_000)
   })
 
-  test('takes the garbage of requests near its peaks, and does not flap', () => {
+  test('estimates request garbage near its peaks, and does not flap', () => {
     const { budget, state } = memory(300 * MIB)
     const random = new SeededRandom('garbage')
     let [changes, wasFull, resident] = [0, false, 0]
@@ -132,7 +132,7 @@ describe('memory', () => {
     expect(state.data).toBeGreaterThan(130 * MIB)
   })
 
-  test('leaves data a little where the budget is too small for the process', () => {
+  test('grants data a minimum when the budget is too small for the process', () => {
     const { budget, state } = memory(64 * MIB)
     state.data = 15 * MIB
     expect(budget.isFullAt(0)).toBe(false)
@@ -144,7 +144,7 @@ describe('memory', () => {
     expect(memory(300 * MIB).budget.isTooSmall).toBe(false)
   })
 
-  test('is for data alone where nobody tells what is resident', () => {
+  test('applies to data alone when process memory is not sampled', () => {
     let data = 999
     const budget = new MemoryBudget({
       bytesMax: 1000,
@@ -163,7 +163,7 @@ describe('memory', () => {
 })
 
 describe('disk', () => {
-  test('keeps a reserve that is a small part of little, and enough for three checkpoints of much', () => {
+  test('reserves 32 MiB or three checkpoints, but at most 15% of a small disk', () => {
     expect(reserveOf(1000 * MIB, 0)).toBe(32 * MIB)
     expect(reserveOf(1000 * MIB, 16 * MIB)).toBe(48 * MIB)
     expect(reserveOf(64 * MIB, 2 * MIB)).toBeCloseTo(9.6 * MIB)
@@ -184,11 +184,11 @@ describe('disk', () => {
   test.each([
     ['a budget', Infinity, 1000],
     ['a file system', 1000, null],
-  ])('%s is full but for the reserve, until half as much again is free', async (_what, capacity, bytesMax) => {
+  ])('%s is full at its reserve, until 1.5 times the reserve is free', async (_what, capacity, bytesMax) => {
     const { state, budget, file } = await budgetOf(capacity, bytesMax)
     await file.append([Buffer.alloc(840)])
     expect(budget.isFullAt(state.now)).toBe(false)
-    // What waits for the disk will be there.
+    // Pending bytes count as used.
     state.pending = 20
     expect(budget.isFullAt(state.now)).toBe(true)
     state.pending = 0
@@ -202,7 +202,7 @@ describe('disk', () => {
     expect(budget.metrics).toMatchObject({ usedBytes: 770, reserveBytes: 150 })
   })
 
-  test('asks the file system at most once a second, and again after something was removed', async () => {
+  test('queries the file system at most once a second, and again after a removal', async () => {
     const { crash, disk, state, budget } = await budgetOf(1000, null)
     let asked = 0
     const { space } = crash
@@ -218,14 +218,14 @@ describe('disk', () => {
     expect(asked).toBe(2)
   })
 
-  test('limits nothing where the file system does not tell', async () => {
+  test('imposes no limit when the file system does not report its space', async () => {
     const { crash, state, budget } = await budgetOf(10, null)
     crash.space = () => Promise.reject(new Error('ENOSYS'))
     await budget.ask()
     expect([budget.isFullAt(state.now), budget.size, budget.metrics.freeBytes]).toEqual([false, Infinity, 0])
   })
 
-  test('counts what is in files: written, cut, renamed, removed, and found', async () => {
+  test('tracks existing files, appends, truncations, renames and removals', async () => {
     const crash = new CrashDisk()
     const found = await crash.open('quarantine-x', 'create')
     await found.append([Buffer.alloc(7)])

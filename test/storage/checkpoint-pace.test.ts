@@ -10,8 +10,8 @@ async function isDone(promise: Promise<void>): Promise<boolean> {
   return done
 }
 
-describe('the pace of checkpoints', () => {
-  it('is free while the log is idle, and a few bytes for each byte of log while it is busy', async () => {
+describe('the checkpoint rate', () => {
+  it('is unlimited while the WAL is idle, and proportional to WAL writes while it is busy', async () => {
     const wal = { isBusy: false }
     const pace = new CheckpointPace(wal)
     expect(await isDone(pace.spent(50 * MIB, () => false))).toBe(true)
@@ -23,7 +23,7 @@ describe('the pace of checkpoints', () => {
     expect(await isDone(spent)).toBe(true)
   })
 
-  it('grows with what the log has too much', async () => {
+  it('rises when the WAL exceeds its target size', async () => {
     const pace = new CheckpointPace({ isBusy: true })
     await pace.spent(256 << 10, () => false)
     expect(pace.blockBytes).toBe(64 << 10)
@@ -33,7 +33,7 @@ describe('the pace of checkpoints', () => {
     expect(await isDone(spent)).toBe(true)
   })
 
-  it('lets go whoever is waiting when the log ends', async () => {
+  it('stops holding back a writer that has been abandoned', async () => {
     const pace = new CheckpointPace({ isBusy: true })
     let isOver = false
     const spent = pace.spent(50 * MIB, () => isOver)

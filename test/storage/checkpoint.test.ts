@@ -3,7 +3,7 @@ import { CrashDisk } from './crash-disk.ts'
 import { contentOf, ACTOR, openStorage, keyStateOf } from './fixture.ts'
 
 describe('checkpoints', () => {
-  it('bound the log while writes go on, and lose none of them', async () => {
+  it('bound the WAL while writes continue, and lose none of them', async () => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk, { segmentBytesMax: 20_000, checkpointBytesMin: 50_000 })
     for (let i = 0; i < 3000; i++) {
@@ -18,28 +18,28 @@ describe('checkpoints', () => {
     await storage.synced(storage.lastLsn)
     expect(storage.stats.checkpoints).toBeGreaterThan(5)
     expect(storage.stats.walBytes).toBeLessThan(300_000)
-    // 36 kB in three partitions, in ranges of at least 12.5 kB, one of them perhaps twice.
+    // The data is 36 kB in three partitions. Ranges are at least 12.5 kB, and one may be on disk twice.
     expect([...disk.names.keys()].filter((name) => name.startsWith('checkpoint-')).length).toBeLessThanOrEqual(4)
     const content = contentOf(storage)
     for (const left of [disk.powerCut(), CrashDisk.of(disk.image())]) {
       const again = await openStorage(left)
       expect(again.recovery.corrupted).toEqual([])
       expect(contentOf(again)).toBe(content)
-      // What an interrupted checkpoint left behind is gone.
+      // Recovery has removed the files of an interrupted checkpoint.
       const names = [...left.names.keys()]
       expect(names.filter((name) => name.startsWith('checkpoint-')).length).toBeLessThanOrEqual(3)
       expect(names.filter((name) => name.endsWith('.tmp'))).toEqual([])
     }
   })
 
-  it('publishes nothing that the log has not synced', async () => {
+  it('are not published before the WAL has synced their contents', async () => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk, { checkpointBytesMin: 1000 })
     const names = (): string[] => [...disk.names.keys()].filter((name) => name.startsWith('checkpoint-'))
     const blocked = Promise.withResolvers<void>()
     let begun = false
     disk.delay = (operation, name) => {
-      // A write that the checkpoint will contain, while the log's disk is slow.
+      // Make a write that the checkpoint will contain, and hold back its WAL sync.
       if (operation === 'append' && name.startsWith('checkpoint') && !begun) {
         begun = true
         storage.putRecord(16, 'b', 'late', Buffer.alloc(10), [])
@@ -55,7 +55,7 @@ describe('checkpoints', () => {
     expect(names()).toEqual(['checkpoint-00000001'])
   })
 
-  it('gives up for lack of space without failing the log, and says that it is full', async () => {
+  it('that run out of space mark the storage as full without failing the WAL', async () => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk, { checkpointBytesMin: 1000 })
     let space = false
@@ -72,7 +72,7 @@ describe('checkpoints', () => {
     expect(storage.stats.checkpoints).toBeGreaterThan(0)
   })
 
-  it('clears away the segments that many starts leave', async () => {
+  it('remove the segments left by many restarts', async () => {
     const disk = new CrashDisk()
     for (let i = 0; i < 80; i++) {
       const storage = await openStorage(disk)
@@ -85,7 +85,7 @@ describe('checkpoints', () => {
     expect(storage.stats.segments).toBe(1)
   })
 
-  it('is abandoned when the storage closes', async () => {
+  it('are abandoned when the storage closes', async () => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk, { checkpointBytesMin: 1000 })
     for (let i = 0; i < 2000; i++) storage.putRecord(16, 'b', `k${i}`, Buffer.alloc(500), [])

@@ -1,14 +1,16 @@
-// Clocks and the catalog are in checkpoints, but are no records: where they are more than the rest, checkpoints must still have an end.
+// Checkpoints hold clocks and the catalog as well as records. When those outweigh the records, the checkpoints must not
+// look permanently stale and be rewritten without end.
 import { expect, it } from 'vitest'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
 import { CrashDisk } from '../storage/crash-disk.ts'
 import { ACTOR, openStorage } from './fixture.ts'
 
-it('many lives in the clocks do not make every write a checkpoint', async () => {
+it('large clocks do not trigger a checkpoint on every write', async () => {
   const disk = new CrashDisk()
   const min = 64 << 10
   const storage = await openStorage(disk, { segmentBytesMax: 1 << 20, checkpointBytesMin: min })
-  // 64 partitions, 200 lives each: 140 KB of clocks. (Real: 1024 partitions and some 1,500 runs of processes for the default of 16 MiB.)
+  // 64 partitions with 200 actors each give 140 KB of clocks. In production, 1024 partitions and about 1,500 process
+  // runs reach the default of 16 MiB.
   for (let p = 0; p < 64; p++) {
     const clock = DotSet.empty()
     for (let l = 0; l < 200; l++) clock.add({ actor: (l * 7919 + 1).toString(16).padStart(16, '0'), counter: 1 + l })
@@ -24,6 +26,6 @@ it('many lives in the clocks do not make every write a checkpoint', async () => 
     written += 150
   }
   const { checkpoints } = storage.stats
-  // 30 kB of log: not one checkpoint is due.
+  // 30 kB of WAL is too little to make a checkpoint due.
   expect(checkpoints - before.checkpoints).toBeLessThanOrEqual(1)
 })

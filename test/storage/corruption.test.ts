@@ -1,5 +1,6 @@
-// Every way to harm a small directory, one at a time: the outcome is the exact state, an earlier state whose torn tail was cut, or
-// reported damage. Never a wrong value, never silence, never a start that fails.
+// Corrupts a small data directory in every way, one at a time. Recovery must yield the exact state, an earlier state
+// after truncating a torn tail, or a report of corruption. It must never return a wrong value, lose synced data
+// silently, or fail to start.
 
 import { whole } from '../../src/core/bytes.ts'
 import { describe, expect, it } from 'vitest'
@@ -22,7 +23,7 @@ const CHANGES: readonly ((storage: Storage) => number)[] = [
 
 interface Made {
   readonly image: Image
-  /** The contents after each change, the empty one first. */
+  /** The contents after each change, starting with the empty storage. */
   readonly contents: readonly string[]
   readonly identity: string
 }
@@ -41,7 +42,7 @@ async function make(how: { close: boolean; segmentBytesMax?: number; checkpoint?
     storage.setCatalog('filler', null)
     while (storage.stats.checkpoints === 0) await storage.synced(storage.lastLsn)
     await storage.synced(storage.putRecord(16, 'b', 'k9', Buffer.from('late'), [{ actor: ACTOR, counter: 3 }]))
-    // Nothing may fall back behind the checkpoint.
+    // Recovery may not go back to a state before the checkpoint.
     contents.splice(0, contents.length - 1)
     contents.push(contentOf(storage))
   }
@@ -49,32 +50,32 @@ async function make(how: { close: boolean; segmentBytesMax?: number; checkpoint?
   return { image: disk.image(), contents, identity: storage.identity }
 }
 
-/** Opens what is left and judges; returns what was decided. */
-async function judge(made: Made, image: Image, exactOnly = false, deep = true): Promise<'exact' | 'cut' | 'damage'> {
+/** Opens the image, checks the recovered state, and classifies the outcome. */
+async function judge(made: Made, image: Image, exactOnly = false, deep = true): Promise<'exact' | 'cut' | 'corrupt'> {
   const disk = CrashDisk.of(image)
   const storage = await openStorage(disk, { seed: 9 })
   const content = contentOf(storage)
   const exact = content === made.contents.at(-1)
   const { corrupted, tornBytes } = storage.recovery
-  const outcome = corrupted.length > 0 ? 'damage' : exact ? 'exact' : 'cut'
+  const outcome = corrupted.length > 0 ? 'corrupt' : exact ? 'exact' : 'cut'
   if (outcome === 'cut') {
     expect(made.contents).toContain(content)
-    expect(exactOnly, `silent loss; cut ${tornBytes} bytes`).toBe(false)
+    expect(exactOnly, `silent data loss; ${tornBytes} bytes were truncated`).toBe(false)
   }
-  // Whatever was damaged: every record is one that was once written.
+  // Whatever was corrupted, every recovered record was once written.
   for (const partition of storage.partitions()) {
     for (const { key, bytes } of storage.memtable.scan(partition, null)) {
       expect(['k1 first', 'k1 third', 'k2 second', 'k9 late']).toContain(`${key} ${whole(bytes).toString()}`)
     }
   }
-  if (outcome !== 'damage') expect(storage.identity).toBe(made.identity)
+  if (outcome !== 'corrupt') expect(storage.identity).toBe(made.identity)
   if (!deep) return outcome
-  // The judgement stands after another crash, with and without later writes, until the damage is settled.
+  // The outcome is the same after another crash, with or without later writes, until `quarantineDone`.
   await storage.synced(storage.putRecord(99, 'b', 'new', Buffer.from('new'), []))
   const again = await openStorage(disk.powerCut(), { seed: 10 })
-  expect(again.recovery.corrupted.length > 0).toBe(outcome === 'damage')
+  expect(again.recovery.corrupted.length > 0).toBe(outcome === 'corrupt')
   expect(contentOf(again)).toBe(contentOf(storage))
-  if (outcome === 'damage') {
+  if (outcome === 'corrupt') {
     const untouched = CrashDisk.of(image)
     await openStorage(untouched, { seed: 11 })
     expect((await openStorage(untouched.powerCut(), { seed: 12 })).recovery.corrupted.length).toBeGreaterThan(0)
@@ -95,7 +96,7 @@ function truncated(image: Image, name: string, size: number): Image {
   return new Map(image).set(name, (image.get(name) as Uint8Array).slice(0, size))
 }
 
-describe('damage', () => {
+describe('corruption', () => {
   it.each([
     { name: 'one segment, crashed', close: false },
     { name: 'one segment, closed', close: true },
@@ -112,7 +113,7 @@ describe('damage', () => {
       expect(await judge(made, made.image)).toBe('exact')
       for (const [file, bytes] of made.image) {
         for (let position = 0; position < bytes.length; position++) {
-          // Only the end of a log that was not closed may be taken for a torn tail.
+          // Only the end of an unclosed WAL may be treated as a torn tail.
           await judge(made, flipped(made.image, file, position), how.close || file !== newest, position % 5 === 0)
           await judge(made, truncated(made.image, file, position), how.close || file !== newest, position % 5 === 0)
         }
@@ -121,18 +122,18 @@ describe('damage', () => {
     180_000,
   )
 
-  it('takes the same damage for a torn tail at the end and for damage before it', async () => {
+  it('treats a flipped byte as a torn tail in the last batch, and as corruption before it', async () => {
     const made = await make({ close: false })
     const wal = 'log-00000001'
     const size = (made.image.get(wal) as Uint8Array).length
     expect(await judge(made, flipped(made.image, wal, size - 1))).toBe('cut')
-    expect(await judge(made, flipped(made.image, wal, HEADER_BYTES + 40))).toBe('damage')
+    expect(await judge(made, flipped(made.image, wal, HEADER_BYTES + 40))).toBe('corrupt')
     const closed = await make({ close: true })
     const last = (closed.image.get(wal) as Uint8Array).length
-    expect(await judge(closed, truncated(closed.image, wal, last - 40), true)).toBe('damage')
+    expect(await judge(closed, truncated(closed.image, wal, last - 40), true)).toBe('corrupt')
   })
 
-  it('notices every missing file, every swapped and every copied segment', async () => {
+  it('detects every missing file, and every swapped or copied segment', async () => {
     for (const close of [false, true]) {
       const made = await make({ close, segmentBytesMax: 100 })
       const segments = [...made.image.keys()].filter((name) => name.startsWith('log-'))
@@ -140,14 +141,14 @@ describe('damage', () => {
       for (const a of segments) {
         const without = new Map(made.image)
         without.delete(a)
-        expect(await judge(made, without)).toBe('damage')
+        expect(await judge(made, without)).toBe('corrupt')
         for (const b of segments) {
           if (a === b) continue
           const swapped = new Map(made.image)
             .set(a, made.image.get(b) as Uint8Array)
             .set(b, made.image.get(a) as Uint8Array)
-          expect(await judge(made, swapped)).toBe('damage')
-          expect(await judge(made, new Map(made.image).set(a, made.image.get(b) as Uint8Array))).toBe('damage')
+          expect(await judge(made, swapped)).toBe('corrupt')
+          expect(await judge(made, new Map(made.image).set(a, made.image.get(b) as Uint8Array))).toBe('corrupt')
         }
       }
       const without = new Map(made.image)
@@ -158,17 +159,17 @@ describe('damage', () => {
     const checkpoint = [...made.image.keys()].find((name) => name.startsWith('checkpoint-')) as string
     const without = new Map(made.image)
     without.delete(checkpoint)
-    expect(await judge(made, without)).toBe('damage')
+    expect(await judge(made, without)).toBe('corrupt')
   })
 
-  it('takes nothing from another storage', async () => {
+  it('loads no data from another storage', async () => {
     const made = await make({ close: false })
     const disk = new CrashDisk()
     const other = await openStorage(disk, { seed: 77 })
     await other.synced(other.putRecord(16, 'b', 'foreign', Buffer.from('foreign'), []))
     expect(
       await judge(made, new Map(made.image).set('log-00000001', disk.image().get('log-00000001') as Uint8Array)),
-    ).toBe('damage')
+    ).toBe('corrupt')
     const image = new Map(made.image)
     const foreign = disk.image().get('log-00000001') as Uint8Array
     image.set('log-00000001', Buffer.concat([image.get('log-00000001') as Uint8Array, foreign]))
@@ -176,7 +177,7 @@ describe('damage', () => {
     expect(contentOf(storage)).toBe(made.contents.at(-1))
   })
 
-  it('reads a part that the disk refuses once, and reports one that it refuses for ever', async () => {
+  it('retries a read that fails once, and reports one that always fails', async () => {
     const made = await make({ close: false })
     const once = CrashDisk.of(made.image)
     let failed = false
@@ -198,7 +199,7 @@ describe('damage', () => {
     expect(never.image().get('log-00000001')).toEqual(made.image.get('log-00000001'))
   })
 
-  it('keeps damaged files until they are settled, then sets them aside', async () => {
+  it('keeps corrupt files until quarantineDone, which renames them', async () => {
     const made = await make({ close: true, segmentBytesMax: 100 })
     const disk = CrashDisk.of(flipped(made.image, 'log-00000002', 100))
     const storage = await openStorage(disk, { checkpointBytesMin: 1 })
@@ -217,12 +218,12 @@ describe('damage', () => {
     expect(contentOf(again)).toBe(content)
   })
 
-  it('does not take bytes inside a value for a batch', async () => {
+  it('does not mistake bytes inside a value for a batch', async () => {
     const made = await make({ close: false })
     const disk = new CrashDisk()
     const storage = await openStorage(disk, { seed: 78 })
     const wal = made.image.get('log-00000001') as Uint8Array
-    // The value holds a whole log of a storage with other salt, and its own batch is torn.
+    // The value contains a whole WAL segment of a storage with a different salt, and its own batch is torn.
     await storage.synced(storage.putRecord(16, 'b', 'bait', Buffer.from(wal), []))
     const image = disk.image()
     const bytes = image.get('log-00000001') as Uint8Array

@@ -1,4 +1,5 @@
-// A Disk that answers at once, counts its operations, and can die before any of them; what a power cut leaves behind is chance.
+// An in-memory Disk that answers immediately, counts its operations, and can crash before any of them. After a
+// simulated power loss, a random part of the unsynced data survives.
 
 import type { Disk, DiskFile, OpenMode, Space } from '../../src/ports/disk.ts'
 import type { SeededRandom } from '../../src/simulator/seeded-random.ts'
@@ -23,13 +24,15 @@ export class CrashDisk implements Disk {
   #changes: ((names: Map<string, SimulatedFile>) => void)[] = []
   operations: number = 0
   readonly counts: Partial<Record<Operation, number>> = {}
-  /** The process dies before this operation: neither it nor any later one happens or answers. */
+  /**
+   * The process crashes before the operation with this number. That operation and all later ones never run or resolve.
+   */
   dieAt: number = Infinity
   /** Throws to make an operation fail. */
   fault: (operation: Operation, name: string) => void = () => {}
   /** Holds an operation back until the promise resolves. */
   delay: (operation: Operation, name: string) => Promise<void> = () => Promise.resolve()
-  /** Appends beyond it are refused with ENOSPC and change nothing. */
+  /** An append beyond this total size fails with ENOSPC and changes nothing. */
   capacity: number = Infinity
 
   static of(image: Image): CrashDisk {
@@ -43,9 +46,9 @@ export class CrashDisk implements Disk {
     return new Map([...this.names].map(([name, file]) => [name, Uint8Array.from(file.content())]))
   }
 
-  /** What the next start finds; without `random` the least: nothing that was not synced. */
+  /** The disk after a power loss. Without `random`, nothing unsynced survives. */
   powerCut(random?: SeededRandom): CrashDisk {
-    // Without a sync of the directory a later change of names may outlive an earlier one.
+    // Without a directory sync, a later create, rename or remove may survive while an earlier one is lost.
     const survival = random ? random.pick([0, 0.5, 1]) : 0
     for (const change of this.#changes) if (random?.chance(survival)) change(this.#durable)
     const image = new Map<string, Uint8Array>()
@@ -103,7 +106,7 @@ export class CrashDisk implements Disk {
       get size() {
         return file.size
       },
-      // Two operations even in a log: death may come between them.
+      // A durable append is two operations, so that a crash can come between the write and the sync.
       append: (chunks) => (isWal ? append(chunks).then(sync) : append(chunks)),
       read: (position, length) => this.#operate('read', name, () => file.read(position, length)),
       sync,

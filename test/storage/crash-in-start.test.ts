@@ -1,5 +1,6 @@
-// Starts that die, one after the other, at any of their operations. Until the manifest names its segment a start has added nothing: what
-// it leaves behind is never damage, takes nothing along that the next start needs, and hides no damage that is there.
+// Repeated crashes during startup, at every disk operation. A start has added nothing until the manifest names its
+// segment. The files that it leaves must not look corrupt, cause the removal of anything that the next start needs, or
+// hide real corruption.
 
 import { describe, expect, test } from 'vitest'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
@@ -19,14 +20,14 @@ async function write(storage: Storage, keys: readonly string[], bytes = 150): Pr
   for (const key of keys) await storage.synced(storage.putRecord(16, 'b', key, Buffer.alloc(bytes, key), []))
 }
 
-/** What the first run leaves behind, and what the next ones may find in it. */
+/** The disk after the first run, and the contents that later starts may find on it. */
 interface Begun {
   readonly disk: CrashDisk
   readonly contents: readonly string[]
 }
 
 const RUNS: Readonly<Record<string, () => Promise<Begun>>> = {
-  'after a log': async () => {
+  'after writes to the WAL': async () => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk, OPTIONS)
     await write(storage, ['a', 'b', 'c'])
@@ -40,7 +41,7 @@ const RUNS: Readonly<Record<string, () => Promise<Begun>>> = {
     expect(storage.stats.checkpoints).toBe(1)
     return { disk, contents: [contentOf(storage)] }
   },
-  'after a checkpoint got its name, before that was synced': async () => {
+  'after a checkpoint was renamed, before the directory was synced': async () => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk, OPTIONS)
     let isNamed = false
@@ -61,24 +62,24 @@ const RUNS: Readonly<Record<string, () => Promise<Begun>>> = {
     const file = disk.names.get(FIRST)
     disk.fault = (operation) => {
       if (operation !== 'sync' || !file) return
-      // What it was to write stays in the page cache, marked clean.
+      // The unsynced bytes stay in the page cache, marked clean.
       file.failSync(file.capture())
       throw new Error('EIO')
     }
-    await expect(write(storage, ['a'])).rejects.toThrow('can not be written')
+    await expect(write(storage, ['a'])).rejects.toThrow('cannot write the WAL')
     disk.fault = () => {}
     return { disk, contents: [before, contentOf(storage)] }
   },
 }
 
-/** Null: it died before this operation of its own. */
+/** Returns null if the start crashed before it finished. `dieAt` counts this start's operations. */
 async function startThatDies(disk: CrashDisk, dieAt: number): Promise<Storage | null> {
   let opened: Storage | null = null
   disk.dieAt = disk.operations + dieAt
   void openStorage(disk, OPTIONS).then((storage) => (opened = storage))
   await turns(2)
   const storage = opened as Storage | null
-  // It may still have something to do.
+  // Stop any background work of the opened storage.
   disk.dieAt = 0
   await turns(1)
   disk.dieAt = Infinity
@@ -92,7 +93,7 @@ const CRASH_EFFECTS = [
 ] as const
 
 describe.each(Object.entries(RUNS))('%s', (_, begin) => {
-  test.each(CRASH_EFFECTS)('one start dies (%s), then the next one (%s)', { timeout: 120_000 }, async (...hows) => {
+  test.each(CRASH_EFFECTS)('one start crashes (%s), then the next one (%s)', { timeout: 120_000 }, async (...hows) => {
     let deaths = 0
     for (let [first, isOver] = [1, false]; !isOver; first++) {
       for (let [second, isLast] = [1, false]; !isLast; second++) {
@@ -105,7 +106,7 @@ describe.each(Object.entries(RUNS))('%s', (_, begin) => {
           if (i === 0) isOver = storage !== null
           else isLast = storage !== null
           if (storage === null) deaths++
-          // From now on others may have seen it.
+          // A completed start may have served this state, so later starts must keep it.
           else contents = [contentOf(storage)]
         }
         const storage = await openStorage(disk, OPTIONS)
@@ -116,7 +117,7 @@ describe.each(Object.entries(RUNS))('%s', (_, begin) => {
     expect(deaths).toBeGreaterThan(300)
   })
 
-  test('one start dies, and the next one finds no room', async () => {
+  test('one start crashes, and the next one finds the disk full', async () => {
     for (let [first, isOver] = [1, false]; !isOver; first++) {
       const { disk, contents } = await begin()
       isOver = (await startThatDies(disk, first)) !== null
@@ -131,10 +132,10 @@ describe.each(Object.entries(RUNS))('%s', (_, begin) => {
 })
 
 interface Unnamed {
-  /** As it was before, and with a segment that the manifest does not name. */
+  /** `before` is the directory before the crashed start. `image` also has a segment that the manifest does not name. */
   readonly before: Image
   readonly image: Image
-  /** Where each batch begins in the first segment, and where the last one ends. */
+  /** The offset of each batch in the first segment, followed by the end of the last batch. */
   readonly ends: readonly number[]
 }
 
@@ -174,14 +175,14 @@ async function found(image: Image): Promise<{ readonly keys: string; readonly co
   }
 }
 
-describe('a segment that is not named', () => {
-  test('tells the last batch where the one before has lost it', async () => {
+describe('a last segment that the manifest does not name', () => {
+  test('supplies the repeated batch if the previous segment has lost it', async () => {
     const { image, ends } = await unnamed()
     for (let size = ends[2] as number; size <= (ends[3] as number); size++)
       expect(await found(cut(image, FIRST, size))).toEqual({ keys: 'abc', corruption: [] })
   })
 
-  test('does not vouch for the batch that it was to repeat: a torn one was never told to be durable', async () => {
+  test('does not prove that its repeated batch was durable, so losing both copies is a torn tail', async () => {
     const { image, ends } = await unnamed()
     const bytes = (image.get(SECOND) as Uint8Array).length
     for (let size = 0; size < bytes; size++)
@@ -189,7 +190,7 @@ describe('a segment that is not named', () => {
         expect(await found(cut(cut(image, FIRST, kept), SECOND, size))).toEqual({ keys: 'ab', corruption: [] })
   })
 
-  test('vouches for those before it', async () => {
+  test('proves that the batches before the repeated one were durable', async () => {
     const { image, ends } = await unnamed()
     const torn = cut(cut(image, FIRST, ends[1] as number), SECOND, HEADER_BYTES)
     expect(await found(torn)).toEqual({ keys: 'a', corruption: ['batches 2 to 2 are missing'] })
@@ -197,7 +198,7 @@ describe('a segment that is not named', () => {
     expect(await found(hole)).toEqual({ keys: 'ac', corruption: ['batches 2 to 2 are missing'] })
   })
 
-  test('which a running log began repeats nothing, and vouches for all before it', async () => {
+  test('repeats nothing if it came from a rotation, and then proves that all earlier batches were durable', async () => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk, { segmentBytesMax: 400 })
     disk.delay = (_, name) =>
@@ -216,7 +217,7 @@ describe('a segment that is not named', () => {
     })
   })
 
-  test('that is named vouches for all before it', async () => {
+  test('proves that all earlier batches were durable once the manifest names it', async () => {
     const { before, ends } = await unnamed()
     const disk = CrashDisk.of(before)
     await openStorage(disk)
@@ -224,7 +225,7 @@ describe('a segment that is not named', () => {
     expect(await found(torn)).toEqual({ keys: 'ab', corruption: ['batches 3 to 3 are missing'] })
   })
 
-  test('does not stand in for the one that is named and missing', async () => {
+  test('does not hide that the named segment is missing', async () => {
     const { before } = await unnamed()
     const without = new Map(before)
     without.delete(FIRST)
@@ -236,7 +237,7 @@ describe('a segment that is not named', () => {
     }
   })
 
-  test('is gone after the next start, from the disk and from its figures', async () => {
+  test('is removed from the disk and the statistics by the next start', async () => {
     const { image } = await unnamed()
     const disk = CrashDisk.of(image)
     const storage = await openStorage(disk)

@@ -1,5 +1,5 @@
-// Random operations, a crash at a random operation of the disk, and whatever a power cut leaves: again and again on one directory.
-// The state that is found is one that existed, not older than what was called durable, and no damage is invented.
+// Repeats random changes, a crash at a random disk operation, and a power loss on one directory. Each recovered state
+// must be one that existed and must include everything reported durable. No corruption may be reported.
 
 import { describe, expect, it } from 'vitest'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
@@ -25,7 +25,7 @@ function change(storage: Storage, random: SeededRandom): void {
   else storage.hints.dropTarget(target)
 }
 
-/** Lets the storage work until it has nothing left to do or its process is dead. */
+/** Runs this many microtask turns, so that the storage can finish its work or reach its crash. */
 async function complete(turns: number): Promise<void> {
   for (let i = 0; i < turns; i++) await Promise.resolve()
 }
@@ -56,9 +56,10 @@ async function history(seed: number): Promise<{ crashes: number; checkpoints: nu
       identity = storage.identity
       const content = contentOf(storage)
       const found = possible.lastIndexOf(content)
-      expect(found, `seed ${seed}, run ${run}: a state that never was, or less than was synced`).toBeGreaterThanOrEqual(
-        synced,
-      )
+      expect(
+        found,
+        `seed ${seed}, run ${run}: the recovered state never existed, or lacks synced changes`,
+      ).toBeGreaterThanOrEqual(synced)
       possible = [content]
       synced = 0
       totals.torn += storage.recovery.tornBytes > 0 ? 1 : 0
@@ -80,7 +81,7 @@ async function history(seed: number): Promise<{ crashes: number; checkpoints: nu
     }
     alive = false
     disk.dieAt = 0
-    // A killed process leaves all it wrote; a power cut what chance leaves.
+    // A kill keeps everything that was written. A power loss keeps a random part of the unsynced data.
     disk = random.chance(0.3) ? CrashDisk.of(disk.image()) : disk.powerCut(random.chance(0.8) ? random : undefined)
     totals.crashes++
   }
@@ -133,12 +134,12 @@ describe('crashes', () => {
         expect([...left.names.keys()].filter((name) => name.endsWith('.tmp'))).toEqual([])
         if (done) return
       }
-      expect.unreachable('the history never ended')
+      expect.unreachable('the history did not finish within 400 disk operations')
     },
     60_000,
   )
 
-  it('a sync that failed may have left its batch in the page cache only: it is written again', async () => {
+  it('after a failed sync, the next start rewrites the batch, which may be in the page cache only', async () => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk)
     await storage.synced(storage.putRecord(16, 'b', 'k', Buffer.from('one'), []))
@@ -149,7 +150,7 @@ describe('crashes', () => {
       throw new Error('EIO')
     }
     await expect(storage.synced(storage.putRecord(16, 'b', 'k', Buffer.from('two'), []))).rejects.toThrow(
-      'can not be written',
+      'cannot write the WAL',
     )
     disk.fault = () => {}
     const second = await openStorage(disk)

@@ -1,5 +1,6 @@
-// Small data directories with everything that is known of them: what was written when, how each file grew, which files are gone. Made
-// through `Storage` and `Disk` alone. Invariant: every value is unique, so whatever is found says which change it came from.
+// Builds small data directories together with their full history: what was written when, how each file grew, and which
+// files were removed. Only the `Storage` and `Disk` interfaces are used.
+// Invariant: every value is unique, so a recovered value identifies the change that wrote it.
 
 import { whole } from '../../src/core/bytes.ts'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
@@ -9,7 +10,7 @@ import type { Storage } from '../../src/storage/storage.ts'
 import { CrashDisk, type Image } from './crash-disk.ts'
 import { ACTOR, openStorage, OTHER_ACTOR, keyStateOf } from './fixture.ts'
 
-/** What is stored where. */
+/** The stored values. A cell is one record, catalog entry or hint. */
 export type Cells = ReadonlyMap<string, Buffer>
 
 export interface Step {
@@ -23,11 +24,11 @@ export interface Directory {
   readonly plan: Plan
   readonly identity: string
   readonly image: Image
-  /** The empty storage first. */
+  /** The state after each batch, starting with the empty storage. */
   readonly steps: readonly Step[]
-  /** Each file of the image as it was before, the oldest first. */
+  /** Earlier versions of each file in the image, oldest first. */
   readonly older: ReadonlyMap<string, readonly Uint8Array[]>
-  /** Files that a checkpoint has replaced, as they were last. */
+  /** The last version of each file that a checkpoint has replaced. */
   readonly gone: Image
   /** All values that were ever in a cell. */
   readonly written: ReadonlyMap<string, ReadonlySet<string>>
@@ -39,11 +40,15 @@ export interface Plan {
   readonly name: string
   readonly close: boolean
   readonly segmentBytesMax: number
-  /** Checkpoints, each with steps before and after it; of ranges: rounds through most of them. */
+  /**
+   * The number of checkpoints, each with changes before and after it. With `ranges`, the number of passes over most
+   * ranges.
+   */
   readonly generations: number
   /**
-   * A checkpoint is of a few partitions, so that there are several at once. `overlapping`: killed before what the last one replaced was
-   * removed. `restored`: all checkpoints that ever were are there.
+   * If set, each checkpoint covers only a few partitions, so several exist at once. `overlapping`: the process is
+   * killed before it removes the files that the last checkpoint replaced. `restored`: every checkpoint ever written is
+   * put back.
    */
   readonly ranges?: 'tidy' | 'overlapping' | 'restored'
 }
@@ -67,13 +72,13 @@ export const PLANS: readonly Plan[] = [
   { name: 'ranges and all before them, closed', ranges: 'restored', close: true, ...RANGES },
 ]
 
-/** As it was made, so that what replaces its files is of ranges where they are. */
+/** The limits with which the directory was built. Reopening with them produces checkpoints of similar ranges. */
 export function limitsOf(plan: Plan): { readonly segmentBytesMax: number; readonly checkpointBytesMin: number } {
   const { generations, ranges, segmentBytesMax } = plan
   return { segmentBytesMax, checkpointBytesMin: ranges ? 900 : generations > 0 ? 2500 : 1 << 30 }
 }
 
-/** Of the partitions that the other changes do not touch. */
+/** Partitions that `changesOf` does not touch. */
 const CROWD = [5, 20, 30, 200, 700, 1000]
 
 type Change = (storage: Storage) => void
@@ -113,7 +118,7 @@ function changesOf(round: number, seed: number): readonly (readonly Change[])[] 
   ]
 }
 
-/** Two in three of them in each round, so that ranges change, and end elsewhere, from one generation to the next. */
+/** Changes two thirds of `CROWD` in each round, so that range contents and boundaries differ between generations. */
 function crowdOf(round: number, seed: number): readonly (readonly Change[])[] {
   const changed = CROWD.filter((_, i) => (i + round) % 3 !== 0)
   return changed.map((partition, i) => [
@@ -126,7 +131,10 @@ function crowdOf(round: number, seed: number): readonly (readonly Change[])[] {
   ])
 }
 
-/** `seed`: of the storage's identity and its values; for the rest, and in their files' names, two directories of one plan are alike. */
+/**
+ * `seed` determines the storage's identity and values. Two directories of one plan are otherwise alike, including their
+ * file names.
+ */
 export async function makeDirectory(plan: Plan, seed: number = 1): Promise<Directory> {
   const disk = new CrashDisk()
   const storage = await openStorage(disk, { ...limitsOf(plan), seed })
@@ -165,7 +173,8 @@ export async function makeDirectory(plan: Plan, seed: number = 1): Promise<Direc
     for (const batch of changesOf(round, seed)) await make(batch)
     if (plan.ranges) {
       for (const batch of crowdOf(round, seed)) await make(batch)
-      // In the end some ranges are of the last generation, others older, and the log tells the rest.
+      // Do not wait after the last round, so that some ranges are current, others are older, and the WAL holds the
+      // rest.
       if (isLast) continue
       await quiet(disk)
       note()
@@ -192,12 +201,12 @@ export async function makeDirectory(plan: Plan, seed: number = 1): Promise<Direc
   return { plan, identity: storage.identity, image, steps, older, gone, written, dots }
 }
 
-/** Checkpoints are still published, and then wait for ever. */
+/** Makes removals hang, so that a checkpoint is published but the files it replaces stay. */
 function holdRemovals(disk: CrashDisk): void {
   disk.delay = (operation) => (operation === 'remove' ? new Promise(() => {}) : Promise.resolve())
 }
 
-/** Until no more is done. */
+/** Waits until the disk is idle. */
 async function quiet(disk: CrashDisk): Promise<void> {
   for (let before = -1; before !== disk.operations;) {
     before = disk.operations
@@ -205,13 +214,13 @@ async function quiet(disk: CrashDisk): Promise<void> {
   }
 }
 
-/** Its filler is in the log only, and that goes. */
+/** Forces a checkpoint with a filler entry that is removed again, so that it never appears in the checkpoint. */
 async function checkpoint(storage: Storage, make: (batch: readonly Change[]) => Promise<void>): Promise<void> {
   const before = storage.stats.checkpoints
   await make([(changed) => changed.setCatalog('filler', Buffer.alloc(2500, 'f'))])
   await make([(changed) => changed.setCatalog('filler', null)])
   for (let turn = 0; storage.stats.checkpoints === before; turn++) {
-    if (turn > 100) throw new Error('no checkpoint comes')
+    if (turn > 100) throw new Error('no checkpoint was written')
     await new Promise((resolve) => setImmediate(resolve))
   }
 }

@@ -1,5 +1,6 @@
-// Opens a harmed directory and judges what comes: the exact state; a torn tail cut off; damage that is reported, with all else intact; or a
-// clear refusal. Knows from the directory's history which change lay where, nothing of formats. Invariant: anything else is a finding.
+// Opens a directory with an injected fault and checks the outcome. Four are allowed: the exact state; a truncated torn
+// tail; reported corruption with everything else intact; or a `config` error. Anything else is a violation. The checker
+// locates each change from the directory's history and does not parse the file format.
 
 import { DotSet } from '../../src/core/causality/dot-set.ts'
 import { QuorateError } from '../../src/errors.ts'
@@ -10,7 +11,7 @@ import { cellsOf, clocksOf, type Directory, limitsOf, type Step } from './direct
 import { openStorage } from './fixture.ts'
 import { type DiskFault, isCheckpoint, isWal, newestWal } from './disk-faults.ts'
 
-export type Outcome = 'exact' | 'cut' | 'damage' | 'refused'
+export type Outcome = 'exact' | 'cut' | 'corrupt' | 'refused'
 
 export interface Finding {
   readonly outcome: Outcome | 'wrong'
@@ -20,15 +21,18 @@ export interface Finding {
 const HANGS_MS = 10_000
 
 export class DiskFaultChecker {
-  readonly #clusterView: Directory
-  /** Of each step the parts of logs that are still there; null: its log is gone, a checkpoint tells of it. */
+  readonly #directory: Directory
+  /**
+   * For each step, the WAL bytes that it wrote. Null if that segment was removed, so that only a checkpoint holds the
+   * change.
+   */
   readonly #placeOf: readonly (readonly { file: string; from: number; to: number }[] | null)[]
   readonly #last: Step
   readonly #newestWal: string
 
-  constructor(clusterView: Directory) {
-    this.#clusterView = clusterView
-    const { steps, image } = clusterView
+  constructor(directory: Directory) {
+    this.#directory = directory
+    const { steps, image } = directory
     this.#last = steps.at(-1) as Step
     this.#newestWal = newestWal(image)
     this.#placeOf = steps.map((step, i) => {
@@ -41,28 +45,29 @@ export class DiskFaultChecker {
     })
   }
 
-  /** `thorough`: also what is otherwise judged by samples. */
+  /** `thorough` adds the slower restart checks, which large fault sets run on a sample only. */
   async judge(diskFault: DiskFault, thorough: boolean): Promise<Finding> {
     const disk = CrashDisk.of(diskFault.image)
     try {
       return await within(this.#judged(diskFault, disk, thorough))
     } catch (error) {
-      // Whatever else it can't deal with would be refused in the same words.
+      // Only `config` is an acceptable refusal. `storage-failed` could hide any unexpected exception.
       if (error instanceof QuorateError && error.code === 'config') return { outcome: 'refused', wrong: [] }
       return { outcome: 'wrong', wrong: [error instanceof Error ? (error.stack ?? error.message) : String(error)] }
     }
   }
 
   async #judged(diskFault: DiskFault, disk: CrashDisk, thorough: boolean): Promise<Finding> {
-    const limits = limitsOf(this.#clusterView.plan)
+    const limits = limitsOf(this.#directory.plan)
     const storage = await openStorage(disk, { seed: 9, ...limits })
     const isCorrupted = storage.recovery.corrupted.length > 0
     const content = contentOf(storage)
-    const outcome = isCorrupted ? 'damage' : content === this.#last.content ? 'exact' : 'cut'
+    const outcome = isCorrupted ? 'corrupt' : content === this.#last.content ? 'exact' : 'cut'
     const wrong: string[] = []
     if (outcome === 'cut' && !diskFault.isDouble) wrong.push(...this.#wrongWithCut(diskFault, content))
     if (isCorrupted || diskFault.isDouble) wrong.push(...this.#wrongWithRest(diskFault, storage))
-    if (!isLenient(diskFault) && storage.identity !== this.#clusterView.identity) wrong.push('another identity')
+    if (!isLenient(diskFault) && storage.identity !== this.#directory.identity)
+      wrong.push('the storage identity changed')
     const odd = [...disk.names.keys()].filter((name) => name.endsWith('.tmp') && diskFault.image.has(name))
     if (odd.length > 0) wrong.push(`${odd.join()} left over`)
     const { kept } = diskFault
@@ -70,20 +75,22 @@ export class DiskFaultChecker {
       if (isCorrupted) await continueCorrupted(diskFault, storage, disk, thorough ? limits : null, wrong)
       else if (thorough) await resume(storage, disk, wrong)
     } catch (error) {
-      wrong.push(`it does not go on: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`)
+      wrong.push(
+        `the storage failed after recovery: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`,
+      )
     }
     if (kept !== undefined && ![kept, `quarantine-${kept}`].some((name) => disk.names.has(name)))
       wrong.push(`${kept} is removed`)
     return { outcome: wrong.length > 0 ? 'wrong' : outcome, wrong }
   }
 
-  /** Silence is right about the end of a log that nobody closed: what was cut, or its very last batch. */
+  /** Unreported loss is allowed only at the end of an unclosed WAL: a truncated suffix, or its very last batch. */
   #wrongWithCut(diskFault: DiskFault, content: string): string[] {
-    const { plan, steps } = this.#clusterView
-    const silent = `without a word ${differenceOf(content, this.#last.content)}`
+    const { plan, steps } = this.#directory
+    const silent = `unreported loss: ${differenceOf(content, this.#last.content)}`
     if (plan.close || diskFault.touched.some(({ file }) => file !== this.#newestWal)) return [silent]
     const found = steps.findLastIndex((step) => step.content === content)
-    if (found < 0) return [`a state that never was: ${silent}`]
+    if (found < 0) return [`recovered a state that never existed: ${silent}`]
     const touched = this.#touchedSteps(diskFault)
     const first = steps.findIndex((_, i) => touched.has(i))
     const isAllowed = diskFault.isCut
@@ -92,9 +99,12 @@ export class DiskFaultChecker {
     return isAllowed ? [] : [silent]
   }
 
-  /** Damage is reported: what the harm did not touch is there, and nothing is that was never written there. */
+  /**
+   * After reported corruption, everything that the fault did not touch must be present, and every value must have been
+   * written to its cell.
+   */
   #wrongWithRest(diskFault: DiskFault, storage: Storage): string[] {
-    const { written, dots, steps } = this.#clusterView
+    const { written, dots, steps } = this.#directory
     const wrong: string[] = []
     const touched = this.#touchedSteps(diskFault)
     const lenient = isLenient(diskFault)
@@ -132,9 +142,12 @@ export class DiskFaultChecker {
     return found
   }
 
-  /** Its newest value, or its removal, lies where nothing was touched. A checkpoint file counts as a whole. */
+  /**
+   * Whether the cell's latest write or removal is stored in untouched bytes. A fault anywhere in a checkpoint touches
+   * the whole file.
+   */
   #isIntact(cell: string, newest: Buffer | undefined, diskFault: DiskFault, touched: ReadonlySet<number>): boolean {
-    const { steps, image } = this.#clusterView
+    const { steps, image } = this.#directory
     const step = steps.findLastIndex((one, i) => i > 0 && !same(one.cells.get(cell), valueAt(steps[i - 1], cell)))
     if (this.#placeOf[step] !== null) return !touched.has(step)
     const affected = new Set(diskFault.touched.map(({ file }) => file))
@@ -145,7 +158,10 @@ export class DiskFaultChecker {
   }
 }
 
-/** Told again at every start (`again`: within these limits), until it is settled; then no more. */
+/**
+ * Checks that corruption is reported at every start until `quarantineDone`, and not afterwards. If `again` is set,
+ * restarts with those limits first.
+ */
 async function continueCorrupted(
   diskFault: DiskFault,
   storage: Storage,
@@ -155,33 +171,32 @@ async function continueCorrupted(
 ): Promise<void> {
   await write(storage)
   const expected = contentOf(storage)
-  let stabilizing = storage
+  let current = storage
   let on = disk
   if (again) {
     on = disk.powerCut()
-    stabilizing = await openStorage(on, { seed: 10, ...again })
-    if (stabilizing.recovery.corrupted.length === 0) wrong.push('not told again at the next start')
-    if (contentOf(stabilizing) !== expected)
-      wrong.push(`started again: ${differenceOf(contentOf(stabilizing), expected)}`)
+    current = await openStorage(on, { seed: 10, ...again })
+    if (current.recovery.corrupted.length === 0) wrong.push('corruption was not reported again at the next start')
+    if (contentOf(current) !== expected) wrong.push(`started again: ${differenceOf(contentOf(current), expected)}`)
   }
-  const corrupted = stabilizing.recovery.corrupted.map(({ file }) => file).filter((file) => on.names.has(file))
-  await stabilizing.quarantineDone()
+  const corrupted = current.recovery.corrupted.map(({ file }) => file).filter((file) => on.names.has(file))
+  await current.quarantineDone()
   const names = new Set(on.names.keys())
   for (const file of new Set(corrupted)) {
     if (!diskFault.image.has(file)) continue
     if (![...names].some((name) => name.startsWith(`quarantine-${file}`)))
-      wrong.push(`${file} was damaged and is not kept`)
+      wrong.push(`corrupt file ${file} was not quarantined`)
   }
-  await reopened(on.powerCut(), expected, 'settled', wrong)
+  await reopened(on.powerCut(), expected, 'quarantined', wrong)
   if (!again) return
-  await stabilizing.close()
-  const last = await reopened(CrashDisk.of(on.image()), expected, 'settled and closed', wrong)
-  if (!last.recovery.wasClean) wrong.push('settled and closed, and not clean')
+  await current.close()
+  const last = await reopened(CrashDisk.of(on.image()), expected, 'quarantined and closed', wrong)
+  if (!last.recovery.wasClean) wrong.push('the shutdown after quarantine was not clean')
 }
 
 async function resume(storage: Storage, disk: CrashDisk, wrong: string[]): Promise<void> {
   await write(storage)
-  await reopened(disk.powerCut(), contentOf(storage), 'gone on', wrong)
+  await reopened(disk.powerCut(), contentOf(storage), 'wrote more', wrong)
 }
 
 async function write(storage: Storage): Promise<void> {
@@ -193,13 +208,13 @@ async function write(storage: Storage): Promise<void> {
 async function reopened(disk: CrashDisk, expected: string, when: string, wrong: string[]): Promise<Storage> {
   const storage = await openStorage(disk, { seed: 11 })
   const [corruption] = storage.recovery.corrupted
-  if (corruption) wrong.push(`${when}, then damage in ${corruption.file}: ${corruption.what}`)
+  if (corruption) wrong.push(`${when}, then corruption in ${corruption.file}: ${corruption.what}`)
   const content = contentOf(storage)
   if (content !== expected) wrong.push(`${when}, then ${differenceOf(content, expected)}`)
   return storage
 }
 
-/** It may have lost what says whose the directory is, and then all the rest. */
+/** Such a fault may destroy the evidence of which storage owns the directory, and with it all the data. */
 function isLenient({ isUsurped, isDouble }: DiskFault): boolean {
   return isUsurped === true || isDouble === true
 }
@@ -215,7 +230,7 @@ function same(a: Buffer | undefined, b: Buffer | undefined): boolean {
 async function within<T>(work: Promise<T>): Promise<T> {
   let timer: NodeJS.Timeout | undefined
   const tooLate = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error('it hangs')), HANGS_MS)
+    timer = setTimeout(() => reject(new Error('the storage hangs')), HANGS_MS)
   })
   try {
     return await Promise.race([work, tooLate])

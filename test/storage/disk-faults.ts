@@ -1,11 +1,12 @@
-// Every single harm to a directory's files: bytes changed, files cut, lost, swapped, copied, set back, brought back, or of another storage.
-// Knows names of files, nothing of what is in them. Invariant: a harm says which bytes it leaves as they were.
+// Generates every single fault of a data directory: changed bytes, and files that are truncated, missing, swapped,
+// copied, rolled back, restored, or from another storage. File contents are treated as opaque.
+// Invariant: each fault lists the bytes that it touches, and leaves all others unchanged.
 
 import type { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import type { Image } from './crash-disk.ts'
 import type { Directory } from './directories.ts'
 
-/** Half-open, in the file as it was. */
+/** A half-open byte range in the original file. */
 export interface Touched {
   readonly file: string
   readonly from: number
@@ -16,13 +17,16 @@ export interface DiskFault {
   readonly what: string
   readonly image: Image
   readonly touched: readonly Touched[]
-  /** What is touched is gone to the end of the file; otherwise its bytes are others. */
+  /** Whether the touched bytes were truncated rather than overwritten. */
   readonly isCut: boolean
-  /** It may be told or not, but never removed. */
+  /** A file that recovery may or may not report, but must never remove. */
   readonly kept?: string
-  /** As many files say another storage's name as the directory's own. */
+  /** Whether another storage has as many files in the directory as its owner, and so may win the vote. */
   readonly isUsurped?: boolean
-  /** Two at once: some cannot be told from one that is allowed, so neither silence nor the extent of the loss is judged. */
+  /**
+   * Two faults at once. Some pairs look like an allowed loss, so neither missing reports nor the extent of the loss are
+   * checked.
+   */
   readonly isDouble?: boolean
 }
 
@@ -36,11 +40,13 @@ export function isCheckpoint(name: string): boolean {
 
 export function newestWal(image: Image): string {
   const name = [...image.keys()].filter(isWal).sort().at(-1)
-  if (name === undefined) throw new Error('no log')
+  if (name === undefined) throw new Error('the image has no WAL segment')
   return name
 }
 
-/** A large directory has more of the same: only some of its bytes get their turn, behind the headers few. */
+/**
+ * In a directory of this size or more, only a sample of offsets is tried: densely in the headers, sparsely after them.
+ */
 const BYTES_MANY = 4000
 const HEADERS_END = 110
 
@@ -50,11 +56,11 @@ function* placesIn({ image }: Directory, size: number): Iterable<number> {
   for (let at = 0; at < size; at += bytes < BYTES_MANY ? 1 : at < HEADERS_END ? 2 : 11) yield at
 }
 
-/** One bit of every byte; of every fifth byte also all of them, both ways. */
-export function* changedBytes(clusterView: Directory): Iterable<DiskFault> {
-  const { image } = clusterView
+/** Flips one bit of each byte, and also sets every fifth byte to 0x00 and to 0xff. */
+export function* changedBytes(directory: Directory): Iterable<DiskFault> {
+  const { image } = directory
   for (const [file, bytes] of image) {
-    for (const at of placesIn(clusterView, bytes.length)) {
+    for (const at of placesIn(directory, bytes.length)) {
       const before = bytes[at] as number
       const values = [before ^ (1 << (at % 8)), ...(at % 5 === 0 ? [0x00, 0xff] : [])]
       for (const value of values) {
@@ -72,10 +78,10 @@ export function* changedBytes(clusterView: Directory): Iterable<DiskFault> {
   }
 }
 
-export function* truncations(clusterView: Directory): Iterable<DiskFault> {
-  const { image } = clusterView
+export function* truncations(directory: Directory): Iterable<DiskFault> {
+  const { image } = directory
   for (const [file, bytes] of image) {
-    for (const size of placesIn(clusterView, bytes.length)) {
+    for (const size of placesIn(directory, bytes.length)) {
       yield {
         what: `${file} cut to ${size}`,
         image: new Map(image).set(file, bytes.slice(0, size)),
@@ -86,23 +92,26 @@ export function* truncations(clusterView: Directory): Iterable<DiskFault> {
   }
 }
 
-export function* files(clusterView: Directory, other: Directory): Iterable<DiskFault> {
-  yield* lostAndSynced(clusterView)
-  yield* fromThePast(clusterView)
-  yield* overThePast(clusterView)
-  yield* foreign(clusterView, other)
-  yield* added(clusterView)
+export function* files(directory: Directory, other: Directory): Iterable<DiskFault> {
+  yield* lostAndSwapped(directory)
+  yield* fromThePast(directory)
+  yield* overThePast(directory)
+  yield* foreign(directory, other)
+  yield* added(directory)
 }
 
-/** Without those from another storage: where the manifest is gone as well, any one file says whose the directory is. */
-export function* pairs(clusterView: Directory, random: SeededRandom, count: number): Iterable<DiskFault> {
-  const others = [...lostAndSynced(clusterView), ...fromThePast(clusterView), ...added(clusterView)]
-  const kinds = [[...changedBytes(clusterView)], [...truncations(clusterView)], others]
+/**
+ * Random pairs of faults. Foreign files are left out: if the manifest is lost too, a single file can decide who owns
+ * the directory.
+ */
+export function* pairs(directory: Directory, random: SeededRandom, count: number): Iterable<DiskFault> {
+  const others = [...lostAndSwapped(directory), ...fromThePast(directory), ...added(directory)]
+  const kinds = [[...changedBytes(directory)], [...truncations(directory)], others]
   for (let i = 0; i < count; i++) {
     const [a, b] = [random.pick(random.pick(kinds)), random.pick(random.pick(kinds))]
     const image = new Map(a.image)
-    for (const [file, bytes] of b.image) if (clusterView.image.get(file) !== bytes) image.set(file, bytes)
-    for (const file of clusterView.image.keys()) if (!b.image.has(file)) image.delete(file)
+    for (const [file, bytes] of b.image) if (directory.image.get(file) !== bytes) image.set(file, bytes)
+    for (const file of directory.image.keys()) if (!b.image.has(file)) image.delete(file)
     yield { what: `${a.what}; ${b.what}`, image, touched: [...a.touched, ...b.touched], isCut: false, isDouble: true }
   }
 }
@@ -111,7 +120,7 @@ function whole(...names: readonly string[]): readonly Touched[] {
   return names.map((file) => ({ file, from: 0, to: Infinity }))
 }
 
-function* lostAndSynced({ image }: Directory): Iterable<DiskFault> {
+function* lostAndSwapped({ image }: Directory): Iterable<DiskFault> {
   for (const file of image.keys()) {
     const without = new Map(image)
     without.delete(file)
@@ -159,7 +168,7 @@ function* fromThePast({ image, older, gone }: Directory): Iterable<DiskFault> {
     yield { what: 'all that is gone is back', image: new Map([...image, ...gone]), touched: [], isCut: false }
 }
 
-/** What a checkpoint was is back, and it is harmed itself: the log no longer reaches back to the older one. */
+/** Corrupts or removes a checkpoint and restores an older one, which the WAL no longer reaches back to. */
 function* overThePast({ image, gone }: Directory): Iterable<DiskFault> {
   for (const [file, bytes] of image) {
     if (!isCheckpoint(file)) continue
@@ -191,10 +200,10 @@ function* foreign({ image }: Directory, other: Directory): Iterable<DiskFault> {
       image: new Map(image).set(file, bytes),
       touched: whole(file),
       isCut: false,
-      // Of two files one.
+      // The foreign manifest ties with the only other file, and wins the tie.
       isUsurped: isManifest && image.size === 2,
     }
-    // Without a file of its own there is no directory left.
+    // Skip the case in which none of the storage's own files would remain.
     if (isManifest || image.size === 2) continue
     const leaderless = new Map(image).set(file, bytes)
     leaderless.delete('manifest')
@@ -208,14 +217,17 @@ function* foreign({ image }: Directory, other: Directory): Iterable<DiskFault> {
   }
 }
 
-/** Without its manifest and one file. */
+/**
+ * Whether the storage still wins the ownership vote without its manifest and with the file `lost` replaced by a foreign
+ * one.
+ */
 function votesForItself(image: Image, lost: string): boolean {
   const left = [...image.keys()].filter((name) => name !== lost && kindOf(name) !== 'manifest')
-  // One against one: a storage has a log.
+  // In a tie of one file each, the storage with a segment wins.
   return left.length > 1 || (left.some(isWal) && !isWal(lost))
 }
 
-/** Nothing of the directory's own is touched. */
+/** Faults that only add bytes or files. */
 function* added({ image }: Directory): Iterable<DiskFault> {
   const junk = Buffer.from('nothing that anybody has written here, and of some length')
   for (const [file, bytes] of image) {
@@ -235,7 +247,7 @@ function* added({ image }: Directory): Iterable<DiskFault> {
     if (name !== file)
       yield { what: `${name}, a copy of ${file}`, image: new Map(image).set(name, bytes), touched: [], isCut: false }
   }
-  yield { what: 'somebody’s notes', image: new Map(image).set('notes', junk), touched: [], isCut: false }
+  yield { what: 'an unrelated file', image: new Map(image).set('notes', junk), touched: [], isCut: false }
 }
 
 function kindOf(name: string): string {

@@ -10,7 +10,7 @@ import { EntryReader } from '../../src/storage/entry-reader.ts'
 import { FRAME_HEADER_BYTES, FrameBuilder } from '../../src/storage/frames.ts'
 import { ACTOR, OTHER_ACTOR } from './fixture.ts'
 
-/** A record that names its dot. */
+/** A record with a single version, whose dot `ownDotOf` can read. */
 function steady(dot: Dot): Buffer {
   const version = { dot, timestamp: 1, expiresAtMs: null, token: null, content: null }
   return encodeRecord({ versions: [version], past: DotSet.empty(), span: null, tokenTombstones: [] })
@@ -64,7 +64,7 @@ function decoded(body: Buffer, count: number): object[] {
 }
 
 describe('record entries', () => {
-  it('come back as they were, whatever stands before them in the frame', () => {
+  it('round-trip, whatever precedes them in the frame', () => {
     fc.assert(
       fc.property(fc.array(PUT, { maxLength: 12 }), (puts) => {
         const wanted = puts.map((put, i) => ({
@@ -78,12 +78,12 @@ describe('record entries', () => {
     )
   })
 
-  it('are refused when a dot counts from 0: no clock with it could be written again', () => {
+  it('are rejected if a dot has counter 0, which a clock could not encode', () => {
     const put = { partition: 5, bucket: 'b', key: 'k', record: null, received: [{ actor: ACTOR, counter: 0 }] }
     expect(() => decoded(encoded([put]), 1)).toThrow(MalformedBytes)
   })
 
-  it('are refused, and no more than that, when they are cut or harmed', () => {
+  it('throw only MalformedBytes when truncated or corrupted', () => {
     fc.assert(
       fc.property(fc.array(PUT, { minLength: 1, maxLength: 4 }), fc.nat(), fc.nat(255), (puts, at, mask) => {
         const body = encoded(puts)
@@ -93,7 +93,8 @@ describe('record entries', () => {
           try {
             decoded(bytes, puts.length)
           } catch (error) {
-            // The reader's own word; where an entry of another kind comes of it, the test's.
+            // The only other allowed error is this test's own assertion, when the corruption yields a valid entry of
+            // another type.
             if (!(error instanceof MalformedBytes)) expect(String(error)).toContain('AssertionError')
           }
         }
@@ -101,7 +102,7 @@ describe('record entries', () => {
     )
   })
 
-  it('cost little beside the key and the record', () => {
+  it('add few bytes to the key and the record', () => {
     const put = (counter: number, received: readonly Dot[]): Put => ({
       ...{ partition: 16_000, bucket: 'a long name of a bucket', key: 'k0000000000', received },
       record: steady({ actor: ACTOR, counter }),

@@ -1,4 +1,4 @@
-// When the segment numbers of the arena run out.
+// What happens when the arena runs out of segment numbers or memory.
 import { expect, it, vi } from 'vitest'
 import { encodeRecord } from '../../src/core/causality/record.ts'
 import { Arena } from '../../src/storage/arena.ts'
@@ -13,18 +13,19 @@ const record = (counter: number): Buffer =>
     tokenTombstones: [],
   })
 
-it('a storage whose arena has hardly any numbers left is full, and takes deletions', async () => {
+it('a storage that is nearly out of segment numbers is full, but still accepts records such as tombstones', async () => {
   const storage = await openStorage(null)
   vi.spyOn(PackedMemtable.prototype, 'addressesUsed', 'get').mockReturnValue(1)
   expect(storage.isFull).toBe(true)
   storage.putRecord(19, 'b', 'k', record(1), [])
 })
 
-it('allocate leaves the reserved numbers to cleaning', () => {
+it('allocate leaves the reserved segment numbers to compaction', () => {
   const arena = new Arena({ sizeAt: () => 262_148, compact: () => {} })
   let taken = 0
   let takenWhenFull = Infinity
-  // Virtual memory only: nothing is written into it. 16,383 values of 256 KiB are 4.0 GiB, not 16.
+  // Nothing is written, so this uses virtual memory only. Each item takes a whole segment number, so the limit comes at
+  // 4 GiB instead of 16.
   expect(() => {
     for (;;) {
       arena.allocate(262_148)
@@ -37,10 +38,10 @@ it('allocate leaves the reserved numbers to cleaning', () => {
   expect(() => arena.survive(64)).not.toThrow()
 })
 
-it('putRecord that throws has changed nothing', async () => {
+it('a putRecord that throws changes nothing', async () => {
   const storage = await openStorage(null)
   vi.spyOn(PackedMemtable.prototype, 'put').mockImplementation(() => {
-    throw new RangeError('the arena has no room for another segment')
+    throw new RangeError('the arena has run out of segment numbers')
   })
   const lsn = storage.lastLsn
   const dot = { actor: ACTOR, counter: 1 }
@@ -49,7 +50,7 @@ it('putRecord that throws has changed nothing', async () => {
   expect.soft(storage.lastLsn).toBe(lsn)
 })
 
-it('a cleaning step that fails for want of memory does not lose the item that it could not move', () => {
+it('a compaction step that runs out of memory does not lose the item that it was moving', () => {
   let fail = true
   const live = new Set<number>()
   const arena: Arena = new Arena({

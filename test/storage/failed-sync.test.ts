@@ -1,6 +1,6 @@
-// One sync fails, and its pages are clean from then on: seen by every reader, and gone with the next power cut (fsyncgate). The storage
-// stops; the next one reads what was never on the disk, goes on, and loses its power. At whichever sync that happens, nothing that was
-// acknowledged is missing after it, and no damage is seen where only that was lost.
+// Simulates "fsyncgate": one sync fails and its pages are marked clean, so readers see them until a power loss discards
+// them. The storage stops, the next start reads data that never reached the disk and continues, and then the power
+// fails. Whichever sync fails, no acknowledged write may be missing afterwards, and no corruption may be reported.
 
 import { expect, test } from 'vitest'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
@@ -14,7 +14,7 @@ import { ACTOR } from './fixture.ts'
 const PARTITIONS = [0, 17, 4000]
 const SYNCS_MAX = 400
 
-/** Runs of one storage on one disk; counters are what was acknowledged as synced. */
+/** Successive runs of one storage on one disk. `acknowledged` holds the counters of the writes reported durable. */
 class Machine {
   readonly time = new VirtualTime()
   readonly acknowledged = new Set<number>()
@@ -28,7 +28,7 @@ class Machine {
     this.disk = new SimulatedDisk({ random: this.#random.fork('disk') })
   }
 
-  /** Rejects where the storage cannot begin. */
+  /** Rejects if the storage cannot be opened. */
   async start(): Promise<Storage> {
     this.#process?.kill()
     const process = new SimulatedProcess(this.time, 'storage')
@@ -49,7 +49,7 @@ class Machine {
     this.disk.powerCut()
   }
 
-  /** Until so much is written or the storage fails. */
+  /** Writes `count` records, stopping early if the storage fails. */
   async write(storage: Storage, count: number): Promise<void> {
     for (let i = 0; i < count; i++) {
       const counter = ++this.#counter
@@ -73,7 +73,7 @@ class Machine {
   }
 }
 
-/** False: there are not that many syncs. */
+/** Fails the sync with this number. Returns false if the runs made fewer syncs. */
 async function failAt(failing: number, writesBetween: number): Promise<boolean> {
   const machine = new Machine(`${failing} ${writesBetween}`)
   let syncs = 0
@@ -81,7 +81,7 @@ async function failAt(failing: number, writesBetween: number): Promise<boolean> 
     const isSync = /^(append-synced|sync) /.test(what)
     machine.disk.faults = { ...NO_DISK_FAULTS, syncError: isSync && ++syncs === failing ? 1 : 0 }
   }
-  // The second run is not the first: it repeats the last batch of that before.
+  // Two runs, because only the second starts by repeating a batch.
   const attempts: (() => Promise<void>)[] = [
     async () => machine.write(await machine.start(), 40),
     async () => machine.write(await machine.start(), 40),
@@ -100,9 +100,12 @@ async function failAt(failing: number, writesBetween: number): Promise<boolean> 
   return syncs >= failing
 }
 
-test.for([0, 1, 30])('any one sync fails; %i writes, and a power cut', async (writesBetween) => {
-  let failing = 1
-  while (await failAt(failing, writesBetween)) failing++
-  expect(failing).toBeGreaterThan(50)
-  expect(failing).toBeLessThan(SYNCS_MAX)
-})
+test.for([0, 1, 30])(
+  'no acknowledged write is lost after a failed sync, %i more writes and a power loss',
+  async (writesBetween) => {
+    let failing = 1
+    while (await failAt(failing, writesBetween)) failing++
+    expect(failing).toBeGreaterThan(50)
+    expect(failing).toBeLessThan(SYNCS_MAX)
+  },
+)

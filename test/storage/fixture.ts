@@ -1,4 +1,4 @@
-// Opens storages for tests, and says what one holds as text that can be compared.
+// Opens storages for tests, and renders their contents as text for comparison.
 
 import { whole } from '../../src/core/bytes.ts'
 import type { Clock } from '../../src/ports/clock.ts'
@@ -41,7 +41,7 @@ export function openStorage(
   })
 }
 
-/** Everything that must survive. */
+/** Everything that must survive a restart: clocks, records, the catalog and hints. */
 export function contentOf(storage: Storage): string {
   const lines: string[] = []
   for (const partition of storage.partitions()) {

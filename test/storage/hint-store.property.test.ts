@@ -1,5 +1,5 @@
-// The hint store against a map from (target, key) to a set of writes: whatever is held, replaced, removed, dropped or read, with restarts
-// and crashes in between. What was synced is there after a crash; what was not, is there or is not, and nothing else is.
+// Checks the hint store against a model, a map from (target, key) to a set of writes, under random operations and
+// restarts. After a crash, every synced change must be present, unsynced ones may be, and nothing else may.
 
 import { deepEqual, equal, ok } from 'node:assert/strict'
 import fc from 'fast-check'
@@ -33,7 +33,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
       target,
       key: fc.constantFrom(...KEYS),
       counter: fc.integer({ min: 1, max: 12 }),
-      /** Supersedes the write with this counter; 0: none. */
+      /** The counter of the write that this one supersedes, or 0 for none. */
       over: fc.nat(12),
     }),
   },
@@ -47,11 +47,11 @@ interface Held {
   readonly target: Target
   readonly key: Key
   readonly keyState: KeyState
-  /** Whatever came for it. */
+  /** The dots of all writes added to this hint. */
   readonly came: DotSet
 }
 
-/** By target and key: what is held, in the order in which the first write for it came. */
+/** The hints by target and key, in the order of their first writes. */
 type Model = Map<string, Held>
 
 const nameOf = (of: Target, key: Key): string => `${of} ${key}`
@@ -67,13 +67,13 @@ function textOf(key: string, { versions, seen }: KeyState, mergedAway: DotSet): 
 
 const dotsOf = ({ versions }: KeyState): DotSet => DotSet.of(...versions.map(({ dot }) => dot))
 
-/** All that the store says of what it holds. */
+/** The store's hints as text. */
 function contentOf({ hints }: Storage): string[] {
   const held = hints.targets().toSorted()
   const lines = held.flatMap((of) =>
     hints.next(of, Infinity).map(({ key, keyState, mergedAway }) => `${of} ${textOf(key, keyState, mergedAway)}`),
   )
-  // Every way to ask agrees.
+  // Check that all accessors agree.
   equal(hints.count, lines.length)
   const { perTarget } = hints.stats()
   deepEqual(perTarget.map((one) => one.target).toSorted(), held)
@@ -100,7 +100,7 @@ class Play {
   #storage: Storage
   #disk: CrashDisk
   model: Model = new Map()
-  /** What it was at each change since the last sync, and then. */
+  /** The contents at the last sync and after each change since. */
   #since: string[][] = [[]]
 
   constructor(storage: Storage, disk: CrashDisk) {
@@ -154,14 +154,14 @@ class Play {
     if (!held) return
     const other = TARGETS[1 - TARGETS.indexOf(of)] as Target
     ok(hints.handOn(given, [other]))
-    // It went, and comes to nobody a second time (seed 740021).
+    // The hint is gone, so a second call must not copy it again.
     equal(hints.handOn(given, [other]), false)
     const name = nameOf(other, held.key)
     const there = this.model.get(name)
     const keyState = there ? mergeKeyStates(there.keyState, held.keyState, 'siblings') : held.keyState
     const came = held.came.union(there?.came ?? DotSet.empty())
     this.model.set(name, { target: other, key: held.key, keyState, came })
-    // It is there before it goes from here.
+    // The copy is logged before the original is removed, so a crash may leave both.
     this.#since.push(contentOfModel(this.model))
     this.model.delete(nameOf(of, held.key))
   }
@@ -170,7 +170,7 @@ class Play {
     const { hints } = this.#storage
     const given: Hint | undefined = hints.next(of, Infinity)[nth]
     if (!given) return
-    // It grows between being given out and being delivered: then it stays.
+    // A hint that changes between being read and being delivered must not be removed.
     const name = nameOf(of, given.key as Key)
     const grown = keyStateOf(99, [])
     const before = this.model.get(name)
@@ -185,7 +185,7 @@ class Play {
     this.model.delete(name)
   }
 
-  /** The process ends at this moment; what its files hold now is what is left. */
+  /** Kills the process now, keeping everything written to its files so far. */
   async crash(): Promise<void> {
     const image = this.#disk.image()
     const left = contentOf(await openStorage(CrashDisk.of(image)))
@@ -194,7 +194,7 @@ class Play {
   }
 }
 
-test('holds what a map would', { timeout: 60_000 }, async () => {
+test('the hint store matches a map model', { timeout: 60_000 }, async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 30, size: 'max' }), async (steps) => {
       const disk = new CrashDisk()

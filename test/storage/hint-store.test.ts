@@ -17,7 +17,7 @@ async function withClock(): Promise<{ hints: HintStore; joinClock: (counter: num
 }
 
 describe('hint store', () => {
-  it('merges what is held for one target and key, and keeps its place and age', async () => {
+  it('merges hints for the same target and key, keeping their position and age', async () => {
     const { hints } = await openStorage(null)
     hints.add('n2', address('a'), 'siblings', keyStateOf(1))
     hints.add('n2', address('b'), 'siblings', keyStateOf(2))
@@ -32,7 +32,7 @@ describe('hint store', () => {
     expect(hints.count).toBe(2)
   })
 
-  it('tells how old the lives are of what it holds, and takes what it read back for the oldest', async () => {
+  it('tracks the oldest actor in its hints, and assumes the oldest possible for recovered ones', async () => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk)
     const [early, late] = [ACTOR, OTHER_ACTOR].sort() as [string, string]
@@ -47,31 +47,32 @@ describe('hint store', () => {
     await again.close()
   })
 
-  it('answers a repeated write with the change that holds it', async () => {
+  it('returns the original LSN for a repeated write', async () => {
     const { hints } = await openStorage(new CrashDisk())
     const first = hints.add('n2', address('a'), 'siblings', keyStateOf(1))
     expect(hints.add('n2', address('a'), 'siblings', keyStateOf(1))).toEqual(first)
   })
 
-  // Found by a review: no home's clock ever held them, and what is in no clock is never forgotten.
-  it('keeps the dots of versions that gave way to others, and not of what these had merely seen', async () => {
+  // Otherwise those dots would never enter a primary replica's clock, and a dot that is in no clock can never be
+  // pruned.
+  it('keeps the dots of superseded versions, but not dots that were only in their contexts', async () => {
     const { hints, joinClock } = await withClock()
     const mergedAway = (): string => `${hints.next('n2', Infinity)[0]?.mergedAway}`
     hints.add('n2', address('a'), 'siblings', keyStateOf(3, [1]))
     expect(mergedAway()).toBe('{}')
     hints.add('n2', address('a'), 'siblings', keyStateOf(5, [1, 2, 3]))
     expect(mergedAway()).toBe('{0718:3}')
-    // Late, and replaced by what is held already.
+    // A late write that the hint already supersedes.
     const late = hints.add('n2', address('a'), 'siblings', keyStateOf(2))
     expect(mergedAway()).toBe('{0718:2-3}')
     expect(hints.add('n2', address('a'), 'siblings', keyStateOf(2))).toEqual(late)
-    // A home's own clock tells the others.
+    // A dot in this node's own clock is passed on by that clock, so the hint omits it.
     joinClock(5)
     hints.add('n2', address('a'), 'siblings', keyStateOf(7, [5]))
     expect(mergedAway()).toBe('{0718:2-3}')
   })
 
-  it('forgets the oldest of them where homes told the contexts, and none where nobody could', async () => {
+  it('drops old merged-away dots if contexts came from a primary replica, and keeps all otherwise', async () => {
     const { hints } = await openStorage(null)
     const all = Array.from({ length: 400 }, (_, i) => i + 1)
     for (let counter = 1; counter < 400; counter += 2) {
@@ -84,7 +85,7 @@ describe('hint store', () => {
     expect(unreported?.intervalCount).toBe(199)
   })
 
-  it('removes only what has not changed since it was given out', async () => {
+  it('removes a hint only if it has not changed since it was read', async () => {
     const { hints } = await openStorage(null)
     hints.add('n2', address('a'), 'siblings', keyStateOf(1))
     const [given] = hints.next('n2', Infinity)
@@ -96,12 +97,12 @@ describe('hint store', () => {
     expect(hints.remove(current)).not.toBeNull()
     expect(hints.remove(current)).toBeNull()
     expect([hints.count, hints.bytes, hints.targets()]).toEqual([0, 0, []])
-    // The same write again is another hint.
+    // Adding the same write again creates a new revision.
     hints.add('n2', address('a'), 'siblings', keyStateOf(1))
     expect(hints.remove(given)).toBeNull()
   })
 
-  it('refuses beyond its budget, and takes again when there is room', async () => {
+  it('refuses hints beyond its budget, and accepts them again once space is freed', async () => {
     const { hints } = await openStorage(null, { hintBytesMax: 400 })
     let held = 0
     while (hints.add('n2', address(`k${held}`), 'siblings', keyStateOf(held + 1)).held) held++
@@ -114,8 +115,8 @@ describe('hint store', () => {
     expect(hints.add('n3', address('k'), 'siblings', keyStateOf(1)).held).toBe(true)
   })
 
-  // Found by a review: writes that nobody superseded here were merged until no frame could carry them.
-  it('merges no more into a hint than a frame carries, but always what makes it smaller', async () => {
+  // Concurrent writes accumulate as siblings, so without a limit the hint could become too large to send.
+  it('refuses a merge beyond the size limit, but accepts one that shrinks the hint', async () => {
     const { hints } = await openStorage(null)
     const add = (counter: number, seen: number[] = []): boolean =>
       hints.add('n2', address('a'), 'siblings', keyStateOf(counter, seen), 60).held
@@ -127,7 +128,7 @@ describe('hint store', () => {
     expect(add(13)).toBe(true)
   })
 
-  it('gives pages, the oldest first, and all targets of a key', async () => {
+  it("pages through hints oldest first, and finds a key's hints for all targets", async () => {
     const { hints } = await openStorage(null)
     for (let i = 0; i < 10; i++) hints.add('n2', address(`k${i}`), 'siblings', keyStateOf(i + 1))
     hints.add('n1', address('k3'), 'lww', keyStateOf(50))
@@ -158,7 +159,7 @@ describe('hint store', () => {
     expect(hints.targets()).toEqual(['n1'])
   })
 
-  it('survives a crash: what was added, merged, removed and dropped, in order', async () => {
+  it('recovers additions, merges, removals and drops after a crash, in order', async () => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk)
     const { hints } = storage

@@ -7,7 +7,9 @@ interface Step {
   readonly isRemoval: boolean
 }
 
-/** Hashes of one partition have their upper bits in common; some are forged to be equal, or next to each other. */
+/**
+ * Hashes in one partition share their upper bits. Some here are also equal or adjacent, as an attacker could make them.
+ */
 const HASH = fc.oneof(
   fc.integer({ min: 0, max: 2 ** 32 - 1 }),
   fc.integer({ min: 0x1234_0000, max: 0x1234_ffff }),
@@ -17,7 +19,7 @@ const HASH = fc.oneof(
 
 const STEPS: fc.Arbitrary<Step[]> = fc.array(fc.record({ hash: HASH, isRemoval: fc.boolean() }), { maxLength: 400 })
 
-/** In order, as (hash, ref). */
+/** The table's (hash, ref) pairs, in order. */
 function entriesOf(table: PartitionTable): [number, number][] {
   const entries: [number, number][] = []
   for (const page of table.pages) {
@@ -27,7 +29,7 @@ function entriesOf(table: PartitionTable): [number, number][] {
   return entries
 }
 
-/** Inserts behind all of its hash, as a table of items would by their keys. */
+/** Inserts after all entries with the same hash. The memtable would order those by key. */
 function insert(table: PartitionTable, model: [number, number][], hash: number, ref: number): void {
   const behind = model.filter(([other]) => other === hash).length
   table.insert(hash, behind, ref)
@@ -48,7 +50,7 @@ function removeFirst(table: PartitionTable, model: [number, number][], hash: num
 }
 
 describe('the index of a partition', () => {
-  it('is a sorted list of what was put into it', () => {
+  it('matches a sorted list of its entries', () => {
     fc.assert(
       fc.property(STEPS, (steps) => {
         const table = new PartitionTable()
@@ -66,9 +68,9 @@ describe('the index of a partition', () => {
 
   it.each([
     ['spread', (i: number) => Math.imul(i, 0x9e37_79b1) >>> 0],
-    ['ascending in a narrow stretch', (i: number) => 0x4000_0000 + i],
+    ['ascending in a narrow range', (i: number) => 0x4000_0000 + i],
     ['descending', (i: number) => 0x7fff_ffff - 3 * i],
-  ] as const)('stays dense, in pages of bounded size, while 20,000 come and go: %s', (_, hashOf) => {
+  ] as const)('stays dense, with bounded pages, while 20,000 entries are added and removed: %s', (_, hashOf) => {
     const table = new PartitionTable()
     for (let i = 0; i < 20_000; i++) table.insert(hashOf(i), 0, i + 1)
     expect(table.pages.length).toBeGreaterThan(6)

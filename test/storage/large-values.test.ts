@@ -1,4 +1,5 @@
-// Large values between memory and log: what an entry refers to until it is written must not change meanwhile, whatever else is written.
+// A WAL entry references a large value until it is written, so the value's bytes must not change in the meantime,
+// whatever else is stored.
 
 import { describe, expect, it } from 'vitest'
 import { Split, whole } from '../../src/core/bytes.ts'
@@ -25,7 +26,10 @@ const record = (...versions: Version[]): KeyRecord => ({
   tokenTombstones: [],
 })
 
-/** Small ones, enough for segments of full size; then large values, each with a deletion behind it, so that they lie inside a record. */
+/**
+ * Stores enough small records to reach full-size arena segments. Then stores large values, each followed by a tombstone
+ * sibling so that the value lies inside the arena instead of in a tail.
+ */
 async function filled(disk: CrashDisk): Promise<Storage> {
   const storage = await openStorage(disk, OPTIONS)
   for (let i = 0; i < 9000; i++)
@@ -38,8 +42,8 @@ async function filled(disk: CrashDisk): Promise<Storage> {
   return storage
 }
 
-/** As a replica does it: the deletions go, and the values become the ends of their records. */
-function collect(storage: Storage): void {
+/** Purges the tombstones as a replica would, which turns each value into its record's tail. */
+function purgeTombstones(storage: Storage): void {
   for (let i = 0; i < KEYS; i++) {
     const held = decodeRecord(storage.memtable.peek(16, 'b', `k${i}`)?.bytes ?? Buffer.alloc(0))
     const next = splitRecord({ ...held, versions: held.versions.slice(0, 1) })
@@ -48,8 +52,8 @@ function collect(storage: Storage): void {
   }
 }
 
-/** Writes over all memory that was given back. */
-function bustle(storage: Storage): void {
+/** Writes enough to reuse all freed arena memory. */
+function churn(storage: Storage): void {
   for (let i = 0; i < 20_000; i++) {
     const value = version(ACTOR, 30_000 + i, Buffer.alloc(100 + (i % 7) * 4, 2))
     storage.putRecord(16, 'b', `g${i % 3000}`, splitRecord(record(value)), [])
@@ -67,11 +71,11 @@ function wrongIn(storage: Storage): string[] {
 }
 
 describe('large values', () => {
-  it('are in the log as they were, whatever is written in the same batch', async () => {
+  it('reach the WAL unchanged, whatever else is written in the same batch', async () => {
     const disk = new CrashDisk()
     const storage = await filled(disk)
-    collect(storage)
-    bustle(storage)
+    purgeTombstones(storage)
+    churn(storage)
     await storage.synced(storage.lastLsn)
     expect(wrongIn(storage)).toEqual([])
     const again = await openStorage(disk.powerCut())
@@ -79,13 +83,13 @@ describe('large values', () => {
     expect(wrongIn(again)).toEqual([])
   })
 
-  it('are in the log as they were, however long the disk takes', async () => {
+  it('reach the WAL unchanged, however slow the disk is', async () => {
     const disk = new CrashDisk()
     const storage = await filled(disk)
     const gate = Promise.withResolvers<void>()
     let held = 0
     disk.delay = (operation) => (operation === 'append' && held++ === 0 ? gate.promise : Promise.resolve())
-    collect(storage)
+    purgeTombstones(storage)
     const innocent = storage.putRecord(
       16,
       'b',
@@ -94,7 +98,7 @@ describe('large values', () => {
       [],
     )
     await expect.poll(() => held).toBeGreaterThan(0)
-    bustle(storage)
+    churn(storage)
     gate.resolve()
     await storage.synced(innocent)
     const again = await openStorage(disk.powerCut())
@@ -103,7 +107,7 @@ describe('large values', () => {
     expect(wrongIn(again)).toEqual([])
   })
 
-  it('survive an end and a failure while a batch is being checked in turns', async () => {
+  it('survive a close or a disk failure while a large batch is being checksummed', async () => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk, { segmentBytesMax: 64 << 20, checkpointBytesMin: 1 << 20 })
     const put = (to: Storage, i: number, counter: number): number =>

@@ -1,5 +1,5 @@
-// Files that a crash leaves behind, at whatever step of whatever checkpoint: after a start and one round through all ranges none is there that
-// the next start could do without.
+// A crash at any step of a checkpoint may leave extra files. After a restart and one pass over all ranges, every
+// remaining file must be needed.
 
 import { describe, expect, test } from 'vitest'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
@@ -21,7 +21,7 @@ async function overwrite(storage: Storage, from: number, count: number): Promise
   }
 }
 
-/** Until nothing is done any more. */
+/** Waits until the disk is idle or has crashed. */
 async function quiet(disk: CrashDisk): Promise<void> {
   for (let before = -1; before !== disk.operations && disk.operations < disk.dieAt;) {
     before = disk.operations
@@ -29,11 +29,11 @@ async function quiet(disk: CrashDisk): Promise<void> {
   }
 }
 
-/** Every range is written again at least once. */
+/** Writes until every range has been checkpointed again. */
 async function round(storage: Storage, disk: CrashDisk): Promise<void> {
   const before = checkpointsOf(disk.image())
   for (let i = 0; before.some((name) => disk.names.has(name)); i++) {
-    if (i > 50) throw new Error('some range is never written again')
+    if (i > 50) throw new Error('some range is never checkpointed again')
     await overwrite(storage, 10 * i, 10)
     await quiet(disk)
   }
@@ -43,7 +43,7 @@ function checkpointsOf(image: Image): string[] {
   return [...image.keys()].filter((name) => name.startsWith('checkpoint-'))
 }
 
-/** What can go without that anybody notices. */
+/** The files that can be removed without changing the contents or causing a corruption report. */
 async function spareIn(image: Image, content: string): Promise<string[]> {
   const spare: string[] = []
   for (const name of image.keys()) {
@@ -81,12 +81,12 @@ async function work(disk: CrashDisk, close: boolean): Promise<void> {
   if (close) await storage.close()
 }
 
-describe('left over', () => {
-  test('is nothing of a run without a crash, and each file is needed', async () => {
+describe('leftover files', () => {
+  test('do not exist after a run without a crash', async () => {
     const image = await begun()
     expect(checkpointsOf(image).length).toBeGreaterThan(5)
     expect(await leftOver(image)).toEqual([])
-    // The judge is worth its name: what has been replaced is spare.
+    // Check the checker: it must report a replaced checkpoint as unneeded.
     const disk = CrashDisk.of(image)
     const storage = await openStorage(disk, OPTIONS)
     await round(storage, disk)
@@ -95,7 +95,7 @@ describe('left over', () => {
     expect(await spareIn(after, contentOf(storage))).toEqual([old])
   })
 
-  test.each(CRASH_EFFECTS)('is nothing after a crash at any operation: %s', { timeout: 120_000 }, async (how) => {
+  test.each(CRASH_EFFECTS)('are removed after a crash at any operation: %s', { timeout: 120_000 }, async (how) => {
     const image = await begun()
     const whole = CrashDisk.of(image)
     await work(whole, true)
@@ -115,7 +115,7 @@ describe('left over', () => {
       for (const name of await leftOver(crashed)) found.push(`operation ${dieAt}: ${name}`)
     }
     expect(found).toEqual([])
-    expect(seen.twice, 'crashes between a new name and what it replaces').toBeGreaterThan(0)
+    expect(seen.twice, 'crashes between publishing a checkpoint and removing the one it replaces').toBeGreaterThan(0)
     if (how === 'killed') expect(seen.unfinished).toBeGreaterThan(10)
   })
 })

@@ -1,4 +1,4 @@
-// What a storage does without room: on a small disk, with a small budget, and where the disk refuses any one append.
+// A storage that runs out of space: on a small disk, with a small budget, or when any one append fails with ENOSPC.
 
 import { describe, expect, test } from 'vitest'
 import { CrashDisk } from './crash-disk.ts'
@@ -8,8 +8,8 @@ import type { Clock } from '../../src/ports/clock.ts'
 import { systemError } from '../../src/simulator/simulated-file.ts'
 import { type Line, remember } from '../lines.ts'
 
-/** Time that only these tests move; what is due runs at once then. */
-class HandClock implements Clock {
+/** A clock that advances only through `pass`, which runs the timers that are due. */
+class ManualClock implements Clock {
   #now = 1_767_225_600_000
   #due: { at: number; callback: () => void }[] = []
 
@@ -27,7 +27,7 @@ class HandClock implements Clock {
     return { cancel: () => void (this.#due = this.#due.filter((other) => other !== timer)) }
   }
 
-  /** Lets everything that is under way come to rest after each step. */
+  /** Advances in steps of 100 ms, letting pending work finish after each. */
   async pass(ms: number): Promise<void> {
     for (let left = ms; left > 0; left -= 100) {
       this.#now += 100
@@ -58,10 +58,10 @@ describe.each([
   ['a budget', 'diskBytesMax'],
   ['the file system', 'capacity'],
 ])('the limit of %s', (_what, kind) => {
-  test('is kept with a reserve; deletions go on, and there is room again after them', async () => {
+  test('is enforced with a reserve; deletes still work, and they free space', async () => {
     const BYTES = 1 << 20
     const disk = new CrashDisk()
-    const clock = new HandClock()
+    const clock = new ManualClock()
     const lines: Line[] = []
     if (kind === 'capacity') disk.capacity = BYTES
     const limit = kind === 'capacity' ? {} : { diskBytesMax: BYTES }
@@ -82,7 +82,7 @@ describe.each([
     await clock.pass(10_000)
     expect(storage.isFull).toBe(false)
     const reported = lines.map(({ message }) => message.split(':')[0]).filter((message) => message?.includes('storage'))
-    expect(reported).toEqual(['the storage is full', 'the storage has room again'])
+    expect(reported).toEqual(['the storage is full', 'the storage has space again'])
     const content = contentOf(storage)
     await storage.close()
     const again = await openStorage(disk, SMALL)
@@ -91,12 +91,12 @@ describe.each([
   })
 })
 
-describe('a disk that refuses an append', () => {
-  test('whichever it is: nothing that was synced is lost, and it goes on when there is room', async () => {
+describe('when an append fails with ENOSPC, the storage', () => {
+  test('loses nothing synced and resumes once space is freed, whichever append it was', async () => {
     let refused = 0
     for (let at = 1; at < 120; at++) {
       const disk = new CrashDisk()
-      const clock = new HandClock()
+      const clock = new ManualClock()
       const storage = await openStorage(disk, { segmentBytesMax: 6 * KIB, checkpointBytesMin: 8 * KIB, clock })
       let appends = 0
       let isFull = false
@@ -111,7 +111,7 @@ describe('a disk that refuses an append', () => {
         void put(storage, key, 700).then(() => synced.add(key))
         await clock.pass(100)
       }
-      // Reads go on, and what is told to be synced is.
+      // Reads still work, and every write reported as synced is durable.
       for (let key = 0; key < 24; key++) expect(storage.memtable.has(16 + (key % 8), 'b', `k${key}`)).toBe(true)
       const afterCut = await openStorage(disk.powerCut(), SMALL)
       expect(afterCut.recovery.corrupted).toEqual([])
@@ -148,9 +148,9 @@ describe('a disk that refuses an append', () => {
     },
   )
 
-  test('says why, and ends when it is told to', async () => {
+  test('reports the cause, and stops waiting for space when it is closed', async () => {
     const disk = new CrashDisk()
-    const clock = new HandClock()
+    const clock = new ManualClock()
     const lines: Line[] = []
     const storage = await openStorage(disk, { clock, logger: remember(lines) })
     await put(storage, 1)

@@ -34,7 +34,10 @@ function ordered(model: Map<string, Change>): string[] {
     .map(({ bucket, key, size }) => `${bucket}/${key} ${size}`)
 }
 
-/** Larger ones in two places now and then: the tail in a buffer of its own, or in one that is not to be kept. */
+/**
+ * Randomly splits large records. The tail gets either its own buffer, or part of a larger one that the memtable must
+ * copy.
+ */
 function recordOf(size: number, marker: number, random: SeededRandom): Buffer | Split {
   const bytes = Buffer.alloc(size, marker)
   if (size < 5000 || random.chance(0.5)) return bytes
@@ -48,7 +51,7 @@ function recordOf(size: number, marker: number, random: SeededRandom): Buffer | 
 const shown = ({ bucket, key, bytes }: MemtableEntry): string => `${bucket}/${key} ${bytes.length}`
 
 describe('memtable', () => {
-  it('scans like a sorted model from any position, and counts like it, whatever was changed and scanned before', () => {
+  it('matches a sorted model in scans from any position and in usage counts', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(CHANGE, fc.boolean()), { maxLength: 60 }), (changes) => {
         const table = new PackedMemtable()
@@ -80,10 +83,10 @@ describe('memtable', () => {
     )
   })
 
-  it('sifts what lies in a range and is wanted, like a filter over everything', () => {
-    const ack = fc.integer({ min: 0, max: 0xffff_ffff })
+  it('sift matches a filter over a full scan', () => {
+    const anyHash = fc.integer({ min: 0, max: 0xffff_ffff })
     fc.assert(
-      fc.property(fc.array(CHANGE, { maxLength: 60 }), ack, ack, fc.nat(20), (changes, one, other, min) => {
+      fc.property(fc.array(CHANGE, { maxLength: 60 }), anyHash, anyHash, fc.nat(20), (changes, one, other, min) => {
         const table = new PackedMemtable()
         for (const change of changes) apply(table, new Map(), { ...change, size: change.size ?? 0 })
         const range = { from: Math.min(one, other), to: Math.max(one, other) }
@@ -96,7 +99,7 @@ describe('memtable', () => {
     )
   })
 
-  it('goes on with a scan while keys come and go: stable keys exactly once, in order, with their present bytes', () => {
+  it('a scan during changes yields each surviving key once, in order, with its current bytes', () => {
     fc.assert(
       fc.property(fc.array(fc.array(CHANGE, { maxLength: 4 }), { maxLength: 40 }), (steps) => {
         const table = new PackedMemtable()
@@ -125,7 +128,7 @@ describe('memtable', () => {
     )
   })
 
-  it('finds what a map would, however look-ups, changes and partitions follow each other', () => {
+  it('matches a map under interleaved lookups and changes in several partitions', () => {
     const step = fc.record({
       partition: fc.constantFrom(1, 2),
       bucket: fc.constantFrom('a', 'b'),
@@ -161,7 +164,7 @@ describe('memtable', () => {
     )
   })
 
-  it('keeps a large value where it came, counts it, and lets it go', () => {
+  it('keeps a large value without copying it, accounts for it, and releases it', () => {
     const table = new PackedMemtable()
     const tail = Buffer.alloc(1 << 20, 1)
     const other = Buffer.alloc(2 << 20, 2)
@@ -183,7 +186,7 @@ describe('memtable', () => {
     expect(table.memoryBytes).toBeLessThan(64 << 10)
   })
 
-  it('copies the end of a record that lies in its own memory, or among much else', () => {
+  it('copies a tail that aliases the arena or a much larger buffer', () => {
     const table = new PackedMemtable()
     table.put(1, 'b', 'k', Buffer.alloc(200_000, 7), 1)
     const held = table.peek(1, 'b', 'k')?.bytes as Buffer
@@ -200,7 +203,7 @@ describe('memtable', () => {
     ).toBe(true)
   })
 
-  it('never changes an entry that it has handed out', () => {
+  it('never changes an entry that get has returned', () => {
     const table = new PackedMemtable()
     table.put(1, 'b', 'k', Buffer.from('one'), 1)
     const entry = table.get(1, 'b', 'k')
@@ -212,7 +215,7 @@ describe('memtable', () => {
     expect(table.has(1, 'b', 'k')).toBe(false)
   })
 
-  it('keeps names beyond ASCII apart, as text and as bytes', () => {
+  it('keeps non-ASCII keys distinct, whether given as text or as bytes', () => {
     const table = new PackedMemtable()
     const keys = ['ключ', 'kлюч', '🗝', 'é', 'e\u0301', 'x'.repeat(200), '\u0000', '']
     keys.forEach((key, i) => table.put(3, 'ведро', i % 2 ? key : Buffer.from(key), Buffer.from([i]), i + 1))
@@ -222,49 +225,47 @@ describe('memtable', () => {
     expect(keys.map((key) => whole(table.get(3, 'ведро', key)?.bytes ?? Buffer.alloc(0))[0])).toEqual(keys.map(() => 9))
   })
 
-  // Sizes from nothing to more than a segment, so that items lie in shared segments, die there, are moved, and stand alone.
+  // Sizes range from empty to large enough for a segment of their own, so items are shared, freed, compacted and stored
+  // alone.
   it.each([
     ['small records', [8, 24, 150, 151, 152, 300], 150_000, 8000],
     ['records of all sizes', [0, 100, 5000, 60_000, 300_000], 6000, 400],
     ['one size', [100], 60_000, 6000],
-  ] as const)(
-    'holds what a map would hold through long churn, and little else in memory: %s',
-    (_, sizes, steps, keys) => {
-      const seed = 20 + steps
-      const random = new SeededRandom(seed)
-      const table = new PackedMemtable()
-      const model = new Map<string, { readonly size: number; readonly marker: number; readonly lsn: number }>()
-      const check = (key: string): void => {
-        const held = model.get(key)
-        const entry = table.peek(key.length, 'b', key)
-        expect(entry?.bytes.length, `seed ${seed}, ${key}`).toBe(held?.size)
-        if (!entry || !held) return
-        expect(entry.lsn).toBe(held.lsn)
-        expect(whole(entry.bytes).every((byte) => byte === held.marker)).toBe(true)
+  ] as const)('matches a map through long churn, with little memory overhead: %s', (_, sizes, steps, keys) => {
+    const seed = 20 + steps
+    const random = new SeededRandom(seed)
+    const table = new PackedMemtable()
+    const model = new Map<string, { readonly size: number; readonly marker: number; readonly lsn: number }>()
+    const check = (key: string): void => {
+      const held = model.get(key)
+      const entry = table.peek(key.length, 'b', key)
+      expect(entry?.bytes.length, `seed ${seed}, ${key}`).toBe(held?.size)
+      if (!entry || !held) return
+      expect(entry.lsn).toBe(held.lsn)
+      expect(whole(entry.bytes).every((byte) => byte === held.marker)).toBe(true)
+    }
+    for (let step = 1; step <= steps; step++) {
+      // Most keys are removed in the second half, so memory must shrink.
+      const last = step < steps / 2 ? keys : keys / 8
+      const key = `k${random.integer(0, keys)}`
+      const isGoing = random.chance(0.15) || Number(key.slice(1)) > last
+      if (isGoing) expect(table.remove(key.length, 'b', key), `seed ${seed}, step ${step}`).toBe(model.delete(key))
+      else {
+        const held = { size: random.pick(sizes), marker: step % 251, lsn: step }
+        table.put(key.length, 'b', key, recordOf(held.size, held.marker, random), step)
+        model.set(key, held)
       }
-      for (let step = 1; step <= steps; step++) {
-        // Most keys go away in the second half, and memory with them.
-        const last = step < steps / 2 ? keys : keys / 8
-        const key = `k${random.integer(0, keys)}`
-        const isGoing = random.chance(0.15) || Number(key.slice(1)) > last
-        if (isGoing) expect(table.remove(key.length, 'b', key), `seed ${seed}, step ${step}`).toBe(model.delete(key))
-        else {
-          const held = { size: random.pick(sizes), marker: step % 251, lsn: step }
-          table.put(key.length, 'b', key, recordOf(held.size, held.marker, random), step)
-          model.set(key, held)
-        }
-        if (step % 16 === 0) check(`k${random.integer(0, keys)}`)
-      }
-      for (let i = 0; i <= keys; i++) check(`k${i}`)
-      for (const partition of table.partitions()) {
-        const found = [...table.scan(partition, null)].map(({ key }) => key)
-        const wanted = [...model.keys()].filter((key) => key.length === partition)
-        expect(found.sort()).toEqual(wanted.sort())
-      }
-      expect(table.totalKeys).toBe(model.size)
-      expect(table.memoryBytes).toBeLessThan(1.25 * table.totalBytes + (4 << 20))
-    },
-  )
+      if (step % 16 === 0) check(`k${random.integer(0, keys)}`)
+    }
+    for (let i = 0; i <= keys; i++) check(`k${i}`)
+    for (const partition of table.partitions()) {
+      const found = [...table.scan(partition, null)].map(({ key }) => key)
+      const wanted = [...model.keys()].filter((key) => key.length === partition)
+      expect(found.sort()).toEqual(wanted.sort())
+    }
+    expect(table.totalKeys).toBe(model.size)
+    expect(table.memoryBytes).toBeLessThan(1.25 * table.totalBytes + (4 << 20))
+  })
 })
 
 function textOf(entry: MemtableEntry | undefined): string {

@@ -1,4 +1,5 @@
-// Damage among checkpoints of many small ranges: what another file or the log makes good, what is reported, and how it is settled.
+// Corruption among checkpoints of many small ranges: what an older file or the WAL can recover, what is reported, and
+// quarantine.
 
 import { whole } from '../../src/core/bytes.ts'
 import { describe, expect, it } from 'vitest'
@@ -8,12 +9,12 @@ import { CrashDisk } from './crash-disk.ts'
 import { CLOCK, contentOf, openStorage } from './fixture.ts'
 import { checkpointsOf, filled, OPTIONS, PARTITIONS, complete } from './ranges.ts'
 
-describe('damage among ranges', () => {
-  it('recover when the process dies between a new name and the removal of what it replaces; an older file stands in', async () => {
+describe('with many checkpoint ranges, recovery', () => {
+  it('can fall back to the old checkpoint after a crash between publishing a new one and removing the old', async () => {
     const { disk, storage } = await filled()
     await complete(4000)
     const before = checkpointsOf(disk)
-    // Whatever is removed: not this time.
+    // Prevent every removal from here on.
     disk.fault = (operation) => {
       if (operation === 'remove') disk.dieAt = 0
     }
@@ -34,7 +35,7 @@ describe('damage among ranges', () => {
     expect(again.recovery.corrupted).toEqual([])
     expect(contentOf(again)).toBe(content)
 
-    // Damage in the new file, at every place: what it says is in the old one and in the log.
+    // Corrupt the new file at many offsets. The old file and the WAL still hold its contents.
     const bytes = image.get(name) as Uint8Array
     for (let at = 0; at < bytes.length; at += 7) {
       const affected = Uint8Array.from(bytes)
@@ -48,7 +49,7 @@ describe('damage among ranges', () => {
     expect(contentOf(await openStorage(CrashDisk.of(missing)))).toBe(content)
   })
 
-  it('report what is missing, swapped or harmed, and never tell a value that never was', async () => {
+  it('reports missing, swapped and corrupt checkpoints, and never returns a value that was not written', async () => {
     const { disk, storage } = await filled()
     await storage.close()
     const image = disk.image()
@@ -56,7 +57,7 @@ describe('damage among ranges', () => {
     const names = checkpointsOf(disk)
     const values = new Set<string>()
     for (let i = 0; i < 120; i++) values.add(`k${i % 7} ${i}`)
-    const judge = async (affected: ReadonlyMap<string, Uint8Array>, deep: boolean): Promise<void> => {
+    const check = async (affected: ReadonlyMap<string, Uint8Array>, deep: boolean): Promise<void> => {
       const left = CrashDisk.of(affected)
       const found = await openStorage(left, { ...OPTIONS, seed: 5 })
       expect(found.recovery.corrupted.length).toBeGreaterThan(0)
@@ -78,14 +79,14 @@ describe('damage among ranges', () => {
       const other = names[(i + 1) % names.length] as string
       const without = new Map(image)
       without.delete(name)
-      await judge(without, true)
-      await judge(new Map(image).set(name, image.get(other) as Uint8Array), true)
-      await judge(new Map(image).set(name, image.get(other) as Uint8Array).set(other, bytes), true)
+      await check(without, true)
+      await check(new Map(image).set(name, image.get(other) as Uint8Array), true)
+      await check(new Map(image).set(name, image.get(other) as Uint8Array).set(other, bytes), true)
       for (let at = 0; at < bytes.length; at += at < HEADER_BYTES ? 5 : 151) {
         const affected = Uint8Array.from(bytes)
         affected[at] = (affected[at] as number) ^ 1
-        await judge(new Map(image).set(name, affected), at % 2 === 0)
-        await judge(new Map(image).set(name, bytes.slice(0, at)), at % 2 === 0)
+        await check(new Map(image).set(name, affected), at % 2 === 0)
+        await check(new Map(image).set(name, bytes.slice(0, at)), at % 2 === 0)
       }
     }
     const unaffected = await openStorage(CrashDisk.of(image))
@@ -93,7 +94,7 @@ describe('damage among ranges', () => {
     expect(contentOf(unaffected)).toBe(content)
   }, 60_000)
 
-  it('hold a settled directory together when the process dies while damage is being settled', async () => {
+  it('yields the same state after a crash at any point of quarantineDone', async () => {
     const { disk, storage } = await filled()
     await storage.close()
     const content = contentOf(storage)
@@ -101,14 +102,14 @@ describe('damage among ranges', () => {
     const name = checkpointsOf(disk)[1] as string
     const bytes = Uint8Array.from(image.get(name) as Uint8Array)
     bytes[HEADER_BYTES + 60] = (bytes[HEADER_BYTES + 60] as number) ^ 1
-    let noteCorruptionReplaced = false
-    for (let dieAfter = 1; !noteCorruptionReplaced && dieAfter < 400; dieAfter += 3) {
+    let isQuarantined = false
+    for (let dieAfter = 1; !isQuarantined && dieAfter < 400; dieAfter += 3) {
       const left = CrashDisk.of(new Map(image).set(name, bytes))
       const found = await openStorage(left, OPTIONS)
       expect(found.recovery.corrupted.length).toBeGreaterThan(0)
       const reported = contentOf(found)
       left.dieAt = left.operations + dieAfter
-      void found.quarantineDone().then(() => (noteCorruptionReplaced = true))
+      void found.quarantineDone().then(() => (isQuarantined = true))
       await complete(4000)
       const again = await openStorage(CrashDisk.of(left.image()), OPTIONS)
       expect(contentOf(again), `died after ${dieAfter}`).toBe(reported)
@@ -116,11 +117,11 @@ describe('damage among ranges', () => {
       await again.quarantineDone()
       expect(contentOf(again)).toBe(reported)
     }
-    expect(noteCorruptionReplaced).toBe(true)
+    expect(isQuarantined).toBe(true)
     expect(content.length).toBeGreaterThan(0)
   })
 
-  it('are made good from the log, as far as it reaches, where one is harmed', async () => {
+  it('restores from the WAL what a corrupt checkpoint lost, as far as the WAL reaches', async () => {
     const { disk, storage } = await filled()
     await complete(4000)
     for (let i = 0; i < 12; i++) {
@@ -147,7 +148,7 @@ describe('damage among ranges', () => {
     expect(regained).toBeGreaterThan(20)
   })
 
-  it('settle damage once there is room again, and until then keep what there is', async () => {
+  it('keeps the corrupt files while the disk is full, and quarantines them once there is space', async () => {
     const { disk, storage } = await filled()
     await storage.close()
     const image = disk.image()
@@ -176,15 +177,15 @@ describe('damage among ranges', () => {
     for (const retried of due.splice(0)) retried()
     await complete(4000)
     expect([...left.names.keys()]).toContain(`quarantine-${name}`)
-    const noteCorruptionReplaced = await openStorage(left.powerCut())
-    expect(noteCorruptionReplaced.recovery.corrupted).toEqual([])
-    expect(contentOf(noteCorruptionReplaced)).toBe(content)
+    const recovered = await openStorage(left.powerCut())
+    expect(recovered.recovery.corrupted).toEqual([])
+    expect(contentOf(recovered)).toBe(content)
   })
 
-  it('contain nothing that was written after them, though they could not be read and the log was lost', async () => {
+  it('keeps writes made while a checkpoint was unreadable and the WAL was lost', async () => {
     const { disk, storage } = await filled()
     await complete(4000)
-    // Many changes for few bytes of log: the newest checkpoint is far from those before.
+    // Many changes in few WAL bytes put the newest checkpoint's LSN far ahead of the others.
     for (let i = 0; i < 400; i++) storage.putRecord(16, 'b', `k${i % 7}`, Buffer.alloc(1), [])
     await storage.synced(storage.lastLsn)
     disk.delay = (operation) => (operation === 'remove' ? new Promise(() => {}) : Promise.resolve())
@@ -206,7 +207,7 @@ describe('damage among ranges', () => {
     for (const partition of PARTITIONS) expect(again.memtable.has(partition, 'b', 'since')).toBe(true)
   })
 
-  it('know of a log that was cut between two batches what a crash would not tell, and never show a mixture', async () => {
+  it('reports a WAL truncated between batches if a checkpoint proves it, and otherwise yields a state that existed', async () => {
     const { disk, storage } = await filled({ checkpointBytesMin: 8000 })
     const contents: string[] = [contentOf(storage)]
     let reported = 0
@@ -224,7 +225,7 @@ describe('damage among ranges', () => {
     expect(reported).toBeGreaterThan(5)
   })
 
-  it('know of changes that came while they were written', async () => {
+  it('reports the loss of changes made while a checkpoint was being written', async () => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk, { checkpointBytesMin: 1000 })
     let late = 0

@@ -1,4 +1,4 @@
-// Checkpoints of many small ranges: random changes, crashes, and what they cost in space.
+// Checkpoints of many small ranges: recovery after random changes and crashes, and disk usage.
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -29,14 +29,14 @@ function apply(storage: Storage, [kind, partition, index, size]: Step, counter: 
   else for (const hint of storage.hints.next('n2', 1)) storage.hints.remove(hint)
 }
 
-interface Lived {
+interface Run {
   readonly disk: CrashDisk
   readonly contents: string[]
-  /** Index of the content that was durable. */
+  /** The index in `contents` of the last state reported durable. */
   readonly synced: number
 }
 
-async function live(disk: CrashDisk, steps: readonly Step[], dieAt: number, close: boolean): Promise<Lived> {
+async function runSteps(disk: CrashDisk, steps: readonly Step[], dieAt: number, close: boolean): Promise<Run> {
   const contents: string[] = []
   let synced = 0
   let isAlive = true
@@ -64,26 +64,26 @@ async function live(disk: CrashDisk, steps: readonly Step[], dieAt: number, clos
   return { disk, contents, synced }
 }
 
-describe('ranges', () => {
-  it('give back what was durable, wherever the process dies', async () => {
+describe('checkpoint ranges', () => {
+  it('recover everything durable, wherever the process crashes', async () => {
     let files = 0
     await fc.assert(
       fc.asyncProperty(
         fc.array(fc.array(STEP, { minLength: 5, maxLength: 60 }), { minLength: 1, maxLength: 4 }),
         fc.integer({ min: 5, max: 400 }),
         fc.option(fc.nat()),
-        async (actors, dieAt, seed) => {
+        async (runs, dieAt, seed) => {
           let disk = new CrashDisk()
-          for (const [i, steps] of actors.entries()) {
-            const isLast = i === actors.length - 1
-            const lived = await live(disk, steps, isLast ? dieAt : Infinity, i % 2 === 0)
-            files = Math.max(files, checkpointsOf(lived.disk).length)
+          for (const [i, steps] of runs.entries()) {
+            const isLast = i === runs.length - 1
+            const result = await runSteps(disk, steps, isLast ? dieAt : Infinity, i % 2 === 0)
+            files = Math.max(files, checkpointsOf(result.disk).length)
             const random = new SeededRandom(seed ?? 1)
-            disk = seed === null ? CrashDisk.of(lived.disk.image()) : lived.disk.powerCut(random)
-            if (!isLast || lived.contents.length === 0) continue
+            disk = seed === null ? CrashDisk.of(result.disk.image()) : result.disk.powerCut(random)
+            if (!isLast || result.contents.length === 0) continue
             const again = await openStorage(disk)
             expect(again.recovery.corrupted).toEqual([])
-            expect(lived.contents.lastIndexOf(contentOf(again))).toBeGreaterThanOrEqual(lived.synced)
+            expect(result.contents.lastIndexOf(contentOf(again))).toBeGreaterThanOrEqual(result.synced)
           }
         },
       ),
@@ -92,7 +92,7 @@ describe('ranges', () => {
     expect(files).toBeGreaterThan(4)
   }, 120_000)
 
-  it('are replaced one by one, and the log with them', async () => {
+  it('are replaced one at a time, which frees the WAL', async () => {
     const { disk, storage } = await filled()
     await complete(4000)
     expect(checkpointsOf(disk).length).toBeGreaterThan(5)
@@ -106,7 +106,7 @@ describe('ranges', () => {
     expect(contentOf(again)).toBe(contentOf(storage))
   })
 
-  it('keep the disk within twice the live data under steady overwriting, and what was removed goes', async () => {
+  it('keep disk use within twice the live data under steady overwrites, and shrink after removals', async () => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk, { segmentBytesMax: 1 << 20, checkpointBytesMin: 16_000 })
     const random = new SeededRandom(3)

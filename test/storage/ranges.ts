@@ -1,4 +1,4 @@
-// A storage with checkpoints of many small ranges.
+// A test storage whose checkpoints cover many small ranges.
 
 import type { Storage, StorageOptions } from '../../src/storage/storage.ts'
 import { CrashDisk } from './crash-disk.ts'
@@ -7,7 +7,7 @@ import { ACTOR, openStorage } from './fixture.ts'
 export const PARTITIONS: readonly number[] = [0, 16, 17, 35, 51, 67, 83, 99, 4000, 65_535]
 export const OPTIONS: Partial<StorageOptions> = { segmentBytesMax: 4000, checkpointBytesMin: 1500 }
 
-/** Lets storages work on disks that answer at once. */
+/** Runs this many microtask turns, so that a storage on a `CrashDisk` can finish its background work. */
 export async function complete(turns: number): Promise<void> {
   for (let i = 0; i < turns; i++) await Promise.resolve()
 }

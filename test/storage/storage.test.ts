@@ -13,7 +13,7 @@ const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve)
 const dot = (counter: number): { actor: string; counter: number } => ({ actor: ACTOR, counter })
 
 describe('storage', () => {
-  it('gives back after a clean shutdown what it was given', async () => {
+  it('recovers everything after a clean shutdown', async () => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk)
     expect(storage.recovery).toMatchObject({ isNew: true, corrupted: [], tornBytes: 0, keys: 0 })
@@ -50,7 +50,7 @@ describe('storage', () => {
     await again.close()
   })
 
-  it('keeps after a crash exactly what was synced, under the same identity', async () => {
+  it('recovers synced changes and its identity after a crash', async () => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk)
     await storage.synced(storage.putRecord(16, 'b', 'k', Buffer.from('one'), [dot(1)]))
@@ -61,14 +61,14 @@ describe('storage', () => {
     expect(again.recovery).toMatchObject({ isNew: false, wasClean: false, corrupted: [], tornBytes: 0 })
   })
 
-  it('has its identity on the disk before it is open', async () => {
+  it('makes its identity durable before open resolves', async () => {
     const disk = new CrashDisk()
     const { identity } = await openStorage(disk)
     expect((await openStorage(disk.powerCut(), { seed: 2 })).identity).toBe(identity)
     expect((await openStorage(new CrashDisk(), { seed: 2 })).identity).not.toBe(identity)
   })
 
-  it('counts changes of memory only as synced, but not as durable', async () => {
+  it('without a disk, counts changes as synced but is not durable', async () => {
     const storage = await openStorage(null)
     const lsn = storage.putRecord(16, 'b', 'k', Buffer.from('one'), [dot(1)])
     expect([storage.durable, storage.lastLsn, storage.syncedLsn]).toEqual([false, lsn, lsn])
@@ -94,7 +94,7 @@ describe('storage', () => {
     expect(storage.syncedLsn).toBe(storage.lastLsn)
   })
 
-  it('gathers under load: as many as in the last batch, or until a little time is over', async () => {
+  it('under load, waits for as many entries as the last batch had, or until a short deadline', async () => {
     let now = 0
     const due: (() => void)[] = []
     const clock: Clock = {
@@ -131,7 +131,7 @@ describe('storage', () => {
     expect(storage.stats).toMatchObject({ batches: 3, entries: 21 })
     expect(due).toEqual([])
 
-    // Neither after few, nor after a while, nor at the end does anything wait.
+    // Nothing waits after a small batch, after a pause, or at close.
     await storage.synced(put())
     await burst()
     now += 10
@@ -144,7 +144,7 @@ describe('storage', () => {
     await closed
   })
 
-  it('finds all that was synced before the room that was made ahead of the log', async () => {
+  it('truncates preallocated zeros without counting them as torn bytes', async () => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk)
     await storage.synced(storage.putRecord(16, 'b', 'k', Buffer.from('one'), [dot(1)]))
@@ -161,7 +161,7 @@ describe('storage', () => {
     }
   })
 
-  it('writes the next batch only after the one before was synced', async () => {
+  it('writes the next batch only after the previous one is synced', async () => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk)
     let inFlight = 0
@@ -180,7 +180,7 @@ describe('storage', () => {
     expect(batches).toBe(5)
   })
 
-  it.each(['append', 'sync'] as const)('stops for ever when an %s fails once', async (operation) => {
+  it.each(['append', 'sync'] as const)('stops permanently after one failed %s', async (operation) => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk)
     const failures: Error[] = []
@@ -196,14 +196,14 @@ describe('storage', () => {
     const lost = storage.putRecord(16, 'b', 'k', Buffer.from('lost'), [dot(2)])
     await expect(storage.synced(lost)).rejects.toMatchObject({ code: 'storage-failed' })
     const operations = disk.operations
-    expect(() => storage.putRecord(16, 'b', 'k', Buffer.from('after'), [])).toThrow('can not be written')
+    expect(() => storage.putRecord(16, 'b', 'k', Buffer.from('after'), [])).toThrow('cannot write the WAL')
     await expect(storage.synced(lost)).rejects.toMatchObject({ code: 'storage-failed' })
     await storage.close()
     expect(disk.operations).toBe(operations)
     expect(failures).toHaveLength(1)
   })
 
-  it('leaves nothing behind of an entry that can not be encoded', async () => {
+  it('changes nothing when an entry cannot be encoded', async () => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk)
     expect(() => storage.putRecord(16, 'b', 'k', Buffer.from('x'), [{ actor: 'short', counter: 1 }])).toThrow(
@@ -228,26 +228,26 @@ describe('storage', () => {
     expect(storage.isFull).toBe(false)
   })
 
-  it('says once that it is full, and once that there is room again', async () => {
+  it('logs once that it is full, and once that it has space again', async () => {
     for (const disk of [null, new CrashDisk()]) {
       const lines: Line[] = []
       const storage = await openStorage(disk, { bytesMax: 1000, logger: remember(lines) })
       const reported = (): string[] => lines.map(({ level, message }) => `${level} ${message.split(':')[0]}`)
       for (const key of ['k1', 'k2', 'k3', 'k4']) {
         await storage.synced(storage.putRecord(16, 'b', key, Buffer.alloc(400), []))
-        // Who writes asks; where there is a log, each sync asks too.
+        // With a WAL, every sync checks capacity. Without one, only `isFull` does.
         if (disk === null) expect(storage.isFull).toBe(key > 'k2')
       }
       expect(reported()).toEqual(['warn the storage is full'])
-      expect(lines[0]?.fields).toMatchObject({ why: 'the budget for memory is used up', memory: { bytesMax: 1000 } })
+      expect(lines[0]?.fields).toMatchObject({ why: 'the memory budget is used up', memory: { bytesMax: 1000 } })
       for (const key of ['k1', 'k2', 'k3', 'k4']) await storage.synced(storage.putRecord(16, 'b', key, null, []))
       if (disk === null) expect(storage.isFull).toBe(false)
-      expect(reported()).toEqual(['warn the storage is full', 'info the storage has room again'])
+      expect(reported()).toEqual(['warn the storage is full', 'info the storage has space again'])
       await storage.close()
     }
   })
 
-  it('closes what it opened when it cannot begin its log', async () => {
+  it('closes the files it opened when it cannot start the WAL', async () => {
     for (const [operation, file] of [
       ['append', /^log-/],
       ['append', /^manifest/],
@@ -272,7 +272,7 @@ describe('storage', () => {
     await expect(openStorage(inFormat(disk, version, bytes))).rejects.toMatchObject({ code: 'config' })
   })
 
-  it('reads a directory of format 4, so that nodes can be upgraded in turn', async () => {
+  it('reads a directory of format 4, which allows rolling upgrades', async () => {
     const disk = new CrashDisk()
     const before = await openStorage(disk)
     before.putRecord(0, 'b', 'k', Buffer.from('kept'), [])
@@ -283,7 +283,7 @@ describe('storage', () => {
   })
 })
 
-/** A copy whose files all say that they have this format. */
+/** Copies the disk and sets the format version in every file header. */
 function inFormat(disk: CrashDisk, version: number, headerBytes: number): CrashDisk {
   const image = disk.image()
   for (const [name, content] of image) {

@@ -15,7 +15,7 @@ const COVERAGE: fc.Arbitrary<Coverage> = fc
   .map(([from, length, isOpen, batch]) => ({ from, to: isOpen ? UNITS_END : from + length, lsn: batch + 1, batch }))
 
 describe('units', () => {
-  it('tile everything, and each has the last file that covers it', () => {
+  it('are tiled by layers, and each maps to the last file that covers it', () => {
     fc.assert(
       fc.property(fc.array(COVERAGE, { maxLength: 12 }), (files) => {
         const layers = layersOf<Coverage>(NOTHING, files)
@@ -33,7 +33,7 @@ describe('units', () => {
     )
   })
 
-  it('need the log from the last segment on that begins no later than the batch', () => {
+  it('need the WAL from the last segment that starts at or before the batch', () => {
     const segments = [
       { number: 3, batch: 10 },
       { number: 4, batch: 20 },
