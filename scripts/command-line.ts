@@ -1,5 +1,5 @@
-// Reads the arguments of a script. Decides only how one that cannot be used is refused: the reason and the usage on standard error,
-// exit status 2, nothing done. `--help` prints the usage. Invariant: whoever gets values back may use them.
+// Parses a script's arguments. Invalid arguments print the reason and the usage to stderr and exit with status 2.
+// `--help` prints the usage.
 
 import { parseArgs, type ParseArgsConfig } from 'node:util'
 
@@ -17,10 +17,10 @@ export function readArguments<T extends ParseArgsConfig>(config: T, usage: strin
   }
 }
 
-/** A whole number, `least` or more. */
+/** Parses an integer that is at least `least`. */
 export function wholeNumber(name: string, text: string, least: number, usage: string): number {
   const number = /^\d{1,15}$/.test(text) ? Number(text) : Number.NaN
-  if (!(number >= least)) refuse(`--${name} takes a whole number, ${least} or more; "${text}" is none`, usage)
+  if (!(number >= least)) refuse(`--${name} takes a whole number, ${least} or more (got "${text}")`, usage)
   return number
 }
 

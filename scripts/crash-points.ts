@@ -1,5 +1,6 @@
-// `npm run simulate -- --crash-points`: crashes fixed workloads at every operation of a disk, in worker processes, and prints a table and
-// how to see each failure again. Invariant: exit status 0 only when every point was judged and none failed.
+// `npm run simulate -- --crash-points`: crashes fixed workloads at every disk operation, in worker processes, and
+// prints a table and a replay command for each failure. The exit status is 0 only if every point was checked and none
+// failed.
 
 import { fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
@@ -16,16 +17,16 @@ import { SIMULATE_THESE } from './mutants/copy.ts'
 
 export interface CrashPointsOptions {
   readonly jobs: number
-  /** Of each workload at most so many. */
+  /** The maximum number of crashes per workload. */
   readonly most: number
-  /** Of what a crash may leave, at each point. */
+  /** The maximum number of disk states to try at each point. */
   readonly variantsMax: number
-  /** All when empty. */
+  /** An empty list means all workloads. */
   readonly workloads: readonly string[]
   readonly json: boolean
 }
 
-/** Points that a worker judges before it reports. */
+/** The number of points that a worker checks before it reports. */
 const AT_ONCE = 20
 
 interface Judged {
@@ -54,7 +55,7 @@ function work(): void {
   process.on('disconnect', () => process.exit(0))
 }
 
-/** Null: there is no such workload, or the name is none of a point. */
+/** Returns null if the name is malformed or its workload does not exist. */
 export function crashPointNamed(name: string): CrashPoint | null {
   const point = pointNamed(name)
   return point && CRASH_WORKLOADS.includes(point.workload) ? point : null
@@ -102,7 +103,7 @@ async function judged(
     done += part.count
     failures.push(...part.failures)
     if (options.json) return
-    // What went wrong is told at the end; who watches may stop earlier.
+    // Details follow at the end. Print the replay command now, in case the run is interrupted.
     for (const { point } of part.failures) process.stdout.write(`FAILED ${replayOf(point, SIMULATE_THESE)}\n`)
     if (isTTY) process.stderr.write(`\r${workload} ${done}/${names.length} crashes `)
     else if (done - reported >= 1000) process.stderr.write(`${workload} ${(reported = done)}/${names.length} crashes\n`)

@@ -1,5 +1,5 @@
-// Many seeds in worker processes: which run, how long, and what is said while they do. Decides when it is enough; what a seed is about and
-// what it finds is the simulator's. Invariant: what counts is in the order of seeds, whatever order they end in.
+// Runs many seeds in worker processes and reports progress. Results are sorted by seed, so the report does not depend
+// on the order in which workers finish.
 
 import { fork } from 'node:child_process'
 import { join } from 'node:path'
@@ -9,14 +9,16 @@ import { SIMULATE_THESE } from './mutants/copy.ts'
 
 export interface ManyOptions {
   readonly jobs: number
-  /** No more seeds after the first in which one of these was violated; `any`: whichever. Null: all are run. */
+  /**
+   * Stops after the first seed that violates one of these guarantees, or any guarantee for `any`. Null runs all seeds.
+   */
   readonly stopAt: ReadonlySet<string> | 'any' | null
   readonly json: boolean
-  /** Each twice, in two processes; the second time unwatched. */
+  /** Runs each seed twice, the second time without checkers, and compares the hashes. */
   readonly verify: boolean
 }
 
-/** Seeds from here on until so much time was simulated, or so many seeds ran. */
+/** Seeds starting at `from`, until `count` seeds have run or `simulatedMs` have been simulated. */
 export interface SeedRange {
   readonly from: number
   readonly count: number
@@ -31,7 +33,7 @@ interface Task {
 interface Reported {
   readonly task: Task
   readonly result: SeedResult
-  /** User and system time that it took, all threads of the worker. */
+  /** User and system CPU time across all threads of the worker. */
   readonly cpuMs: number
 }
 
@@ -55,7 +57,7 @@ class SeedRuns {
   readonly #options: ManyOptions
   readonly #results = new Map<number, SeedResult>()
   readonly #again: number[] = []
-  /** Of seeds that ran once so far. */
+  /** The hashes of seeds that are waiting for their second run. */
   readonly #hashes = new Map<number, string>()
   readonly #begun = performance.now()
   #next: number
@@ -79,7 +81,7 @@ class SeedRuns {
     return this.#bad === 0 && this.#unlike === 0
   }
 
-  /** What is to run now; undefined: no more. */
+  /** The next task, or undefined if there are no more. */
   next(): Task | undefined {
     if (this.#isStopped) return undefined
     const again = this.#again.shift()
@@ -140,7 +142,7 @@ class SeedRuns {
       ? `; each seed ran twice, the second time without checkers, ${this.#unlike} gave two histories`
       : ''
     process.stdout.write(
-      `${hours(this.#simulatedMs)} in ${wallMinutes.toFixed(1)} minutes (${hours((20 * this.#simulatedMs) / wallMinutes)} in 20), ${whole(this.#events / (this.#cpuMs / 1000))} events in a second of a core${repeated}\n`,
+      `${hours(this.#simulatedMs)} in ${wallMinutes.toFixed(1)} minutes (${hours((20 * this.#simulatedMs) / wallMinutes)} in 20), ${whole(this.#events / (this.#cpuMs / 1000))} events per CPU-second${repeated}\n`,
     )
   }
 }
@@ -156,7 +158,7 @@ function whole(value: number): string {
 /** Resolves with whether no guarantee was violated and no seed gave two histories. */
 export async function runMany(range: SeedRange, options: ManyOptions): Promise<boolean> {
   const runs = new SeedRuns(range, options)
-  // Who has seen enough is told what there was.
+  // On Ctrl-C, report the results so far.
   process.once('SIGINT', () => {
     runs.end()
     process.exit(130)

@@ -1,5 +1,6 @@
-// `npm run simulate -- --merge FILE`: loads the user's merge, runs it under the faults of some seeds, prints what came of it. Decides what a
-// usable module is and how long its code may take. Invariant: exit status 0 only if the merge converged and nothing was lost.
+// `npm run simulate -- --merge FILE`: loads and validates the user's merge module, runs it under the faults of several
+// seeds and prints a report. The exit status is 0 only if the merge converged, no edit was lost and the store violated
+// no guarantee.
 
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
@@ -22,14 +23,14 @@ const TIME_LIMIT_MS = 2000
 
 const CONTRACT = `A merge is a module like this one (.js, .mjs or .ts):
 
-  export default function merge(siblings) {   // JSON values, two or more; returns the one that takes their place
+  export default function merge(siblings) {   // JSON values, two or more; returns the value that replaces them
     return [...new Set(siblings.flat())].sort()
   }
 
-and may export, where values are no lists:
+If the values are not lists, it may also export:
 
-  initial                     what a key is before the first write (default [])
-  change(value, edit, random) a client's edit: the changed value (default: the list and edit.id)
+  initial                     the value before the first write (default [])
+  change(value, edit, random) returns the value after a client's edit (default: appends edit.id)
   lost(edits, value)          ids of the edits that the value does not show (default: those whose id is nowhere in it)`
 
 export interface MergeParams {
@@ -37,7 +38,7 @@ export interface MergeParams {
   readonly count: number
 }
 
-/** Null with words on standard error where the module cannot be used. */
+/** If the module is unusable, prints the reason to stderr and returns null. */
 async function loadMerge(file: string): Promise<MergeModule | null> {
   const path = resolve(file)
   const refuse = (why: string): null => {
@@ -55,7 +56,7 @@ async function loadMerge(file: string): Promise<MergeModule | null> {
   if (typeof merge !== 'function') return refuse(`${path} has no function as its default export`)
   if (typeof change !== 'function') return refuse(`${path}: change is not a function`)
   if (typeof lost !== 'function') return refuse(`${path}: lost is not a function`)
-  if (JSON.stringify(initial) === undefined) return refuse(`${path}: initial is no JSON`)
+  if (JSON.stringify(initial) === undefined) return refuse(`${path}: initial is not JSON`)
   return {
     merge: merge as MergeModule['merge'],
     change: change as MergeModule['change'],
@@ -64,7 +65,7 @@ async function loadMerge(file: string): Promise<MergeModule | null> {
   }
 }
 
-/** The only way to end code that never returns, short of ending its process: V8 is told to stop whatever runs. */
+/** A `vm` timeout is the only way to interrupt an infinite loop without ending the process. */
 function limitOf(milliseconds: number): Limit {
   const box: { call: () => void } = { call: () => {} }
   const context = createContext(box)
@@ -87,7 +88,7 @@ function isTimeout(error: unknown): boolean {
   return typeof error === 'object' && error !== null && 'code' in error && error.code === 'ERR_SCRIPT_EXECUTION_TIMEOUT'
 }
 
-/** The exit status. */
+/** Resolves with the exit status. */
 export async function simulateMerge(file: string, { from, count }: MergeParams): Promise<number> {
   const module = await loadMerge(file)
   if (module === null) return 2

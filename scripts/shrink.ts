@@ -1,5 +1,5 @@
-// `npm run simulate -- --seed N --shrink`: tells the shortest story that could be found in which the seed's guarantee still fails, and with
-// `--html FILE` draws it, or the whole seed. Decides what of a run is worth a line.
+// `npm run simulate -- --seed N --shrink`: prints the shortest scenario found that still violates the guarantee.
+// `--html FILE` draws that scenario, or the whole seed.
 
 import { writeFileSync } from 'node:fs'
 import { drawPicture, type HistoryEvent } from '../src/simulator/picture.ts'
@@ -9,22 +9,25 @@ import { type Ending, Shrinker, type Scenario } from '../src/simulator/shrink.ts
 import { type Message, Wiretap } from '../src/simulator/wiretap.ts'
 import type { Actions, World } from '../src/simulator/world.ts'
 
-/** Of a line. */
+/** The maximum length of a printed line. */
 const WIDTH = 160
 
-/** What clients asked and got, faults, who is down until when, and what was found; nodes' own words where they warn. */
+/**
+ * The events to print: client requests and responses, faults, starts and crashes, violations, and nodes' warnings and
+ * errors.
+ */
 const REPORTED =
-  /^(c\d+|fault|VIOLATION|everything|enlarge|crash|fatal|start|serving|net cut|net heal|\S+ warn|\S+ error) /
+  /^(c\d+|fault|VIOLATION|all faults|enlarge|crash|fatal|start|serving|net cut|net heal|\S+ warn|\S+ error) /
 
 export interface ShrinkParams {
-  /** Null: the first that is violated. */
+  /** Null selects the first guarantee that is violated. */
   readonly guarantee: string | null
   readonly triesMax: number
-  /** A file for the picture, or null. */
+  /** The file for the diagram, or null. */
   readonly html: string | null
 }
 
-/** Resolves with the exit status: 1, since something was violated; 0 where nothing was. */
+/** Resolves with the exit status: 1 if there was a violation, and otherwise 0. */
 export async function shrinkSeed(seed: number, { guarantee, triesMax, html }: ShrinkParams): Promise<number> {
   const plan = planOf(seed)
   const whole = await runSeed(seed, { plan })
@@ -42,7 +45,7 @@ export async function shrinkSeed(seed: number, { guarantee, triesMax, html }: Sh
   }
   const ending = await endingOf(scenario, name)
   if (ending.violation === null) {
-    process.stdout.write('it does not happen when the run is cut at the same time: not shrunk\n')
+    process.stdout.write('cannot shrink: the violation does not recur when the run is stopped at a fixed time\n')
     return 1
   }
   const shrinker = new Shrinker(scenario, ending, {
@@ -50,7 +53,9 @@ export async function shrinkSeed(seed: number, { guarantee, triesMax, html }: Sh
     triesMax,
     onProgress: (tries, { faults, operations }) => {
       if (!process.stderr.isTTY) return
-      process.stderr.write(`\r\x1b[K${tries} stories told; ${faults.size} faults, ${operations.size} operations left `)
+      process.stderr.write(
+        `\r\x1b[K${tries} scenarios tried; ${faults.size} faults, ${operations.size} operations left `,
+      )
     },
   })
   const shortest = await shrinker.shrink()
@@ -60,7 +65,7 @@ export async function shrinkSeed(seed: number, { guarantee, triesMax, html }: Sh
   const { faults, operations } = reported.done
   const violation = reported.result.violations.find((one) => one.guarantee === name)
   const summary = [
-    `after ${shrinker.tries} stories: ${left.nodes} nodes, ${left.partitions} partitions, ${faults.size} faults, ${operations.size} operations`,
+    `after ${shrinker.tries} tries: ${left.nodes} nodes, ${left.partitions} partitions, ${faults.size} faults, ${operations.size} operations`,
     ...settingsOf(left),
   ]
   const end = `${violation?.guarantee ?? 'nothing'}: ${violation?.what ?? ''}`
@@ -69,7 +74,7 @@ export async function shrinkSeed(seed: number, { guarantee, triesMax, html }: Sh
   return 1
 }
 
-/** The whole seed. Resolves with the exit status. */
+/** Draws the whole seed. Resolves with the exit status. */
 export async function drawSeed(seed: number, html: string): Promise<number> {
   const plan = planOf(seed)
   const reported = await report(seed, { plan })
@@ -83,7 +88,7 @@ export async function drawSeed(seed: number, html: string): Promise<number> {
 export interface Reported {
   readonly result: SeedResult
   readonly done: Actions
-  /** In the order in which they came; also those that joined, and copies of others. */
+  /** Nodes in the order of their first start, including joining nodes and clones. */
   readonly nodes: readonly string[]
   readonly events: readonly HistoryEvent[]
   readonly messages: readonly Message[]
@@ -94,7 +99,7 @@ export async function report(seed: number, options: RunOptions): Promise<Reporte
   const events: HistoryEvent[] = []
   const messages: Message[] = []
   const wiretap = new Wiretap((message) => messages.push(message))
-  /** So begins every story. */
+  /** The events of cluster formation, which are omitted because every scenario begins with them. */
   const formation = new Set<string>()
   const worlds: World[] = []
   const result = await runSeed(seed, {
@@ -129,7 +134,7 @@ function settingsOf({ buckets }: SeedPlan): string[] {
   )
 }
 
-/** Bytes on wires and disks. */
+/** Whether the event is low-level network or disk I/O. */
 export function isDetail(event: string): boolean {
   return /^(net (?!cut|heal)|\S+ disk )/.test(event)
 }

@@ -1,5 +1,5 @@
-// `npm run simulate -- --seeds 1..300`: runs seeds in worker processes, says what was done to the cluster and what was found, and how to
-// see one seed again. Invariant: exit status 0 only when every seed ran and no guarantee was violated.
+// The simulator's command line. It runs seeds in worker processes and reports faults, violations and replay commands.
+// The exit status is 0 only if every seed ran and no guarantee was violated.
 
 import { existsSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
@@ -21,35 +21,38 @@ simulate --merge FILE [--seeds A..B | --seed N]
 simulate --crash-points [--workload NAME] [--variants N] [--sample N] [--point NAME] [--jobs N] [--json]
 
   --seeds A..B   run these seeds (default 1..300)
-  --hours H      run seeds until H hours of clusters' time were simulated
+  --hours H      run seeds until H hours have been simulated
   --from N       with --hours: the first seed (default 1)
   --seed N       run one seed and print the hash over all its events
-  --shrink       with --seed: of what violates a guarantee, leave out all that can be done without, and print the story that is left
-  --html FILE    with --seed: draw the story, or the whole seed: a lane for each client and node, arrows for messages
-  --guarantee G  with --shrink: this one, not the first that is violated
-  --tries N      with --shrink: stories told at most (default 400)
-  --trace        with --seed: all that happens and what nodes say to each other, one a line, with its simulated time
+  --shrink       with --seed: reduce a failing seed to a minimal scenario and print it
+  --html FILE    with --seed: draw the shrunk scenario, or the whole seed: a lane for each client and node, arrows for messages
+  --guarantee G  with --shrink: the guarantee to shrink for (default: the first one violated)
+  --tries N      with --shrink: the maximum number of scenarios to try (default 400)
+  --trace        with --seed: print every event and peer message with its simulated time
   --trace-all    with --seed: also every frame and every disk operation
   --verify       run each seed twice, in two processes, and compare the hashes
   --jobs N       worker processes (default 2)
   --stop-first   stop at the first violation
   --stop-at G,…  stop at the first violation of one of these guarantees
-  --json         the results as JSON lines
-  --mutant NAME  run a copy of the sources that is broken in this way (npm run mutants lists them)
+  --json         print the results as JSON lines
+  --mutant NAME  run a copy of the sources with this deliberate bug (npm run mutants lists them)
 
-  --merge FILE    clients merge siblings with the function that this module exports (seeds 1..10 by default): does it
-                  converge, and what does it lose
+  --merge FILE    test the merge function that this module exports (default seeds 1..10): whether it
+                  converges, and which edits it loses
 
   --crash-points  fixed workloads (${CRASH_WORKLOADS.join(', ')}), crashed at every operation of a disk
-  --workload NAME one of them
-  --variants N    before and after every operation only so many of the states that a crash may leave (default: all, up to 10)
-  --sample N      of each at most so many crashes
-  --point NAME    one crash again, as a failure prints it
+  --workload NAME run only this workload
+  --variants N    try at most N disk states before and after each operation (default: all, up to 10)
+  --sample N      try at most N crashes per workload
+  --point NAME    replay one crash point, by the name that a failure prints
 `
 
 const MANY = ['verify', 'jobs', 'stop-first', 'stop-at', 'json']
 
-/** The first of these that is asked for is done, and takes these options; others would be passed over in silence. */
+/**
+ * The modes in order of precedence, each with the options that it accepts. Other options are refused instead of being
+ * ignored.
+ */
 const TAKES: Readonly<Record<string, readonly string[]>> = {
   'crash-points': ['workload', 'variants', 'sample', 'point', 'jobs', 'json'],
   merge: ['seed', 'seeds'],
@@ -62,10 +65,10 @@ const TAKES: Readonly<Record<string, readonly string[]>> = {
   seeds: MANY,
 }
 
-/** Their results are all kept until the end. */
+/** Limited because all results are kept in memory until the end. */
 const SEEDS_MAX = 1_000_000
 
-// A reader that went away (`--trace | head`) is no failure, but not every seed ran either: as if by SIGPIPE.
+// If the reader closes the pipe (`--trace | head`), exit as on SIGPIPE: nothing failed, but the run is incomplete.
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (error.code === 'EPIPE') process.exit(141)
   throw error
@@ -108,7 +111,8 @@ async function main(args: readonly string[]): Promise<number> {
   refuseIdle(Object.keys(values).filter((name) => name !== 'mutant'))
   const guarantees = values['stop-at']?.split(',') ?? null
   for (const name of [...(guarantees ?? []), values.guarantee ?? 'G1'])
-    if (!GUARANTEES.includes(name)) refuse(`there is no guarantee "${name}", but ${GUARANTEES.join(', ')}`, USAGE)
+    if (!GUARANTEES.includes(name))
+      refuse(`there is no guarantee "${name}"; choose from ${GUARANTEES.join(', ')}`, USAGE)
   const jobs = wholeNumber('jobs', values.jobs ?? '2', 1, USAGE)
   if (values.mutant !== undefined) return mutated(values.mutant, args)
   if (values['crash-points']) {
@@ -157,7 +161,7 @@ async function main(args: readonly string[]): Promise<number> {
   return isGood ? 0 : 1
 }
 
-/** Options that what is asked for has no use for. */
+/** Refuses options that the selected mode does not use. */
 function refuseIdle(given: readonly string[]): void {
   const what = Object.keys(TAKES).find((name) => given.includes(name)) ?? 'seeds'
   if (TAKES[what]?.includes('seed') && what !== 'merge' && !given.includes('seed'))
@@ -188,7 +192,7 @@ function seedsOf(text: string): { from: number; count: number } {
   return { from, count }
 }
 
-/** The same command in a copy of the sources that is broken. */
+/** Runs the same command in a copy of the sources with the mutant applied. */
 function mutated(name: string, args: readonly string[]): Promise<number> {
   const mutant = MUTANTS.find((one) => one.name === name)
   if (!mutant) refuse(`--mutant takes one of ${MUTANTS.map((one) => one.name).join(', ')}; not "${name}"`, USAGE)

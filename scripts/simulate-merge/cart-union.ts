@@ -1,5 +1,5 @@
-// A cart as the list of what is in it: merging keeps everything that anybody added. Converges and loses nothing; what somebody took out
-// comes back, though, if somebody else had not seen that yet (the Dynamo paper's cart).
+// The Dynamo paper's shopping cart: a list of items, merged by union. It converges and loses no additions, but a
+// removed item reappears if a concurrent write still contains it.
 
 export default function merge(siblings: readonly (readonly string[])[]): string[] {
   return [...new Set(siblings.flat())].sort()

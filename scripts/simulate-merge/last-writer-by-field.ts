@@ -1,10 +1,10 @@
-// A cart as an object from article to quantity and the moment of the last change, of which the later one wins, field by field. It converges;
-// and of two clients that change one article at the same time, one is forgotten though its write was acknowledged.
+// A cart that maps each article to its quantity and the time of its last change, merged by last-writer-wins per field.
+// It converges, but if two clients change the same article concurrently, one acknowledged edit is lost.
 
 interface Line {
   readonly quantity: number
   readonly at: number
-  /** Whose edits made it, for `lost` to know. */
+  /** The ids of the edits that this line reflects, for `lost`. */
   readonly by: readonly string[]
 }
 
@@ -25,7 +25,7 @@ export default function merge(siblings: readonly Cart[]): Cart {
   return cart
 }
 
-/** Two at one moment: whichever is greater, so that the order of siblings does not matter. */
+/** Breaks ties by content, so that the order of siblings does not matter. */
 function isLater(a: Line, b: Line): boolean {
   return a.at === b.at ? JSON.stringify(a) > JSON.stringify(b) : a.at > b.at
 }

@@ -1,4 +1,4 @@
-// What clients asked and got, in a few words: for traces, stories, and the hash over all events. Pure.
+// Short descriptions of client requests and outcomes, for traces, shrunk scenarios and the history hash.
 
 import type { Dot } from '../core/causality/dot.ts'
 import type { Version } from '../core/causality/version.ts'
@@ -14,10 +14,10 @@ import type {
   Receipt,
 } from '../coordinator/operations.ts'
 
-/** How a line begins that shows something again. */
+/** The prefix of replay commands. */
 export const SIMULATE = 'npm run simulate --'
 
-/** Enough to tell lives apart. */
+/** Enough digits to tell actors apart. */
 const ACTOR_DIGITS = 4
 
 export function describeOptions(options: PutOptions | GetOptions | DeleteOptions): string {
@@ -53,7 +53,7 @@ export function describeOutcome(outcome: PutOutcome | GetOutcome | DeleteOutcome
       return `${type}: ${acknowledged} of ${required}, ${outcome.outcome}; ${answers}`
     }
     default:
-      // Other failures hold no bytes and no contexts.
+      // Other failures contain no values or contexts.
       return JSON.stringify(outcome, (name, value: unknown) => (name === 'explain' ? undefined : value))
   }
 }
@@ -63,7 +63,7 @@ function describeDot({ actor, counter }: Dot): string {
 }
 
 export function describeVersion({ dot, content, expiresAtMs }: Version): string {
-  if (content === null) return `deletion (${describeDot(dot)})`
+  if (content === null) return `tombstone (${describeDot(dot)})`
   const write = content.meta.find(([name]) => name === 'write')?.[1] ?? '?'
   return `${write} (${describeDot(dot)}, ${content.bytes.length} bytes${expiresAtMs === null ? '' : `, until ${expiresAtMs}`})`
 }

@@ -1,9 +1,10 @@
-// What faults came to, as disks and network have counted it: a full disk that nobody wrote to has tested nothing. Decides nothing.
+// Counts the actual effects of faults on disks and the network. A fault alone proves little: a full disk that no node
+// wrote to tested nothing.
 
 import type { SimulatedCluster } from './simulated-cluster.ts'
 import type { DiskCounters } from './simulated-disk.ts'
 
-/** Times that each thing happened in this cluster so far, by the words of the report. */
+/** How often each effect has occurred, keyed by its label in the report. */
 export function effectsIn({ everyHost, network }: SimulatedCluster): Record<string, number> {
   const disks = [...everyHost].map(({ disk }) => disk.counters)
   const onDisks = (what: keyof DiskCounters): number => disks.reduce((sum, counters) => sum + counters[what], 0)
@@ -19,6 +20,6 @@ export function effectsIn({ everyHost, network }: SimulatedCluster): Record<stri
     'reads failed': onDisks('readErrors'),
     'sectors misplaced': onDisks('misdirectedWrites'),
     'syncs failed': onDisks('syncErrors'),
-    'writes without room': onDisks('full'),
+    'writes to a full disk': onDisks('full'),
   }
 }

@@ -1,5 +1,5 @@
-// The end of a run: everything is mended, the cluster has so long to become one, and then each key is read once more, through several
-// nodes. Invariant: nobody works any more, so what is found now is what is left.
+// The end of a run: all faults are cleared, the cluster gets a limited time to converge, and then each key is read
+// through several nodes. Clients have stopped by then, so these reads see the final state.
 
 import type { GetOutcome } from '../coordinator/operations.ts'
 import { checkBounds } from './checkers/bounds.ts'
@@ -24,17 +24,17 @@ export class Ending {
     this.#faults = faults
   }
 
-  /** Everything is mended; then the cluster has so long to become one. */
+  /** Clears all faults and waits for the cluster to converge. */
   async recover(): Promise<void> {
     const { cluster, violations, disksTrusted } = this.#world
     const { antiEntropy } = this.#world.plan.repairOptions
-    this.#world.trace('everything is mended')
+    this.#world.trace('all faults cleared')
     this.#faults.operator.clearAllFaults()
     const until = cluster.time.now + REPAIR_MS_MAX
     const whole = antiEntropy && disksTrusted
-    // Whoever has left may have taken with it what it alone had received: no acknowledged write, but what a client saw all the same.
+    // A node that left may have held the only copy of a write that was never acknowledged but that a client saw.
     const isAllKnown = whole && this.#faults.losses.isUntouched && !isMovingSince(this.#world, 0)
-    let differs: string | null = 'not looked yet'
+    let differs: string | null = 'not checked yet'
     for (let round = 0; differs !== null && cluster.time.now < until; round++) {
       await cluster.time.runFor(500)
       for (const host of cluster.hosts) this.#faults.operator.bringBack(host)
@@ -43,17 +43,17 @@ export class Ending {
       this.#observation.tick(this.#faults.losses.isWhole)
       differs = whatDiffers(this.#world, whole)
       if (isAllKnown) differs ??= whatStays(this.#world)
-      // Without anti-entropy reads of all homes do its work.
+      // Without anti-entropy, reads with R=all trigger read repair instead.
       if (differs !== null && !antiEntropy && round % 4 === 3) await this.#readAll('all', null)
     }
-    if (differs !== null) violations.add('G5', `${REPAIR_MS_MAX / 1000} s after everything was mended: ${differs}`)
+    if (differs !== null) violations.add('G5', `${REPAIR_MS_MAX / 1000} s after all faults were cleared: ${differs}`)
     this.#faults.losses.tick()
   }
 
   async judge(): Promise<void> {
     const { cluster, operations } = this.#world
     const epochs = cluster.hosts[0]?.node?.components?.membership.table?.epochs.current ?? 1
-    for (let epoch = 1; epoch < epochs; epoch++) tally(operations, 'end of an era')
+    for (let epoch = 1; epoch < epochs; epoch++) tally(operations, 'end of an actor epoch')
     if (this.#world.isWatched) checkStored(this.#world, this.#observation)
     const through =
       cluster.hosts.length <= 3
@@ -64,7 +64,7 @@ export class Ending {
     if (this.#world.isWatched) await checkCorruptionReported(this.#world)
   }
 
-  /** Reads every key; through whoever serves when no host is named, and then nothing is judged. */
+  /** Reads every key. If `through` is null, it uses any serving host and does not check the results. */
   async #readAll(r: 'all' | 'quorum', through: string | null): Promise<void> {
     const { cluster, history } = this.#world
     for (const key of history.keys.values()) {
@@ -79,11 +79,11 @@ export class Ending {
           20_000,
         )
       } catch (error) {
-        // Who has left lingers for a moment, and owes no answer once it is gone (seed 5425).
+        // A node that has left keeps running for a moment, and need not answer once it has stopped.
         if (!cluster.hosts.includes(host)) return
         this.#world.violations.add(
           'G11',
-          `a read of ${key.name} through ${host.name} has no end: ${describeError(error)}`,
+          `a read of ${key.name} through ${host.name} did not complete: ${describeError(error)}`,
         )
         continue
       }

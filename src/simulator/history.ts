@@ -1,6 +1,7 @@
-// What the clients know of every key: who wrote what on top of which context, with which outcome. The checkers judge by this and never
-// by what a node says of itself. Where a client cannot know (the dot of a write that broke off, what `latest` found), it is told what
-// left the coordinator. Invariant: a write is one record, however many attempts, dots and coordinators it had.
+// What clients know about each key: which writes were made, with which context and with which outcome. Checkers use
+// this as the reference, instead of trusting what nodes report. For facts that a client cannot know, such as the dot of
+// an interrupted write or what `latest` resolved to, the history records what the coordinator sent. A write has one
+// record, however many attempts, dots and coordinators it had.
 
 import type { CausalContext } from '../core/causality/context-token.ts'
 import { type Dot, formatDot } from '../core/causality/dot.ts'
@@ -12,14 +13,14 @@ import type { BucketSettings } from '../core/membership/bucket-settings.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import { claimOf } from './values.ts'
 
-/** `unknown`: may have been applied. `void`: answered as certainly not applied. */
+/** An `unknown` write may have been applied. A `void` write was reported as not applied. */
 export type Fate = 'pending' | 'acknowledged' | 'unknown' | 'void'
 
 interface Attempt {
   readonly dot: Dot
   seen: DotSet
   readonly timestamp: number
-  /** When it first left its coordinator; null: nobody saw that. */
+  /** When the coordinator first sent the attempt, or null if that was not observed. */
   readonly sentAt: number | null
 }
 
@@ -28,26 +29,26 @@ export class WriteRecord {
   readonly kind: 'put' | 'delete'
   readonly startedAt: number
   readonly ttlMs: number | null
-  /** What its client said that it had seen; null: the coordinator was to find out. */
+  /** The context that the client supplied, or null if the coordinator had to read one. */
   readonly context: DotSet | null
-  /** Carries an idempotency key: its attempts have a dot each. */
+  /** Whether the write has an idempotency key. Each of its attempts then has its own dot. */
   readonly hasToken: boolean
   fate: Fate = 'pending'
-  /** Attempts without an outcome. */
+  /** The number of attempts in progress. */
   open = 0
-  /** The first acknowledgement; Infinity: none. */
+  /** The time of the first acknowledgement, or Infinity. */
   acknowledgedAt: number = Infinity
   lastEndedAt = 0
   /** The first strict acknowledgement of a request that wrote a version itself, unlike a retry that found one. */
   strictAck: { readonly at: number; readonly timestamp: number; readonly dot: Dot } | null = null
-  /** The least W of an acknowledged attempt. */
+  /** The lowest W among the acknowledged attempts. */
   required: number = Infinity
-  /** Processes that ended while it was under way, with something of its key that no disk had. */
+  /** The number of processes that ended with unsynced data for the key while this write was in progress. */
   copiesLost = 0
   readonly acknowledgedDots: Dot[] = []
-  /** Whether a set that an attempt had seen names this dot; as its key says, once it is noted there. */
+  /** Whether `seen` names `dot`. `KeyHistory.note` replaces this with a version that accounts for retired actors. */
   names: (seen: DotSet, dot: Dot) => boolean = (seen, dot) => seen.has(dot)
-  /** Of each attempt that was sent or acknowledged: everything that it supersedes. */
+  /** Every attempt that was sent or acknowledged, keyed by dot, with everything that it supersedes. */
   readonly attempts: Map<string, Attempt> = new Map()
 
   constructor(given: Pick<WriteRecord, 'id' | 'kind' | 'startedAt' | 'ttlMs' | 'context' | 'hasToken'>) {
@@ -69,7 +70,7 @@ export class WriteRecord {
     return most
   }
 
-  /** Infinity: nothing was sent. */
+  /** Infinity if no attempt was sent. */
   get leastTimestamp(): number {
     let least = Infinity
     for (const { timestamp } of this.attempts.values()) least = Math.min(least, timestamp)
@@ -81,14 +82,14 @@ export class WriteRecord {
     return false
   }
 
-  /** Whether some attempt of this write was made by somebody who had seen some attempt of the other. */
+  /** Whether the context of some attempt of this write includes some attempt of `other`. */
   covers(other: WriteRecord): boolean {
     if (other === this) return false
     for (const { seen } of this.attempts.values()) if (other.isNamedIn(seen)) return true
     return false
   }
 
-  /** As `isIn` of the set spelled out. */
+  /** Like `isIn`, but with retired actors expanded as in `KeyHistory.spellOut`. */
   isNamedIn(seen: DotSet): boolean {
     for (const { dot } of this.attempts.values()) if (this.names(seen, dot)) return true
     return false
@@ -101,32 +102,38 @@ export class KeyHistory {
   readonly partition: PartitionId
   readonly conflict: Conflict
   readonly settings: BucketSettings
-  /** In the order in which they began; `note` adds one. */
+  /** Writes in the order in which `note` added them. */
   readonly writes: WriteRecord[] = []
   readonly #byId = new Map<string, WriteRecord>()
-  /** Deletions that were asked for, and perhaps find nothing to delete. */
+  /** Deletes that were requested. One that finds nothing to delete never becomes a write. */
   readonly #asked = new Map<string, WriteRecord>()
   readonly byDot: Map<string, WriteRecord> = new Map()
-  /** All that strict operations which have ended must have in common with those that begin now. */
+  /** The dots from completed strict operations, which a strict read that starts now must include. */
   strict: DotSet = DotSet.empty()
-  /** Of these, what was acknowledged or shown itself. */
+  /** The dots in `strict` that were acknowledged or shown themselves. */
   reported: DotSet = DotSet.empty()
-  /** Where the last writer wins: of these, what only came when a greater one was gone. Nothing is left that it would give way to. */
+  /**
+   * In `lww`, the dots in `strict` that may have arrived after a version with a greater timestamp was purged, and so
+   * cannot lose to it.
+   */
   readonly late: DotSet = DotSet.empty()
-  /** Every acknowledged write that ended so far. */
+  /** The dots of all acknowledged writes. */
   acknowledged: DotSet = DotSet.empty()
-  /** What somebody named, dot for dot: the others are perhaps nobody's. */
+  /** The dots that a context or a response named explicitly. Other dots may never have reached a replica. */
   readonly #named: DotSet = DotSet.empty()
-  /** Writes that a strict read called expired, by the time at which it ended. */
+  /** Writes that a strict read treated as expired, with the end time of that read. */
   readonly expiredAt: Map<WriteRecord, number> = new Map()
   /** Tombstones that coordinators wrote to record an expiry. No client asked for them. */
   readonly expiryTombstones: DotSet = DotSet.empty()
-  /** Strict reads prove nothing while a copy of this key is known to be lost unnoticed. */
+  /** Strict reads are not checked while a node has lost its copy of this key without noticing. */
   suspended = false
   suspendedAt = -1
-  /** Nobody touches it: a copy is lost behind its node's back, and only a comparison of trees is to find that. */
+  /**
+   * Clients leave the key alone while a record is silently lost, so that only a Merkle tree comparison can find the
+   * loss.
+   */
   quiet = false
-  /** Operations under way. */
+  /** The number of operations in progress. */
   busy = 0
 
   constructor(given: Pick<KeyHistory, 'bucket' | 'key' | 'partition' | 'settings'>) {
@@ -152,7 +159,7 @@ export class KeyHistory {
     return this.#byId.get(id)
   }
 
-  /** The write whose value this is; null: nobody's. */
+  /** The write that produced this version, or null if there is none. */
   writeOf(version: Version): WriteRecord | null {
     const known = this.byDot.get(formatDot(version.dot))
     if (version.content === null) return known ?? null
@@ -161,12 +168,15 @@ export class KeyHistory {
     return this.find(claim.writeId) ?? null
   }
 
-  /** It is one of the key's writes once something of it is sent. */
+  /** Records a requested delete. It is added to `writes` only when its tombstone is sent. */
   noteAsked(tombstone: WriteRecord): void {
     this.#asked.set(tombstone.id, tombstone)
   }
 
-  /** What left a coordinator for the replicas; a deletion's value names nobody, so its request's `trace` does. */
+  /**
+   * Records a key state that a coordinator sent to the replicas. A tombstone has no value to identify its write, so the
+   * request's `trace` id is used.
+   */
   noteSent(keyState: KeyState, trace: string | null, now: number): WriteRecord | null {
     const [version] = keyState.versions
     if (!version) return null
@@ -188,7 +198,7 @@ export class KeyHistory {
     sentAt: number | null,
   ): void {
     const name = formatDot(dot)
-    // Itself it is only sent.
+    // The attempt's own dot has only been sent so far, so it does not count as named.
     this.noteNamed(seen.subtract(DotSet.of(dot)))
     this.byDot.set(name, write)
     const known = write.attempts.get(name)
@@ -205,7 +215,10 @@ export class KeyHistory {
     if (write.required <= write.copiesLost) this.release(write)
   }
 
-  /** More was lost than its acknowledgement stands on: it may be there still, or not. */
+  /**
+   * Withdraws a write's acknowledgement after more copies were lost than it tolerates. The write may or may not
+   * survive.
+   */
   release(write: WriteRecord): void {
     if (write.fate !== 'acknowledged') return
     write.fate = 'unknown'
@@ -214,14 +227,14 @@ export class KeyHistory {
       for (const set of [this.acknowledged, this.strict, this.reported, this.#named]) set.remove(dot)
   }
 
-  /** An answer, or a request, says that this was seen. */
+  /** Records the dots that a request or a response names explicitly. */
   noteNamed(seen: DotSet): void {
     this.#named.addAll(seen.open())
   }
 
   /**
-   * Of closed lives a set says that all is seen that ever came of them, and that need not be all that was sent: here it is told dot for dot,
-   * as far as somebody has named or acknowledged it.
+   * Expands the retired actors of a dot set into explicit dots. The set covers every dot of theirs that reached a
+   * replica, which may be fewer than were sent, so only dots that were named or acknowledged are included.
    */
   spellOut(seen: DotSet): DotSet {
     if (seen.retired === NONE_RETIRED) return seen
@@ -229,12 +242,12 @@ export class KeyHistory {
     return closed.union(seen.open())
   }
 
-  /** What the holder of a context knows, dot for dot. */
+  /** The dots that a context covers, with retired actors expanded. */
   seenBy(context: CausalContext | null): DotSet {
     return context ? this.spellOut(context.seen) : DotSet.empty()
   }
 
-  /** Joined by every operation that ended strict. */
+  /** Adds the dots of a completed strict operation. */
   joinStrict(seen: DotSet): void {
     this.strict.addAll(this.spellOut(seen))
   }

@@ -1,4 +1,5 @@
-// Who holds what, read from the nodes' memory: the ground truth that receipts and acknowledgements are measured by. Reads only.
+// Reads what each node holds directly from its memory. Checkers compare receipts and acknowledgements with this ground
+// truth.
 
 import type { Ring } from '../core/ring/ring.ts'
 import { decodeRecord, type KeyRecord, knows } from '../core/causality/record.ts'
@@ -12,10 +13,10 @@ export function recordAt(storage: Storage, key: KeyHistory): KeyRecord | null {
   return entry ? decodeRecord(entry.bytes) : null
 }
 
-/** As a home: holds the version, or what superseded it, or has collected it. */
+/** Whether a primary has received the version: it holds it, holds a version that superseded it, or has purged it. */
 export function primaryKnows(storage: Storage, key: KeyHistory, dot: Dot): boolean {
   const clock = storage.clockOf(key.partition)
-  // Nearly always: then its record need not be read.
+  // The clock nearly always has the dot, which saves decoding the record.
   if (clock.has(dot)) return true
   const record = recordAt(storage, key)
   return record !== null && knows(record, clock, dot)
@@ -25,24 +26,24 @@ export function hintHolds(storage: Storage, key: KeyHistory, dot: Dot): boolean 
   return storage.hints.get(key).some((hint) => hint.keyState.seen.has(dot))
 }
 
-/** The storage that runs on a host, and those whose runs ended since. */
+/** The host's current storage, and those of its runs that ended at or after `since`. */
 export function storagesSince(host: Host, since: number): Storage[] {
   const running = host.node?.components?.storage
   const departed = host.departed.filter(({ at }) => at >= since).map(({ storage }) => storage)
   return running ? [...departed, running] : departed
 }
 
-/** That of the last run, if the host is down. */
+/** The host's current storage or, if it is down, the storage of its last run. */
 export function storageOf(host: Host): Storage | undefined {
   return host.node?.components?.storage ?? host.departed.at(-1)?.storage
 }
 
-/** The homes of a key, as every node computes them that has heard of the latest change. */
+/** The key's primaries in the newest ring that any running node has. */
 export function primariesOf(cluster: SimulatedCluster, key: KeyHistory): readonly string[] {
   return latestRing(cluster)?.primaries(key.partition) ?? []
 }
 
-/** Of these, who answers reads. */
+/** Those primaries of the key that serve reads. */
 export function readersOf(cluster: SimulatedCluster, key: KeyHistory): readonly string[] {
   return latestRing(cluster)?.quorumsOf(key.partition).readers ?? []
 }

@@ -1,7 +1,6 @@
-// The simulator's wires: which host reaches which, how long it takes, and what goes wrong on the way. Hands out a Transport a
-// host. Knows of frames only where they begin and whether they are requests or replies (`wire.ts`).
-// Invariant: like TCP, a connection delivers a prefix of what was written, in order; only whole request and reply frames may be
-// dropped, doubled or delayed past others, and only when such faults are asked for.
+// The simulated network, which models reachability, latency and faults and gives each host a Transport. Like TCP, a
+// connection delivers a prefix of the written bytes, in order. When frame faults are enabled, whole request and reply
+// frames may also be dropped, duplicated or reordered (see `wire.ts`).
 
 import { QuorateError } from '../errors.ts'
 import type { Connection, Listener, Transport } from '../ports/transport.ts'
@@ -26,7 +25,7 @@ export const NO_NETWORK_FAULTS: NetworkFaults = {
 export interface NetworkOptions {
   readonly time: VirtualTime
   readonly random: SeededRandom
-  /** Every delivery, opening and fault, in order: the history's fingerprint is made of these. */
+  /** Receives every delivery, connection and fault, in order. These events go into the history hash. */
   readonly trace?: (event: string) => void
   readonly latency?: Latency
 }
@@ -41,7 +40,7 @@ export class SimulatedNetwork implements WireNetwork {
   readonly #random: SeededRandom
   readonly #routes = new Map<string, Route>()
   readonly trace: (event: string) => void
-  /** Hears what arrives, before whom it is for. */
+  /** Observes each delivery just before the receiver gets it. */
   onDelivered: ((delivery: Delivery) => void) | null = null
   readonly counters: NetworkCounters = {
     connections: 0,
@@ -71,7 +70,9 @@ export class SimulatedNetwork implements WireNetwork {
     this.#latency = options.latency ?? { minMs: 0.1, meanMs: 0.3, bytesPerMs: 125_000 }
   }
 
-  /** The network as one run of a program on `host` sees it. Its addresses are `host:port`, whatever host part it listens on. */
+  /**
+   * The Transport for one process on `host`. Its addresses are always `host:port`, whichever interface it listens on.
+   */
   transport(host: string, process: SimulatedProcess): Transport {
     return {
       listen: (address, accept) => this.#listen(host, process, address, accept),
@@ -80,12 +81,12 @@ export class SimulatedNetwork implements WireNetwork {
     }
   }
 
-  /** A DNS name that stands for these hosts from now on. */
+  /** Makes a DNS name resolve to these hosts. */
   setName(name: string, hosts: readonly string[]): void {
     this.#names.set(name, hosts)
   }
 
-  /** Nothing passes from one host to the other any more, silently; what is under way is held until `heal`. */
+  /** Silently blocks one direction. Bytes in flight are held until `heal`. */
   cut(from: string, to: string): void {
     const route = this.#route(from, to)
     if (route.isCut) return
@@ -110,14 +111,14 @@ export class SimulatedNetwork implements WireNetwork {
     return this.#routes.get(`${from}>${to}`)?.isCut === true
   }
 
-  /** Slows one direction by that much; 0 ends it. */
+  /** Adds a delay to one direction. Pass 0 to remove it. */
   setDelay(from: string, to: string, extraMs: number): void {
     this.#route(from, to).extraDelayMs = extraMs
   }
 
   /**
-   * The host's program is gone: its ports are free. `reset`: the others learn it by a broken connection, soon (kill -9);
-   * `silent`: they hear nothing any more (power cut). Kill the process first.
+   * Frees the ports and ends the connections of a host whose process has already been killed. With `reset`, peers soon
+   * see a broken connection, as after kill -9. With `silent`, they receive nothing, as after a power cut.
    */
   crashHost(host: string, how: 'reset' | 'silent'): void {
     this.counters.crashes++
@@ -130,7 +131,7 @@ export class SimulatedNetwork implements WireNetwork {
     }
   }
 
-  /** Breaks all connections between two hosts, in the middle of whatever is under way. */
+  /** Resets all connections between two hosts immediately. */
   resetBetween(a: string, b: string): void {
     for (const connection of [...this.#connections]) if (connection.route === this.#route(a, b)) connection.breakNow()
   }
@@ -193,13 +194,13 @@ export class SimulatedNetwork implements WireNetwork {
       }
       this.time.after(there.delayMs(this.time.now), () => {
         const port = this.#bound.get(address)
-        // Like a SYN into a partition: no answer at all.
+        // Like a SYN sent into a partition, the attempt gets no answer.
         if (!process.alive || there.isCut || back.isCut) return
         if (port === undefined || !port.process.alive) {
           process.after(back.delayMs(this.time.now), refuse)
           return
         }
-        // A paused program's kernel completes the handshake; the program sees it when it runs again.
+        // The kernel of a paused process completes the handshake. The process sees the connection when it resumes.
         this.#open(host, process, remote, port, address, (near) => {
           if (over) return near.close()
           timeout.cancel()

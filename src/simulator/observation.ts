@@ -1,5 +1,4 @@
-// Hands every outcome to the checkers, and what leaves the coordinators to the history. Decides nothing: which property is judged how
-// is each checker's own.
+// Passes every operation's outcome to the checkers, and records in the history what coordinators send to replicas.
 
 import { DotSet } from '../core/causality/dot-set.ts'
 import { formatDot } from '../core/causality/dot.ts'
@@ -46,7 +45,7 @@ export class Observation {
     this.dots = new DotsUnique(world.violations)
   }
 
-  /** To a host that begins to serve. */
+  /** Installs the observation hooks on a host that has begun to serve. */
   attach(host: Host): void {
     const components = host.node?.components
     if (!components) return
@@ -60,7 +59,7 @@ export class Observation {
     }
   }
 
-  /** What a coordinator sends out: the only way to learn the dot of a write that breaks off. */
+  /** Intercepts a coordinator's outgoing writes, which is the only way to learn the dot of an interrupted write. */
   #listenTo(replicas: Replicas): void {
     const { history, cluster } = this.#world
     const write = replicas.write.bind(replicas)
@@ -79,7 +78,7 @@ export class Observation {
     }
   }
 
-  /** What must hold at any time. `isWhole`: nothing that was destroyed is still to be repaired. */
+  /** Checks the properties that must always hold. `isWhole` is true if no destroyed copy is awaiting repair. */
   tick(isWhole: boolean): void {
     if (!this.#world.isWatched) return
     this.#copies.tick(isWhole)
@@ -88,7 +87,7 @@ export class Observation {
     checkPlacements(this.#world)
   }
 
-  /** What holds for the key now, before an operation on it begins. */
+  /** Takes a snapshot of the key's state before an operation begins. */
   before(
     key: KeyHistory,
   ): Pick<ObservedRead, 'startedAt' | 'bootstrappingAtStart' | 'strictAtStart' | 'reportedAtStart'> {
@@ -111,9 +110,10 @@ export class Observation {
       for (const version of outcome.versions) {
         checkIntact(this.#world, key, version, 'a read')
         this.dots.note(key, version)
-        // Whoever is shown it has seen it, though his context may take its life for closed and not name it.
+        // A client that is shown a version has seen it, even if the context covers its actor as retired and does not
+        // name the dot.
         key.noteNamed(DotSet.of(version.dot))
-        // Seen with its dot: an attempt whose outcome nobody heard of is known from here on.
+        // The read may reveal an attempt that was not observed when it was sent.
         const write = key.writeOf(version)
         if (write && !key.byDot.has(formatDot(version.dot))) {
           key.noteAttempt(write, version, DotSet.of(version.dot), null)
@@ -142,7 +142,7 @@ export class Observation {
     const judged = { ...observed, write }
     if (write) {
       if (!write.attempts.has(formatDot(outcome.version)) && outcome.context) {
-        // Another attempt of an idempotent write, of a coordinator that is gone.
+        // The response names an earlier attempt of an idempotent write, whose coordinator is gone.
         key.noteAttempt(
           write,
           { dot: outcome.version, timestamp: outcome.context.timestamp },
@@ -177,7 +177,7 @@ export class Observation {
     checkWritable(this.#world, this.stability, failure)
   }
 
-  /** The connection to the coordinator broke: anything may have happened. */
+  /** Records that the connection to the coordinator broke, so the outcome is unknown. */
   broken(kind: string, write: WriteRecord | null, endedAt: number): void {
     tally(this.#world.operations, `${kind} broken`)
     if (write) finalize(write, 'unknown', endedAt)

@@ -1,4 +1,4 @@
-// One operation as its client saw it, with what was true when it began: what the checkers are given. Types only.
+// The input of the checkers: one operation as its client saw it, with a snapshot of the key's state at its start.
 
 import type { DotSet } from '../core/causality/dot-set.ts'
 import type {
@@ -20,9 +20,9 @@ export interface Observed {
   readonly host: string
   readonly startedAt: number
   readonly endedAt: number
-  /** Homes that were filling when it began. */
+  /** The primaries that were bootstrapping when the operation began. */
   readonly bootstrappingAtStart: ReadonlySet<string>
-  /** Strict operations that had ended when it began, together. */
+  /** The join of the strict operations that had ended when this one began. */
   readonly strictAtStart: DotSet
   readonly reportedAtStart: DotSet
 }
@@ -33,7 +33,7 @@ export interface ObservedRead extends Observed {
 }
 
 export interface ObservedWrite extends Observed {
-  /** Null: a DELETE that found nothing to delete. */
+  /** Null for a DELETE that found nothing to delete. */
   readonly write: WriteRecord | null
   readonly options: PutOptions | DeleteOptions
   readonly outcome: Stored | Deleted

@@ -1,13 +1,13 @@
-// Draws a history as a space-time diagram: a lane for each client and node, time downwards, arrows from where a message left to where it
-// came, what was cut off shaded, lanes of nodes that are down interrupted, violations marked. One HTML file that needs no other. Pure;
-// decides only what goes where.
+// Draws a history as a space-time diagram in one self-contained HTML file. Each client and node has a lane, time runs
+// downwards and messages are arrows. Network cuts are shaded, the lanes of nodes that are down are dashed, and
+// violations are highlighted.
 
 import type { Message } from './wiretap.ts'
 
 export interface HistoryEvent {
   /** Simulated milliseconds. */
   readonly at: number
-  /** As the trace has it. */
+  /** The event's line in the trace. */
   readonly text: string
 }
 
@@ -20,16 +20,16 @@ export interface Picture {
 }
 
 const LANE = { first: 120, width: 190 }
-/** They stay in sight however far down one reads. */
+/** The height of the lane names, which stay visible while scrolling. */
 const NAMES_HEIGHT = 24
-/** Pixels between two moments: they grow with the logarithm of the time between. */
+/** The pixels between two moments grow with the logarithm of the time between them. */
 const GAP = { least: 5, perDoubling: 3, most: 36 }
-/** Pixels above what happened first. */
+/** The margin above the first event, in pixels. */
 const TOP = 20
-/** Pixels between two lines of words. */
+/** The height of a line of text, in pixels. */
 const ROW = 13
 const LABEL_LENGTH = 46
-/** More messages than these are drawn without words, which are shown where the pointer is. */
+/** With more messages than this, their labels appear only as tooltips. */
 const LABELLED_MAX = 150
 
 const COLOURS: Readonly<Record<Message['kind'] | 'client', string>> = {
@@ -48,13 +48,13 @@ interface Cut {
   to: number
 }
 
-/** When a node did not serve. Who starts hears and answers others already. */
+/** A period in which a node did not serve clients. A starting node already exchanges messages with its peers. */
 interface Gap {
   readonly node: string
   readonly state: 'down' | 'starting'
-  /** Null: from the top, since it had not come yet. */
+  /** Null if the gap begins at the top, because the node had not been started yet. */
   readonly from: HistoryEvent | null
-  /** Null: to the end. */
+  /** Null if the gap lasts to the end. */
   readonly to: HistoryEvent | null
 }
 
@@ -99,13 +99,13 @@ ${lanes.map((lane) => `<text class="name" x="${x(lane)}" y="${NAMES_HEIGHT - 8}"
     .join('')}</defs>
 ${parts.join('\n')}
 </svg>
-<h2>The same in words</h2>
+<h2>Event log</h2>
 <pre>${events.map(({ at, text }) => escaped(`${at.toFixed(1).padStart(10)} ${text}`)).join('\n')}</pre>
 </html>
 `
 }
 
-/** What has words, and begins somewhere. */
+/** An event or a message with a text label. */
 type Worded = HistoryEvent | Message
 
 function beginOf(one: Worded): number {
@@ -113,13 +113,13 @@ function beginOf(one: Worded): number {
 }
 
 interface Places {
-  /** Of a moment. */
+  /** The vertical position of a moment. */
   readonly y: (at: number) => number
-  /** Where this begins: at its moment, in a row of its own if it has words. */
+  /** The vertical position at which an item begins. A labeled item gets its own row. */
   readonly rowOf: (one: Worded) => number
 }
 
-/** From top to bottom. No two lines of words lie on each other, however much begins at one moment. */
+/** Assigns vertical positions so that labels never overlap, however many items begin at the same moment. */
 function placesOf(times: readonly number[], worded: readonly Worded[]): Places {
   const places = new Map<number, number>()
   const rows = new Map<Worded, number>()
@@ -158,7 +158,7 @@ interface Arrow {
   readonly isLabelled: boolean
 }
 
-/** Its words stand over its beginning. */
+/** The label goes above the start of the arrow. */
 function drawArrow({ from: [x1, y1], to: [x2, y2], kind, text, isLabelled }: Arrow): string {
   const [side, anchor] = x2 > x1 ? [6, 'start'] : [-6, 'end']
   const label = isLabelled
@@ -169,7 +169,7 @@ function drawArrow({ from: [x1, y1], to: [x2, y2], kind, text, isLabelled }: Arr
 
 const CLIENT_EVENT = /^(c\d+) ([→←]) (\S+) (.*)$/s
 const LIFECYCLE_EVENT = /^(start|serving|crash|fatal) ([^ #]+)(?:#\d+)?(.*)$/s
-const NOTE = /^(VIOLATION|fault|everything|enlarge) /
+const NOTE = /^(VIOLATION|fault|all faults|enlarge) /
 
 function isDrawn(text: string): boolean {
   return CLIENT_EVENT.test(text) || LIFECYCLE_EVENT.test(text) || NOTE.test(text)
@@ -192,10 +192,13 @@ function drawEvent(
     const [from, to] = route === '→' ? ends : [ends[1], ends[0]]
     return [time, drawArrow({ from, to, kind: 'client', text: what ?? '', isLabelled: true })]
   }
-  const [, actor, node, how = ''] = LIFECYCLE_EVENT.exec(text) ?? []
+  const [, verb, node, how = ''] = LIFECYCLE_EVENT.exec(text) ?? []
   if (node !== undefined) {
-    const words = escaped(shortened(`${actor}${how}`))
-    return [time, `<text class="life" x="${x(node) + 6}" y="${y + 3}">${words}<title>${escaped(text)}</title></text>`]
+    const words = escaped(shortened(`${verb}${how}`))
+    return [
+      time,
+      `<text class="lifecycle" x="${x(node) + 6}" y="${y + 3}">${words}<title>${escaped(text)}</title></text>`,
+    ]
   }
   const [, note] = NOTE.exec(text) ?? []
   return note === undefined ? [] : [time, drawNote(note === 'VIOLATION' ? 'violation' : 'fault', text, y, width)]
@@ -205,7 +208,7 @@ function drawNote(kind: string, text: string, y: number, width: number): string 
   return `<g class="${kind}"><title>${escaped(text)}</title><line class="note" x1="${LANE.first - 50}" y1="${y}" x2="${width}" y2="${y}"/><text x="${LANE.first - 50}" y="${y - 3}">${escaped(text.slice(0, Math.floor(width / 6)))}</text></g>`
 }
 
-/** Shaded at the end where it is sent: nothing leaves from here to there. */
+/** Shades the sender's lane on the side that faces the receiver. */
 function drawCut({ route, from, to }: Cut, x: (lane: string) => number, y: (at: number) => number): string {
   const [sender = '', receiver = ''] = route.split('>')
   const side = x(receiver) > x(sender) ? 0 : -1
@@ -227,10 +230,10 @@ function cutsOf(events: readonly HistoryEvent[], end: number): Cut[] {
 function gapsOf(events: readonly HistoryEvent[]): Gap[] {
   const turns = Map.groupBy(events, ({ text }) => LIFECYCLE_EVENT.exec(text)?.[2])
   turns.delete(undefined)
-  return [...turns].flatMap(([node = '', actors]) => {
-    const gaps = actors.flatMap((from, i): Gap[] => {
+  return [...turns].flatMap(([node = '', changes]) => {
+    const gaps = changes.flatMap((from, i): Gap[] => {
       if (from.text.startsWith('serving ')) return []
-      return [{ node, state: from.text.startsWith('start ') ? 'starting' : 'down', from, to: actors[i + 1] ?? null }]
+      return [{ node, state: from.text.startsWith('start ') ? 'starting' : 'down', from, to: changes[i + 1] ?? null }]
     })
     const [first] = gaps
     return first?.state === 'starting' ? [{ node, state: 'down', from: null, to: first.from }, ...gaps] : gaps
@@ -260,7 +263,7 @@ svg { font: 10px system-ui, sans-serif; overflow: visible }
 .names { display: block; position: sticky; top: 0; background: #fff } .name { font-size: 13px; font-weight: 600; text-anchor: middle }
 .label { fill: #444; paint-order: stroke; stroke: #fff; stroke-width: 3px; stroke-linejoin: round }
 .time { fill: #888 } g:hover line { stroke-width: 3 } g:hover text { font-weight: 600 }
-.life { fill: #c62828; paint-order: stroke; stroke: #fff; stroke-width: 3px }
+.lifecycle { fill: #c62828; paint-order: stroke; stroke: #fff; stroke-width: 3px }
 .fault .note { stroke: #c62828; stroke-dasharray: 4 4; opacity: 0.5 } .fault text { fill: #c62828 }
 .violation .note { stroke: #c62828; stroke-width: 2 } g.violation text { fill: #fff; paint-order: stroke; stroke: #c62828; stroke-width: 6px; stroke-linejoin: round; font-weight: 700 }
 rect.cut { fill: #c62828; opacity: 0.13 } span.cut { color: #eab4b4 } span.violation { color: #c62828 }

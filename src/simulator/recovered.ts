@@ -1,5 +1,5 @@
-// What a start would find on a copy of a disk: the real recovery, in a time and with chances of its own. Knows nothing of what is looked
-// for. Invariant: no history notices it.
+// Runs the real recovery on a copy of a disk. It uses its own virtual time and random stream, so it does not affect the
+// seed's history.
 
 import { Storage } from '../storage/storage.ts'
 import { SILENT_LOGGER } from '../telemetry/log.ts'
@@ -9,7 +9,10 @@ import { type DiskImage, NO_DISK_FAULTS, SimulatedDisk } from './simulated-disk.
 import { SimulatedProcess } from './simulated-process.ts'
 import { VirtualTime } from './virtual-clock.ts'
 
-/** To be looked into, not written to. `unreadable`: a file of which only the header can be read. Rejects as `Storage.open` does. */
+/**
+ * Returns a storage for inspection only. Of the file `unreadable`, only the header can be read. Rejects if
+ * `Storage.open` does.
+ */
 export async function recovered(image: DiskImage, unreadable: string | null = null): Promise<Storage> {
   const random = new SeededRandom('platter')
   const time = new VirtualTime()

@@ -1,18 +1,18 @@
-// What a run of seeds did, in totals by kind, and what it found, with the command that shows it again. Pure.
+// The report for a run of seeds: totals by kind, and each violation with the command that replays it.
 
 import { SIMULATE } from './describe.ts'
 import { combineHashes } from './io-hash.ts'
 import type { SeedResult } from './run.ts'
 import { EVERY_FAULT_KIND } from './seed-plan.ts'
 
-/** A kind that never came is what a reader must not miss. */
+/** Lists every kind with a zero, so that the report shows kinds that never occurred. */
 const NO_FAULTS = Object.fromEntries([...EVERY_FAULT_KIND].map((kind) => [kind, 0]))
 
 export class Report {
   readonly #results: readonly SeedResult[]
   readonly #command: string
 
-  /** `command`: what runs these very sources. */
+  /** `command` is the prefix of replay commands for these sources, which may be a mutant. */
   constructor(results: readonly SeedResult[], command: string = SIMULATE) {
     this.#results = results
     this.#command = command
@@ -28,7 +28,7 @@ export class Report {
       ),
       ...table('faults', [...(results.length > 1 ? [NO_FAULTS] : []), ...results.map(({ faults }) => faults)]),
       ...table(
-        'what they came to',
+        'effects of faults',
         results.map(({ effects }) => effects),
       ),
       `${results.length} seeds, ${sum((r) => r.operationCount)} operations, ${sum((r) => r.faultCount)} faults, ${Math.round(sum((r) => r.simulatedMs) / 1000)} simulated seconds, ${sum((r) => r.events)} events`,
@@ -39,7 +39,7 @@ export class Report {
     return `${lines.join('\n')}\n`
   }
 
-  /** The same for the same sources and seeds: one line by which two days or two machines are compared. */
+  /** The hashes depend only on sources and seeds, so one line is enough to compare two runs or two machines. */
   #fingerprints(): string[] {
     const results = this.#results
     const seeds = `seeds ${results[0]?.seed}..${results.at(-1)?.seed}`

@@ -1,5 +1,5 @@
-// One direction between two hosts: whether anything passes, how long it takes, and its own stream of chance. Knows nothing of connections.
-// Invariant: a delay is a function of direction and moment, so that leaving something out of a history leaves the rest of it in place.
+// One direction between two hosts: whether it is cut, its latency and its random stream. A delay is a function of the
+// direction and the time only, so removing an event from a history does not shift the others.
 
 import type { SeededRandom } from './seeded-random.ts'
 
@@ -15,7 +15,7 @@ export class Route {
   readonly to: string
   /** `sender>receiver` */
   readonly name: string
-  /** What is sent elsewhere changes no chances here. */
+  /** Each route has its own stream, so traffic elsewhere does not affect it. */
   readonly random: SeededRandom
   isCut = false
   extraDelayMs = 0
@@ -34,7 +34,7 @@ export class Route {
     )
   }
 
-  /** Of what is sent at this true time. */
+  /** The delay for bytes sent at the true time `now`. */
   delayMs(now: number): number {
     const uniform = mixed(this.#key, Math.floor(now * 1000)) / 2 ** 32
     const { minMs, meanMs } = this.#latency
@@ -46,7 +46,7 @@ export class Route {
   }
 }
 
-/** A 32-bit word from a key and a number (the finisher of splitmix32). */
+/** Hashes a key and a number to 32 bits with the splitmix32 finalizer. */
 function mixed(key: number, number: number): number {
   let word = (key + Math.imul(number, 0x9e3779b9)) | 0
   word = Math.imul(word ^ (word >>> 16), 0x21f0aaad)

@@ -1,5 +1,5 @@
-// One seed from beginning to end: a cluster forms, clients work while faults come and go, everything is mended, and what is left must be
-// what the clients were promised. Invariant: equal seeds give equal histories, event by event; the hash over all events proves it.
+// Runs one seed: a cluster forms, clients work while faults come and go, the faults are cleared and the final state is
+// checked. The same seed always gives the same history, which the hash over all events verifies.
 
 import { createHash } from 'node:crypto'
 import { partitionId } from '../core/ring/partition.ts'
@@ -24,7 +24,7 @@ import type { Actions, World } from './world.ts'
 
 export interface SeedResult {
   readonly seed: number
-  /** Over all events. */
+  /** A hash over all events. */
   readonly hash: string
   /** Over times and the bytes on network and disks only, so renames and reworded traces leave it unchanged. */
   readonly ioHash: string
@@ -33,15 +33,15 @@ export interface SeedResult {
   readonly operationCount: number
   readonly faults: Readonly<Record<string, number>>
   readonly faultCount: number
-  /** What disks and network really did: a fault is a time in which they may. */
+  /** The actual effects on disks and the network. A fault only opens a window in which they can occur. */
   readonly effects: Readonly<Record<string, number>>
   readonly events: number
   readonly simulatedMs: number
-  /** From when on clients and faults began nothing more; simulated milliseconds. */
+  /** The simulated time at which clients and the injector stopped starting new work. */
   readonly activeMs: number
 }
 
-/** What a script plays on. */
+/** What a scripted scenario has access to. */
 export interface Stage {
   readonly world: World
   readonly observation: Observation
@@ -50,21 +50,21 @@ export interface Stage {
 }
 
 export interface RunOptions {
-  /** Every event with its time, as it happens. */
+  /** Receives every event and its time as it happens. */
   readonly onEvent?: (at: number, event: string) => void
   readonly plan?: SeedPlan
-  /** In place of the clients' own choices and the seed's faults. */
+  /** A script that replaces the random workload and faults. */
   readonly work?: (stage: Stage) => Promise<void>
-  /** Once everything is mended, before the last reads. */
+  /** Runs after the cluster has converged and before the final reads. */
   readonly afterwards?: (stage: Stage) => Promise<void>
-  /** For tests and debuggers: what the run is made of, before it begins. */
+  /** Gives tests and tools access to the world before the run begins. */
   readonly onWorld?: (world: World) => void
   readonly leftOut?: Actions
-  /** Clients and faults end then, however much they have done by then. Simulated milliseconds. */
+  /** Stops clients and faults at this simulated time, however much they have done. */
   readonly activeUntilMs?: number
-  /** The run is over as soon as this guarantee was violated. */
+  /** Ends the run as soon as this guarantee is violated. */
   readonly stopAt?: string
-  /** Nothing is checked, and the history is the same: checkers must not change what they watch. */
+  /** Disables the checkers. The history must stay the same, which proves that checkers do not affect it. */
   readonly isUnwatched?: boolean
 }
 
@@ -72,7 +72,7 @@ const NOTHING: Actions = { faults: new Set(), operations: new Set() }
 
 const ACTIVE_MS_MAX = 180_000
 const TRACE_BATCH_MAX = 1 << 10
-/** Copies are counted so often; bounds are looked at every so many times. */
+/** Copies are checked on every tick, and bounds once in `TICKS_PER_POLL` ticks. */
 const TICK_MS = 50
 const TICKS_PER_POLL = 5
 
@@ -84,7 +84,7 @@ export async function runSeed(seed: number, options: RunOptions = {}): Promise<S
 class SeedRun {
   readonly #plan: SeedPlan
   readonly #hash = createHash('sha256')
-  /** Events that are not in the hash yet, and when they were. */
+  /** Events that have not been hashed yet, and their times. */
   #traceText = ''
   readonly #traceTimes = new Float64Array(TRACE_BATCH_MAX)
   #traceCount = 0
@@ -155,7 +155,7 @@ class SeedRun {
       plan,
       cluster,
       history,
-      // No event of the history, but what somebody thinks of it.
+      // Violations bypass `trace`, because the history hash must not depend on the checkers.
       violations: new Violations(
         () => cluster.time.now,
         (event) => onEvent?.(cluster.time.now, event),
@@ -180,7 +180,8 @@ class SeedRun {
 
   async result(): Promise<SeedResult> {
     const { violations, operations, faults } = this.#world
-    const onRejection = (error: unknown): void => violations.add('crash', `nobody handled ${describeError(error)}`)
+    const onRejection = (error: unknown): void =>
+      violations.add('crash', `unhandled rejection: ${describeError(error)}`)
     process.on('unhandledRejection', onRejection)
     try {
       await this.#run()
@@ -268,7 +269,7 @@ class SeedRun {
     await cluster.time.runFor(300)
   }
 
-  /** Looks again and again at what must hold at any time, until told to stop. */
+  /** Periodically checks the properties that must always hold. Returns a function that stops the checks. */
   #watch(): () => void {
     const { time } = this.#world.cluster
     let isOver = false
@@ -301,13 +302,13 @@ class SeedRun {
     void this.#faults.run(enough).then(done)
     while (left > 0 && !this.#isStopped) {
       await cluster.time.runFor(TICK_MS)
-      if (cluster.time.now > limit + ACTIVE_MS_MAX) throw new Error('the clients do not come to an end')
+      if (cluster.time.now > limit + ACTIVE_MS_MAX) throw new Error('the clients did not finish')
     }
   }
 
   #logger(host: string, trace: (event: string) => void): Logger {
     const log = (level: string, fields: object, message: string): void => {
-      // Without stacks: they name the folder of this checkout, and the hash must be the same in all of them.
+      // Omit stack traces: they contain the checkout's path, and the hash must not depend on it.
       trace(
         `${host} ${level} ${message} ${JSON.stringify(fields, (_name, value: unknown) => (value instanceof Error ? String(value) : value))}`,
       )

@@ -1,5 +1,5 @@
-// What one seed is about: the cluster's size and settings, who works on it and how, and which faults it suffers. A pure function of the
-// seed. Invariant: a plan never asks for more losses than the guarantees allow for its W.
+// Derives a run's plan from its seed: the cluster's size and settings, the clients and the kinds of faults. A plan
+// never allows more losses than the guarantees tolerate for its W.
 
 import type { BucketSettings, Level } from '../core/membership/bucket-settings.ts'
 import { DEFAULT_BUCKET } from '../core/membership/bucket-settings.ts'
@@ -13,7 +13,10 @@ import {
 } from '../node/options.ts'
 import { SeededRandom } from './seeded-random.ts'
 
-/** How a client uses contexts. `session`: the union of all it got, also on reads, on a key of its own. */
+/**
+ * How a client uses contexts. A `session` client sends the union of all contexts it has received, on reads too, and
+ * mostly uses its own key.
+ */
 export type ContextStrategy = 'session' | 'careful' | 'blind' | 'stale' | 'latest'
 
 export interface PlannedBucket {
@@ -66,15 +69,18 @@ const FAULT_KINDS = [
 ] as const
 
 /**
- * Members come and go: in some seeds, beside the others. What parts them in the middle of a change seldom finds one in its middle, and shows most
- * of all: it is tried three times as often.
+ * Membership changes, added in some seeds. `split-minds` rarely catches a change in progress but is the most revealing,
+ * so it has three times the weight.
  */
 const MEMBER_KINDS = ['join', 'leave', 'replace', 'reweigh', 'split-minds', 'split-minds', 'split-minds'] as const
 
-/** In some seeds, beside the others. */
+/** Added in some seeds. */
 const BUCKET_KINDS = ['settings'] as const
 
-/** In more seeds where somebody can stand in for a home: that he does is promised only where ways have long been clear. */
+/**
+ * Added in more seeds if the cluster has fallbacks, because sloppy availability is checked only on routes that have
+ * long been free of faults.
+ */
 const LONG_KINDS = ['long-split'] as const
 
 /** Only in some seeds, because expiry cannot be judged by time after a clock step. */
@@ -89,7 +95,7 @@ export const EVERY_FAULT_KIND: ReadonlySet<FaultKind> = new Set([
   ...CLOCK_KINDS,
 ])
 
-/** Those that destroy copies; at most W − 1 of them between two completed repairs. */
+/** Faults that destroy copies. At most W − 1 of them occur between two completed repairs. */
 const DESTRUCTIVE: ReadonlySet<FaultKind> = new Set([
   'wipe',
   'bit-rot',
@@ -99,7 +105,7 @@ const DESTRUCTIVE: ReadonlySet<FaultKind> = new Set([
   'old-disk',
 ])
 
-/** Without one there is nothing to be done to it. */
+/** Faults that need a disk. */
 const OF_DISKS: ReadonlySet<FaultKind> = new Set([
   'power-cut',
   'crash-at-io',
@@ -110,7 +116,7 @@ const OF_DISKS: ReadonlySet<FaultKind> = new Set([
   'clone',
 ])
 
-/** Whole disks may be lost: then no client asks for W = 1, which stands on one. */
+/** Whether the plan may lose whole disks. Clients then never ask for W=1, which would not survive that. */
 export function losesDisks({ faults }: Pick<SeedPlan, 'faults'>): boolean {
   return (['wipe', 'bit-rot', 'misdirected-write', 'failed-read'] as const).some((kind) => faults.includes(kind))
 }
@@ -118,7 +124,7 @@ export function losesDisks({ faults }: Pick<SeedPlan, 'faults'>): boolean {
 export interface SeedPlan {
   readonly seed: number
   readonly nodes: number
-  /** Q */
+  /** The number of partitions (Q). */
   readonly partitions: number
   /** No node has a disk. */
   readonly memory: boolean
@@ -134,9 +140,9 @@ export interface SeedPlan {
   readonly meanThinkMs: number
   readonly operationsMin: number
   readonly faultsMin: number
-  /** Lost disks (or processes without one) at a time. */
+  /** How many disks, or diskless processes, may be lost at a time. */
   readonly lossesMax: number
-  /** Wall clocks are up to that far from true time, either way. */
+  /** The largest offset of a wall clock from true time, in either direction. */
   readonly clockOffsetMsMax: number
   readonly hintBytesMax: number
   readonly bytesMax: number
@@ -145,12 +151,15 @@ export interface SeedPlan {
   readonly ownLevels: boolean
   readonly sloppyAllowed: boolean
   readonly valueBytesMax: number
-  /** What is not the same in every cluster, nor in every seed. */
+  /** Timings that vary between seeds. */
   readonly timings: Partial<NodeTimings>
   readonly files: Pick<NodeLimits, 'segmentBytesMax' | 'checkpointBytesMin'>
-  /** Larger messages leave in parts, and are then neither lost nor repeated nor overtaken alone. */
+  /** Larger messages are sent in parts, and frame faults do not apply to parts. */
   readonly partBytes: number
-  /** Below zero: lives are closed although there are few. A thousand: none ever is, as on the day after a cluster's founding. */
+  /**
+   * A negative value retires actors even when there are few. At 1000 none is ever retired, as in a newly formed
+   * cluster.
+   */
   readonly endedActorsMax: number
 }
 
@@ -164,7 +173,7 @@ export function planOf(seed: number): SeedPlan {
   const buckets = bucketsOf(random, nodes, { destructive, sloppyAllowed, memory })
   const lossesMax =
     Math.min(...buckets.map(({ settings }) => effectiveQuorum(settings.w, Math.min(settings.n, nodes)))) - 1
-  // New homes get what they are to hold by comparing.
+  // Membership changes need anti-entropy, which streams the data to new primaries.
   const areStable = !repairOptions.antiEntropy || !random.fork('members').chance(0.35)
   const hasFallbacks = buckets.some(({ settings }) => settings.sloppy && settings.n < nodes)
   const faults = [
@@ -209,7 +218,10 @@ export function planOf(seed: number): SeedPlan {
   }
 }
 
-/** Where failures are noticed at once most faults end links; with production's times most are over before, and requests wait them out. */
+/**
+ * With fast failure detection, most faults break links. With the production timings, most faults end first and requests
+ * wait them out.
+ */
 const DETECTIONS = [
   { heartbeatMs: 100, failureTimeoutMs: 500 },
   { heartbeatMs: 250, failureTimeoutMs: 750 },
@@ -232,9 +244,9 @@ function constantsOf(random: SeededRandom): Pick<SeedPlan, 'timings' | 'files'> 
   }
 }
 
-/** What is off in this seed; only where the others suffice. */
+/** Disables some repair mechanisms, provided that the remaining ones are sufficient. */
 function repairOptionsOf(random: SeededRandom, destructive: boolean): RepairOptions {
-  // What is destroyed only comparing brings back.
+  // Only anti-entropy restores destroyed copies.
   const unlessDestructive = (...means: (keyof RepairOptions)[]): (keyof RepairOptions)[] => (destructive ? [] : means)
   const off = random.pick<readonly (keyof RepairOptions)[]>([
     [],
@@ -247,7 +259,7 @@ function repairOptionsOf(random: SeededRandom, destructive: boolean): RepairOpti
   return {
     ...DEFAULT_REPAIR_OPTIONS,
     readAllRate: random.pick([0, 0.1, 1]),
-    // Work takes no simulated time: only with none allowed is it ever too much.
+    // Work takes no simulated time, so the limit is exceeded only if it is 0.
     ownShareMax: random.fork('own share').pick([0, DEFAULT_REPAIR_OPTIONS.ownShareMax]),
     readRepair: !off.includes('readRepair'),
     handoff: !off.includes('handoff'),
@@ -262,7 +274,7 @@ function bucketsOf(
 ): PlannedBucket[] {
   const { destructive, sloppyAllowed, memory } = given
   const sloppy = sloppyAllowed && random.chance(0.7)
-  // Names of every kind of character: the paths that bytes take differ.
+  // Keys mix ASCII, Latin-1 and CJK characters, which take different encoding paths.
   const keys = (prefix: string): string[] =>
     Array.from({ length: random.integer(2, 5) }, (_, i) => `${prefix}${['', 'é', '漢'][i % 3]}${i}`)
   const buckets: PlannedBucket[] = [
@@ -274,7 +286,7 @@ function bucketsOf(
     const effective = Math.min(n, nodes)
     const leastW = destructive ? Math.min(2, effective) : 1
     const w = random.integer(leastW, effective + 1)
-    // Mostly overlapping quorums, where there is something to be said about freshness.
+    // Prefer overlapping quorums, because freshness can be checked only for those.
     const r: Level = random.chance(0.7)
       ? Math.min(effective, effective - w + 1 + random.integer(0, 2))
       : random.pick<Level>(['one', 'quorum', 'all'])
@@ -310,7 +322,7 @@ function faultsOf(
   const chosen = random.shuffle(possible).slice(0, wanted)
   for (const kind of possible)
     if (DESTRUCTIVE.has(kind) && !chosen.includes(kind) && random.chance(0.5)) chosen.push(kind)
-  // Something must always be possible, whatever state the cluster is in.
+  // At least one fault must be possible in every state of the cluster.
   if (!chosen.includes('isolate')) chosen.push('isolate')
   return chosen
 }

@@ -1,6 +1,6 @@
-// Chance that repeats: sfc32 (Doty-Humphrey, PractRand) keyed by a seed and a path of labels. Nothing here reads the system.
-// Invariant: a fork depends on its parent's seed and the label only, never on how much the parent was used, so adding a
-// draw in one place changes no other.
+// A deterministic generator: sfc32 (Doty-Humphrey, PractRand), keyed by a seed and a path of labels. A fork depends
+// only on its parent's path and its label, not on how much the parent has been used, so adding a draw in one place
+// changes no other stream.
 
 import type { Random } from '../ports/random.ts'
 
@@ -51,7 +51,7 @@ export class SeededRandom implements Random {
     return from + Math.floor(this.next() * (to - from))
   }
 
-  /** True with this probability. Draws nothing at 0, so a fault that is off leaves no mark on the history. */
+  /** True with this probability. At 0 it draws nothing, so a disabled fault does not affect the history. */
   chance(probability: number): boolean {
     return probability > 0 && this.next() < probability
   }
@@ -74,7 +74,7 @@ export class SeededRandom implements Random {
     return result
   }
 
-  /** Exponentially distributed with this mean: waiting times. */
+  /** An exponentially distributed value with this mean, for waiting times. */
   exponential(mean: number): number {
     return -Math.log(1 - this.next()) * mean
   }

@@ -1,34 +1,35 @@
-// From a seed that violates a guarantee to a short story in which the same guarantee still fails: less time, fewer nodes, faults, clients
-// and operations (delta debugging: Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", TSE 2002). Runs nothing
-// itself. Invariant: what is left was run, and fails.
+// Shrinks a failing seed to a short scenario that violates the same guarantee, with less time and fewer nodes, faults,
+// clients and operations. This is delta debugging (Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing
+// Input", TSE 2002). The result is always a scenario that was run and failed.
 
+import { invariant } from '../errors.ts'
 import type { SeedPlan } from './seed-plan.ts'
 import type { Violation } from './violation.ts'
 import type { Actions } from './world.ts'
 
-/** What is left of a seed. */
+/** A seed with some parts left out. */
 export interface Scenario {
   readonly plan: SeedPlan
   readonly leftOut: Actions
   readonly activeUntilMs: number
 }
 
-/** What a story comes to. */
+/** The result of running a scenario. */
 export interface Ending {
-  /** The guarantee's first, or null: it held. */
+  /** The first violation of the guarantee, or null if it held. */
   readonly violation: Violation | null
-  /** What was begun. */
+  /** The faults and operations that were started. */
   readonly done: Actions
 }
 
 export interface ShrinkOptions {
   readonly play: (scenario: Scenario) => Promise<Ending>
-  /** Stories told at most. */
+  /** The maximum number of scenarios to run. */
   readonly triesMax: number
   readonly onProgress: (tries: number, done: Actions) => void
 }
 
-/** A client's name, in front of its operations' numbers. */
+/** Operations are named `client:number`. */
 const clientOf = (operation: string): string => operation.slice(0, operation.indexOf(':'))
 
 const NODES_MIN = 3
@@ -39,8 +40,9 @@ export class Shrinker {
   #ending: Ending
   #tries = 0
 
-  /** `ending`: the story's own, with a violation. */
+  /** `ending` is the result of `scenario`, and must have a violation. */
   constructor(scenario: Scenario, ending: Ending, options: ShrinkOptions) {
+    invariant(ending.violation !== null, 'only a failing scenario can be shrunk')
     this.#options = options
     this.#scenario = scenario
     this.#ending = ending
@@ -87,14 +89,16 @@ export class Shrinker {
     return [...clients.values()]
   }
 
-  /** What comes after the violation is not needed for it. */
+  /** Drops everything after the violation. */
   async #withLessTime(): Promise<void> {
     const { violation } = this.#ending
     if (violation && violation.at < this.#scenario.activeUntilMs)
       await this.#try({ ...this.#scenario, activeUntilMs: violation.at })
   }
 
-  /** Another history altogether, with the same chances; so all that was left out may be needed again. */
+  /**
+   * Fewer nodes give an entirely different history from the same random streams, so the violation may no longer occur.
+   */
   async #withFewerNodes(): Promise<void> {
     const { plan } = this.#scenario
     const least = Math.max(NODES_MIN, ...plan.buckets.map(({ settings }) => Math.min(settings.n, plan.nodes)))
@@ -102,7 +106,7 @@ export class Shrinker {
       if (await this.#try({ ...this.#scenario, plan: { ...plan, nodes } })) return
   }
 
-  /** ddmin over groups: leaves out ever smaller parts of what is left, as long as one can be done without. */
+  /** Runs ddmin over the groups: it removes ever smaller chunks for as long as the scenario still fails. */
   async #without(what: 'faults' | 'operations', groups: readonly (readonly (number | string)[])[]): Promise<void> {
     let left = groups
     for (let parts = 1; left.length > 0 && !this.#isOver;) {

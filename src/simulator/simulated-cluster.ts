@@ -1,5 +1,5 @@
-// A whole cluster in one process: hosts with a disk, a network between them, and on each the very node that production runs. Decides
-// who is handed to the constructors; faults and workloads are others' business. Invariant: nothing here advances time.
+// A whole cluster in one process: hosts with simulated disks on a simulated network, each running the production node.
+// Faults and workloads are applied from outside, and only `untilServing` advances time.
 
 import { QuorateNode } from '../node/node.ts'
 import type { Storage } from '../storage/storage.ts'
@@ -23,42 +23,42 @@ import type { Latency } from './route.ts'
 export interface SimulatedClusterOptions {
   readonly seed: number | string
   readonly nodes: number
-  /** Q */
+  /** The number of partitions (Q). */
   readonly partitions: number
-  /** Without disks: every start is a new storage. */
+  /** Runs nodes without disks, so every start creates a new storage. */
   readonly memory?: boolean
-  /** Proven on every link; none by default. */
+  /** The cluster secrets that authenticate links. There are none by default. */
   readonly secrets?: readonly string[]
   readonly repairOptions?: Partial<RepairOptions>
   readonly limits?: Partial<NodeLimits>
   readonly timings?: Partial<NodeTimings>
   readonly clockOf?: (host: string) => ClockSettings
   readonly latency?: Latency
-  /** Everything that happens, in order; the fingerprint of a history is made of these. */
+  /** Receives every event, in order. These events go into the history hash. */
   readonly trace?: (event: string) => void
   readonly logger?: (host: string) => Logger
 }
 
-/** One machine: its disk stays, its processes come and go. */
+/** One machine. Its disk persists across processes. */
 export interface Host {
   readonly name: string
-  /** What its node is called: the same, but for a twin. */
+  /** The node's name, which differs from the host's name only for a clone. */
   readonly runsAs: string
-  /** What its node is started with. */
+  /** The options for the node's next start. */
   attributes: Pick<NodeOptions, 'weight' | 'zone'> & Partial<Pick<NodeOptions, 'partitions' | 'expect'>>
   readonly disk: SimulatedDisk
   process: SimulatedProcess | null
   node: QuorateNode | null
-  /** The node that runs now serves. */
+  /** Whether the current node is serving. */
   serving: boolean
-  /** Why the last run ended by itself, if it did. */
+  /** The fatal error that ended the last run, if any. */
   fatal: string | null
   starts: number
-  /** What earlier runs had in memory when they ended: the checkers' memory of who held what. The newest last. */
+  /** The storages of earlier runs, oldest first, so that checkers can see what they held. */
   readonly departed: Departed[]
 }
 
-/** `dataLosses`: what had been destroyed on its disk by then. */
+/** The storage of a run that has ended. `dataLosses` is the disk's count at that time. */
 export interface Departed {
   readonly storage: Storage
   readonly at: number
@@ -67,7 +67,7 @@ export interface Departed {
 
 const PEER_PORT = 7481
 
-/** Quick and small, so that a simulated minute shows what hours would. */
+/** Short intervals and small limits, so that a simulated minute covers what would take hours in production. */
 const SIMULATED_TIMINGS: NodeTimings = {
   ...DEFAULT_TIMINGS,
   heartbeatMs: 100,
@@ -97,16 +97,16 @@ export class SimulatedCluster {
   readonly time: VirtualTime
   readonly network: SimulatedNetwork
   readonly random: SeededRandom
-  /** Who is a member, or is about to be one. */
+  /** The hosts that are members or are about to join. */
   hosts: readonly Host[] = []
-  /** And those who have left. */
+  /** All hosts, including those that have left. */
   readonly #all = new Map<string, Host>()
   #clones = 0
-  /** Called when a host's run ended, however it did. */
+  /** Called when a host's process has ended, for any reason. */
   readonly onEnd: ((host: Host) => void)[] = []
-  /** Called when a host's node serves, before anything is asked of it. */
+  /** Called when a host's node begins to serve, before it gets any request. */
   readonly onServing: ((host: Host, node: QuorateNode) => void)[] = []
-  /** For the next starts: an operator may have changed them. */
+  /** The limits for future starts. The operator may change them. */
   limits: Partial<NodeLimits>
   readonly #options: SimulatedClusterOptions
   /** By how much all wall clocks have been stepped together. */
@@ -123,7 +123,7 @@ export class SimulatedCluster {
     for (let i = 0; i < options.nodes; i++) this.add()
   }
 
-  /** One more machine; those that were there when the cluster was made found it, others join. */
+  /** Adds a machine. Those that the constructor adds are the initial members, and later ones join. */
   add(): Host {
     const name = `node-${this.#all.size}`
     const host = this.#machine(name, name)
@@ -132,7 +132,10 @@ export class SimulatedCluster {
     return host
   }
 
-  /** One that nobody of the cluster knows of, with a copy of this one's disk, to be started under its name. */
+  /**
+   * Creates a machine outside the cluster that has a copy of this host's disk and runs under its name. The suffix
+   * `-twin-` seeds random streams.
+   */
   cloneOf({ name, disk }: Host): Host {
     const clone = this.#machine(`${name}-twin-${++this.#clones}`, name)
     clone.disk.restore(disk.syncedImage())
@@ -158,13 +161,13 @@ export class SimulatedCluster {
     }
   }
 
-  /** Somebody who had left, or was destroyed, is to join under the old name, with an empty disk. */
+  /** Lets a host that left or was destroyed rejoin under its old name, with an empty disk. */
   addAgain(host: Host): void {
     host.disk.wipe()
     this.hosts = [...this.hosts, host]
   }
 
-  /** Also those who have left, or were destroyed. */
+  /** Includes hosts that have left or were destroyed. */
   get everyHost(): Iterable<Host> {
     return this.#all.values()
   }
@@ -175,7 +178,7 @@ export class SimulatedCluster {
     return host
   }
 
-  /** Somebody comes, goes or changes, or has not heard that this is over, or is away and cannot say. */
+  /** True if a membership change is in progress, a node has not learned that it is complete, or a node is down. */
   get isChanging(): boolean {
     const known = this.hosts.map(({ node }) => node?.components?.membership.table?.transitions)
     return known.some((one) => one?.step !== 'settled' || one.digest !== known[0]?.digest)
@@ -273,14 +276,14 @@ export class SimulatedCluster {
     for (const listener of this.onEnd) listener(host)
   }
 
-  /** For good, and its disk with it. */
+  /** Removes a host and its disk permanently. */
   destroy(host: Host): void {
     this.crash(host, 'silent', true)
     host.disk.wipe()
     this.hosts = this.hosts.filter((other) => other !== host)
   }
 
-  /** Runs until all hosts that run serve; false when that does not happen in time. */
+  /** Runs until every running host serves. Returns false on timeout. */
   async untilServing(limitMs = 60_000): Promise<boolean> {
     return this.time.runUntilCondition(() => this.hosts.every((host) => !host.process?.alive || host.serving), limitMs)
   }

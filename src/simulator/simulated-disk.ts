@@ -1,6 +1,6 @@
-// One machine's directory as a Disk, with a page cache that a power cut empties: the directory's names and the fate of the
-// operations on them; file contents and their sectors are `simulated-file.ts`. Knows nothing of what is stored.
-// Invariant: what was synced survives every crash, unless a fault was injected and counted.
+// One machine's data directory as a Disk, with a page cache that a power cut discards. This file models directory
+// entries and operations; `simulated-file.ts` models file contents. Synced data survives every crash, unless an
+// injected and counted fault destroys it.
 
 import type { Disk, DiskFile, OpenMode } from '../ports/disk.ts'
 import { IoHash } from './io-hash.ts'
@@ -8,7 +8,7 @@ import type { SeededRandom } from './seeded-random.ts'
 import { type PendingSync, SimulatedFile, systemError } from './simulated-file.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
 
-/** Rates are probabilities from 0 to 1 of one operation. */
+/** Rates are probabilities per operation, from 0 to 1. */
 export interface DiskFaults {
   readonly readError: number
   /** The sync fails with EIO, once; its pages are marked clean and are lost at the next power cut (fsyncgate). */
@@ -69,11 +69,11 @@ export class SimulatedDisk {
   /** Covers every append. */
   readonly ioHash: IoHash = new IoHash()
   faults: DiskFaults = NO_DISK_FAULTS
-  /** Called at every operation before it takes effect: the place to pull the plug. */
+  /** Called before each operation takes effect, which is where a fault can crash the host. */
   beforeOperation: ((what: string) => void) | null = null
-  /** Called when it has taken effect, before whoever waits for it is told. */
+  /** Called after an operation has taken effect and before its promise settles. */
   afterOperation: ((what: string) => void) | null = null
-  /** For whoever only watches: the file is still there. */
+  /** Called before a file is removed, for checkers. */
   beforeRemoval: ((name: string) => void) | null = null
   readonly #random: SeededRandom
   readonly #trace: (event: string) => void
@@ -86,7 +86,7 @@ export class SimulatedDisk {
     this.#trace = options.trace ?? ((): void => {})
   }
 
-  /** The directory as one run of a program sees it; after that process is killed its operations have no effect. */
+  /** The Disk for one process. Its operations have no effect after that process is killed. */
   attach(process: SimulatedProcess): Disk {
     for (const file of this.#names.values()) file.leave(this.#random)
     return {
@@ -111,7 +111,7 @@ export class SimulatedDisk {
         const count = this.#changes.length
         return this.#operate(process, 'sync-directory', 10, () => this.#commit(Math.min(count, this.#changes.length)))
       },
-      // No operation: it changes nothing, so there is nothing to crash at.
+      // Not counted as an operation: it changes nothing, so it is not a crash point.
       space: () =>
         process.alive
           ? Promise.resolve({
@@ -123,8 +123,9 @@ export class SimulatedDisk {
   }
 
   /**
-   * Everything not synced is at the mercy of chance: sectors torn, names lost. A killed process alone loses nothing. A journal keeps
-   * the order of names; without one (`anyOrder`) a later change may outlive an earlier one.
+   * Randomly keeps or loses unsynced sectors and directory entries. (Killing the process alone loses nothing.)
+   * Directory changes persist in order, as on a journaling file system. With `anyOrder`, a later change may survive an
+   * earlier one.
    */
   powerCut(random: SeededRandom = this.#random, anyOrder: boolean = false): void {
     this.counters.powerCuts++
@@ -140,7 +141,7 @@ export class SimulatedDisk {
     this.#trace(`disk power-cut kept ${kept} of ${pending} names`)
   }
 
-  /** A new, empty disk. */
+  /** Replaces the disk with an empty one. */
   wipe(): void {
     this.counters.wipes++
     this.#names = new Map()
@@ -153,7 +154,7 @@ export class SimulatedDisk {
     return new Map([...this.#names].map(([name, file]) => [name, Buffer.from(file.content())]))
   }
 
-  /** Replaces everything by a copy taken earlier, here or elsewhere; durable at once. */
+  /** Replaces all content with an image, which is durable at once. */
   restore(image: DiskImage): void {
     this.#names = new Map([...image].map(([name, bytes]) => [name, new SimulatedFile(bytes)]))
     this.#durableNames = new Map(this.#names)
@@ -161,18 +162,18 @@ export class SimulatedDisk {
     this.#trace('disk restore')
   }
 
-  /** `restore` of a backup that may lack what was synced since: one of the `dataLosses`. */
+  /** Restores a backup that may lack synced data. This counts towards `dataLosses`. */
   rollBack(image: DiskImage): void {
     this.counters.rollbacks++
     this.restore(image)
   }
 
-  /** What a power cut that loses all it may would leave. */
+  /** The image that a worst-case power cut would leave. */
   syncedImage(): DiskImage {
     return new Map([...this.#durableNames].map(([name, file]) => [name, Buffer.from(file.syncedContent())]))
   }
 
-  /** Flips one bit of what lies on the platter. Returns where, or null when there is nothing to damage. */
+  /** Flips one bit of synced data. Returns its position, or null if there is no synced data. */
   rot(matching: (name: string) => boolean = () => true): Corruption | null {
     const names = [...this.#names].filter(([name, file]) => file.syncedSize > 0 && matching(name)).sort(byName)
     if (names.length === 0) return null
@@ -193,7 +194,7 @@ export class SimulatedDisk {
     return null
   }
 
-  /** Like `rot`, but never in what the last sync of a file wrote: damage there cannot be told from a torn write. */
+  /** Like `rot`, but avoids what a file's last sync wrote, because corruption there looks like a torn write. */
   rotBeforeLastSync(matching: (name: string) => boolean = () => true): Corruption | null {
     const files = [...this.#names].filter(([name, file]) => file.lastSyncFrom > 0 && matching(name)).sort(byName)
     if (files.length === 0) return null
@@ -205,7 +206,7 @@ export class SimulatedDisk {
     return { name, position }
   }
 
-  /** A write of before the last sync turns out to have gone to a wrong place of its file. */
+  /** Simulates a misdirected write: moves a sector from before a file's last sync to a wrong offset in that file. */
   misplaceBeforeLastSync(): Corruption | null {
     for (const [name, file] of this.#random.shuffle([...this.#names].sort(byName))) {
       const position = file.misplace(this.#random)
@@ -217,12 +218,12 @@ export class SimulatedDisk {
     return null
   }
 
-  /** How often something that was synced was destroyed, or withheld. */
+  /** How often synced data was destroyed or could not be read. */
   get dataLosses(): number {
     return this.counters.wipes + this.counters.rollbacks + this.corruptions
   }
 
-  /** The harms that left a hole in the middle of what it holds. */
+  /** How often a fault left a hole in the middle of the data. */
   get corruptions(): number {
     const { bitRot, misdirectedWrites, readErrors } = this.counters
     return bitRot + misdirectedWrites + readErrors
@@ -234,12 +235,14 @@ export class SimulatedDisk {
     return used
   }
 
-  /** What would be there after a power cut that loses all it may: the checkers' view of durability. */
+  /** The file's content after a worst-case power cut, which is what checkers consider durable. */
   syncedContent(name: string): Uint8Array | null {
     return this.#durableNames.get(name)?.syncedContent() ?? null
   }
 
-  /** Of a file with a synced name: damage in so many of its first bytes can be told from a torn write. */
+  /**
+   * The length of the file's prefix in which corruption can be told from a torn write, or 0 if its name is not synced.
+   */
   bytesBeforeLastSync(name: string): number {
     return this.#durableNames.get(name)?.lastSyncFrom ?? 0
   }
@@ -278,7 +281,7 @@ export class SimulatedDisk {
         return file.size
       },
       append: (chunks) => {
-        // Into the page cache at once, in the order of the calls; the answer comes later.
+        // Appends enter the page cache at once, in call order. The promise settles later.
         if (!process.alive) return new Promise(() => {})
         if (!open) return Promise.reject(systemError('EBADF', name))
         const length = chunks.reduce((sum, chunk) => sum + chunk.length, 0)
@@ -330,12 +333,12 @@ export class SimulatedDisk {
     change(this.#names)
   }
 
-  /** The oldest `count` name changes become durable: a journal keeps their order. */
+  /** Makes the oldest `count` directory changes durable, in order, as a journal does. */
   #commit(count: number): void {
     for (const change of this.#changes.splice(0, count)) change(this.#durableNames)
   }
 
-  /** Runs `act` after a while, in the process; never, if that has died by then. */
+  /** Runs `act` in the process after a random delay, unless the process has died by then. */
   #operate<T>(process: SimulatedProcess, what: string, cost: number, act: () => T): Promise<T> {
     return new Promise((resolve, reject) => {
       if (!process.alive) return

@@ -1,5 +1,5 @@
-// One file's bytes twice: as programs see them (page cache) and as the platter holds them, with what differs between the two.
-// Knows nothing of names, processes or rates. Invariant: outside the dirty and lost ranges both are equal up to the synced size.
+// One simulated file, with two copies of its bytes: the page cache and the medium. Up to the synced size, they differ
+// only in dirty ranges and in ranges that a failed sync dropped.
 
 import type { SeededRandom } from './seeded-random.ts'
 
@@ -16,7 +16,7 @@ export interface PendingSync {
   readonly ranges: readonly Range[]
   readonly size: number
   readonly truncations: number
-  /** The least size the file was cut to since the last sync, or Infinity. */
+  /** The smallest size to which the file was truncated since the last sync, or Infinity. */
   readonly cutTo: number
 }
 
@@ -46,7 +46,7 @@ export class SimulatedFile {
     this.#lastSyncFrom = content.length
   }
 
-  /** Where the last sync that wrote something began. */
+  /** The offset at which the last non-empty sync began. */
   get lastSyncFrom(): number {
     return Math.min(this.#lastSyncFrom, this.#syncedSize)
   }
@@ -63,7 +63,7 @@ export class SimulatedFile {
     return this.#cached.subarray(0, this.#size)
   }
 
-  /** The platter's bytes that a crash cannot take away. */
+  /** The bytes that survive any crash. */
   syncedContent(): Uint8Array {
     return this.#media.subarray(0, this.#syncedSize)
   }
@@ -72,7 +72,10 @@ export class SimulatedFile {
     this.#isOpenLog = false
   }
 
-  /** The process is gone: a log that it did not close may show the room that was made ahead of it (not before its second append). */
+  /**
+   * Called after the process has died. A WAL segment that it left open may end in preallocated zeros, but only after
+   * its second append.
+   */
   leave(random: SeededRandom): void {
     if (this.#isOpenLog && this.#appends > 1) this.append([new Uint8Array(random.pick([0, 1, 300, 3000]))])
     this.#isOpenLog = false
@@ -111,7 +114,7 @@ export class SimulatedFile {
   }
 
   commit(sync: PendingSync): void {
-    // Cut since: only what is still there can become durable.
+    // If the file was truncated since the sync began, only the remaining bytes become durable.
     const size = Math.min(sync.size, this.#size)
     const ranges = clip(sync.ranges, size)
     if (sync.cutTo < this.#syncedSize) this.#resize(sync.cutTo)
@@ -122,14 +125,14 @@ export class SimulatedFile {
     this.#dirty = this.#dirty.flatMap((range) => without(range, ranges))
   }
 
-  /** The pages count as clean from now on and never reach the platter: a later sync "succeeds" without them. */
+  /** Marks the pages as clean without writing them, so a later sync succeeds without them. */
   failSync(sync: PendingSync): void {
     this.#dirty = this.#dirty.flatMap((range) => without(range, sync.ranges))
   }
 
   /**
-   * Of what was there before the last sync one sector had gone to another's place: there it lies, and where it belongs is nothing. Returns
-   * where, or null when there are not two of them.
+   * Moves a sector from before the last sync over another one, and leaves zeros in its place. Returns the sector's
+   * original offset, or null if there are fewer than two such sectors.
    */
   misplace(random: SeededRandom): number | null {
     const sectors = Math.floor(this.lastSyncFrom / SECTOR_BYTES)
@@ -148,12 +151,12 @@ export class SimulatedFile {
     if (position < this.#size) this.#cached[position] = (this.#cached[position] as number) ^ mask
   }
 
-  /** Keeps a random part of what was not synced, sector by sector; true when something was lost or torn. */
+  /** Keeps a random subset of the unsynced sectors. Returns true if anything was unsynced. */
   loseUnsynced(random: SeededRandom): boolean {
     const untouched = this.#dirty.length === 0 && this.#size === this.#syncedSize
     if (!untouched) {
       const size = random.pick([this.#syncedSize, this.#size, random.integer(0, this.#size + 1)])
-      // A file never shrinks below what was synced, but by a truncation that reached the disk.
+      // A file shrinks below its synced size only if a truncation reached the disk.
       const kept =
         this.#size < this.#syncedSize ? random.pick([this.#size, this.#syncedSize]) : Math.max(size, this.#syncedSize)
       const survival = random.pick([0, 0.5, 0.9, 1])
@@ -178,7 +181,7 @@ export class SimulatedFile {
     this.#media.set(bytes, at)
   }
 
-  /** New room reads as zeros, like a hole. */
+  /** Added space reads as zeros, like a hole. */
   #resize(size: number): void {
     this.#media = withCapacity(this.#media, size)
     if (size < this.#syncedSize) this.#media.fill(0, size, this.#syncedSize)

@@ -1,5 +1,5 @@
-// One run of one node's program: its clock, and the life and death of everything it waits for. Knows nothing of what runs in it.
-// Invariant: after `kill` no callback of this process ever runs again, so its promises stay pending for ever, as after kill -9.
+// One simulated process, with its clock and timers. After `kill`, none of its callbacks runs again and its promises
+// stay pending forever, as after kill -9.
 
 import type { Clock, Timer } from '../ports/clock.ts'
 import type { VirtualTime } from './virtual-clock.ts'
@@ -10,14 +10,14 @@ export const WALL_EPOCH_MS = 1_767_225_600_000
 export interface ClockSettings {
   /** Wall clock minus true time. */
   readonly offsetMs?: number
-  /** Local milliseconds in a true one, minus 1: 0.0001 gains 0.1 ms a second. */
+  /** The clock's rate error: 0.0001 gains 0.1 ms per second. */
   readonly drift?: number
 }
 
 export class SimulatedProcess {
   readonly name: string
   readonly clock: SimulatedClock
-  /** Its descriptors; disk and network count them. */
+  /** Open descriptors, counted by the disk and the network. */
   readonly open: { files: number; connections: number } = { files: 0, connections: 0 }
   readonly #time: VirtualTime
   #alive = true
@@ -33,7 +33,10 @@ export class SimulatedProcess {
     return this.#alive
   }
 
-  /** Paused (SIGSTOP, a long collection): what comes due meanwhile runs when the pause ends, in order. */
+  /**
+   * Whether the process is paused, as by SIGSTOP or a long GC. Callbacks that come due run in order when the pause
+   * ends.
+   */
   get paused(): boolean {
     return this.#heldUntil > this.#time.now
   }
@@ -110,7 +113,7 @@ export class SimulatedClock implements Clock {
     }
   }
 
-  /** The wall clock is set forward or back; monotonic time does not notice. */
+  /** Steps the wall clock without affecting monotonic time. */
   jump(milliseconds: number): void {
     this.#offsetMs += milliseconds
   }

@@ -1,5 +1,5 @@
-// Which hosts, and which ways between them, have been left alone and for how long: what availability is promised on. Told by the
-// injector and the cluster; decides nothing. Invariant: a way is stable only while no fault on it, or on either end, is in force.
+// Records since when each host and route has been free of faults. The availability checker expects an operation to
+// succeed only on stable routes, and a route is stable only while no fault affects it or either of its ends.
 
 interface State {
   troubles: number
@@ -24,7 +24,7 @@ export class Stability {
     state.clearSince = this.#now()
   }
 
-  /** A trouble that is over already. */
+  /** Records an instantaneous fault. */
   disturb(name: string): void {
     this.#state(name).clearSince = this.#now()
   }
@@ -38,7 +38,7 @@ export class Stability {
     return this.#state(name).troubles > 0 || this.#state(name).clearSince > 0
   }
 
-  /** Both ends and the way between them. */
+  /** Whether both hosts and the route between them have been free of faults since then. */
   isRouteClearSince(a: string, b: string, since: number): boolean {
     if (!this.isClearSince('everything', since) || !this.isClearSince(a, since)) return false
     return a === b || (this.isClearSince(b, since) && this.isClearSince(routeOf(a, b), since))
@@ -51,7 +51,7 @@ export class Stability {
   }
 }
 
-/** In trouble while any wall clock is stepped. */
+/** The name under which a step of any wall clock is recorded. */
 export const ALL_CLOCKS = 'all clocks'
 
 export function clockOf(host: string): string {

@@ -1,5 +1,5 @@
-// What the workload writes: every value says which write of which key it is and carries a hash of all that, so that a value can be judged
-// wherever it turns up. Pure. Invariant: no two writes have equal values, and a damaged one is never taken for another.
+// The workload's values. Each contains its bucket, key and write id and a hash of its content, so checkers can verify
+// it wherever it appears. No two writes have equal values, and a corrupted value is never mistaken for another.
 
 import { hash64, hexOf } from '../core/hash64.ts'
 
@@ -12,7 +12,7 @@ export interface ValueClaim {
 const FILLER = 'leaderless '
 const HASH_DIGITS = 16
 
-/** What was written lately, by its hash: most values that turn up are equal to one of these, byte for byte. Saves time, decides nothing. */
+/** A cache of recent values by hash, which saves decoding and rehashing most of the values that checkers see. */
 const recent = new Map<string, { readonly value: Uint8Array; readonly claim: ValueClaim }>()
 const RECENT_MAX = 4096
 
@@ -26,19 +26,19 @@ export function valueFor(claim: ValueClaim, bytes: number): Uint8Array {
   return value
 }
 
-/** A value that holds a text of its client's own. */
+/** Builds a value that carries the client's own payload. */
 export function valueWith(claim: ValueClaim, payload: string): Uint8Array {
   const body = `${claim.bucket}\n${claim.key}\n${claim.writeId}\n${payload}`
   return Buffer.from(`${hexOf(hash64(body))}\n${body}`)
 }
 
-/** The text of `valueWith`; null: these are not the bytes of any one write. */
+/** Returns the payload given to `valueWith`, or null if the value is corrupt. */
 export function payloadOf(value: Uint8Array): string | null {
   if (claimOf(value) === null) return null
   return Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString('utf8').split('\n').slice(4).join('\n')
 }
 
-/** Null: these are not the bytes of any one write. */
+/** Identifies the write that a value came from. Returns null if the value is corrupt. */
 export function claimOf(value: Uint8Array): ValueClaim | null {
   const bytes = Buffer.from(value.buffer, value.byteOffset, value.byteLength)
   const known = recent.get(bytes.toString('latin1', 0, HASH_DIGITS))

@@ -1,4 +1,5 @@
-// Where checkers put what they find. Invariant: a violation names its guarantee, so that a report (and a mutant) says what caught it.
+// Collects the violations that checkers find. Each names its guarantee, so that reports and mutant runs can show which
+// check caught a bug.
 
 /** What a violation can name: the guarantees, `listing`, and `crash` for an assertion or an exception inside a node. */
 export const GUARANTEES: readonly string[] = [...Array.from({ length: 16 }, (_, i) => `G${i + 1}`), 'listing', 'crash']
@@ -11,7 +12,7 @@ export interface Violation {
   readonly what: string
 }
 
-/** Of each guarantee: many violations of one must not hide another's. */
+/** The limit is per guarantee, so that many violations of one cannot hide those of another. */
 const KEPT_MAX = 20
 
 export class Violations {

@@ -1,5 +1,5 @@
-// The simulator's time: a queue of events in (time, order of creation), run one by one with all microtasks drained between.
-// Knows nothing of nodes. Invariant: nothing but this queue advances time, so one seed gives one history.
+// Virtual time: a queue of events, ordered by time and then by creation, with all microtasks drained after each event.
+// Only this queue advances time, so a seed always gives the same history.
 
 import { setFlagsFromString } from 'node:v8'
 import { invariant } from '../errors.ts'
@@ -58,14 +58,17 @@ export class VirtualTime {
     return this.at(this.#now + delayMs, callback)
   }
 
-  /** Runs until no event is left. Rejects beyond `eventsMax`: something keeps itself alive. */
+  /**
+   * Runs until no event is left. Rejects after `eventsMax` events, which suggests a timer that keeps rescheduling
+   * itself.
+   */
   async runUntilIdle(eventsMax: number = 10_000_000): Promise<void> {
     const last = this.#events + eventsMax
     await this.#run(() => this.#events >= last, Infinity)
     invariant(this.idle, 'the simulation did not become idle')
   }
 
-  /** Runs all events up to and including this true time, which then is now. */
+  /** Runs all events up to and including `time`, and advances the clock to it. */
   async runUntil(time: number): Promise<void> {
     await this.#run(() => false, time)
     if (this.#now < time) this.#now = time
@@ -75,7 +78,7 @@ export class VirtualTime {
     await this.runUntil(this.#now + milliseconds)
   }
 
-  /** Runs until the condition holds (true) or that much time has passed or nothing is left (false). */
+  /** Runs until the condition holds and returns true. Returns false if `limitMs` passes or no event is left. */
   async runUntilCondition(condition: () => boolean, limitMs: number = 600_000): Promise<boolean> {
     const last = this.#now + limitMs
     await this.#run(condition, last)
@@ -97,7 +100,7 @@ export class VirtualTime {
   }
 
   #run(stop: () => boolean, until: number): Promise<void> {
-    invariant(!this.#running, 'the simulation runs already')
+    invariant(!this.#running, 'the simulation is already running')
     this.#running = true
     return new Promise((resolve, reject) => {
       const turn = (): void => {
@@ -181,7 +184,7 @@ function compileCheckpoint(): () => void {
   }
 }
 
-// Inside a microtask the checkpoint silently does nothing, and every history would differ; this notices.
+// Inside a microtask, the checkpoint silently does nothing, which would change every history. This detects that case.
 function assertDrains(): void {
   let drained = false
   void Promise.resolve().then(() => {
@@ -191,7 +194,7 @@ function assertDrains(): void {
   invariant(drained, 'microtasks are not drained between events')
 }
 
-/** Resolves that much later. Time does not pass by itself: somebody else must run it. */
+/** Resolves after that much virtual time. Other code must be running the simulation for the time to pass. */
 export function wait(time: VirtualTime, milliseconds: number): Promise<void> {
   return new Promise((resolve) => void time.after(milliseconds, resolve))
 }

@@ -1,5 +1,5 @@
-// One end of a simulated connection: what was written and has not arrived, in order, and the fate of each piece. Who may
-// reach whom, and the rates of faults, are the network's. Invariant: the receiver sees whole frames or, before a break, a prefix.
+// One end of a simulated connection: the bytes in flight, in order, and the faults applied to them. `network.ts` owns
+// reachability and fault rates. The receiver sees whole frames or, if the connection breaks, a prefix.
 
 import { crc32 } from 'node:zlib'
 import { CHECK_BYTES, LENGTH_BYTES, PART } from '../protocol/messages.ts'
@@ -14,7 +14,10 @@ import type { Delivery } from './wiretap.ts'
 const HIGH_WATER_BYTES = 1 << 20
 const FRAME_BYTES_MAX = 1 << 28
 
-/** All rates are probabilities from 0 to 1: of a frame for the first four, of a write for `reset`, of an attempt for `refuse`. */
+/**
+ * Rates are probabilities from 0 to 1: per frame for the frame faults, per connection attempt for `refuse`, and
+ * otherwise per write.
+ */
 export interface NetworkFaults {
   readonly dropFrame: number
   readonly duplicateFrame: number
@@ -23,9 +26,9 @@ export interface NetworkFaults {
   /** The connection breaks in the middle of what is being written. */
   readonly reset: number
   readonly refuse: number
-  /** What was written at once arrives in pieces, as TCP may cut it. */
+  /** A write arrives in several pieces, as TCP allows. */
   readonly fragment?: number
-  /** One bit of what was written at once arrives as another, and TCP does not notice. */
+  /** One bit of a write is flipped, and the TCP checksum misses it. */
   readonly corruption?: number
   readonly delayMsMax: number
 }
@@ -53,7 +56,7 @@ export interface WireNetwork {
   forget(connection: SimulatedConnection): void
 }
 
-/** On its way to this end; `null` bytes are the other side's close. */
+/** Data on its way to this end. Null `bytes` mean that the other end closed the connection. */
 interface InFlight {
   readonly sentAt: number
   readonly dueAt: number
@@ -63,7 +66,7 @@ interface InFlight {
 
 export class SimulatedConnection implements Connection {
   readonly remote: string
-  /** Of what this end writes. */
+  /** The route for this end's writes. */
   readonly route: Route
   peer: SimulatedConnection
   /** Nothing is delivered before the connection is up on this side. */
@@ -81,7 +84,8 @@ export class SimulatedConnection implements Connection {
   #paused = false
   #open = true
   #silent = false
-  // Bytes of the current frame still to be written; −1: this is no stream of frames, leave it alone.
+  // The bytes of the current frame that are still to be written, or −1 if the stream is not framed and frame faults do
+  // not apply.
   #frameLeft = 0
   #prefix = 0
   #prefixBytes = 0
@@ -120,15 +124,15 @@ export class SimulatedConnection implements Connection {
     return !this.#full
   }
 
-  /** A copy, and sometimes a bit of it is another one than was sent. */
+  /** Returns a copy, sometimes with one bit flipped. */
   #maybeCorrupted(bytes: Uint8Array): Uint8Array {
     const { corruption = 0 } = this.#network.faults
     if (corruption === 0 || !this.route.random.chance(corruption)) return bytes.slice()
-    // What is sent may be the very bytes that the node stores.
+    // Copy first, because the node may have sent the very buffer that it stores.
     const sent = new Uint8Array(bytes)
     const at = this.route.random.integer(0, sent.length)
     sent[at] = (sent[at] as number) ^ (1 << this.route.random.integer(0, 8))
-    this.#network.trace(`net damage ${this.label} at ${at}`)
+    this.#network.trace(`net corrupt ${this.label} at ${at}`)
     return sent
   }
 
@@ -151,7 +155,7 @@ export class SimulatedConnection implements Connection {
     this.deliverSoon()
   }
 
-  /** Both ends break: this one now, the other when the news arrives. */
+  /** Resets the connection: this end now, and the other end when the reset arrives. */
   breakNow(): void {
     if (!this.#open) return
     const error = new Error('ECONNRESET')
@@ -159,7 +163,7 @@ export class SimulatedConnection implements Connection {
     this.#end(error)
   }
 
-  /** This end's program died; the other end hears of it. */
+  /** This end's process died, and the other end gets a reset. */
   vanish(): void {
     if (!this.#open) return
     this.#release()
@@ -171,7 +175,7 @@ export class SimulatedConnection implements Connection {
     })
   }
 
-  /** This end's machine died; the other end hears nothing. */
+  /** This end's machine died, and the other end gets no signal. */
   fallSilent(): void {
     this.#silent = true
     this.#release()
@@ -181,7 +185,7 @@ export class SimulatedConnection implements Connection {
     this.#process.after(0, this.#deliverDue)
   }
 
-  /** Hands over what has arrived, as far as pauses and partitions allow. */
+  /** Delivers the data that has arrived, unless this end is paused or the route is cut. */
   readonly #deliverDue = (): void => {
     while (this.#open && !this.#paused && this.#process.alive) {
       const next = this.#inbox[0]
@@ -227,7 +231,7 @@ export class SimulatedConnection implements Connection {
     }
   }
 
-  /** In order: never before what was sent earlier, nor before the other side is up. */
+  /** The arrival time, which is never before earlier data or before the other end is open. */
   #dueAt(bytes: number): number {
     const { now } = this.#network.time
     const start = Math.max(now + this.route.delayMs(now), this.#lastDueAt, this.peer.openedAt)
@@ -288,7 +292,8 @@ export class SimulatedConnection implements Connection {
     while (at < bytes.length) {
       const length = view.readUInt32LE(at)
       const end = at + LENGTH_BYTES + (length % PART)
-      // Without one of its parts, or with one twice, a frame is not lost but broken, which no network does.
+      // Leave the parts of a large frame alone. Dropping or duplicating one would corrupt the frame instead of losing
+      // it.
       const type = length < PART ? frameTypeOf(view.subarray(at + LENGTH_BYTES + CHECK_BYTES, end)) : undefined
       const frame = bytes.slice(at, end)
       if (type === 'request' || type === 'reply') {
@@ -316,7 +321,8 @@ export class SimulatedConnection implements Connection {
     flush(bytes.length)
   }
 
-  // Slips in between later writes, at a frame boundary. Scheduled apart from the process: the frame left it already.
+  // Inserts the frame between later writes, at a frame boundary. The timer is not tied to the process, because the
+  // frame has already left it.
   #sendLater(frame: Uint8Array, delayMs: number): void {
     this.#network.time.after(delayMs, () => {
       if (!this.#open || this.#silent) return

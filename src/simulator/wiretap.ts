@@ -1,5 +1,5 @@
-// What nodes say to each other, frame by frame, with when it left and when it came: for traces and pictures. Reads along, changes nothing.
-// Invariant: a message is told when its last byte has arrived; one that never does is not told.
+// Passively decodes the frames between nodes, for traces and diagrams. A message is reported with its send and arrival
+// times when its last byte arrives. Messages that never arrive are not reported.
 
 import { crc32 } from 'node:zlib'
 import { decodeKeyState } from '../core/causality/key-state.ts'
@@ -46,11 +46,11 @@ interface Asked {
 
 export class Wiretap {
   readonly #report: (message: Message) => void
-  /** Bytes that came and are no whole frame yet, and since when; by way. */
+  /** For each route, the bytes of an incomplete frame and when they were sent. */
   readonly #rests = new Map<string, Captured>()
-  /** Large frames travel in parts, one after the other: what came of each way's. */
+  /** For each route, the parts of a large frame that have arrived so far. */
   readonly #larges = new Map<string, Large>()
-  /** What was asked, by who asked whom and the request's number: an answer does not say it again. */
+  /** Requests by sender, receiver and id, because a reply does not repeat what was asked. */
   readonly #asked = new Map<string, Asked>()
 
   constructor(report: (message: Message) => void) {
@@ -76,7 +76,10 @@ export class Wiretap {
     this.#rests.set(route, { bytes: all.subarray(at), sentAt: since })
   }
 
-  /** The large frame that this part ends; null: more are to come. The first part begins with the frame's length. */
+  /**
+   * Returns the large frame that this part completes, or null if parts are missing. The first part starts with the
+   * frame's length.
+   */
   #joined(route: string, part: Buffer, sentAt: number): Captured | null {
     let large = this.#larges.get(route)
     if (!large) {
@@ -91,10 +94,10 @@ export class Wiretap {
     return { bytes: Buffer.concat(large.parts).subarray(LENGTH_BYTES), sentAt: large.sentAt }
   }
 
-  /** Null for what says nothing of keys. */
+  /** Returns null for heartbeats. */
   #describe(bytes: Buffer, from: string, to: string): Description | null {
     if (bytes.length < CHECK_BYTES || crc32(bytes.subarray(CHECK_BYTES)) !== bytes.readUInt32LE(0))
-      return { kind: 'other', text: 'damaged' }
+      return { kind: 'other', text: 'corrupt' }
     let frame: Frame
     try {
       frame = decodeFrame(bytes, CHECK_BYTES, bytes.length)
@@ -110,7 +113,7 @@ export class Wiretap {
     }
     if (frame.type === 'reply') {
       const asked = this.#asked.get(`${to}>${from} ${frame.id}`)
-      if (!asked) return { kind: 'other', text: 'an answer that nobody asked for' }
+      if (!asked) return { kind: 'other', text: 'a reply without a request' }
       const { kind, text } = describeReply(frame.reply)
       return { kind: kind === 'reply' && asked.kind === 'other' ? 'other' : kind, text: `${asked.about}: ${text}` }
     }
@@ -127,14 +130,14 @@ function describeRequest(request: Request): Description {
   switch (request.type) {
     case 'write': {
       const versions = decodeKeyState(request.keyState).versions.map(describeVersion).join(' and ')
-      const what = `${request.bucket}/${request.key} ${versions || 'nothing but what was seen'}`
+      const what = `${request.bucket}/${request.key} ${versions || 'causal context only'}`
       if (request.hintFor !== null) return { kind: 'hint', text: `hint for ${request.hintFor}: ${what}` }
       return { kind: 'write', text: `${request.intent === 'client' ? 'write' : request.intent} ${what}` }
     }
     case 'read':
       return { kind: 'read', text: `read ${request.bucket}/${request.key}${request.fallback ? ' from hints' : ''}` }
     case 'compare':
-      // Goes on all the time; only what differs is worth an arrow.
+      // Digest comparisons are frequent, so only those that find a difference are drawn.
       return { kind: 'other', text: 'compare' }
     case 'exchange':
     case 'tree':
@@ -152,7 +155,7 @@ function describeReply(reply: Reply): Description {
       const versions = reply.keyState === null ? [] : decodeKeyState(reply.keyState).versions.map(describeVersion)
       return {
         kind: 'reply',
-        text: reply.keyState === null ? 'as expected, or nothing' : versions.join(' and ') || 'no version',
+        text: reply.keyState === null ? 'same digest, or no record' : versions.join(' and ') || 'no version',
       }
     }
     case 'refused':
@@ -162,7 +165,7 @@ function describeReply(reply: Reply): Description {
         ({ bucket, key, keyState }) =>
           `${bucket}/${key} ${decodeKeyState(keyState).versions.map(describeVersion).join(' and ')}`,
       )
-      return { kind: 'exchange', text: records.length === 0 ? 'nothing that is lacking' : records.join('; ') }
+      return { kind: 'exchange', text: records.length === 0 ? 'no missing records' : records.join('; ') }
     }
     case 'compare':
       return { kind: reply.equal ? 'other' : 'exchange', text: reply.equal ? 'equal' : 'differs' }

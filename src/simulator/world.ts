@@ -1,12 +1,12 @@
-// All that one seed's run shares: the cluster, what the clients know, the checkers' findings, the tallies for the report. Holds; decides
-// nothing.
+// The state that all parts of one run share: the cluster, the clients' history, the violations and the counts for the
+// report.
 
 import type { SimulatedCluster } from './simulated-cluster.ts'
 import type { History } from './history.ts'
 import type { SeedPlan } from './seed-plan.ts'
 import type { Violations } from './violation.ts'
 
-/** By their numbers, faults and clients' operations (`nameOfOperation`). */
+/** A set of faults, by number, and of client operations, by `nameOfOperation`. */
 export interface Actions {
   readonly faults: ReadonlySet<number>
   readonly operations: ReadonlySet<string>
@@ -16,17 +16,17 @@ export function nameOfOperation(client: string, number: number): string {
   return `${client}:${number}`
 }
 
-/** What a fault makes of the clients' ordinary work, for a while. */
+/** A temporary change that a fault makes to the clients' workload. */
 export interface Load {
-  /** Of a client's pause between operations, the share that is left. */
+  /** The factor applied to a client's pause between operations. */
   readonly pace?: number
   /** Most operations are on this key. */
   readonly hot?: { readonly bucket: string; readonly key: string }
-  /** Most of these are writes without a context. */
+  /** Most operations are writes without a context. */
   readonly isBlind?: boolean
   /** The network is split between these hosts: a write and a read of the hot key go to one side, then a read to the other. */
   readonly sides?: readonly [readonly string[], readonly string[]]
-  /** Some values are so large. */
+  /** The maximum size of the huge values that some writes use. */
   readonly valueBytes?: number
 }
 
@@ -39,22 +39,25 @@ export interface World {
   /** By `<kind> <outcome>`. */
   readonly operations: Map<string, number>
   readonly faults: Map<string, number>
-  /** What is not done in this run; all else has the same chances as in the whole one. */
+  /** Faults and operations to skip. All others make the same random draws as in the full run. */
   readonly leftOut: Actions
   readonly begun: { readonly faults: Set<number>; readonly operations: Set<string> }
-  /** Null: the ordinary one. */
+  /** Null for the normal workload. */
   load: Load | null
-  /** How many changes of members are under way, and when the last one had settled. */
+  /** The number of membership changes in progress, and when the last one completed. */
   readonly membersMove: { now: number; at: number }
-  /** Checkers look at it. */
+  /** Whether the checkers are enabled. */
   readonly isWatched: boolean
-  /** A disk from the past came back: only what holds then is judged from here on. */
+  /**
+   * False once a node has served from an old backup undetected. Only guarantees that survive a rollback are checked
+   * after that.
+   */
   disksTrusted: boolean
-  /** Some wall clock was beyond the bound: expiry is not judged by time. */
+  /** False once a wall clock has exceeded the bound. Expiry times are not checked after that. */
   clocksTrusted: boolean
 }
 
-/** Then "the homes" of a key are others to each node. */
+/** Whether membership has been changing since then, in which case nodes may disagree about a key's primaries. */
 export function isMovingSince({ membersMove }: World, since: number): boolean {
   return membersMove.now > 0 || membersMove.at >= since
 }

@@ -1,4 +1,4 @@
-// A sample of what `npm run simulate -- --crash-points` does at every operation; and that its judge objects where it must.
+// Runs a sample of `npm run simulate -- --crash-points`, and tests that its checker detects lost writes.
 
 import { spawnSync } from 'node:child_process'
 import { describe, expect, test } from 'vitest'
@@ -14,7 +14,7 @@ const SAMPLES: Readonly<Record<string, number>> = {
   ...{ delivering: 8, receiving: 8 },
 }
 const OF_HINTS: ReadonlySet<string> = new Set(['delivering', 'receiving'])
-/** Stories about what goes on between members: little of a disk's work is in them. */
+/** These scenarios are about messages between members, and have few disk operations. */
 const OF_MEMBERS: ReadonlySet<string> = new Set([
   ...['joining', 'leaving', 'staying', 'replacing', 'beside-a-replacement'],
   ...OF_HINTS,
@@ -24,7 +24,7 @@ describe('crash points', () => {
   const judge = new Judge()
 
   test.each(WORKLOADS.map(({ name }) => name))(
-    '%s: everything promised is there, nothing is invented, and it goes on',
+    '%s: recovery keeps all acknowledged data, invents none and keeps working',
     { timeout: 120_000 },
     async (workload) => {
       const { operations, metrics } = await judge.baseline(workload)
@@ -41,7 +41,7 @@ describe('crash points', () => {
       expect(operations.length).toBeGreaterThan(100)
       if (OF_HINTS.has(workload)) expect(metrics['hints delivered']).toBeGreaterThan(0)
       if (OF_MEMBERS.has(workload)) return
-      // Enough to be worth its name, and of every kind of operation.
+      // The workload must be substantial and include every kind of disk operation.
       expect(operations.length).toBeGreaterThan(200)
       expect(all.length).toBeGreaterThan(1500)
       expect(metrics['checkpoints']).toBeGreaterThanOrEqual(3)
@@ -51,7 +51,7 @@ describe('crash points', () => {
     },
   )
 
-  test('with one variant at each, every operation is still crashed before and after, and in all manners', async () => {
+  test('with one variant per point, still cover both sides of every operation and use every variant', async () => {
     const { operations } = await judge.baseline('records')
     const points = await judge.points('records', Infinity, 1)
     expect(points.map(({ operation, moment }) => `${moment} ${operation}`)).toEqual(
@@ -63,8 +63,8 @@ describe('crash points', () => {
 
   test.each([
     ['one segment', 64 << 10, 1],
-    ['a segment for two changes', 8 << 10, 3],
-  ])('object where more was promised than synced, exactly there: %s', async (_, checkpointBytesMin, segments) => {
+    ['a new segment every two changes', 8 << 10, 3],
+  ])('fail exactly where a write was acknowledged before its fsync: %s', async (_, checkpointBytesMin, segments) => {
     const CHANGES = 5
     const script: StorageScript = {
       name: 'too-early',
@@ -86,7 +86,8 @@ describe('crash points', () => {
       operation.startsWith('append-synced 6') ? [i + 1] : [],
     )
     expect(appends).toHaveLength(CHANGES)
-    // From the operation that follows the append before (it may begin a segment) to the own append.
+    // The window runs from the operation after the previous append, which may start a segment, to the write's own
+    // append.
     const began = baseline.operations.findIndex((operation) => operation === 'rename manifest.tmp manifest') + 2
     const isEarly = (operation: number, moment: Moment): boolean => {
       const next = appends.findIndex((append) => operation < append || (operation === append && moment === 'before'))
@@ -107,7 +108,7 @@ describe('crash points', () => {
     expect(objected.length).toBeGreaterThanOrEqual(CHANGES)
   })
 
-  test('are judged by a command, in processes of their own', { timeout: 60_000 }, () => {
+  test('run from the command line in worker processes', { timeout: 60_000 }, () => {
     const of = ['--crash-points', '--workload', 'hints', '--sample', '50']
     const all = spawnSync(process.execPath, ['scripts/simulate.ts', ...of], { encoding: 'utf8' })
     expect(all.stdout).toMatch(/^hints +\d+ +\d+ +50 +0$/m)
@@ -117,7 +118,7 @@ describe('crash points', () => {
     expect([all.status, again.status]).toEqual([0, 0])
   })
 
-  test('have names that say where they are', () => {
+  test('have names that can be parsed and replayed', () => {
     const point = { workload: 'records', operation: 17, moment: 'after', variant: 'power-any-order-1' } as const
     expect(pointNamed(nameOf(point))).toEqual(point)
     expect(pointNamed('records:17')).toBeNull()

@@ -1,4 +1,4 @@
-// Faults do what they are counted for, and the report does not hide one that never came.
+// Tests that faults have their intended effect, and that the report shows kinds that never occurred.
 
 import { expect, test } from 'vitest'
 import { DEFAULT_REPAIR_OPTIONS } from '../../src/node/options.ts'
@@ -11,7 +11,7 @@ import { NO_DISK_FAULTS } from '../../src/simulator/simulated-disk.ts'
 import { Stability } from '../../src/simulator/stability.ts'
 import { Scene } from './checkers/scene.ts'
 
-test('a disk that is slow for a while stays full for as long as it was to be', async () => {
+test('the end of a slow-disk fault does not end an overlapping full-disk fault', async () => {
   const { world } = await Scene.open({ disks: true })
   const { cluster } = world
   const context = new FaultContext(world, new Stability(() => cluster.time.now))
@@ -31,7 +31,7 @@ test('a disk that is slow for a while stays full for as long as it was to be', a
 })
 
 test(
-  'reads of a disk fail in a seed that says so; kinds that never came are told as such',
+  'the failed-read fault makes reads fail, and the report lists unused kinds with a zero',
   { timeout: 60_000 },
   async () => {
     const plan = {

@@ -1,4 +1,4 @@
-// What a process takes with it when it ends: of a write that is only promised to memory, the copy that no disk had yet.
+// Tests the loss accounting for `memory` durability: a process that ends loses its unsynced copy of a write.
 
 import { expect, test } from 'vitest'
 import { Losses } from '../../src/simulator/faults/losses.ts'
@@ -21,7 +21,7 @@ async function written(required: number, durability: 'memory' | 'durable' = 'mem
   return { scene, reported, losses, end: (host) => scene.world.cluster.crash(host, 'reset', false) }
 }
 
-test('an acknowledgement at W = 1 is void with the first process that had it in memory alone', async () => {
+test('a W=1 acknowledgement is withdrawn when one process with an unsynced copy ends', async () => {
   const { scene, reported, losses, end } = await written(1)
   end(scene.primaries[0] as Host)
   expect(reported.write.fate).toBe('unknown')
@@ -30,7 +30,7 @@ test('an acknowledgement at W = 1 is void with the first process that had it in 
   expect(losses.isWhole).toBe(false)
 })
 
-test('one at W = 2 stands until the second one ends', async () => {
+test('a W=2 acknowledgement holds until a second such process ends', async () => {
   const { scene, reported, end } = await written(2)
   const [first, second] = scene.primaries as [Host, Host]
   end(first)
@@ -40,7 +40,7 @@ test('one at W = 2 stands until the second one ends', async () => {
   expect(reported.write.fate).toBe('unknown')
 })
 
-test('what is acknowledged after the end of what it stands on is void too', async () => {
+test('an acknowledgement is withdrawn if its copies were lost while the write was in progress', async () => {
   const { scene, reported, end } = await written(3)
   reported.write.open = 1
   end(scene.primaries[0] as Host)
@@ -48,7 +48,7 @@ test('what is acknowledged after the end of what it stands on is void too', asyn
   expect(reported.write.fate).toBe('unknown')
 })
 
-test('what a disk has taken is not lost, nor what was promised to disks', async () => {
+test('a synced write or a write to a durable bucket is not counted as lost', async () => {
   for (const [durability, synced] of [['memory', true] as const, ['durable', false] as const]) {
     const { scene, reported, losses, end } = await written(1, durability)
     const { storage } = scene.components(scene.primaries[0]?.name ?? '')

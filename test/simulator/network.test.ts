@@ -97,7 +97,7 @@ describe('partitions', () => {
 })
 
 describe('broken connections', () => {
-  test('a reset delivers a prefix, and both sides hear of it', async () => {
+  test('a reset delivers a prefix and closes both ends', async () => {
     const lengths = new Set<number>()
     for (let seed = 0; seed < 30; seed++) {
       const { time, network, near, received, closed } = await connected(seed)
@@ -116,7 +116,7 @@ describe('broken connections', () => {
     expect(lengths.size).toBeGreaterThan(4)
   })
 
-  test('a crashed host is heard of, or not', async () => {
+  test('peers see a reset after a kill, and nothing after a silent crash', async () => {
     for (const how of ['reset', 'silent'] as const) {
       const { time, network, near, farProcess } = await connected()
       let nearClosed = false
@@ -133,7 +133,7 @@ describe('broken connections', () => {
   })
 })
 
-describe('faults of frames', () => {
+describe('frame faults', () => {
   test('touch only requests and replies, and keep the stream whole', async () => {
     const { time, network, near, received } = await connected()
     network.faults = { ...NO_NETWORK_FAULTS, dropFrame: 0.2, duplicateFrame: 0.2, reorderFrame: 0.2, delayMsMax: 20 }

@@ -1,13 +1,13 @@
-// Short explicit schedules of operations, partitions, crashes and restarts under any settings, which fast-check shrinks when a checker
-// objects. A failure prints the story that is left, a few lines, and seed and path to run it again.
+// Runs short random schedules of operations, partitions, crashes and restarts under random settings. If a checker finds
+// a violation, fast-check shrinks the schedule, and the test prints it with the seed and path that replay it.
 
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { run, type Schedule, schedule, scenarioOf } from './schedules.ts'
 
-/** The same ones each time, so that a change is blamed for nothing else; whoever looks for more gives another seed, and minutes. */
+/** The default seed is fixed, so a new failure is due to a code change. Set these variables for a wider search. */
 const { QUORATE_SCHEDULES_SEED: seed = '20260101', QUORATE_SCHEDULES_MINUTES: minutes } = process.env
-/** `path` of a failure goes here. */
+/** To replay a failure, add its `path` here. */
 const PARAMETERS: fc.Parameters<[Schedule]> = { numRuns: minutes ? 1_000_000 : 250, seed: Number(seed) }
 const SEARCH_MS = minutes ? 60_000 * Number(minutes) : 20_000
 const SHRINK_MS = 60_000
@@ -25,7 +25,7 @@ describe('partitions', () => {
         expect(found.numRuns).toBeGreaterThan(5)
         return
       }
-      // On from where the search had to end.
+      // Continue shrinking from where the search ran out of time.
       const again = { seed: found.seed, path: found.counterexamplePath, interruptAfterTimeLimit: SHRINK_MS }
       const { counterexample, counterexamplePath } = await fc.check(property, again)
       const [given] = counterexample ?? found.counterexample ?? []

@@ -1,4 +1,4 @@
-// The picture of a history: what the wiretap hears is what was said, and the file needs no other and cannot be broken by what is in it.
+// Tests the wiretap and the diagram: messages are decoded correctly, and the HTML is self-contained and escaped.
 import { expect, it } from 'vitest'
 import { report } from '../../scripts/shrink.ts'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
@@ -13,8 +13,8 @@ import { runSeed } from '../../src/simulator/run.ts'
 import { planOf } from '../../src/simulator/seed-plan.ts'
 import { type Message, Wiretap } from '../../src/simulator/wiretap.ts'
 
-it('shows who said what to whom, and when', async () => {
-  // Values that travel in parts are among them.
+it('shows the sender, receiver, content and timing of messages', async () => {
+  // Use a seed in which some values are sent in parts.
   const seed =
     Array.from({ length: 50 }, (_, at) => at + 1).find((at) => {
       const { partBytes, valueBytesMax } = planOf(at)
@@ -34,7 +34,7 @@ it('shows who said what to whom, and when', async () => {
     messages.every(({ from, to, sentAt, cameAt }) => nodes.includes(from) && nodes.includes(to) && sentAt <= cameAt),
   ).toBe(true)
   expect(messages.filter(({ text }) => text === 'not a frame')).toEqual([])
-  // Every write that was acknowledged by another node was heard on its way.
+  // The wiretap must have captured every write that another node acknowledged.
   const acknowledged = events.flatMap(
     ({ text }) => /^c\d+ ← \S+ put \S+ (c\d+-\d+): (?:created|replaced) .*strict, 2 of 3/.exec(text)?.[1] ?? [],
   )
@@ -51,7 +51,7 @@ it('shows who said what to whom, and when', async () => {
   for (const node of nodes) expect(html).toContain(`>${node}</text>`)
 })
 
-it('hears nothing in what was damaged on its way, whichever bit it is', () => {
+it('does not decode a frame with any one bit flipped', () => {
   const dot = { actor: '00001aaaaaaaaaaa', counter: 1 }
   const content = { contentType: 'text/plain', meta: [['write', 'c1-1'] as const], bytes: Buffer.from('value') }
   const version: Version = { dot, timestamp: 1, content, expiresAtMs: null, token: null }
@@ -75,7 +75,7 @@ it('hears nothing in what was damaged on its way, whichever bit it is', () => {
   }
 })
 
-it('tells of who joins, and of nodes that are down; how the founders came is left out', async () => {
+it('reports joins, crashes and restarts, but omits cluster formation', async () => {
   const plan = { ...planOf(1), memory: false }
   const { nodes, events } = await report(1, {
     plan,
@@ -104,7 +104,7 @@ it('tells of who joins, and of nodes that are down; how the founders came is lef
   ])
 })
 
-it('shows on the lane of a node when it is down and when it only starts, and says so there', () => {
+it('marks and labels the periods in which a node is down or starting', () => {
   const events: HistoryEvent[] = [
     { at: 10, text: 'crash node-0 reset' },
     { at: 20, text: 'start node-2#1' },
@@ -118,7 +118,7 @@ it('shows on the lane of a node when it is down and when it only starts, and say
   const html = drawPicture({ title: 't', summary: [], nodes, events, messages: [] })
   const nameAt = (x: number): string => new RegExp(`class="name" x="${x}" y="\\d+">([^<]*)<`).exec(html)?.[1] ?? ''
   const ends = new Map([[0, 'the top']])
-  const words = [...html.matchAll(/<text class="life" x="([\d.]+)" y="([\d.]+)">([^<]*)</g)]
+  const words = [...html.matchAll(/<text class="lifecycle" x="([\d.]+)" y="([\d.]+)">([^<]*)</g)]
   for (const [, x, y, text] of words) ends.set(Number(y) - 3, `${nameAt(Number(x) - 6)} ${text}`)
   ends.set(Number(/class="lane" .*?y2="([\d.]+)"/.exec(html)?.[1]), 'the end')
   const gaps = [...html.matchAll(/<line class="(down|starting)" x1="([\d.]+)" y1="([\d.]+)" x2="\2" y2="([\d.]+)"/g)]
@@ -135,7 +135,7 @@ it('shows on the lane of a node when it is down and when it only starts, and say
   expect(html).not.toContain('class="note"')
 })
 
-it('shades what is cut off until it is healed, and escapes what it shows', () => {
+it('shades a cut until it ends, and escapes all text', () => {
   const events: HistoryEvent[] = [
     { at: 10, text: 'net cut node-0>node-1' },
     { at: 20, text: 'c1 → node-0 put b/<script> c1-1' },
@@ -155,7 +155,7 @@ it('shades what is cut off until it is healed, and escapes what it shows', () =>
   expect(Number(y) + Number(height)).toBeLessThan(violationAt)
 })
 
-it('gives each line of words a row of its own, however much begins at one moment', () => {
+it('gives each label its own row, however many events begin at the same moment', () => {
   const asked = ['node-0', 'node-1', 'node-0'].map((host) => ({ at: 20, text: `c1 → ${host} get b/k` }))
   const answered = { at: 20, text: 'c1 ← node-1 put b/k c1-1: created' }
   const events: HistoryEvent[] = [answered, ...asked, { at: 30, text: 'VIOLATION G1 gone' }]

@@ -1,5 +1,5 @@
-// Explicit schedules of operations, partitions, crashes and settings, drawn by fast-check; how one is played in the simulator, and how it
-// reads as a story. Decides nothing about right and wrong: the judges are the simulator's own.
+// Generates explicit schedules of operations, partitions, crashes and settings with fast-check, runs them in the
+// simulator under its usual checkers, and formats them for failure messages.
 
 import fc from 'fast-check'
 import type { Level } from '../../src/core/membership/bucket-settings.ts'
@@ -14,7 +14,7 @@ type Step =
       readonly do: 'put' | 'get' | 'delete' | 'burst' | 'retry'
       readonly client: number
       readonly key: number
-      /** Until the answer, or so long that others get in between. */
+      /** Whether to wait for the response. Otherwise the next steps overlap with the operation. */
       readonly wait: boolean
     }
   | { readonly do: 'cut'; readonly from: number; readonly to: number; readonly bothWays: boolean }
@@ -54,7 +54,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 2, arbitrary: fc.record({ do: fc.constant('wait'), milliseconds: fc.constantFrom(1, 50, 700, 3000) }) },
 )
 
-/** The first of each is the usual: what a story does not need shrinks to it. */
+/** The usual value of each setting comes first, so settings that do not matter to a failure shrink to it. */
 export const schedule: fc.Arbitrary<Schedule> = fc.record({
   nodes: fc.constantFrom(3, 4, 5, 7),
   n: fc.constantFrom(3, 1, 2, 4, 5),
@@ -102,7 +102,7 @@ async function play({ world, observation, clients, faults }: Stage, steps: reado
   const { cluster, plan } = world
   const [bucket] = plan.buckets
   if (!bucket) return
-  // Who reaches whom is the schedule's secret: availability is not judged here.
+  // The schedule's faults are not recorded in `stability`, so availability is not checked.
   observation.stability.begin('everything')
   let open = 0
   for (const one of steps) {
@@ -144,7 +144,7 @@ async function play({ world, observation, clients, faults }: Stage, steps: reado
   await cluster.time.runUntilCondition(() => open === 0)
 }
 
-/** A line for the settings, one for each step, what clients asked and got on the way, and what was violated. */
+/** Formats the settings, the steps, the clients' requests and responses, and the violations. */
 export async function scenarioOf(given: Schedule): Promise<string> {
   const { nodes, n, r, w, conflict, sloppy, off, steps } = given
   const lines = [`${nodes} nodes, N=${n} R=${r} W=${w}, ${conflict}${sloppy ? ', sloppy' : ''}, ${off} switched off`]

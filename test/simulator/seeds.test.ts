@@ -1,4 +1,4 @@
-// A slice of what `npm run simulate` does: ordinary seeds without a violation, and one seed is one history.
+// Runs a few seeds of `npm run simulate`, and tests that they have no violations and are deterministic.
 
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
@@ -6,7 +6,7 @@ import { describe, expect, test } from 'vitest'
 import { Report } from '../../src/simulator/report.ts'
 import { runSeed } from '../../src/simulator/run.ts'
 
-// `npm run coverage:simulate` takes more, to see what they reach.
+// `npm run coverage:simulate` runs more seeds, to measure their coverage.
 const COUNT = Number(process.env['QUORATE_SEEDS'] ?? 20)
 const SEEDS = Array.from({ length: COUNT }, (_, i) => i + 1)
 
@@ -21,7 +21,7 @@ describe('seeds', () => {
   })
 
   test(
-    'the hash over many histories is the same in any number of processes, and of each history',
+    'the combined hash depends on every history but not on the number of processes',
     { timeout: 120_000 },
     async () => {
       const [one, other] = [await runSeed(7), await runSeed(8)]
@@ -32,7 +32,7 @@ describe('seeds', () => {
     },
   )
 
-  test('a seed gives the same history in every process, watched or not', { timeout: 60_000 }, async () => {
+  test('a seed gives the same history in every process, with or without checkers', { timeout: 60_000 }, async () => {
     const here = await runSeed(7)
     const again = await runSeed(7, { isUnwatched: true })
     expect(again.hash).toBe(here.hash)
@@ -42,7 +42,7 @@ describe('seeds', () => {
 })
 
 test(
-  'seed 5425: a node that has left, and ends during the last reads, owes no answer',
+  'a node that has left and stops during the final reads need not answer (seed 5425)',
   { timeout: 60_000 },
   async () => {
     expect((await runSeed(5425)).violations).toEqual([])

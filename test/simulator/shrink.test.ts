@@ -1,4 +1,5 @@
-// Shrinking: what is left fails, and nothing of it can be done without; leaving one thing out changes no other's chances.
+// Tests that a shrunk scenario still fails and is minimal, and that omitting one action does not change the random
+// draws of the others.
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { runSeed } from '../../src/simulator/run.ts'
@@ -16,7 +17,7 @@ function actionsOf({ leftOut }: Scenario): Actions {
   return { faults, operations: new Set(all).difference(leftOut.operations) }
 }
 
-/** Fails as long as all of these are done, on so many nodes at least. */
+/** A fake run that fails if all these faults and operations happen on at least `nodes` nodes. */
 function failsWith(faults: readonly number[], operations: readonly string[], nodes: number) {
   return (scenario: Scenario): Ending => {
     const done = actionsOf(scenario)
@@ -54,7 +55,7 @@ describe('shrinking', () => {
     )
   })
 
-  it('ends after so many tries with what fails', async () => {
+  it('stops at the try limit with a scenario that still fails', async () => {
     const play = failsWith([3, 9], ['c1:4', 'c2:7'], 3)
     const shrinker = new Shrinker(WHOLE, play(WHOLE), {
       play: (scenario) => Promise.resolve(play(scenario)),
@@ -65,11 +66,11 @@ describe('shrinking', () => {
     expect(shrinker.tries).toBeLessThanOrEqual(14)
   })
 
-  it('of a seed leaves the others what they were', async () => {
+  it('omitting faults and one client does not change what other clients request', async () => {
     const eventsOf = async (leftOut: Actions): Promise<string[]> => {
       const events: string[] = []
       await runSeed(7, { leftOut, activeUntilMs: 5000, onEvent: (_at, event) => events.push(event) })
-      return events.slice(0, events.indexOf('everything is mended'))
+      return events.slice(0, events.indexOf('all faults cleared'))
     }
     const whole = await eventsOf({ faults: new Set(), operations: new Set() })
     const asked = (events: readonly string[], client: string): string[] =>

@@ -41,7 +41,7 @@ async function written(disk: Disk, name: string, content: string): Promise<void>
 }
 
 describe('a power cut', () => {
-  test('keeps what was synced, and of the rest only what was written', async () => {
+  test('keeps synced data, and turns unsynced data into written bytes or zeros', async () => {
     const sizes = new Set<number>()
     let torn = 0
     for (let seed = 0; seed < 200; seed++) {
@@ -62,7 +62,7 @@ describe('a power cut', () => {
     expect(torn).toBeGreaterThan(5)
   })
 
-  test('keeps names in order only as far as the directory was synced', async () => {
+  test('keeps a prefix of the unsynced directory changes', async () => {
     const outcomes = new Set<string>()
     for (let seed = 0; seed < 60; seed++) {
       const machine = new Machine(seed)
@@ -87,7 +87,7 @@ describe('a power cut', () => {
     expect(await machine.content('log')).toBe('unsynced')
   })
 
-  test('syncs that overlap never take back what an earlier answer promised', async () => {
+  test('keeps all data from overlapping syncs', async () => {
     for (let seed = 0; seed < 100; seed++) {
       const machine = new Machine(seed)
       await machine.run(async (disk) => {
@@ -105,7 +105,7 @@ describe('a power cut', () => {
     }
   })
 
-  test('a truncation that was synced stays', async () => {
+  test('keeps a synced truncation', async () => {
     for (let seed = 0; seed < 30; seed++) {
       const machine = new Machine(seed)
       await machine.run(async (disk) => {
@@ -139,7 +139,7 @@ describe('a failing disk', () => {
     expect(machine.disk.counters.syncErrors).toBe(1)
   })
 
-  test('a full disk refuses appends whole and goes on reading', async () => {
+  test('a full disk rejects a whole append and still allows reads', async () => {
     const machine = new Machine(4)
     machine.disk.faults = { ...NO_DISK_FAULTS, capacityBytes: 10 }
     const outcomes = await machine.run(async (disk) => {
@@ -150,14 +150,14 @@ describe('a failing disk', () => {
     expect(outcomes).toEqual(['ENOSPC', 8, '12345678'])
   })
 
-  test('read errors are errors', async () => {
+  test('a read error rejects with EIO', async () => {
     const machine = new Machine(5)
     await machine.run((disk) => written(disk, 'log', 'content'))
     machine.disk.faults = { ...NO_DISK_FAULTS, readError: 1 }
     expect(await machine.run(async (disk) => codeOf((await disk.open('log', 'existing')).read(0, 7)))).toBe('EIO')
   })
 
-  test('a misplaced sector lies elsewhere, and is missing where it belongs', async () => {
+  test('a misdirected sector overwrites another and leaves zeros in its place', async () => {
     const sectors = ['a', 'b', 'c'].map((letter) => letter.repeat(512))
     const machine = new Machine(6)
     await machine.run(async (disk) => {
@@ -191,7 +191,7 @@ describe('a failing disk', () => {
     }
   })
 
-  test('a copied directory comes back as it was', async () => {
+  test('restoring a snapshot brings back exactly its files', async () => {
     const machine = new Machine(7)
     await machine.run((disk) => written(disk, 'log', 'first'))
     const image = machine.disk.snapshot()

@@ -1,9 +1,7 @@
-// Many violations of one guarantee are cut short, and never hide another's.
-
 import { expect, test } from 'vitest'
 import { Violations } from '../../src/simulator/violation.ts'
 
-test('keeps the first of each guarantee, however many there were of another', () => {
+test('limits violations per guarantee, so that many of one do not hide another', () => {
   const violations = new Violations(
     () => 7,
     () => {},

@@ -34,7 +34,7 @@ describe('virtual time', () => {
     expect(order).toEqual(['chain', 'next'])
   })
 
-  test('a thousand seconds of sleep pass at once', async () => {
+  test('a long sleep takes no real time', async () => {
     const time = new VirtualTime()
     const { clock } = new SimulatedProcess(time, 'node')
     await time.runToCompletion(sleep(clock, 500_000))
@@ -51,7 +51,7 @@ describe('virtual time', () => {
     expect(time.now).toBeGreaterThanOrEqual(10)
   })
 
-  test('a run says when its condition never held', async () => {
+  test('a run times out if its condition never holds', async () => {
     const time = new VirtualTime()
     expect(await time.runUntilCondition(() => false, 100)).toBe(false)
     expect(time.now).toBe(100)
@@ -72,7 +72,7 @@ describe('a process', () => {
     expect(after).toBe(false)
   })
 
-  test('that is paused catches up in order when it goes on', async () => {
+  test('that is paused runs its overdue callbacks in order when it resumes', async () => {
     const time = new VirtualTime()
     const process = new SimulatedProcess(time, 'node')
     const ran: string[] = []

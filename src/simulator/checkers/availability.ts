@@ -1,5 +1,5 @@
-// G11: an operation succeeds within its deadline while its coordinator reaches enough nodes, and is answered within its deadline in any
-// case. Knows who was left alone (`stability.ts`); grants the links some time to find that out.
+// Checks G11: an operation succeeds within its deadline if its coordinator can reach enough nodes. `stability.ts`
+// records which hosts and routes were free of faults. Links get a grace period to recover after a fault ends.
 
 import { effectiveQuorum, resolveQuorum } from '../../core/quorum/level.ts'
 import { primariesOf } from '../holdings.ts'
@@ -8,7 +8,7 @@ import type { Host } from '../simulated-cluster.ts'
 import { clockOf, type Stability } from '../stability.ts'
 import { isMovingSince, type World } from '../world.ts'
 
-/** Detection (500 ms), a dial's back-off, a handshake: what a link needs after a fault is over. */
+/** The time a link needs to recover after a fault: failure detection (500 ms), reconnect backoff and a handshake. */
 const REACTION_MS = 4000
 
 const FINAL_REFUSALS: ReadonlySet<string> = new Set([
@@ -22,20 +22,23 @@ export function checkAvailability(world: World, stability: Stability, failure: O
   const { key, outcome, options, kind } = failure
   if (outcome.type !== 'quorum-not-met' && outcome.type !== 'not-serving') return
   if (!world.disksTrusted || options.timeoutMs < 1000) return
-  // A home that is there and says no to this very write has answered.
+  // A primary that refuses this particular write has answered, so the failure is not unavailability.
   if (outcome.type === 'quorum-not-met' && outcome.replicas.some(({ answer }) => FINAL_REFUSALS.has(answer))) return
   const since = failure.startedAt - REACTION_MS
   const clear = world.cluster.hosts
     .map(({ name }) => name)
     .filter((name) => stability.isRouteClearSince(failure.host, name, since) && world.cluster.host(name).serving)
   if (!clear.includes(failure.host)) return
-  // Who leaves answers no clients any more, and stays as long as it has something that full homes do not take.
+  // A leaving node no longer serves clients, and it stays for as long as it holds data that full primaries do not
+  // accept.
   const { node } = world.cluster.host(failure.host)
   if (outcome.type === 'not-serving' && node?.components?.membership.leaving.includes(failure.host)) return
-  // That another's clock is right again only he can tell.
+  // A node may refuse to serve because a peer's clock disagreed with its own, and only that peer can report the
+  // correction.
   const isAccuser = ({ name }: Host): boolean => !clear.includes(name) && stability.wasEverTroubled(clockOf(name))
   if (outcome.type === 'not-serving' && [...world.cluster.everyHost].some(isAccuser)) return
-  // While homes move enough of the old ones and of the new ones are needed: with all in reach there are.
+  // During a membership change, an operation needs quorums of both the old and the new primaries. That is certain only
+  // if all hosts are reachable.
   if (isMovingSince(world, since) && clear.length < world.cluster.hosts.length) return
   if (outcome.type === 'not-serving') {
     world.violations.add('G11', `${failure.host} does not serve though nothing is wrong with it: ${outcome.detail}`)
@@ -56,7 +59,7 @@ export function checkAvailability(world: World, stability: Stability, failure: O
   const sloppy = options.sloppy ?? key.settings.sloppy
   const full = outcome.replicas.filter(({ answer }) => answer === FULL).length
   const hintsFit = world.plan.hintBytesMax > 10_000 && world.plan.bytesMax > 1e6
-  // Who has no room accepts nothing; where some have, the others are asked.
+  // A node whose storage is full accepts no writes, but the coordinator can still use the others.
   const accepting = (sloppy && hintsFit ? clear.length : present) - full
   const readNeeded =
     kind === 'get' ||
@@ -68,7 +71,7 @@ export function checkAvailability(world: World, stability: Stability, failure: O
   if (readable && writable) {
     world.violations.add(
       'G11',
-      `a ${kind} of ${key.name} through ${failure.host} failed (${failure.startedAt.toFixed(1)}–${failure.endedAt.toFixed(1)}) though ${clear.join()} are in reach: ${JSON.stringify(outcome)}`,
+      `a ${kind} of ${key.name} through ${failure.host} failed (${failure.startedAt.toFixed(1)}–${failure.endedAt.toFixed(1)}) though ${clear.join()} are reachable: ${JSON.stringify(outcome)}`,
     )
   }
 }

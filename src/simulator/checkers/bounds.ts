@@ -1,13 +1,16 @@
-// G14: gauges that must stay within their bounds at every tick.
+// Checks G14: queues, hints, partition clocks and open descriptors stay within bounds throughout a run.
 
 import type { World } from '../world.ts'
 
-/** Some six times the most that is seen in hundreds of seeds: whatever piles up gets there. */
+/** The bounds are about six times the highest values in hundreds of seeds, so only a leak reaches them. */
 const PENDING_BYTES_MAX = 3 << 19
 const IN_FLIGHT_MAX = 150
 const CLOCK_INTERVALS_MAX = 200
 const FILES_MAX = 12
-/** For each other host: the link, its rival, and attempts that wait in vain. Those of a process that stands still pile up unaccepted. */
+/**
+ * Per peer: the link, a duplicate link and pending connection attempts. A paused process is exempt, because unaccepted
+ * connections pile up there.
+ */
 const CONNECTIONS_MAX = 24
 
 export function checkBounds(world: World): void {
@@ -20,17 +23,18 @@ export function checkBounds(world: World): void {
     if (connections > CONNECTIONS_MAX * (cluster.hosts.length - 1) && !process?.paused)
       violations.add('G14', `${name} has ${connections} connections open`)
     const { hints, partitions } = { hints: components.storage.hints, partitions: components.storage.partitions() }
-    // Hints of whose delivery only damaged bytes told are back: no more are taken until they are delivered again.
+    // Corruption can erase the record of a delivery and so bring hints back. The node then exceeds the quota until it
+    // has delivered them again.
     if (hints.bytes > plan.hintBytesMax && disk.corruptions === 0)
       violations.add('G14', `${name} holds ${hints.bytes} bytes of hints, ${plan.hintBytesMax} are allowed`)
-    // Checked before a client's write: one value may go beyond it, and repair must find its place.
+    // Nodes apply their own limit before a client write, so one value can exceed it, and repair writes need space too.
     if (components.storage.stats.pendingBytes > PENDING_BYTES_MAX)
       violations.add('G14', `${name} has ${components.storage.stats.pendingBytes} bytes waiting for its disk`)
     for (const link of components.links.status()) {
       if (link.pendingBytes > PENDING_BYTES_MAX)
         violations.add('G14', `${name} has ${link.pendingBytes} bytes waiting for ${link.member}`)
       if (link.inFlight > IN_FLIGHT_MAX)
-        violations.add('G14', `${name} awaits ${link.inFlight} answers of ${link.member}`)
+        violations.add('G14', `${name} awaits ${link.inFlight} replies from ${link.member}`)
     }
     for (const partition of partitions) {
       const intervals = components.storage.clockOf(partition).intervalCount

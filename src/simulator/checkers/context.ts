@@ -1,5 +1,6 @@
-// G8: a read that was given a context includes all of it, or fails. And G2 from the writer's side: what goes out to the replicas
-// supersedes exactly what the client's context had seen, and an answer's context names all that its client was shown, and nothing else.
+// Checks causal contexts. G8: a read with a context includes all of that context, or fails. G2: a write sent to the
+// replicas supersedes exactly what the client's context had seen, and a response's context names all the versions shown
+// to the client and no others.
 
 import { formatDot } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
@@ -21,14 +22,15 @@ export function checkContextReached(world: World, read: ObservedRead): void {
   }
   const { missing, risen } = judge(key, key.seenBy(options.context), answer, expirySlackMs(world))
   const what = `a read of ${key.name} through ${read.host} with a context`
-  for (const write of missing) world.violations.add('G8', `${what} misses ${describe(write)} of it`)
+  for (const write of missing)
+    world.violations.add('G8', `${what} misses ${describe(write)}, which the context includes`)
   for (const { write, by } of risen)
     world.violations.add('G8', `${what} shows ${describe(write)}, though it includes ${describe(by)}`)
 }
 
 /**
- * Whoever writes under the context of a read supersedes all that it names: were that more than was shown, a value would go that nobody saw;
- * were it less, what was shown would stay for ever, as a sibling of all that is written on top of it.
+ * A write with a read's context supersedes everything that the context names. If it named more than the read showed, a
+ * value would be lost unseen. If it named less, a shown value would remain a sibling of all later writes.
  */
 export function checkShownContext(world: World, read: ObservedRead): void {
   const { key, outcome, startedAt, endedAt } = read
@@ -42,13 +44,14 @@ export function checkShownContext(world: World, read: ObservedRead): void {
   const missingBeside = (known: DotSet): readonly WriteRecord[] =>
     judge(key, seen, { versions, seen: known, startedAt, endedAt }, expirySlackMs(world)).missing
   if (missingBeside(seen).length === 0) return
-  // A home may have known of a write that took its place, and is not in the answer: then nobody can end it any more.
+  // A primary may have known of a superseding write that the response does not include. The value is then already
+  // superseded, so naming it loses nothing.
   const sent = DotSet.of(...key.writes.flatMap(({ dots }) => dots))
   for (const write of missingBeside(sent))
     world.violations.add('G2', `${what} names ${describe(write)} in its context, and does not show it`)
 }
 
-/** What left the coordinator for a write whose client gave its context. */
+/** Checks the key state that a coordinator sends to the replicas for a write with an explicit context. */
 export function checkSent(world: World, key: KeyHistory, write: WriteRecord, keyState: KeyState): void {
   const [version] = keyState.versions
   if (!version || write.context === null) return
@@ -58,14 +61,14 @@ export function checkSent(world: World, key: KeyHistory, write: WriteRecord, key
   if (!keyState.seen.equals(expected)) {
     world.violations.add(
       'G2',
-      `${describe(write)} of ${key.name} goes out as superseding ${keyState.seen}, its context was ${write.context}`,
+      `${describe(write)} of ${key.name} was sent as superseding ${keyState.seen}, but its context was ${write.context}`,
     )
   }
 }
 
 /**
- * The answer to a put may hold more than the request's context only where a replica held exactly the new version. Then everything that
- * it adds is superseded by that version or by what was seen, so no value that nobody showed may be among it, unless it is covered.
+ * A put's response context may exceed the request's context only if a replica held exactly the new version. Everything
+ * that it adds is then already superseded, so it must not include a live value that the client was never shown.
  */
 export function checkAnsweredContext(world: World, observed: ObservedWrite): void {
   const { key, write, outcome } = observed

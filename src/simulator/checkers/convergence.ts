@@ -1,5 +1,8 @@
-// G5 after all faults have ended: every home of a partition holds the same versions, deadlines and dead tags, with the same clock; trees
-// equal those made anew from the data; no hints, nothing at those who are no homes; all are linked. Says what is not so yet, in words.
+// Checks G5 after all faults have ended:
+// - All primaries of a partition hold the same versions, expiry times, token tombstones and partition clock.
+// - Each Merkle tree equals one rebuilt from the data.
+// - No hints remain, and no node holds data of a partition for which it is not a primary.
+// - Every node has a link to every other.
 
 import { formatDot } from '../../core/causality/dot.ts'
 import { decodeRecord } from '../../core/causality/record.ts'
@@ -9,7 +12,10 @@ import { digestOf } from '../../replica/partition-index.ts'
 import type { Storage } from '../../storage/storage.ts'
 import type { World } from '../world.ts'
 
-/** The first difference found; null: converged. `whole`: clocks and trees are compared too. */
+/**
+ * Describes the first difference, or returns null if the cluster has converged. With `whole`, it also compares clocks
+ * and trees.
+ */
 export function whatDiffers(world: World, whole: boolean): string | null {
   const { cluster } = world
   const away = cluster.hosts.find((host) => !host.serving)
@@ -26,17 +32,17 @@ export function whatDiffers(world: World, whole: boolean): string | null {
       const keys = components.storage.hints.next(target, 1 << 20).map((hint) => `${hint.bucket}/${hint.key}`)
       return `${name} holds ${components.storage.hints.count} hints, for ${target} ${keys.join()}`
     }
-    if (components.bootstrap.isActive) return `${name} is filling`
-    // Equal data may have needed no exchange: until the links are up again a read's quorum is not in reach.
+    if (components.bootstrap.isActive) return `${name} is bootstrapping`
+    // The data can be equal before the links are back, but the final reads need the links to reach a quorum.
     const unlinked = cluster.hosts.find((other) => other.name !== name && !components.links.reachable(other.name))
     if (unlinked) return `${name} has no link to ${unlinked.name}`
     for (const partition of components.storage.partitions()) {
       partitions.add(partition)
       if (!ring.isPrimary(partition, name))
-        return `${name} holds data of partition ${partition}, of which it is no home`
+        return `${name} holds data of partition ${partition}, of which it is not a primary`
     }
   }
-  if (cluster.isChanging) return 'members come or go'
+  if (cluster.isChanging) return 'a membership change is in progress'
   for (const partition of [...partitions].sort((a, b) => a - b)) {
     const primaries = ring.primaries(partition)
     const [first, ...others] = primaries.map((primary) => ({
@@ -60,8 +66,9 @@ export function whatDiffers(world: World, whole: boolean): string | null {
 }
 
 /**
- * The first record that says of its past what no home's clock does, and so will never be forgotten; null: none. To be asked where clocks are
- * equal, and no disk has taken with it what a client had seen.
+ * Describes the first record whose causal past has dots that the partition clock lacks, or returns null. Such a past
+ * would never be pruned. The check is valid only if the clocks are equal and no write that a client saw was lost with a
+ * disk.
  */
 export function whatStays(world: World): string | null {
   for (const { name } of world.cluster.hosts) {
@@ -70,7 +77,8 @@ export function whatStays(world: World): string | null {
       const clock = storage.clockOf(partition)
       for (const { bucket, key, bytes } of storage.memtable.scan(partition, null)) {
         const past = decodeRecord(bytes).past.subtract(clock)
-        if (!past.isEmpty) return `${name} keeps in the past of ${bucket}/${key} what no home has received: ${past}`
+        if (!past.isEmpty)
+          return `${name} keeps in the past of ${bucket}/${key} dots that no primary has received: ${past}`
       }
     }
   }
@@ -87,7 +95,7 @@ function contentsOf(storage: Storage, partition: number, withClock: boolean): st
   const records: string[] = []
   for (const entry of storage.memtable.scan(partition, null)) {
     const { versions, tokenTombstones } = decodeRecord(entry.bytes)
-    // A stub of pure past says nothing to anybody.
+    // A record that holds only a causal past is invisible to clients.
     if (versions.length === 0 && (tokenTombstones.length === 0 || !withClock)) continue
     const shown = versions.map(
       (v) => `${formatDot(v.dot)}${v.content ? '' : '†'}${v.expiresAtMs === null ? '' : `@${v.expiresAtMs}`}`,

@@ -1,6 +1,8 @@
-// G1 between the acknowledgement and the end: what was acknowledged at W stays with at least W hosts, but for what the injector destroyed;
-// and a home whose clock names a write holds it, or a write that took its place. Looked at again and again, since repair hides what is
-// lost for a moment. Reads only.
+// Checks G1 continuously, from a write's acknowledgement to the end of the run:
+// - A write acknowledged at W stays on at least W hosts, except while copies that a fault destroyed are being repaired.
+// - A primary whose partition clock includes a write holds that write or one that superseded it.
+//
+// A check only at the end would miss these losses, because repair soon hides them.
 
 import { type Dot, formatDot } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
@@ -18,11 +20,20 @@ interface Watched {
   readonly key: KeyHistory
   readonly write: WriteRecord
   readonly dot: Dot
-  /** Never more than there were members since: who leaves hands over to those who have it already. */
+  /**
+   * W, capped at the lowest member count since the write: a leaving node may hand off to nodes that already have a
+   * copy.
+   */
   required: number
-  /** In which of its runs a home was found to hold it. Within one run a home loses nothing but what is destroyed. */
+  /**
+   * For each primary, the run in which it was seen to hold the write. Within one run, only an injected fault can remove
+   * it.
+   */
   readonly heldIn: Map<string, number>
-  /** All homes hold it, in the runs that were under way then. */
+  /**
+   * The value of `#changes` when all primaries were seen to hold the write. The write is skipped until a host starts or
+   * stops.
+   */
   stableIn: number
   isLost: boolean
 }
@@ -30,7 +41,7 @@ interface Watched {
 export class Copies {
   readonly #world: World
   readonly #watched: Watched[] = []
-  /** Which hosts run, and for the how manieth time; and how often that changed. */
+  /** The current run of every host, and how often that list has changed. */
   #runs = ''
   #changes = 0
 
@@ -44,7 +55,7 @@ export class Copies {
     this.#watched.push({ key, write, dot: outcome.version, required, heldIn: new Map(), stableIn: -1, isLost: false })
   }
 
-  /** `isWhole`: nothing that was destroyed is still to be repaired. */
+  /** `isWhole` is true if no destroyed copy is awaiting repair. */
   tick(isWhole: boolean): void {
     const { cluster, disksTrusted } = this.#world
     if (!disksTrusted) return
@@ -57,7 +68,7 @@ export class Copies {
       const { key } = watched
       if (watched.stableIn === this.#changes || key.suspended || watched.isLost) continue
       const primaries = primariesOf(cluster, key)
-      // No node runs that could tell.
+      // No node is running, so the preference list is unknown.
       if (primaries.length === 0) return
       const inClocks = primaries.filter((primary) => this.#isInClock(cluster.host(primary), watched))
       if (inClocks.length === primaries.length) watched.stableIn = this.#changes
@@ -67,7 +78,7 @@ export class Copies {
       watched.isLost = true
       this.#world.violations.add(
         'G1',
-        `${describe(watched.write)} of ${key.name}, acknowledged at W=${watched.required}, is left with ${holding.map(({ name }) => name).join() || 'nobody'}`,
+        `${describe(watched.write)} of ${key.name}, acknowledged at W=${watched.required}, is now held only by ${holding.map(({ name }) => name).join() || 'no node'}`,
       )
     }
   }
@@ -103,18 +114,18 @@ export class Copies {
     if (!missing.includes(write)) return
     this.#world.violations.add(
       'G1',
-      `${host.name} counts ${formatDot(dot)} of ${key.name} among what it received, and holds neither ${describe(write)} nor what took its place`,
+      `${host.name} has ${formatDot(dot)} of ${key.name} in its clock, but holds neither ${describe(write)} nor a write that superseded it`,
     )
   }
 }
 
-/** Who has everything that he is to hold, as whoever knows of the fewest says. */
+/** The lowest number of fully streamed members that any running node knows of. */
 function membersOf({ hosts }: SimulatedCluster): number {
   const rings = hosts.flatMap(({ node }) => node?.components?.membership.ring ?? [])
   return Math.min(...rings.map((ring) => ring.effectiveN(REPLICAS_MAX)))
 }
 
-/** Negative: it is over. */
+/** The number of the host's latest run, negated if that run has ended. */
 function runOf(host: Host): number {
   return host.node?.components ? host.starts : -host.starts
 }

@@ -1,5 +1,6 @@
-// G13 on copies of what a run has left on a disk: a start over a flipped bit, or over a file that can not be read, says so or lacks nothing.
-// Of the faults few come to the newest segment, where alone damage can pass for a torn tail; here every second seed does. Reads only.
+// Checks G13 on a copy of a disk after the run: recovery with a flipped bit or an unreadable file must either report
+// corruption or lose nothing. Corruption can be mistaken for a torn tail only in the newest WAL segment. Injected
+// faults rarely hit that segment, so this check targets it in half of the seeds.
 
 import { numberOf } from '../../storage/file-header.ts'
 import type { Storage } from '../../storage/storage.ts'
@@ -7,7 +8,7 @@ import { recovered } from '../recovered.ts'
 import { SeededRandom } from '../seeded-random.ts'
 import type { World } from '../world.ts'
 
-/** Of one file of one host. `recover`: for tests of this check. */
+/** Corrupts one file of one host. Tests of this checker pass their own `recover`. */
 export async function checkCorruptionReported(
   { cluster, plan, violations }: World,
   recover: typeof recovered = recovered,
@@ -29,7 +30,10 @@ export async function checkCorruptionReported(
     if (after.recovery.corrupted.length > 0 || after.recovery.isNew) return
     const lacking = whole.partitions().filter((id) => !whole.clockOf(id).isSubsetOf(after.clockOf(id)))
     if (lacking.length > 0)
-      violations.add('G13', `${host} would start over ${over} without a word, and lack writes of ${lacking.join()}`)
+      violations.add(
+        'G13',
+        `${host} would start over ${over} without reporting corruption, and lack writes of partitions ${lacking.join()}`,
+      )
   }
   judge(`a flipped bit at ${file}@${position}`, await recover(new Map(image).set(file, rotten)))
   judge(`an unreadable ${file}`, await recover(image, file))

@@ -1,4 +1,4 @@
-// G3: a dot names one (key, value) for ever, whatever disks were wiped, restored or copied. One map for the whole simulated world.
+// Checks G3: a dot always identifies the same key and value, even if disks are wiped, restored or cloned.
 
 import { formatDot } from '../../core/causality/dot.ts'
 import type { Version } from '../../core/causality/version.ts'
@@ -15,7 +15,7 @@ export class DotsUnique {
   }
 
   note(key: KeyHistory, version: Version): void {
-    // Counters are counted for each (partition, n).
+    // Each partition id (partition and N) has its own counters.
     const dot = `${key.partition} ${formatDot(version.dot)}`
     const bytes = version.content?.bytes
     const value = bytes

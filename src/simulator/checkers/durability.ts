@@ -1,5 +1,6 @@
-// G1 at the moment of the acknowledgement: W distinct nodes hold the write, or a hint of it, in bytes that a power cut cannot take. The
-// nodes' own word (what is synced) is checked for every write; a sample, and every doubt, against the platters.
+// Checks G1 at the moment of acknowledgement: W distinct nodes hold the write, or a hint for it, in bytes that survive
+// a power cut. Every write is checked against the nodes' own synced LSNs. A random sample, and writes for which that
+// check is inconclusive, are also checked by running recovery on the synced disk images.
 
 import { formatDot, type Dot } from '../../core/causality/dot.ts'
 import type { Storage } from '../../storage/storage.ts'
@@ -18,13 +19,13 @@ interface Sample {
   readonly what: string
   readonly required: number
   readonly at: number
-  /** Of every host that says it holds the write. */
+  /** The synced disk image of every host that claims to hold the write. */
   readonly images: ReadonlyMap<string, DiskImage>
 }
 
 const SAMPLES_MAX = 16
 const SAMPLE_RATE = 0.04
-/** While a holder's disk fails to sync now and then. */
+/** The sample rate while a holder's disk has fsync failures. */
 const AILING_RATE = 0.3
 
 export class Durability {
@@ -44,7 +45,8 @@ export class Durability {
     const dot = outcome.version
     if (!dot || !disksTrusted || key.suspended) return
     const primaries = primariesOf(cluster, key)
-    // A retry of what every home has long known, and nobody keeps by name any more (seed 610688).
+    // This is a retry of a write whose actor is retired: all primaries have long had it, and no clock lists its dot any
+    // more.
     if (
       primaries.some((primary) => dot.actor <= (storageOf(cluster.host(primary))?.clockOf(key.partition).retired ?? ''))
     )
@@ -52,7 +54,7 @@ export class Durability {
     const holders: string[] = []
     let sure = 0
     let isDestroyed = false
-    // Of a retry the first attempt may lie where nobody has been up since.
+    // A retry's first attempt may be on the disk of a host that has been down ever since.
     const mayBeOld = !plan.memory && 'idempotencyKey' in options && options.idempotencyKey !== undefined
     for (const host of cluster.everyHost) {
       const ran = storagesSince(host, startedAt)
@@ -60,7 +62,8 @@ export class Durability {
         const asPrimary = primaries.includes(host.name) && primaryKnows(storage, key, dot)
         if (!asPrimary && !hintHolds(storage, key, dot)) continue
         holders.push(host.name)
-        // It acknowledged, and what it had is gone since: that is the injector's to allow.
+        // The host acknowledged the write, and a fault has since destroyed its disk. The fault injector limits such
+        // losses.
         isDestroyed ||= host.departed.some((run) => run.storage === storage && run.dataLosses < host.disk.dataLosses)
         const entry = asPrimary ? storage.memtable.peek(key.partition, key.bucket, key.key) : undefined
         if (asPrimary ? entry === undefined || entry.lsn <= storage.syncedLsn : storage.lastLsn <= storage.syncedLsn)
@@ -70,7 +73,7 @@ export class Durability {
     }
     const what = `${observed.write?.id ?? 'a write'} of ${key.name} (${formatDot(dot)}), acknowledged through ${observed.host}`
     if (holders.length < outcome.receipt.required) {
-      violations.add('G1', `${what}, is held by ${holders.join() || 'nobody'}; W=${outcome.receipt.required}`)
+      violations.add('G1', `${what}, is held by ${holders.join() || 'no node'}; W=${outcome.receipt.required}`)
       return
     }
     if (isDestroyed || plan.memory || key.settings.durability === 'memory') return
@@ -81,13 +84,13 @@ export class Durability {
         ? this.#doubts++ < 2 * SAMPLES_MAX
         : this.#samples.length < SAMPLES_MAX && this.#random.chance(isAiling ? AILING_RATE : SAMPLE_RATE)
     ) {
-      // Of a host that died meanwhile only what is on its disk now counts; disks lost since then are the injector's to allow.
+      // For a host that crashed during the write, only what is on its disk now counts.
       const images = new Map(holders.map((name) => [name, cluster.host(name).disk.syncedImage()] as const))
       this.#samples.push({ key, dot, what, required: outcome.receipt.required, at: cluster.time.now, images })
     }
   }
 
-  /** After the run: recovers each sampled platter on its own and looks. */
+  /** Runs recovery on each sampled disk image after the run, and checks that enough of them hold the write. */
   async finish(): Promise<void> {
     for (const { key, dot, what, required, at, images } of this.#samples) {
       const holding: string[] = []
@@ -95,14 +98,14 @@ export class Durability {
       if (holding.length < required) {
         this.#world.violations.add(
           'G1',
-          `${what}: at ${at.toFixed(1)} only ${holding.join() || 'nobody'} of ${[...images.keys()].join()} had synced it; W=${required}`,
+          `${what}: at ${at.toFixed(1)} only ${holding.join() || 'no node'} of ${[...images.keys()].join()} had synced it; W=${required}`,
         )
       }
     }
   }
 }
 
-/** What is on the disk of a host that is down. */
+/** The last storage of a host that is down, unless its disk has lost data since. */
 function keptBy({ departed, disk }: Host): readonly Storage[] {
   const last = departed.at(-1)
   return last?.dataLosses === disk.dataLosses ? [last.storage] : []

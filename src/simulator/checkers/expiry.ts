@@ -1,4 +1,5 @@
-// G15: an expiry is at most the clock bound early or late, and never turns back between strict reads.
+// Checks G15: a value expires within the clock bound of its expiry time, and never reappears after a strict read has
+// reported it as expired.
 
 import type { KeyState } from '../../core/causality/key-state.ts'
 import type { KeyHistory, WriteRecord } from '../history.ts'
@@ -6,7 +7,7 @@ import type { ObservedRead } from '../observed.ts'
 import type { World } from '../world.ts'
 import { describe } from './inclusion.ts'
 
-/** Between two clocks within the bound, plus rounding. */
+/** The largest difference between two clocks that are within the bound, plus rounding. */
 export function expirySlackMs(world: World): number {
   return world.clocksTrusted ? 2 * world.plan.clockOffsetMsMax + 60 : Infinity
 }
@@ -17,14 +18,14 @@ export function checkExpiry(world: World, read: ObservedRead): void {
   if (!world.disksTrusted) return
   for (const write of key.writes) {
     if (write.ttlMs === null || write.attempts.size === 0) continue
-    // A retried attempt has a deadline of its own.
+    // Each attempt of an idempotent write has its own expiry time.
     if (shown.has(write) && world.clocksTrusted && !write.hasToken) {
       const latest =
         Math.min(write.lastEndedAt === 0 || write.fate !== 'acknowledged' ? Infinity : write.lastEndedAt) + write.ttlMs
       if (read.startedAt > latest + expirySlackMs(world)) {
         world.violations.add(
           'G15',
-          `${describe(write)} of ${key.name} is shown ${(read.startedAt - latest).toFixed(0)} ms after its time`,
+          `${describe(write)} of ${key.name} is shown ${(read.startedAt - latest).toFixed(0)} ms after its expiry time`,
         )
       }
     }
@@ -34,12 +35,13 @@ export function checkExpiry(world: World, read: ObservedRead): void {
     if (isBack) {
       world.violations.add(
         'G15',
-        `${describe(write)} of ${key.name} is live again after a strict read at ${expiredAt.toFixed(0)} called it expired`,
+        `${describe(write)} of ${key.name} is live again after a strict read at ${expiredAt.toFixed(0)} reported it as expired`,
       )
     }
     if (shown.has(write) || key.expiredAt.has(write)) continue
     if (key.conflict === 'lww' && mayHaveLost(key, write)) continue
-    // Included, not shown, and nobody has superseded it: it was called expired.
+    // The read had to include the write, did not show it, and no write supersedes it. So the read treated it as
+    // expired.
     if (write.isIn(read.strictAtStart) && !key.writes.some((other) => other.covers(write)))
       key.expiredAt.set(write, read.endedAt)
   }

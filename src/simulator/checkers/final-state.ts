@@ -1,5 +1,6 @@
-// The end of a run, once everything is mended and still: G1 (nothing acknowledged is missing but for a write that covers it), G2, G4
-// (nothing superseded is back), G10 and G13 on every stored version.
+// Checks the state at the end of a run, after all faults are cleared and the cluster has converged. G1 and G2: an
+// acknowledged write is missing only if another write superseded it. G4: no superseded value has reappeared. G10 and
+// G13 hold for every stored version.
 
 import { formatDot } from '../../core/causality/dot.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
@@ -12,7 +13,7 @@ import { expirySlackMs } from './expiry.ts'
 import { describe, judge } from './inclusion.ts'
 import { checkIntact } from './intact.ts'
 
-/** A read of R homes after everything has come together. */
+/** Checks a quorum read made after convergence. */
 export function checkFinalRead(
   world: World,
   key: KeyHistory,
@@ -24,7 +25,7 @@ export function checkFinalRead(
   if (outcome.type !== 'found' && outcome.type !== 'not-found') {
     violations.add(
       'G11',
-      `a read of ${key.name} through ${host} fails after everything is mended: ${outcome.type} ${JSON.stringify(outcome.receipt)}`,
+      `a read of ${key.name} through ${host} fails after all faults were cleared: ${outcome.type} ${JSON.stringify(outcome.receipt)}`,
     )
     return
   }
@@ -42,16 +43,16 @@ export function checkFinalRead(
     const isKnown = key.writes.some((other) => other.covers(write))
     violations.add(
       isKnown ? 'G1' : 'G2',
-      `after everything is mended ${key.name} through ${host} lacks ${describe(write)}; shown: ${versions.map((v) => formatDot(v.dot)).join() || 'nothing'}`,
+      `the final read of ${key.name} through ${host} lacks ${describe(write)}; shown: ${versions.map((v) => formatDot(v.dot)).join() || 'nothing'}`,
     )
   }
   for (const { write, by } of risen) {
     violations.add(
       'G4',
-      `after everything is mended ${key.name} through ${host} shows ${describe(write)}, which ${describe(by)} had superseded`,
+      `the final read of ${key.name} through ${host} shows ${describe(write)}, which ${describe(by)} had superseded`,
     )
   }
-  // The whole superseding relation, whatever was acknowledged: what a shown version had seen is not shown beside it.
+  // A shown version must not have seen another shown version, whether or not either was acknowledged.
   const shown = new Set(versions.map((version) => key.writeOf(version)))
   for (const write of shown) {
     for (const other of shown)
@@ -60,7 +61,7 @@ export function checkFinalRead(
   }
 }
 
-/** Every version that any node stores, hints included. */
+/** Checks every version in every running node's memtable. */
 export function checkStored(world: World, observation: Observation): void {
   for (const { name, node } of world.cluster.hosts) {
     const storage = node?.components?.storage

@@ -1,5 +1,5 @@
-// G9, and with it G4 between strict reads: a strict read that begins after strict operations have ended includes what they had in
-// common. A running join for each key, taken when the read begins.
+// Checks G9, and G4 between strict reads: a strict read includes everything from the strict operations that ended
+// before it began. Each key keeps a running join of those operations, and a read takes a snapshot of it when it begins.
 
 import { formatDot } from '../../core/causality/dot.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
@@ -27,7 +27,8 @@ export function checkFreshness(world: World, read: ObservedRead): void {
       )
     }
   }
-  // A client's own context came from who knows where: only what this answer itself shows is joined.
+  // A context that the client supplied may come from a non-strict operation, so in that case only the shown versions
+  // are joined.
   if (outcome.type === 'found') {
     for (const version of outcome.versions) {
       const { dot } = version
@@ -42,21 +43,27 @@ export function checkFreshness(world: World, read: ObservedRead): void {
   }
 }
 
-/** A DELETE of whatever is there that writes nothing has said, as a read would, that nothing is there. */
+/** A DELETE without a context that writes no tombstone reports, like a read, that the key is absent. */
 export function checkNothingToDelete(world: World, tombstone: ObservedWrite): void {
   const { key, outcome, options, host, startedAt, endedAt } = tombstone
   if (typeof options.context === 'object' || outcome.receipt.guarantee !== 'strict') return
   if (!isOwedFreshness(world, tombstone)) return
   const answer = { versions: [], seen: key.seenBy(outcome.context), startedAt, endedAt }
   for (const write of judge(key, tombstone.strictAtStart, answer, expirySlackMs(world)).missing)
-    world.violations.add('G9', `a strict delete of ${key.name} through ${host} found nothing, not ${describe(write)}`)
+    world.violations.add(
+      'G9',
+      `a strict delete of ${key.name} through ${host} found nothing and missed ${describe(write)}`,
+    )
 }
 
 function isOwedFreshness(world: World, { key, startedAt }: Observed): boolean {
   return world.disksTrusted && !key.suspended && key.suspendedAt < startedAt
 }
 
-/** Where the last writer wins, one home may have met what at another came only when the greater one was collected: there it lives. */
+/**
+ * Records `lww` versions that may have arrived late. One primary may have compared such a version with a newer one,
+ * while another received it only after purging the newer one and so keeps it.
+ */
 function noteWhatCameLate(key: KeyHistory, seen: DotSet): void {
   if (key.conflict !== 'lww') return
   for (const write of key.writes)
@@ -64,11 +71,13 @@ function noteWhatCameLate(key: KeyHistory, seen: DotSet): void {
       if (seen.has(attempt.dot) && comesLate(key, attempt)) key.late.add(attempt.dot)
 }
 
-/** A strict write is on enough homes for every later strict read to meet it, with all that it superseded. */
+/**
+ * A strict write is on enough primaries that every later strict read must include it and everything that it superseded.
+ */
 export function joinStrictWrite(write: ObservedWrite): void {
   const { key, outcome } = write
   if (outcome.receipt.guarantee !== 'strict' || !outcome.version || !write.write) return
-  // What it stands on was lost before it was answered.
+  // The copies that the acknowledgement counted were lost before the response.
   if (write.write.copiesLost >= outcome.receipt.required) return
   const attempt = write.write.attempts.get(formatDot(outcome.version))
   if (attempt) {

@@ -1,5 +1,5 @@
-// G1 of what waits for its home: a hint leaves a stand-in only once the home knows all that it held, and one that was synced outlives the
-// stand-in's crash. Compares what each host holds from tick to tick. Reads only.
+// Checks G1 for hints: a node drops a hint only after the target primary has received everything in it, and a synced
+// hint survives a crash. The checker compares each host's hints from one tick to the next.
 
 import { formatDot } from '../../core/causality/dot.ts'
 import { decodeKeyState } from '../../core/causality/key-state.ts'
@@ -13,7 +13,7 @@ interface Seen {
   readonly hints: ReadonlyMap<string, StoredHint>
 }
 
-/** Until whoever was away has heard of the last change. */
+/** The time allowed for a node that was unreachable to learn of the last membership change. */
 const STABILIZING_MS = 5000
 
 export class HintsKept {
@@ -24,9 +24,10 @@ export class HintsKept {
     this.#world = world
   }
 
-  /** `isWhole`: nothing that was destroyed is still to be repaired. */
+  /** `isWhole` is true if no destroyed copy is awaiting repair. */
   tick(isWhole: boolean): void {
-    // While members come and go hints go on to whoever is a home, perhaps over some who were; what is acknowledged is `copies.ts`'s to count.
+    // During a membership change, hints are forwarded to the current primaries, possibly through former ones. Only
+    // `copies.ts` checks acknowledged writes then.
     const arePrimariesFixed = !isMovingSince(this.#world, this.#world.cluster.time.now - STABILIZING_MS)
     if (!isWhole || !this.#world.disksTrusted || !arePrimariesFixed) return this.#seen.clear()
     for (const host of this.#world.cluster.hosts) {
@@ -45,7 +46,7 @@ export class HintsKept {
     }
   }
 
-  /** In the run before this one; what was not may be gone. */
+  /** Whether the hint was synced in the host's previous run. An unsynced hint may be lost. */
   #wasSynced(host: Host, { revision }: StoredHint): boolean {
     const departed = host.departed.at(-1)
     return !this.#world.plan.memory && departed !== undefined && revision <= departed.storage.syncedLsn
@@ -56,7 +57,8 @@ export class HintsKept {
     const key = history.of(hint.bucket, hint.key)
     const primary = storageOf(cluster.host(hint.target))
     if (key.suspended || key.settings.durability === 'memory' || primary === undefined) return
-    // No home any more, and was away while it became none: what waited for it has gone on to those that are (seed 580356).
+    // The target stopped being a primary while it was unreachable, so its hints were forwarded to the current
+    // primaries.
     if (!primariesOf(cluster, key).includes(hint.target)) return
     const held = now && decodeKeyState(now.keyState).seen
     const lost = decodeKeyState(hint.keyState).versions.filter(
@@ -67,7 +69,8 @@ export class HintsKept {
         'G1',
         `${host.name} no longer holds the hint for ${hint.target} of ${key.name}, which lacks ${lost.map(({ dot }) => formatDot(dot)).join()}`,
       )
-    // G5: what was overwritten while it waited may have come to no home, and its key's past would name it for ever.
+    // G5: a version that was overwritten inside the hint may never have reached a primary. Unless the primary's clock
+    // includes its dot, the key's causal past would keep that dot forever.
     const unreported = hint.mergedAway.subtract(primary.clockOf(key.partition))
     if (now === undefined && !unreported.isEmpty)
       violations.add(

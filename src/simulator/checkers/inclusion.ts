@@ -1,5 +1,6 @@
-// The one question behind most checkers: an answer that must include all of a set of dots, does it? A value that the set includes is
-// shown, or a write that had seen it stands behind its absence; and nothing is shown that the set knows to be superseded. Pure.
+// Decides whether a read's result includes a given set of dots, which most checkers depend on. Each value in the set
+// must be shown, or its absence must be explained by expiry or by a write that superseded it. No value may be shown
+// that a write in the set has superseded.
 
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import { type Dot, formatDot } from '../../core/causality/dot.ts'
@@ -8,22 +9,25 @@ import type { KeyHistory, WriteRecord } from '../history.ts'
 
 export interface Answer {
   readonly versions: readonly Version[]
-  /** Null: the answer said that nothing is known. */
+  /** The response's context, or null if it had none. */
   readonly seen: DotSet | null
   readonly startedAt: number
   readonly endedAt: number
 }
 
 export interface Judgement {
-  /** Included, not shown, and nobody who could have superseded it is behind the answer. */
+  /** Writes in the set that are not shown, although the result reflects no write that could have superseded them. */
   readonly missing: readonly WriteRecord[]
-  /** Shown, though `by` had superseded it and is included. */
+  /** Versions that are shown although `by`, a write in the set, superseded them. */
   readonly risen: readonly { readonly version: Version; readonly write: WriteRecord; readonly by: WriteRecord }[]
 }
 
 /**
- * `slackMs`: how wrong clocks may be when something expires. `reported`: writes of the join that were themselves acknowledged or shown, and
- * not only named by a later one's context: whoever holds such a write knows which idempotent writes died with it, whatever their attempt.
+ * Compares `answer` with `join`, the dots that it must include. `slackMs` is the clock error allowed for expiry.
+ *
+ * `reported` holds the writes of `join` that were acknowledged or shown themselves, not just named in a later write's
+ * context. A replica that holds such a write knows which idempotent writes it superseded, and so hides all of their
+ * attempts.
  */
 export function judge(
   key: KeyHistory,
@@ -47,7 +51,8 @@ export function judge(
   for (const version of answer.versions) {
     const write = key.writeOf(version)
     if (!write) continue
-    // Whatever ended it may be collected before anybody is told.
+    // A superseding write counts even if it was never acknowledged or shown: it may have been purged before any client
+    // saw it.
     const mayHaveBeen = (by: WriteRecord): boolean =>
       by.fate !== 'void' && by.attempts.size > 0 && by.startedAt <= answer.endedAt
     const isGone = (other: WriteRecord): boolean => hasLeft(key, other, mayHaveBeen, isSpent)
@@ -63,7 +68,7 @@ function mayBeExpired(write: WriteRecord, at: number, slackMs: number): boolean 
   return write.ttlMs !== null && at >= write.startedAt + write.ttlMs - slackMs
 }
 
-/** Some later write, applied as far as the answer shows, took its place; or took the place of one that did. */
+/** Whether a write that the result reflects superseded `write`, directly or through a chain of writes. */
 function isExplained(
   key: KeyHistory,
   write: WriteRecord,
@@ -73,14 +78,14 @@ function isExplained(
   visited: Set<WriteRecord>,
 ): boolean {
   visited.add(write)
-  // From the last one back: most writes were superseded by a recent one.
+  // Search backwards, because most writes are superseded by a recent one.
   for (let at = key.writes.length - 1; at >= 0; at--) {
     const other = key.writes[at] as WriteRecord
     if (visited.has(other) || other.fate === 'void' || other.attempts.size === 0 || other.startedAt > answer.endedAt)
       continue
     if (!takesPlaceOf(key, other, write)) continue
     if (shown.has(other) || (answer.seen && other.isIn(answer.seen))) return true
-    // Spent versions are collected: then nothing is left that would name them.
+    // Tombstones and expired versions are purged, after which no context names them.
     if (other.kind === 'delete' || mayBeExpired(other, answer.endedAt, slackMs)) return true
     if (isExplained(key, other, answer, shown, slackMs, visited)) return true
   }
@@ -93,7 +98,7 @@ function takesPlaceOf(key: KeyHistory, other: WriteRecord, write: WriteRecord): 
   return other.timestamp >= write.leastTimestamp
 }
 
-/** Where the last writer wins: something greater, whoever knew of it, may be gone without having met this one. */
+/** Whether, in an `lww` bucket, a version with a greater timestamp may have been purged before this one arrived. */
 export function comesLate(key: KeyHistory, { dot, timestamp }: Pick<Version, 'dot' | 'timestamp'>): boolean {
   if (key.conflict !== 'lww' || key.strict.has(dot)) return false
   const isSpent = ({ kind, ttlMs }: WriteRecord): boolean => kind === 'delete' || ttlMs !== null
@@ -109,7 +114,7 @@ export function comesLate(key: KeyHistory, { dot, timestamp }: Pick<Version, 'do
 interface Grounds {
   readonly join: DotSet
   readonly reported: DotSet | null
-  /** It, or what superseded it, was deleted or has expired, and is perhaps collected. */
+  /** Whether the write, or one that superseded it, is a tombstone or has expired, and so may have been purged. */
   readonly isGone: (write: WriteRecord) => boolean
 }
 
@@ -133,10 +138,12 @@ function supersedes(
   for (const attempt of other.attempts.values()) {
     if (!join.has(attempt.dot)) continue
     if (attempt.seen.has(version.dot)) return true
-    // In `siblings` buckets a write dies with all its attempts; in `lww` ones a later attempt counts at its own time.
+    // In `siblings` buckets, superseding one attempt of a write supersedes them all. In `lww` buckets, each attempt
+    // competes with its own timestamp.
     if (key.conflict === 'siblings' && reported?.has(attempt.dot) && write.isNamedIn(attempt.seen)) return true
-    // A greater stamp counts where the two meet: what is deleted or expired is collected, and then a hint that no home has seen comes
-    // too late to meet it. (The deletion had not seen it either.)
+    // A greater timestamp wins only on a replica that holds both versions. If it was deleted or expired and then
+    // purged, a hint that no primary had seen can arrive too late to lose to it. The delete had not seen that hint's
+    // write either.
     if (key.conflict === 'lww' && attempt.timestamp > version.timestamp) {
       const haveMet = key.strict.has(version.dot) && !key.late.has(version.dot)
       if (haveMet || !isGone(other)) return true

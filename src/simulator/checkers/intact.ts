@@ -1,5 +1,5 @@
-// G13 and G10 on whatever is shown or stored: a value is, whole, one that somebody wrote to this key, and none that was answered as
-// certainly not applied.
+// Checks every value that is shown or stored. G13: it is exactly a value that a client wrote to this key. G10: its
+// write was not reported as not applied.
 
 import { formatDot } from '../../core/causality/dot.ts'
 import type { Version } from '../../core/causality/version.ts'
@@ -11,7 +11,7 @@ export function checkIntact(world: World, key: KeyHistory, version: Version, whe
   if (version.content === null) return
   const dot = formatDot(version.dot)
   const claim = claimOf(version.content.bytes)
-  if (!claim) return world.violations.add('G13', `${where} of ${key.name} gives damaged bytes as ${dot}`)
+  if (!claim) return world.violations.add('G13', `${where} of ${key.name} gives corrupt bytes as ${dot}`)
   if (claim.bucket !== key.bucket || claim.key !== key.key) {
     return world.violations.add(
       'G13',
@@ -19,7 +19,7 @@ export function checkIntact(world: World, key: KeyHistory, version: Version, whe
     )
   }
   const write = key.find(claim.writeId)
-  if (!write) return world.violations.add('G13', `${where} of ${key.name} gives ${dot}, which nobody wrote`)
+  if (!write) return world.violations.add('G13', `${where} of ${key.name} gives ${dot}, which no client wrote`)
   if (write.fate === 'void') {
     world.violations.add('G10', `${where} of ${key.name} gives ${write.id} (${dot}), which was answered as not applied`)
   }
@@ -28,6 +28,6 @@ export function checkIntact(world: World, key: KeyHistory, version: Version, whe
     version.content.meta.length !== 1 ||
     version.content.meta[0]?.[1] !== claim.writeId
   ) {
-    world.violations.add('G13', `${where} of ${key.name} gives ${dot} with another one's content type or metadata`)
+    world.violations.add('G13', `${where} of ${key.name} gives ${dot} with the wrong content type or metadata`)
   }
 }

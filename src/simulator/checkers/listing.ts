@@ -1,5 +1,5 @@
-// Listing: a key that was acknowledged before the first page and lives throughout is listed exactly once; nothing is listed that nobody
-// wrote. Judged where listing and writing quorums overlap.
+// Checks key listings. A key that was acknowledged before the first page and stays live is listed exactly once,
+// provided that the bucket's read and write quorums overlap. A key that was never written is not listed.
 
 import { effectiveQuorum } from '../../core/quorum/level.ts'
 import { primariesOf } from '../holdings.ts'
@@ -11,7 +11,7 @@ export interface ListExpectation {
   readonly writes: number
 }
 
-/** Taken before the first page: keys that are live for certain if nobody touches them. */
+/** Call before the first page. Returns the keys that the listing must contain unless they are written meanwhile. */
 export function expectListed(world: World, bucket: string): ListExpectation[] {
   return world.history.ofBucket(bucket).flatMap((key) => {
     const primaries = primariesOf(world.cluster, key)
@@ -41,11 +41,11 @@ export function checkListing(
   for (const [key, count] of counts) {
     if (count > 1) world.violations.add('listing', `${bucket}/${key} is listed ${count} times through ${host}`)
     if (!world.history.keys.get(`${bucket}/${key}`)?.writes.some((write) => write.fate !== 'void'))
-      world.violations.add('listing', `${bucket}/${key} is listed, and nobody wrote it`)
+      world.violations.add('listing', `${bucket}/${key} is listed, but no client wrote it`)
   }
   for (const { key, writes } of expected) {
     const untouched = key.writes.length === writes && !key.suspended
     if (untouched && !counts.has(key.key))
-      world.violations.add('listing', `${key.name} lives and is not listed through ${host}`)
+      world.violations.add('listing', `${key.name} is live but is not listed through ${host}`)
   }
 }

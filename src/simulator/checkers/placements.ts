@@ -1,6 +1,7 @@
-// G12, before any client notices: a placement is retired only when all who hold data read from the next. Otherwise one member writes to the
-// new homes alone while another reads from the old ones, and it takes a key that both touch just then to show it. And nobody drops a
-// partition while he counts as one of its homes. Reads only.
+// Checks G12 directly on the nodes' state. A ring layout is retired only after all ring members read from the next one.
+// Otherwise one member could write only to the new primaries while another reads from the old ones, which clients would
+// notice only if both used the same key at that moment. Also, a node never drops a partition while it is one of its
+// primaries.
 
 import type { PartitionId } from '../../core/ring/partition.ts'
 import type { RingLayout } from '../../core/ring/placement.ts'
@@ -11,7 +12,8 @@ export function checkPlacements({ cluster, plan, disksTrusted, violations }: Wor
   if (plan.memory || !disksTrusted) return
   for (const behind of cluster.hosts) {
     const known = behind.node?.components?.membership.table?.transitions
-    // Who has lost his disk has lost what he had heard; he reads nothing by it, since nobody answers who knows better.
+    // A node that lost its disk may have an outdated layout. It cannot read with it, because nodes with a newer layout
+    // refuse its requests.
     if (!known || !behind.serving || behind.disk.dataLosses > 0) continue
     const readFrom = known.layouts.length - (known.step === 'switching' ? 0 : 1)
     const holdsIn = ({ ringMembers }: RingLayout): boolean => ringMembers.some(({ name }) => name === behind.name)
@@ -24,8 +26,11 @@ export function checkPlacements({ cluster, plan, disksTrusted, violations }: Wor
   }
 }
 
-/** When a host begins to remove a partition. The other homes mostly make up for one that is too early. */
+/**
+ * Called when a host starts to drop a partition. Clients would rarely notice an early drop, because the other primaries
+ * hide it.
+ */
 export function checkDrop({ violations }: World, { name, node }: Host, partition: PartitionId): void {
   if (node?.components?.membership.ring?.isPrimary(partition, name) === true)
-    violations.add('G12', `${name} drops partition ${partition}, of which it is a home still`)
+    violations.add('G12', `${name} drops partition ${partition}, of which it is still a primary`)
 }

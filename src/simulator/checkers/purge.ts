@@ -1,5 +1,5 @@
-// G4 before anybody reads: no home lets go of a deletion, or of an expired version, while another home has never heard of it and may
-// still show what it superseded. Reads only.
+// Checks G4 without waiting for a read: no primary purges a tombstone or an expired version while another primary has
+// not received it and may still serve the value that it superseded.
 
 import type { Dot } from '../../core/causality/dot.ts'
 import { primaryKnows, readersOf, recordAt, storageOf } from '../holdings.ts'
@@ -16,7 +16,7 @@ interface Watched {
 
 export class PurgeChecker {
   readonly #world: World
-  /** What some home may still have to hear of. */
+  /** Tombstones and writes with a TTL that some primary may not have received yet. */
   #watched: Watched[] = []
 
   constructor(world: World) {
@@ -24,21 +24,22 @@ export class PurgeChecker {
   }
 
   note({ key, write, outcome }: ObservedWrite): void {
-    // Another attempt of an idempotent write may come where the tag is dead already: it goes at once, unheard of.
+    // Skip idempotent writes: a duplicate attempt that meets its token tombstone is dropped at once, before other
+    // primaries see it.
     if (!write || write.hasToken || !outcome.version || key.settings.durability === 'memory') return
     if (write.kind === 'delete' || write.ttlMs !== null) this.#watched.push({ key, write, dot: outcome.version })
   }
 
-  /** `isWhole`: nothing that was destroyed is still to be repaired. */
+  /** `isWhole` is true if no destroyed copy is awaiting repair. */
   tick(isWhole: boolean): void {
     if (!isWhole || !this.#world.disksTrusted) return
     this.#watched = this.#watched.filter((watched) => this.#isOpen(watched))
   }
 
-  /** False: nothing more can go wrong with it. */
+  /** Checks one write. Returns false once it no longer needs to be watched. */
   #isOpen({ key, write, dot }: Watched): boolean {
     const { cluster, violations } = this.#world
-    // Who is still to be given the partition shows nothing of it.
+    // A primary that is still being streamed the partition serves no reads from it.
     const primaries = readersOf(cluster, key).map((name) => ({ name, storage: storageOf(cluster.host(name)) }))
     const unaware = primaries.find(({ storage }) => !storage || !primaryKnows(storage, key, dot))
     if (!unaware) return primaries.length === 0
@@ -56,7 +57,7 @@ export class PurgeChecker {
       if (hasFollower || isExpiryRecorded) continue
       violations.add(
         'G4',
-        `${name} has let go of ${describe(write)} of ${key.name}, which ${unaware.name} has never heard of`,
+        `${name} has purged ${describe(write)} of ${key.name}, which ${unaware.name} has not received`,
       )
       return false
     }
@@ -64,7 +65,7 @@ export class PurgeChecker {
   }
 }
 
-/** Wins where the last write does. */
+/** Whether `other` can win over `write` in an `lww` bucket. */
 function isLater(key: KeyHistory, other: WriteRecord, write: WriteRecord): boolean {
   return key.conflict === 'lww' && other.timestamp >= write.leastTimestamp
 }

@@ -1,6 +1,8 @@
-// G7: a 2xx means as many distinct replicas as were asked for, of the promised kind, and the receipt says what happened: measured by what
-// the nodes hold, and by what each replica answered. While homes move a receipt is of one of two placements, and which one its node alone
-// knows: then every node is taken for a home that the receipt takes for one.
+// Checks G7: a successful response means that the requested number of distinct replicas answered, and its receipt is
+// accurate. Receipts are compared with what the nodes hold and with each replica's answer.
+//
+// During a membership change, only the coordinator knows which of two ring layouts it used. The checker then accepts
+// the roles that the response reports.
 
 import { type Dot, formatDot } from '../../core/causality/dot.ts'
 import type { ExplainEntry, Receipt } from '../../coordinator/operations.ts'
@@ -13,10 +15,10 @@ import { isMovingSince, type World } from '../world.ts'
 const ANSWERED: ReadonlySet<string> = new Set(['answered', 'same', 'empty'])
 const WRITTEN: ReadonlySet<string> = new Set(['stored', 'already'])
 
-/** Who may have counted as what. */
+/** The nodes that may have counted as primaries. */
 interface Placement {
   readonly isMoving: boolean
-  /** While homes move: all there are. */
+  /** During a membership change, this lists every host. */
   readonly primaries: readonly string[]
   readonly isPrimary: (entry: ExplainEntry) => boolean
 }
@@ -25,6 +27,7 @@ function placementOf(world: World, { key, startedAt }: ObservedRead | ObservedWr
   const { cluster } = world
   if (isMovingSince(world, startedAt)) {
     const primaries = [...cluster.everyHost].map(({ name }) => name)
+    // In explain entries, the role of a primary is 'home'.
     return { isMoving: true, primaries, isPrimary: ({ role }) => role === 'home' }
   }
   const primaries = primariesOf(cluster, key)
@@ -61,16 +64,17 @@ export function checkReadReceipt(world: World, read: ObservedRead): void {
     const fallbacks = nodesThat(explain, ANSWERED, (entry) => !isPrimary(entry))
     if (receipt.hinted > fallbacks.size) report(`counts ${receipt.hinted} fallbacks, ${fallbacks.size} answered`)
     if (receipt.replied - receipt.hinted > complete.size)
-      report(`counts more homes than answered (${[...complete].join()})`)
+      report(`counts more primaries than answered (${[...complete].join()})`)
   }
-  // A home that was filling all the time, or away, can have counted in nothing.
+  // A primary that was down or bootstrapping throughout the read cannot have counted.
   const able = primaries.filter((primary) => {
     const host = world.cluster.host(primary)
     const bootstrapping = host.node?.components?.bootstrap.isBootstrapping(key.partition)
     const running = storagesSince(host, read.startedAt).length > 0
     return running && !(bootstrapping && read.bootstrappingAtStart.has(primary))
   })
-  if (receipt.replied - receipt.hinted > able.length) report(`counts more homes than were complete (${able.join()})`)
+  if (receipt.replied - receipt.hinted > able.length)
+    report(`counts more primaries than were complete (${able.join()})`)
   if (receipt.guarantee !== 'strict') return
   const bucketW = effectiveQuorum(key.settings.w, receipt.n)
   if (receipt.hinted > 0 || receipt.required + bucketW <= receipt.n) report('cannot be strict')
@@ -116,10 +120,10 @@ export function checkWriteReceipt(world: World, observed: ObservedWrite): void {
   if (receipt.required + bucketR <= receipt.n) report('cannot be strict')
   const holding = holdersOf(world, observed, primaries, dot)
   if (holding.length < strictPrimariesNeeded(receipt.n, bucketR, bucketW))
-    report(`is known only to ${holding.join() || 'nobody'} of its homes`)
+    report(`is known only to ${holding.join() || 'none'} of its primaries`)
 }
 
-/** Of these nodes; one that holds it only for another is no holder. */
+/** Returns those of `nodes` that have the dot as primaries. A hint does not count. */
 function holdersOf(
   { cluster }: World,
   { key, startedAt }: ObservedRead | ObservedWrite,

@@ -1,5 +1,5 @@
-// G6: what is shown together is truly concurrent: none of it was written by somebody who had seen another of it. In an `lww` bucket one
-// version is shown. That a client's context names all that it was shown, so that its next write leaves one, is in context.ts.
+// Checks G6: siblings are concurrent, which means that none was written with a context that includes another. An `lww`
+// bucket shows only one version. `context.ts` checks that a context names every version shown.
 
 import { formatDot } from '../../core/causality/dot.ts'
 import type { ObservedRead } from '../observed.ts'

@@ -1,5 +1,6 @@
-// The workload: clients that put, read, delete, retry and list in their own manner, each one operation at a time. They choose; what an
-// outcome proves is the checkers' business. Invariant: every choice comes from a random stream of the operation's own.
+// The workload: clients that put, get, delete, retry and list, one operation at a time, each with its own context
+// strategy. Every operation draws from its own random stream, so the shrinker can remove one without changing the
+// others.
 
 import type { Content } from '../../core/causality/version.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
@@ -20,12 +21,12 @@ export class Client {
   readonly name: string
   readonly #world: World
   readonly #index: number
-  /** Of the operation that is under way: each has a stream of its own, so that none changes another's draws. */
+  /** The random stream of the current operation. */
   #random: SeededRandom
   readonly #strategy: ContextStrategy
   readonly #memory: Memory
   readonly #requests: Requests
-  /** With their idempotency keys: what may be sent again. */
+  /** Puts with idempotency keys, which may be retried. */
   readonly #repeatable: PutRequest[] = []
   #primary: Host
   #sequence = 0
@@ -58,7 +59,7 @@ export class Client {
     }
   }
 
-  /** One operation of a script. */
+  /** Performs one operation for a scripted scenario. */
   async perform(kind: 'put' | 'get' | 'delete' | 'burst' | 'retry', bucket: PlannedBucket, key: string): Promise<void> {
     switch (kind) {
       case 'put':
@@ -103,7 +104,7 @@ export class Client {
     return { bucket, key: bucket.keys[Math.max(0, index)] as string }
   }
 
-  /** Mostly the same coordinator; another one when that does not serve. */
+  /** Usually keeps the same coordinator, and switches if that node is not serving. */
   #coordinator(): Host | null {
     const { cluster } = this.#world
     if (!this.#primary.serving || this.#random.chance(0.25)) this.#primary = this.#random.pick(cluster.hosts)
@@ -126,7 +127,7 @@ export class Client {
     await Promise.all([this.#send(request), isWatched && this.#watch(key)])
   }
 
-  /** Somebody reads while a write is under way; what he is shown, others must be shown from then on. */
+  /** Reads while a write is in progress. Whatever this read shows, later strict reads must show too. */
   async #watch(key: KeyHistory): Promise<void> {
     await wait(this.#world.cluster.time, this.#random.exponential(5))
     const [first] = this.#random.shuffle(this.#world.cluster.serving)
@@ -135,7 +136,7 @@ export class Client {
     await this.#witness(key, first)
   }
 
-  /** What was just read, asked at once of others. */
+  /** Repeats a read at once through other coordinators. */
   async #witness(key: KeyHistory, after: Host): Promise<void> {
     const others = this.#world.cluster.serving.filter((host) => host !== after)
     const through = this.#random.shuffle(others).slice(0, 3)
@@ -159,7 +160,10 @@ export class Client {
     await this.#send(this.#newPut(this.#world.history.of(bucket.name, name), {}))
   }
 
-  /** With this probability; long enough to be seen, short enough to be over before the run is. */
+  /**
+   * Returns a TTL with probability `chance`: long enough for reads to see the value, and short enough to expire during
+   * the run.
+   */
   #lifetimeMs(chance: number): number | undefined {
     return this.#random.chance(chance) ? this.#random.integer(150, 4000) : undefined
   }
@@ -190,7 +194,7 @@ export class Client {
   }
 
   async #get(bucket: PlannedBucket, name: string): Promise<void> {
-    // What became of a write that may be sent again matters most before and after it is.
+    // Favor keys with retryable writes, because reads before and after a retry are the most revealing.
     const repeated = this.#repeatable.length > 0 && this.#random.chance(0.12)
     const key = repeated ? this.#random.pick(this.#repeatable).key : this.#world.history.of(bucket.name, name)
     const carries = this.#strategy === 'session' || this.#random.chance(0.25)
@@ -209,7 +213,7 @@ export class Client {
     await this.#requests.delete(key, { ...this.#options(key), ...(context && { context }) }, through)
   }
 
-  /** If-Match with what was seen last, or If-None-Match. */
+  /** A put with If-Match on the last ETag seen, or with If-None-Match. */
   async #conditional(bucket: PlannedBucket, name: string): Promise<void> {
     const key = this.#world.history.of(bucket.name, name)
     const etag = this.#memory.etagOf(key)
@@ -220,10 +224,11 @@ export class Client {
     await this.#send(this.#newPut(key, { precondition }))
   }
 
-  /** One idempotency key through several nodes at once. */
+  /** Sends one idempotent put through several coordinators at once. */
   async #burst(bucket: PlannedBucket, name: string): Promise<void> {
     const { cluster } = this.#world
-    // On a key of its own nobody supersedes it: it lives, or expires, and its end must be the end.
+    // On a private key, no other write supersedes the value. It stays live or expires, and must not reappear after
+    // expiry.
     const own = `once-${this.name}-${this.#sequence}`
     const key = this.#world.history.of(bucket.name, this.#random.chance(0.4) ? own : name)
     const context = this.#random.chance(0.5) ? this.#memory.contextToWriteOn(key, this.#random) : null
@@ -239,11 +244,14 @@ export class Client {
     await Promise.all(through.map((host) => this.#send(request, host)))
   }
 
-  /** The same request once more, whatever has happened to its value since; often by one who looks before and after. */
+  /**
+   * Retries an idempotent put, even if its value has since been superseded or has expired. Often reads before and
+   * after.
+   */
   async #retry(): Promise<void> {
     if (this.#repeatable.length === 0) return
     const { now } = this.#world.cluster.time
-    // What expired a while ago has been collected, and must not come back.
+    // A value that expired a while ago has been purged, and a retry must not bring it back.
     const spent = this.#repeatable.filter(({ write }) => write.ttlMs !== null && write.startedAt + write.ttlMs < now)
     const request = this.#random.pick(spent.length > 0 && this.#random.chance(0.5) ? spent : this.#repeatable)
     const polls = this.#random.chance(0.5)

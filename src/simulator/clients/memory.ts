@@ -1,5 +1,5 @@
-// What one client remembers of each key: the context that it saw last, some from before, the last entity tag; and what it says of that
-// when it writes. Knows nothing of requests. Invariant: what is said follows from the client's habit and what it was told, nothing else.
+// What one client remembers about each key: the latest context, some earlier ones and the latest ETag. The client's
+// strategy selects the context that a write carries.
 
 import { type CausalContext, uniteContexts } from '../../core/causality/context-token.ts'
 import type { KeyHistory } from '../history.ts'
@@ -8,7 +8,7 @@ import type { ContextStrategy } from '../seed-plan.ts'
 
 interface Remembered {
   context: CausalContext | null
-  /** Contexts from before, for those who do not let go. */
+  /** Earlier contexts, for the `stale` strategy. */
   readonly earlier: CausalContext[]
   etag: string | null
 }
@@ -23,17 +23,17 @@ export class Memory {
     this.#strategy = strategy
   }
 
-  /** What was seen last. */
+  /** The latest context. */
   contextOf(key: KeyHistory): CausalContext | null {
     return this.#of(key).context
   }
 
-  /** Of the last read; null: it found nothing. */
+  /** The ETag of the last read, or null if that read found nothing. */
   etagOf(key: KeyHistory): string | null {
     return this.#of(key).etag
   }
 
-  /** What a write says that its client has seen. */
+  /** The context to send with the next write. */
   contextToWriteOn(key: KeyHistory, random: SeededRandom): CausalContext | 'latest' | null {
     const { context, earlier } = this.#of(key)
     switch (this.#strategy) {

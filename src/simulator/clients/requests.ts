@@ -1,5 +1,5 @@
-// One client's requests: sent to a coordinator, waited for with a client's patience, handed to the observation and to the client's memory.
-// Chooses nothing, judges nothing but silence. Invariant: a key is busy exactly while a request on it is under way.
+// Sends one client's requests to a coordinator and passes the outcomes to the checkers and to the client's memory. It
+// also checks that responses arrive on time (G11). A key's `busy` count is the number of requests in progress on it.
 
 import type {
   Coordinator,
@@ -22,7 +22,7 @@ import type { Host } from '../simulated-cluster.ts'
 import { tally, type World } from '../world.ts'
 import type { Memory } from './memory.ts'
 
-/** A PUT as it is sent, once or again. */
+/** A PUT, which may be sent more than once. */
 export interface PutRequest {
   readonly key: KeyHistory
   readonly write: WriteRecord
@@ -34,9 +34,9 @@ type Answer = Found | NotFound | Stored | Deleted
 
 const ANSWERS: ReadonlySet<string> = new Set<Answer['type']>(['found', 'not-found', 'stored', 'deleted'])
 
-/** How long beyond its time-out a client waits before it gives the connection up. */
+/** How long after the request's timeout a client gives up on the connection. */
 const TIMEOUT_MS = 2500
-/** The timers of requests are coarse. */
+/** How late a response may be, because request timers are coarse. */
 const LATE_MS = 100
 const LIST_TIMEOUT_MS = 1500
 const PAGES_MAX = 200
@@ -46,7 +46,7 @@ export class Requests {
   readonly #world: World
   readonly #observation: Observation
   readonly #memory: Memory
-  /** Sent so far. */
+  /** The number of requests sent. */
   count = 0
 
   constructor(client: string, world: World, observation: Observation, memory: Memory) {
@@ -59,7 +59,7 @@ export class Requests {
   put(request: PutRequest, host: Host): Promise<void> {
     const { key, write, options } = request
     const start = (coordinator: Coordinator): Promise<Stored | Failure> => coordinator.put(options)
-    // One more attempt: what was certain of the earlier ones is no longer certain of the write.
+    // Earlier attempts were reported as not applied, but this one may be applied.
     if (write.fate === 'void') write.fate = 'pending'
     return this.#send({ kind: 'put', key, write, options }, host, start, (observed, outcome) => {
       this.#observation.written({ ...observed, write, options, outcome })
@@ -67,7 +67,7 @@ export class Requests {
     })
   }
 
-  /** Null: it failed. */
+  /** Returns null if the read failed. */
   async get(key: KeyHistory, options: GetOptions, host: Host): Promise<Found | NotFound | null> {
     const start = (coordinator: Coordinator): Promise<Found | NotFound | Failure> => coordinator.get(options)
     let answer: Found | NotFound | null = null
@@ -94,7 +94,7 @@ export class Requests {
     })
   }
 
-  /** All pages, one after the other. */
+  /** Lists all pages in turn. */
   async list(bucket: string, limit: number, host: Host): Promise<void> {
     const keys = this.#world.history.ofBucket(bucket)
     for (const key of keys) key.busy++
@@ -116,10 +116,13 @@ export class Requests {
       cursor = outcome.cursor
       if (!outcome.more) return checkListing(this.#world, bucket, host.name, expected, listed)
     }
-    this.#world.violations.add('listing', `${bucket} through ${host.name} has no end`)
+    this.#world.violations.add('listing', `the listing of ${bucket} through ${host.name} does not end`)
   }
 
-  /** What requests on one key share: who judges the outcome is told what held when it began; `answered` takes what is no failure. */
+  /**
+   * Sends a request on one key. The checkers get the outcome and the state at the request's start. `answered` is called
+   * on success.
+   */
   async #send<A extends Answer>(
     request: KeyRequest,
     host: Host,
@@ -140,7 +143,7 @@ export class Requests {
     else answered(observed, outcome)
   }
 
-  /** Null: the connection broke, or no answer came. */
+  /** Returns null if the connection broke or no response arrived. */
   async #ask<T extends Answer | Failure | ListOutcome>(
     host: Host,
     timeoutMs: number,

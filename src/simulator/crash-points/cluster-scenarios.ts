@@ -1,5 +1,6 @@
-// What happens to whole nodes while one of them is crashed: one has lost its disk and is filled again; one joins while another leaves; one was
-// away and gets its hints. Decides only the stories. Invariant: each ends well where nobody crashes, and waits for no fixed time.
+// Cluster scenarios for crash points: a node rebuilds after losing its disk, a node joins while another leaves, and a
+// returning node receives its hints. Each scenario must pass without a crash, and waits for conditions instead of fixed
+// times.
 
 import { DEFAULT_BUCKET } from '../../core/membership/bucket-settings.ts'
 import { DEFAULT_REPAIR_OPTIONS } from '../../node/options.ts'
@@ -9,7 +10,7 @@ import type { Host } from '../simulated-cluster.ts'
 import type { ClusterScenario, ScenarioRun } from './cluster-workload.ts'
 
 const BUCKET = { name: 'siblings', settings: DEFAULT_BUCKET, keys: Array.from({ length: 16 }, (_, i) => `k${i}`) }
-/** Small enough that filling alone makes segments and checkpoints. */
+/** Small enough that the rebuild alone creates several WAL segments and checkpoints. */
 const LIMITS = { segmentBytesMax: 3 << 10, checkpointBytesMin: 6 << 10 }
 const BOOTSTRAPPED_WITHIN_MS = 20_000
 const STABLE_WITHIN_MS = 30_000
@@ -36,25 +37,26 @@ const PLAN: SeedPlan = {
   partBytes: 1 << 10,
 }
 
-/** Of the one partition node-1 and node-2 are the homes, and node-0 is the first to stand in. */
+/** The only partition has node-1 and node-2 as primaries, and node-0 as its first fallback. */
 const DELIVERY_PLAN: SeedPlan = {
   ...PLAN,
   nodes: 5,
   partitions: 1,
   buckets: [{ ...BUCKET, settings: { ...DEFAULT_BUCKET, n: 2 } }],
   files: LIMITS,
-  // Comparing replicas mends what a lost hint leaves: it must not come before the checkers have looked.
+  // Anti-entropy would hide a lost hint, so it must not run before the checkers have looked.
   timings: { ...PLAN.timings, antiEntropyIntervalMs: 10_000 },
 }
 
 const bootstrapping: ClusterScenario = {
+  // The name means bootstrapping. It is used on the command line and seeds random streams.
   name: 'filling',
   plan: PLAN,
   async play(stage, run) {
     const { world, observation, faults } = stage
     const { cluster } = world
     const host = cluster.host('node-1')
-    // Whom a client reaches is not what this is about.
+    // Availability is not checked in these scenarios.
     observation.stability.begin('everything')
     await write(stage, 30)
     faults.losses.note(host.name)
@@ -68,7 +70,7 @@ const bootstrapping: ClusterScenario = {
     await write(stage, 48)
     await untilBootstrapped(stage, run, host)
     await write(stage, 40)
-    // Once more over what it has been filled with.
+    // Restart once more, to recover the rebuilt data from disk.
     run.metrics['checkpoints'] = host.node?.components?.storage.stats.checkpoints ?? 0
     cluster.crash(host, 'reset', false)
     faults.operator.bringBack(host)
@@ -77,7 +79,7 @@ const bootstrapping: ClusterScenario = {
   },
 }
 
-/** One comes, and one goes or has died; each who takes part is crashed in a story of its own. */
+/** One node joins while another leaves or is dead. `victim` selects the participant that is crashed. */
 function change(name: string, victim: 'joiner' | 'leaver' | 'stayer', isDead: boolean): ClusterScenario {
   return {
     name,
@@ -109,7 +111,7 @@ function change(name: string, victim: 'joiner' | 'leaver' | 'stayer', isDead: bo
         cluster.hosts.every(({ serving, node }) => serving && node?.cluster().members.length === 3) &&
         !cluster.isChanging
       if (!(await cluster.time.runUntilCondition(isOver, STABLE_WITHIN_MS)))
-        run.wrong.push(`the change does not end: ${JSON.stringify(cluster.hosts.map(statusText))}`)
+        run.wrong.push(`the membership change did not complete: ${JSON.stringify(cluster.hosts.map(statusText))}`)
       world.membersMove.now--
       world.membersMove.at = cluster.time.now
       await write(stage, 12)
@@ -118,7 +120,10 @@ function change(name: string, victim: 'joiner' | 'leaver' | 'stayer', isDead: bo
   }
 }
 
-/** While a home is away W=2 rests on the hints of a stand-in. It comes back and gets them, and one of the two is crashed. */
+/**
+ * While a primary is down, W=2 depends on a fallback's hints. The primary returns and receives them, and one of the two
+ * nodes is crashed.
+ */
 function delivery(name: string, victim: 'fallback' | 'primary'): ClusterScenario {
   return {
     name,
@@ -126,7 +131,7 @@ function delivery(name: string, victim: 'fallback' | 'primary'): ClusterScenario
     async play(stage, run) {
       const { cluster } = stage.world
       stage.observation.stability.begin('everything')
-      // Hints go home a few at a time, so that there is much to crash between.
+      // Small handoff batches give many points to crash between.
       cluster.limits = { ...cluster.limits, handoffBytesMax: 1 << 10 }
       await write(stage, 12)
       const cast = { primary: cluster.host('node-1'), fallback: cluster.host('node-0') }
@@ -141,7 +146,7 @@ function delivery(name: string, victim: 'fallback' | 'primary'): ClusterScenario
       const isDelivered = (): boolean =>
         cluster.hosts.every(({ serving, node }) => serving && node?.components?.storage.hints.count === 0)
       if (await cluster.time.runUntilCondition(isDelivered, STABLE_WITHIN_MS)) run.metrics['hints delivered'] = held
-      else run.wrong.push('the hints do not come home')
+      else run.wrong.push('the hints were not delivered')
       run.unwatch(cast[victim])
     },
   }
@@ -166,17 +171,18 @@ export const CLUSTER_SCENARIOS: readonly ClusterScenario[] = [
 async function untilBootstrapped({ world: { cluster } }: Stage, { wrong }: ScenarioRun, host: Host): Promise<void> {
   const isBootstrapped = (): boolean => host.serving && host.node?.components?.bootstrap.isActive === false
   if (!(await cluster.time.runUntilCondition(isBootstrapped, BOOTSTRAPPED_WITHIN_MS)))
-    wrong.push(`${host.name} is not filled: ${host.fatal ?? 'it runs'}`)
+    wrong.push(`${host.name} did not finish bootstrapping: ${host.fatal ?? 'it is still running'}`)
 }
 
 function checkStarts({ world }: Stage, { wrong }: ScenarioRun): void {
   world.cluster.onServing.push(({ name, node }) => {
     const [corruption] = node?.components?.storage.recovery.corrupted ?? []
-    if (corruption) wrong.push(`${name} reports damage: ${corruption.file} at ${corruption.offset}: ${corruption.what}`)
+    if (corruption)
+      wrong.push(`${name} reports corruption: ${corruption.file} at ${corruption.offset}: ${corruption.what}`)
   })
 }
 
-/** So many operations, one after the other, by all clients in turn. */
+/** Performs `count` operations in sequence, with the clients taking turns. */
 async function write({ world, clients }: Stage, count: number): Promise<void> {
   const { cluster } = world
   for (let i = 0; i < count; i++) {

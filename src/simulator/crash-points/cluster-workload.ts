@@ -1,6 +1,6 @@
-// A story of whole nodes, one of which is crashed at every operation of its disk while clients write. Decides where it is crashed; what happens
-// is each story's own (`cluster-scenarios.ts`); that nothing acknowledged is missing and nothing invented, and that the replicas become one, is
-// judged by the simulator's own checkers. Invariant: up to the crash every run of it is the same.
+// Runs a scenario from `cluster-scenarios.ts` and crashes one node at a chosen disk operation while clients write. The
+// simulator's usual checkers verify that no acknowledged write is lost, no data is invented and the replicas converge.
+// All runs of a scenario are identical up to the crash.
 
 import { invariant } from '../../errors.ts'
 import { runSeed, type Stage } from '../run.ts'
@@ -17,7 +17,7 @@ export interface ClusterScenario {
 
 const DOWN_MS = 150
 const START_OPERATIONS = 45
-/** A run costs as much as some dozen points of one storage: one of each kind. */
+/** A cluster run costs as much as dozens of storage crash points, so only one variant of each kind is used. */
 const LEFT_OUT: ReadonlySet<string> = new Set(['killed-twice', 'power-2', 'power-3', 'power-any-order-2'])
 
 export class ClusterWorkload implements Workload {
@@ -33,7 +33,7 @@ export class ClusterWorkload implements Workload {
     const operations: string[] = []
     const run = new ScenarioRun(this.#scenario, null, operations)
     const wrong = await run.finished()
-    invariant(wrong === null, `the story ends well without a crash: ${wrong}`)
+    invariant(wrong === null, `the scenario must pass without a crash: ${wrong}`)
     return {
       operations,
       metrics: run.metrics,
@@ -44,10 +44,10 @@ export class ClusterWorkload implements Workload {
   }
 }
 
-/** The story, told once. */
+/** One run of a scenario. */
 export class ScenarioRun {
   readonly metrics: Record<string, number> = { checkpoints: 0 }
-  /** What the story itself finds. */
+  /** Failures that the scenario itself detects. */
   readonly wrong: string[] = []
   readonly #scenario: ClusterScenario
   readonly #point: CrashPoint | null
@@ -68,12 +68,12 @@ export class ScenarioRun {
       work: (stage) => this.#scenario.play(stage, this),
     })
     this.metrics['client operations'] = operationCount
-    if (this.#point && !this.#crashed) this.wrong.push(`the story has no operation ${this.#point.operation}`)
+    if (this.#point && !this.#crashed) this.wrong.push(`the scenario has no operation ${this.#point.operation}`)
     const found = [...violations.map(({ guarantee, what }) => `${guarantee}: ${what}`), ...this.wrong]
     return found.length > 0 ? found.slice(0, 3).join(' | ') : null
   }
 
-  /** From now on this is the host whose disk is looked at. Its operator brings it back after a crash. */
+  /** Starts counting this host's disk operations and crashes it at the crash point. The operator then restarts it. */
   watch({ world, faults }: Stage, host: Host): void {
     const point = this.#point
     const random = world.cluster.random.fork(point ? nameOf(point) : 'no crash')

@@ -1,5 +1,5 @@
-// What a storage holds, as text that can be compared: every record, clock, catalog entry and hint, byte for byte. Knows nothing of files.
-// Invariant: equal texts mean that nobody above can tell the two storages apart.
+// Renders a storage's records, clocks, catalog entries and hints as comparable text. If two texts are equal, the layers
+// above storage cannot tell the two storages apart.
 
 import { whole } from '../../core/bytes.ts'
 import { hash } from 'node:crypto'
@@ -19,19 +19,19 @@ function linesOf(storage: Storage): string[] {
   }
   for (const name of storage.catalogNames('')) lines.push(`catalog ${name} ${shown(storage.catalog(name) ?? NOTHING)}`)
   for (const target of storage.hints.targets()) {
-    // In the order in which they will be delivered.
+    // Hints are listed in delivery order.
     for (const { partition, bucket, key, conflict, keyState } of storage.hints.next(target, Infinity))
       lines.push(`for ${target} ${partition} ${bucket}/${key} ${conflict} ${shown(encodeKeyState(keyState))}`)
   }
   return lines
 }
 
-/** The lines that only one of two contents has, in a few words. */
+/** Summarizes the lines that only one of the two contents has. */
 export function differenceOf(found: string, wanted: string): string {
   const [a, b] = [new Set(found.split('\n')), new Set(wanted.split('\n'))]
   const only = (these: ReadonlySet<string>, those: ReadonlySet<string>): string =>
     [...these.difference(those)].slice(0, 4).join('; ') || 'nothing'
-  return `found but not there: ${only(a, b)}; there but not found: ${only(b, a)}`
+  return `unexpected: ${only(a, b)}; missing: ${only(b, a)}`
 }
 
 const NOTHING = new Uint8Array(0)

@@ -1,12 +1,12 @@
-// What a crash leaves of a disk: all that was written (killed), part of the write that was under way, or what a power cut spares. Knows
-// nothing of what is stored. Invariant: the same point and variant leave the same bytes.
+// The states in which a crash can leave a disk: everything written (a kill), part of the write in progress, or whatever
+// survives a power cut. The same point and variant always leave the same bytes.
 
 import type { SeededRandom } from '../seeded-random.ts'
 import type { SimulatedDisk } from '../simulated-disk.ts'
 import type { Moment } from './points.ts'
 
 interface CrashEffect {
-  /** The next start crashes too, in the same manner, at one of its own operations. */
+  /** Whether the next start also crashes, in the same way, at a random disk operation. */
   readonly twice: boolean
   leave(disk: SimulatedDisk, random: SeededRandom, operation: string): void
 }
@@ -42,7 +42,10 @@ export function crashEffectOf(variant: string): CrashEffect {
   return crashEffect
 }
 
-/** SIGKILL may come between two pages of one write; what room was made ahead of a log then follows as zeros. */
+/**
+ * SIGKILL can arrive between two pages of one write. In a WAL segment, zeros from preallocated space may follow the
+ * partial write.
+ */
 function cutWrite(disk: SimulatedDisk, random: SeededRandom, operation: string): void {
   const [, length = '0', name = ''] = WRITE.exec(operation) ?? []
   const image = new Map(disk.snapshot())

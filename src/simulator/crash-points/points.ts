@@ -1,5 +1,5 @@
-// What a crash point is and how it is written: which workload, which operation of its disk, before or after that took effect, and what the
-// crash left. Knows no workload. Invariant: a point's name alone is enough to see it again.
+// A crash point names a workload, one of its disk operations, whether the crash comes before or after that operation
+// takes effect, and the state in which it leaves the disk. The point's name is enough to replay it.
 
 import { SeededRandom } from '../seeded-random.ts'
 
@@ -7,7 +7,7 @@ export type Moment = 'before' | 'after'
 
 export interface CrashPoint {
   readonly workload: string
-  /** From 1. */
+  /** Counted from 1. */
   readonly operation: number
   readonly moment: Moment
   readonly variant: string
@@ -15,13 +15,15 @@ export interface CrashPoint {
 
 /** A workload that has been run once without a crash. */
 export interface Baseline {
-  /** Every operation of the disk, in order, as the disk tells it. */
+  /** Every disk operation, in order. */
   readonly operations: readonly string[]
-  /** That the workload does what it is about. */
+  /** Counts that show that the workload exercises what it is meant to. */
   readonly metrics: Readonly<Record<string, number>>
-  /** Variants that make a difference there. */
+  /** The variants that apply at this point. */
   variantsAt(operation: number, moment: Moment): readonly string[]
-  /** Runs it again up to the point, crashes it there, and returns what is wrong with what comes after; null: nothing. */
+  /**
+   * Reruns the workload, crashes it at the point and checks recovery. Returns a description of the failure, or null.
+   */
   judge(point: CrashPoint): Promise<string | null>
 }
 
@@ -30,7 +32,10 @@ export interface Workload {
   baseline(): Promise<Baseline>
 }
 
-/** Before and after every operation; of the variants there at most so many, drawn anew for each and always the same. */
+/**
+ * The points before and after every operation, each with at most `variantsMax` variants, which are chosen
+ * deterministically.
+ */
 export function pointsOf(workload: string, baseline: Baseline, variantsMax: number = Infinity): CrashPoint[] {
   const random = new SeededRandom(`variants of ${workload}`)
   const some = (all: readonly string[]): readonly string[] =>
@@ -51,7 +56,7 @@ export function nameOf({ workload, operation, moment, variant }: CrashPoint): st
   return `${workload}:${operation}:${moment}:${variant}`
 }
 
-/** Null: not the name of a point. */
+/** Returns null if the name is malformed. */
 export function pointNamed(name: string): CrashPoint | null {
   const [, workload = '', operation = '', moment = '', variant = ''] =
     /^([a-z-]+):(\d{1,6}):(before|after):([a-z0-9-]+)$/.exec(name) ?? []

@@ -1,6 +1,6 @@
-// One storage on one simulated disk, told by a script what to do: opened, changed, synced, closed, and now and then crashed by the script
-// itself. Decides what must be found after a crash at any operation. Invariant: the same script makes the same operations every time, up
-// to the one at which it is crashed.
+// Runs a script against one storage on a simulated disk, and records what must be recoverable after a crash at any
+// operation. A script opens, changes, syncs and closes the storage, and may crash it too. It performs the same disk
+// operations on every run, up to the crash point.
 
 import type { Disk } from '../../ports/disk.ts'
 import { SILENT_LOGGER } from '../../telemetry/log.ts'
@@ -26,16 +26,16 @@ export class ScriptStage {
   readonly time: VirtualTime = new VirtualTime()
   readonly random: SeededRandom
   readonly disk: SimulatedDisk
-  /** What the disk was asked to do so far. */
+  /** The disk operations so far. */
   readonly operations: string[] = []
-  /** The content after each change; null where nobody wants to know it. */
+  /** The storage's content after each change, or null if this run does not record it. */
   readonly contents: string[] | null
-  /** Contents so far. */
+  /** The number of states so far. */
   made = 0
-  /** A crash may bring back no content before this one. −1: not even an empty storage was promised. */
+  /** The index of the oldest state that recovery may return, or −1 before the storage has been opened. */
   promised = -1
   identity: string | null = null
-  /** Of runs that have ended. */
+  /** Checkpoints written by runs that have ended. */
   checkpoints = 0
   readonly #limits: StorageLimits
   #process: SimulatedProcess | null = null
@@ -60,12 +60,12 @@ export class ScriptStage {
     this.#storage = storage
     this.identity = storage.identity
     this.#note()
-    // What was found is as durable as what is promised.
+    // The recovered state must be as durable as an acknowledged one.
     this.promised = this.made - 1
     return storage
   }
 
-  /** One more process on the disk as it is. */
+  /** Starts a new process on the disk as it is. */
   start(): Promise<Storage> {
     const process = new SimulatedProcess(this.time, `run ${++this.#starts}`)
     this.#process = process
@@ -84,7 +84,7 @@ export class ScriptStage {
     })
   }
 
-  /** One change; durable when the promise resolves. */
+  /** Makes one change, which is durable when the promise resolves. */
   change(make: (storage: Storage) => void): Promise<void> {
     const { storage } = this
     const before = storage.lastLsn
@@ -102,7 +102,7 @@ export class ScriptStage {
     this.contents?.push(contentOf(this.storage))
   }
 
-  /** Lets the disk work on; an operation takes some 20 µs, a sync ten times as long. */
+  /** Lets the disk work for a while. An operation takes about 20 µs, and an fsync ten times as long. */
   pause(milliseconds: number): Promise<void> {
     return new Promise((resolve) => void this.#process?.after(milliseconds, resolve))
   }
@@ -112,7 +112,7 @@ export class ScriptStage {
     this.#end()
   }
 
-  /** Ends the process in the middle of whatever it does. */
+  /** Kills the process immediately. */
   crash(how: 'killed' | 'power-cut' | 'nothing'): void {
     this.#end()
     if (how === 'power-cut') this.disk.powerCut()

@@ -1,7 +1,11 @@
-// The scripts of one storage that are crashed everywhere: records that come, change and go; a stream of them that waits for no sync, under
-// checkpoints of many blocks; large values; hints that are added, merged, delivered and dropped. All through several segments,
-// checkpoints, ends and starts, some again with files so small that nearly every change begins one.
-// Invariant: all choices come from the script's own random stream.
+// The storage scripts for crash points:
+// - `records` creates, updates and removes records.
+// - `busy` writes without waiting for fsync while multi-block checkpoints are being written.
+// - `large` writes large values.
+// - `hints` adds, merges, delivers and drops hints.
+//
+// Each spans several WAL segments, checkpoints and restarts. The `tiny-files` variants start a new file at nearly every
+// change.
 
 import type { Dot } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
@@ -62,7 +66,7 @@ async function records(stage: ScriptStage): Promise<void> {
   for (let i = 0; i < 40; i++) await several(stage, one, random.integer(1, 3))
   await stage.change((storage) => storage.joinClock(PARTITIONS[1], DotSet.of(dots())))
   void stage.change((storage) => storage.putRecord(PARTITIONS[1], 'b', 'torn', Buffer.alloc(3000, 7), []))
-  // Its append is under way.
+  // Let the append begin.
   await Promise.resolve()
   stage.crash('power-cut')
 
@@ -75,7 +79,10 @@ async function records(stage: ScriptStage): Promise<void> {
   await stage.close()
 }
 
-/** Changes are made while a checkpoint is under way, and are in part of it: what it shows must not outrun the log. */
+/**
+ * Makes changes during a checkpoint, which then includes only some of them. The checkpoint must not get ahead of the
+ * WAL.
+ */
 async function busy(stage: ScriptStage): Promise<void> {
   const random = stage.random.fork('script')
   const dots = counted(random)
@@ -85,7 +92,7 @@ async function busy(stage: ScriptStage): Promise<void> {
   }
   const stream = async (count: number): Promise<void> => {
     for (let i = 0; i < count; i++) {
-      // One after the other at far ends, so that a checkpoint that has the second and not the first would show.
+      // Write to distant partitions in turn, to expose a checkpoint that has the second change but not the first.
       void stage.change((storage) => put(storage, 4 * random.integer(0, 10)))
       void stage.change((storage) => storage.setCatalog(`fact ${i % 3}`, random.bytes(20)))
       void stage.change((storage) => put(storage, 4 * random.integer(0, 10) + 3))
@@ -98,7 +105,7 @@ async function busy(stage: ScriptStage): Promise<void> {
   await stage.change((storage) => put(storage, 39))
   await stream(60)
   void stage.change((storage) => put(storage, 7))
-  // Its append is under way: there is something to cut off.
+  // Let the append begin, so that the power cut has something to tear.
   await Promise.resolve()
   stage.crash('power-cut')
 
@@ -107,7 +114,10 @@ async function busy(stage: ScriptStage): Promise<void> {
   await stage.close()
 }
 
-/** Values that stay where they came, are checked in turns, and make a checkpoint's blocks one each. */
+/**
+ * Writes values that are large enough to be stored without copying, checksummed in time slices, and to fill a
+ * checkpoint block each.
+ */
 async function large(stage: ScriptStage): Promise<void> {
   const random = stage.random.fork('script')
   const dots = counted(random)
@@ -137,7 +147,7 @@ async function hints(stage: ScriptStage): Promise<void> {
   const dots = counted(random)
   const target = (): string => random.pick(['n1', 'n2', 'n3'])
   const add = (storage: Storage): void => {
-    // Few keys: most are merged into a hint that is held already.
+    // With few keys, most hints are merged into an existing one.
     const address = { bucket: 'b', key: `k${random.integer(0, 5)}`, partition: random.pick(PARTITIONS) }
     storage.hints.add(
       target(),
@@ -181,7 +191,7 @@ async function hints(stage: ScriptStage): Promise<void> {
   await stage.close()
 }
 
-/** As one batch. */
+/** Makes `count` changes in one group commit. */
 async function several(stage: ScriptStage, change: (storage: Storage) => void, count: number): Promise<void> {
   const durable = Array.from({ length: count }, () => stage.change(change))
   await Promise.all(durable)
@@ -204,7 +214,7 @@ function keyStateOf(random: SeededRandom, dot: Dot): KeyState {
     token: null,
     content: { contentType: 'text/plain', meta: [], bytes: random.bytes(random.pick([5, 200, 900])) },
   }
-  // Some supersede what came before, so that hints do not only grow.
+  // Some versions supersede the earlier ones, so that hints also shrink.
   const seen = random.chance(0.5) ? ACTORS.map((actor) => [actor, dot.counter - 1] as const) : []
   const set = DotSet.empty()
   for (const [actor, last] of seen) for (let counter = 1; counter <= last; counter++) set.add({ actor, counter })

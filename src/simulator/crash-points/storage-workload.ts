@@ -1,5 +1,6 @@
-// A script of one storage, crashed at every operation of its disk: what is found then is a state that was, not older than what was promised;
-// no damage is invented, nothing is left over, and the storage goes on. Knows no script. Invariant: judging a point twice says the same.
+// Crashes a storage script at a chosen disk operation and checks recovery. The recovered state must be one that
+// existed, and no older than the last acknowledged one. Recovery must report no corruption and leave no stray files,
+// and the storage must keep working.
 
 import type { Storage } from '../../storage/storage.ts'
 import { crashEffectOf, variantsAt } from './crash-effect.ts'
@@ -7,9 +8,9 @@ import { contentOf, differenceOf } from './content.ts'
 import { type CrashPoint, type Moment, nameOf, type Baseline, type Workload } from './points.ts'
 import { ScriptStage, type StorageScript } from './storage-script.ts'
 
-/** Simulated; everything here takes a few hundred milliseconds. */
+/** In simulated time. The scripts take a few hundred milliseconds. */
 const TIMEOUT_MS = 600_000
-/** A start has about so many operations: where a second crash comes. */
+/** The approximate number of disk operations in a start. A second crash happens at one of them. */
 const START_OPERATIONS = 45
 const PARTITION = 77
 
@@ -89,7 +90,7 @@ export class StorageWorkload implements Workload {
       stage.crash('nothing')
       leave(stage.disk, random, what)
     }
-    // Its end, too, may be where it dies.
+    // The second crash may also hit the close.
     const run = stage.start().then((storage) => storage.close())
     run.then(end, end)
     await stage.time.runUntilCondition(() => isDead || isOver, TIMEOUT_MS)
@@ -106,11 +107,11 @@ export class StorageWorkload implements Workload {
     const index = contents.lastIndexOf(found, stage.made)
     if (stage.promised >= 0 && index < stage.promised) {
       const wanted = contents[stage.promised] ?? ''
-      const what = index < 0 ? 'a state that never was' : `state ${index}, though ${stage.promised} was promised`
+      const what = index < 0 ? 'a state that never existed' : `state ${index}, though ${stage.promised} was promised`
       return `${what}: ${differenceOf(found, wanted)}`
     }
     if (stage.promised < 0 && found !== '') return `a storage that was never open holds ${differenceOf(found, '')}`
-    if (stage.identity !== null && storage.identity !== stage.identity) return 'another identity'
+    if (stage.identity !== null && storage.identity !== stage.identity) return 'the storage identity changed'
     const wrong = wrongWith(stage, storage)
     if (wrong !== null) return wrong
     await time.runToCompletion(work(storage), TIMEOUT_MS)
@@ -118,18 +119,18 @@ export class StorageWorkload implements Workload {
     await time.runToCompletion(storage.close(), TIMEOUT_MS)
     stage.crash('nothing')
     const again = await time.runToCompletion(stage.start(), TIMEOUT_MS)
-    if (!again.recovery.wasClean) return 'closed, and not clean at the next start'
+    if (!again.recovery.wasClean) return 'the start after a clean close reports an unclean shutdown'
     const after = contentOf(again)
-    if (after !== expected) return `gone on and closed, then ${differenceOf(after, expected)}`
+    if (after !== expected) return `after more writes and a restart: ${differenceOf(after, expected)}`
     const late = wrongWith(stage, again)
     stage.crash('nothing')
-    return late && `gone on and closed, then ${late}`
+    return late && `after more writes and a restart: ${late}`
   }
 }
 
 function wrongWith({ disk }: ScriptStage, { recovery }: Storage): string | null {
   const [corruption] = recovery.corrupted
-  if (corruption) return `damage is reported: ${corruption.file} at ${corruption.offset}: ${corruption.what}`
+  if (corruption) return `corruption is reported: ${corruption.file} at ${corruption.offset}: ${corruption.what}`
   const odd = [...disk.snapshot().keys()].filter((name) => name.endsWith('.tmp') || name.startsWith('quarantine-'))
   return odd.length > 0 ? `${odd.join()} left over` : null
 }
@@ -138,7 +139,7 @@ function wrongWith({ disk }: ScriptStage, { recovery }: Storage): string | null 
 async function work(storage: Storage): Promise<void> {
   const before = storage.stats.checkpoints
   for (let i = 0; i < 4 || storage.stats.checkpoints === before; i++) {
-    if (i > 400) throw new Error('no checkpoint any more')
+    if (i > 400) throw new Error('the storage no longer writes checkpoints')
     await storage.synced(storage.putRecord(PARTITION, 'after', `k${i % 3}`, Buffer.alloc(9000, i), []))
     if (i % 3 === 2) await storage.synced(storage.putRecord(PARTITION, 'after', 'k1', null, []))
   }

@@ -1,5 +1,5 @@
-// All workloads and all their crash points: which there are, a sample of them, and the table of what was found. Knows nothing of processes
-// or terminals. Invariant: a point is judged by its name alone, so whoever judges it, and when, makes no difference.
+// Lists all workloads and their crash points, samples them and formats the results. A point's result depends only on
+// its name, so points can be checked in any order and in any process.
 
 import { SIMULATE } from '../describe.ts'
 import { SeededRandom } from '../seeded-random.ts'
@@ -32,7 +32,7 @@ export interface WorkloadResult {
 const SHOWN_MAX = 5
 const WORDS_MAX = 300
 
-/** Judges points of any workload; each workload is surveyed once. */
+/** Checks points of any workload, and caches each workload's baseline run. */
 export class Judge {
   readonly #baselines = new Map<string, Promise<Baseline>>()
 
@@ -47,7 +47,7 @@ export class Judge {
     return baseline
   }
 
-  /** All of a workload, or so many of them, drawn evenly and always the same. */
+  /** All points of a workload, or a deterministic uniform sample of `most` points. */
   async points(name: string, most: number = Infinity, variantsMax: number = Infinity): Promise<readonly CrashPoint[]> {
     const all = pointsOf(name, await this.baseline(name), variantsMax)
     return all.length <= most ? all : new SeededRandom(`sample of ${name}`).shuffle(all).slice(0, most)

@@ -1,6 +1,6 @@
-// Somebody configures buckets while they are used. What is asked for changes nothing that clients could see: the settings of a bucket in use
-// are asked for as they are, which makes them newer, and other ones only for buckets that nobody uses. Invariant: until all have heard of
-// it, nodes disagree about the bucket, and refuse each other.
+// Updates bucket settings under load. A bucket in use is given the settings that it already has, which only raises
+// their version. Real changes go to unused buckets, so clients see no difference. Until the update has spread, nodes
+// disagree about the bucket and refuse each other's requests.
 
 import type { BucketOutcome } from '../../node/api.ts'
 import type { FaultContext } from './fault-context.ts'
@@ -22,7 +22,7 @@ export class BucketFaultKinds {
     const changes = isUsed ? {} : ({ n: random.pick([1, 2, 5]), conflict: 'lww' } as const)
     const { trace } = world
     const reported = (outcome: BucketOutcome): void => trace(`${bucket} is ${outcome.type}`)
-    // Who is asked may die before he answers.
+    // Not awaited, because the node may crash before it answers.
     void through.node
       .putBucket(bucket, changes)
       .then(reported, (error: unknown) => trace(`${bucket}: ${String(error)}`))

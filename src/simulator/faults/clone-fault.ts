@@ -1,13 +1,17 @@
-// Two nodes with one name: a copy of a member's disk is started on another machine, as after a snapshot was put back beside the machine that it
-// was taken of. Nothing is promised where the others do not hear the member: who never knew him cannot know that his copy is one. Invariant:
-// the copy ends with the fault, or when the member is in trouble.
+// Starts a copy of a member's disk on another machine, as when a snapshot is restored while the original still runs.
+// The clone must refuse to serve. This is guaranteed only while the other nodes can reach the original, because
+// otherwise they cannot detect the clone. The clone is stopped when the fault ends or another fault disturbs the
+// cluster.
 
 import type { Host } from '../simulated-cluster.ts'
 import type { FaultContext } from './fault-context.ts'
 import { wait } from '../virtual-clock.ts'
 
 const POLL_MS = 50
-/** It waits itself until what it may have told in an earlier life has passed, and until its refusal has lasted. */
+/**
+ * The clone first waits for the timestamps of its previous run to pass, and it stops only after peers have refused it
+ * for a while.
+ */
 const TIMEOUT_MS = 10_000
 
 export class CloneFaultKind {
@@ -22,10 +26,10 @@ export class CloneFaultKind {
     const { cluster, violations } = world
     const host = this.#context.victim()
     const startedAt = time.now
-    // Where nobody heard the member its copy would be taken for it.
+    // If peers could not reach the original, they would accept the clone in its place.
     if (!host || !this.#isHeardSince(host, startedAt)) return
     const { node } = host
-    // A way that was just mended is clear, and has no link yet (seed 2004), or one that the other end has closed (seed 110501).
+    // A route whose fault has just ended may have no link yet, or a link that the other end has closed.
     const wasLinked = cluster.hosts.some((other) => hears(other, host) && hears(host, other))
     const clone = cluster.cloneOf(host)
     this.#context.note('clone', `${clone.name} runs as ${host.name}`)
@@ -35,11 +39,11 @@ export class CloneFaultKind {
       await wait(time, POLL_MS)
     if (wasLinked && isHeard() && clone.fatal === null) violations.add('G3', `${clone.name} runs beside ${host.name}`)
     if (host.node !== node && host.fatal?.includes('name-taken'))
-      violations.add('G11', `${host.name} ended because of its twin: ${host.fatal}`)
+      violations.add('G11', `${host.name} ended because of its clone: ${host.fatal}`)
     cluster.crash(clone, 'reset', false)
   }
 
-  /** By all others, and nothing was wrong with anybody. */
+  /** Whether the host, all other hosts and the routes to them have been free of faults since then. */
   #isHeardSince(host: Host, since: number): boolean {
     const { world, stability } = this.#context
     return world.cluster.hosts.every(({ name }) => stability.isRouteClearSince(host.name, name, since))

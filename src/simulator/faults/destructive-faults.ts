@@ -1,5 +1,6 @@
-// What destroys copies: a wiped disk, damage at rest, reads that fail, a record gone from memory, a disk from the past. How much may be lost at a time is
-// `losses.ts`. Invariant: whatever is destroyed is noted there first, or at once, and damage that a node overlooks is told.
+// Faults that destroy copies: a wiped disk, corruption at rest, read errors, a record lost from memory and a restored
+// old backup. Every loss is recorded in `losses.ts`, which limits how many can happen at a time. Corruption that a node
+// fails to detect is a G13 violation.
 
 import { sameTokenTombstones } from '../../core/causality/attempts.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
@@ -18,12 +19,12 @@ import type { FaultContext } from './fault-context.ts'
 
 /** Longer than any operation. */
 const QUIET_MS = 3000
-/** Milliseconds to wait for a moment in which all is synced. */
+/** How many milliseconds to wait for a moment at which everything is synced. */
 const STILL_TRIES = 50
 
 export class DestructiveFaultKinds {
   readonly #context: FaultContext
-  /** Hosts that were given a disk from the past, and have not served since. */
+  /** Hosts that were restored from an old backup and have not served since. */
   readonly #outdated = new Set<string>()
 
   constructor(context: FaultContext) {
@@ -35,7 +36,7 @@ export class DestructiveFaultKinds {
     cluster.onEnd.push(({ name, fatal }) => {
       if (fatal?.includes('older copy') === true) this.#outdated.delete(name)
     })
-    // Nobody who remembers has heard of it.
+    // The host serves from an old backup, so no peer that could detect the rollback has done so.
     cluster.onServing.push(({ name }) => {
       if (this.#outdated.delete(name)) context.world.disksTrusted = false
     })
@@ -52,7 +53,10 @@ export class DestructiveFaultKinds {
     await this.#backWithNewStorage(host, durationMs)
   }
 
-  /** Bits flip in the middle of files. Often one alone, in the log: among several one that is noticed hides one that is not. */
+  /**
+   * Flips bits in the middle of files. Half of the time it flips a single bit in the WAL, because with several flips a
+   * detected one would hide an undetected one.
+   */
   rot(durationMs: number): Promise<void> {
     const isLog = (name: string): boolean => numberOf('segment', name) !== null
     if (this.#context.random.chance(0.5))
@@ -63,12 +67,15 @@ export class DestructiveFaultKinds {
     )
   }
 
-  /** A sector lies where another one belongs. */
+  /** Moves a sector to the wrong offset in its file. */
   misdirect(durationMs: number): Promise<void> {
     return this.#corrupt('misdirected-write', durationMs, ({ disk }) => places(disk.misplaceBeforeLastSync()))
   }
 
-  /** EIO from some reads of one start. What was unreadable then can be read at the next one, and is older than all that came since. */
+  /**
+   * Fails some reads of one start with EIO. The data is readable again at the next start, when it is older than
+   * everything written since.
+   */
   failReads(durationMs: number): Promise<void> {
     const readError = this.#context.random.pick([0.2, 0.5, 0.8])
     return this.#corrupt('failed-read', durationMs, ({ disk }) => {
@@ -77,7 +84,10 @@ export class DestructiveFaultKinds {
     })
   }
 
-  /** Damage at rest: it must be noticed, or do no harm. `inject` says what it did; empty: it found nothing, and this was a power cut. */
+  /**
+   * Corrupts data at rest, which must be either detected or harmless. `inject` describes what it did. It returns '' if
+   * it found nothing to corrupt, and the fault then counts as a power cut.
+   */
   async #corrupt(kind: FaultKind, durationMs: number, inject: (host: Host) => string): Promise<void> {
     const { time, losses } = this.#context
     const host = this.#expendable()
@@ -92,18 +102,19 @@ export class DestructiveFaultKinds {
     const { starts } = host
     await this.#backWithNewStorage(host, durationMs)
     const { node } = host
-    // Another fault may have let it start before: then that start was told.
+    // If another fault restarted the host first, that earlier start was the one to report the corruption.
     if (!node || host.starts !== starts + 1 || done === '') return
     while (host.node === node && !host.serving) await wait(time, 50)
     const after = host.node?.components?.storage
     if (host.node !== node || !after) return
-    // It says that nothing is damaged: then nothing that was synced may be missing.
+    // Recovery reported no corruption, so nothing that was synced may be missing.
     if (after.recovery.corrupted.length === 0 && !after.recovery.isNew) this.#expectAll(host, clocks, after)
   }
 
   /**
-   * One record vanishes from one home's memory, and the tree with it: only a comparison of trees can find that. While all homes say the
-   * same of the key: what comes to it afterwards makes a new record there, which nothing tells from one that has superseded the rest.
+   * Removes one record from one primary's memtable and Merkle tree, which only a tree comparison can detect. All
+   * primaries must agree on the key, and clients must leave it alone: a later write would create a new record there
+   * that looks as if it had superseded the lost one.
    */
   async loseRecord(): Promise<void> {
     const { world, time, random, losses } = this.#context
@@ -112,7 +123,7 @@ export class DestructiveFaultKinds {
     const keys = [...history.keys.values()].filter((key) => !key.quiet && this.#canLoseRecord(key))
     if (keys.length === 0) return
     const key = random.pick(keys)
-    // What is under way (repair behind answers, too) must not touch it any more.
+    // Wait for operations in progress, including background read repair, to finish.
     key.quiet = true
     await wait(time, QUIET_MS)
     const primaries = primariesOf(cluster, key)
@@ -130,7 +141,10 @@ export class DestructiveFaultKinds {
     components.indexes.forget(key.partition)
   }
 
-  /** A directory is put back as it was some time ago: nothing but unique dots is promised from then on. */
+  /**
+   * Restores an earlier image of a data directory. If no peer detects it, most guarantees are suspended (see
+   * `disksTrusted`).
+   */
   async oldDisk(durationMs: number): Promise<void> {
     const { world, time, losses, operator } = this.#context
     const host = this.#expendable()
@@ -146,12 +160,12 @@ export class DestructiveFaultKinds {
     await operator.backAfter(host, durationMs)
   }
 
-  /** Also one that does not run. */
+  /** Picks a host whose copies may be destroyed, whether or not it is running. */
   #expendable(): Host | null {
     return this.#context.victim(({ name }) => this.#context.losses.mayLose(name))
   }
 
-  /** Links are told to the new storage and dismissed for the old one: everybody's way is disturbed for a while. */
+  /** Peers drop their links to the old storage and connect to the new one, which briefly disturbs all routes. */
   async #backWithNewStorage(host: Host, durationMs: number): Promise<void> {
     const { stability, operator } = this.#context
     stability.disturb('everything')
@@ -160,8 +174,8 @@ export class DestructiveFaultKinds {
   }
 
   /**
-   * All that it ever received, by partition, at a moment when everything is on the disk: what a lost batch would be missing from, though
-   * its writes were superseded since. Empty: there was no such moment in a while.
+   * Copies the partition clocks at a moment when everything is synced. They reveal a lost batch even if its writes were
+   * later superseded. Returns an empty map if no such moment comes in time.
    */
   async #clocksWhenSynced(storage: Storage): Promise<ReadonlyMap<PartitionId, DotSet>> {
     for (let left = STILL_TRIES; storage.lastLsn > storage.syncedLsn; left--) {
@@ -178,15 +192,15 @@ export class DestructiveFaultKinds {
       if (lost.isEmpty) continue
       violations.add(
         'G13',
-        `${host.name} started over damaged bytes without a word, and lacks ${lost.toString()} of partition ${partition}`,
+        `${host.name} started on corrupt data without reporting it, and lacks ${lost.toString()} of partition ${partition}`,
       )
     }
-    trace(`damage on ${host.name} did no harm`)
+    trace(`checked ${host.name} for unreported corruption`)
   }
 
   #canLoseRecord(key: KeyHistory): boolean {
     const { cluster } = this.#context.world
-    // Whoever is given the partition would take the loss for a supersession.
+    // A node that is being streamed the partition would treat the lost record as superseded.
     if (cluster.isChanging) return false
     if (key.suspended || key.settings.durability === 'memory' || cluster.serving.length < cluster.hosts.length)
       return false

@@ -1,5 +1,6 @@
-// What befalls disks without taking anything that was synced: slow, full, failing to sync, or without power at one chosen operation.
-// Knows nothing of files and formats. Invariant: faults of one disk add up; each takes back only its own, and its host is on its way back then.
+// Disk faults that destroy no synced data: a slow disk, a full disk, fsync failures and a power cut at a chosen
+// operation. Faults on one disk can overlap. When one ends, it undoes only its own setting and restarts the host if
+// that is down.
 
 import type { FaultKind } from '../seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
@@ -26,7 +27,7 @@ export class DiskFaultKinds {
     await this.#degrade(host, 'full-disk', ['capacityBytes', host.disk.usedBytes + space], durationMs)
   }
 
-  /** Pages that a failed sync has given up are gone with the next power cut, at the latest: often it comes soon. */
+  /** Pages dropped by a failed fsync are lost at the next power cut, so this fault often ends with one. */
   async failSync(durationMs: number): Promise<void> {
     const host = this.#soundIn('syncError')
     if (!host) return
@@ -61,7 +62,7 @@ export class DiskFaultKinds {
     if (!host.process?.alive) await operator.backAfter(host, durationMs)
   }
 
-  /** What was only promised to memory is lost with it. */
+  /** A power cut destroys the host's copies in buckets with `memory` durability. */
   #mayLosePower({ name }: Host): boolean {
     const { world, losses } = this.#context
     const hasVolatile = [...world.history.keys.values()].some((key) => key.settings.durability === 'memory')

@@ -1,5 +1,5 @@
-// What a fault of any kind has at hand: whom it may hit, how it is told, how it ends a run. Knows nothing of the kinds. Invariant: a host
-// that some fault keeps down is no other fault's victim, and a copy that goes with a run is noted as lost.
+// Helpers that all faults share, to pick a victim, record a fault and crash a host. A host that one fault keeps down is
+// never the victim of another. Copies that a crash destroys are recorded as lost.
 
 import type { SeededRandom } from '../seeded-random.ts'
 import type { FaultKind } from '../seed-plan.ts'
@@ -14,11 +14,14 @@ export class FaultContext {
   readonly world: World
   readonly time: VirtualTime
   readonly stability: Stability
-  /** Of the fault that is just beginning, which takes hold of it: each has a stream of its own, so that none changes another's draws. */
+  /**
+   * The random stream of the fault that is starting, which must capture it before its first await. Each fault has its
+   * own stream, so that removing one does not change the others.
+   */
   random: SeededRandom
   readonly losses: Losses
   readonly operator: Operator
-  /** Faults noted so far. */
+  /** The number of faults so far. */
   count = 0
 
   constructor(world: World, stability: Stability) {
@@ -31,7 +34,7 @@ export class FaultContext {
     this.operator = new Operator(world)
   }
 
-  /** The fault of this number is next. */
+  /** Selects the random stream for the fault with this number. */
   begin(number: number): void {
     this.random = this.world.cluster.random.fork(`fault ${number}`)
   }
@@ -47,13 +50,13 @@ export class FaultContext {
     return candidates.length > 0 ? this.random.pick(candidates) : null
   }
 
-  /** Ends the run of a host; without a disk that is the loss of all it held. */
+  /** Crashes a host. A host without a disk loses all its data. */
   end(host: Host, how: 'reset' | 'silent', powerCut: boolean): void {
     const { cluster, plan, history } = this.world
     cluster.crash(host, how, powerCut)
     if (plan.memory) this.losses.note(host.name)
     if (!powerCut || plan.memory) return
-    // What was only promised to memory went with the power.
+    // A power cut loses the writes to buckets with `memory` durability.
     const volatile = [...history.keys.values()].filter((key) => key.settings.durability === 'memory')
     if (volatile.length === 0) return
     this.losses.note(host.name)

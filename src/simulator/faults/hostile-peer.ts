@@ -1,5 +1,6 @@
-// A stranger on the peer port: noise, impossible lengths, half frames, frames out of turn, wrong names and wrong secrets. It must cost a
-// node a connection, nothing more. Invariant: it never gets past the handshake, so nothing it says may have an effect.
+// An intruder on a simulated peer port, which sends random bytes, impossible lengths, partial frames, frames out of
+// order, wrong names and wrong secrets. It never completes the handshake, so it must have no effect beyond a closed
+// connection.
 
 import { crc32 } from 'node:zlib'
 import { encodeFrame } from '../../protocol/codec.ts'
@@ -50,7 +51,7 @@ function payloads(random: SeededRandom, plan: SeedPlan): Uint8Array[] {
     peerAddress: 'intruder:7481',
     clientAddress: 'intruder:7480',
     clusterId: random.pick([null, '11111111-1111-1111-1111-111111111111']),
-    // Never the cluster's own: without secrets that alone keeps a stranger out.
+    // Without secrets, only the cluster name keeps an intruder out, so do not use the real one then.
     clusterName: plan.secrets.length > 0 ? random.pick(['simulated', 'another']) : 'another',
     nonce: random.bytes(24),
     table: random.bytes(random.integer(0, 40)),

@@ -1,5 +1,5 @@
-// Breaks things, one after the other from the seed's own stream: picks a kind and a duration, and holds the table of what each kind is.
-// Whom it hits and what that means is each kind's own. Invariant: every fault is counted, traced, told to `stability.ts`, and ends.
+// Injects faults at random times, choosing a kind and a duration from the seed, and maps each kind to its
+// implementation. Every fault is counted, traced and recorded in `stability.ts`, and every fault ends.
 
 import type { FaultKind } from '../seed-plan.ts'
 import type { Stability } from '../stability.ts'
@@ -19,15 +19,18 @@ import type { Operator } from './operator.ts'
 import { ProcessFaultKinds } from './process-faults.ts'
 import { CloneFaultKind } from './clone-fault.ts'
 
-/** From its beginning to its end; one that is impossible now ends at once, without a note. */
+/** Resolves when the fault has ended. A fault that is not possible right now returns at once and is not counted. */
 type Fault = (durationMs: number) => Promise<void>
 
-/** Whoever is left alone for so long must serve, whatever else there was before. Once in a seed is enough. */
+/**
+ * Long enough that the availability checker expects fault-free nodes to serve, whatever happened before. At most one
+ * such fault runs per seed.
+ */
 const LONG_MS = 6000
 
 /**
- * What these are to show, nearly any other fault excuses or prevents. So the first of each in a seed has the cluster to itself: those before
- * it get some time to end, and none begins meanwhile.
+ * Almost any concurrent fault prevents or excuses what these kinds test. So the first of each in a seed runs alone:
+ * earlier faults get some time to end, and no new ones start.
  */
 const FIRST_ALONE: ReadonlySet<FaultKind> = new Set(['long-split', 'clone'])
 const CALMING_MS_MAX = 2000
@@ -39,7 +42,7 @@ export class FaultInjector {
   constructor(world: World, stability: Stability) {
     this.#context = new FaultContext(world, stability)
     this.#faults = faultsWith(this.#context)
-    // One that ends again before it serves is still the same trouble.
+    // If a host crashes again before it serves, that counts as the same outage.
     const down = new Set<string>()
     world.cluster.onEnd.push(({ name }) => {
       if (!down.has(name)) stability.begin(name)
@@ -63,7 +66,7 @@ export class FaultInjector {
     return this.#context.count
   }
 
-  /** Injects until told to stop; resolves when the last fault has been mended. */
+  /** Injects faults until `until` returns true, and resolves when the last one has ended. */
   async run(until: () => boolean): Promise<void> {
     const { world, time } = this.#context
     const when = world.cluster.random.fork('times of faults')
@@ -75,7 +78,7 @@ export class FaultInjector {
       if (world.leftOut.faults.has(number)) continue
       this.#context.begin(number)
       world.begun.faults.add(number)
-      // One that is impossible now gives way to another.
+      // If the chosen kind is not possible right now, try another.
       for (let attempt = 0, before = this.count; attempt < 5 && this.count === before; attempt++) {
         const kind = this.#context.random.pick(world.plan.faults)
         if (kind === 'long-split' && world.faults.has(kind)) continue

@@ -1,12 +1,12 @@
-// What clients do to a cluster: all at once, all on one key, blindly one beside the other, with huge values. Changes what the clients
-// choose for a while (`World.load`). Knows nothing of hosts. Invariant: when a fault ends its load is the ordinary one again.
+// Load faults: bursts, a hot key, floods of blind writes and huge values. Each sets `World.load`, which steers the
+// clients' choices, and resets it when the fault ends.
 
 import type { FaultKind } from '../seed-plan.ts'
 import { wait } from '../virtual-clock.ts'
 import type { Load } from '../world.ts'
 import type { FaultContext } from './fault-context.ts'
 
-/** Longer ones find nothing more. */
+/** Longer load faults would slow the run without testing anything more. */
 const DURATION_MS_MAX = 1500
 const FLOOD_MS_MAX = 300
 const HUGE_BYTES = 120_000
@@ -18,7 +18,7 @@ export class LoadFaultKinds {
     this.#context = context
   }
 
-  /** Hardly any pause between one operation and the next. */
+  /** Clients hardly pause between operations. */
   burst(durationMs: number): Promise<void> {
     return this.#for('burst', Math.min(durationMs, DURATION_MS_MAX), 'of all clients', { pace: 0.15 })
   }
@@ -28,7 +28,7 @@ export class LoadFaultKinds {
     return this.#for('hot-key', Math.min(durationMs, DURATION_MS_MAX), `${hot.bucket}/${hot.key}`, { hot, pace: 0.5 })
   }
 
-  /** Everybody writes the same key and has seen nothing. */
+  /** All clients write the same key without a context. */
   siblingFlood(durationMs: number): Promise<void> {
     const hot = this.#someKey()
     const load = { hot, pace: 0.15, isBlind: true }

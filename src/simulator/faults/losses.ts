@@ -1,5 +1,5 @@
-// How many copies may be destroyed, and when the next may be: at most W − 1 disks between two completed repairs (G1). Knows what was
-// destroyed since the last one. Invariant: without `mayLose()` nothing is destroyed.
+// Limits data loss to what G1 tolerates: at most W − 1 disks between two completed repairs. A fault must ask
+// `mayLose()` before it destroys anything.
 
 import { formatDot } from '../../core/causality/dot.ts'
 import type { Storage } from '../../storage/storage.ts'
@@ -13,9 +13,9 @@ export class Losses {
   /** Hosts whose copies were destroyed since the last completed repair. */
   readonly #lost = new Set<string>()
   #isUntouched = true
-  /** Keys on which strict reads prove nothing until they are repaired. */
+  /** Keys for which strict reads are not checked until they are repaired. */
   readonly #suspended = new Set<KeyHistory>()
-  /** Of keys that are only promised to memory: whose process ended since the key was last repaired, with something of it not on disk. */
+  /** For each key with `memory` durability, the hosts that crashed with unsynced data for it since its last repair. */
   readonly #ended = new Map<KeyHistory, Set<string>>()
 
   constructor(world: World) {
@@ -28,13 +28,13 @@ export class Losses {
     return lossesMax > 0 && (this.#lost.has(host) ? false : this.#lost.size < lossesMax)
   }
 
-  /** Only when nothing else is lost. */
+  /** True if no destroyed copy is awaiting repair. */
   get isWhole(): boolean {
     this.tick()
     return this.#lost.size === 0
   }
 
-  /** Nothing was ever destroyed: all that anybody has seen is still somewhere. */
+  /** True if nothing was ever destroyed, so everything that a client has seen is still on some node. */
   get isUntouched(): boolean {
     return this.#isUntouched && !this.#world.plan.memory
   }
@@ -44,7 +44,7 @@ export class Losses {
     this.#lost.add(host)
   }
 
-  /** A copy of these keys was lost without the node's knowing. */
+  /** Records that a node lost its copy of these keys without being able to notice. */
   suspend(keys: Iterable<KeyHistory>): void {
     for (const key of keys) {
       key.suspended = true
@@ -54,8 +54,8 @@ export class Losses {
   }
 
   /**
-   * What is only promised to memory goes with its process, as far as the disk had not taken it: such a write survives the loss of fewer
-   * than W processes (of all that a power cut ends at once, its injector takes care).
+   * With `memory` durability, a process loses its unsynced writes when it ends, so a write survives only the loss of
+   * fewer than W processes. `FaultContext.end` accounts for the additional losses of a power cut.
    */
   processEnded(host: Host): void {
     const { plan, history, cluster } = this.#world
@@ -74,7 +74,7 @@ export class Losses {
     }
   }
 
-  /** Notices completed repairs. */
+  /** Detects completed repairs. */
   tick(): void {
     const { cluster, history, trace } = this.#world
     if (this.#lost.size === 0 && this.#suspended.size === 0) return
@@ -95,7 +95,7 @@ export class Losses {
     this.#lost.clear()
   }
 
-  /** Every home knows every acknowledged write, and holds what any of them holds. */
+  /** Whether every primary has received every acknowledged write and, for a suspended key, holds the same versions. */
   #isEverywhere(key: KeyHistory): boolean {
     const { cluster } = this.#world
     const storages = primariesOf(cluster, key).map((primary) => cluster.host(primary).node?.components?.storage)

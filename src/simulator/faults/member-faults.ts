@@ -1,5 +1,5 @@
-// Members come, go, and weigh more or less, while all else goes on. Knows the operator's means: to start a machine, and to ask a member for
-// a change. Invariant: there are never fewer hosts than the cluster was founded with.
+// Membership changes under load: nodes join, leave, are replaced and change weight or zone. The faults do only what an
+// operator could: start a machine, or ask a member for a change. The cluster never shrinks below its initial size.
 
 import type { Change } from '../../core/membership/changes.ts'
 import { losesDisks } from '../seed-plan.ts'
@@ -10,13 +10,16 @@ import type { FaultContext } from './fault-context.ts'
 import type { NetworkFaultKinds } from './network-faults.ts'
 import { between } from './network-shapes.ts'
 
-/** More than the cluster was founded with. */
+/** How far the cluster may grow beyond its initial size. */
 const GUESTS_MAX = 3
 const POLL_MS = 100
-/** Whoever is away holds up a change; the fault is over all the same, and the change goes on. */
+/**
+ * An unreachable node blocks a change. After this time the fault ends anyway, and the change continues in the
+ * background.
+ */
 const TIMEOUT_MS = 15_000
 const POLLS_MAX = 10
-/** A step is told to all within a few of these. */
+/** A step of a change reaches all nodes within a few of these intervals. */
 const GLANCE_MS = 1
 const GLANCES_MAX = 5000
 const KEYS_TRIED = 300
@@ -54,14 +57,14 @@ export class MemberFaultKinds {
     const pauseMs = this.#context.random.pick([null, 50, 500])
     await this.#whileMoving(async () => {
       await this.#propose(change, 'leave')
-      // Whoever does not see it happen at once asks again.
+      // An operator who sees no immediate effect repeats the request.
       if (pauseMs === null) return
       await wait(this.#context.time, pauseMs)
       if (cluster.hosts.includes(host)) await this.#propose(change, null)
     })
   }
 
-  /** One that goes, or has died with its disk, gives its place to a newcomer. */
+  /** Replaces a node that is leaving, or that died with its disk, by a new one. */
   async replace(): Promise<void> {
     const { random, losses, world } = this.#context
     const { cluster, plan } = world
@@ -82,7 +85,8 @@ export class MemberFaultKinds {
       if (isFirst) cluster.start(replacement)
       await this.#propose(goes, 'replace')
       if (!isFirst) cluster.start(replacement)
-      // Whoever was asked may have died before he told it, and nobody would ever do without the dead one.
+      // The node that took the request may crash before gossiping it, which would leave the dead member in the ring
+      // forever.
       for (let polls = 1; isDead && this.#isMember(name); polls++) {
         await wait(this.#context.time, POLL_MS)
         if (polls % POLLS_MAX === 0) await this.#propose(goes, null)
@@ -97,12 +101,13 @@ export class MemberFaultKinds {
     const host = world.cluster.host(change.name)
     if (world.plan.memory || !host.serving || random.chance(0.6))
       return this.#whileMoving(() => this.#propose(change, 'reweigh'))
-    this.#context.note('reweigh', `${JSON.stringify(change)} by a start`)
+    this.#context.note('reweigh', `${JSON.stringify(change)} by a restart`)
     host.attributes = { weight: change.weight, zone: change.zone === '' ? null : change.zone }
     await this.#whileMoving(async () => {
       this.#context.end(host, 'reset', false)
       world.cluster.start(host)
-      // Its node asks for it once it is among the others again, if nobody has asked for something else since.
+      // The restarted node proposes its new attributes once it has reconnected, unless another change to them came
+      // first.
       for (let waitedMs = 0; waitedMs < TIMEOUT_MS && !this.#isHeld(change); waitedMs += POLL_MS)
         await wait(this.#context.time, POLL_MS)
     })
@@ -114,7 +119,7 @@ export class MemberFaultKinds {
     return holders.some((holder) => holder.name === name && holder.weight === weight && holder.zone === zone)
   }
 
-  /** In the middle of a change some hear nothing more of those who have taken a step. */
+  /** Partitions the network in the middle of a change, between nodes that have taken a step and nodes that have not. */
   async splitTables(durationMs: number): Promise<void> {
     const change = this.#otherAttributes()
     const wanted = Math.max(...this.#stages.values()) + this.#context.random.integer(1, 4)
@@ -141,7 +146,10 @@ export class MemberFaultKinds {
     }
   }
 
-  /** Clients are at one of these keys after the other meanwhile, on whatever side they are: what is not there is soon there for some. */
+  /**
+   * During the fault, clients on both sides use each of these keys in turn, so an absent key soon exists on one side
+   * only.
+   */
   async #whileUsed(
     keys: readonly HotKey[],
     sides: NonNullable<Load['sides']>,
@@ -161,8 +169,8 @@ export class MemberFaultKinds {
   }
 
   /**
-   * Who is not to hear of it: a quorum of the homes that some key had, while the others have one of those that it is to have. `keys`: such,
-   * and nobody has used them yet.
+   * Chooses the nodes to cut off (`never`), so that they are a quorum of some key's old primaries while the other nodes
+   * are a quorum of its new ones. `keys` lists unused keys with that property.
    */
   #unknowing(behind: readonly string[]): { readonly never: readonly string[]; readonly keys: readonly HotKey[] } {
     const { random, world } = this.#context
@@ -186,7 +194,7 @@ export class MemberFaultKinds {
     return { never: never ?? [first], keys }
   }
 
-  /** How far each has come: three steps a transition. */
+  /** Each node's progress through membership changes, at three steps per transition. */
   get #stages(): ReadonlyMap<string, number> {
     const stages = new Map<string, number>()
     for (const { name, node } of this.#context.world.cluster.hosts) {
@@ -206,13 +214,16 @@ export class MemberFaultKinds {
     return this.#context.victim((candidate) => candidate.serving && !leaving.has(candidate.name))
   }
 
-  /** As far as anybody says otherwise: all may be down. */
+  /** Whether any running node lists the member. Also true if all nodes are down. */
   #isMember(name: string): boolean {
     const tables = this.#context.world.cluster.hosts.flatMap(({ node }) => node?.components?.membership.table ?? [])
     return tables.length === 0 || tables.some(({ names }) => names.includes(name))
   }
 
-  /** Until a comparison has found it: whoever were given the partition meanwhile would take the loss for a supersession. */
+  /**
+   * Membership must not change until anti-entropy has restored a lost record, because a new primary would treat it as
+   * superseded.
+   */
   get #isRecordLost(): boolean {
     return [...this.#context.world.history.keys.values()].some(({ quiet }) => quiet)
   }
@@ -226,9 +237,12 @@ export class MemberFaultKinds {
     )
   }
 
-  /** Through whoever can be asked. Until he has written it down, which takes a slow disk long, or is gone. */
+  /**
+   * Proposes a change through any eligible node. Waits until that node has persisted it, which is slow on a slow disk,
+   * or has crashed.
+   */
   async #propose(change: Change, kind: 'leave' | 'replace' | 'reweigh' | null): Promise<void> {
-    // Who has only come would send whoever asks elsewhere.
+    // A node that is still joining would refuse the proposal.
     const through = this.#context.victim(
       ({ name, node }) => node?.components?.membership.table?.transitions.mayPropose(name) === true,
     )
@@ -241,7 +255,7 @@ export class MemberFaultKinds {
     while (!isReported && through.node === node) await wait(this.#context.time, GLANCE_MS)
   }
 
-  /** From before it begins until all have heard that it is over. */
+  /** Marks the membership as changing, from before the change begins until all nodes know that it is complete. */
   async #whileMoving(change: () => Promise<void> | void): Promise<void> {
     const { world, time } = this.#context
     world.membersMove.now++

@@ -1,5 +1,5 @@
-// What befalls the ways between hosts: cut in some shape, flapping, slow, lossy, reset, in fragments, or with a stranger at the door.
-// Knows nothing of what is sent. Invariant: a way is healed when the last fault that holds it cut lets go, and never before.
+// Network faults: partitions of various shapes, flapping, delay, loss, resets, fragmentation and an intruder. Cuts can
+// overlap, and a route is restored only when the last fault that cuts it has ended.
 
 import { primariesOf } from '../holdings.ts'
 import { NO_NETWORK_FAULTS } from '../network.ts'
@@ -14,7 +14,7 @@ import { between, type Cut, isolate } from './network-shapes.ts'
 
 export class NetworkFaultKinds {
   readonly #context: FaultContext
-  /** Directed ways, by how many faults hold them cut. */
+  /** For each directed route, the number of faults that are cutting it. */
   readonly #cuts = new Map<string, number>()
   #lossyFaults = 0
 
@@ -35,7 +35,10 @@ export class NetworkFaultKinds {
     for (const cut of cuts) this.#release(cut)
   }
 
-  /** The homes of the key that is written most on one side, and at least two hosts on the other: there stand-ins take all of it. */
+  /**
+   * Separates the primaries of the most written key from at least two other hosts, on whose side fallbacks take all its
+   * writes.
+   */
   partFromPrimaries(durationMs: number): Promise<void> {
     const { cluster, history } = this.#context.world
     const keys = [...history.keys.values()].filter(({ conflict }) => conflict === 'siblings')
@@ -83,7 +86,10 @@ export class NetworkFaultKinds {
     stability.end('everything')
   }
 
-  /** What a node does to its own links when an operator asks for it: everything later, some of it never, one member not at all. */
+  /**
+   * Uses a node's own link impairment, as an operator can: it delays all messages, may drop some and cuts off one
+   * member.
+   */
   async impair(durationMs: number): Promise<void> {
     const { time, stability, random } = this.#context
     const host = this.#context.victim()
@@ -101,7 +107,7 @@ export class NetworkFaultKinds {
     stability.end('everything')
   }
 
-  /** TCP as it may be: no trouble, so nothing that anybody could blame. */
+  /** TCP may always fragment writes, so this fault excuses no unavailability. */
   async fragments(durationMs: number): Promise<void> {
     const { network } = this.#context.world.cluster
     this.#context.note('fragments', `for ${durationMs.toFixed(0)}`)

@@ -1,10 +1,10 @@
-// The shapes in which networks fall apart: which directed ways are cut. Pure. Host names in, pairs out.
+// Shapes of network partitions. Each function takes host names and returns the directed routes to cut.
 
 import type { SeededRandom } from '../seeded-random.ts'
 
 export type Cut = readonly [from: string, to: string]
 
-/** Both ways between each of these and each of those. */
+/** Cuts both directions between every host in `as` and every host in `bs`. */
 export function between(as: readonly string[], bs: readonly string[]): Cut[] {
   return as.flatMap((a) =>
     bs.flatMap((b): Cut[] =>
@@ -23,21 +23,21 @@ export function isolate(random: SeededRandom, hosts: readonly string[]): Cut[] {
   return between([alone], hosts)
 }
 
-/** Two sides, each complete in itself. */
+/** Two sides, each fully connected internally. */
 export function split(random: SeededRandom, hosts: readonly string[]): Cut[] {
   const mixed = random.shuffle(hosts)
   const at = random.integer(1, Math.ceil(hosts.length / 2) + 1)
   return between(mixed.slice(0, at), mixed.slice(at))
 }
 
-/** Everybody sees only two neighbours: every majority is another one. */
+/** Each host reaches only its two neighbors, so no two hosts see the same majority. */
 export function ring(random: SeededRandom, hosts: readonly string[]): Cut[] {
   const mixed = random.shuffle(hosts)
   const isNeighbour = (i: number, j: number): boolean => Math.abs(i - j) === 1 || Math.abs(i - j) === mixed.length - 1
   return mixed.flatMap((a, i) => mixed.flatMap((b, j): Cut[] => (i !== j && !isNeighbour(i, j) ? [[a, b]] : [])))
 }
 
-/** Two sides that only one host in the middle sees both of. */
+/** Two sides, and one host that reaches both. */
 export function bridge(random: SeededRandom, hosts: readonly string[]): Cut[] {
   const [, ...others] = random.shuffle(hosts)
   const at = Math.max(1, Math.floor(others.length / 2))

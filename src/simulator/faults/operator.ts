@@ -1,5 +1,5 @@
-// Who starts hosts again: after a fault, between faults, and when all faults have ended, with an empty disk or a larger budget where
-// that is the way out. Knows nothing of the kinds of faults. Invariant: a host that a fault keeps down stays down until it is let go.
+// The simulated operator, which restarts hosts after faults and at the end of a run. Where necessary it gives a host an
+// empty disk or a larger quota. A host that a fault keeps down is not restarted until the fault releases it.
 
 import { NO_NETWORK_FAULTS } from '../network.ts'
 import type { Host } from '../simulated-cluster.ts'
@@ -38,14 +38,14 @@ export class Operator {
   }
 
   bringBack(host: Host): void {
-    // It may have left, or been destroyed, while some fault still had it in hand.
+    // The host may have left the cluster or been destroyed during the fault.
     if (host.process?.alive || this.keepsDown(host) || !this.#world.cluster.hosts.includes(host)) return
-    // A disk from before a replacement, or an older copy, never serves again: its operator gives the node an empty one.
+    // A disk that was replaced, or restored from an old backup, can never serve again, so the node gets an empty one.
     if (/has another storage now|older copy/.test(host.fatal ?? '')) host.disk.wipe()
     this.#world.cluster.start(host)
   }
 
-  /** A node whose budget is used up takes few hints: its operator starts it again with a larger one. */
+  /** A node that has reached its storage quota accepts few hints, so the operator restarts it with a larger quota. */
   enlarge(host: Host): void {
     const storage = host.node?.components?.storage
     if (!host.serving || !storage?.isFull || storage.stats.bytes > BYTES_ENOUGH || this.#world.plan.memory) return
@@ -54,7 +54,7 @@ export class Operator {
     this.#world.cluster.start(host)
   }
 
-  /** The end of all faults, for the proof that what was broken heals. */
+  /** Ends all faults, so that convergence can be checked. */
   clearAllFaults(): void {
     const { cluster } = this.#world
     cluster.network.faults = NO_NETWORK_FAULTS

@@ -1,5 +1,5 @@
-// What befalls processes: killed, without power, stopped, paused, slowed; and a repair at a bad
-// moment. Knows nothing of networks and disks. Invariant: a host that has gone down is brought back when its fault ends.
+// Process faults: kills, power cuts, graceful stops, pauses, slowness and an operator-triggered repair at a bad moment.
+// A host that a fault takes down is restarted when the fault ends.
 
 import { QuorateError } from '../../errors.ts'
 import type { FaultKind } from '../seed-plan.ts'
@@ -22,7 +22,7 @@ export class ProcessFaultKinds {
     await this.#context.operator.backAfter(host, durationMs)
   }
 
-  /** SIGTERM: what is under way ends, everything is synced; then the process is gone. */
+  /** Models SIGTERM: the node finishes its requests, syncs everything and exits. */
   async stop(durationMs: number): Promise<void> {
     const { world, time, stability, losses, operator } = this.#context
     const host = this.#context.victim((candidate) => candidate.serving && this.#mayEnd(candidate))
@@ -32,7 +32,7 @@ export class ProcessFaultKinds {
     operator.keepDown(host)
     stability.begin(host.name)
     if (world.plan.memory) losses.note(host.name)
-    // A full disk has no room for saying goodbye.
+    // On a full disk, the node cannot record its clean shutdown.
     await Promise.race([node.lifecycle.drain(500).catch(unlessStorageFailed), wait(time, 1500)])
     stability.end(host.name)
     if (host.node === node) this.#context.end(host, 'reset', false)
@@ -79,11 +79,11 @@ export class ProcessFaultKinds {
     const host = this.#context.victim()
     if (!host?.node) return
     this.#context.note('repair-now', host.name)
-    // A node that dies meanwhile never answers.
+    // A node that crashes meanwhile never answers.
     await Promise.race([host.node.repairNow().catch(unlessStorageFailed), wait(this.#context.time, 3000)])
   }
 
-  /** Without disks every end of a run destroys copies. */
+  /** Without disks, every process exit destroys copies. */
   #mayEnd({ name }: Host): boolean {
     return !this.#context.world.plan.memory || this.#context.losses.mayLose(name)
   }

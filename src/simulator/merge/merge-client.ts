@@ -1,6 +1,6 @@
-// One client of `--merge`: reads all siblings with their context, merges them with the user's function, makes an edit and writes on top of
-// what it read; in a flood of siblings it edits without having read. Chooses keys, nodes and pauses from random streams of its own.
-// Invariant: one cycle at a time, and a value is only ever written under the context of the siblings that it was made of.
+// A client for `--merge`. It reads all siblings, merges them with the user's function, makes an edit and writes the
+// result back. During a sibling flood it edits without reading. A value is always written with the context of the
+// siblings from which it was made.
 
 import type { KeyOptions } from '../../coordinator/operations.ts'
 import type { CausalContext } from '../../core/causality/context-token.ts'
@@ -29,17 +29,20 @@ export interface MergeDeps {
   readonly keys: readonly KeyHistory[]
 }
 
-/** What a client read: one value, whatever it was made of, and what a write on top of it must say that it saw. */
+/** The result of a read: the merged value, the number of siblings, and the context for the next write. */
 interface Read {
   readonly value: Json
   readonly siblings: number
   readonly context: CausalContext | null
 }
 
-/** Between two edits, and between reading and writing: long enough for others to write meanwhile. */
+/**
+ * The pauses between two edits and between a read and its write. They are long enough for other clients to write
+ * meanwhile.
+ */
 const MEAN_PAUSE_MS = 300
 const MEAN_EDIT_MS = 80
-/** Of the edits, as many are on the hot key, or blind, while a fault wants them to be. */
+/** The fraction of edits that use the hot key, or are blind, during a load fault. */
 const LOAD_RATE = 0.8
 
 export class MergeClient {
@@ -80,7 +83,7 @@ export class MergeClient {
     return hot && this.#random.chance(LOAD_RATE) ? hot : this.#random.pick(keys)
   }
 
-  /** Reads, merges, and writes what came of it where it was more than one; the value as this client now sees it, or null. */
+  /** Reads the key and, if it has siblings, writes back their merge. Returns the value, or null if the read failed. */
   async reconcile(key: KeyHistory, host: Host): Promise<Json | null> {
     const read = await this.#read(key, host)
     if (read === null) return null
@@ -94,7 +97,7 @@ export class MergeClient {
     const read = isBlind ? { value: merging.initial, siblings: 0, context: null } : await this.#read(key, host)
     if (read === null) return
     await this.#pause(MEAN_EDIT_MS)
-    // Often through another node than it read from.
+    // Often write through a different node than the read used.
     const through = this.#random.chance(0.5) && host.serving ? host : this.#serving()
     if (through === null) return
     const number = ledger.edits.filter((made) => made.key === key).length + 1
@@ -105,7 +108,7 @@ export class MergeClient {
     await this.#write(write, read, value, key, through)
   }
 
-  /** Null: the read failed. */
+  /** Returns null if the read failed. */
   async #read(key: KeyHistory, host: Host): Promise<Read | null> {
     const { merging, laws, ledger, world } = this.#deps
     const outcome = await this.#requests.get(key, this.#options(key), host)
@@ -151,6 +154,6 @@ export class MergeClient {
 
 function jsonOf({ content }: Version): Json {
   const payload = content && payloadOf(content.bytes)
-  invariant(payload !== null, 'a value that no client of this run wrote')
+  invariant(payload !== null, 'every value read was written by a client of this run')
   return JSON.parse(payload) as Json
 }

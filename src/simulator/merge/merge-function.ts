@@ -1,33 +1,32 @@
-// What a user's own merge is to the simulator, what its clients do with a value, and what is wrong with an answer that no JSON could hold.
-// Pure but for the user's code, which runs under a limit that is handed in. Invariant: what the user's code is given is its own copy, and
-// what it gives is JSON.
+// Wraps the user's merge module. The user's code receives copies of its arguments, runs under a time limit and must
+// return JSON. Any failure of it becomes a `MergeFailed`.
 
 export type Json = null | boolean | number | string | readonly Json[] | { readonly [name: string]: Json }
 
-/** One change of one client's, under a name of its own. */
+/** One client's change to a value, with a unique id. */
 export interface Edit {
   readonly id: string
   readonly client: string
-  /** Of all edits of this key, from 1. */
+  /** The position among all edits of this key, counted from 1. */
   readonly number: number
 }
 
 /** The user's module. */
 export interface MergeModule {
-  /** What a client makes of siblings; the function under test. */
+  /** The function under test, which merges siblings into one value. */
   readonly merge: (siblings: Json[]) => unknown
-  /** What a client makes of a value when it changes it. */
+  /** Applies an edit to a value. */
   readonly change: (value: Json, edit: Edit, random: () => number) => unknown
-  /** What a key that nobody has written yet is taken for. */
+  /** The value of a key that has not been written yet. */
   readonly initial: Json
-  /** Of these edits, the ids of those that the value does not show. */
+  /** Returns the ids of the edits that the value does not reflect. */
   readonly lost: (edits: readonly Edit[], value: Json) => unknown
 }
 
-/** Runs the user's code, and ends it when it takes too long by throwing something with `isTimeout`. */
+/** Runs the user's code, and throws if it takes too long. */
 export type Limit = <T>(code: () => T) => T
 
-/** The user's code threw, came to no end, or gave what is no JSON: nothing more can be said of it. */
+/** The user's code threw, timed out or returned a value that is not JSON. This ends the run. */
 export class MergeFailed extends Error {
   readonly siblings: readonly Json[]
 
@@ -41,7 +40,7 @@ export class MergeFailed extends Error {
 export class MergeFunction {
   readonly #module: MergeModule
   readonly #limit: Limit
-  /** What the user's code was given last: of code that never returns, the only thing that is known. */
+  /** The last arguments passed to the user's code, to report if it times out. */
   #given: readonly Json[] = []
 
   constructor(module: MergeModule, limit: Limit) {
@@ -53,7 +52,7 @@ export class MergeFunction {
     return copyOf(this.#module.initial)
   }
 
-  /** Whatever of the user's code runs in there is limited as a whole: a limit costs more than most merges do. */
+  /** Applies one time limit to all user code inside `code`, because setting up a limit costs more than most merges. */
   limited<T>(code: () => T): T {
     try {
       return this.#limit(code)
@@ -63,7 +62,7 @@ export class MergeFunction {
     }
   }
 
-  /** Only within `limited`. */
+  /** Call only inside `limited`. */
   merge(siblings: readonly Json[]): Json {
     return this.#call(() => this.#module.merge(siblings.map(copyOf)), 'merge', siblings)
   }
@@ -99,7 +98,7 @@ function asJson(call: () => unknown, name: string, given: readonly Json[]): Json
   }
   const text: unknown = textOf(result, name, given)
   if (typeof text !== 'string')
-    throw new MergeFailed(`${name} returned ${String(result)}, which is no JSON; is a \`return\` missing?`, given)
+    throw new MergeFailed(`${name} returned ${String(result)}, which is not JSON; is a \`return\` missing?`, given)
   return JSON.parse(text) as Json
 }
 
@@ -107,7 +106,7 @@ function textOf(value: unknown, name: string, given: readonly Json[]): unknown {
   try {
     return JSON.stringify(value)
   } catch (error) {
-    throw new MergeFailed(`${name} returned what is no JSON: ${String(error)}`, given, { cause: error })
+    throw new MergeFailed(`${name} returned a value that is not JSON: ${String(error)}`, given, { cause: error })
   }
 }
 
@@ -119,7 +118,7 @@ function copyOf(value: Json): Json {
   return JSON.parse(JSON.stringify(value)) as Json
 }
 
-/** Equal for values that differ only in the order of an object's members. */
+/** Serializes a value with sorted object keys, so that their order does not affect comparisons. */
 export function canonical(value: Json): string {
   return JSON.stringify(value, (_name, inner: Json) => {
     if (inner === null || typeof inner !== 'object' || Array.isArray(inner)) return inner
@@ -127,14 +126,14 @@ export function canonical(value: Json): string {
   })
 }
 
-/** The default edit: adds its own id to a list. */
+/** The default `change`, which appends the edit's id to a list. */
 export function addToList(value: Json, edit: Edit): Json {
   if (!Array.isArray(value))
     throw new TypeError('without `change` the value must be a list; export `change(value, edit)` for other values')
   return [...(value as readonly Json[]), edit.id]
 }
 
-/** By default an edit is lost when its id stands nowhere in the value. */
+/** The default `lost`: an edit is lost if its id appears nowhere in the value. */
 export function lostByName(edits: readonly Edit[], value: Json): string[] {
   const names = new Set<string>()
   const walk = (inner: Json): void => {

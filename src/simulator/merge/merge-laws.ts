@@ -1,6 +1,6 @@
-// What a merge must be, for replicas and clients to come to one value whoever merges what first: the same again, in any order, in any
-// grouping, and no other for being done twice (a join of a semilattice: Shapiro et al., "Conflict-free Replicated Data Types", 2011).
-// Tried on every set of siblings that clients met. Pure; keeps the smallest counterexample to each law.
+// Clients converge on one value only if the merge is deterministic, commutative, associative and idempotent: a
+// semilattice join (Shapiro et al., "Conflict-free Replicated Data Types", 2011). These laws are tested on every set of
+// siblings that clients encounter, and the smallest counterexample to each is kept.
 
 import { canonical, type Json, type MergeFunction } from './merge-function.ts'
 
@@ -9,7 +9,7 @@ export type Law = 'determinism' | 'order' | 'grouping' | 'repetition'
 export const LAWS: readonly Law[] = ['determinism', 'order', 'grouping', 'repetition']
 
 export interface Counterexample {
-  /** Two ways to merge the same values, in words, and what came of each. */
+  /** Descriptions of two ways to merge the same siblings. `values` has their results. */
   readonly ways: readonly [string, string]
   readonly values: readonly [Json, Json]
   readonly siblings: readonly Json[]
@@ -21,7 +21,7 @@ export interface LawVerdict {
   smallest: Counterexample | null
 }
 
-/** Of more siblings only some orders are tried. */
+/** With more than three siblings, only some orders are tried. */
 const ORDERS_MAX = 6
 
 export class MergeLaws {
@@ -33,7 +33,7 @@ export class MergeLaws {
     return [...this.verdicts.values()].every(({ broken }) => broken === 0)
   }
 
-  /** The merged value; on the way all laws are tried. `siblings`: two or more. */
+  /** Merges two or more siblings, tests all laws on them and returns the merged value. */
   examine(merging: MergeFunction, siblings: readonly Json[]): Json {
     return merging.limited(() => this.#examine(merging, siblings))
   }
@@ -51,14 +51,14 @@ export class MergeLaws {
     if (siblings.length > 2) {
       const [first, second, ...others] = siblings as [Json, Json, ...Json[]]
       compare('grouping', 'the first two, then the others', merge(merge(first, second), ...others))
-      compare('grouping', 'the first with what came of the others', merge(first, merge(second, ...others)))
+      compare('grouping', 'the first with the merge of the others', merge(first, merge(second, ...others)))
     } else {
-      // Somebody else merges them too, and then both results meet.
+      // Another client merges the same pair, and its result becomes a sibling of the first.
       const [first, second] = siblings as [Json, Json]
-      compare('grouping', 'the first, then what came of both', merge(first, merge(first, second)))
+      compare('grouping', 'the first with the merge of both', merge(first, merge(first, second)))
     }
-    compare('repetition', 'and what came of it with itself', merge(merged, merged))
-    compare('repetition', 'and what came of it with all of them', merge(merged, ...siblings))
+    compare('repetition', 'the result with itself', merge(merged, merged))
+    compare('repetition', 'the result with all siblings', merge(merged, ...siblings))
     return merged
   }
 
@@ -76,7 +76,10 @@ function sizeOf({ siblings }: Counterexample): number {
   return JSON.stringify(siblings).length
 }
 
-/** Some permutations of 0 … count − 1, the given order first: all of three, of more the turned and reversed ones. */
+/**
+ * Permutations of 0 … count − 1, starting with the identity: rotations and their reversals. Up to three elements, these
+ * are all of them.
+ */
 function ordersOf(count: number): number[][] {
   const given = Array.from({ length: count }, (_, i) => i)
   const orders: number[][] = []

@@ -1,5 +1,5 @@
-// What one seed's clients did to the values: every edit with its fate, every merge with what went in and what came out. Decides which
-// edits are lost, and by which merge. Invariant: only an edit whose write was acknowledged can be lost.
+// Records every edit and merge of one seed, to find the lost edits and the merge that dropped each. Only an
+// acknowledged edit counts as lost.
 
 import type { KeyHistory, WriteRecord } from '../history.ts'
 import type { Edit, Json, MergeFunction } from './merge-function.ts'
@@ -20,7 +20,7 @@ export interface Merge {
 
 export interface LostEdit {
   readonly edit: MadeEdit
-  /** The first that had it among its siblings and not in what came out; null: it went otherwise. */
+  /** The first merge that had the edit in an input but not in its result, or null if no merge dropped it. */
   readonly by: Merge | null
 }
 
@@ -36,7 +36,7 @@ export class MergeLedger {
     return this.edits.filter(({ write }) => write.fate === fate).length
   }
 
-  /** Acknowledged edits of the key that its last value does not show. */
+  /** The key's acknowledged edits that its final value does not reflect. */
   lostFrom(key: KeyHistory, value: Json, merging: MergeFunction): LostEdit[] {
     const acknowledged = this.edits.filter((edit) => edit.key === key && edit.write.fate === 'acknowledged')
     const ids = merging.lost(acknowledged.map(plain), value)

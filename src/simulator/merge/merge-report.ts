@@ -1,5 +1,5 @@
-// What `--merge` says in the end: whether the merge converges, which law it breaks and by which values, which acknowledged edits are gone
-// and which merge dropped them. Pure.
+// The report of `--merge`: whether the merge converges, which laws it breaks and on which values, and which
+// acknowledged edits it dropped.
 
 import type { Json, MergeFailed } from './merge-function.ts'
 import { type Law, LAWS, type LawVerdict, type MergeLaws } from './merge-laws.ts'
@@ -9,8 +9,8 @@ import type { MergeResult } from './merge-run.ts'
 const LAW_TEXT: Readonly<Record<Law, string>> = {
   determinism: 'the same siblings give the same value again',
   order: 'their order does not matter',
-  grouping: 'nor which of them are merged first',
-  repetition: 'nor that one is merged twice',
+  grouping: 'their grouping does not matter',
+  repetition: 'merging one twice does not matter',
 }
 
 const VALUE_CHARS_MAX = 1000
@@ -24,7 +24,7 @@ export class MergeReport {
     this.#laws = laws
   }
 
-  /** It converges and loses nothing, and the store kept its promises. */
+  /** True if the merge converges, no edit is lost and the store violated no guarantee. */
   get isGood(): boolean {
     return (
       this.#laws.hold &&
@@ -69,10 +69,10 @@ export class MergeReport {
     const [first] = notConverged
     if (first) {
       lines.push(
-        `  NO   ${notConverged.length} keys did not come to one value after all edits had ended; seed ${first.seed}, ${first.key}:`,
+        `  NO   ${notConverged.length} keys did not converge after all edits had ended; seed ${first.seed}, ${first.key}:`,
       )
       for (const value of first.values.slice(0, 3)) lines.push(`         ${show(value)}`)
-    } else lines.push('  yes  after all edits had ended every client came to one value, and it stayed')
+    } else lines.push('  yes  after all edits had ended all clients converged on one stable value')
     return lines
   }
 
@@ -95,9 +95,9 @@ export class MergeReport {
 
   #store(): string[] {
     const bad = this.#results.filter(({ seed }) => seed.violations.length > 0)
-    if (bad.length === 0) return ['store      kept its promises: no violation']
+    if (bad.length === 0) return ['store      kept its guarantees: no violation']
     return [
-      `store      BROKE ITS PROMISES in ${bad.length} seeds; this is Quorate's fault, not the merge's:`,
+      `store      VIOLATED ITS GUARANTEES in ${bad.length} seeds; this is Quorate's fault, not the merge's:`,
       ...bad.map(({ seed }) => `  seed ${seed.seed}: ${seed.violations[0]?.guarantee} ${seed.violations[0]?.what}`),
     ]
   }
@@ -107,7 +107,7 @@ function describeLaw(law: Law, { tried, broken, smallest }: LawVerdict): string[
   if (broken === 0 || smallest === null) return [`  ${tried > 0 ? 'yes' : '-  '}  ${LAW_TEXT[law]} (${tried} tried)`]
   const { siblings, ways, values } = smallest
   return [
-    `  NO   ${LAW_TEXT[law]}: broken ${broken} times of ${tried}; the smallest, of siblings`,
+    `  NO   ${LAW_TEXT[law]}: broken ${broken} times of ${tried}; the smallest case has these siblings`,
     ...siblings.map((sibling, i) => `         #${i + 1} ${show(sibling)}`),
     ...ways.map((route, i) => `       ${route}: ${show(values[i] as Json)}`),
   ]

@@ -1,6 +1,6 @@
-// One seed of `--merge`: the seed's cluster and faults, clients that read, merge, edit and write back, and after everything is mended a
-// calm in which they only merge what they read. Decides whether they come to one value that stays, and what it lacks. All that the store
-// itself promises is checked as in any seed. Invariant: what is reported lost was acknowledged.
+// Runs one seed of `--merge`. Clients read, merge, edit and write back under the seed's faults. After the faults are
+// cleared, they only merge, and must arrive at one stable value that reflects all acknowledged edits. The store's
+// guarantees are checked as in any seed.
 
 import { DEFAULT_BUCKET } from '../../core/membership/bucket-settings.ts'
 import type { KeyHistory } from '../history.ts'
@@ -17,15 +17,15 @@ export interface MergeResult {
   readonly ledger: MergeLedger
   readonly operations: number
   readonly lost: readonly LostEdit[]
-  /** Keys whose value did not come to rest. */
+  /** Keys whose value did not stabilize. */
   readonly notConverged: readonly NotConverged[]
-  /** The user's code could not go on. */
+  /** Set if the user's code failed. */
   readonly failure: MergeFailed | null
 }
 
 export interface NotConverged {
   readonly key: string
-  /** What clients made of it, though nobody changed it any more. */
+  /** The distinct values that clients saw after all edits had ended. */
   readonly values: readonly Json[]
 }
 
@@ -34,7 +34,7 @@ const KEYS = ['cart-1', 'cart-2', 'cart-3'] as const
 const CLIENTS = 5
 const EDITS_MIN = 90
 const ACTIVE_MS_MAX = 120_000
-/** All clients merge at once and write back; a merge that is no join shows itself in the second. */
+/** Rounds in which all clients merge and write back at once. A merge that is not a join shows in the second round. */
 const CALM_ROUNDS = 4
 
 export async function runMergeSeed(seed: number, merging: MergeFunction, laws: MergeLaws): Promise<MergeResult> {
@@ -88,7 +88,7 @@ class MergeRun {
     await cluster.time.runUntilCondition(() => left === 0)
   }
 
-  /** Nobody edits any more: what do the clients make of what is left? */
+  /** Checks the values on which clients arrive once all edits have ended. */
   async calm({ world }: Stage): Promise<void> {
     for (const name of KEYS) {
       const key = world.history.of(BUCKET, name)
@@ -98,7 +98,7 @@ class MergeRun {
     }
   }
 
-  /** Rounds in which all clients merge at once what they read through different nodes, and write it back. */
+  /** In each round, all clients concurrently read through different nodes, merge and write back. */
   async #rounds({ cluster }: World, key: KeyHistory): Promise<void> {
     const different = new Map<string, Json>()
     let final: Json | null = null
@@ -129,8 +129,8 @@ class MergeRun {
 }
 
 /**
- * The seed's own cluster and faults; in place of its buckets one of carts. A disk from the past may lose what was acknowledged, and how large
- * a value is, is up to the user.
+ * The seed's own plan with a single bucket of carts. It omits `old-disk`, which may lose acknowledged writes, and
+ * `huge-values`, because the user's module determines the values.
  */
 export function planFor(seed: number): SeedPlan {
   const plan = planOf(seed)

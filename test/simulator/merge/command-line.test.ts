@@ -1,4 +1,4 @@
-// `--merge FILE` as its users meet it: the shipped examples, and modules that cannot be used.
+// Tests `--merge FILE` from the command line, with the shipped examples and with faulty modules.
 
 import { spawn } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -43,7 +43,7 @@ describe('examples', { timeout: 180_000 }, () => {
     expect(stdout).toContain('no violation')
   })
 
-  test('the last writer of each field converges, and loses edits that were acknowledged', async () => {
+  test('last-writer-wins per field converges but loses acknowledged edits', async () => {
     const { status, stdout } = await simulate('scripts/simulate-merge/last-writer-by-field.ts', '--seed', '1')
     expect([status, stdout]).toEqual([1, expect.stringContaining('converges  yes')])
     expect(stdout).toMatch(/lost {7}\d+ of \d+ acknowledged edits/)
@@ -52,9 +52,9 @@ describe('examples', { timeout: 180_000 }, () => {
   })
 })
 
-describe('a merge that does not converge', { timeout: 180_000 }, () => {
-  test('appends: it never comes to rest, and what it breaks is shown', async () => {
-    // Short values: it would grow without end.
+describe('a custom merge', { timeout: 180_000 }, () => {
+  test('that concatenates does not converge, and the report shows the broken law', async () => {
+    // Truncate the value, which would otherwise grow without bound.
     const { status, stdout } = await simulateText(`
       export const initial = ''
       export const change = (value, edit) => edit.id
@@ -66,31 +66,31 @@ describe('a merge that does not converge', { timeout: 180_000 }, () => {
     expect(stdout).toContain('no violation')
   })
 
-  test('throws: said with what it was given', async () => {
+  test('that throws is reported with its input', async () => {
     const { status, stdout } = await simulateText(`export default () => { throw new RangeError('no merge today') }`)
     expect(status).toBe(1)
     expect(stdout).toMatch(/failed {5}seed 1: merge threw RangeError: no merge today; it was given\n +\[/)
   })
 
-  test('never returns: ended after a while', async () => {
+  test('that never returns is interrupted', async () => {
     const { status, stdout } = await simulateText(`export default () => { for (;;); }`)
     expect([status, stdout]).toEqual([1, expect.stringMatching(/did not return within 2 s; it was given\n +\[/)])
   })
 
-  test('is never given fewer than two', async () => {
+  test('is never called with fewer than two siblings', async () => {
     const { status, stdout } = await simulateText(`
       export default ([first, second, ...others]) => [...new Set([...first, ...second, ...others.flat()])].sort()`)
     expect([status, stdout]).toEqual([0, expect.stringContaining('converges  yes')])
   })
 
-  test('returns nothing', async () => {
+  test('that returns nothing is reported', async () => {
     const { status, stdout } = await simulateText(`export default (siblings) => { siblings.flat() }`)
     expect([status, stdout]).toEqual([1, expect.stringContaining('is a `return` missing?')])
   })
 })
 
-describe('cannot be used:', () => {
-  test('no file', async () => {
+describe('an unusable module is refused:', () => {
+  test('a missing file', async () => {
     const { status, stdout, stderr } = await simulate(join(folder.path, 'none.mjs'))
     expect([status, stdout]).toEqual([2, ''])
     expect(stderr).toContain('there is no ')
@@ -99,13 +99,13 @@ describe('cannot be used:', () => {
 
   test.for([
     ['no default export', 'export const merge = () => []', 'no function as its default export'],
-    ['a default export that is no function', 'export default 7', 'no function as its default export'],
+    ['a default export that is not a function', 'export default 7', 'no function as its default export'],
     ['a syntax error', 'export default (', 'cannot be loaded: SyntaxError'],
-    ['a change that is no function', 'export default () => []; export const change = 1', 'change is not a function'],
+    ['a change that is not a function', 'export default () => []; export const change = 1', 'change is not a function'],
     [
-      'an initial value that is no JSON',
+      'an initial value that is not JSON',
       'export default () => []; export const initial = () => {}',
-      'initial is no JSON',
+      'initial is not JSON',
     ],
   ] as const)('%s', async ([, source, why]) => {
     const { status, stdout, stderr } = await simulateText(source)

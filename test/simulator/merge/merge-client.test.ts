@@ -1,4 +1,4 @@
-// Clients of `--merge` do what a fault makes of their work: faster, on one key, and blindly, which a merge must not lose either.
+// Tests that the clients of `--merge` follow load faults: a faster pace, a hot key and blind writes.
 
 import { expect, test } from 'vitest'
 import { DEFAULT_BUCKET } from '../../../src/core/membership/bucket-settings.ts'
@@ -17,7 +17,7 @@ const WORKED_MS = 5000
 const union = (siblings: Json[]): Json => [...new Set((siblings as string[][]).flat())].sort()
 const merging = new MergeFunction({ merge: union, change: addToList, initial: [], lost: lostByName }, (code) => code())
 
-/** What four clients do meanwhile. */
+/** Runs four clients under the load and returns their edits. */
 async function editsUnder(load: Load | null): Promise<readonly MadeEdit[]> {
   const ledger = new MergeLedger()
   const plan = { ...planOf(1), buckets: [{ name: 'carts', settings: DEFAULT_BUCKET, keys: KEYS }] }
@@ -43,7 +43,7 @@ const areBlind = (edits: readonly MadeEdit[]): number =>
   edits.filter(({ write }) => write.context?.isEmpty === true).length
 
 test(
-  'a load sets their pace, their key, and whether they have read before they write',
+  'a load fault sets the pace, the key, and whether clients read before they write',
   { timeout: 60_000 },
   async () => {
     const usual = await editsUnder(null)
@@ -62,7 +62,7 @@ test(
   },
 )
 
-test('how large a value is, is the user’s affair: no fault changes it', () => {
+test('merge plans omit the huge-values fault, because the module determines the values', () => {
   const seeds = Array.from({ length: 50 }, (_, seed) => seed)
   expect(seeds.some((seed) => planOf(seed).faults.includes('huge-values'))).toBe(true)
   expect(seeds.filter((seed) => planFor(seed).faults.includes('huge-values'))).toEqual([])

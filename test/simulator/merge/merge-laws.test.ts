@@ -1,4 +1,5 @@
-// Each law is found broken by a merge that breaks it, and by no other; and what is lost is laid at the right merge's door.
+// Tests that exactly the broken laws are reported for each merge, and that a lost edit is attributed to the right
+// merge.
 
 import { describe, expect, test } from 'vitest'
 import {
@@ -17,7 +18,7 @@ function merging(merge: (siblings: Json[]) => unknown): MergeFunction {
   return new MergeFunction({ merge, change: addToList, initial: [], lost: lostByName }, (code) => code())
 }
 
-/** The laws that it breaks on these sets of siblings. */
+/** The laws that `merge` breaks on these sets of siblings. */
 function brokenBy(merge: (siblings: Json[]) => unknown, ...sets: readonly (readonly Json[])[]): string[] {
   const laws = new MergeLaws()
   for (const siblings of sets) laws.examine(merging(merge), siblings)
@@ -30,11 +31,11 @@ const numbers = (values: Json[]): number[] => values.map(Number)
 const flat = (values: Json[]): Json[] => values.flatMap((value) => (Array.isArray(value) ? (value as Json[]) : []))
 
 describe('laws', () => {
-  test('a union keeps them all', () =>
+  test('a sorted union satisfies all laws', () =>
     expect(brokenBy((siblings) => [...new Set(flat(siblings))].sort(), ...LISTS)).toEqual([]))
-  test('so does the greatest', () =>
+  test('the maximum satisfies all laws', () =>
     expect(brokenBy((siblings) => Math.max(...numbers(siblings)), [3, 1], [2, 5, 4, 1])).toEqual([]))
-  test('the order of members is no difference', () =>
+  test('the order of object keys is ignored', () =>
     expect(
       brokenBy(
         (siblings) => Object.fromEntries(siblings.flatMap((one) => Object.entries(one as object))),
@@ -42,17 +43,17 @@ describe('laws', () => {
       ),
     ).toEqual([]))
 
-  test('the first of them depends on the order alone', () =>
+  test('taking the first sibling breaks only the order law', () =>
     expect(brokenBy((siblings) => siblings[0], ...LISTS)).toEqual(['order']))
-  test('a union in the order of coming does too', () =>
+  test('an unsorted union breaks only the order law', () =>
     expect(brokenBy((siblings) => [...new Set(flat(siblings))], ...LISTS)).toEqual(['order']))
-  test('a sum counts twice what comes twice', () =>
+  test('a sum breaks only the repetition law', () =>
     expect(brokenBy((siblings) => numbers(siblings).reduce((a, b) => a + b, 0), [3, 1, 2])).toEqual(['repetition']))
-  test('a mean depends on what is merged first', () =>
+  test('a mean breaks the grouping law', () =>
     expect(brokenBy((siblings) => numbers(siblings).reduce((a, b) => a + b, 0) / siblings.length, [3, 1, 8])).toContain(
       'grouping',
     ))
-  test('a counter of its own gives another value each time', () => {
+  test('a stateful merge breaks determinism', () => {
     let calls = 0
     expect(brokenBy(() => ++calls, [3, 1])).toContain('determinism')
   })
@@ -72,7 +73,7 @@ describe('laws', () => {
     expect(laws.hold).toBe(false)
   })
 
-  test('what it does to its arguments is its own affair', () => {
+  test('a merge may mutate its arguments', () => {
     const siblings: Json[] = [['b'], ['a']]
     expect(
       brokenBy((given) => {
@@ -85,12 +86,12 @@ describe('laws', () => {
   })
 })
 
-describe('an answer', () => {
+describe('the result of a merge', () => {
   test.for([
-    ['nothing', (): void => {}, /no JSON; is a `return` missing/],
-    ['a function', (): unknown => merging, /no JSON/],
+    ['nothing', (): void => {}, /not JSON; is a `return` missing/],
+    ['a function', (): unknown => merging, /not JSON/],
     ['a promise', async (): Promise<Json[]> => [], /promise/],
-    ['a bigint', (): bigint => 1n, /no JSON/],
+    ['a bigint', (): bigint => 1n, /not JSON/],
     [
       'an exception',
       (): never => {
@@ -98,7 +99,7 @@ describe('an answer', () => {
       },
       /merge threw TypeError: oops/,
     ],
-  ] as const)('of %s cannot be gone on with', ([, merge, why]) => {
+  ] as const)('is rejected if it is %s', ([, merge, why]) => {
     const siblings: Json[] = ['x', 'y']
     expect(() => merging(merge).merge(siblings)).toThrow(why)
     try {
@@ -109,24 +110,24 @@ describe('an answer', () => {
     }
   })
 
-  test('is what JSON makes of it', () =>
+  test('is normalized by a JSON round trip', () =>
     expect(merging(() => ({ at: new Date(0), none: undefined })).merge([1])).toEqual({
       at: '1970-01-01T00:00:00.000Z',
     }))
 })
 
-test('canonical: members in any order, elements in theirs', () => {
+test('canonical ignores the order of object keys but not of array elements', () => {
   expect(canonical({ a: 1, b: { d: 2, c: [1, 2] } })).toBe(canonical({ b: { c: [1, 2], d: 2 }, a: 1 }))
   expect(canonical([1, 2])).not.toBe(canonical([2, 1]))
 })
 
-test('an edit is lost when its name is nowhere in the value, and whole names count', () => {
+test('an edit is lost unless its exact id appears in the value', () => {
   const edits = ['c1-1', 'c1-2', 'c1-12'].map((id, i) => ({ id, client: 'c1', number: i + 1 }))
   expect(lostByName(edits, [])).toEqual(['c1-1', 'c1-2', 'c1-12'])
   expect(lostByName(edits, { deep: [{ list: ['c1-12'] }], 'c1-2': true })).toEqual(['c1-1'])
 })
 
-test('a lost edit is laid at the first merge that had it and dropped it; one that was not acknowledged is not lost', async () => {
+test('a lost edit is attributed to the first merge that dropped it, and unacknowledged edits do not count', async () => {
   const scene = await Scene.open()
   const ledger = new MergeLedger()
   const edit = (id: string, fate: 'acknowledged' | 'unknown'): void => {
