@@ -54,7 +54,7 @@ test.for([
   ['net heal node-0>node-1', false],
   ['crash node-0 reset power', false],
   ['fatal node-3#1 the disk failed; this node stops (EIO: log-00000005)', false],
-  ['node-4 warn the storage is full {"why":"no space for the WAL"}', false],
+  ['node-4 warn the storage is full {"why":"the disk has no space for the WAL"}', false],
 ] as const)('"%s" is left out of a trace: %s', ([event, isLeftOut]) => expect(isDetail(event)).toBe(isLeftOut))
 
 test("the printed replay command reproduces a mutant's violation", { timeout: 120_000 }, () => {
