@@ -1,4 +1,4 @@
-// A request succeeds while enough nodes have been left alone for a while. Which of them were is told here by hand.
+// Tests the availability checker (G11): a request must succeed if enough nodes have been free of faults for a while.
 
 import { describe, expect, test } from 'vitest'
 import type { Failure } from '../../../src/coordinator/operations.ts'
@@ -12,11 +12,11 @@ const AT = 10_000
 interface Stage {
   readonly scene: Scene
   readonly stability: Stability
-  /** In the order of their homes; the fallbacks last. */
+  /** The primary replicas in preference order, then the fallbacks. */
   readonly names: readonly string[]
 }
 
-async function judged(
+async function runChecker(
   reported: FailureReported,
   trouble: (stage: Stage) => void = () => {},
   options: SceneOptions = {},
@@ -26,7 +26,7 @@ async function judged(
   const stability = new Stability(() => now)
   const primaries = scene.primaries.map(({ name }) => name)
   const others = scene.world.cluster.hosts.map(({ name }) => name).filter((name) => !primaries.includes(name))
-  // As in a seed, nothing is said of what was never in trouble.
+  // Give each node a past fault, as in a simulator run: `Stability` tracks only what has been disturbed.
   for (const name of [...primaries, ...others]) stability.disturb(name)
   now = AT
   trouble({ scene, stability, names: [...primaries, ...others] })
@@ -40,72 +40,74 @@ const away =
     for (const index of indexes) stability.begin(names[index] ?? '')
   }
 
-describe('G11: fails though all is well', () => {
-  test.for(['get', 'put', 'delete'] as const)('a %s', async (kind) => expect(await judged({ kind })).toEqual(['G11']))
-  test('a coordinator that says it does not serve', async () => {
+describe('G11: a failure is reported although enough nodes are healthy', () => {
+  test.for(['get', 'put', 'delete'] as const)('a %s fails', async (kind) =>
+    expect(await runChecker({ kind })).toEqual(['G11']),
+  )
+  test('a healthy coordinator answers that it is not serving', async () => {
     const outcome = async (): Promise<Failure> => ({
       type: 'not-serving',
       detail: 'starting',
       receipt: receiptOf(await Scene.open(), 'eventual'),
     })
-    expect(await judged({ outcome: await outcome() })).toEqual(['G11'])
+    expect(await runChecker({ outcome: await outcome() })).toEqual(['G11'])
   })
-  test('one of three homes is away', async () => {
-    expect(await judged({ kind: 'get' }, away(2))).toEqual(['G11'])
-    expect(await judged({ kind: 'put' }, away(2))).toEqual(['G11'])
+  test('only one of three primary replicas is down', async () => {
+    expect(await runChecker({ kind: 'get' }, away(2))).toEqual(['G11'])
+    expect(await runChecker({ kind: 'put' }, away(2))).toEqual(['G11'])
   })
 })
 
-describe('may fail', () => {
-  test('while two of three homes are away, where nobody stands in', async () => {
-    expect(await judged({ kind: 'get' }, away(1, 2))).toEqual([])
-    expect(await judged({ kind: 'put' }, away(1, 2), { bucket: { sloppy: false } })).toEqual([])
+describe('a request may fail', () => {
+  test('while two of three primary replicas are down, if fallbacks do not count', async () => {
+    expect(await runChecker({ kind: 'get' }, away(1, 2))).toEqual([])
+    expect(await runChecker({ kind: 'put' }, away(1, 2), { bucket: { sloppy: false } })).toEqual([])
   })
 
-  test('G11: not a sloppy write: two others stand in', async () => {
-    expect(await judged({ kind: 'put' }, away(1, 2))).toEqual(['G11'])
-    expect(await judged({ kind: 'put', options: { sloppy: false } }, away(1, 2))).toEqual([])
-    expect(await judged({ kind: 'put', options: { sloppy: true } }, away(1, 2), { bucket: { sloppy: false } })).toEqual(
-      ['G11'],
-    )
-    expect(await judged({ kind: 'put' }, away(1, 2, 3, 4))).toEqual([])
+  test('G11: but not a sloppy write that has two healthy fallbacks', async () => {
+    expect(await runChecker({ kind: 'put' }, away(1, 2))).toEqual(['G11'])
+    expect(await runChecker({ kind: 'put', options: { sloppy: false } }, away(1, 2))).toEqual([])
+    expect(
+      await runChecker({ kind: 'put', options: { sloppy: true } }, away(1, 2), { bucket: { sloppy: false } }),
+    ).toEqual(['G11'])
+    expect(await runChecker({ kind: 'put' }, away(1, 2, 3, 4))).toEqual([])
   })
 
-  test('a DELETE, `latest` and conditions need R homes as well', async () => {
-    expect(await judged({ kind: 'delete' }, away(1, 2))).toEqual([])
-    expect(await judged({ options: { context: 'latest' } }, away(1, 2))).toEqual([])
-    expect(await judged({ options: { precondition: { type: 'none' } } }, away(1, 2))).toEqual([])
+  test('if it is a DELETE or uses `latest` or a precondition, and fewer than R primary replicas are up', async () => {
+    expect(await runChecker({ kind: 'delete' }, away(1, 2))).toEqual([])
+    expect(await runChecker({ options: { context: 'latest' } }, away(1, 2))).toEqual([])
+    expect(await runChecker({ options: { precondition: { type: 'none' } } }, away(1, 2))).toEqual([])
   })
 
-  test('at the levels that were asked for', async () => {
-    expect(await judged({ kind: 'get', options: { r: 3 } }, away(2))).toEqual([])
-    expect(await judged({ kind: 'get', options: { r: 1 } }, away(1, 2))).toEqual(['G11'])
-    expect(await judged({ kind: 'put', options: { w: 'all', sloppy: false } }, away(2))).toEqual([])
-    expect(await judged({ kind: 'put', options: { w: 1, sloppy: false } }, away(1, 2))).toEqual(['G11'])
-    expect(await judged({ kind: 'put', options: { w: 9 } })).toEqual([])
+  test('if too few replicas are up for the R or W that it asked for', async () => {
+    expect(await runChecker({ kind: 'get', options: { r: 3 } }, away(2))).toEqual([])
+    expect(await runChecker({ kind: 'get', options: { r: 1 } }, away(1, 2))).toEqual(['G11'])
+    expect(await runChecker({ kind: 'put', options: { w: 'all', sloppy: false } }, away(2))).toEqual([])
+    expect(await runChecker({ kind: 'put', options: { w: 1, sloppy: false } }, away(1, 2))).toEqual(['G11'])
+    expect(await runChecker({ kind: 'put', options: { w: 9 } })).toEqual([])
   })
 
-  test('while the coordinator itself is in trouble', async () => expect(await judged({}, away(0))).toEqual([]))
-  test('while it does not serve', async () =>
-    expect(await judged({}, ({ scene }) => void (scene.primaries[0]!.serving = false))).toEqual([]))
-  test('while everything is', async () =>
-    expect(await judged({}, ({ stability }) => stability.begin('everything'))).toEqual([]))
+  test('while its coordinator has a fault', async () => expect(await runChecker({}, away(0))).toEqual([]))
+  test('while its coordinator is not serving', async () =>
+    expect(await runChecker({}, ({ scene }) => void (scene.primaries[0]!.serving = false))).toEqual([]))
+  test('during a cluster-wide fault', async () =>
+    expect(await runChecker({}, ({ stability }) => stability.begin('everything'))).toEqual([]))
 
-  test('while the ways are cut, though all nodes are well', async () => {
+  test('while the links of its coordinator are cut, although all nodes are healthy', async () => {
     const cut = ({ stability, names: [own = '', ...others] }: Stage): void => {
       for (const other of others) stability.begin(routeOf(own, other))
     }
-    expect(await judged({}, cut)).toEqual([])
+    expect(await runChecker({}, cut)).toEqual([])
   })
 
-  test('while the other homes do not serve', async () =>
+  test('while the other primary replicas are not serving', async () =>
     expect(
-      await judged({ kind: 'get' }, ({ scene }) => {
+      await runChecker({ kind: 'get' }, ({ scene }) => {
         for (const primary of scene.primaries.slice(1)) primary.serving = false
       }),
     ).toEqual([]))
 
-  test('for four seconds after a trouble, and no longer', async () => {
+  test('for four seconds after a fault ends, and no longer', async () => {
     const over = (agoMs: number) => async (): Promise<string[]> => {
       const scene = await Scene.open()
       let now = 0
@@ -124,28 +126,28 @@ describe('may fail', () => {
     expect(await over(4000)()).toEqual(['G11'])
   })
 
-  test('a read, while homes are filling: they take writes', async () => {
+  test('if it is a read and replicas are bootstrapping, but not if it is a write', async () => {
     const scene = await Scene.open({ nodes: 5 })
     const [, ...bootstrapping] = scene.primaries.map(({ name }) => name)
     const bootstrappingAtStart = new Set(bootstrapping)
-    expect(await judged({ kind: 'get', bootstrappingAtStart })).toEqual([])
-    expect(await judged({ kind: 'put', bootstrappingAtStart, options: { sloppy: false } })).toEqual(['G11'])
+    expect(await runChecker({ kind: 'get', bootstrappingAtStart })).toEqual([])
+    expect(await runChecker({ kind: 'put', bootstrappingAtStart, options: { sloppy: false } })).toEqual(['G11'])
   })
 
-  test('a request with less than a second', async () => {
-    expect(await judged({ options: { timeoutMs: 999 } })).toEqual([])
-    expect(await judged({ options: { timeoutMs: 1000 } })).toEqual(['G11'])
+  test('if its timeout is under a second', async () => {
+    expect(await runChecker({ options: { timeoutMs: 999 } })).toEqual([])
+    expect(await runChecker({ options: { timeoutMs: 1000 } })).toEqual(['G11'])
   })
 
-  test('where a home that is there said no to it', async () => {
+  test('if a healthy replica refused it', async () => {
     const scene = await Scene.open()
     const no = (answer: string): Failure => quorumNotMet(scene, 'write', [{ node: 'node-1', answer }])
     for (const why of ['too-many-siblings', 'clock-ahead', 'idempotency-mismatch'])
-      expect(await judged({ outcome: no(`refused:${why}`) })).toEqual([])
-    expect(await judged({ outcome: no('failed') })).toEqual(['G11'])
+      expect(await runChecker({ outcome: no(`refused:${why}`) })).toEqual([])
+    expect(await runChecker({ outcome: no('failed') })).toEqual(['G11'])
   })
 
-  test('where so many have no room that W do not accept it', async () => {
+  test('if so many replicas are full that fewer than W accept it', async () => {
     const scene = await Scene.open()
     const full = (...nodes: string[]): Failure =>
       quorumNotMet(
@@ -154,26 +156,26 @@ describe('may fail', () => {
         nodes.map((node) => ({ node, answer: 'refused:storage-full' })),
       )
     const options = { sloppy: false }
-    expect(await judged({ outcome: full('node-0', 'node-1'), options })).toEqual([])
-    expect(await judged({ outcome: full('node-0'), options })).toEqual(['G11'])
-    expect(await judged({ outcome: full('node-0', 'node-1'), options: { sloppy: true } })).toEqual(['G11'])
+    expect(await runChecker({ outcome: full('node-0', 'node-1'), options })).toEqual([])
+    expect(await runChecker({ outcome: full('node-0'), options })).toEqual(['G11'])
+    expect(await runChecker({ outcome: full('node-0', 'node-1'), options: { sloppy: true } })).toEqual(['G11'])
   })
 
-  test('a write that needs stand-ins, where hints may not fit', async () => {
-    expect(await judged({}, away(1, 2), { plan: { hintBytesMax: 2000 } })).toEqual([])
-    expect(await judged({}, away(1, 2), { plan: { bytesMax: 12_000 } })).toEqual([])
-    expect(await judged({}, away(2), { plan: { hintBytesMax: 2000 } })).toEqual(['G11'])
-    expect(await judged({ kind: 'get' }, undefined, { plan: { hintBytesMax: 2000, bytesMax: 12_000 } })).toEqual([
+  test('if it is a write that needs fallbacks and the hints may not fit', async () => {
+    expect(await runChecker({}, away(1, 2), { plan: { hintBytesMax: 2000 } })).toEqual([])
+    expect(await runChecker({}, away(1, 2), { plan: { bytesMax: 12_000 } })).toEqual([])
+    expect(await runChecker({}, away(2), { plan: { hintBytesMax: 2000 } })).toEqual(['G11'])
+    expect(await runChecker({ kind: 'get' }, undefined, { plan: { hintBytesMax: 2000, bytesMax: 12_000 } })).toEqual([
       'G11',
     ])
   })
 
-  test('after a disk from the past, but not for ever after a clock has jumped', async () => {
-    expect(await judged({}, ({ scene }) => void (scene.world.disksTrusted = false))).toEqual([])
-    expect(await judged({}, ({ scene }) => void (scene.world.clocksTrusted = false))).toEqual(['G11'])
+  test('after a disk was rolled back, but not indefinitely after a clock jump', async () => {
+    expect(await runChecker({}, ({ scene }) => void (scene.world.disksTrusted = false))).toEqual([])
+    expect(await runChecker({}, ({ scene }) => void (scene.world.clocksTrusted = false))).toEqual(['G11'])
   })
 
-  test('where it does not serve, and who had a wrong clock cannot say that it is right again', async () => {
+  test('with not-serving, if a peer whose clock jumped is down and cannot show that it is correct again', async () => {
     const outcome = {
       type: 'not-serving',
       detail: 'clock',
@@ -183,11 +185,11 @@ describe('may fail', () => {
       stage.stability.disturb(clockOf(stage.names[index] ?? ''))
       away(1)(stage)
     }
-    expect(await judged({ outcome }, jumped(1))).toEqual([])
-    expect(await judged({ outcome }, jumped(0))).toEqual(['G11'])
+    expect(await runChecker({ outcome }, jumped(1))).toEqual([])
+    expect(await runChecker({ outcome }, jumped(0))).toEqual(['G11'])
   })
 
-  test('for a reason of its own', async () => {
+  test('with an error that is unrelated to availability', async () => {
     const { receipt } = quorumNotMet(await Scene.open(), 'write')
     const reasons = [
       { type: 'context-not-reached' },
@@ -195,6 +197,6 @@ describe('may fail', () => {
       { type: 'storage-full', outcome: 'unknown' },
       { type: 'clock-ahead' },
     ] as const
-    for (const reason of reasons) expect(await judged({ outcome: { ...reason, receipt } })).toEqual([])
+    for (const reason of reasons) expect(await runChecker({ outcome: { ...reason, receipt } })).toEqual([])
   })
 })

@@ -1,4 +1,4 @@
-// Gauges of each node, held against their bounds.
+// Tests the checker that compares each node's resource use with its limits (G14).
 
 import { describe, expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
@@ -9,12 +9,12 @@ import { ACTOR, Scene, type Components } from './scene.ts'
 
 const MEBIBYTE = 1 << 20
 
-async function judged(
-  bend: (components: Components, scene: Scene) => void | Promise<void>,
+async function runChecker(
+  alter: (components: Components, scene: Scene) => void | Promise<void>,
   plan: { hintBytesMax?: number } = {},
 ): Promise<string[]> {
   const scene = await Scene.open({ plan: { hintBytesMax: MEBIBYTE, ...plan } })
-  await bend(scene.components('node-1'), scene)
+  await alter(scene.components('node-1'), scene)
   checkBounds(scene.world)
   for (const { what } of scene.found) expect(what).toContain('node-1')
   return scene.guarantees
@@ -29,29 +29,28 @@ function hint(components: Components, scene: Scene): void {
   components.storage.hints.add('node-2', scene.key, 'siblings', writeKeyState(version, seen, []))
 }
 
-/** Every other dot up to 2 · count. */
+/** Returns a set of `count` intervals: the even counters up to 2 · count. */
 function gaps(count: number): DotSet {
   const set = DotSet.empty()
   for (let i = 1; i <= count; i++) set.add({ actor: ACTOR, counter: 2 * i })
   return set
 }
 
-test('nothing is waiting', async () => expect(await judged(() => {})).toEqual([]))
-test('a node without rooms has no gauges', async () =>
+test('an idle node passes', async () => expect(await runChecker(() => {})).toEqual([]))
+test('a node that is down is not checked', async () =>
   expect(
-    await judged((components, scene) => {
+    await runChecker((components, scene) => {
       status(1 << 30, 0)(components)
       scene.world.cluster.host('node-1').node = null
     }),
   ).toEqual([]))
 
-test('hints within their budget', async () => expect(await judged(hint)).toEqual([]))
-test('G14: hints beyond it', async () => expect(await judged(hint, { hintBytesMax: 10 })).toEqual(['G14']))
+test('hints within the quota pass', async () => expect(await runChecker(hint)).toEqual([]))
+test('G14: hints exceed the quota', async () => expect(await runChecker(hint, { hintBytesMax: 10 })).toEqual(['G14']))
 
-// Found by seed 82136.
-test('damage brings back hints that were delivered', async () =>
+test('hints may exceed the quota after corruption, which can bring back delivered hints', async () =>
   expect(
-    await judged(
+    await runChecker(
       (components, scene) => {
         hint(components, scene)
         scene.world.cluster.host('node-1').disk.counters.bitRot++
@@ -60,14 +59,16 @@ test('damage brings back hints that were delivered', async () =>
     ),
   ).toEqual([]))
 
-test('1.5 MiB and 150 questions on one link', async () => expect(await judged(status(1.5 * MEBIBYTE, 150))).toEqual([]))
-test('G14: more bytes waiting for a member', async () =>
-  expect(await judged(status(1.5 * MEBIBYTE + 1, 0))).toEqual(['G14']))
-test('G14: more questions', async () => expect(await judged(status(0, 151))).toEqual(['G14']))
+test('1.5 MiB and 150 requests pending on one link pass', async () =>
+  expect(await runChecker(status(1.5 * MEBIBYTE, 150))).toEqual([]))
+test('G14: too many bytes are queued on a link', async () =>
+  expect(await runChecker(status(1.5 * MEBIBYTE + 1, 0))).toEqual(['G14']))
+test('G14: too many requests are in flight on a link', async () =>
+  expect(await runChecker(status(0, 151))).toEqual(['G14']))
 
-test('G14: bytes waiting for the disk', async () =>
+test('G14: too many bytes are waiting for the disk', async () =>
   expect(
-    await judged((components) => {
+    await runChecker((components) => {
       const { storage } = components
       const stats = { ...storage.stats, pendingBytes: 1.5 * MEBIBYTE + 1 }
       components.storage = Object.create(storage, { stats: { value: stats } }) as Components['storage']
@@ -82,9 +83,9 @@ test('G14: bytes waiting for the disk', async () =>
 describe.each([
   { isClosed: true, found: [] },
   { isClosed: false, found: ['G14'] },
-])('descriptors, closed again: $isClosed', ({ isClosed, found }) => {
+])('leaked descriptors are reported (closed: $isClosed)', ({ isClosed, found }) => {
   test.each(['files', 'connections'])('fifty %s', async (kind) => {
-    const guarantees = await judged(async (_, { world: { cluster } }) => {
+    const guarantees = await runChecker(async (_, { world: { cluster } }) => {
       const { time, network } = cluster
       const host = cluster.host('node-1')
       host.process = new SimulatedProcess(time, host.name)
@@ -104,11 +105,11 @@ describe.each([
   })
 })
 
-test('a clock of 200 intervals', async () =>
-  expect(await judged((components, { key }) => void components.storage.joinClock(key.partition, gaps(200)))).toEqual(
-    [],
-  ))
-test('G14: of more', async () =>
-  expect(await judged((components, { key }) => void components.storage.joinClock(key.partition, gaps(201)))).toEqual([
-    'G14',
-  ]))
+test('a clock with 200 intervals passes', async () =>
+  expect(
+    await runChecker((components, { key }) => void components.storage.joinClock(key.partition, gaps(200))),
+  ).toEqual([]))
+test('G14: a clock has more than 200 intervals', async () =>
+  expect(
+    await runChecker((components, { key }) => void components.storage.joinClock(key.partition, gaps(201))),
+  ).toEqual(['G14']))

@@ -1,4 +1,5 @@
-// A read with a context includes it; a write supersedes exactly what its client said it had seen; its answer claims no more.
+// Tests the context checkers: a read with a context includes that context, a write supersedes exactly what its context
+// covers, and a returned context covers no live value that the client has not seen.
 
 import { describe, expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
@@ -13,215 +14,218 @@ import { type ReadReported, readOf, type WriteAnswerReported, writeOf } from './
 import { Scene, seenOf, type Reported } from './scene.ts'
 
 describe('G8: a read with a context', () => {
-  function judged(scene: Scene, reported: ReadReported): string[] {
+  function runChecker(scene: Scene, reported: ReadReported): string[] {
     const before = scene.found.length
     checkContextReached(scene.world, readOf(scene, { guarantee: 'eventual', ...reported }))
     return scene.guarantees.slice(before)
   }
 
-  test('shows what it includes, or what superseded that', async () => {
+  test('passes if it returns the writes in the context or their successors', async () => {
     const scene = await Scene.open()
     const a = scene.write('a')
     const b = scene.write('b', { on: [a] })
     const including = seenOf(a)
-    expect(judged(scene, { shows: [a], including })).toEqual([])
-    expect(judged(scene, { shows: [b], including })).toEqual([])
-    expect(judged(scene, { shows: [], including: seenOf(scene.write('d', { kind: 'delete', on: [a] })) })).toEqual([])
+    expect(runChecker(scene, { shows: [a], including })).toEqual([])
+    expect(runChecker(scene, { shows: [b], including })).toEqual([])
+    expect(runChecker(scene, { shows: [], including: seenOf(scene.write('d', { kind: 'delete', on: [a] })) })).toEqual(
+      [],
+    )
   })
 
-  test('misses a write of it, though the receipt is only eventual', async () => {
+  test('is reported if it misses a write in the context, even with an eventual receipt', async () => {
     const scene = await Scene.open()
     const including = seenOf(scene.write('a', { fate: 'unknown' }))
-    expect(judged(scene, { including })).toEqual(['G8'])
-    expect(judged(scene, { shows: [scene.write('b')], including })).toEqual(['G8'])
+    expect(runChecker(scene, { including })).toEqual(['G8'])
+    expect(runChecker(scene, { shows: [scene.write('b')], including })).toEqual(['G8'])
   })
 
-  test('shows what the context says was superseded', async () => {
+  test('is reported if it returns a version that the context shows to be superseded', async () => {
     const scene = await Scene.open()
     const a = scene.write('a')
     const tombstone = scene.write('d', { kind: 'delete', on: [a] })
-    expect(judged(scene, { shows: [a], including: seenOf(tombstone) })).toEqual(['G8'])
+    expect(runChecker(scene, { shows: [a], including: seenOf(tombstone) })).toEqual(['G8'])
   })
 
-  test('without one it owes nothing', async () => {
+  test('is not checked if the context is absent', async () => {
     const scene = await Scene.open()
     scene.write('a')
-    expect(judged(scene, {})).toEqual([])
+    expect(runChecker(scene, {})).toEqual([])
   })
 
   test.for([
-    ['with a disk from the past', (scene: Scene): void => void (scene.world.disksTrusted = false)],
+    ['after a disk was rolled back', (scene: Scene): void => void (scene.world.disksTrusted = false)],
     ['while a copy is known to be lost', (scene: Scene): void => void (scene.key.suspended = true)],
-    ['when it was known so during the read', (scene: Scene): void => void (scene.key.suspendedAt = 100)],
-  ] as const)('%s nothing is judged', async ([, bend]) => {
+    ['if a copy was known to be lost during the read', (scene: Scene): void => void (scene.key.suspendedAt = 100)],
+  ] as const)('is not checked %s', async ([, alter]) => {
     const scene = await Scene.open()
     const including = seenOf(scene.write('a'))
-    bend(scene)
-    expect(judged(scene, { including, startedAt: 100 })).toEqual([])
+    alter(scene)
+    expect(runChecker(scene, { including, startedAt: 100 })).toEqual([])
   })
 
-  // Found by seed 80062: a hint came when the deletion was collected, which the context had not seen.
+  // A hint can arrive after the winning version has been deleted and purged, even though the context predates the
+  // delete.
   test.for([true, false])(
-    'shows what a greater one of it would have ended, unless that is deleted: %s',
+    'may return an lww loser only if the winner has been deleted (deleted: %s)',
     async (deleted) => {
       const scene = await Scene.open({ bucket: { conflict: 'lww' } })
       const late = scene.write('a', { timestamp: 5 })
       const won = scene.write('b', { timestamp: 6 })
       if (deleted) scene.write('d', { kind: 'delete', on: [won], timestamp: 7 })
-      expect(judged(scene, { shows: [late], including: seenOf(won), seen: seenOf(late, won) })).toEqual(
+      expect(runChecker(scene, { shows: [late], including: seenOf(won), seen: seenOf(late, won) })).toEqual(
         deleted ? [] : ['G8', 'G8'],
       )
     },
   )
 })
 
-describe("a read's context", () => {
-  function judged(scene: Scene, reported: ReadReported): string[] {
+describe('the context that a read returns', () => {
+  function runChecker(scene: Scene, reported: ReadReported): string[] {
     const before = scene.found.length
     checkShownContext(scene.world, readOf(scene, { guarantee: 'eventual', ...reported }))
     return scene.guarantees.slice(before)
   }
 
-  test('names what is shown, and what that superseded', async () => {
+  test('passes if it covers the returned versions and what they superseded', async () => {
     const scene = await Scene.open()
     const a = scene.write('a')
     const [b, c] = [scene.write('b', { on: [a] }), scene.write('c')]
-    expect(judged(scene, { shows: [b, c] })).toEqual([])
-    expect(judged(scene, { shows: [], seen: seenOf(scene.write('d', { kind: 'delete', on: [b, c] })) })).toEqual([])
-    expect(judged(scene, {})).toEqual([])
+    expect(runChecker(scene, { shows: [b, c] })).toEqual([])
+    expect(runChecker(scene, { shows: [], seen: seenOf(scene.write('d', { kind: 'delete', on: [b, c] })) })).toEqual([])
+    expect(runChecker(scene, {})).toEqual([])
   })
 
-  test('G6: does not name what is shown', async () => {
+  test('G6: it does not cover a returned version', async () => {
     const scene = await Scene.open()
     const [a, b] = [scene.write('a'), scene.write('b')]
-    expect(judged(scene, { shows: [a, b], seen: seenOf(a) })).toEqual(['G6'])
-    expect(judged(scene, { shows: [a, b], seen: DotSet.empty() })).toEqual(['G6', 'G6'])
+    expect(runChecker(scene, { shows: [a, b], seen: seenOf(a) })).toEqual(['G6'])
+    expect(runChecker(scene, { shows: [a, b], seen: DotSet.empty() })).toEqual(['G6', 'G6'])
   })
 
-  test('G2: names what is not shown: the next write would end it', async () => {
+  test('G2: it covers a version that was not returned, which the next write would drop', async () => {
     const scene = await Scene.open()
     const [a, b] = [scene.write('a'), scene.write('b', { fate: 'unknown' })]
-    expect(judged(scene, { shows: [a], seen: seenOf(a, b) })).toEqual(['G2'])
-    expect(judged(scene, { shows: [], seen: seenOf(a) })).toEqual(['G2'])
+    expect(runChecker(scene, { shows: [a], seen: seenOf(a, b) })).toEqual(['G2'])
+    expect(runChecker(scene, { shows: [], seen: seenOf(a) })).toEqual(['G2'])
   })
 
-  // Found by seed 841673: the homes to which a read brought what it had found had something newer already.
-  test('may name what was superseded by a write that is not shown', async () => {
+  // The replicas that receive the write-back may already hold a newer write.
+  test('may cover a version that was superseded by a write that is not returned', async () => {
     const scene = await Scene.open()
     const [a, b] = [scene.write('a'), scene.write('b')]
     scene.write('c', { on: [b], fate: 'pending' })
-    expect(judged(scene, { shows: [a], seen: seenOf(a, b) })).toEqual([])
+    expect(runChecker(scene, { shows: [a], seen: seenOf(a, b) })).toEqual([])
   })
 
   test.for([
-    ['with a disk from the past', (scene: Scene): void => void (scene.world.disksTrusted = false)],
+    ['after a disk was rolled back', (scene: Scene): void => void (scene.world.disksTrusted = false)],
     ['while a copy is known to be lost', (scene: Scene): void => void (scene.key.suspended = true)],
-  ] as const)('%s nothing is judged', async ([, bend]) => {
+  ] as const)('is not checked %s', async ([, alter]) => {
     const scene = await Scene.open()
     const a = scene.write('a')
-    bend(scene)
-    expect(judged(scene, { shows: [a], seen: DotSet.empty() })).toEqual([])
+    alter(scene)
+    expect(runChecker(scene, { shows: [a], seen: DotSet.empty() })).toEqual([])
   })
 })
 
-describe('G2: what goes out to the replicas', () => {
-  function judged(scene: Scene, { write, version }: Reported, supersedes: DotSet): string[] {
+describe('G2: the write that is sent to the replicas', () => {
+  function runChecker(scene: Scene, { write, version }: Reported, supersedes: DotSet): string[] {
     checkSent(scene.world, scene.key, write, writeKeyState(version, supersedes, []))
     return scene.guarantees
   }
 
-  test('supersedes what its client had seen, and itself', async () => {
+  test('passes if it supersedes what its client had seen', async () => {
     const scene = await Scene.open()
     const a = scene.write('a')
-    expect(judged(scene, scene.write('b', { on: [a] }), seenOf(a))).toEqual([])
+    expect(runChecker(scene, scene.write('b', { on: [a] }), seenOf(a))).toEqual([])
   })
 
-  test('a blind write supersedes nothing', async () => {
+  test('passes if it has no context and supersedes nothing', async () => {
     const scene = await Scene.open()
-    expect(judged(scene, scene.write('a'), DotSet.empty())).toEqual([])
+    expect(runChecker(scene, scene.write('a'), DotSet.empty())).toEqual([])
   })
 
-  test('supersedes more', async () => {
-    const scene = await Scene.open()
-    const a = scene.write('a')
-    expect(judged(scene, scene.write('b'), seenOf(a))).toEqual(['G2'])
-  })
-
-  test('supersedes less', async () => {
+  test('is reported if it supersedes more than its context', async () => {
     const scene = await Scene.open()
     const a = scene.write('a')
-    expect(judged(scene, scene.write('b', { on: [a] }), DotSet.empty())).toEqual(['G2'])
+    expect(runChecker(scene, scene.write('b'), seenOf(a))).toEqual(['G2'])
   })
 
-  test('whoever let the coordinator find out said nothing to hold it to', async () => {
+  test('is reported if it supersedes less than its context', async () => {
+    const scene = await Scene.open()
+    const a = scene.write('a')
+    expect(runChecker(scene, scene.write('b', { on: [a] }), DotSet.empty())).toEqual(['G2'])
+  })
+
+  test('is not checked if the coordinator chose the context', async () => {
     const scene = await Scene.open()
     const a = scene.write('a')
     const b = scene.write('b')
     const { write } = { write: Object.assign(Object.create(b.write) as typeof b.write, { context: null }) }
-    expect(judged(scene, { ...b, write }, seenOf(a))).toEqual([])
+    expect(runChecker(scene, { ...b, write }, seenOf(a))).toEqual([])
   })
 })
 
-describe("a put's answer", () => {
-  function judged(scene: Scene, of: Reported, reported: WriteAnswerReported = {}): string[] {
+describe('the context that a PUT returns', () => {
+  function runChecker(scene: Scene, of: Reported, reported: WriteAnswerReported = {}): string[] {
     const before = scene.found.length
     checkAnsweredContext(scene.world, writeOf(scene, of, reported))
     return scene.guarantees.slice(before)
   }
 
-  test('knows what the request did, and the new version', async () => {
+  test('passes if it covers the context of the request and the new version', async () => {
     const scene = await Scene.open()
     const a = scene.write('a')
-    expect(judged(scene, scene.write('b', { on: [a] }))).toEqual([])
+    expect(runChecker(scene, scene.write('b', { on: [a] }))).toEqual([])
   })
 
-  test('G8: does not know the new version', async () => {
+  test('G8: it does not cover the new version', async () => {
     const scene = await Scene.open()
-    expect(judged(scene, scene.write('a'), { seen: DotSet.empty() })).toEqual(['G8'])
+    expect(runChecker(scene, scene.write('a'), { seen: DotSet.empty() })).toEqual(['G8'])
   })
 
-  test('G2: claims that its client saw what nobody showed it', async () => {
-    const scene = await Scene.open()
-    const [a, b] = [scene.write('a'), scene.write('b')]
-    expect(judged(scene, b, { seen: seenOf(a, b) })).toEqual(['G2'])
-  })
-
-  test('may claim what it shows', async () => {
+  test('G2: it covers a version that the client has not seen', async () => {
     const scene = await Scene.open()
     const [a, b] = [scene.write('a'), scene.write('b')]
-    expect(judged(scene, b, { seen: seenOf(a, b), representation: [a, b] })).toEqual([])
-    expect(judged(scene, b, { seen: seenOf(a, b), representation: [b] })).toEqual(['G2'])
+    expect(runChecker(scene, b, { seen: seenOf(a, b) })).toEqual(['G2'])
   })
 
-  test('may claim what is superseded already', async () => {
+  test('may cover versions that the response includes', async () => {
+    const scene = await Scene.open()
+    const [a, b] = [scene.write('a'), scene.write('b')]
+    expect(runChecker(scene, b, { seen: seenOf(a, b), representation: [a, b] })).toEqual([])
+    expect(runChecker(scene, b, { seen: seenOf(a, b), representation: [b] })).toEqual(['G2'])
+  })
+
+  test('may cover versions that are already superseded', async () => {
     const scene = await Scene.open()
     const a = scene.write('a')
     const b = scene.write('b', { on: [a] })
     const c = scene.write('c')
-    expect(judged(scene, c, { seen: seenOf(a, c) })).toEqual([])
-    expect(judged(scene, c, { seen: seenOf(b, c) })).toEqual(['G2'])
+    expect(runChecker(scene, c, { seen: seenOf(a, c) })).toEqual([])
+    expect(runChecker(scene, c, { seen: seenOf(b, c) })).toEqual(['G2'])
   })
 
-  test('may claim deletions and what has a lifetime: neither is lost by it', async () => {
+  test('may cover tombstones and versions with a TTL', async () => {
     const scene = await Scene.open()
     const gone = [scene.write('d', { kind: 'delete' }), scene.write('t', { ttlMs: 1000 })]
     const c = scene.write('c')
-    expect(judged(scene, c, { seen: seenOf(...gone, c) })).toEqual([])
+    expect(runChecker(scene, c, { seen: seenOf(...gone, c) })).toEqual([])
   })
 
-  test('where the last writer wins a context covers what lost', async () => {
+  test('may cover the losing versions in an lww bucket', async () => {
     const scene = await Scene.open({ bucket: { conflict: 'lww' } })
     const [a, b] = [scene.write('a'), scene.write('b')]
-    expect(judged(scene, b, { seen: seenOf(a, b) })).toEqual([])
+    expect(runChecker(scene, b, { seen: seenOf(a, b) })).toEqual([])
   })
 
   test.for([
-    ['with a disk from the past', (scene: Scene): void => void (scene.world.disksTrusted = false)],
+    ['after a disk was rolled back', (scene: Scene): void => void (scene.world.disksTrusted = false)],
     ['while a copy is known to be lost', (scene: Scene): void => void (scene.key.suspended = true)],
-  ] as const)('%s nothing is judged', async ([, bend]) => {
+  ] as const)('is not checked %s', async ([, alter]) => {
     const scene = await Scene.open()
     const [a, b] = [scene.write('a'), scene.write('b')]
-    bend(scene)
-    expect(judged(scene, b, { seen: seenOf(a, b) })).toEqual([])
+    alter(scene)
+    expect(runChecker(scene, b, { seen: seenOf(a, b) })).toEqual([])
   })
 })

@@ -1,4 +1,4 @@
-// What keeps a healed cluster from being one: each of it is named, and nothing else.
+// Tests the convergence checker (G5), which describes what keeps a cluster from having converged after all faults end.
 
 import { expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
@@ -10,7 +10,7 @@ import { OTHER_ACTOR, Scene, type SceneOptions, type Reported } from './scene.ts
 
 type Stage = (scene: Scene, reported: Reported, primaries: readonly [Host, Host, Host]) => void | Promise<void>
 
-/** What differs after one write is at all homes, and then something happened. */
+/** Stores one write on all primary replicas, runs `stage`, and returns the difference that the checker finds. */
 async function differs(stage: Stage, whole = true, options: SceneOptions = {}): Promise<string | null> {
   const scene = await Scene.open({ nodes: 4, ...options })
   const reported = scene.write('a')
@@ -19,8 +19,8 @@ async function differs(stage: Stage, whole = true, options: SceneOptions = {}): 
   return whatDiffers(scene.world, whole)
 }
 
-test('nothing', async () => expect(await differs(() => {})).toBeNull())
-test('nothing, where many writes came in different orders', async () =>
+test('finds no difference between equal replicas', async () => expect(await differs(() => {})).toBeNull())
+test('finds no difference when writes arrived in different orders', async () =>
   expect(
     await differs(async (scene, reported, [first, second, third]) => {
       const [b, c] = [scene.write('b', { on: [reported] }), scene.write('c', { ttlMs: 5000 })]
@@ -29,26 +29,26 @@ test('nothing, where many writes came in different orders', async () =>
     }),
   ).toBeNull())
 
-test('a host that does not serve', async () =>
+test('reports a host that is not serving', async () =>
   expect(await differs(({ world }) => void (world.cluster.hosts[2]!.serving = false))).toMatch(
     /^node-2 does not serve/,
   ))
-test('no ring', async () =>
+test('reports a missing ring', async () =>
   expect(await differs((scene) => void (scene.components('node-0').membership.ring = null))).toBe('no ring'))
-test('a host without a storage', async () =>
+test('reports a host without storage', async () =>
   expect(await differs(({ world }) => void (world.cluster.hosts[3]!.node = null))).toBe('node-3 has no storage'))
-test('a storage that is being filled', async () =>
+test('reports a bootstrapping node', async () =>
   expect(
     await differs(
       (scene) => void (scene.components('node-1').bootstrap = { isActive: true, isBootstrapping: () => false }),
     ),
   ).toBe('node-1 is filling'))
-test('a missing link', async () =>
+test('reports a missing link', async () =>
   expect(
     await differs((scene) => void (scene.components('node-1').links.reachable = (member) => member !== 'node-2')),
   ).toBe('node-1 has no link to node-2'))
 
-test('a hint', async () =>
+test('reports an undelivered hint', async () =>
   expect(
     await differs((scene, { version, seen }) => {
       const keyState = { versions: [version], seen, tokenTombstones: [] }
@@ -56,7 +56,7 @@ test('a hint', async () =>
     }),
   ).toBe('node-3 holds 1 hints, for node-0 b/k'))
 
-test('data at a node that is no home', async () =>
+test('reports data on a node that is not a primary replica', async () =>
   expect(
     await differs(async (scene, reported, primaries) => {
       await scene.store(
@@ -66,20 +66,20 @@ test('data at a node that is no home', async () =>
     }),
   ).toMatch(/^node-\d holds data of partition \d+, of which it is no home$/))
 
-test('a version that one home lacks', async () => {
+test('reports a version that one replica lacks', async () => {
   const lacking: Stage = (scene, _reported, [first, second]) => scene.store(scene.write('b'), [first, second])
   expect(await differs(lacking)).toMatch(/^partition \d+: node-\d holds/)
   expect(await differs(lacking, false)).toMatch(/^partition \d+: node-\d holds/)
 })
 
-test('a deletion that one home lacks', async () =>
+test('reports a tombstone that one replica lacks', async () =>
   expect(
     await differs((scene, reported, [, second, third]) =>
       scene.store(scene.write('d', { kind: 'delete', on: [reported] }), [second, third]),
     ),
   ).toMatch(/†/))
 
-test('a deadline that is another', async () =>
+test('reports different expiry times', async () =>
   expect(
     await differs(async (scene, _reported, [first, second, third]) => {
       const b = scene.write('b', { ttlMs: 5000 })
@@ -88,7 +88,7 @@ test('a deadline that is another', async () =>
     }),
   ).toMatch(/@5000.*@6000/))
 
-test('clocks, where they are compared', async () => {
+test('reports different clocks, in a full comparison only', async () => {
   const ahead: Stage = (scene, _reported, [first]) =>
     void scene
       .components(first.name)
@@ -97,7 +97,7 @@ test('clocks, where they are compared', async () => {
   expect(await differs(ahead, false)).toBeNull()
 })
 
-test('dead tags, where they are compared', async () => {
+test('reports different token tombstones, in a full comparison only', async () => {
   const token = {
     id: '1111111111111111',
     fingerprint: 'aaaaaaaa',
@@ -114,7 +114,7 @@ test('dead tags, where they are compared', async () => {
   expect(await differs(hasToken, false)).toBeNull()
 })
 
-test('a tree that does not say what the data does, where they are compared', async () => {
+test('reports a Merkle tree that does not match the data, in a full comparison only', async () => {
   const stale: Stage = (scene, _reported, [first]) => {
     const { indexes } = scene.components(first.name)
     indexes.tree(scene.key.partition).update(0, null, { hi: 1, lo: 2 })
@@ -123,7 +123,7 @@ test('a tree that does not say what the data does, where they are compared', asy
   expect(await differs(stale, false)).toBeNull()
 })
 
-test('a past that no clock covers', async () => {
+test('reports a superseded dot in a record that no partition clock covers', async () => {
   const scene = await Scene.open({ nodes: 4 })
   const lost = scene.write('a')
   await scene.store(scene.write('b', { on: [lost] }), scene.primaries)

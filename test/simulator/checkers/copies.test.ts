@@ -1,4 +1,5 @@
-// From the acknowledgement on, W hosts hold a write, and a home that counts it among what it received can show for it.
+// Tests the copies checker (G1): W hosts hold a write from its acknowledgement on, and a replica whose clock covers the
+// write holds it or a successor.
 
 import { describe, expect, test } from 'vitest'
 import { Copies } from '../../../src/simulator/checkers/copies.ts'
@@ -13,7 +14,7 @@ interface Watch {
   readonly primaries: readonly [Host, Host, Host]
 }
 
-/** Acknowledged at W = 2, held by two of three homes, and looked at once. */
+/** Sets up a write that was acknowledged with W = 2 and is held by two of three replicas, and runs the checker once. */
 async function acknowledged(options: SceneOptions = {}): Promise<Watch> {
   const scene = await Scene.open({ nodes: 5, ...options })
   const reported = scene.write('a')
@@ -26,14 +27,14 @@ async function acknowledged(options: SceneOptions = {}): Promise<Watch> {
   return { scene, copies, reported, primaries }
 }
 
-/** As it is after a restart: with what is in the scene's storage of another host. */
+/** Simulates a restart after which `host` has the data of `from`. */
 function restart(scene: Scene, host: Host, from: Host): void {
   host.starts++
   scene.components(host.name).storage = scene.components(from.name).storage
 }
 
 describe('copies', () => {
-  test('G1: a restarted home no longer knows it', async () => {
+  test('G1: a replica has lost the write in a restart', async () => {
     const { scene, copies, primaries } = await acknowledged()
     restart(scene, primaries[1], primaries[2])
     copies.tick(true)
@@ -41,14 +42,14 @@ describe('copies', () => {
     expect(scene.guarantees).toEqual(['G1'])
   })
 
-  test('nothing is expected while something destroyed is not repaired', async () => {
+  test('nothing is checked while lost data is awaiting repair', async () => {
     const { scene, copies, primaries } = await acknowledged()
     restart(scene, primaries[1], primaries[2])
     copies.tick(false)
     expect(scene.guarantees).toEqual([])
   })
 
-  test('a hint takes the place of a copy', async () => {
+  test('a hint counts as a copy', async () => {
     const { scene, copies, primaries, reported } = await acknowledged()
     const fallback = scene.world.cluster.hosts.find((host) => !primaries.includes(host)) as Host
     const keyState = { versions: [reported.version], seen: reported.seen, tokenTombstones: [] }
@@ -58,7 +59,7 @@ describe('copies', () => {
     expect(scene.guarantees).toEqual([])
   })
 
-  test('a home that is down still has what it had', async () => {
+  test('a replica that is down still counts as holding its data', async () => {
     const { scene, copies, primaries } = await acknowledged()
     primaries[1].departed.push({ storage: scene.components(primaries[1].name).storage, at: 5, dataLosses: 0 })
     primaries[1].node = null
@@ -66,7 +67,7 @@ describe('copies', () => {
     expect(scene.guarantees).toEqual([])
   })
 
-  test('of a bucket in memory nothing is expected where nodes have disks', async () => {
+  test('a bucket with memory durability is not checked on nodes with disks', async () => {
     const { scene, copies, primaries } = await acknowledged({ bucket: { durability: 'memory' } })
     restart(scene, primaries[1], primaries[2])
     copies.tick(true)
@@ -74,8 +75,8 @@ describe('copies', () => {
   })
 })
 
-describe('what a clock claims', () => {
-  test('G1: the dot is there, and neither the write nor one over it', async () => {
+describe('a dot in a partition clock', () => {
+  test('G1: the replica holds neither the write nor a successor', async () => {
     const { scene, copies, primaries } = await acknowledged()
     forget(scene, primaries[0])
     primaries[0].starts++
@@ -83,7 +84,7 @@ describe('what a clock claims', () => {
     expect(scene.found.map(({ what }) => what)).toEqual([expect.stringContaining(`${primaries[0].name} counts`)])
   })
 
-  test('one over it may be all that is there', async () => {
+  test('passes if the replica holds only a successor', async () => {
     const { scene, copies, primaries, reported } = await acknowledged()
     await scene.store(scene.write('b', { on: [reported] }), primaries)
     primaries[0].starts++
@@ -91,7 +92,7 @@ describe('what a clock claims', () => {
     expect(scene.guarantees).toEqual([])
   })
 
-  test('a home that is being filled may be told of what is still to come', async () => {
+  test('passes on a bootstrapping replica that has not received the record yet', async () => {
     const { scene, copies, primaries } = await acknowledged()
     forget(scene, primaries[0])
     scene.components(primaries[0].name).bootstrap = { isActive: true, isBootstrapping: () => true }

@@ -1,4 +1,4 @@
-// A start over damage says so, or lacks nothing.
+// Tests the corruption checker (G13): recovery from a corrupt disk either reports the corruption or loses nothing.
 
 import { expect, test } from 'vitest'
 import { checkCorruptionReported } from '../../../src/simulator/checkers/corruption.ts'
@@ -8,8 +8,11 @@ import { Scene } from './scene.ts'
 
 type Recover = typeof recovered
 
-/** One node with five writes, a batch each. `recoverBy` is given its disk as it was after the first, and as it is. */
-async function judged(recoverBy: (early: DiskImage, whole: DiskImage) => Recover): Promise<string[]> {
+/**
+ * Runs the checker on one node with five writes, each in its own WAL batch. `recoverBy` gets the disk images after the
+ * first write and after the last, and returns the recovery to test.
+ */
+async function runChecker(recoverBy: (early: DiskImage, whole: DiskImage) => Recover): Promise<string[]> {
   const scene = await Scene.open({ nodes: 1, disks: true })
   const { cluster } = scene.world
   const { disk } = cluster.host('node-0')
@@ -27,27 +30,27 @@ async function judged(recoverBy: (early: DiskImage, whole: DiskImage) => Recover
 const isSame = (a: DiskImage, b: DiskImage): boolean =>
   [...a].every(([name, bytes]) => Buffer.compare(bytes, b.get(name) as Uint8Array) === 0)
 
-test('the real recovery tells both kinds of damage', async () => {
+test('the real recovery reports both a flipped bit and an unreadable range', async () => {
   const reported: boolean[] = []
   const watched: Recover = async (image, unreadable) => {
     const storage = await recovered(image, unreadable)
     reported.push(storage.recovery.corrupted.length > 0)
     return storage
   }
-  expect(await judged(() => watched)).toEqual([])
+  expect(await runChecker(() => watched)).toEqual([])
   expect(reported).toEqual([false, true, true])
 })
 
-test('who lacks nothing need not tell', async () => {
-  expect(await judged((_, whole) => () => recovered(whole))).toEqual([])
+test('a recovery that loses nothing need not report corruption', async () => {
+  expect(await runChecker((_, whole) => () => recovered(whole))).toEqual([])
 })
 
-test('G13: a flipped bit is taken for the end of the log', async () => {
-  const found = await judged((early, whole) => (image) => recovered(isSame(image, whole) ? whole : early))
+test('G13: a flipped bit is mistaken for the end of the WAL', async () => {
+  const found = await runChecker((early, whole) => (image) => recovered(isSame(image, whole) ? whole : early))
   expect(found).toEqual([expect.stringMatching(/^G13 node-0 would start over a flipped bit/)])
 })
 
-test('G13: what can not be read is taken for absent', async () => {
-  const found = await judged((early) => (image, unreadable) => recovered(unreadable ? early : image))
+test('G13: unreadable data is treated as absent', async () => {
+  const found = await runChecker((early) => (image, unreadable) => recovered(unreadable ? early : image))
   expect(found).toEqual([expect.stringMatching(/^G13 node-0 would start over an unreadable/)])
 })

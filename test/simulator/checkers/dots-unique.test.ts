@@ -1,4 +1,4 @@
-// One dot, one value of one key, wherever it turns up.
+// Tests the checker that a dot always identifies the same value of the same key (G3).
 
 import { expect, test } from 'vitest'
 import { DotsUnique } from '../../../src/simulator/checkers/dots-unique.ts'
@@ -9,43 +9,44 @@ interface Stage {
   readonly scene: Scene
   readonly dots: DotsUnique
   readonly reported: Reported
-  /** Another key of the same partition, and one of another. */
+  /** Another key in the same partition. `otherPartition` is a key in a different one. */
   readonly neighbour: KeyHistory
-  readonly unknownPeer: KeyHistory
+  readonly otherPartition: KeyHistory
 }
 
 async function stage(): Promise<Stage> {
   const scene = await Scene.open()
   const others = Array.from({ length: 100 }, (_, i) => scene.world.history.of('b', `k${i}`))
   const neighbour = others.find(({ partition }) => partition === scene.key.partition)
-  const unknownPeer = others.find(({ partition }) => partition !== scene.key.partition)
-  if (!neighbour || !unknownPeer) throw new Error('a hundred keys in one partition')
+  const otherPartition = others.find(({ partition }) => partition !== scene.key.partition)
+  if (!neighbour || !otherPartition)
+    throw new Error('the hundred keys do not include one in the same partition and one in another')
   const dots = new DotsUnique(scene.world.violations)
   const reported = scene.write('c0-1')
   dots.note(scene.key, reported.version)
-  return { scene, dots, reported, neighbour, unknownPeer }
+  return { scene, dots, reported, neighbour, otherPartition }
 }
 
-test('the same value again, from whatever node, is good', async () => {
+test('seeing a dot again with the same value passes', async () => {
   const { scene, dots, reported } = await stage()
   dots.note(scene.key, { ...reported.version, timestamp: 99 })
   dots.note(scene.key, scene.write('c0-2').version)
   expect(scene.found).toEqual([])
 })
 
-test('counters of another partition are others', async () => {
-  const { scene, dots, reported, unknownPeer } = await stage()
-  dots.note(unknownPeer, { ...reported.version, content: contentOf(unknownPeer, 'c0-2') })
+test('another partition may reuse a dot', async () => {
+  const { scene, dots, reported, otherPartition } = await stage()
+  dots.note(otherPartition, { ...reported.version, content: contentOf(otherPartition, 'c0-2') })
   expect(scene.found).toEqual([])
 })
 
-test('G3: another value', async () => {
+test('G3: one dot has two values', async () => {
   const { scene, dots, reported } = await stage()
   dots.note(scene.key, { ...reported.version, content: contentOf(scene.key, 'c0-2') })
   expect(scene.guarantees).toEqual(['G3'])
 })
 
-test('G3: a deletion and a value, whichever came first', async () => {
+test('G3: one dot is both a tombstone and a value, in either order', async () => {
   const { scene, dots, reported } = await stage()
   dots.note(scene.key, { ...reported.version, content: null })
   const tombstone = scene.write('d', { kind: 'delete' })
@@ -54,7 +55,7 @@ test('G3: a deletion and a value, whichever came first', async () => {
   expect(scene.guarantees).toEqual(['G3', 'G3'])
 })
 
-test('G3: the very same bytes under another key of the partition', async () => {
+test('G3: one dot appears under two keys of a partition, even with the same value', async () => {
   const { scene, dots, reported, neighbour } = await stage()
   dots.note(neighbour, reported.version)
   expect(scene.guarantees).toEqual(['G3'])

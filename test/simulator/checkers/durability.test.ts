@@ -1,4 +1,5 @@
-// At the acknowledgement W nodes hold the write: in memory by their own word, on their disks by the bytes there.
+// Tests the durability checker (G1): when a write is acknowledged, W nodes hold it. Copies in memory are checked
+// through the node's storage, and durable copies also through the bytes on disk.
 
 import { describe, expect, test } from 'vitest'
 import { Durability } from '../../../src/simulator/checkers/durability.ts'
@@ -6,7 +7,7 @@ import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { type WriteAnswerReported, writeOf } from './outcomes.ts'
 import { Scene, type SceneOptions, type Reported } from './scene.ts'
 
-async function judged(
+async function runChecker(
   hold: (scene: Scene, reported: Reported, primaries: readonly Host[]) => void | Promise<void>,
   options: SceneOptions = {},
   answer: WriteAnswerReported = {},
@@ -35,60 +36,60 @@ function fallbackOf({ world, primaries }: Scene): Host {
 }
 
 describe('in memory', () => {
-  test('W homes hold it', async () => expect(await judged(stored(2))).toEqual([]))
-  test('G1: fewer do', async () => expect(await judged(stored(1))).toEqual(['G1']))
-  test('G1: nobody does', async () => expect(await judged(stored(0))).toEqual(['G1']))
-  test('the W that was asked for counts', async () => {
-    expect(await judged(stored(1), {}, { receipt: { required: 1 } })).toEqual([])
-    expect(await judged(stored(2), {}, { receipt: { required: 3 } })).toEqual(['G1'])
+  test('passes if W primary replicas hold the write', async () => expect(await runChecker(stored(2))).toEqual([]))
+  test('G1: fewer than W hold it', async () => expect(await runChecker(stored(1))).toEqual(['G1']))
+  test('G1: no node holds it', async () => expect(await runChecker(stored(0))).toEqual(['G1']))
+  test('the check uses the W of the request', async () => {
+    expect(await runChecker(stored(1), {}, { receipt: { required: 1 } })).toEqual([])
+    expect(await runChecker(stored(2), {}, { receipt: { required: 3 } })).toEqual(['G1'])
   })
 
-  test('a hint is a copy, at whatever node', async () =>
+  test('a hint on a fallback counts as a copy', async () =>
     expect(
-      await judged(async (scene, reported, primaries) => {
+      await runChecker(async (scene, reported, primaries) => {
         await scene.store(reported, primaries.slice(0, 1))
         hint(scene, reported, fallbackOf(scene), primaries[1]?.name ?? '')
       }),
     ).toEqual([]))
 
-  test('G1: a hint beside the record on one node is no second copy', async () =>
+  test('G1: a hint and a record on the same node count as one copy', async () =>
     expect(
-      await judged(async (scene, reported, primaries) => {
+      await runChecker(async (scene, reported, primaries) => {
         await scene.store(reported, primaries.slice(0, 1))
         hint(scene, reported, primaries[0] as Host, primaries[1]?.name ?? '')
       }),
     ).toEqual(['G1']))
 
-  test('G1: a record at a node that is no home is no copy', async () =>
+  test('G1: a record on a node that is not a primary replica does not count', async () =>
     expect(
-      await judged(async (scene, reported, primaries) => {
+      await runChecker(async (scene, reported, primaries) => {
         await scene.store(reported, [...primaries.slice(0, 1), fallbackOf(scene)])
       }),
     ).toEqual(['G1']))
 
-  test('who superseded it meanwhile knows it', async () =>
+  test('a replica on which the write has since been superseded counts', async () =>
     expect(
-      await judged(async (scene, reported, primaries) => {
+      await runChecker(async (scene, reported, primaries) => {
         await scene.store(reported, primaries.slice(0, 2))
         await scene.store(scene.write('b', { on: [reported] }), primaries.slice(0, 2))
       }),
     ).toEqual([]))
 
-  test('a run that ended since counts; one that ended before only for a retry', async () => {
+  test('a process that exited after the request began counts, and an earlier one counts only for a retry', async () => {
     const ended = (at: number) => async (scene: Scene, reported: Reported, primaries: readonly Host[]) => {
       await scene.store(reported, primaries.slice(0, 2))
       const [first] = primaries as [Host]
       first.departed.push({ storage: scene.components(first.name).storage, at, dataLosses: 0 })
       first.node = null
     }
-    expect(await judged(ended(10))).toEqual([])
-    expect(await judged(ended(9))).toEqual(['G1'])
-    expect(await judged(ended(9), {}, { options: { idempotencyKey: 'order 41' } })).toEqual([])
+    expect(await runChecker(ended(10))).toEqual([])
+    expect(await runChecker(ended(9))).toEqual(['G1'])
+    expect(await runChecker(ended(9), {}, { options: { idempotencyKey: 'order 41' } })).toEqual([])
   })
 
-  test('G1: two runs of one host are one node', async () =>
+  test('G1: two processes of one host count as one node', async () =>
     expect(
-      await judged(async (scene, reported, primaries) => {
+      await runChecker(async (scene, reported, primaries) => {
         await scene.store(reported, primaries.slice(0, 1))
         const [first] = primaries as [Host]
         first.departed.push({ storage: scene.components(first.name).storage, at: 10, dataLosses: 0 })
@@ -96,13 +97,13 @@ describe('in memory', () => {
     ).toEqual(['G1']))
 
   test.for([
-    ['a disk is from the past', (scene: Scene): void => void (scene.world.disksTrusted = false)],
+    ['a disk has been rolled back', (scene: Scene): void => void (scene.world.disksTrusted = false)],
     ['a copy is known to be lost', (scene: Scene): void => void (scene.key.suspended = true)],
-  ] as const)('while %s nothing is judged', async ([, bend]) => expect(await judged(bend)).toEqual([]))
+  ] as const)('nothing is checked if %s', async ([, alter]) => expect(await runChecker(alter)).toEqual([]))
 })
 
 describe('on disk', () => {
-  /** As the homes would: the writes wait for the disk, unless told not to. */
+  /** Stores the write on the first `count` primary replicas, and waits for the fsync if `synced` is set. */
   const written =
     (count: number, synced: boolean) => async (scene: Scene, reported: Reported, primaries: readonly Host[]) => {
       const { time } = scene.world.cluster
@@ -115,17 +116,18 @@ describe('on disk', () => {
     }
   const disks = { disks: true }
 
-  test('synced by W homes', async () => expect(await judged(written(2, true), disks)).toEqual([]))
-  test('G1: in the memory of W homes, and in no bytes that a power cut leaves', async () =>
-    expect(await judged(written(3, false), disks)).toEqual(['G1']))
-  test('a bucket that promises memory only', async () =>
-    expect(await judged(written(2, false), { ...disks, bucket: { durability: 'memory' } })).toEqual([]))
-  test('G1: that much it does promise', async () =>
-    expect(await judged(written(1, false), { ...disks, bucket: { durability: 'memory' } })).toEqual(['G1']))
-  test('nodes without disks promise memory only', async () =>
-    expect(await judged(written(2, false), { ...disks, plan: { memory: true } })).toEqual([]))
+  test('passes if W primary replicas have made the write durable', async () =>
+    expect(await runChecker(written(2, true), disks)).toEqual([]))
+  test('G1: the write is only in memory, so a power cut would lose it', async () =>
+    expect(await runChecker(written(3, false), disks)).toEqual(['G1']))
+  test('a bucket with memory durability needs no fsync', async () =>
+    expect(await runChecker(written(2, false), { ...disks, bucket: { durability: 'memory' } })).toEqual([]))
+  test('G1: a bucket with memory durability still needs W copies', async () =>
+    expect(await runChecker(written(1, false), { ...disks, bucket: { durability: 'memory' } })).toEqual(['G1']))
+  test('nodes without disks need only copies in memory', async () =>
+    expect(await runChecker(written(2, false), { ...disks, plan: { memory: true } })).toEqual([]))
 
-  test('a home whose disk was destroyed after it had acknowledged', async () => {
+  test('a replica whose disk was wiped or rolled back after it acknowledged still counts', async () => {
     const ended =
       (diskFault: (host: Host) => void) => async (scene: Scene, reported: Reported, primaries: readonly Host[]) => {
         await written(2, false)(scene, reported, primaries)
@@ -139,15 +141,14 @@ describe('on disk', () => {
         diskFault(first)
       }
     const wiped = ended(({ disk }) => disk.wipe())
-    // Seed 4375.
     const rolledBack = ended(({ disk }) => disk.rollBack(disk.syncedImage()))
     const unaffected = ended(() => {})
-    expect(await judged(wiped, disks)).toEqual([])
-    expect(await judged(rolledBack, disks)).toEqual([])
-    expect(await judged(unaffected, disks)).toEqual(['G1'])
+    expect(await runChecker(wiped, disks)).toEqual([])
+    expect(await runChecker(rolledBack, disks)).toEqual([])
+    expect(await runChecker(unaffected, disks)).toEqual(['G1'])
   })
 
-  test('G1: a hint that was not synced', async () => {
+  test('G1: a hint that is not yet durable does not count', async () => {
     const hinted = (synced: boolean) => async (scene: Scene, reported: Reported, primaries: readonly Host[]) => {
       const fallback = fallbackOf(scene)
       await written(1, true)(scene, reported, primaries)
@@ -155,11 +156,11 @@ describe('on disk', () => {
       const { storage } = scene.components(fallback.name)
       if (synced) await scene.world.cluster.time.runToCompletion(storage.synced(storage.lastLsn))
     }
-    expect(await judged(hinted(true), disks)).toEqual([])
-    expect(await judged(hinted(false), disks)).toEqual(['G1'])
+    expect(await runChecker(hinted(true), disks)).toEqual([])
+    expect(await runChecker(hinted(false), disks)).toEqual(['G1'])
   })
 
-  test('the platters themselves are looked at: a storage that says "synced" of what it only wrote is found out', async () => {
+  test('G1: the disk image exposes a storage that claims an fsync that it has not done', async () => {
     const scene = await Scene.open({ nodes: 5, disks: true })
     const durability = new Durability(scene.world)
     const reported = scene.write('a')
@@ -168,7 +169,7 @@ describe('on disk', () => {
       const { storage } = scene.components(name)
       Object.defineProperty(storage, 'syncedLsn', { get: () => storage.lastLsn })
     }
-    // A part of the acknowledgements is a sample.
+    // Only a sample of the acknowledgements is checked against the disk image.
     for (let i = 0; i < 200; i++) durability.check(writeOf(scene, reported))
     expect(scene.found).toEqual([])
     await durability.finish()
@@ -176,7 +177,7 @@ describe('on disk', () => {
     expect(new Set(scene.guarantees)).toEqual(new Set(['G1']))
   })
 
-  test('and samples of what was synced are found whole', async () => {
+  test('sampled disk images pass if the write is durable', async () => {
     const scene = await Scene.open({ nodes: 5, disks: true })
     const durability = new Durability(scene.world)
     const reported = scene.write('a')

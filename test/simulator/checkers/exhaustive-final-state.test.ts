@@ -1,5 +1,5 @@
-// The last read against the definition, on thousands of small graphs of who had seen whom: every acknowledged value is there or under
-// something that is, and nothing is there that something acknowledged had seen.
+// Compares the final-read checker with a direct definition on thousands of small causal graphs. Every acknowledged
+// value must be returned or superseded, and no value may be returned that an acknowledged write had seen.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -15,32 +15,32 @@ const bits = fc.nat(63)
 const writeArbitrary = fc.record({
   kind: fc.constantFrom<'put' | 'delete'>('put', 'put', 'put', 'put', 'delete'),
   fate: fc.constantFrom<'acknowledged' | 'unknown' | 'void'>('acknowledged', 'acknowledged', 'unknown', 'void'),
-  /** Which earlier writes its client had seen. */
+  /** A bit mask of the earlier writes that its client had seen. */
   on: bits,
-  /** Has expired by the end. */
+  /** Whether the write has expired by the final read. */
   isShortLived: fc.nat(7).map((n) => n === 0),
 })
 
 const graph = fc.record({
   writes: fc.array(writeArbitrary, { minLength: 1, maxLength: 6 }),
-  /** Which writes the answer has come across; `honest`: and all that were acknowledged. */
+  /** A bit mask of the writes that the read knows. If `honest`, it also knows all acknowledged writes. */
   knows: bits,
   honest: fc.boolean(),
-  /** It shows what it knows to be superseded. */
+  /** Whether the read also returns versions that it knows to be superseded. */
   careless: fc.nat(4).map((n) => n === 0),
 })
 
 const END_MS = 10_000
 
-/** By the definition; the guarantees in the order of the alphabet. */
-function judged(scene: Scene, read: ObservedRead): string[] {
+/** Applies the definition and returns the violated guarantees, sorted. */
+function byDefinition(scene: Scene, read: ObservedRead): string[] {
   const { key } = scene
   const shown = shownBy(key, read)
   const included = everythingIn(key, read, expirySlackMs(scene.world))
   const acknowledged = key.writes.filter(({ fate }) => fate === 'acknowledged')
   const verdict: string[] = []
   for (const write of acknowledged) {
-    // Acknowledged is what it had seen, too: but only values that were acknowledged themselves are owed.
+    // Only values that were acknowledged themselves must be included, not others that such a write had seen.
     if (write.kind === 'delete' || write.ttlMs !== null || included.has(write)) continue
     verdict.push(key.writes.some((other) => hadSeen(other, write)) ? 'G1' : 'G2')
   }
@@ -51,7 +51,7 @@ function judged(scene: Scene, read: ObservedRead): string[] {
   return verdict.sort()
 }
 
-test('the last read is judged as the definition says', { timeout: 120_000 }, async () => {
+test('the final-read checker agrees with the definition', { timeout: 120_000 }, async () => {
   const counts = new Map<string, number>()
   let [graphs, good] = [0, 0]
   await fc.assert(
@@ -72,7 +72,7 @@ test('the last read is judged as the definition says', { timeout: 120_000 }, asy
       )
       const read = readOf(scene, { shows, seen: seenOf(...known), startedAt: END_MS, endedAt: END_MS })
       checkFinalRead(scene.world, scene.key, 'node-0', END_MS, read.outcome)
-      const expected = judged(scene, read)
+      const expected = byDefinition(scene, read)
       expect(scene.guarantees.toSorted()).toEqual(expected)
       graphs++
       if (expected.length === 0) good++

@@ -1,5 +1,5 @@
-// The freshness checker against the slow one, on thousands of small histories: overlapping operations, unknown outcomes, deletions,
-// lifetimes, answers that are right and answers that forget. Both must find the same in each of them.
+// Compares the freshness checker with a brute-force reference on thousands of small histories. They include overlapping
+// operations, unknown outcomes, deletes, TTLs, and both correct and stale reads.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -14,10 +14,10 @@ interface WriteStep {
   readonly do: 'put' | 'delete'
   readonly fate: NonNullable<WriteReported['fate']>
   readonly guarantee: Guarantee
-  /** Which earlier writes its client had seen, as bits. */
+  /** A bit mask of the earlier writes that its client had seen. */
   readonly on: number
   readonly barely: boolean
-  /** It breaks off before anything left its coordinator. */
+  /** Whether the write fails before its coordinator sends it. */
   readonly unsent: boolean
   readonly ttlMs: number | undefined
   readonly from: number
@@ -27,13 +27,13 @@ interface WriteStep {
 interface ReadStep {
   readonly do: 'read'
   readonly guarantee: Guarantee
-  /** Which writes it has come across, as bits. */
+  /** A bit mask of the writes that the read knows. */
   readonly knows: number
-  /** And all that strict operations knew which had ended when it began. */
+  /** Whether it also knows everything from strict operations that ended before it began. */
   readonly honest: boolean
-  /** Its context names only what it shows. */
+  /** Whether its context covers only the returned versions. */
   readonly tacit: boolean
-  /** What its client's own context had seen, as bits; null: it gave none. */
+  /** A bit mask of the writes in the request's context, or null if it has none. */
   readonly including: number | null
   readonly from: number
   readonly forMs: number
@@ -43,7 +43,7 @@ type Step = WriteStep | ReadStep
 
 const bits = fc.nat(63)
 const guarantee = fc.constantFrom<Guarantee>('strict', 'strict', 'strict', 'strict', 'eventual', 'sloppy')
-/** Some time after the one told before it began, or somewhat before that. */
+/** Steps are `EVERY_MS` apart and `from` is an added delay, so they can overlap or start out of order. */
 const when = { from: fc.nat(1200), forMs: fc.nat(700) }
 const EVERY_MS = 500
 
@@ -70,7 +70,7 @@ const readStep: fc.Arbitrary<ReadStep> = fc.record({
 
 type Compare = (observed: ObservedRead, fast: Verdict, slow: Verdict) => void
 
-/** One history of one key: beginnings and ends in the order of time, each read judged as it ends. */
+/** Plays one history of one key in time order, and checks each read when it ends. */
 class Play {
   readonly #scene: Scene
   readonly #compare: Compare
@@ -95,7 +95,7 @@ class Play {
     this.#coming.push({ at, run })
   }
 
-  /** The first that was said for the earliest time. */
+  /** Removes and returns the earliest event. Ties go to the event that was scheduled first. */
   #next(): (() => void) | undefined {
     const at = Math.min(...this.#coming.map((one) => one.at))
     const index = this.#coming.findIndex((one) => one.at === at)
@@ -158,14 +158,14 @@ class Play {
   }
 }
 
-/** What is superseded by another of them is not shown. */
+/** Keeps the writes that no other write in the list supersedes. */
 function maximaOf(reported: readonly Reported[]): Reported[] {
   return reported.filter((one) => !reported.some((other) => other !== one && other.seen.has(one.version.dot)))
 }
 
 const HISTORIES = 4000
 
-test('the checker finds what the definition says, and nothing else', { timeout: 120_000 }, async () => {
+test('the freshness checker agrees with the brute-force reference', { timeout: 120_000 }, async () => {
   let [judged, good, stale, risen] = [0, 0, 0, 0]
   await fc.assert(
     fc.asyncProperty(
@@ -190,7 +190,7 @@ test('the checker finds what the definition says, and nothing else', { timeout: 
     ),
     { numRuns: HISTORIES },
   )
-  // Of histories in which something is to be judged many are good and many are not: else agreement would say little.
+  // Agreement means little unless the checked histories include many valid and many invalid ones.
   expect(judged).toBeGreaterThan(HISTORIES / 4)
   expect(good / judged).toBeGreaterThan(0.2)
   expect((judged - good) / judged).toBeGreaterThan(0.2)

@@ -1,6 +1,5 @@
-// Freshness as the guarantee says it, without anything clever: each strict read against every single strict operation that had ended when
-// it began. No running join, no search from a missing write to whoever took its place; whatever is included is written out as a set.
-// Knows only what a client could know.
+// A brute-force reference for the freshness checker. It compares a strict read with every strict operation that ended
+// before the read began, and enumerates the included writes as a set. It uses only what a client could observe.
 
 import { formatDot } from '../../../src/core/causality/dot.ts'
 import type { DotSet } from '../../../src/core/causality/dot-set.ts'
@@ -12,13 +11,13 @@ export type Operation =
   | { readonly type: 'write'; readonly observed: ObservedWrite }
 
 export interface Verdict {
-  /** Ids of writes that the read had to include and does not. */
+  /** The ids of writes that the read should include but does not. */
   readonly missing: readonly string[]
-  /** Ids of writes that it shows though something that it had to include had seen them. */
+  /** The ids of resurrected writes: the read returns them although a write that it must include had superseded them. */
   readonly risen: readonly string[]
 }
 
-/** `slackMs`: how wrong clocks may be when something expires. Siblings only, and each write has one attempt. */
+/** `slackMs` is the allowed clock error for expiry. Supports only sibling buckets and one attempt per write. */
 export function freshnessOf(
   key: KeyHistory,
   read: ObservedRead,
@@ -44,7 +43,7 @@ function isStrict({ observed }: Operation): boolean {
   return observed.outcome.receipt.guarantee === 'strict'
 }
 
-/** Whether who got this answer knows that the write was applied. */
+/** Whether the operation's response shows that the write was applied. */
 function reports(operation: Operation, write: WriteRecord): boolean {
   if (operation.type === 'write') {
     const { write: own } = operation.observed
@@ -52,12 +51,15 @@ function reports(operation: Operation, write: WriteRecord): boolean {
   }
   const { outcome, options } = operation.observed
   if (outcome.type === 'found' && outcome.versions.some(({ dot }) => isDotOf(write, dot))) return true
-  // The answer's context may have come from the asking client itself.
+  // A returned context proves nothing if it may have come from the request.
   if (options.context || !outcome.context) return false
   return anyOf(write, outcome.context.seen)
 }
 
-/** What the answer shows or has seen, all that came to an end by itself, and all that any of these had seen, however far down. */
+/**
+ * Returns the writes that a read accounts for: those that it returns, and everything that is transitively superseded by
+ * a returned write, a write in its context, a delete or an expired write.
+ */
 export function everythingIn(key: KeyHistory, read: ObservedRead, slackMs: number): Set<WriteRecord> {
   const shown = shownBy(key, read)
   const seen = read.outcome.context?.seen

@@ -1,4 +1,4 @@
-// A value with a lifetime goes when it is over, within what clocks may be wrong by, and does not come back.
+// Tests the expiry checker (G15): a value with a TTL expires on time, within the clock error, and does not come back.
 
 import { expect, test } from 'vitest'
 import { checkExpiry, expirySlackMs } from '../../../src/simulator/checkers/expiry.ts'
@@ -7,14 +7,14 @@ import { type Guarantee, readOf, writeOf } from './outcomes.ts'
 import { Scene, type Reported, type WriteReported } from './scene.ts'
 
 const TTL = 1000
-/** Acknowledged then. */
+/** The time at which the write is acknowledged. */
 const ENDED = 10
 const SLACK = 100
 
 interface Lifetime {
   readonly scene: Scene
   readonly reported: Reported
-  /** A read that begins then, and what it is said to show. */
+  /** Checks a read that starts at `at` and returns `shows`. */
   readonly read: (at: number, shows: readonly Reported[], guarantee?: Guarantee) => void
 }
 
@@ -28,51 +28,51 @@ async function lifetime(reported: WriteReported = {}): Promise<Lifetime> {
   return { scene, reported: write, read }
 }
 
-test('shown until its time and what clocks may be wrong by', async () => {
+test('a value may be returned until its expiry plus the clock error', async () => {
   const { scene, reported, read } = await lifetime()
   for (const at of [20, TTL, ENDED + TTL + SLACK]) read(at, [reported], 'eventual')
   expect(scene.found).toEqual([])
 })
 
-test('G15: shown longer', async () => {
+test('G15: a value is returned after its expiry plus the clock error', async () => {
   const { scene, reported, read } = await lifetime()
   read(ENDED + TTL + SLACK + 1, [reported], 'eventual')
   expect(scene.guarantees).toEqual(['G15'])
 })
 
-test('a write whose outcome nobody knows may have begun its life late', async () => {
+test('a write with an unknown outcome may have started its TTL late', async () => {
   const { scene, reported, read } = await lifetime({ fate: 'unknown' })
   read(100_000, [reported])
   expect(scene.found).toEqual([])
 })
 
-test('a retried write may live by its last attempt', async () => {
+test('an idempotent write may expire according to a later attempt', async () => {
   const { scene, reported, read } = await lifetime({ hasToken: true })
   read(100_000, [reported])
   expect(scene.found).toEqual([])
 })
 
-test.for(['clocksTrusted', 'disksTrusted'] as const)('without %s no time is judged', async (trust) => {
+test.for(['clocksTrusted', 'disksTrusted'] as const)('expiry times are not checked without %s', async (trust) => {
   const { scene, reported, read } = await lifetime()
   scene.world[trust] = false
   read(100_000, [reported])
   expect(scene.found).toEqual([])
 })
 
-test('a value without a lifetime is never late', async () => {
+test('a value without a TTL may be returned at any time', async () => {
   const scene = await Scene.open()
   checkExpiry(scene.world, readOf(scene, { shows: [scene.write('a')], startedAt: 1e9 }))
   expect(scene.found).toEqual([])
 })
 
-test('G15: live again after a strict read called it expired, however little time passed', async () => {
+test('G15: a value is returned after a strict read reported it as expired', async () => {
   const { scene, reported, read } = await lifetime()
   read(1050, [])
   read(1060, [reported])
   expect(scene.guarantees).toEqual(['G15'])
 })
 
-test('G15: an expiry is final whatever clocks and processes do afterwards', async () => {
+test('G15: an expiry is final despite later clock faults and restarts', async () => {
   for (const trusted of [true, false]) {
     for (const ended of [true, false]) {
       const { scene, reported, read } = await lifetime()
@@ -86,23 +86,26 @@ test('G15: an expiry is final whatever clocks and processes do afterwards', asyn
   }
 })
 
-test('a read that began before the other ended may show it still', async () => {
+test('a read that overlaps the read that reported the expiry may still return the value', async () => {
   const { scene, reported, read } = await lifetime()
   read(1050, [])
   read(1051, [reported])
   expect(scene.found).toEqual([])
 })
 
-test.for(['eventual', 'sloppy'] as const)('an answer that is only %s turns nothing', async (guarantee) => {
-  const { scene, reported, read } = await lifetime()
-  read(1050, [], guarantee)
-  read(1060, [reported])
-  read(1070, [])
-  read(1080, [reported], guarantee)
-  expect(scene.found).toEqual([])
-})
+test.for(['eventual', 'sloppy'] as const)(
+  'a read that is only %s neither makes an expiry final nor violates it',
+  async (guarantee) => {
+    const { scene, reported, read } = await lifetime()
+    read(1050, [], guarantee)
+    read(1060, [reported])
+    read(1070, [])
+    read(1080, [reported], guarantee)
+    expect(scene.found).toEqual([])
+  },
+)
 
-test('who did not have to include it has not called it expired', async () => {
+test('a read that was allowed to miss a write has not reported it as expired', async () => {
   const scene = await Scene.open()
   const reported = scene.write('a', { ttlMs: TTL, fate: 'unknown' })
   checkExpiry(scene.world, readOf(scene, { startedAt: 50 }))
@@ -110,14 +113,14 @@ test('who did not have to include it has not called it expired', async () => {
   expect(scene.found).toEqual([])
 })
 
-test('what was superseded was not called expired', async () => {
+test('a superseded value does not count as reported expired', async () => {
   const { scene, reported, read } = await lifetime()
   const over = scene.write('b', { on: [reported] })
   read(500, [over])
   expect(scene.key.expiredAt.size).toBe(0)
 })
 
-test('a copy that is known to be lost proves nothing', async () => {
+test('expiry is not checked while a copy is known to be lost', async () => {
   const { scene, reported, read } = await lifetime()
   read(1050, [])
   scene.key.suspended = true
@@ -129,7 +132,7 @@ test('a copy that is known to be lost proves nothing', async () => {
 })
 
 test.for([900, 1100])(
-  'G15: a retried write lives again by no attempt, whenever that was made (%d)',
+  'G15: no attempt of an expired write may be returned, whenever it was made (%d)',
   async (startedAt) => {
     const { scene, reported, read } = await lifetime({ hasToken: true })
     const second = scene.write('a', { again: reported, startedAt })

@@ -1,4 +1,5 @@
-// At the end, when all is mended: what was acknowledged is there or was superseded, and nothing else is.
+// Tests the checks that run after all faults have ended: every acknowledged write is present or superseded, and nothing
+// superseded is returned.
 
 import { describe, expect, test } from 'vitest'
 import type { DotSet } from '../../../src/core/causality/dot-set.ts'
@@ -16,111 +17,111 @@ async function scene(options: SceneOptions = {}): Promise<Scene> {
   return made
 }
 
-function judged(of: Scene, shows: readonly Reported[], seen?: DotSet | null): string[] {
+function runChecker(of: Scene, shows: readonly Reported[], seen?: DotSet | null): string[] {
   const before = of.found.length
   const { outcome } = readOf(of, { shows, ...(seen !== undefined && { seen }) })
   checkFinalRead(of.world, of.key, 'node-0', STARTED, outcome)
   return of.guarantees.slice(before)
 }
 
-describe('good', () => {
-  test('what was acknowledged is shown, or what superseded it', async () => {
+describe('the final read passes', () => {
+  test('if it returns the acknowledged write or its successor', async () => {
     const of = await scene()
     const a = of.write('a')
     const b = of.write('b', { on: [a] })
-    expect(judged(of, [b])).toEqual([])
+    expect(runChecker(of, [b])).toEqual([])
   })
 
-  test('what nobody knows the outcome of is there or not, and so is all that it had seen', async () => {
+  test('whether or not a write with an unknown outcome was applied', async () => {
     const of = await scene()
     const a = of.write('a')
     const b = of.write('b', { on: [a], fate: 'unknown' })
-    expect(judged(of, [a])).toEqual([])
-    expect(judged(of, [b])).toEqual([])
+    expect(runChecker(of, [a])).toEqual([])
+    expect(runChecker(of, [b])).toEqual([])
   })
 
-  test('a deletion that perhaps was applied excuses what it had seen', async () => {
+  test('whether or not a delete with an unknown outcome was applied', async () => {
     const of = await scene()
     const a = of.write('a')
     of.write('d', { on: [a], kind: 'delete', fate: 'unknown' })
-    expect(judged(of, [a])).toEqual([])
-    expect(judged(of, [])).toEqual([])
+    expect(runChecker(of, [a])).toEqual([])
+    expect(runChecker(of, [])).toEqual([])
   })
 
-  test('what has expired is gone', async () => {
+  test('if an expired value is absent', async () => {
     const of = await scene()
     of.write('a', { ttlMs: 1050 })
-    expect(judged(of, [])).toEqual([])
+    expect(runChecker(of, [])).toEqual([])
   })
 
-  test('nothing acknowledged, nothing there', async () => {
+  test('if it finds nothing and no write was acknowledged', async () => {
     const of = await scene()
     of.write('a', { fate: 'void' })
-    expect(judged(of, [])).toEqual([])
+    expect(runChecker(of, [])).toEqual([])
   })
 
-  test('with a disk from the past nothing is owed', async () => {
+  test('whatever it returns after a disk was rolled back', async () => {
     const of = await scene()
     of.write('a')
     of.world.disksTrusted = false
-    expect(judged(of, [])).toEqual([])
+    expect(runChecker(of, [])).toEqual([])
   })
 })
 
-describe('bad', () => {
-  test('G2: a value vanished, and nobody had seen it', async () => {
+describe('the final read is reported', () => {
+  test('G2: a value is missing although no write had seen it', async () => {
     const of = await scene()
     of.write('a')
-    expect(judged(of, [])).toEqual(['G2'])
-    expect(judged(of, [of.write('b')])).toEqual(['G2'])
+    expect(runChecker(of, [])).toEqual(['G2'])
+    expect(runChecker(of, [of.write('b')])).toEqual(['G2'])
   })
 
-  test('G1: a value vanished that somebody had seen, with what was written on top of it', async () => {
+  test('G1: a value and its unacknowledged successor are both missing', async () => {
     const of = await scene()
     const a = of.write('a')
     of.write('b', { on: [a], fate: 'unknown' })
-    expect(judged(of, [])).toEqual(['G1'])
+    expect(runChecker(of, [])).toEqual(['G1'])
   })
 
-  test('G1 and G2: a chain of acknowledged writes vanished', async () => {
+  test('G1 and G2: a chain of acknowledged writes is missing', async () => {
     const of = await scene()
     of.write('b', { on: [of.write('a')] })
-    expect(judged(of, [])).toEqual(['G1', 'G2'])
+    expect(runChecker(of, [])).toEqual(['G1', 'G2'])
   })
 
-  test('G2: it is to live longer than that', async () => {
+  test('G2: a value is missing before its expiry', async () => {
     const of = await scene()
     of.write('a', { ttlMs: STARTED + 101 })
-    expect(judged(of, [])).toEqual(['G2'])
+    expect(runChecker(of, [])).toEqual(['G2'])
   })
 
-  test('G4: what an acknowledged deletion had seen is there', async () => {
+  test('G4: a value is returned although its delete was acknowledged', async () => {
     const of = await scene()
     const a = of.write('a')
     of.write('d', { kind: 'delete', on: [a] })
-    expect(judged(of, [a])).toEqual(['G4'])
+    expect(runChecker(of, [a])).toEqual(['G4'])
   })
 
-  test('G4: what an acknowledged write had seen is there in its place', async () => {
+  test('G4: an overwritten value is returned instead of its acknowledged successor', async () => {
     const of = await scene()
     const a = of.write('a')
     of.write('b', { on: [a] })
-    expect(judged(of, [a])).toEqual(['G2', 'G4'])
+    expect(runChecker(of, [a])).toEqual(['G2', 'G4'])
   })
 
-  test('G6: what was superseded is shown beside what superseded it, acknowledged or not', async () => {
+  test('G6: a superseded value is returned with its successor, even an unacknowledged one', async () => {
     const of = await scene()
     const a = of.write('a')
     const b = of.write('b', { on: [a], fate: 'unknown' })
-    expect(judged(of, [a, b])).toEqual(['G6'])
+    expect(runChecker(of, [a, b])).toEqual(['G6'])
   })
 
-  test('G4: where the last writer wins, what lost is there', async () => {
+  test('G4: the losing value is returned in an lww bucket', async () => {
     const of = await scene({ bucket: { conflict: 'lww' } })
     const a = of.write('a', { timestamp: 1 })
     const b = of.write('b', { timestamp: 2 })
-    expect(judged(of, [b])).toEqual([])
-    expect(judged(of, [a])).toEqual(['G2', 'G4'])
+    expect(runChecker(of, [b])).toEqual([])
+    expect(runChecker(of, [a])).toEqual(['G2', 'G4'])
   })
 
   test('G11: a read fails', async () => {
@@ -131,8 +132,8 @@ describe('bad', () => {
   })
 })
 
-describe('every stored version', () => {
-  test('is whole, and somebody wrote it', async () => {
+describe('the check of stored versions', () => {
+  test('passes if every version is intact and was written by a client', async () => {
     const of = await Scene.open()
     await of.store(of.write('a'), of.primaries)
     await of.store(of.write('b', { fate: 'unknown' }), of.primaries.slice(1))
@@ -143,7 +144,7 @@ describe('every stored version', () => {
   test.for([
     ['G10', (of: Scene): Reported => of.write('a', { fate: 'void' })],
     ['G13', (of: Scene): Reported => changed(of, 'c9-9')],
-  ] as const)('%s: or it is reported, with the home that has it', async ([guarantee, make]) => {
+  ] as const)('%s: reports a refused or unknown version with the replica that holds it', async ([guarantee, make]) => {
     const of = await Scene.open()
     const [, , third] = of.primaries
     if (third) await of.store(make(of), [third])
@@ -152,7 +153,7 @@ describe('every stored version', () => {
     expect(of.found[0]?.what).toContain(third?.name)
   })
 
-  test('G3: two homes hold two values under one dot', async () => {
+  test('G3: two replicas hold different values for one dot', async () => {
     const of = await Scene.open()
     const [first, second] = of.primaries
     const reported = of.write('a')
@@ -164,7 +165,7 @@ describe('every stored version', () => {
     expect(of.guarantees).toEqual(['G3'])
   })
 
-  test('a host that is down is not looked at', async () => {
+  test('skips hosts that are down', async () => {
     const of = await Scene.open()
     await of.store(of.write('a', { fate: 'void' }), of.primaries.slice(0, 1))
     for (const host of of.primaries) host.node = null

@@ -1,4 +1,5 @@
-// Freshness where more than contexts decides: stamps, and several attempts of one write.
+// Tests the freshness checker where contexts alone do not decide: last-writer-wins timestamps, and several attempts of
+// one write.
 
 import { describe, expect, test } from 'vitest'
 import { joinStrictWrite } from '../../../src/simulator/checkers/freshness.ts'
@@ -7,42 +8,43 @@ import { writeOf } from './outcomes.ts'
 import { seenOf } from './scene.ts'
 import { Scenario } from './scenario-of-a-key.ts'
 
-describe('where the last writer wins', () => {
+describe('in an lww bucket', () => {
   const lww = { bucket: { conflict: 'lww' } } as const
 
-  test('a greater stamp takes the place', async () => {
+  test('a write with a greater timestamp replaces a strict write', async () => {
     const scenario = await Scenario.begin(lww)
     scenario.write('a', { timestamp: 5 })
     expect(scenario.read([scenario.write('b', { timestamp: 6 })])).toEqual([])
   })
 
-  test('G9: a smaller stamp does not', async () => {
+  test('G9: a write with a smaller timestamp is returned instead of a strict write', async () => {
     const scenario = await Scenario.begin(lww)
     scenario.write('a', { timestamp: 5 })
     expect(scenario.read([scenario.write('b', { timestamp: 4 })])).toEqual(['G9', 'G4'])
   })
 
-  test('G4: what lost is shown after what won', async () => {
+  test('G4: the loser is returned after the winner was', async () => {
     const scenario = await Scenario.begin(lww)
     const a = scenario.write('a', { timestamp: 5 })
     scenario.read([scenario.write('b', { timestamp: 6 })])
     expect(scenario.read([a])).toEqual(['G9', 'G4'])
   })
 
-  test('a late hint may show where what had won is deleted and collected, if no strict answer knew it', async () => {
+  test('a late hint that no strict operation knew may appear once the winner is deleted and purged', async () => {
     const scenario = await Scenario.begin(lww)
     const late = scenario.write('a', { timestamp: 5, fate: 'unknown' })
     const won = scenario.write('b', { timestamp: 6 })
     scenario.write('d', { kind: 'delete', on: [won], timestamp: 7 })
     expect(scenario.read([late])).toEqual([])
-    // Nothing is left that could end it: from here on it lives.
+    // No version is left to supersede it, so it stays live.
     expect(scenario.read([late])).toEqual([])
     scenario.write('e', { kind: 'delete', on: [late], timestamp: 8 })
     expect(scenario.read([late])).toEqual(['G4'])
   })
 
-  // Found by seed 71244: one home met it while it held the deletion, and named it in its context; at the other it lives.
-  test('it may also where a strict answer named it, but only after the deletion', async () => {
+  // One replica got the hint while it held the tombstone and added it to its context. On another replica the value is
+  // live.
+  test('a late hint may appear even if a strict context covered it, provided that this was after the delete', async () => {
     const scenario = await Scenario.begin(lww)
     const late = scenario.write('a', { timestamp: 5, fate: 'unknown' })
     const gone = scenario.write('d', { kind: 'delete', timestamp: 7 })
@@ -50,19 +52,17 @@ describe('where the last writer wins', () => {
     expect(scenario.read([late])).toEqual([])
   })
 
-  // Found by seed 94281.
-  test('and where the deletion was only sloppy', async () => {
+  test('a late hint may appear if the delete was only sloppy', async () => {
     const scenario = await Scenario.begin(lww)
     const late = scenario.write('a', { timestamp: 5, fate: 'unknown' })
     const tombstone = scenario.write('d', { kind: 'delete', timestamp: 7, guarantee: 'sloppy' })
     expect(scenario.read([late])).toEqual([])
-    // As the last read of a run does, which all that was acknowledged must be in.
+    // Check it like the final read of a run, which must include every acknowledged write.
     const answer = { versions: [late.version], seen: late.seen, startedAt: 900, endedAt: 901 }
     expect(judge(scenario.scene.key, seenOf(late, tombstone), answer, 0)).toEqual({ missing: [], risen: [] })
   })
 
-  // Found by seed 3161.
-  test('and where what was greater gave way to a deletion that had not seen it', async () => {
+  test('a late hint may appear if the winner lost to a delete that had not seen it', async () => {
     const scenario = await Scenario.begin(lww)
     const late = scenario.write('a', { timestamp: 5, fate: 'unknown' })
     const won = scenario.write('b', { timestamp: 6 })
@@ -71,7 +71,7 @@ describe('where the last writer wins', () => {
     expect(scenario.read([late])).toEqual([])
   })
 
-  test('G4: what a strict answer knew before that cannot come back by a late hint', async () => {
+  test('G4: a value that a strict operation knew before the delete comes back', async () => {
     const scenario = await Scenario.begin(lww)
     const early = scenario.write('a', { timestamp: 5 })
     const won = scenario.write('b', { timestamp: 6 })
@@ -80,7 +80,7 @@ describe('where the last writer wins', () => {
     expect(scenario.read([early])).toEqual(['G4'])
   })
 
-  test('G4: nor what was greater than all that was gone before it', async () => {
+  test('G4: such a value comes back after an earlier delete with a smaller timestamp', async () => {
     const scenario = await Scenario.begin(lww)
     const gone = scenario.write('x', { timestamp: 3 })
     scenario.write('y', { kind: 'delete', on: [gone], timestamp: 4 })
@@ -91,7 +91,7 @@ describe('where the last writer wins', () => {
 })
 
 describe('idempotent writes', () => {
-  test('one attempt stands for all', async () => {
+  test('any attempt counts as the write', async () => {
     const scenario = await Scenario.begin()
     const first = scenario.write('a', { hasToken: true })
     const second = scenario.write('a', { again: first })
@@ -99,7 +99,7 @@ describe('idempotent writes', () => {
     expect(scenario.read([second])).toEqual([])
   })
 
-  test('G4: a write whose other attempt was superseded is shown again, once that was told', async () => {
+  test('G4: an attempt is returned after a strict write superseded another attempt', async () => {
     const scenario = await Scenario.begin()
     const first = scenario.write('a', { hasToken: true })
     const second = scenario.write('a', { again: first, fate: 'unknown' })
@@ -107,7 +107,7 @@ describe('idempotent writes', () => {
     expect(scenario.read([second])).toEqual(['G9', 'G4'])
   })
 
-  test('a write that only some context names has told nobody which others died with it', async () => {
+  test('a write that is only covered by a returned context does not rule out duplicates of what it superseded', async () => {
     const scenario = await Scenario.begin()
     const first = scenario.write('a', { hasToken: true, fate: 'unknown' })
     const second = scenario.write('a', { again: first, fate: 'unknown' })

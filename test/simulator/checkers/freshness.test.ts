@@ -1,4 +1,5 @@
-// Between operations that are both strict: what ended before a read began is in it, itself or through a write that had seen it.
+// Tests the freshness checker (G9, G4): a strict read includes every strict operation that ended before it began,
+// either directly or through a write that superseded it.
 
 import { describe, expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
@@ -8,12 +9,12 @@ import { type Scene, seenOf } from './scene.ts'
 import { Scenario } from './scenario-of-a-key.ts'
 
 describe('after a strict write', () => {
-  test('a strict read shows it', async () => {
+  test('a strict read that returns it passes', async () => {
     const scenario = await Scenario.begin()
     expect(scenario.read([scenario.write('a')])).toEqual([])
   })
 
-  test('G9: a strict read shows nothing', async () => {
+  test('G9: a strict read finds nothing', async () => {
     const scenario = await Scenario.begin()
     scenario.write('a')
     expect(scenario.read([])).toEqual(['G9'])
@@ -33,43 +34,43 @@ describe('after a strict write', () => {
     expect(scene.world.violations.found.map((violation) => violation.guarantee)).toEqual(expected)
   })
 
-  test('G9: a strict read shows only another one', async () => {
+  test('G9: a strict read returns only another write', async () => {
     const scenario = await Scenario.begin()
     scenario.write('a')
     expect(scenario.read([scenario.write('b', { fate: 'unknown' })])).toEqual(['G9'])
   })
 
-  test('G9: it was a sibling of what is shown, and is missing', async () => {
+  test('G9: a strict read returns only its sibling', async () => {
     const scenario = await Scenario.begin()
     const [a, b] = [scenario.write('a'), scenario.write('b')]
     expect(scenario.read([a, b])).toEqual([])
     expect(scenario.read([b])).toEqual(['G9'])
   })
 
-  test.for(['eventual', 'sloppy'] as const)('a read that is only %s owes nothing', async (guarantee) => {
+  test.for(['eventual', 'sloppy'] as const)('a read that is only %s may miss it', async (guarantee) => {
     const scenario = await Scenario.begin()
     scenario.write('a')
     expect(scenario.read([], { guarantee })).toEqual([])
-    // And says nothing to those after it.
+    // Nor does such a read constrain later ones.
     const b = scenario.write('b', { fate: 'unknown' })
     scenario.read([b], { guarantee })
     expect(scenario.scene.key.strict.has(b.version.dot)).toBe(false)
   })
 
-  test.for(['eventual', 'sloppy'] as const)('nothing is owed to a write that was only %s', async (guarantee) => {
+  test.for(['eventual', 'sloppy'] as const)('a read may miss a write that was only %s', async (guarantee) => {
     const scenario = await Scenario.begin()
     scenario.write('a', { guarantee })
     expect(scenario.read([])).toEqual([])
   })
 
-  test('nothing is owed to a write whose outcome nobody knows, or that was refused', async () => {
+  test('a read may miss a write that was refused or has an unknown outcome', async () => {
     const scenario = await Scenario.begin()
     scenario.write('a', { fate: 'unknown' })
     scenario.write('b', { fate: 'void' })
     expect(scenario.read([])).toEqual([])
   })
 
-  test('a read that began before it ended owes nothing', async () => {
+  test('a read that began before the write ended may miss it', async () => {
     const scenario = await Scenario.begin()
     const begun = begin(scenario.scene, 5)
     scenario.write('a')
@@ -78,15 +79,15 @@ describe('after a strict write', () => {
 })
 
 describe('after a strict read', () => {
-  // No write-back: what the first reader met at one home the second does not find at the others.
-  test('G9: what it showed is missing in the next, though its outcome is unknown', async () => {
+  // This happens without write-back: the first read finds the value on one replica, and the second asks the others.
+  test('G9: the next read misses a value that it returned, even one with an unknown outcome', async () => {
     const scenario = await Scenario.begin()
     const a = scenario.write('a', { fate: 'unknown' })
     expect(scenario.read([a])).toEqual([])
     expect(scenario.read([])).toEqual(['G9'])
   })
 
-  test('G9: a value is missing on top of which only what nobody saw was written', async () => {
+  test('G9: the next read misses one of the siblings that it returned', async () => {
     const scenario = await Scenario.begin()
     const a = scenario.write('a', { fate: 'unknown' })
     const b = scenario.write('b', { fate: 'unknown' })
@@ -94,7 +95,7 @@ describe('after a strict read', () => {
     expect(scenario.read([b])).toEqual(['G9'])
   })
 
-  test('two that overlap may differ', async () => {
+  test('an overlapping read may differ', async () => {
     const scenario = await Scenario.begin()
     const a = scenario.write('a', { fate: 'unknown' })
     const begun = begin(scenario.scene, 50)
@@ -102,7 +103,7 @@ describe('after a strict read', () => {
     expect(scenario.read([], { begun, endedAt: 60 })).toEqual([])
   })
 
-  test('G9: a deletion that it knew of is forgotten, and the value is missing that the deletion had not seen', async () => {
+  test('G9: the next read misses a value that a concurrent delete had not seen', async () => {
     const scenario = await Scenario.begin()
     const a = scenario.write('a', { fate: 'unknown' })
     const tombstone = scenario.write('d', { kind: 'delete', fate: 'unknown' })
@@ -110,7 +111,7 @@ describe('after a strict read', () => {
     expect(scenario.read([])).toEqual(['G9'])
   })
 
-  test("what only its client's own context knew is owed by nobody", async () => {
+  test('later reads may miss a write that only the context of its request covered', async () => {
     const scenario = await Scenario.begin()
     const [a, b] = [scenario.write('a', { fate: 'unknown' }), scenario.write('b', { fate: 'unknown' })]
     expect(scenario.read([b], { seen: seenOf(a, b), including: seenOf(a) })).toEqual([])
@@ -118,34 +119,34 @@ describe('after a strict read', () => {
   })
 })
 
-describe('superseded', () => {
-  test('by what is shown', async () => {
+describe('a superseded write', () => {
+  test('may be absent if its successor is returned', async () => {
     const scenario = await Scenario.begin()
     const a = scenario.write('a')
     expect(scenario.read([scenario.write('b', { on: [a] })])).toEqual([])
   })
 
-  test('by what is shown, whatever became of it', async () => {
+  test('may be absent if its successor is returned, even with an unknown outcome', async () => {
     const scenario = await Scenario.begin()
     const a = scenario.write('a')
     expect(scenario.read([scenario.write('b', { on: [a], fate: 'unknown' })])).toEqual([])
   })
 
-  test('by way of another that nobody shows', async () => {
+  test('may be absent if an indirect successor is returned', async () => {
     const scenario = await Scenario.begin()
     const a = scenario.write('a')
     const b = scenario.write('b', { on: [a], fate: 'unknown' })
     expect(scenario.read([scenario.write('c', { on: [b] })])).toEqual([])
   })
 
-  test('by a deletion, which leaves nothing', async () => {
+  test('may be absent if it was deleted', async () => {
     const scenario = await Scenario.begin()
     const a = scenario.write('a')
     scenario.write('d', { kind: 'delete', on: [a] })
     expect(scenario.read([])).toEqual([])
   })
 
-  test('G9: by nothing that left its coordinator before the read ended', async () => {
+  test('G9: is missing although no successor was sent before the read ended', async () => {
     const scenario = await Scenario.begin()
     const a = scenario.write('a')
     scenario.write('b', { on: [a], fate: 'pending', unsent: true })
@@ -154,7 +155,7 @@ describe('superseded', () => {
     expect(scenario.read([], { startedAt: 100 })).toEqual(['G9'])
   })
 
-  test('G9: by something, but neither that nor what took its place is there', async () => {
+  test('G9: is missing together with all of its successors', async () => {
     const scenario = await Scenario.begin()
     const a = scenario.write('a')
     const b = scenario.write('b', { on: [a], fate: 'unknown' })
@@ -162,7 +163,7 @@ describe('superseded', () => {
     expect(scenario.read([])).toEqual(['G9'])
   })
 
-  test('G4: and shown again, beside what superseded it or alone', async () => {
+  test('G4: is returned again, with or without its successor', async () => {
     const scenario = await Scenario.begin()
     const a = scenario.write('a')
     const b = scenario.write('b', { on: [a] })
@@ -170,7 +171,7 @@ describe('superseded', () => {
     expect(scenario.read([a])).toEqual(['G9', 'G4'])
   })
 
-  test('G4: by a deletion, and shown again', async () => {
+  test('G4: is returned again after a strict delete', async () => {
     const scenario = await Scenario.begin()
     const a = scenario.write('a')
     const begun = begin(scenario.scene, 50)
@@ -179,7 +180,7 @@ describe('superseded', () => {
     expect(scenario.read([a])).toEqual(['G4'])
   })
 
-  test('only what was told: an eventual deletion may show late', async () => {
+  test('may still be returned after a delete that was only eventual', async () => {
     const scenario = await Scenario.begin()
     const a = scenario.write('a')
     scenario.write('d', { kind: 'delete', on: [a], guarantee: 'eventual' })
@@ -188,14 +189,14 @@ describe('superseded', () => {
 })
 
 describe('expiry', () => {
-  test('excuses what is over, within what clocks may be wrong by, and nothing before', async () => {
+  test('lets a value be absent from its expiry time minus the clock error, and no earlier', async () => {
     const scenario = await Scenario.begin()
     scenario.write('a', { ttlMs: 1000 })
     expect(scenario.read([], { startedAt: 898, endedAt: 899 })).toEqual(['G9'])
     expect(scenario.read([], { startedAt: 899, endedAt: 900 })).toEqual([])
   })
 
-  test('excuses what was superseded by what is over', async () => {
+  test('lets a value be absent if its successor has expired', async () => {
     const scenario = await Scenario.begin()
     const a = scenario.write('a')
     scenario.write('b', { on: [a], ttlMs: 1000 })
@@ -203,7 +204,7 @@ describe('expiry', () => {
     expect(scenario.read([], { startedAt: 5000 })).toEqual([])
   })
 
-  test('is not judged by time where a clock was wrong', async () => {
+  test('may happen at any time if a clock was wrong', async () => {
     const scenario = await Scenario.begin()
     scenario.scene.world.clocksTrusted = false
     scenario.write('a', { ttlMs: 1000 })
@@ -211,27 +212,27 @@ describe('expiry', () => {
   })
 })
 
-describe('nothing is judged', () => {
+describe('freshness is not checked', () => {
   test.for([
-    ['with a disk from the past', (scene: Scene): void => void (scene.world.disksTrusted = false)],
+    ['after a disk was rolled back', (scene: Scene): void => void (scene.world.disksTrusted = false)],
     ['while a copy is known to be lost', (scene: Scene): void => void (scene.key.suspended = true)],
-    ['when it was known so during the read', (scene: Scene): void => void (scene.key.suspendedAt = 100)],
-  ] as const)('%s', async ([, bend]) => {
+    ['if a copy was known to be lost during the read', (scene: Scene): void => void (scene.key.suspendedAt = 100)],
+  ] as const)('%s', async ([, alter]) => {
     const scenario = await Scenario.begin()
     const a = scenario.write('a')
     scenario.write('b', { on: [a] })
-    bend(scenario.scene)
+    alter(scenario.scene)
     expect(scenario.read([a], { startedAt: 100 })).toEqual([])
   })
 
-  test('and again as soon as the copies are back', async () => {
+  test('but is checked again as soon as the copies are restored', async () => {
     const scenario = await Scenario.begin()
     scenario.write('a')
     scenario.scene.key.suspendedAt = 99
     expect(scenario.read([], { startedAt: 100 })).toEqual(['G9'])
   })
 
-  test('nor does what such a read claimed to know count', async () => {
+  test('and the context of an unchecked read does not constrain later reads', async () => {
     const scenario = await Scenario.begin()
     scenario.scene.key.suspended = true
     scenario.write('x', { fate: 'unknown' })

@@ -1,4 +1,4 @@
-// A hint leaves its stand-in only when the home knows what it held.
+// Tests the hint checker: a fallback drops a hint only after the target replica has received its writes.
 
 import { expect, test } from 'vitest'
 import { HintsKept } from '../../../src/simulator/checkers/hints.ts'
@@ -33,7 +33,7 @@ function release(scene: Scene, fallback: Host): void {
   scene.components(fallback.name).storage.hints.restoreRemoval((scene.primaries[0] as Host).name, scene.key)
 }
 
-test('it was delivered before it left', async () => {
+test('a hint may be dropped after delivery', async () => {
   const { scene, checker, fallback, primary, reported } = await held()
   await scene.store(reported, [primary])
   release(scene, fallback)
@@ -41,14 +41,14 @@ test('it was delivered before it left', async () => {
   expect(scene.guarantees).toEqual([])
 })
 
-test('G1: it left, and its home has never heard of it', async () => {
+test('G1: a hint is dropped without being delivered', async () => {
   const { scene, checker, fallback } = await held()
   release(scene, fallback)
   checker.tick(true)
   expect(scene.guarantees).toEqual(['G1'])
 })
 
-test('the home may know it by one that superseded it, and be down by now', async () => {
+test('a hint may be dropped if its target has a successor, even if the target is down now', async () => {
   const { scene, checker, fallback, primary, reported } = await held()
   await scene.store(scene.write('b', { on: [reported] }), [primary])
   primary.departed.push({ storage: scene.components(primary.name).storage, at: 5, dataLosses: 0 })
@@ -61,26 +61,29 @@ test('the home may know it by one that superseded it, and be down by now', async
 test.each([
   { isReported: true, found: [] },
   { isReported: false, found: ['G5'] },
-])('overwritten while it waited; its home is told so: $isTold', async ({ isReported, found }) => {
-  const { scene, checker, fallback, primary, reported } = await held()
-  const later = scene.write('b', { on: [reported] })
-  hold(scene, later, fallback, primary)
-  checker.tick(true)
-  await scene.store(later, [primary])
-  if (isReported) scene.components(primary.name).storage.joinClock(scene.key.partition, reported.seen)
-  release(scene, fallback)
-  checker.tick(true)
-  expect(scene.guarantees).toEqual(found)
-})
+])(
+  'the dot of an overwritten hint must reach the clock of the target (reached: $isReported)',
+  async ({ isReported, found }) => {
+    const { scene, checker, fallback, primary, reported } = await held()
+    const later = scene.write('b', { on: [reported] })
+    hold(scene, later, fallback, primary)
+    checker.tick(true)
+    await scene.store(later, [primary])
+    if (isReported) scene.components(primary.name).storage.joinClock(scene.key.partition, reported.seen)
+    release(scene, fallback)
+    checker.tick(true)
+    expect(scene.guarantees).toEqual(found)
+  },
+)
 
-test('another write joins it, and both are still there', async () => {
+test('a second write may be merged into a hint', async () => {
   const { scene, checker, fallback, primary } = await held()
   hold(scene, scene.write('b'), fallback, primary)
   checker.tick(true)
   expect(scene.guarantees).toEqual([])
 })
 
-test('G1: another write took its place', async () => {
+test('G1: a second write replaces an undelivered hint', async () => {
   const { scene, checker, fallback, primary } = await held()
   release(scene, fallback)
   hold(scene, scene.write('b'), fallback, primary)
@@ -88,7 +91,7 @@ test('G1: another write took its place', async () => {
   expect(scene.guarantees).toEqual(['G1'])
 })
 
-test('whom it was for is no home any more: it has gone on to those that are', async () => {
+test('a hint for a node that is no longer a primary replica may be dropped', async () => {
   const { scene, checker, fallback, reported } = await held()
   const other = scene.world.cluster.hosts.find((host) => host !== fallback && !scene.primaries.includes(host)) as Host
   hold(scene, reported, fallback, other)
@@ -98,7 +101,7 @@ test('whom it was for is no home any more: it has gone on to those that are', as
   expect(scene.guarantees).toEqual([])
 })
 
-test('while something destroyed is not repaired nothing is expected, and what held before is forgotten', async () => {
+test('hints are not checked while lost data is awaiting repair, and earlier hints are forgotten', async () => {
   const { scene, checker, fallback } = await held()
   checker.tick(false)
   release(scene, fallback)
@@ -106,7 +109,7 @@ test('while something destroyed is not repaired nothing is expected, and what he
   expect(scene.guarantees).toEqual([])
 })
 
-test('a crash takes what was not synced, and only that', async () => {
+test('a crash may lose only hints that were not yet durable', async () => {
   for (const isSynced of [true, false]) {
     const { scene, checker, fallback } = await held()
     const { storage } = scene.components(fallback.name)

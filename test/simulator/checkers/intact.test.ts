@@ -1,32 +1,34 @@
-// What is shown or stored is, whole, something that somebody wrote to this very key, and nothing that was refused.
+// Tests the integrity checker (G10, G13): every returned or stored version is an intact value that a client wrote to
+// that key and that was not refused.
 
 import { expect, test } from 'vitest'
 import type { Version } from '../../../src/core/causality/version.ts'
 import { checkIntact } from '../../../src/simulator/checkers/intact.ts'
 import { contentOf, Scene, type WriteReported } from './scene.ts'
 
-/** The guarantees that are violated where this version is shown. */
-async function judged(
+/** Returns the guarantees that are violated if a read returns this version. */
+async function runChecker(
   reported: WriteReported,
-  bend: (version: Version) => Version = (version) => version,
+  alter: (version: Version) => Version = (version) => version,
 ): Promise<string[]> {
   const scene = await Scene.open()
   const { version } = scene.write('c0-1', reported)
-  checkIntact(scene.world, scene.key, bend(version), 'a read')
+  checkIntact(scene.world, scene.key, alter(version), 'a read')
   return scene.guarantees
 }
 
 const withContent = (change: Partial<NonNullable<Version['content']>>) => (version: Version) =>
   version.content === null ? version : { ...version, content: { ...version.content, ...change } }
 
-test('what was acknowledged is good', async () => expect(await judged({})).toEqual([]))
-test('what nobody knows the outcome of may appear', async () => expect(await judged({ fate: 'unknown' })).toEqual([]))
-test('what is still under way may appear', async () => expect(await judged({ fate: 'pending' })).toEqual([]))
-test('a deletion has no bytes to be damaged', async () => expect(await judged({ kind: 'delete' })).toEqual([]))
-test('G10: what was answered as not applied never appears', async () =>
-  expect(await judged({ fate: 'void' })).toEqual(['G10']))
+test('an acknowledged write may appear', async () => expect(await runChecker({})).toEqual([]))
+test('a write with an unknown outcome may appear', async () =>
+  expect(await runChecker({ fate: 'unknown' })).toEqual([]))
+test('a write in progress may appear', async () => expect(await runChecker({ fate: 'pending' })).toEqual([]))
+test('a tombstone has no content to check', async () => expect(await runChecker({ kind: 'delete' })).toEqual([]))
+test('G10: a write that was reported as not applied appears', async () =>
+  expect(await runChecker({ fate: 'void' })).toEqual(['G10']))
 
-test('a retry that was acknowledged makes good what was refused before', async () => {
+test('a refused attempt may appear if a retry was acknowledged', async () => {
   const scene = await Scene.open()
   const refused = scene.write('c0-1', { fate: 'void', hasToken: true })
   const again = scene.write('c0-1', { again: refused })
@@ -35,28 +37,28 @@ test('a retry that was acknowledged makes good what was refused before', async (
 })
 
 test.for([
-  ['one bit of it is another', (bytes: Buffer) => bytes.fill((bytes.at(-1) ?? 0) ^ 1, bytes.length - 1)],
-  ['its end is missing', (bytes: Buffer) => bytes.subarray(0, -1)],
-  ['it is empty', (bytes: Buffer) => bytes.subarray(0, 0)],
+  ['one bit of the value is flipped', (bytes: Buffer) => bytes.fill((bytes.at(-1) ?? 0) ^ 1, bytes.length - 1)],
+  ['the value is truncated', (bytes: Buffer) => bytes.subarray(0, -1)],
+  ['the value is empty', (bytes: Buffer) => bytes.subarray(0, 0)],
 ] as const)('G13: %s', async ([, diskFault]) => {
   const corrupted = (version: Version): Version =>
     withContent({ bytes: diskFault(Buffer.from(version.content?.bytes ?? [])) })(version)
-  expect(await judged({}, corrupted)).toEqual(['G13'])
+  expect(await runChecker({}, corrupted)).toEqual(['G13'])
 })
 
 test("G13: another key's value", async () =>
-  expect(await judged({}, withContent(contentOf({ bucket: 'b', key: 'other' }, 'c0-1')))).toEqual(['G13']))
+  expect(await runChecker({}, withContent(contentOf({ bucket: 'b', key: 'other' }, 'c0-1')))).toEqual(['G13']))
 test("G13: another bucket's value", async () =>
-  expect(await judged({}, withContent(contentOf({ bucket: 'other', key: 'k' }, 'c0-1')))).toEqual(['G13']))
-test('G13: a value that nobody wrote', async () =>
-  expect(await judged({}, withContent(contentOf({ bucket: 'b', key: 'k' }, 'c9-9')))).toEqual(['G13']))
+  expect(await runChecker({}, withContent(contentOf({ bucket: 'other', key: 'k' }, 'c0-1')))).toEqual(['G13']))
+test('G13: a value that no client wrote', async () =>
+  expect(await runChecker({}, withContent(contentOf({ bucket: 'b', key: 'k' }, 'c9-9')))).toEqual(['G13']))
 test('G13: another content type', async () =>
-  expect(await judged({}, withContent({ contentType: 'text/html' }))).toEqual(['G13']))
+  expect(await runChecker({}, withContent({ contentType: 'text/html' }))).toEqual(['G13']))
 test("G13: another write's metadata", async () =>
-  expect(await judged({}, withContent({ meta: [['write', 'c0-2']] }))).toEqual(['G13']))
+  expect(await runChecker({}, withContent({ meta: [['write', 'c0-2']] }))).toEqual(['G13']))
 test('G13: more metadata than was written', async () =>
   expect(
-    await judged(
+    await runChecker(
       {},
       withContent({
         meta: [

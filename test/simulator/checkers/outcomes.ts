@@ -1,5 +1,5 @@
-// Operations as their clients saw them, for the checkers to judge: what was asked, when, what came. Each has what is usual where a test
-// does not say otherwise.
+// Builds operations as their clients observed them, as input for the checkers. Anything that a test leaves out gets a
+// typical default.
 
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { formatDot } from '../../../src/core/causality/dot.ts'
@@ -20,7 +20,7 @@ import { contentOf, type Scene, seenOf, type Reported } from './scene.ts'
 
 export type Guarantee = Receipt['guarantee']
 
-/** What holds when an operation begins. */
+/** A snapshot of the key's history from when an operation begins. */
 export type Begun = Pick<ObservedRead, 'startedAt' | 'strictAtStart' | 'reportedAtStart'>
 
 export function begin(scene: Scene, startedAt: number): Begun {
@@ -29,13 +29,16 @@ export function begin(scene: Scene, startedAt: number): Begun {
 
 export interface ReadReported {
   readonly shows?: readonly Reported[]
-  /** What its context has seen; by default what is shown, with all that it superseded. Null: nothing is known. */
+  /**
+   * The dots in the returned context, or null for no context. Defaults to the returned versions and what they
+   * superseded.
+   */
   readonly seen?: DotSet | null
   readonly guarantee?: Guarantee
   readonly receipt?: Partial<Receipt>
   readonly explain?: readonly ExplainEntry[]
   readonly options?: Partial<GetOptions>
-  /** The context that its client gave. */
+  /** The dots in the request's context. */
   readonly including?: DotSet
   readonly begun?: Begun
   readonly startedAt?: number
@@ -77,7 +80,7 @@ export interface WriteAnswerReported {
   readonly receipt?: Partial<Receipt>
   readonly explain?: readonly ExplainEntry[]
   readonly options?: Partial<PutOptions>
-  /** What the answer's context has seen; by default what the write superseded, and itself. */
+  /** The dots in the returned context. Defaults to the write and what it superseded. */
   readonly seen?: DotSet
   readonly representation?: readonly Reported[]
   readonly deleted?: boolean

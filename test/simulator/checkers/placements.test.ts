@@ -1,4 +1,5 @@
-// How far two members may be apart in a transition, and who may drop a partition.
+// Tests the placement checker (G12): how far apart members may be in a membership change, and which nodes may drop a
+// partition.
 
 import { expect, test } from 'vitest'
 import { Transitions } from '../../../src/core/membership/transitions.ts'
@@ -13,7 +14,7 @@ const cutover = byAll(streaming)
 const stable = byAll(cutover)
 const withoutIt = byAll(byAll(formed.propose('node-0', { type: 'remove', name: 'node-1', isForced: false })))
 
-async function judged(ahead: Transitions, behind: Transitions, isWiped = false): Promise<string[]> {
+async function runChecker(ahead: Transitions, behind: Transitions, isWiped = false): Promise<string[]> {
   const scene = await Scene.open()
   for (const name of ['node-0', 'node-2'])
     Object.assign(scene.components(name).membership, { table: { transitions: ahead } })
@@ -23,21 +24,22 @@ async function judged(ahead: Transitions, behind: Transitions, isWiped = false):
   return [...new Set(scene.guarantees)]
 }
 
-test('one step apart', async () => {
-  expect(await judged(streaming, formed)).toEqual([])
-  expect(await judged(cutover, streaming)).toEqual([])
-  expect(await judged(stable, cutover)).toEqual([])
+test('members may be one step apart', async () => {
+  expect(await runChecker(streaming, formed)).toEqual([])
+  expect(await runChecker(cutover, streaming)).toEqual([])
+  expect(await runChecker(stable, cutover)).toEqual([])
 })
 
-test('G12: one has settled, and the other has not heard that all agreed', async () => {
-  expect(await judged(stable, streaming)).toEqual(['G12'])
-  expect(await judged(stable, formed)).toEqual(['G12'])
+test('G12: one member has committed a change while another has not reached cutover', async () => {
+  expect(await runChecker(stable, streaming)).toEqual(['G12'])
+  expect(await runChecker(stable, formed)).toEqual(['G12'])
 })
 
-test('nobody waits for who is removed', async () => expect(await judged(withoutIt, formed)).toEqual([]))
-test('who has lost his disk may know less', async () => expect(await judged(stable, streaming, true)).toEqual([]))
+test('a removed member may lag behind', async () => expect(await runChecker(withoutIt, formed)).toEqual([]))
+test('a member that lost its disk may lag behind', async () =>
+  expect(await runChecker(stable, streaming, true)).toEqual([]))
 
-test('G12: a home drops a partition; whoever is none may', async () => {
+test('G12: a primary replica drops its partition, which only other nodes may do', async () => {
   const scene = await Scene.open({ nodes: 5 })
   const { world, primaries, key } = scene
   for (const host of world.cluster.hosts) if (!primaries.includes(host)) checkDrop(world, host, key.partition)

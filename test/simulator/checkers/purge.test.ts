@@ -1,4 +1,5 @@
-// No home lets go of a deletion or an expired version that another home has never heard of.
+// Tests the purge checker (G4): a replica must not purge a tombstone or an expired version that another primary replica
+// has not received.
 
 import { expect, test } from 'vitest'
 import { PurgeChecker } from '../../../src/simulator/checkers/purge.ts'
@@ -6,7 +7,7 @@ import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { writeOf } from './outcomes.ts'
 import { forget, Scene, type Reported, type WriteReported } from './scene.ts'
 
-/** A value everywhere, and on top of it what will be collected, at so many of three homes. */
+/** Stores a value on all three replicas, and the purgeable version that supersedes it on the first `at` of them. */
 async function reported(
   how: WriteReported,
   at: number,
@@ -24,15 +25,15 @@ async function reported(
 }
 
 for (const how of [{ kind: 'delete' }, { ttlMs: 10 }] as const) {
-  const what = how.kind ?? 'expired version'
-  test(`G4: a ${what} goes while one home lacks it`, async () => {
+  const what = 'kind' in how ? 'a tombstone' : 'an expired version'
+  test(`G4: ${what} is purged while one replica lacks it`, async () => {
     const { scene, checker } = await reported(how, 2)
     forget(scene, scene.primaries[0] as Host)
     checker.tick(true)
     expect(scene.guarantees).toEqual(['G4'])
   })
 
-  test(`a ${what} that is everywhere may go`, async () => {
+  test(`${what} that all replicas have may be purged`, async () => {
     const { scene, checker } = await reported(how, 3)
     forget(scene, scene.primaries[0] as Host)
     checker.tick(true)
@@ -40,21 +41,21 @@ for (const how of [{ kind: 'delete' }, { ttlMs: 10 }] as const) {
   })
 }
 
-test('an attempt of an idempotent write may meet its dead tag', async () => {
+test('an attempt of an idempotent write may disappear, because a token tombstone can discard it', async () => {
   const { scene, checker } = await reported({ ttlMs: 10, hasToken: true }, 2)
   forget(scene, scene.primaries[0] as Host)
   checker.tick(true)
   expect(scene.guarantees).toEqual([])
 })
 
-test('one that was superseded has not been collected', async () => {
+test('a tombstone that was superseded does not count as purged', async () => {
   const { scene, checker, spent } = await reported({ kind: 'delete' }, 2)
   await scene.store(scene.write('b', { on: [spent] }), scene.primaries.slice(0, 1))
   checker.tick(true)
   expect(scene.guarantees).toEqual([])
 })
 
-test('while something destroyed is not repaired nothing is expected', async () => {
+test('nothing is checked while lost data is awaiting repair', async () => {
   const { scene, checker } = await reported({ kind: 'delete' }, 2)
   forget(scene, scene.primaries[0] as Host)
   checker.tick(false)

@@ -1,4 +1,5 @@
-// When a file may go.
+// Tests the checker for file removals (G1): a checkpoint or WAL segment may be removed only after its replacement is
+// durable.
 
 import { expect, test } from 'vitest'
 import type { Disk } from '../../../src/ports/disk.ts'
@@ -10,8 +11,11 @@ import { Scene } from './scene.ts'
 const [OLD, NEW] = [checkpointName(1), checkpointName(2)]
 const [FIRST, LAST] = [segmentName(1), segmentName(2)]
 
-/** Of a directory with two segments, a checkpoint, and two files that wait for their names. */
-async function judged(before: (disk: Disk) => Promise<void>, removed: string): Promise<string[]> {
+/**
+ * Removes a file from a directory with two WAL segments, a checkpoint, and two temporary files that are not yet
+ * renamed.
+ */
+async function runChecker(before: (disk: Disk) => Promise<void>, removed: string): Promise<string[]> {
   const scene = await Scene.open()
   const { world } = scene
   const host = world.cluster.host('node-0')
@@ -25,22 +29,22 @@ async function judged(before: (disk: Disk) => Promise<void>, removed: string): P
 
 const rename = (disk: Disk): Promise<void> => disk.rename(NEW + TEMPORARY, NEW)
 
-test.each([OLD, FIRST])('%s goes once the name of the new checkpoint is synced', async (removed) => {
-  expect(await judged((disk) => rename(disk).then(() => disk.syncDirectory()), removed)).toEqual([])
+test.each([OLD, FIRST])('%s may be removed once the rename of the new checkpoint is durable', async (removed) => {
+  expect(await runChecker((disk) => rename(disk).then(() => disk.syncDirectory()), removed)).toEqual([])
 })
 
-test.each([OLD, FIRST])('G1: %s goes before that', async (removed) => {
-  expect(await judged(rename, removed)).toEqual(['G1'])
+test.each([OLD, FIRST])('G1: %s is removed before the rename is durable', async (removed) => {
+  expect(await runChecker(rename, removed)).toEqual(['G1'])
 })
 
-test('G1: a sync before the rename is none', async () => {
-  expect(await judged((disk) => disk.syncDirectory().then(() => rename(disk)), OLD)).toEqual(['G1'])
+test('G1: the directory is fsynced before the rename instead of after it', async () => {
+  expect(await runChecker((disk) => disk.syncDirectory().then(() => rename(disk)), OLD)).toEqual(['G1'])
 })
 
-test.each([LAST, MANIFEST + TEMPORARY, NEW])('nothing that was promised goes with %s', async (removed) => {
-  expect(await judged(rename, removed)).toEqual([])
+test.each([LAST, MANIFEST + TEMPORARY, NEW])('removing %s loses no durable data', async (removed) => {
+  expect(await runChecker(rename, removed)).toEqual([])
 })
 
-test('the manifest takes the place of nothing', async () => {
-  expect(await judged((disk) => disk.rename(MANIFEST + TEMPORARY, MANIFEST), FIRST)).toEqual([])
+test('an unsynced rename of the manifest does not block removals', async () => {
+  expect(await runChecker((disk) => disk.rename(MANIFEST + TEMPORARY, MANIFEST), FIRST)).toEqual([])
 })

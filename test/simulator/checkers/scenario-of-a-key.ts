@@ -1,4 +1,4 @@
-// A key's operations, one after the other, with the freshness checker listening: what a test of freshness tells.
+// A helper for freshness tests: runs a sequence of operations on one key and feeds them to the freshness checker.
 
 import { checkFreshness, joinStrictWrite } from '../../../src/simulator/checkers/freshness.ts'
 import { type Guarantee, type ReadReported, readOf, writeOf } from './outcomes.ts'
@@ -24,7 +24,7 @@ export class Scenario {
     return write
   }
 
-  /** The guarantees that it violates. */
+  /** Checks a read that returns `shows`, and returns the guarantees that it violates. */
   read(shows: readonly Reported[], reported: ReadReported = {}): string[] {
     const before = this.scene.found.length
     checkFreshness(this.scene.world, readOf(this.scene, { shows, ...reported }))

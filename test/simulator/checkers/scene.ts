@@ -1,6 +1,9 @@
-// A world made by hand, line by line: who wrote what on top of what, what a read showed, what each home's storage holds. The checkers
-// are the real ones, and so are the storages; only the nodes around them are cut down to what checkers look at. Nothing happens here by
-// itself: no time passes, no message travels.
+// A scripted simulator world for testing the checkers. A test declares the writes, what each had seen, and what each
+// replica stores. The checkers and storage engines are real, but the nodes are stubs with only the parts that checkers
+// inspect. No time passes and no message is sent unless the test causes it.
+//
+// In these tests, a title that starts with a guarantee, such as "G1:", describes a violation that the checker must
+// report.
 
 import type { TokenTombstone } from '../../../src/core/causality/attempts.ts'
 import type { Dot } from '../../../src/core/causality/dot.ts'
@@ -35,11 +38,11 @@ export interface SceneOptions {
   readonly nodes?: number
   readonly bucket?: Partial<BucketSettings>
   readonly plan?: Partial<SeedPlan>
-  /** Storages on simulated disks; else in memory. */
+  /** Whether storage uses simulated disks instead of memory only. */
   readonly disks?: boolean
 }
 
-/** What the checkers see of a node; the tests bend it. */
+/** The parts of a node that the checkers inspect. Tests overwrite them to set up a case. */
 export interface Components {
   storage: Storage
   bootstrap: Pick<BootstrapState, 'isActive' | 'isBootstrapping'>
@@ -57,16 +60,16 @@ export interface Components {
   }
 }
 
-/** One attempt of a write, as whoever tells the story names it. */
+/** One attempt of a write. */
 export interface Reported {
   readonly write: WriteRecord
   readonly version: Version
-  /** All that it supersedes, and itself. */
+  /** Its own dot and all dots that it supersedes. */
   readonly seen: DotSet
 }
 
 export interface WriteReported {
-  /** What its client had seen, itself or through others. */
+  /** The writes that its client had seen. The context also covers what they had seen. */
   readonly on?: readonly Reported[]
   readonly kind?: 'put' | 'delete'
   readonly fate?: WriteRecord['fate']
@@ -75,11 +78,11 @@ export interface WriteReported {
   readonly timestamp?: number
   readonly ttlMs?: number
   readonly hasToken?: boolean
-  /** Its client knew of those writes only, and not of what they had seen. */
+  /** Limits the context to the dots of `on`, without what those writes had seen. */
   readonly barely?: boolean
-  /** Another attempt of this write. */
+  /** Makes this another attempt of the given write. */
   readonly again?: Reported
-  /** Never left its coordinator. */
+  /** Whether the coordinator never sent the write. */
   readonly unsent?: boolean
   readonly required?: number
 }
@@ -136,12 +139,12 @@ export class Scene {
     return this.world.violations.found
   }
 
-  /** Of everything that was found, in order. */
+  /** The guarantee of each violation so far, in order. */
   get guarantees(): string[] {
     return this.found.map(({ guarantee }) => guarantee)
   }
 
-  /** The homes of the key, the first first. */
+  /** The key's primary replicas, in preference order. */
   get primaries(): Host[] {
     const ring = this.components('node-0').membership.ring
     return (ring?.primaries(this.key.partition) ?? []).map((name) => this.world.cluster.host(name))
@@ -151,7 +154,7 @@ export class Scene {
     return this.world.cluster.host(host).node?.components as unknown as Components
   }
 
-  /** One attempt of a write, sent to the replicas unless told otherwise. */
+  /** Records one attempt of a write in the history. It is not stored on any replica until `store` is called. */
   write(id: string, reported: WriteReported = {}): Reported {
     const { on = [], kind = 'put', fate = 'acknowledged', startedAt = 0, endedAt = startedAt, ttlMs, again } = reported
     const key = this.key
@@ -179,7 +182,7 @@ export class Scene {
     return { write, version, seen }
   }
 
-  /** Merges the attempt into the storage of each of these homes, as a client's write would. */
+  /** Merges the attempt into the storage of each of these hosts. */
   async store(
     { version, seen }: Reported,
     primaries: readonly Host[],
@@ -196,7 +199,7 @@ export class Scene {
   }
 }
 
-/** The record goes from this home; its clock still names what was there. */
+/** Removes the key's record from a host but leaves its dots in the partition clock. */
 export function forget(scene: Scene, { name }: Host): void {
   const { memtable } = scene.components(name).storage
   if (!(memtable instanceof PackedMemtable)) throw new TypeError('records cannot be taken out of this memtable')
@@ -208,7 +211,7 @@ export function contentOf(key: Pick<KeyHistory, 'bucket' | 'key'>, id: string): 
   return { contentType: 'text/plain', meta: [['write', id]], bytes }
 }
 
-/** Everything that somebody knows who saw these. */
+/** The union of these writes' dots and everything that they had seen. */
 export function seenOf(...reported: readonly Reported[]): DotSet {
   return reported.reduce((union, { seen }) => union.union(seen), DotSet.empty())
 }

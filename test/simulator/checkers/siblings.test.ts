@@ -1,73 +1,73 @@
-// What is shown side by side was written by people who had not seen the other.
+// Tests the sibling checker (G6): versions that a read returns together must be concurrent.
 
 import { expect, test } from 'vitest'
 import { checkSiblings } from '../../../src/simulator/checkers/siblings.ts'
 import { readOf } from './outcomes.ts'
 import { Scene, type SceneOptions, type Reported } from './scene.ts'
 
-async function judged(shows: (scene: Scene) => readonly Reported[], options: SceneOptions = {}): Promise<string[]> {
+async function runChecker(shows: (scene: Scene) => readonly Reported[], options: SceneOptions = {}): Promise<string[]> {
   const scene = await Scene.open(options)
   checkSiblings(scene.world, readOf(scene, { shows: shows(scene), guarantee: 'eventual' }))
   return scene.guarantees
 }
 
-/** Three on top of one another, the last without the first in its client's mind. */
+/** Three writes, each of which supersedes the one before. */
 function chain(scene: Scene): { a: Reported; b: Reported; c: Reported } {
   const a = scene.write('a')
   const b = scene.write('b', { on: [a] })
   return { a, b, c: { ...scene.write('c', { on: [b] }) } }
 }
 
-test('one version', async () => expect(await judged((scene) => [scene.write('a')])).toEqual([]))
-test('nothing', async () => expect(await judged(() => [])).toEqual([]))
-test('two that had not seen each other', async () =>
-  expect(await judged((scene) => [scene.write('a'), scene.write('b')])).toEqual([]))
-test('two on top of the same third', async () => {
+test('a single version passes', async () => expect(await runChecker((scene) => [scene.write('a')])).toEqual([]))
+test('an empty result passes', async () => expect(await runChecker(() => [])).toEqual([]))
+test('two concurrent versions pass', async () =>
+  expect(await runChecker((scene) => [scene.write('a'), scene.write('b')])).toEqual([]))
+test('two versions that supersede the same write pass', async () => {
   const two = (scene: Scene): Reported[] => {
     const below = scene.write('a')
     return [scene.write('b', { on: [below] }), scene.write('c', { on: [below] })]
   }
-  expect(await judged(two)).toEqual([])
+  expect(await runChecker(two)).toEqual([])
 })
 
-test('G6: one beside what it had seen', async () =>
+test('G6: a version is returned with one that it had seen', async () =>
   expect(
-    await judged((scene) => {
+    await runChecker((scene) => {
       const { a, b } = chain(scene)
       return [a, b]
     }),
   ).toEqual(['G6']))
-test('G6: one beside what it had seen of by way of another', async () =>
+test('G6: a version is returned with one that it had seen indirectly', async () =>
   expect(
-    await judged((scene) => {
+    await runChecker((scene) => {
       const { a, c } = chain(scene)
       return [c, a]
     }),
   ).toEqual(['G6']))
-test('G6: one beside what it had seen, though nobody knows whether either was applied', async () =>
+test('G6: a version is returned with one that it had seen, even if both outcomes are unknown', async () =>
   expect(
-    await judged((scene) => {
+    await runChecker((scene) => {
       const a = scene.write('a', { fate: 'unknown' })
       return [a, scene.write('b', { on: [a], fate: 'unknown' })]
     }),
   ).toEqual(['G6']))
 
-test('G6: two attempts of one idempotent write', async () =>
+test('G6: two attempts of one idempotent write are returned', async () =>
   expect(
-    await judged((scene) => {
+    await runChecker((scene) => {
       const a = scene.write('a', { hasToken: true })
       return [a, scene.write('a', { again: a })]
     }),
   ).toEqual(['G6', 'G6']))
 
-test('in a bucket where the last writer wins one is shown', async () =>
-  expect(await judged((scene) => [scene.write('a')], { bucket: { conflict: 'lww' } })).toEqual([]))
-test('G6: two in a bucket where the last writer wins', async () =>
-  expect(await judged((scene) => [scene.write('a'), scene.write('b')], { bucket: { conflict: 'lww' } })).toEqual([
+test('a single version in an lww bucket passes', async () =>
+  expect(await runChecker((scene) => [scene.write('a')], { bucket: { conflict: 'lww' } })).toEqual([]))
+test('G6: two versions are returned in an lww bucket', async () =>
+  expect(await runChecker((scene) => [scene.write('a'), scene.write('b')], { bucket: { conflict: 'lww' } })).toEqual([
     'G6',
   ]))
 
-test('with a disk from the past nothing is judged', async () => {
+test('nothing is checked after a disk was rolled back', async () => {
   const scene = await Scene.open()
   scene.world.disksTrusted = false
   const { a, b } = chain(scene)

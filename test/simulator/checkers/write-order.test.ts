@@ -1,4 +1,4 @@
-// The G16 checkers, on hand-made histories.
+// Tests the G16 checkers on scripted histories.
 
 import { expect, test } from 'vitest'
 import { writeKeyState } from '../../../src/core/causality/key-state.ts'
