@@ -1,6 +1,6 @@
-// Who may be linked to this node: members by the storage that the table has for them, newcomers who ask to become members, and whoever
-// comes with an empty disk to take the place of one that is heard no more. Decides nothing about what becomes of them.
-// Invariant: of two processes under one name at most one is let in, the one that is known.
+// Decides which authenticated peers may link to this node: members with the storage that the member table lists, nodes
+// that ask to join, and replacements that come with an empty disk for a member that has gone silent.
+// Invariant: of two processes under one name at most one is admitted, the one that is already known.
 
 import { MalformedBytes } from '../core/bytes.ts'
 import type { Identity } from '../core/membership/identity.ts'
@@ -10,17 +10,17 @@ import type { HelloFrame } from '../protocol/messages.ts'
 import { decodeTable, type Table } from './tables.ts'
 
 export interface PeerPresence {
-  /** Whether the member's link is up and fresh, and with which storage. */
+  /** The storage identity at the other end of the member's link; null unless the link is up and responsive. */
   readonly heard: (member: string) => string | null
-  /** The storage that other members reach under this name, though this node does not; null: none that is known. */
+  /** The storage identity that other members reach under this name although this node cannot; null if none is known. */
   readonly heardElsewhere: (member: string) => string | null
 }
 
 export interface Known extends PeerPresence {
   readonly self: Identity
-  /** Whether the member's disk was further when it was last heard. */
+  /** Whether the peer runs on an older copy of its disk (see `disk-watermarks.ts`). */
   readonly isOutdated: (hello: HelloFrame) => boolean
-  /** Null: this node belongs to no cluster yet. */
+  /** Null until this node belongs to a cluster. */
   readonly table: MemberTable | null
 }
 
@@ -40,24 +40,35 @@ export function admission(hello: HelloFrame, known: Known): Admission {
   const member = known.table.member(hello.name)
   if (!member) return ofNonMember(hello, theirs, known.table)
   if (member.storage !== hello.storage) return ofNewStorage(hello, theirs, member, known.table, known)
-  return known.isOutdated(hello) ? refused('outdated', `the disk of ${hello.name} was further`) : ACCEPTED
+  return known.isOutdated(hello)
+    ? refused('outdated', `the data directory of ${hello.name} is an older copy`)
+    : ACCEPTED
 }
 
-/** Founders wait for different names. Which of two with one name has to go is settled by no more than that both say the same. */
+/**
+ * Initial members need distinct names. If two share one, both apply the same tie-break: the lower storage identity
+ * stays.
+ */
 function amongInitialMembers(hello: HelloFrame, theirs: Table, self: Identity): Admission {
   const mustGo = theirs.type === 'formation' && hello.name === self.name && self.storage < hello.storage
-  return mustGo ? refused('name-taken', `another node that founds this cluster is called ${self.name} too`) : ACCEPTED
+  return mustGo ? refused('name-taken', `another initial member is also named ${self.name}`) : ACCEPTED
 }
 
-/** Without an id it has never been a member, and asks to become one. With one, others may have taken it in. */
+/**
+ * A peer without a cluster id is asking to join. A peer with one is admitted only if its table shows that other members
+ * have added it.
+ */
 function ofNonMember(hello: HelloFrame, theirs: Table, table: MemberTable): Admission {
   const merged = theirs.type === 'formed' ? table.merge(theirs.table) : table
   if (merged === 'foreign-cluster') return refused('wrong-cluster', 'the member tables are of different clusters')
   if (hello.clusterId === null || merged.member(hello.name)) return ACCEPTED
-  return refused('unknown-member', `${hello.name} is no member of ${table.clusterId} any more`)
+  return refused('unknown-member', `${hello.name} is no longer a member of ${table.clusterId}`)
 }
 
-/** With an id it speaks as a member; without one it has only found the cluster and asks for the name's place. */
+/**
+ * Handles a known name with an unknown storage. With a cluster id the peer claims to be the member already; without one
+ * it asks to replace the member.
+ */
 function ofNewStorage(
   hello: HelloFrame,
   theirs: Table,
@@ -66,15 +77,16 @@ function ofNewStorage(
   { self, heard, heardElsewhere }: Known,
 ): Admission {
   const owner = table.ownerOf(hello.storage)
-  if (owner !== undefined) return refused('name-taken', `storage ${hello.storage} is that of ${owner}`)
+  if (owner !== undefined) return refused('name-taken', `storage ${hello.storage} belongs to ${owner}`)
   if (hello.clusterId !== null && theirs.type === 'formed') {
     const merged = table.merge(theirs.table)
     if (merged === 'foreign-cluster') return refused('wrong-cluster', 'the member tables are of different clusters')
-    // Who has left by what it brings has no storage in any table, and all wait for that word.
+    // A peer whose own table shows that it has left has no storage in any table. Admit it: the members are waiting for
+    // its last acknowledgement.
     if (merged.member(hello.name) && merged.storageOf(hello.name) !== hello.storage)
       return refused('replaced', `${hello.name} has another storage now`)
   }
-  // Not while its predecessor is still heard — or is this very process.
+  // Refuse a replacement while the storage that it would replace is still reachable, or is this node itself.
   const isHeard = heard(hello.name) === member.storage || heardElsewhere(hello.name) === member.storage
   return hello.name === self.name || isHeard
     ? refused('name-taken', `${hello.name} is alive with storage ${member.storage}`)

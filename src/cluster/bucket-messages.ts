@@ -1,5 +1,6 @@
-// What members say to each other about buckets, and what they keep of proposals: pure packing. What it means is bucket-registry.ts.
-// Invariant: a message begins with its type, and a table is never taken for anything else.
+// Encodes the messages that members exchange about bucket settings, and the promises that a member keeps on disk.
+// `bucket-registry.ts` describes the protocol.
+// Invariant: every message begins with its type, so a table cannot be mistaken for another message.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../core/bytes.ts'
 import {
@@ -13,32 +14,44 @@ export const TABLE = 0
 export const PROPOSAL = 1
 export const GRANTED = 2
 export const HOLDS_KEYS = 3
-/** It is configured already, and later. */
+/**
+ * Rejects a proposal because the bucket is already configured at the same or a later revision, or a decision because it
+ * is stale.
+ */
 export const OTHERWISE = 4
-/** Nothing came of a proposal: its bucket need not be kept open. */
+/** The proposal was abandoned, so the receiver may release its promise. */
 export const RELEASE = 5
-/** By another member, now: what comes of that is known soon. */
+/** Another attempt to finalize the bucket is in progress; its outcome will be known soon. */
 export const BEING_FINALIZED = 6
-/** What has become of a proposal? `BEING_FINALIZED`, or the table, in which it is if anything came of it. */
+/**
+ * Asks the proposer for the outcome. The reply is `BEING_FINALIZED` or the table, which contains the proposal if it was
+ * committed.
+ */
 export const QUESTION = 7
-/** All have given their word: write it down. The table, or `OTHERWISE`. */
+/** Every member has promised, so the receiver is to commit the proposal. The reply is the table or `OTHERWISE`. */
 export const DECISION = 8
-/** He who settles it is gone: what is known of it? The same as to a question, and whatever he says of it comes too late from now on. */
+/**
+ * Like `QUESTION`, but sent to the other members when the proposer is gone. The receiver rejects all later messages of
+ * that attempt.
+ */
 export const STATUS_QUERY = 9
 
-/** A bucket is kept open for the member who is settling it. */
+/** A promise: the bucket is reserved for the member that is finalizing it. */
 export interface OpenFor extends Attempt {
   readonly by: string
-  /** He may have told somebody what came of it. */
+  /** Set on the proposer's own promise once it may have sent the decision to another member. */
   isDecided: boolean
 }
 
 export interface Asker {
-  /** His: without it he remembers nothing of what he has settled. '' where he is who keeps or says this. */
+  /**
+   * The proposer's storage identity; a proposer with a new storage no longer knows the outcome. Empty if the proposer
+   * is the node that stores or sends this value.
+   */
   readonly storage: string
 }
 
-/** One storage's, each greater than those before. */
+/** One attempt to finalize a bucket. Attempt numbers increase for each storage. */
 export interface Attempt extends Asker {
   readonly attempt: number
 }

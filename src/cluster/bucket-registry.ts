@@ -1,8 +1,13 @@
-// What the buckets promise, as this node knows it: keeps the table durable, brings it together with every peer's, and changes it. What
-// is fixed about a bucket is settled in two steps: every member gives his word (nobody holds keys of it; nobody is settling it otherwise),
-// then they write it down, and who settles it does so last.
-// Invariants: two nodes serve a key only when their settings for its bucket are equal. Who has given his word serves the bucket only once he
-// knows what came of it: from who settles it, or, where he is gone, from all others, who take nothing more of it from him then.
+// This node's table of bucket settings: keeps it durable, merges it with the tables of peers, and applies changes.
+//
+// Settings that can never change again (`FIXED_SETTINGS`) are finalized by a two-phase commit among all members. First
+// every member promises that it holds no keys of the bucket and has accepted no competing proposal. Then the members
+// commit the settings, the proposer last.
+//
+// Invariants:
+// - Two nodes serve a key together only if their settings for its bucket are equal.
+// - A member that has promised does not serve the bucket until it knows the outcome. It learns that from the proposer
+//   or, if the proposer is gone, from all other members, which from then on reject that attempt.
 
 import { MalformedBytes } from '../core/bytes.ts'
 import { hash64, hexOf } from '../core/hash64.ts'
@@ -86,9 +91,11 @@ export class BucketRegistry {
   #digest: string
   readonly #versions = new Map<string, { readonly settings: BucketSettings; readonly version: number }>()
   readonly #promises: Map<string, OpenFor>
-  /** By storage the last attempt that was given up here: it, and those before, come too late. */
+  /**
+   * The last abandoned attempt of each proposer's storage. Messages of that attempt and of earlier ones are rejected.
+   */
   readonly #givenUp: Map<string, number>
-  /** By this node, now. */
+  /** The buckets that this node is finalizing now. */
   readonly #finalizing = new Set<string>()
   #lastAttempt = 0
   #hasReceivedTable = false
@@ -102,10 +109,10 @@ export class BucketRegistry {
     const kept = promises ? decodePromises(promises) : null
     this.#promises = kept?.open ?? new Map<string, OpenFor>()
     this.#givenUp = kept?.givenUp ?? new Map<string, number>()
-    // What this node had told nobody when it ended has come to nothing.
+    // This node's own proposals that were still undecided when it stopped cannot have been committed anywhere.
     for (const [bucket, { by, isDecided }] of this.#promises)
       if (by === deps.self && !isDecided) this.#promises.delete(bucket)
-    // Damage may have taken the end of a promise, and left what came of it.
+    // Corruption may have destroyed the release of a promise but not the committed settings.
     for (const bucket of this.#table.keys()) this.#promises.delete(bucket)
   }
 
@@ -117,13 +124,16 @@ export class BucketRegistry {
     return this.#table
   }
 
-  /** The n of any bucket, each once. */
+  /** The distinct replication factors of all buckets, the default included. */
   get replicationFactors(): readonly number[] {
     const configured = [...this.#table.values()].map(({ settings }) => settings.n)
     return [...new Set([this.#deps.defaults().n, ...configured])]
   }
 
-  /** Whether some peer has told its table since the start: what a new storage says of buckets before that are the defaults alone. */
+  /**
+   * Whether a table has been merged since the start. Until then a node with a new storage knows only the default
+   * settings.
+   */
   get hasReceivedTable(): boolean {
     return this.#hasReceivedTable
   }
@@ -134,7 +144,7 @@ export class BucketRegistry {
     return this.isFinalized(bucket) ? finalized : { ...finalized, version: NOT_FINALIZED }
   }
 
-  /** Nobody is settling it, as far as this node has given its word. */
+  /** False while this node has an open promise for the bucket. */
   isFinalized(bucket: string): boolean {
     return !this.#promises.has(bucket)
   }
@@ -149,7 +159,7 @@ export class BucketRegistry {
           version: hash64(encodeBucketTable(new Map([[bucket, configured]])).toString('latin1')).hi,
         }
       : { settings: this.#deps.defaults(), version: 0 }
-    // A name is remembered only while it costs little: buckets can be named by anybody.
+    // Clients can name any bucket, so the cache is bounded.
     if (this.#versions.size < 10_000) this.#versions.set(bucket, entry)
     return entry
   }
@@ -158,10 +168,10 @@ export class BucketRegistry {
     return Buffer.concat([Buffer.of(TABLE), encodeBucketTable(this.#table)])
   }
 
-  /** Answers a peer: an exchange of tables, or a proposal. Throws `MalformedBytes`. */
+  /** Handles a peer's table or protocol message and returns the reply. Throws `MalformedBytes`. */
   async answer(from: { readonly name: string } & Asker, bytes: Uint8Array): Promise<Buffer> {
     const { storage, self } = this.#deps
-    // What others act on must not be forgotten.
+    // The peer acts on the reply, so the state behind it must be durable first.
     const reported = async (answer: Buffer): Promise<Buffer> => {
       await storage.synced(storage.lastLsn)
       return answer
@@ -172,18 +182,18 @@ export class BucketRegistry {
       return reported(this.encode())
     }
     const { attempt, bucket, configured } = decodeProposal(body)
-    const his = { storage: attempt.storage || from.storage, attempt: attempt.attempt }
+    const proposer = { storage: attempt.storage || from.storage, attempt: attempt.attempt }
     switch (bytes[0]) {
       case PROPOSAL:
-        return reported(Buffer.of(this.#consider({ by: from.name, ...his }, bucket, configured)))
+        return reported(Buffer.of(this.#consider({ by: from.name, ...proposer }, bucket, configured)))
       case DECISION:
-        if (this.#isGivenUp(his) || this.#promiseTo(from.name, bucket)?.attempt !== his.attempt)
+        if (this.#isGivenUp(proposer) || this.#promiseTo(from.name, bucket)?.attempt !== proposer.attempt)
           return Buffer.of(OTHERWISE)
         this.#merge(new Map([[bucket, configured]]))
         return reported(this.encode())
       case STATUS_QUERY:
         if (this.#promiseTo(self, bucket)) return Buffer.of(BEING_FINALIZED)
-        this.#giveUp(his)
+        this.#giveUp(proposer)
         return reported(this.encode())
       case RELEASE:
         this.#release(bucket, this.#promiseTo(from.name, bucket))
@@ -195,7 +205,7 @@ export class BucketRegistry {
     }
   }
 
-  /** Asks what has become of proposals that nobody came back to. Never rejects. */
+  /** Asks for the outcome of every open promise that this node is not finalizing itself. Never rejects. */
   async tick(): Promise<void> {
     const open = [...this.#promises].filter(([bucket]) => !this.#finalizing.has(bucket))
     const asked = open.map(async ([bucket, promise]) => {
@@ -204,13 +214,16 @@ export class BucketRegistry {
     await Promise.all(asked)
   }
 
-  /** He says it; or, where he is gone or has lost his storage, all others, for he may have told one of them. */
+  /**
+   * Whether the outcome is known now. Asks the proposer; if that is gone or has a new storage, asks all other members,
+   * because any one of them may have received the decision.
+   */
   async #isKnown(bucket: string, promise: OpenFor): Promise<boolean> {
     const { members, peers, self } = this.#deps
     const { by, storage } = promise
     if (by !== self && members().includes(by) && peers.reachable(by)) {
-      const his = await this.#askForStatus(by, QUESTION, bucket, promise)
-      if (his === null || his === storage) return his !== null
+      const answeringStorage = await this.#askForStatus(by, QUESTION, bucket, promise)
+      if (answeringStorage === null || answeringStorage === storage) return answeringStorage !== null
     }
     this.#giveUp(promise)
     const witnesses = this.#others().filter((member) => member !== by)
@@ -220,7 +233,7 @@ export class BucketRegistry {
     return !answers.includes(null)
   }
 
-  /** The storage of who told his table; null: he does not, now. */
+  /** Merges the member's table and returns its storage identity; null if it did not reply with a table. */
   async #askForStatus(member: string, type: number, bucket: string, attempt: Attempt): Promise<string | null> {
     const { peers, budgetMs } = this.#deps
     if (!peers.reachable(member)) return null
@@ -230,7 +243,7 @@ export class BucketRegistry {
     return answer.storage
   }
 
-  /** Also where his proposal is still on its way. */
+  /** Rejects the attempt from now on, even if its proposal has not arrived yet. */
   #giveUp({ storage, attempt }: Attempt): void {
     if (storage === '' || this.#isGivenUp({ storage, attempt })) return
     this.#givenUp.set(storage, attempt)
@@ -241,12 +254,15 @@ export class BucketRegistry {
     return attempt <= (this.#givenUp.get(storage) ?? 0)
   }
 
-  /** What a peer answered to `encode()`. */
+  /** Merges a peer's reply to `encode()`. */
   merge(bytes: Uint8Array): void {
     if (bytes[0] === TABLE) this.#merge(decodeBucketTable(bytes.subarray(1)))
   }
 
-  /** Where several settle one bucket at once each steps back, and comes again at a moment of its own. */
+  /**
+   * Changes a bucket's settings. Members that change the same bucket concurrently back off and retry, each after a
+   * different pause.
+   */
   async change(bucket: string, changes: Partial<BucketSettings>, precondition?: Precondition): Promise<BucketChange> {
     const { clock, self } = this.#deps
     for (let attempt = 1; ; attempt++) {
@@ -280,26 +296,30 @@ export class BucketRegistry {
     const others = this.#others()
     await Promise.all(others.map((member) => this.#ask(member, this.encode(), this.#deps.budgetMs)))
     const { settings: after } = this.#finalizedOf(bucket)
-    // Of two changes at once one is in force, as a whole: the other is made again on top of it.
+    // Of two concurrent changes one wins as a whole; the loser is retried on top of it.
     const isLost = FREE_SETTINGS.some((property) => property in changes && after[property] !== settings[property])
     return isLost ? { type: 'being-finalized', by: others } : { type: 'ok', settings: after }
   }
 
-  /** Null: it stands, whatever becomes of this node. */
+  /** Runs both phases. Returns null once the settings are committed, which then holds even if this node fails. */
   async #finalize(bucket: string, next: ConfiguredBucket, property: string): Promise<Refusal | null> {
     const refusal = await this.#propose(bucket, next, property)
     if (refusal) {
       this.#release(bucket, this.#promiseTo(this.#deps.self, bucket))
-      // As far as they can be reached: the others will ask.
+      // Best effort: members that miss the release ask for the outcome themselves.
       const release = encodeProposal(RELEASE, this.#ownAttempt, bucket, next)
       await Promise.all(this.#others().map((member) => this.#ask(member, release, RELEASE_BUDGET_MS)))
       return refusal
     }
-    // Where nobody says that he has it, somebody may have it all the same: that is found out like the word of others who are gone.
+    // A member may have committed although none acknowledged it. The promise stays open, and `tick` resolves it as if
+    // the proposer were gone.
     return (await this.#decide(bucket, next)) ? null : { type: 'members-unreachable', members: this.#others() }
   }
 
-  /** Everybody has given his word. True: somebody has it written down, or there is nobody else. */
+  /**
+   * The second phase, after every member has promised. True if at least one other member has committed, or there is
+   * none.
+   */
   async #decide(bucket: string, next: ConfiguredBucket): Promise<boolean> {
     const { storage, budgetMs } = this.#deps
     const others = this.#others()
@@ -319,10 +339,10 @@ export class BucketRegistry {
 
   async #propose(bucket: string, next: ConfiguredBucket, property: string): Promise<Refusal | null> {
     const others = this.#others()
-    // Each writes down a promise of its own first: so it grows with every one, also after a restart.
+    // Every attempt writes a promise to the WAL, so the LSN keeps attempt numbers increasing across restarts.
     this.#lastAttempt = Math.max(this.#lastAttempt + 1, this.#deps.storage.lastLsn)
     const attempt = this.#ownAttempt
-    // First: where it holds keys nobody needs to be there to say so.
+    // Check locally first: if this node holds keys, the change can be refused even while other members are unreachable.
     if (this.#consider({ by: this.#deps.self, ...attempt }, bucket, next) !== GRANTED)
       return { type: 'bucket-fixed', property }
     const away = others.filter((member) => !this.#deps.peers.reachable(member))
@@ -331,7 +351,7 @@ export class BucketRegistry {
     const budgetMs = Math.min(this.#deps.budgetMs, FINALIZING_BUDGET_MS)
     const answers = await Promise.all(others.map((member) => this.#ask(member, proposal, budgetMs)))
     if (answers.some((answer) => answer?.[0] === HOLDS_KEYS)) return { type: 'bucket-fixed', property }
-    // Settled otherwise, or about to be: perhaps just so. Next time this node has heard of it.
+    // These members have committed or promised a competing proposal, perhaps an identical one. The retry will see it.
     const busy = others.filter((_, i) => answers[i] !== null && answers[i]?.[0] !== GRANTED)
     if (busy.length > 0) return { type: 'being-finalized', by: busy }
     const silent = others.filter((_, i) => answers[i] === null)
@@ -342,14 +362,14 @@ export class BucketRegistry {
     return { storage: '', attempt: this.#lastAttempt }
   }
 
-  #consider(his: Attempt & { readonly by: string }, bucket: string, proposed: ConfiguredBucket): number {
+  #consider(proposer: Attempt & { readonly by: string }, bucket: string, proposed: ConfiguredBucket): number {
     const { storage } = this.#deps
     const configured = this.#table.get(bucket)
     if (configured && configured.revision >= proposed.revision) return OTHERWISE
     const promise = this.#promises.get(bucket)
-    if ((promise && promise.by !== his.by) || this.#isGivenUp(his)) return BEING_FINALIZED
+    if ((promise && promise.by !== proposer.by) || this.#isGivenUp(proposer)) return BEING_FINALIZED
     if (storage.memtable.usageOf(bucket).keys > 0 || storage.hints.holdsBucket(bucket)) return HOLDS_KEYS
-    this.#promises.set(bucket, { ...his, isDecided: false })
+    this.#promises.set(bucket, { ...proposer, isDecided: false })
     this.#keepPromises()
     return GRANTED
   }
@@ -359,7 +379,7 @@ export class BucketRegistry {
     return promise?.by === member ? promise : undefined
   }
 
-  /** This very promise: the same member may have asked for another one since. */
+  /** Compares by identity, because the same member may have obtained a newer promise in the meantime. */
   #release(bucket: string, promise: OpenFor | undefined): void {
     if (promise === undefined || this.#promises.get(bucket) !== promise) return
     this.#promises.delete(bucket)

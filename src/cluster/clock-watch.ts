@@ -1,16 +1,19 @@
-// Whether this node's wall clock can be trusted: compares it with every peer's. Decides readiness only; no clock is ever set.
-// Invariant: a node whose clock is more than the bound away from most of the peers it has heard of late does not serve.
+// Decides whether this node's wall clock can be trusted, by comparing it with the clocks of its peers. The result
+// affects only readiness; no clock is ever adjusted.
+// Invariant: a node does not serve while its clock differs by more than the bound from most of the recently sampled
+// peers.
 
 import type { Clock } from '../ports/clock.ts'
 
-// A sample's error is half its round trip; slower ones say nothing about clocks.
+// A sample's error is up to half its round trip, so samples that took longer than this fraction of the bound are
+// discarded.
 const ROUND_TRIP_PART = 0.5
 const SAMPLE_LIFETIME_MS = 30_000
 
 interface Sample {
   /** How far the peer's wall clock was ahead. */
   readonly offsetMs: number
-  /** Own monotonic and wall time then. */
+  /** This node's monotonic and wall-clock time when the sample was taken. */
   readonly at: number
   readonly wallMs: number
 }
@@ -31,8 +34,8 @@ export class ClockWatch {
   }
 
   /**
-   * The lower median of how far the peers heard of late are away, in milliseconds: beyond the bound exactly when `isOff`. The greatest would
-   * blame one wrong clock on every node.
+   * The lower median of the distances to the recently sampled peer clocks, in milliseconds. It exceeds the bound
+   * exactly when `isOff` is true. The maximum would make one wrong clock look like a fault on every node.
    */
   get offsetMs(): number {
     const now = this.#clock.monotonic()
@@ -42,7 +45,7 @@ export class ClockWatch {
     return distances[(distances.length - 1) >> 1] ?? 0
   }
 
-  /** Asked for with every request. */
+  /** Checked on every request, so it counts instead of sorting. */
   get isOff(): boolean {
     const now = this.#clock.monotonic()
     const skewMs = this.#clock.now() - now
@@ -56,7 +59,10 @@ export class ClockWatch {
     return away > 0 && away * 2 > fresh
   }
 
-  /** `skewMs` is wall time minus monotonic time now. A change of it since the sample is a step of this node's clock, and counts at once. */
+  /**
+   * `skewMs` is the current wall time minus monotonic time. If it has changed since the sample, this node's clock has
+   * stepped, and the step counts immediately.
+   */
   #distanceMs(sample: Sample, skewMs: number): number {
     return Math.abs(sample.offsetMs - (skewMs - (sample.wallMs - sample.at)))
   }

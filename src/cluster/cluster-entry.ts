@@ -1,6 +1,8 @@
-// How a node comes to belong to a cluster: it founds one with others, asks one that exists to take it in, or takes a known name's place with a
-// new storage. Over with its first table; what a member does with that is membership.ts. Knows nothing of keys.
-// Invariant: a view is frozen on disk before it is published; who has frozen one that can found nothing comes back as another storage.
+// How a node becomes a member: it forms a cluster with the other initial members, asks to join an existing cluster, or
+// replaces a known member with a new storage. This ends with the node's first member table; `membership.ts` takes over
+// from there.
+// Invariants: a frozen formation view is durable before it is published. A node whose frozen view can no longer form a
+// cluster stops and restarts with a new storage identity.
 
 import { decodeFormationView, encodeFormationView, type FormationView } from '../core/membership/formation-view.ts'
 import { ClusterFormation, type Refused } from '../core/membership/formation.ts'
@@ -16,28 +18,31 @@ export interface ClusterEntryDeps extends Pick<PeerPresence, 'heard'> {
   readonly storage: Storage
   readonly self: Identity
   readonly params: ClusterParams
-  /** How many founders to wait for; null: join a cluster that exists. */
+  /** How many initial members to wait for; null to join an existing cluster. */
   readonly expect: number | null
   readonly monotonic: () => number
-  /** A member that was not heard for so long is gone. */
+  /** The failure timeout: a member that has been silent for this long is considered down. */
   readonly silenceMs: number
-  /** Founders agree on who they are when nobody new has come for so long. */
+  /** The formation view is frozen once no new initial member has appeared for this long. */
   readonly debounceMs: number
-  /** This node may not be part of the cluster: it must stop. */
+  /** Called when this node cannot be part of the cluster and must stop. */
   readonly onFatal: (error: QuorateError) => void
-  /** This storage takes the place of another under a known name: everything must be filled. Durable before it resolves. */
+  /**
+   * Called when this storage replaces a member's earlier one, to mark all partitions for a rebuild. Resolves once that
+   * is durable.
+   */
   readonly onNewStorage: () => Promise<void>
-  /** With the next start this is another storage. Durable before it resolves. */
+  /** Gives the storage a new identity, effective at the next start. Resolves once that is durable. */
   readonly becomeAnother: () => Promise<void>
 }
 
-/** What a membership is told by its entry. */
+/** The callbacks and state that `Membership` provides. */
 export interface ClusterEntryHooks {
-  /** Another one is heard under this name. */
+  /** Tracks refusals from members that still reach another node under this node's name. */
   readonly nameTaken: PersistentRefusal
-  /** The view changed: tell the others. */
+  /** The formation view has changed and must be sent to the peers. */
   readonly onView: () => void
-  /** This node is in the table. `before`: the member whose place it takes; undefined: nobody's. */
+  /** This node is now in the table. `before` is the member that it replaces, if any. */
   readonly enter: (table: MemberTable, before: Identity | undefined) => void
 }
 
@@ -48,19 +53,19 @@ export class ClusterEntry {
   readonly #hooks: ClusterEntryHooks
   #formation: ClusterFormation | null = null
   #published: FormationView | null = null
-  /** A cluster that does not know this name, or has it with another storage. */
+  /** The table of an existing cluster that does not list this node's name, or lists it with another storage. */
   #cluster: MemberTable | null = null
-  /** When it was found; monotonic. */
+  /** The monotonic time at which that cluster was discovered. */
   #formedAt = 0
-  /** Others may take this node in. */
+  /** Whether this node is asking the members to add it. */
   #isAsking = false
   #isOver = false
   #isTakingPlace = false
-  /** Whoever answers is of another cluster. */
+  /** Tracks refusals from peers that belong to another cluster. */
   readonly #foreignPeers: PersistentRefusal
-  /** What this node has frozen cannot found a cluster. */
+  /** Tracks for how long this node's frozen view has been unable to form a cluster. */
   readonly #conflicts: PersistentRefusal
-  /** Who had come and what they had agreed on, in numbers, and when that was last another one; monotonic. */
+  /** A summary of the formation's progress, and the monotonic time at which it last changed. */
   #lastProgress = { state: '', at: 0 }
 
   constructor(deps: ClusterEntryDeps, hooks: ClusterEntryHooks) {
@@ -70,33 +75,38 @@ export class ClusterEntry {
     this.#conflicts = new PersistentRefusal(deps.silenceMs)
   }
 
-  /** A founder goes on with the view that it froze. */
+  /** Restores the view that this node froze before a restart, if any. */
   load(): void {
     const { storage, expect, params, self } = this.#deps
     if (expect === null) return
     const bytes = storage.catalog(FORMATION_VIEW_KEY)
     const view = bytes ? decodeFormationView(bytes) : null
-    // After damage this is another storage, and what the old one froze was frozen under an identity that is gone.
+    // After corruption the storage has a new identity, and a view frozen under the old one no longer applies.
     const isMine = view?.candidates.some(({ name, storage: id }) => name === self.name && id === self.storage)
     this.#formation = new ClusterFormation(self, { ...params, expect }, isMine ? view : null)
   }
 
-  /** Begins: a single founder is settled at once. */
+  /** Publishes the first view. A sole initial member forms its cluster immediately. */
   async start(): Promise<void> {
     await this.#publish()
   }
 
-  /** Those of the cluster that was found, whatever this node was told; null: none is yet. */
+  /**
+   * The parameters of the discovered cluster, which override this node's configuration; null until one is discovered.
+   */
   get params(): ClusterParams | null {
     return this.#cluster?.params ?? null
   }
 
-  /** Whom to link: members of the cluster that was found, or founders. */
+  /** The nodes to link to: the members of the discovered cluster, or else the known initial members. */
   get peers(): readonly Identity[] {
     return this.#cluster?.members ?? this.#formation?.candidates ?? []
   }
 
-  /** What others are told. Whoever only wants to join shows itself as a founder of one, and then the members take it in. */
+  /**
+   * What this node sends to its peers. To ask to join, it sends a formation view that holds only itself; members
+   * respond by adding it.
+   */
   get announcement(): Table {
     const { params, self } = this.#deps
     if (this.#cluster?.member(self.name)) return { type: 'formed', table: this.#cluster }
@@ -106,39 +116,43 @@ export class ClusterEntry {
     }
   }
 
-  /** In words; null: nothing any more. */
+  /** What this node is waiting for, as text for operators; null if nothing. */
   get waitingFor(): string | null {
     if (this.#cluster)
       return this.#cluster.member(this.#deps.self.name)
-        ? 'the cluster knows this name with another storage; taking its place'
-        : 'asking the cluster to take this node in'
+        ? 'the cluster lists this name with another storage; replacing it'
+        : 'asking to join the cluster'
     if (!this.#formation) return 'no member of the cluster has answered yet'
     const { status } = this.#formation
     if (status.state === 'formed') return null
-    const refused = status.refused.map(({ name, reason }) => `; not with ${name}: ${REFUSED[reason]}`).join('')
+    const refused = status.refused.map(({ name, reason }) => `; ignoring ${name}: ${REFUSED[reason]}`).join('')
     if (status.state === 'discovering') {
       const missing =
-        status.missing > 0 ? `${status.missing} more members are expected` : 'enough are here, and agree soon'
-      return `founding: ${missing} (known: ${status.known.join(', ')})${refused}`
+        status.missing > 0 ? `${status.missing} more members are expected` : 'all expected members are present'
+      return `forming the cluster: ${missing} (known: ${status.known.join(', ')})${refused}`
     }
-    const others = status.disagreeing.length > 0 ? `; ${status.disagreeing.join(', ')} found(s) another cluster` : ''
-    return `founding: waiting for ${status.silent.join(', ') || 'nobody'}${others}${refused}`
+    const others =
+      status.disagreeing.length > 0 ? `; forming a different cluster: ${status.disagreeing.join(', ')}` : ''
+    return `forming the cluster: waiting for ${status.silent.join(', ') || 'no other node'}${others}${refused}`
   }
 
-  /** Somebody of another cluster answers. True: for long nobody else has, so this node was sent to the wrong one. */
+  /**
+   * Records a refusal by a peer of another cluster. True if only such peers have answered for a while, which means that
+   * `--join` names the wrong cluster.
+   */
   noteForeignPeer(): boolean {
     const isAlone = !this.#cluster && (this.#formation?.candidates.length ?? 1) === 1
     return isAlone && this.#foreignPeers.refuse(this.#deps.monotonic())
   }
 
-  /** Another founder's view, by its own word. Rejects when the disk fails. */
+  /** Handles a formation view received directly from its author. Rejects if the disk fails. */
   async receiveView(author: Identity, view: FormationView): Promise<void> {
     if (!this.#formation || (this.#cluster && !this.#formation.frozen)) return
     this.#formation.receive(author, view)
     await this.#publish()
   }
 
-  /** The table of a cluster that exists. */
+  /** Handles the member table of an existing cluster. */
   find(table: MemberTable): void {
     const { self } = this.#deps
     if (table.storageOf(self.name) === self.storage) {
@@ -152,8 +166,8 @@ export class ClusterEntry {
   }
 
   /**
-   * Asks to be taken in as soon as all members are linked: from the moment at which this node is one of them their writes may need it. Who is
-   * away is waited for a little.
+   * Asks to join once all members are linked, because their writes may need this node as soon as it is a member.
+   * Unreachable members delay the request only briefly.
    */
   ask(): void {
     const { monotonic, silenceMs, heard } = this.#deps
@@ -165,8 +179,9 @@ export class ClusterEntry {
   }
 
   /**
-   * Freezes what has gathered: a moment after the last one came, so that those who start together mean the same founders, or have found the
-   * cluster that there is. Where they do not agree all the same, this node begins anew.
+   * Freezes the view shortly after the last initial member has appeared. The delay lets nodes that start together see
+   * the same members, or discover an existing cluster. If the frozen views conflict anyway, this node stops and starts
+   * over.
    */
   async form(): Promise<void> {
     const formation = this.#formation
@@ -176,7 +191,7 @@ export class ClusterEntry {
     const { passedOverBy } = formation
     const state = `${formation.candidates.length} ${passedOverBy}`
     if (state !== this.#lastProgress.state) this.#lastProgress = { state, at: now }
-    // Others who have agreed without this node will either take it in soon, or begin anew.
+    // Nodes that froze a view without this node will soon either add it or start over, so wait longer.
     const waitMs = passedOverBy > 0 ? silenceMs : debounceMs
     if (!formation.frozen && !this.#cluster && now - this.#lastProgress.at >= waitMs) {
       formation.freeze((name) => heard(name) !== null)
@@ -187,23 +202,21 @@ export class ClusterEntry {
     const isAtOdds = status.disagreeing.length + status.replaced.length > 0 || this.#cluster !== null
     if (!isAtOdds) return this.#conflicts.accept()
     if (!this.#conflicts.refuse(now)) return
-    // Another storage may agree on something else: nothing is stored here yet.
+    // A frozen view binds only this storage identity. No data is stored yet, so the identity can be discarded.
     await becomeAnother()
-    onFatal(
-      new QuorateError('cluster', 'others found this cluster without this node: start it again, and it joins them'),
-    )
+    onFatal(new QuorateError('cluster', 'the cluster was formed without this node; restart it and it will join'))
   }
 
   /**
-   * Takes the place of the old storage under this name, once every other member was asked or `isOverdue`: a member that still hears
-   * the old one says so at the handshake, and then that is waited for.
+   * Replaces the old storage under this node's name, once every other member is linked or `isOverdue`. A member that
+   * still reaches the old storage refuses the handshake, and the replacement waits for as long as that lasts.
    */
   async takePlace(isOverdue: boolean): Promise<void> {
     const { storage, self, heard, onNewStorage, monotonic } = this.#deps
     const { nameTaken } = this.#hooks
     const cluster = this.#cluster
     const before = cluster?.member(self.name)
-    // Whoever does not know the name yet is asked by this node's own view, again and again.
+    // If the cluster does not know this name, the node joins through its announcement instead.
     if (!cluster || !before || this.#isOver || this.#isTakingPlace) return
     const others = cluster.names.filter((name) => name !== self.name)
     const linked = others.filter((name) => heard(name) !== null)
@@ -218,7 +231,9 @@ export class ClusterEntry {
     await storage.synced(storage.lastLsn)
   }
 
-  /** Makes the view durable, then known; settles when everyone in it says the same. */
+  /**
+   * Publishes the view, after making it durable if it is frozen. Enters the cluster once all nodes in the view agree.
+   */
   async #publish(): Promise<void> {
     const formation = this.#formation
     if (!formation || this.#isOver) return
@@ -239,9 +254,9 @@ export class ClusterEntry {
 }
 
 const REFUSED: Readonly<Record<Refused['reason'], string>> = {
-  'cluster-name': 'it is for a cluster of another name',
-  partitions: 'it has another number of partitions',
-  defaults: 'it is of another version',
-  expect: 'it expects another number of members',
-  'name-taken': 'it has the name of this node',
+  'cluster-name': 'it has a different cluster name',
+  partitions: 'it has a different number of partitions',
+  defaults: 'it has different bucket defaults, so it runs another version',
+  expect: 'it expects a different number of members',
+  'name-taken': 'it has the same name as this node',
 }

@@ -1,5 +1,5 @@
-// The latest member table, and the view of the cluster that the data path derives from it. This class depends on no other component,
-// so those that are built before membership can read it; `MembershipChanges` is its only writer.
+// The latest member table, and the cluster view that the data path derives from it. This class depends on no other
+// component, so components that are built before membership can read it. `MembershipChanges` is its only writer.
 
 import { type BucketSettings, DEFAULT_BUCKET } from '../core/membership/bucket-settings.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
@@ -60,7 +60,7 @@ function derive(self: string, { table, ring, buckets }: Source): ClusterView {
   }
 }
 
-/** The settings of buckets that nobody has configured, as fixed at cluster formation. */
+/** The settings of unconfigured buckets, as fixed at cluster formation. */
 export function bucketDefaults({ table }: { readonly table: MemberTable | null }): BucketSettings {
   const text = table?.params.defaults
   return text === undefined ? DEFAULT_BUCKET : { ...DEFAULT_BUCKET, ...(JSON.parse(text) as Partial<BucketSettings>) }

@@ -1,10 +1,12 @@
-// When a node that leaves may end. Its word was perhaps the last that the others waited for, so it stays until all whom it hears know that it
-// has left. Those who are away hear of it from them. Invariant: never from one alone, who may lose it, where there are more.
+// Decides when a leaving node may exit. Its acknowledgement may be the last one that the others need, so it stays until
+// every reachable member knows that it has left. Unreachable members learn it from them.
+// Invariant: while two or more members remain, the node never relies on only one of them, which could lose the
+// information.
 
 import type { MemberTable } from '../core/membership/member-table.ts'
 import type { PeerPresence } from './admission.ts'
 
-/** Of members who know that this node has left, where there are so many. */
+/** How many members must know that this node has left, if that many remain. */
 const INFORMED_MIN = 2
 
 export class Departure {
@@ -17,7 +19,7 @@ export class Departure {
     this.#heard = heard
   }
 
-  /** Others may settle its leaving at any moment, and have no link with it from then on. */
+  /** Once this is true, the others may commit the departure at any moment and then refuse this node's links. */
   hasSentFinalAck({ transitions }: MemberTable): boolean {
     const self = this.#self
     return (
@@ -25,7 +27,7 @@ export class Departure {
     )
   }
 
-  /** This member knows that this node has left. True: enough others know it, too. */
+  /** Records that the member knows this node has left. Returns whether enough members know it. */
   noteKnowing(member: string, table: MemberTable): boolean {
     const isListed = table.member(this.#self) !== undefined
     const staying = table.names.filter((name) => !(isListed && table.transitions.isLeaving(name)))

@@ -1,30 +1,37 @@
-// How far each member's disk had come when this node last heard of it. Whoever comes back with less was started on an older copy of it (a
-// backup, a snapshot): deleted values would return with it, and strict reads miss what it has acknowledged. Decides nothing but that.
-// Invariant: only what was heard in this very run counts. Where all are started on copies nobody knows better, and they must find each other.
+// Remembers the highest durable LSN that each member has reported. A member that restarts with a lower one runs on an
+// older copy of its disk (a backup or snapshot). It must be refused: it would resurrect deleted values, and strict
+// reads would miss writes that it acknowledged.
+//
+// The watermarks are deliberately not persisted, so that a cluster whose nodes are all restored from backups can start.
 
 import { incarnationOf } from '../link/handshake.ts'
 import type { HelloFrame } from '../protocol/messages.ts'
 
 interface DiskWatermark {
-  /** The identity of the disk. */
+  /** The storage identity. */
   readonly storage: string
-  /** Which run of his process said so. Later ones are greater. */
+  /** The incarnation of the process that reported the LSN. Later incarnations sort higher. */
   readonly run: string
-  /** An LSN: only more is ever added to a log. */
+  /** The highest durable LSN reported. A WAL only grows, so this never legitimately decreases. */
   synced: number
 }
 
 export class DiskWatermarks {
   readonly #known = new Map<string, DiskWatermark>()
 
-  /** His disk was further before this run of his process began. One that began earlier has only been away. */
+  /**
+   * Whether a newer process has started with a shorter WAL than was reported before. An older process is merely
+   * reconnecting.
+   */
   isOutdated(hello: HelloFrame): boolean {
     const known = this.#known.get(hello.name)
     if (known?.storage !== hello.storage || incarnationOf(hello) <= known.run) return false
     return typeof hello.recovered === 'number' && hello.recovered < known.synced
   }
 
-  /** He was let in. Of another run nothing is left: it may have been a copy's that ran beside him. */
+  /**
+   * Records an admitted peer. The watermark of any other process is discarded, because it may have come from a clone.
+   */
   meet(hello: HelloFrame): void {
     const { name, storage, recovered } = hello
     const run = incarnationOf(hello)
@@ -32,7 +39,7 @@ export class DiskWatermarks {
     if (known?.storage !== storage || known.run !== run) this.#known.set(name, { storage, run, synced: recovered ?? 0 })
   }
 
-  /** By the word of who said this hello, since. */
+  /** Records an LSN reported by the process that sent `hello`. */
   note(hello: HelloFrame, synced: number): void {
     const known = this.#known.get(hello.name)
     if (known && synced > known.synced && known.run === incarnationOf(hello)) known.synced = synced

@@ -45,7 +45,7 @@ export class FeatureLevels {
     }
   }
 
-  /** The level that the member last advertised, reachable or not; 0 if its current storage was never heard. */
+  /** The level that the member last advertised, reachable or not; 0 if its current storage has never been linked. */
   of(member: string): number {
     const { self, ownLevel, table } = this.#deps
     if (member === self) return ownLevel

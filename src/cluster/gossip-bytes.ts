@@ -1,4 +1,5 @@
-// What one heartbeat carries besides its own fields: rumours of who is away, then news of the member table, which end the bytes. Nothing else.
+// Encodes the gossip payload of a heartbeat: failure-detector rumors, followed by the "news", a compressed delta of the
+// member table that takes up the remaining bytes.
 
 import { deflateRawSync, inflateRawSync } from 'node:zlib'
 import { ByteReader, ByteWriter, MalformedBytes } from '../core/bytes.ts'
@@ -9,22 +10,27 @@ import { memoByBytes } from '../core/memo.ts'
 
 const LIVENESS_STATES: readonly Liveness[] = ['alive', 'suspected', 'unreachable']
 const CONFIRMERS_MAX = 8
-/** Numbers beyond it can still be counted up. */
+/** Leaves headroom, so that an accepted incarnation can still be incremented exactly. */
 const INCARNATION_MAX = 2 ** 48
-/** Far more than a table of the most members takes; a few bytes could otherwise become any number. */
+/**
+ * Limits decompression, which could otherwise expand a few bytes without bound. The largest valid table is far smaller.
+ */
 export const NEWS_BYTES_MAX: number = 4 << 20
-/** Unpacked. A table takes up to some hundred times its bytes in memory. */
+/**
+ * The largest delta that is cached, uncompressed. A decoded table takes up to a few hundred times its encoded size in
+ * memory.
+ */
 const REMEMBERED_BYTES_MAX = 8 << 10
 
-/** Most news are some hundred bytes: to clear the memory that zlib takes by default costs more than to pack them. */
+/** Most deltas are a few hundred bytes; clearing zlib's default buffers would cost more than compressing them. */
 const SMALL = { chunkSize: 1024 }
 
-/** The history of members is in the table, in which all agree, and names that repeat. */
+/** Deltas compress well, because member names repeat throughout a table. */
 export function packNews(news: MemberTable): Uint8Array {
   return deflateRawSync(news.encode(), { ...SMALL, memLevel: 4 })
 }
 
-/** `news`: packed, or nothing. */
+/** `news` is the result of `packNews`, or empty. */
 export function encodeGossip(rumors: readonly Rumor[], news: Uint8Array): Buffer {
   const writer = new ByteWriter(64 + news.length)
   writer.varint(rumors.length)
@@ -33,13 +39,13 @@ export function encodeGossip(rumors: readonly Rumor[], news: Uint8Array): Buffer
     writer.u8(LIVENESS_STATES.indexOf(liveness))
     writer.varint(Math.min(incarnation, INCARNATION_MAX))
     writer.varint(confirmers.length)
-    for (const accuser of confirmers) writer.text(accuser)
+    for (const confirmer of confirmers) writer.text(confirmer)
   }
   writer.raw(news)
   return writer.finish()
 }
 
-/** `news`: still packed, or nothing. Throws `MalformedBytes`. */
+/** The returned `news` is still compressed, or empty. Throws `MalformedBytes`. */
 export function decodeGossip(bytes: Uint8Array): {
   readonly rumors: readonly Rumor[]
   readonly news: Uint8Array
@@ -49,7 +55,9 @@ export function decodeGossip(bytes: Uint8Array): {
   return { rumors, news: reader.raw(reader.remaining) }
 }
 
-/** While all say their words, the same few come in turns. Throws `MalformedBytes`. */
+/**
+ * Cached, because the same few deltas arrive repeatedly while members acknowledge a change. Throws `MalformedBytes`.
+ */
 export const unpackNews: (packed: Uint8Array) => MemberTable = memoByBytes(
   8,
   (packed) => MemberTable.decode(inflated(packed)),
@@ -62,7 +70,7 @@ function readRumor(reader: ByteReader): Rumor {
   const incarnation = reader.varint()
   const confirmers = Array.from({ length: reader.count(2) }, () => readName(reader))
   if (liveness === undefined || incarnation > INCARNATION_MAX || confirmers.length > CONFIRMERS_MAX)
-    throw new MalformedBytes('not a rumour')
+    throw new MalformedBytes('invalid rumor')
   return { member, liveness, incarnation, confirmers }
 }
 
@@ -76,6 +84,8 @@ function inflated(bytes: Uint8Array): Buffer {
   try {
     return inflateRawSync(bytes, { ...SMALL, maxOutputLength: NEWS_BYTES_MAX })
   } catch (error) {
-    throw new MalformedBytes(`news that cannot be read: ${error instanceof Error ? error.message : String(error)}`)
+    throw new MalformedBytes(
+      `cannot decompress the member table delta: ${error instanceof Error ? error.message : String(error)}`,
+    )
   }
 }

@@ -1,7 +1,10 @@
-// How news reach all members: on heartbeats, from each who hears of something to a few others, at once. So a change costs each node about the
-// same however many there are. Whom it passed by says so with his next heartbeat, which tells the revision of his table, and hears it with
-// the answer; two whose tables still differ then exchange them as a whole. Decides what is told to whom; what it means is
-// `Reachability`'s and `Membership`'s. Invariant: whoever is known to have the newest table is not told it again.
+// Spreads rumors and member table deltas ("news") on heartbeats. A node that learns of a change promptly forwards it to
+// a few others, so the cost per node barely grows with the cluster. Every heartbeat carries the sender's table
+// revision: a node that missed a change gets it in the reply, and two nodes whose tables still differ exchange them in
+// full.
+//
+// This file decides what is sent to which peer; `Reachability` and `Membership` interpret it.
+// Invariant: a peer that is known to have the current table is not sent a delta.
 
 import { MalformedBytes } from '../core/bytes.ts'
 import type { FailureDetector } from '../core/membership/failure-detector.ts'
@@ -17,29 +20,29 @@ export interface GossipDeps {
   readonly clock: Clock
   readonly random: Random
   readonly detector: FailureDetector
-  /** Members with a link. */
+  /** The members that this node has a link to. */
   readonly linked: () => readonly string[]
-  /** Says a heartbeat to a member now. */
+  /** Sends a heartbeat to the member immediately. */
   readonly beat: (member: string) => void
   readonly table: () => MemberTable | null
-  /** News of it came: rows of members and their words. */
+  /** Handles a received delta: member rows and acknowledgements. */
   readonly receive: (from: string, news: MemberTable) => void
   /** Exchanges whole tables. */
   readonly pushPull: (member: string) => void
-  /** News are gathered for so long before they are told: what causes one often causes more. */
+  /** Changes are batched for this long before they are sent, because one change often causes more. */
   readonly debounceMs: number
-  /** Whoever has not heard of a change after so long gets the whole table. */
+  /** How long a change stays in the delta. A peer that has missed it by then needs a push/pull sync. */
   readonly holdMs: number
 }
 
-/** News that were gathered so often have been everywhere. */
+/** Gossip should have reached every member after this many debounce intervals. */
 const SPREADS_IN = 10
 
 /**
- * So many are told at once. Of n members all hear of it by this alone in nine cases of ten (ln n + c: Kermarrec, Massoulié, Ganesh 2003);
- * otherwise the last one with the next heartbeat.
+ * The fan-out. With it, gossip alone reaches all n members nine times out of ten (ln n + c; Kermarrec, Massoulié and
+ * Ganesh, 2003). Otherwise the remaining members catch up with their next heartbeat.
  */
-const listeners = (members: number): number => Math.ceil(Math.log(members) + 2)
+const fanOut = (members: number): number => Math.ceil(Math.log(members) + 2)
 
 const NOTHING = new Uint8Array(0)
 
@@ -48,20 +51,23 @@ export class Gossip {
   readonly #rumorQueue = new RumorQueue()
   readonly #probeOrder: ProbeOrder
   #timer: Timer | null = null
-  /** The table that all are taken to have: what came since is news. */
+  /** The base of the delta: the table that every member is assumed to have. */
   #old: MemberTable | null = null
-  /** Null: not packed yet. Most are overtaken by the next before anybody is told. */
+  /** The packed delta, or null until it is needed. Most deltas are superseded before they are sent. */
   #news: Uint8Array | null = NOTHING
-  /** The last that came, and is in the table. */
+  /** The last delta received, which is already merged. */
   #lastReceived: Uint8Array = NOTHING
   #changedAt = 0
-  /** New ones, which nobody is known to have. */
+  /** Whether there are new rumors that have not been broadcast yet. */
   #hasRumors = false
-  /** Who is being told at this moment. */
+  /** The targets of the broadcast in progress. */
   #listeners: ReadonlySet<string> = new Set()
-  /** Which table each member has, as it last said. */
+  /** The table revision that each member last reported. */
   readonly #revisions = new Map<string, string>()
-  /** Members whose table differed the last time, with both revisions, and since when. */
+  /**
+   * Members whose revision differed from this node's at their last heartbeat, with both revisions and the time they
+   * were first seen.
+   */
   readonly #differing = new Map<string, { readonly revisions: string; readonly since: number }>()
 
   constructor(deps: GossipDeps) {
@@ -69,13 +75,16 @@ export class Gossip {
     this.#probeOrder = new ProbeOrder(deps.random)
   }
 
-  /** What the next heartbeat to this member carries; null: there is nothing new. `isAnswer`: its own has just been heard. */
+  /**
+   * The payload for the next heartbeat to the member; null if there is nothing to send. `isAnswer`: the heartbeat
+   * replies to one from that member.
+   */
   bytesFor(member: string, isAnswer: boolean): Uint8Array | null {
     const { detector, table } = this.#deps
     const current = table()
     if (current === null) return null
-    const complaint = detector.suspicionOf(member)
-    const rumors = [...(complaint === null ? [] : [complaint]), ...this.#rumorQueue.next(current.members.length)]
+    const suspicion = detector.suspicionOf(member)
+    const rumors = [...(suspicion === null ? [] : [suspicion]), ...this.#rumorQueue.next(current.members.length)]
     const isLacking = this.#revisions.get(member) !== current.revision
     const news = isLacking && (isAnswer || this.#listeners.has(member)) ? this.#newsIn(current) : NOTHING
     return rumors.length + news.length === 0 ? null : encodeGossip(rumors, news)
@@ -85,15 +94,15 @@ export class Gossip {
     return (this.#news ??= packNews(table.since(this.#old ?? table)))
   }
 
-  /** What a heartbeat carried. Throws `protocol`. */
+  /** Handles the payload of a heartbeat. Throws `protocol`. */
   receiveGossip(from: string, bytes: Uint8Array): void {
     const { detector, clock, table, receive } = this.#deps
-    // Who is no member yet needs everything, and gets it as a whole.
+    // A node without a table cannot use a delta; it gets the full table by push/pull sync.
     if (table() === null) return
     try {
       const { rumors, news } = decodeGossip(bytes)
       for (const rumor of rumors) detector.receive(rumor, clock.monotonic())
-      // Everybody hears the same from several others.
+      // The same delta arrives from several peers, so skip known ones.
       const isKnown = [NOTHING, this.#news ?? NOTHING, this.#lastReceived].some(
         (known) => Buffer.compare(known, news) === 0,
       )
@@ -106,12 +115,13 @@ export class Gossip {
     this.spreadRumors()
   }
 
-  /** Passes on what the detector has learnt. */
+  /** Queues the failure detector's new rumors for broadcast. */
   spreadRumors(): void {
     const news = this.#deps.detector.news()
     for (const rumor of news) {
       this.#rumorQueue.put(rumor)
-      // He may refute it, if he can be told; and whether this node still reaches him is seen at once, and not when his turn comes.
+      // Contact the suspect directly: it can then refute the rumor, and this node tests its own link without waiting
+      // for the probe order.
       if (rumor.liveness !== 'alive') this.#deps.beat(rumor.member)
     }
     if (news.length === 0) return
@@ -119,7 +129,7 @@ export class Gossip {
     this.#broadcastSoon()
   }
 
-  /** The table is another one now. */
+  /** Call whenever the member table has changed. */
   spreadTable(): void {
     const table = this.#deps.table()
     if (table === null) return
@@ -130,7 +140,10 @@ export class Gossip {
     this.#broadcastSoon()
   }
 
-  /** The member's heartbeat told which table it has. Where news would have been there long ago, only the whole table helps. */
+  /**
+   * Records the revision in a member's heartbeat. A difference that gossip should long have resolved triggers a
+   * push/pull sync.
+   */
   receiveRevision(member: string, revision: string): void {
     const { table, clock, debounceMs, pushPull } = this.#deps
     const mine = table()?.revision
@@ -144,7 +157,10 @@ export class Gossip {
     if (isLasting) pushPull(member)
   }
 
-  /** At every heartbeat. Looks after one difference: all would be too many where a change has just come. */
+  /**
+   * Runs once per heartbeat interval. Follows up only one differing member, because right after a change most of them
+   * differ.
+   */
   tick(): void {
     const { clock, holdMs, table } = this.#deps
     if (this.#news !== NOTHING && clock.monotonic() - this.#changedAt > holdMs) {
@@ -171,9 +187,9 @@ export class Gossip {
       this.#timer = null
       const revision = table()?.revision
       const isLacking = (member: string): boolean => this.#revisions.get(member) !== revision
-      const ears = this.#hasRumors ? linked() : linked().filter(isLacking)
+      const candidates = this.#hasRumors ? linked() : linked().filter(isLacking)
       this.#hasRumors = false
-      this.#listeners = new Set(this.#probeOrder.next(new Set(ears), listeners(1 + linked().length)))
+      this.#listeners = new Set(this.#probeOrder.next(new Set(candidates), fanOut(1 + linked().length)))
       for (const member of this.#listeners) beat(member)
       this.#listeners = new Set()
     })

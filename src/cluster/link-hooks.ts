@@ -21,7 +21,7 @@ import type { Reachability } from './reachability.ts'
 export interface LinkHookDeps {
   /** The fields of the hello that are constant for this process. */
   readonly hello: Omit<LocalHello, 'version' | 'peerAddress' | 'clusterId' | 'table'>
-  /** Null: the address that is listened on. */
+  /** Null to advertise the listen address. */
   readonly advertisedPeerAddress: string | null
   readonly clock: Clock
   readonly logger: Logger
@@ -59,7 +59,8 @@ export function attachToLinks(links: PeerLinks, deps: LinkHookDeps): void {
     },
     foreignPeers: deps.lostCluster,
     onGoodbye: (peer, reason, detail) => {
-      // A node on a clone of this data directory takes this node for the clone. One that serves and is linked to members ignores it.
+      // A node on a clone of this data directory mistakes this node for the clone. Ignore that while serving and linked
+      // to members.
       if (reason === 'name-taken' && peer === deps.hello.name && links.members.length > 0 && deps.serving()) return
       if ((reason === 'wrong-cluster' || reason === 'bad-secret') && logLimiter.isDue(peer, reason))
         logger.error({ peer, reason, detail }, 'a peer refuses this node')

@@ -31,7 +31,7 @@ export interface LostClusterDeps {
   readonly onFatal: (error: QuorateError) => void
 }
 
-/** A cluster of several members is established once this node has been one of them for so long. */
+/** A cluster of several members is established once this node has been a member for this long. */
 export const ESTABLISHED_AFTER_MS = 3_600_000
 
 /** Catalog entry: the wall-clock time at which this storage formed or joined its cluster under a new member name. */
@@ -47,7 +47,7 @@ export class LostCluster implements ForeignPeers {
     this.#deps = deps
   }
 
-  /** Why this node must not serve, and what to do; null: it has lost no cluster, as far as it knows. */
+  /** Why this node must not serve, and what to do; null unless a lost cluster has been detected. */
   get reason(): string | null {
     return this.#reason
   }

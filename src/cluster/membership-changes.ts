@@ -1,6 +1,7 @@
-// What follows from a change of the member table or the formation view, in order: local state is updated, listeners run, peers are
-// told, and links to replaced storages are closed.
-// Invariant: listeners run before any link is closed. Closing one fails its requests, whose callbacks may write under the new table.
+// Applies a change of the member table or the formation view, in this order: local state is updated, listeners run,
+// peers are notified, and links to replaced storages are closed.
+// Invariant: listeners run before any link is closed. Closing one fails its requests, whose callbacks may write under
+// the new table.
 
 import type { FailureDetector } from '../core/membership/failure-detector.ts'
 import type { MemberTable } from '../core/membership/member-table.ts'
@@ -47,7 +48,8 @@ export class MembershipChanges {
     featureLevels.persist()
     const beginsTransition = before !== null && table?.transitions.isBegunSince(before.transitions) === true
     for (const listener of this.#listeners) listener({ beginsTransition })
-    // Gossip starts with the first table. Until then each initial member must hear every other one directly.
+    // Gossip starts with the first table. Until then each initial member must send its view directly to every other
+    // one.
     if (table === null || !this.#isFormed) pushPull.push(links.members)
     this.#isFormed = table !== null
     detector.setMembers(table?.names ?? [])
@@ -59,7 +61,7 @@ export class MembershipChanges {
     const { membership, links } = this.#deps
     for (const { member, storage: linked } of links.status()) {
       const current = membership.table?.storageOf(member)
-      // A replacement that is still asking for its place is linked with a storage that no table has yet, and must stay linked.
+      // A pending replacement is linked with a storage that no table lists yet, and must stay linked.
       const isReplaced = current !== undefined && current !== before.storageOf(member)
       if (isReplaced && current !== linked) links.dismiss(member, linked, `${member} has storage ${current} now`)
     }

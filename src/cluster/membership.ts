@@ -1,7 +1,11 @@
-// Who belongs to this cluster, as this node knows it: keeps the member table durable, brings it together with every peer's, and says this
-// node's word when members come and go. How a node becomes a member is cluster-entry.ts, when it may end departure.ts. Knows nothing of keys.
-// Invariants: a change of members is frozen on disk before it is published, and so is this node's word in a transition; a table is never given
-// up for another cluster's; a storage that has been replaced never serves again.
+// This node's member table: keeps it durable, merges it with the tables of peers, and publishes this node's proposals
+// and acknowledgements during membership changes. `cluster-entry.ts` covers how a node becomes a member, and
+// `departure.ts` when a leaving node may exit.
+//
+// Invariants:
+// - This node's proposals and acknowledgements are durable before they are published.
+// - The table is never replaced by another cluster's.
+// - A storage that has been replaced never serves again.
 
 import { MalformedBytes } from '../core/bytes.ts'
 import type { FormationView } from '../core/membership/formation-view.ts'
@@ -22,7 +26,7 @@ import { decodeTable, encodeTable, type Table } from './tables.ts'
 
 export interface MembershipDeps extends PeerPresence, ClusterEntryDeps, Pick<Known, 'isOutdated'> {
   readonly logger: Logger
-  /** Nothing of a client's is under way here, and nothing is kept for others: this node may leave. */
+  /** Whether this node may leave: it has no client request in progress and holds nothing for other members. */
   readonly isFree: () => boolean
   /** This node forms a cluster, or joins one under a new name. */
   readonly onFirstEntry: () => void
@@ -31,7 +35,7 @@ export interface MembershipDeps extends PeerPresence, ClusterEntryDeps, Pick<Kno
 }
 
 const TABLE = 'members'
-/** Set: what this node was started with is still to be proposed. */
+/** Catalog entry that exists while the configured weight and zone still have to be proposed. */
 const ATTRIBUTES = 'traits'
 /** The name under which this storage was first started. */
 const OWNER = 'owner'
@@ -44,18 +48,21 @@ export class Membership {
   #ring: Ring | null = null
   readonly #departure: Departure
   readonly #placements: PlacementCache
-  /** What this node itself says is written down one after the other. */
+  /** Serializes this node's own updates to the table. */
   #publishing: Promise<void> = Promise.resolve()
-  /** With what is being written down and was not told yet: whatever else is written meanwhile must not leave it out. */
+  /**
+   * The table with an update that is being made durable and is not yet published. Any table written in the meantime
+   * must include it.
+   */
   #unpublished: MemberTable | null = null
-  /** Another one is heard under this name. */
+  /** Tracks refusals from members that still reach another node under this node's name. */
   readonly #nameTaken: PersistentRefusal
-  /** To be proposed as soon as this node holds data. */
+  /** A change of this node's weight or zone, to be proposed as soon as it is a ring member. */
   #attributes: Change | null = null
   readonly #listeners: ((before: MemberTable | null) => void)[] = []
 
   constructor(deps: MembershipDeps) {
-    // As it is told and written.
+    // Round the weight to the precision that it has on the wire and on disk.
     this.#self = { ...deps.self, weight: Math.round(deps.self.weight * 100) / 100 }
     this.#deps = { ...deps, self: this.#self }
     this.#nameTaken = new PersistentRefusal(deps.silenceMs)
@@ -77,7 +84,7 @@ export class Membership {
     for (const listener of this.#listeners) listener(before)
   }
 
-  /** What this storage kept from before: its table, or the view that it froze. Throws `cluster` or `config`. */
+  /** Restores the member table, or else the frozen formation view. Throws `cluster` or `config`. */
   load(): void {
     const { storage } = this.#deps
     const kept = storage.catalog(TABLE)
@@ -87,12 +94,13 @@ export class Membership {
     this.#placements.load(table.params.partitions)
     const announced = table.announce(this.#self)
     this.#noteAttributes(table.member(this.#self.name))
-    // Who has left is back because it may have died before it said so, and the others wait for its word.
+    // A node that has left keeps its table: it may have crashed before sending the acknowledgement that the others are
+    // waiting for.
     this.#keep(announced === 'unknown-member' ? table : announced)
   }
 
   #enter(table: MemberTable, before: Identity | undefined): void {
-    // Another table may have come while a new storage was written down.
+    // Another table may have arrived while the replacement was being made durable.
     const merged = this.#table ? this.#table.merge(table) : table
     if (merged === 'foreign-cluster') return
     if (before === undefined) this.#deps.onFirstEntry()
@@ -101,8 +109,9 @@ export class Membership {
   }
 
   /**
-   * Started with another weight or zone than the last time. What was changed since by a request stays, as long as these do. To be noted before
-   * the table has them: then nobody sees the difference any more.
+   * Schedules a proposal if the configured weight or zone differs from that of the previous start. While they are
+   * unchanged, values set through the API stay in force. Call this before the table records the new values, which hides
+   * the difference.
    */
   #noteAttributes(before: Identity | undefined): void {
     const { storage } = this.#deps
@@ -113,7 +122,7 @@ export class Membership {
     this.#attributes = { type: 'set', name, weight, zone }
   }
 
-  /** Under another member's name its records would count as that member's, which has others. */
+  /** Refuses to start under another member's name, where this storage's records would be mistaken for that member's. */
   #requireOwn(table: MemberTable | null): void {
     const { storage } = this.#deps
     const { name, storage: identity } = this.#self
@@ -138,12 +147,12 @@ export class Membership {
     return this.#table
   }
 
-  /** Those of the cluster, whatever this node was told; null: not known yet. */
+  /** The cluster's parameters, which override this node's configuration; null until they are known. */
   get params(): ClusterParams | null {
     return (this.#table ?? this.#entry)?.params ?? null
   }
 
-  /** Who is to leave, by changes that are under way or wait for their turn. */
+  /** The members that a running or queued change removes. */
   get leaving(): readonly string[] {
     return this.#table?.transitions.leaving ?? []
   }
@@ -152,36 +161,39 @@ export class Membership {
     return this.#ring
   }
 
-  /** Part of a cluster. Who has left one is not: it only tells the others, and ends. */
+  /** Whether this node is a member. After leaving it is not, and only informs the others before it exits. */
   get belongs(): boolean {
     return this.#table?.member(this.#self.name) !== undefined
   }
 
-  /** What is being waited for, in words; null once this node belongs to a cluster. */
+  /** What this node is waiting for, as text for operators; null once it is a member. */
   get waitingFor(): string | null {
     if (this.belongs) return null
-    if (this.#table) return 'this node has left the cluster, and ends once other members know it'
+    if (this.#table) return 'this node has left the cluster and will exit once the other members know it'
     return this.#entry?.waitingFor ?? null
   }
 
-  /** For hellos and for everybody who asks. */
+  /** The table or formation view, as sent in hellos and push/pull syncs. */
   get encoded(): Buffer {
     return encodeTable(
       this.#table ? { type: 'formed', table: this.#table } : (this.#entry as ClusterEntry).announcement,
     )
   }
 
-  /** What heartbeats tell: another one where tables differ in anything. */
+  /** The table revision sent in heartbeats. Any difference between two tables gives different revisions. */
   get revision(): string {
     return this.#table?.revision ?? ''
   }
 
-  /** Whether who says hello may be linked: as a member, or to ask to become one. */
+  /** Whether the peer may be linked, as a member or to ask to become one. */
   admit(hello: HelloFrame): Admission {
     return admission(hello, { ...this.#deps, table: this.#table })
   }
 
-  /** Members still hear somebody else under this name. He has what was acknowledged; what this node took would be lost with it. */
+  /**
+   * Whether members still reach another node under this name. That node holds the acknowledged data, so writes accepted
+   * here would be lost.
+   */
   get isContested(): boolean {
     return this.#nameTaken.isRefused(this.#deps.monotonic())
   }
@@ -190,12 +202,15 @@ export class Membership {
     this.receive(hello.name, decodeTable(hello.table))
   }
 
-  /** A member lets this node in. For one that only asks for the name's place that says nothing: others may still hear its predecessor. */
+  /**
+   * A member has admitted this node. That clears its refusal, except for a pending replacement: others may still reach
+   * the old storage.
+   */
   onLinked(member: string): void {
     if (this.belongs) this.#nameTaken.accept(member)
   }
 
-  /** `peer`: who says so; null: it has not told its name. */
+  /** Handles a peer's reason for closing a link. `peer` is null if it has not sent its name. */
   onGoodbye(peer: string | null, reason: GoodbyeFrame['reason'], detail: string): void {
     const { monotonic, onFatal } = this.#deps
     const table = this.#table
@@ -215,20 +230,22 @@ export class Membership {
       (!table || this.belongs || peer === null || this.#departure.noteKnowing(peer, table))
     )
       onFatal(refused)
-    // Before this node has found anybody else, the cluster that it was sent to may be the wrong one; later the stranger is.
+    // If this node has found no other peer, `--join` may name the wrong cluster. Otherwise the refusing peer is the
+    // stray one.
     if (reason === 'wrong-cluster' && this.#entry?.noteForeignPeer()) onFatal(refused)
   }
 
-  /** A peer's table or view. */
+  /** Handles a peer's member table or formation view. */
   receive(from: string, theirs: Table): void {
     if (theirs.type === 'formation') {
-      // A view counts only as its author's own word, which the handshake has proven.
+      // A view is accepted only from its author, whose identity the handshake has proven.
       const author = theirs.view.candidates.find(({ name }) => name === from)
       if (author) this.#receiveView(author, theirs.view)
       return
     }
     if (!this.#table) return this.#entry?.find(theirs.table)
-    // He may have agreed on what the others have gone on from since. What becomes of him he hears from them.
+    // Ignore a removed member's table: it may hold agreements that the others have since moved past. The member learns
+    // of its removal from them.
     if (this.#table.transitions.isTakenOut(from)) return
     const merged = this.#table.merge(theirs.table)
     if (merged === 'foreign-cluster') this.#deps.onForeignTable(from, theirs.table)
@@ -236,13 +253,16 @@ export class Membership {
   }
 
   #receiveView(author: Identity, view: FormationView): void {
-    // Who has frozen a view may be one of another cluster at any moment.
+    // A node with a frozen view may become a member of another cluster at any moment, so it must not be added.
     const mayBeTakenIn = view.expect === 1 || view.candidates.length < view.expect
     if (this.#entry) this.#entry.receiveView(author, view).catch((error: unknown) => this.#failedDisk(error))
     else if (mayBeTakenIn) this.#takeIn(author)
   }
 
-  /** A member has this table. Where this node is in it no more, that member knows that it has left. */
+  /**
+   * Records a member's table revision. If it equals that of a table without this node, the member knows that this node
+   * has left.
+   */
   noteRevision(member: string, revision: string): void {
     const table = this.#table
     if (!table || this.belongs || revision !== table.revision) return
@@ -254,7 +274,7 @@ export class Membership {
       this.#deps.onFatal(new QuorateError('left', `${this.#self.name} has left the cluster`))
   }
 
-  /** Whoever asks to found a cluster that exists is to be one of it. */
+  /** Proposes to add a node that asks to join, or that tries to form a cluster although this one exists. */
   #takeIn(joiningNode: Identity): void {
     const { name, weight, zone } = joiningNode
     const change = { type: 'join', name, weight, zone } as const
@@ -264,9 +284,9 @@ export class Membership {
     )
   }
 
-  /** A change of who holds data, and how much. Resolves when it is durable here. */
+  /** Proposes a change of the ring layout. Resolves once the proposal is durable on this node. */
   propose(change: Change): Promise<void> {
-    invariant(isChange(change), 'others can read what is proposed')
+    invariant(isChange(change), 'a proposed change is one that peers can decode')
     return this.#publish((table) => this.#with(table, change))
   }
 
@@ -280,26 +300,29 @@ export class Membership {
     return transitions.mayPropose(me) ? table.moved(transitions.propose(me, change, areInReach)) : table
   }
 
-  /** This node has all that it is to hold by the changes of this digest. */
+  /** Acknowledges that streaming to this node is complete, provided that the table still has this digest. */
   async hasAllData(digest: string): Promise<void> {
     await this.#publish((table) =>
       table.digest === digest ? table.moved(table.transitions.acknowledge(this.#self.name)) : table,
     )
   }
 
-  /** Whose word on the current era there is (core/membership/actor-epochs.ts). */
+  /** Which members have acknowledged the end of the current actor epoch (see core/membership/actor-epochs.ts). */
   get epochAcknowledged(): 'by-nobody' | 'by-others' | 'by-self' {
     const table = this.#table
     if (!table?.epochs.isEnding) return 'by-nobody'
     return table.epochs.hasAcknowledged(this.#self.name, table.syncDigest) ? 'by-self' : 'by-others'
   }
 
-  /** This node has done what the era of this digest asks of it. */
+  /** Acknowledges the end of the actor epoch, provided that the table still has this sync digest. */
   async endEpoch(digest: string): Promise<void> {
     await this.#publish((table) => (table.syncDigest === digest ? table.endEpoch(this.#self.name) : table))
   }
 
-  /** What others may act on must not be forgotten: it is durable before they hear of it, and each word knows the one before. */
+  /**
+   * Applies one of this node's own updates. Peers act on it, so it is durable before they see it. Updates run one at a
+   * time, each on the result of the previous one.
+   */
   #publish(next: (table: MemberTable) => MemberTable): Promise<void> {
     const reported = this.#publishing.then(async () => {
       const { storage } = this.#deps
@@ -317,12 +340,12 @@ export class Membership {
     return reported
   }
 
-  /** Nobody waits for it; that the disk failed is told by itself. */
+  /** Ignores the rejection, because `#publish` already reports a disk failure. */
   #publishInBackground(next: (table: MemberTable) => MemberTable): void {
     this.#publish(next).catch(() => {})
   }
 
-  /** Whom to link. */
+  /** The nodes to link to. */
   get peers(): readonly { readonly name: string; readonly peerAddress: string }[] {
     return this.#table?.members ?? this.#entry?.peers ?? []
   }
@@ -336,7 +359,8 @@ export class Membership {
     const { storage, logger, onFatal } = this.#deps
     const before = this.#table
     const current = given.storageOf(this.#self.name)
-    // After an older disk was put back others have later addresses of this node than it has ever had, by its own count.
+    // After a restore from an older disk, peers may hold a later revision of this node's addresses than its own, so
+    // announce them again.
     const announced = before && current === this.#self.storage ? given.announce(this.#self) : given
     const table = announced === 'unknown-member' ? given : announced
     if (before && current !== undefined && current !== this.#self.storage) {
@@ -355,7 +379,7 @@ export class Membership {
       const all = this.#unpublished?.merge(table) ?? table
       storage.setCatalog(TABLE, (all === 'foreign-cluster' ? table : all).encode())
     } catch (error) {
-      // This is reached from frames of peers, which nobody waits for.
+      // This runs while a peer's frame is handled, where no caller could handle the error.
       return this.#failedDisk(error)
     }
     if (!before) logger.info({ cluster: table.clusterId, members: table.names }, 'cluster known')
@@ -363,7 +387,7 @@ export class Membership {
     this.tick()
   }
 
-  /** To be called now and then: see placement-cache.ts. */
+  /** Call periodically; see `placement-cache.ts`. */
   keepPlacements(replicationFactors: readonly number[]): void {
     try {
       if (this.#ring) this.#placements.keep(this.#ring, replicationFactors)
@@ -372,7 +396,10 @@ export class Membership {
     }
   }
 
-  /** Says that it has heard what all have agreed on; who leaves only once it is free. */
+  /**
+   * Proposes pending attribute changes and overdue removals, and acknowledges a cutover. A leaving node acknowledges
+   * only once `isFree`.
+   */
   tick(): void {
     const attributes = this.#attributes
     if (attributes && this.#table?.transitions.mayPropose(this.#self.name)) {
@@ -396,19 +423,22 @@ export class Membership {
   }
 }
 
-/** Keys lie where the version that wrote the table placed them. */
+/**
+ * Decodes the stored table. One in another format comes from a version that placed keys differently, so its data is
+ * unusable.
+ */
 function readable(bytes: Uint8Array): MemberTable {
   try {
     return MemberTable.decode(bytes)
   } catch (error) {
     if (!(error instanceof MalformedBytes)) throw error
-    const what = 'this directory is of another version, which placed keys elsewhere: start with an empty one'
+    const what = 'this data directory was written by a version that places keys differently; start with an empty one'
     throw new QuorateError('cluster', what, { cause: error })
   }
 }
 
 function outdated(name: string): string {
-  return `this directory is an older copy of that of ${name}, which others heard go further: start ${name} with an empty one, and it is filled anew`
+  return `this data directory is an older copy of that of ${name}: other members have seen later writes from it. Start ${name} with an empty directory and it will be rebuilt`
 }
 
 function ringOf({ transitions, params }: MemberTable): Ring {

@@ -1,4 +1,4 @@
-// Decides which clock samples and hybrid times of peers this node accepts.
+// Decides which clock samples and hybrid logical clock (HLC) times from peers this node accepts.
 
 import type { HybridClock } from '../core/causality/hybrid-clock.ts'
 import type { MemberTable } from '../core/membership/member-table.ts'

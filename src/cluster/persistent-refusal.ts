@@ -1,24 +1,31 @@
-// Whether this node has to go, since others refuse it: one refusal says little. Members refuse a name as long as they hear another process, or
-// another storage, under it, and one that died without a word is heard until its silence has lasted; an address may be a stranger's by now, while
-// the others are right. What lasts is true. Pure.
+// Decides when refusals by peers have lasted long enough that this node must stop. A single refusal proves little:
+// members refuse a name while another process or storage seems alive under it, and a crashed one seems alive until the
+// failure timeout. An address may also have been reused by an unrelated node. So only refusals that outlast the failure
+// timeout are believed.
 
-/** A refusal so many silences ago is another matter. Whoever is refused comes again much sooner. */
+/**
+ * After this many failure timeouts without a refusal, the next one starts a new series. A refused node retries much
+ * sooner.
+ */
 const FORGOTTEN_AFTER = 10
 
 export class PersistentRefusal {
   readonly #silenceMs: number
-  /** When it was refused first, and last. */
+  /** The times of the first and the last refusal of the current series. */
   #since = -Infinity
   #lastAt = -Infinity
-  /** Who has refused lately and not taken it back, and when. */
+  /** The peers whose recent refusal still stands, with its time. */
   readonly #refusers = new Map<string | null, number>()
 
-  /** `silenceMs`: a member that was not heard for so long is gone. */
+  /** `silenceMs` is the failure timeout. */
   constructor(silenceMs: number) {
     this.#silenceMs = silenceMs
   }
 
-  /** Once more; `by`: null where it does not matter who. True: it has lasted. */
+  /**
+   * Records a refusal; `by` is null if the peer does not matter. Returns whether the series has outlasted the failure
+   * timeout.
+   */
   refuse(now: number, by: string | null = null): boolean {
     for (const [refuser, at] of this.#refusers) if (now - at > this.#silenceMs) this.#refusers.delete(refuser)
     this.#refusers.set(by, now)
@@ -27,7 +34,10 @@ export class PersistentRefusal {
     return now - this.#since > this.#silenceMs
   }
 
-  /** A member takes this node in; null: all do. What others said stands, but has to last anew: they may yet learn better. */
+  /**
+   * Records that a member has admitted this node, or all have if `by` is null. Other refusals stand, but the series
+   * restarts, since those members may yet catch up.
+   */
   accept(by: string | null = null): void {
     this.#lastAt = -Infinity
     if (by === null) this.#refusers.clear()

@@ -1,31 +1,32 @@
-// Where keys lie follows from all changes that there ever were: after a hundred of them a start would take a second longer. So now and then it
-// is written down. Invariant: this only saves time; whatever is lost of it is computed anew, and comes out the same.
+// Caches partition placements in the catalog. A placement derives from the whole history of ring layouts, and replaying
+// a hundred changes would add about a second to every start.
+// Invariant: the cache only saves time. A lost entry is recomputed with the same result.
 
 import { rememberPlacement } from '../core/ring/placement.ts'
 import type { Ring } from '../core/ring/ring.ts'
 import type { Storage } from '../storage/storage.ts'
 
-/** And a replication factor. */
+/** Prefix of the catalog keys; the replication factor follows. */
 const PLACEMENT = 'placement/'
-/** After fewer changes it is soon computed anew. */
+/** Fewer changes than this are cheap to replay. */
 const CHANGES_MIN = 16
 
 export class PlacementCache {
   readonly #storage: Storage
-  /** By replication factor: the ring's version of which the placement was kept. */
+  /** The ring version of the cached placement, by replication factor. */
   readonly #versions = new Map<number, number>()
 
   constructor(storage: Storage) {
     this.#storage = storage
   }
 
-  /** Before a ring is asked. */
+  /** Call before the first ring lookup. */
   load(partitions: number): void {
     for (const name of this.#storage.catalogNames(PLACEMENT))
       rememberPlacement(this.#storage.catalog(name) as Uint8Array, partitions)
   }
 
-  /** Those that are due. Throws `storage-failed`. */
+  /** Stores each placement whose cached copy is at least `CHANGES_MIN` versions old. Throws `storage-failed`. */
   keep(ring: Ring, replicationFactors: readonly number[]): void {
     if (ring.pending) return
     for (const n of replicationFactors) {

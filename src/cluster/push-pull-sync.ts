@@ -1,5 +1,6 @@
-// Brings two nodes' tables together, as a whole, when they find that they differ: by a heartbeat's digest, by a refusal, while founding.
-// Decides when to exchange; what a merge is belongs to the tables. Invariant: at most one exchange of a kind with a peer at a time.
+// Exchanges the full member table or bucket table with a peer: when a heartbeat's digest differs, after a refusal, and
+// during cluster formation. The tables themselves define the merge.
+// Invariant: at most one sync of each kind runs with a peer at a time.
 
 import type { Peers } from '../link/peers.ts'
 import type { BucketRegistry } from './bucket-registry.ts'
@@ -26,21 +27,23 @@ export class PushPullSync {
 
   noteDigests(member: string, members: string, settings: string): void {
     const { membership, buckets, background } = this.#deps
-    // Views of founders have no digest, and one that changed while an exchange was under way was in none of them: ask again until
-    // there is a table, or both sides wait for ever for a word that was never said. Among members news spread by gossip.
+    // Formation views have no digest, and a view that changed during a sync was not part of it. So sync on every
+    // heartbeat until both sides have a table; otherwise both could wait forever. Between members, gossip spreads the
+    // changes.
     membership.noteRevision(member, members)
     if (membership.table === null || members === '') background(this.#sync(member, 'members'))
     if (settings !== buckets.digest) background(this.#sync(member, 'settings'))
   }
 
-  /** This node's view changed, or its first table is there. */
+  /** Call when this node's formation view has changed, and when it gets its first table. */
   push(members: readonly string[]): void {
     for (const member of members) this.#deps.background(this.#sync(member, 'members'))
   }
 
   /**
-   * After a refusal: takes the other's table over, then gives it this one where it still lacks something. That of members is not waited
-   * for: what is asked on the same link from now on is heard after it, or refused once more.
+   * Handles a refusal for a stale table: merges the peer's copy, then sends this node's if the peer may lack something.
+   * A member table sent in return is not awaited: later requests on the same link arrive after it, or are refused once
+   * more.
    */
   async sync(member: string, what: Kind, correction: Uint8Array | null): Promise<void> {
     if (correction) this.#take(member, what, correction)

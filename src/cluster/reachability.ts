@@ -1,7 +1,7 @@
-// Who can be reached, and from where. Requests go over this node's own links, and by these alone coordinators judge; here it is found out what
-// a dead link means: only this way is closed, or nobody gets there. Whoever does not answer is looked for through others (SWIM's indirect
-// probes), and only when they fail too is he accused. Decides nothing about who is a member.
-// Invariant: a node that reaches nobody else accuses nobody, for it is more likely cut off itself.
+// Works out what a dead link means: either only this path is broken, or no member reaches the peer. An unresponsive
+// member is probed through other members (SWIM's indirect probes) and suspected only if those fail too. Coordinators do
+// not use the result: they judge by this node's own links. Membership is not affected either.
+// Invariant: a node that reaches no other member suspects none, because it is more likely cut off itself.
 
 import type { FailureDetector, Liveness } from '../core/membership/failure-detector.ts'
 import type { Peers } from '../link/peers.ts'
@@ -9,7 +9,10 @@ import { ProbeOrder } from '../link/probe-order.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Random } from '../ports/random.ts'
 
-/** `here`: over this node's link. `others`: only over theirs. `nowhere`: all who tried say so. `unknown`: it is being found out. */
+/**
+ * `here`: over this node's link. `others`: only through other members. `nowhere`: declared unreachable. `unknown`: not
+ * yet determined.
+ */
 export type ReachableFrom = 'here' | 'others' | 'nowhere' | 'unknown'
 
 export interface ReachabilityDeps {
@@ -19,21 +22,21 @@ export interface ReachabilityDeps {
   readonly random: Random
   readonly peers: Peers
   readonly detector: FailureDetector
-  /** All of them, this node too. */
+  /** All members, including this node. */
   readonly members: () => readonly string[]
   readonly heartbeatMs: number
-  /** What others said of a member holds for so long. */
+  /** How long a successful indirect probe stays valid. */
   readonly reportValidMs: number
   readonly background: (work: Promise<void>) => void
-  /** Ends this node's link to a member. */
+  /** Closes this node's link to a member. */
   readonly giveUp: (member: string) => void
 }
 
-/** Who looks for a member on this node's behalf: SWIM's k. */
+/** How many members probe a target on this node's behalf (SWIM's k). */
 const WITNESSES = 3
-/** So many absent members are looked for at each heartbeat. */
+/** How many unreachable members are probed indirectly per heartbeat interval. */
 const SOUGHT_AT_ONCE = 3
-/** Of the time that a witness has, the part that the member gets. */
+/** The fraction of its time budget that a witness spends waiting for the target. */
 const BUDGET_PART = 0.5
 
 export class Reachability {
@@ -41,7 +44,7 @@ export class Reachability {
   readonly #probeOrder: ProbeOrder
   readonly #witnesses: ProbeOrder
   readonly #sought = new Set<string>()
-  /** Members whom others reached, when, and with which storage. */
+  /** The last successful indirect probe of each member: the storage that answered, and when. */
   readonly #vouched = new Map<string, { readonly storage: string; readonly at: number }>()
   readonly #listeners: (() => void)[] = []
 
@@ -63,30 +66,33 @@ export class Reachability {
     return detector.livenessOf(member) === 'unreachable' ? 'nowhere' : 'unknown'
   }
 
-  /** What the members say of it together. */
+  /** The member's state according to the gossiped failure detector. */
   livenessOf(member: string): Liveness {
     return this.#deps.detector.livenessOf(member)
   }
 
-  /** The storage that others reached under this name of late; null: nobody did. */
+  /** The storage that an indirect probe recently reached under this name, or null. */
   storageElsewhere(member: string): string | null {
     const { clock, reportValidMs } = this.#deps
     const ack = this.#vouched.get(member)
     return ack !== undefined && clock.monotonic() - ack.at <= reportValidMs ? ack.storage : null
   }
 
-  /** The member does not answer. Where all others say that it is gone, it is not waited for any longer. */
+  /**
+   * Handles an overdue heartbeat reply. If the member is already declared unreachable, its link is closed without
+   * further waiting.
+   */
   doubt(member: string): void {
     if (this.#deps.detector.livenessOf(member) === 'unreachable') this.#deps.giveUp(member)
     else this.miss(member)
   }
 
-  /** It is to be found out whether others reach it. */
+  /** Probes the member indirectly, unless that is already in progress. */
   miss(member: string): void {
     if (!this.#sought.has(member)) this.#deps.background(this.#seek(member))
   }
 
-  /** At every heartbeat: who is away may be reached by others again, or no more. */
+  /** Runs once per heartbeat interval: expires suspicions and repeats the indirect probes of members without a link. */
   tick(): void {
     const { detector, clock, members } = this.#deps
     const names = members()
@@ -97,7 +103,7 @@ export class Reachability {
     for (const member of this.#probeOrder.next(new Set(away), SOUGHT_AT_ONCE)) this.miss(member)
   }
 
-  /** Answers a peer that misses a member, or asks for this node itself. */
+  /** Answers a `probe` request: an indirect probe of another member, or a direct one of this node. */
   async answer(member: string, budgetMs: number): Promise<string | null> {
     const { self, storage } = this.#deps
     return member === self ? storage : ((await this.#ask(member, member, budgetMs * BUDGET_PART)) ?? null)
@@ -129,7 +135,10 @@ export class Reachability {
     for (const listener of this.#listeners) listener()
   }
 
-  /** What is said there of the member; undefined: no word came. */
+  /**
+   * Asks `there` to probe the member. Returns the storage that answered, null if none did, or undefined if `there` did
+   * not reply.
+   */
   async #ask(there: string, member: string, budgetMs: number): Promise<string | null | undefined> {
     try {
       const { reply } = await this.#deps.peers.request(there, { type: 'probe', member }, { budgetMs })

@@ -20,7 +20,7 @@ export async function newIdentity(storage: Storage, random: Random): Promise<str
   return fresh
 }
 
-/** Names the rebuild of the storage with this identity. */
+/** The id of the rebuild of the storage with this identity. */
 export function rebuildIdOf(identity: string): string {
   return identity.slice(0, 8)
 }

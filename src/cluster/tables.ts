@@ -1,4 +1,4 @@
-// The one byte that tells what a table on the wire is: a founding view, or a formed cluster's member table. Nothing else.
+// Encodes a formation view or a member table for the wire, with a leading byte that tells which one it is.
 
 import { MalformedBytes } from '../core/bytes.ts'
 import { decodeFormationView, encodeFormationView, type FormationView } from '../core/membership/formation-view.ts'
@@ -17,12 +17,12 @@ export function encodeTable(table: Table): Buffer {
   return Buffer.concat([Buffer.of(table.type === 'formation' ? FORMATION : FORMED), body])
 }
 
-/** A hundred members that link up say one and the same. Throws `MalformedBytes`. */
+/** Caches the last result, because all members that link up send the same table. Throws `MalformedBytes`. */
 export const decodeTable: (bytes: Uint8Array) => Table = memoByBytes(1, decoded)
 
 function decoded(bytes: Uint8Array): Table {
   const body = bytes.subarray(1)
   if (bytes[0] === FORMATION) return { type: 'formation', view: decodeFormationView(body) }
   if (bytes[0] === FORMED) return { type: 'formed', table: MemberTable.decode(body) }
-  throw new MalformedBytes('neither a founding view nor a member table')
+  throw new MalformedBytes('neither a formation view nor a member table')
 }

@@ -1,4 +1,4 @@
-// Words the errors and warnings about a setting's value.
+// Builds the error and warning messages about a setting's value.
 
 import { showValue } from './messages.ts'
 import { parseItem, parseValue, splitList } from './parse-value.ts'

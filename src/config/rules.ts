@@ -32,7 +32,7 @@ export function rulesBroken(settings: Settings): Violation[] {
   rule(
     settings.expect === null || settings.expect === 1 || settings.join.length > 0,
     'expect',
-    `expect is ${settings.expect}, but join names nobody to wait for; set join to the peer addresses of the initial members`,
+    `expect is ${settings.expect}, but join is empty; set join to the peer addresses of the initial members`,
   )
   return broken
 }

@@ -61,7 +61,7 @@ const ADDRESS_RULE = 'an address such as host, host:port, ::1 or [::1]:port'
 
 export const SettingsSchema: Type.TObject<SettingsProperties> = Type.Object(properties())
 
-// An alias, since an interface has no implicit index signature, which TObject asks for.
+// A type alias, because an interface lacks the implicit index signature that TObject requires.
 type SettingsProperties = {
   name: Type.TString
   host: Type.TString
@@ -242,10 +242,10 @@ export interface Setting {
   readonly kind: SettingKind
   /** `--peer-port` */
   readonly flag: string
-  /** `QUORATE_PEER_PORT`; with `_FILE` behind it, the name of a file that holds the value. */
+  /** `QUORATE_PEER_PORT`. With the suffix `_FILE`, the variable names a file that holds the value. */
   readonly env: string
   readonly description: string
-  /** What a value must be, in words that continue "must be …". */
+  /** Completes the phrase "must be …" in error messages. */
   readonly expected: string
   readonly default: unknown
   readonly secret: boolean

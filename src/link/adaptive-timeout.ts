@@ -1,10 +1,17 @@
-// How long a member may leave a question unanswered before it counts as gone: phi accrual (Hayashibara, Défago, Yared, Katayama 2004) over
-// the times that its answers took. A person who always answers slowly is not thought dead for it; one who fell silent once, and was well,
-// is given more time for a while. Knows nothing of links or clocks. Invariant: never less than the least, never more than three times it.
+// How long a member may leave a heartbeat unanswered before its link is closed: phi accrual (Hayashibara, Défago, Yared
+// and Katayama, 2004) over its response times. A consistently slow member is not declared dead, and one that timed out
+// although it was alive gets more time for a while.
+// Invariant: the timeout is between the minimum and three times the minimum.
 
-/** Like the smoothed round trip of TCP (RFC 6298), but slower: a single late answer is remembered for some dozens of others. */
+/**
+ * The smoothing factor. It is smaller than that of TCP's round-trip estimate (RFC 6298), so one late reply counts for a
+ * few dozen samples.
+ */
 const WEIGHT = 1 / 32
-/** Four standard deviations beyond the mean: phi is 4.5, one answer in 30,000 if times were normally distributed. */
+/**
+ * Four standard deviations above the mean: phi is 4.5, or one reply in 30,000 if response times were normally
+ * distributed.
+ */
 const DEVIATIONS = 4
 const MAX_FACTOR = 3
 
@@ -13,12 +20,12 @@ export class AdaptiveTimeout {
   #meanMs: number | null = null
   #variance = 0
 
-  /** `minMs`: what is always given, however quick the answers were; a short pause is nothing unusual for anybody. */
+  /** `minMs` is allowed however fast the replies have been, because any process may pause briefly. */
   constructor(minMs: number) {
     this.#minMs = minMs
   }
 
-  /** An answer came after so long. */
+  /** Records a response time. */
   answered(afterMs: number): void {
     if (this.#meanMs === null) {
       this.#meanMs = afterMs
@@ -31,20 +38,20 @@ export class AdaptiveTimeout {
   }
 
   /**
-   * It was given up after that silence, and was alive: an answer that nobody waited for. Without this the slowest answers would never
-   * count, and who takes a little longer than the least would be given up for ever. One that lasted for hours teaches no more than a short
-   * one: the next may be a death.
+   * Records that the member timed out although it was alive. Otherwise the slowest replies would never be sampled, and
+   * a member that is slightly slower than the timeout would time out forever. The sample is capped, so a long outage
+   * does not delay the detection of a real failure.
    */
   noteFalseTimeout(silentMs: number): void {
     this.answered(Math.min(silentMs, this.#minMs))
   }
 
-  /** Hardly any answer takes longer: from then on something may be wrong. */
+  /** Nearly all replies arrive within this time; after it the member is suspected. */
   get usualMs(): number {
     return (this.#meanMs ?? 0) + DEVIATIONS * Math.sqrt(this.#variance)
   }
 
-  /** From then on it is taken for gone. */
+  /** After this time the link is closed. */
   get maxMs(): number {
     return Math.min(this.#minMs + this.usualMs, MAX_FACTOR * this.#minMs)
   }

@@ -1,5 +1,4 @@
-// How long to wait before the next attempt: doubling, bounded, jittered so that nodes which failed together do not retry together.
-// Knows nothing of what is attempted.
+// Bounded exponential backoff, with jitter so that nodes that failed together do not retry together.
 
 import type { Random } from '../ports/random.ts'
 
@@ -15,7 +14,7 @@ export class Backoff {
     this.#maxMs = maxMs
   }
 
-  /** Milliseconds to wait after one more failure: between half and all of the doubled step. */
+  /** Records a failure and returns the milliseconds to wait: between half and all of the current step. */
   nextMs(): number {
     const step = Math.min(this.#maxMs, this.#minMs * 2 ** this.#failures)
     if (step < this.#maxMs) this.#failures++

@@ -1,5 +1,6 @@
-// The node's clock for work that sets timers with every request and nearly always cancels them: they are grouped into ticks.
-// Decides nothing. Invariant: nothing runs before its time, nor later than one tick after it; time itself is the given clock's.
+// A `Clock` that groups timers into ticks, for code that sets a timer on every request and nearly always cancels it.
+// Time readings are those of the underlying clock.
+// Invariant: a callback never runs early, and at most one tick late.
 
 import { Deadlines } from './deadlines.ts'
 import type { Clock, Timer } from '../ports/clock.ts'

@@ -1,4 +1,5 @@
-// What links count, for metrics. Knows nothing of how it is shown. Invariant: labels come from closed lists, never from a peer.
+// The link counters behind the metrics.
+// Invariant: labels come from closed lists, never from a peer.
 
 import type { Frame, Reply, Request } from '../protocol/messages.ts'
 
@@ -7,7 +8,10 @@ export interface Traffic {
   bytes: number
 }
 
-/** Frames of each kind, in places of their own: they are counted with every frame, and labels are made only when somebody looks. */
+/**
+ * Counts frames by type. Each type has a fixed field because this runs for every frame; labels are built only on
+ * reading.
+ */
 class TrafficCounter {
   readonly #requests = places<Request['type']>({
     write: nothing(),
@@ -56,7 +60,7 @@ class TrafficCounter {
     place.bytes += bytes
   }
 
-  /** By `request.write`, `reply.read`, `heartbeat`, …: those of which there were any. */
+  /** The non-zero counters, by labels such as `request.write`, `reply.read` and `heartbeat`. */
   byLabel(): Map<string, Traffic> {
     const all = [
       ...Object.entries(this.#requests).map(([type, traffic]) => [`request.${type}`, traffic] as const),

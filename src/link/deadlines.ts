@@ -1,8 +1,9 @@
-// Many deadlines on few timers: they are grouped by the tick they fall in, since most never come due.
-// Knows nothing of what expires. Invariant: nothing expires before its time, nor later than one tick after it.
+// Runs many deadlines on few timers by grouping them into ticks, since most are cancelled before they are due.
+// Invariant: a deadline never expires early, and at most one tick late.
 //
-// Plain arrays, and a cancelled place is emptied: a Map or Set with such a turnover leaves outgrown tables behind that point to their
-// successors, and everything in them outlives the young generation, which costs more than the work itself.
+// A tick is a plain array in which cancelling clears a slot. A Map or Set with this much turnover leaves behind old
+// hash tables that point to their successors, so their entries survive the young generation, and collecting them costs
+// more than the work itself.
 
 import type { Clock, Timer } from '../ports/clock.ts'
 
@@ -40,7 +41,7 @@ class Deadline implements Timer {
 export class Deadlines {
   readonly #clock: Clock
   readonly #ticks = new Map<number, Tick>()
-  /** The tick that was asked for last, since those who ask mostly ask for equal delays. */
+  /** The most recently used tick. Most callers use the same delay, so it usually matches. */
   #recent: Tick | null = null
 
   constructor(clock: Clock) {
@@ -62,7 +63,7 @@ export class Deadlines {
     return tick
   }
 
-  /** Nothing waits for this tick any more. */
+  /** Discards a tick whose deadlines have all been cancelled. */
   drop(tick: Tick): void {
     if (this.#ticks.get(tick.number) !== tick) return
     tick.timer.cancel()
@@ -75,7 +76,7 @@ export class Deadlines {
     this.#forget(tick)
     for (let place = 0; place < tick.waiting.length; place++) {
       const due = tick.waiting[place]
-      // One that expires may cancel others of its tick.
+      // A callback may cancel other deadlines of the same tick.
       tick.waiting[place] = undefined
       due?.expire()
     }

@@ -1,6 +1,6 @@
-// Whom to connect to next, and where: seeds resolved again and again, the member table, and what hellos told.
-// Knows nothing of frames; addresses are hints, and only a greeting tells who is there.
-// Invariant: at most one attempt a target is under way, and attempts that fail come ever more rarely.
+// Decides which addresses to connect to, and when. They come from the seeds (`--join`), which are resolved repeatedly,
+// from the member table and from hellos. An address is only a guess: the handshake shows which node is there.
+// Invariant: each target has at most one attempt in progress, and failed attempts back off.
 
 import type { Clock, Timer } from '../ports/clock.ts'
 import type { Random } from '../ports/random.ts'
@@ -23,13 +23,13 @@ export interface DialingOptions {
   readonly members: () => Iterable<{ readonly name: string; readonly peerAddress: string }>
   readonly linked: (member: string) => boolean
   readonly dial: (address: string, expected: string | null) => Promise<DialOutcome>
-  /** Called again and again while a seed is misconfigured, or has had a problem for `settings.seedIntervalMs`. */
+  /** Called repeatedly while a seed is misconfigured, or has had a problem for `settings.seedIntervalMs`. */
   readonly onPersistentProblem: (sentence: string, problem: JoinProblem) => void
 }
 
-/** Addresses remembered for a member that moves about; the table's comes first. */
+/** How many addresses are remembered for a member whose address changes. */
 const LEARNED_MAX = 4
-/** How long an address that turned out to be our own, or another's, is not tried as a seed. */
+/** How long a seed address that turned out to be this node's own is skipped. */
 const KNOWN_SEED_MS = 10_000
 
 interface Target {
@@ -43,7 +43,7 @@ interface Target {
 interface Seed {
   readonly backoff: Backoff
   busy: boolean
-  /** Who answered there, or null for this node itself; undefined before. */
+  /** The member that answered at this address; null for this node itself, undefined if unknown. */
   owner: string | null | undefined
   seenAt: number
   notBefore: number
@@ -60,12 +60,14 @@ export class Dialing {
   readonly #options: DialingOptions
   readonly #targets = new Map<string, Target>()
   readonly #seeds = new Map<string, Seed>()
-  /** By address, or by the seed as it was given where that does not resolve. */
+  /** Keyed by address, or by the seed as configured if it does not resolve. */
   readonly #problems = new Map<string, SeedProblem>()
   #timer: Timer | null = null
   #running = false
   #resolving = false
-  /** Between walks of the seeds while some are missing: who answers for names is not to be asked for ever at full pace. */
+  /**
+   * The pause between passes over the seeds while some are not linked, so that DNS is not queried at full rate forever.
+   */
   readonly #walks: Backoff
 
   constructor(options: DialingOptions) {
@@ -92,7 +94,7 @@ export class Dialing {
     return [...this.#problems.values()].sort((a, b) => rank(a) - rank(b)).map(({ sentence }) => sentence)
   }
 
-  /** A member said where it can be reached. */
+  /** Records the address that a member advertises. */
   learn(member: string, address: string): void {
     const target = this.#target(member)
     target.backoff.reset()
@@ -101,14 +103,16 @@ export class Dialing {
       target.addresses = [address, ...target.addresses.filter((known) => known !== address)].slice(0, LEARNED_MAX)
   }
 
-  /** Where a member was really reached: what it says of itself may hold only where it is. */
+  /**
+   * Records the address at which a member was actually reached; the advertised one may work only on its own network.
+   */
   #remember(member: string, address: string): void {
     const target = this.#targets.get(member)
     if (target !== undefined && !target.addresses.includes(address))
       target.addresses = [...target.addresses.slice(0, LEARNED_MAX - 1), address]
   }
 
-  /** Starts an attempt for each member without a link that has none under way. */
+  /** Schedules an attempt for each unlinked member that has none pending. */
   dialMissing(): void {
     if (!this.#running) return
     const self = this.#options.self()
@@ -164,7 +168,7 @@ export class Dialing {
     this.#resolving = true
     const { seeds, clock, settings, random } = this.#options
     const present = new Set<string>()
-    // Side by side: a name whose server does not answer must not keep the others waiting.
+    // Resolve concurrently, so that one DNS timeout does not delay the other seeds.
     const done = await Promise.all(seeds.map((seed) => this.#walkSeed(seed, present)))
     for (const [address, seed] of this.#seeds) if (!present.has(address) && !seed.busy) this.#seeds.delete(address)
     for (const address of this.#problems.keys()) if (!present.has(address)) this.#problems.delete(address)
@@ -176,13 +180,13 @@ export class Dialing {
     this.#timer = clock.after(pauseMs, () => void this.#walkSeeds())
   }
 
-  /** True when nothing need be done about what this seed stands for now. */
+  /** Resolves a seed and dials its addresses. Returns true if none of them needs an attempt. */
   async #walkSeed(seed: string, present: Set<string>): Promise<boolean> {
     let addresses: readonly string[] = []
     try {
       addresses = await this.#options.resolve(seed)
     } catch {
-      // A name that is not known yet is asked for again, like a seed that does not answer.
+      // A name that does not resolve yet is retried, like a seed that does not answer.
     }
     const now = this.#options.clock.monotonic()
     let isComplete = addresses.length > 0
@@ -197,7 +201,7 @@ export class Dialing {
     return isComplete
   }
 
-  /** True when nothing need be done about this address. */
+  /** Dials the address if an attempt is due. Returns true if it needs none: it is linked, or is this node's own. */
   #trySeed(given: string, address: string, now: number): boolean {
     const { linked, settings, random } = this.#options
     let seed = this.#seeds.get(address)
@@ -227,7 +231,7 @@ export class Dialing {
     if (outcome.kind !== 'failed') seed.backoff.reset()
     if (outcome.kind === 'open') this.#remember(outcome.found, address)
     seed.notBefore = now + seed.backoff.nextMs()
-    // A list of all nodes, or a name for all of them, rightly includes this one.
+    // A list of all nodes, or a DNS name for all of them, legitimately includes this node.
     const isOnlySelf = outcome.kind === 'self' && this.#seeds.size === 1 && this.#options.seeds.length === 1
     this.#noteProblem(given, address, outcome.kind === 'failed' ? outcome.problem : isOnlySelf ? OWN_ADDRESS : null)
   }

@@ -1,20 +1,20 @@
-// Where two links to one member are open: which one stays. Knows nothing of what becomes of the other.
-// Invariant: both ends choose the same one, each from what both said in their hellos.
+// The tie-break between two open links to the same member.
+// Invariant: both ends choose the same link, using only the hellos that both have seen.
 
 import { connectionNumberOf, incarnationOf } from './handshake.ts'
 import type { PeerLink } from './peer-link.ts'
 
-/** Whether a link that was opened just now takes the place of the one that is used; `here`: this node's name. */
+/** Whether the newly opened `link` replaces `duplicate`, the one in use. `here` is this node's name. */
 export function isPreferred(link: PeerLink, duplicate: PeerLink, here: string): boolean {
   const [peer, before] = [link.peer, duplicate.peer]
   if (peer === null || before === null || !duplicate.fresh) return true
-  // Another run of the peer's process: what is left of the old one is only a socket.
+  // The peer has restarted, so the old link is only a stale socket.
   if (incarnationOf(peer) !== incarnationOf(before)) return true
-  // Begun twice by the same side: it must have lost the first, or tried two addresses.
+  // The same side dialed twice, because it lost the first link or tried two addresses: the later connection wins.
   const [begun, begunBefore] = [link.initiatorHello, duplicate.initiatorHello]
   if (link.role === duplicate.role && begun !== null && begunBefore !== null) {
     return connectionNumberOf(begun) > connectionNumberOf(begunBefore)
   }
-  // Begun by both at the same time: the one that the smaller name began.
+  // Both sides dialed at once: the link initiated by the smaller name wins.
   return (link.role === 'initiator') === here < peer.name
 }

@@ -1,41 +1,46 @@
-// Frames on a stream of bytes: a length, then that many bytes: the CRC-32 of the frame's body, and the body. A large frame comes in parts,
-// between which other frames may come: each has the highest bit of its length set, and the first begins with the length of the whole. A length
-// is a u32, little-endian, and the same with every bit turned: whoever believed a damaged one would wait for ever. Knows nothing of what is in
-// a frame. Invariants: memory is spent only on bytes that have come, a length is never believed before; and what was damaged on its way is
-// handed to nobody. (TCP's own sum lets some of it pass: Stone and Partridge, SIGCOMM 2000.)
+// Splits a byte stream into frames. A frame is a length followed by that many bytes: the CRC-32 of the body, then the
+// body. A length is a little-endian u32 followed by its bitwise complement, because a reader that trusted a corrupt
+// length could wait forever.
+//
+// A large frame travels in parts, which may be interleaved with whole frames. Each part has the top bit of its length
+// set, and the first part begins with the length of the whole frame.
+//
+// Invariants:
+// - Memory is used only for bytes that have arrived, never on the strength of a length alone.
+// - A corrupt frame is never delivered. TCP's checksum misses some corruption (Stone and Partridge, SIGCOMM 2000).
 
 import { crc32 } from 'node:zlib'
 import { QuorateError } from '../errors.ts'
 import { CHECK_BYTES, LENGTH_BYTES, PART } from '../protocol/messages.ts'
 
-/** A value of 16 MiB with its context fits; nothing larger is sent or taken. */
+/** The default limit, which fits a 16 MiB value with its context. */
 const FRAME_BYTES_MAX: number = 24 * 1024 * 1024
-/** All that a frame has beside its body. */
+/** The bytes of a frame that precede its body. */
 export const HEAD_BYTES: number = LENGTH_BYTES + CHECK_BYTES
 const SMALL_BYTES = 4096
 
 export class FrameReader {
-  /** The current frame's body lies here, between `from` and `to`: among other bytes, so that no object need be made for it. */
+  /** The current frame's body is `bytes[from, to)`. Exposing offsets avoids allocating a view for every frame. */
   bytes: Buffer = Buffer.alloc(0)
   from = 0
   to = 0
   #frameBytesMax: number
-  // Bytes not yet handed out: a list of chunks, of which the first is used up to #offset.
+  // Bytes not yet consumed: a list of chunks, the first of which is used up to #offset.
   #chunks: Buffer[] = []
   #offset = 0
   #available = 0
-  // The last chunk, while it is one that small pieces are copied into.
+  // The last chunk, if it is a buffer that small reads are copied into.
   #coalesced: { readonly buffer: Buffer; used: number } | null = null
-  /** Of a frame that comes in parts. Address space alone until bytes are written into it. */
+  /** The frame that is arriving in parts. Its buffer takes only address space until bytes are written to it. */
   #parts: { readonly whole: Buffer; filled: number } | null = null
-  /** Of the part that is coming. */
+  /** The bytes still missing from the current part. */
   #partLeft = 0
 
   constructor(frameBytesMax: number = FRAME_BYTES_MAX) {
     this.#frameBytesMax = frameBytesMax
   }
 
-  /** Bytes that wait to become frames. */
+  /** Bytes received and not yet returned as frames. */
   get bufferedBytes(): number {
     return this.#available + (this.#parts?.filled ?? 0)
   }
@@ -54,7 +59,7 @@ export class FrameReader {
     }
   }
 
-  /** A frame that drips in byte by byte must not cost an object for each. */
+  /** Copies small reads into one buffer, so that a frame that trickles in does not cost an object per byte. */
   #coalesce(bytes: Uint8Array): void {
     let tail = this.#coalesced
     if (tail === null || tail.used + bytes.length > tail.buffer.length) {
@@ -67,7 +72,10 @@ export class FrameReader {
     this.#chunks[this.#chunks.length - 1] = tail.buffer.subarray(0, tail.used)
   }
 
-  /** Moves on to the next whole frame; false when more bytes are needed. Throws `protocol` on an impossible length. */
+  /**
+   * Advances to the next complete frame; false if more bytes are needed. Throws `protocol` on an invalid length or
+   * checksum.
+   */
   advance(): boolean {
     for (;;) {
       if (this.#partLeft > 0) {
@@ -100,7 +108,7 @@ export class FrameReader {
     throw new QuorateError('protocol', `a frame of ${length} bytes is not allowed`)
   }
 
-  /** What has come of the part; with the last of them the frame is there. */
+  /** Consumes the available bytes of the current part. Returns true if they complete the frame. */
   #takePart(): boolean {
     const parts = this.#parts as { readonly whole: Buffer; filled: number }
     const bytes = Math.min(this.#available, this.#partLeft)
@@ -112,14 +120,14 @@ export class FrameReader {
     return this.#open(parts.whole, 0, parts.whole.length)
   }
 
-  /** Hands over the body, if it is what was sent. */
+  /** Verifies the checksum and makes this the current frame. */
   #open(bytes: Buffer, from: number, to: number): true {
     this.bytes = bytes
     this.from = from + CHECK_BYTES
     this.to = to
     if (this.from >= to) throw new QuorateError('protocol', `a frame of ${to - from} bytes is not allowed`)
     if (crc32(bytes.subarray(this.from, to)) !== bytes.readUInt32LE(from))
-      throw new QuorateError('protocol', 'a frame was damaged on its way')
+      throw new QuorateError('protocol', 'a frame was damaged in transit (checksum mismatch)')
     return true
   }
 
@@ -159,7 +167,7 @@ export class FrameReader {
     return lengthAt(prefix, 0)
   }
 
-  /** A view when the bytes lie in one chunk, else a copy. The caller has checked that they are there. */
+  /** Returns a view if the bytes lie in one chunk, otherwise a copy. The caller has checked that they are available. */
   #take(length: number): Buffer {
     const first = this.#chunks[0] as Buffer
     const end = this.#offset + length
@@ -175,7 +183,7 @@ export class FrameReader {
     return whole
   }
 
-  /** The next bytes, which are there. */
+  /** Consumes `length` bytes into `target`. The caller has checked that they are available. */
   #copyTo(target: Buffer, at: number, length: number): void {
     this.#available -= length
     let filled = 0
@@ -202,24 +210,24 @@ export class FrameReader {
   }
 }
 
-/** Throws `protocol` when it was damaged. */
+/** Throws `protocol` if the length does not match its complement. */
 function lengthAt(bytes: Buffer, at: number): number {
   const length = bytes.readUInt32LE(at)
   if (bytes.readUInt32LE(at + 4) === ~length >>> 0) return length
-  throw new QuorateError('protocol', 'the length of a frame was damaged on its way')
+  throw new QuorateError('protocol', 'the length of a frame was damaged in transit')
 }
 
-/** Returns what follows it. */
+/** Returns the offset after the length. */
 export function writeLength(target: Buffer, at: number, length: number): number {
   return target.writeUInt32LE(~length >>> 0, target.writeUInt32LE(length, at))
 }
 
-/** Writes what stands before a body of so many bytes with this CRC-32; returns where that begins. */
+/** Writes the length and the CRC-32 (`check`) of a frame. Returns the offset of the body. */
 export function writeHead(target: Buffer, at: number, bodyBytes: number, check: number): number {
   return target.writeUInt32LE(check, writeLength(target, at, CHECK_BYTES + bodyBytes))
 }
 
-/** Several bodies as frames in one piece of bytes, so that they leave in one write. */
+/** Frames several bodies into one buffer, so that they can be sent in one write. */
 export function joinFrames(bodies: readonly Uint8Array[]): Uint8Array {
   let length = 0
   for (const body of bodies) length += HEAD_BYTES + body.length

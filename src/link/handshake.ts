@@ -1,6 +1,7 @@
-// Who is at the other end: both sides say hello, then prove that they know the secret, over both hellos and their own role.
-// Decides whether the peer is of our cluster; whether it is admitted is cluster's decision. Knows nothing of connections.
-// Invariant: nothing that the peer said is believed before its proof was checked, so a replayed or reflected proof is worthless.
+// Authenticates a peer. Both sides send a hello, then prove that they know the secret with an HMAC over both hellos and
+// their own role, so a replayed or reflected proof is worthless. The handshake decides whether the peer belongs to this
+// cluster; the `cluster` module decides whether it is admitted.
+// Invariant: nothing that the peer sent is trusted before its proof has been verified.
 
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { encodeFrame } from '../protocol/codec.ts'
@@ -13,11 +14,11 @@ export type HandshakeStep =
   | { readonly step: 'prove'; readonly proof: ProofFrame }
   | { readonly step: 'greeted'; readonly hello: HelloFrame }
   | { readonly step: 'refuse'; readonly reason: GoodbyeFrame['reason']; readonly detail: string }
-  /** The peer is of another cluster and has proven the secret. */
+  /** The peer belongs to another cluster and has proven the secret. */
   | { readonly step: 'foreign'; readonly hello: HelloFrame }
-  /** The other end is this very process: an address of ours. */
+  /** The other end is this process: it has dialed one of its own addresses. */
   | { readonly step: 'self' }
-  /** It is the peer's turn: to prove the secret, or to say that it ran under this name and on this storage before. */
+  /** The peer must act next: prove the secret, or refuse this node as a clone of itself. */
   | { readonly step: 'wait' }
 
 /**
@@ -33,7 +34,7 @@ export type Opening = 'open' | 'anonymous' | 'deferred'
 export const SECRETS_DIFFER = 'the secrets differ; --secret must be the same on all nodes'
 export const CLUSTER_IDS_DIFFER = 'the cluster ids differ'
 
-/** The lowest version that this one still speaks. */
+/** The oldest protocol version that this build supports. */
 const VERSION_MIN = 8
 
 export class Handshake {
@@ -49,7 +50,10 @@ export class Handshake {
   #transcript: Uint8Array = new Uint8Array(0)
   #isProven = false
 
-  /** `expected`: the member that this connection was opened for. The first secret proves, any of them is accepted. */
+  /**
+   * `expected` is the member that the connection was opened for. The first secret signs this side's proof; any of them
+   * verifies the peer's.
+   */
   constructor(
     role: Role,
     hello: HelloFrame,
@@ -76,12 +80,12 @@ export class Handshake {
     return this.#sent
   }
 
-  /** The peer's hello, not yet proven. */
+  /** The peer's hello, which may not be authenticated yet. */
   get claimed(): HelloFrame | null {
     return this.#peer
   }
 
-  /** The peer knows the secret. What a stranger says is nobody's word. */
+  /** Whether the peer has proven the secret. Until then nothing that it sent can be trusted. */
   get isProven(): boolean {
     return this.#isProven
   }
@@ -97,10 +101,10 @@ export class Handshake {
     const mine = this.hello
     const sent = this.#sent ?? this.#sendHello(isForeign(hello, mine))
     if (Buffer.compare(hello.nonce, mine.nonce) === 0) {
-      return { step: 'refuse', reason: 'protocol', detail: 'my own nonce came back' }
+      return { step: 'refuse', reason: 'protocol', detail: "the hello repeats the receiver's own nonce" }
     }
     if (Math.min(hello.version, PROTOCOL_VERSION) < VERSION_MIN) {
-      return { step: 'refuse', reason: 'protocol', detail: `version ${hello.version} is no longer spoken` }
+      return { step: 'refuse', reason: 'protocol', detail: `protocol version ${hello.version} is no longer supported` }
     }
     if (hello.clusterName !== mine.clusterName) {
       return { step: 'refuse', reason: 'wrong-cluster', detail: clusterNamesDiffer(mine, hello) }
@@ -154,20 +158,23 @@ export class Handshake {
 }
 
 /**
- * A nonce: 8 bytes that stay the same for one run of a process, the number of the connection in that run, and 12 fresh bytes.
- * The first two let both ends agree on which of several connections is the latest.
+ * A nonce consists of the incarnation (8 bytes, constant for one run of a process), the number of the connection within
+ * that run (4 bytes) and 12 random bytes. The first two fields let both ends agree on which of several connections is
+ * the latest.
  */
 const INCARNATION_BYTES = 8
 const STARTED_AT_BYTES = 6
 
-/** Of a process that starts now: the greater, the later. `chance`: two bytes for those that start at once. */
-export function newIncarnation(nowMs: number, chance: Uint8Array): Uint8Array {
+/**
+ * The incarnation of a process that starts now; later ones sort higher. `tieBreak` is two random bytes that break ties.
+ */
+export function newIncarnation(nowMs: number, tieBreak: Uint8Array): Uint8Array {
   const startedAt = Buffer.alloc(STARTED_AT_BYTES)
   startedAt.writeUIntBE(Math.max(0, Math.floor(nowMs)), 0, STARTED_AT_BYTES)
-  return Buffer.concat([startedAt, chance], INCARNATION_BYTES)
+  return Buffer.concat([startedAt, tieBreak], INCARNATION_BYTES)
 }
 
-/** Which of two runs under one name began later. */
+/** Whether the process that sent `hello` started after the one that sent `than`. */
 export function isLater(hello: HelloFrame, than: HelloFrame): boolean {
   return incarnationOf(hello) > incarnationOf(than)
 }
@@ -185,12 +192,12 @@ export function connectionNumberOf(hello: HelloFrame): number {
   return Buffer.from(hello.nonce).readUInt32BE(INCARNATION_BYTES)
 }
 
-/** Which run of the peer's process this hello is from. */
+/** Identifies the run of the process that sent the hello. */
 export function incarnationOf(hello: HelloFrame): string {
   return Buffer.from(hello.nonce.subarray(0, INCARNATION_BYTES)).toString('hex')
 }
 
-/** Whether two hellos are of different clusters that have the same name. */
+/** Whether two hellos come from different clusters with the same name. */
 function isForeign(hello: HelloFrame, mine: HelloFrame): boolean {
   const areFormed = hello.clusterId !== null && mine.clusterId !== null
   return areFormed && hello.clusterId !== mine.clusterId && hello.clusterName === mine.clusterName
@@ -210,11 +217,11 @@ function refuseDuplicate(hello: HelloFrame): HandshakeStep {
   return {
     step: 'refuse',
     reason: 'name-taken',
-    detail: `another process runs as ${hello.name} already, on the storage that this one has a copy of`,
+    detail: `another process is already running as ${hello.name}; this node's data directory is a copy of that one's`,
   }
 }
 
-// Each with its length, so that no two pairs of hellos give the same bytes.
+// The lengths are included so that no two pairs of hellos give the same bytes.
 function join(first: Uint8Array, second: Uint8Array): Uint8Array {
   const lengths = Buffer.alloc(8)
   lengths.writeUInt32LE(first.length, 0)

@@ -1,6 +1,7 @@
-// Whether the other end of one open link is still there: asks it by heartbeats, measures round trip and clock offset by its echoes, doubts
-// it when an answer takes unusually long, and gives it up when nothing comes at all. A link on which nothing is asked costs nothing.
-// Knows nothing of connections. Invariant: this process's own standing still is never taken for the peer's silence.
+// Failure detection on one open link. It sends heartbeats, measures the round trip and clock offset from their echoes,
+// suspects the peer when a reply is unusually late, and gives up when nothing arrives at all. A link with no probe or
+// request outstanding runs no timer.
+// Invariant: a pause of this process is never mistaken for silence of the peer.
 
 import type { Timer } from '../ports/clock.ts'
 import type { HeartbeatFrame } from '../protocol/messages.ts'
@@ -9,17 +10,17 @@ import type { LinkEnvironment } from './settings.ts'
 
 export interface HeartbeatEvents {
   readonly send: (frame: HeartbeatFrame) => void
-  /** It has not answered for longer than it ever takes; told again and again, until it does or is given up. */
+  /** A reply is unusually late. Called repeatedly until the peer answers or times out. */
   readonly suspect: () => void
   readonly silent: () => void
-  /** This side does not read at present. */
+  /** Whether this side has stopped reading. */
   readonly paused: () => boolean
-  /** Requests of ours wait for replies. */
+  /** Whether this node has requests waiting for replies. */
   readonly waiting: () => boolean
 }
 
 export class Heartbeats {
-  /** When anything was last heard of the peer, in monotonic time. */
+  /** The monotonic time at which anything was last received from the peer. */
   heardAt: number
   rttMs: number | null = null
   offsetMs: number | null = null
@@ -28,7 +29,7 @@ export class Heartbeats {
   #peer = ''
   /** Null before the link is open. */
   #adaptiveTimeout: AdaptiveTimeout | null = null
-  /** When the first question was said since which nothing was heard; null: none is open. */
+  /** When the oldest unanswered probe was sent; null if there is none. */
   #askedAt: number | null = null
   #timer: Timer | null = null
   /** When the timer should run. */
@@ -50,13 +51,13 @@ export class Heartbeats {
     this.#adaptiveTimeout = null
   }
 
-  /** Whatever comes is a sign of life. */
+  /** Any received data shows that the peer is alive. */
   noteActivity(): void {
     this.heardAt = this.#environment.clock.monotonic()
     this.#askedAt = null
   }
 
-  /** Asks whether it is there, and goes on asking until it says something or is given up. */
+  /** Probes the peer, and repeats that until it sends something or times out. */
   ask(): void {
     if (this.#adaptiveTimeout === null) return
     this.#askedAt ??= this.#environment.clock.monotonic()
@@ -64,7 +65,7 @@ export class Heartbeats {
     this.watch()
   }
 
-  /** A request has left: if nothing at all is heard for a while, the peer will be asked whether it is there. */
+  /** Call after sending a request: if nothing is received for a heartbeat interval, the peer is probed. */
   watch(): void {
     if (this.#timer !== null || this.#adaptiveTimeout === null) return
     const { clock, settings } = this.#environment
@@ -75,12 +76,12 @@ export class Heartbeats {
     this.#timer = clock.after(delayMs, () => this.#check())
   }
 
-  /** It should have answered by now. */
+  /** Whether a probe has gone unanswered for longer than the timeout. */
   isOverdue(now: number): boolean {
     return this.#askedAt !== null && this.#adaptiveTimeout !== null && now - this.#askedAt > this.#adaptiveTimeout.maxMs
   }
 
-  /** Says one; `echo` is what the peer's said of its sending. */
+  /** Sends a heartbeat. `echo` is the `sentAt` of the heartbeat that it answers, or null for a probe. */
   beat(echo: number | null): void {
     const { clock, hooks } = this.#environment
     const digests = hooks.digests()
@@ -100,10 +101,10 @@ export class Heartbeats {
 
   receive(frame: HeartbeatFrame): void {
     const { hooks, clock, settings } = this.#environment
-    // First, so that the answer knows it already.
+    // Process the gossip first, so that the reply reflects it.
     if (frame.gossip !== undefined) hooks.onGossip(this.#peer, frame.gossip)
     hooks.onHeartbeatDigests(this.#peer, frame.membersDigest, frame.settingsDigest)
-    // What was heard may have ended the link.
+    // The hooks may have closed the link.
     if (this.#adaptiveTimeout === null) return
     if (frame.echo === null) this.beat(frame.sentAt)
     else {
@@ -122,7 +123,7 @@ export class Heartbeats {
     this.#timer = null
     const { clock, settings } = this.#environment
     const now = clock.monotonic()
-    // Not reading is our own choice, no silence of the peer's.
+    // While this side is not reading, silence says nothing about the peer.
     if (this.#events.paused()) this.noteActivity()
     if (this.#askedAt === null) {
       if (!this.#events.waiting()) return
@@ -131,7 +132,7 @@ export class Heartbeats {
       return
     }
     const { usualMs, maxMs } = this.#adaptiveTimeout as AdaptiveTimeout
-    // This process stood still: what the peer said meanwhile lies unread, so give it one more beat.
+    // This process was paused and the peer's reply may still be unread, so allow one more heartbeat interval.
     if (now - this.#dueAt > settings.heartbeatMs)
       this.#askedAt = Math.max(this.#askedAt, now - maxMs + settings.heartbeatMs)
     if (now - this.#askedAt >= maxMs) return this.#events.silent()

@@ -1,5 +1,6 @@
-// A bad network on purpose, for experiments on real clusters: members cut off, frames delayed or lost. Off in production.
-// Knows nothing of connections. Invariant: what is cut looks like silence, never like a refusal.
+// Network fault injection for experiments on real clusters: cuts members off, and delays or drops frames. It is off in
+// production.
+// Invariant: a cut looks like silence, never like a refusal.
 
 import type { Clock } from '../ports/clock.ts'
 import type { Random } from '../ports/random.ts'
@@ -18,7 +19,7 @@ export class Impairment {
     this.#random = random
   }
 
-  /** Anything at all is impaired. */
+  /** Whether any fault is configured. */
   get active(): boolean {
     return this.#active
   }
@@ -39,7 +40,7 @@ export class Impairment {
     this.#judge()
   }
 
-  /** Lets a frame go on, later or never. Greetings are never lost, so that links come up. */
+  /** Passes a frame on, delays it or drops it. Handshake frames do not go through here, so links still come up. */
   pass(member: string, type: Frame['type'], go: () => void): void {
     if (this.#cut.has(member)) return
     if (type !== 'goodbye' && this.#dropRate > 0 && this.#random.next() < this.#dropRate) return

@@ -1,11 +1,11 @@
-// Requests of ours that wait for their replies on one link: matched by id, bounded by deadlines. Knows nothing of bytes.
-// Invariant: each settles once, by its reply, its deadline, its signal, or the end of the link; a second reply changes nothing.
-// Nothing expires before its time, nor later than one tick after it.
+// This node's requests that are waiting for replies on one link, matched by id and bounded by deadlines.
+// Invariants: each request completes once, by its reply, its deadline, its abort signal or the closing of the link. It
+// never times out early, and at most one tick late.
 //
-// Ids are given in order and without gaps, since the peer remembers each gap. They wait in a table at (id modulo its size), behind each
-// other where some wait for long: a Map with such a turnover leaves outgrown tables behind
-// that point to their successors, and everything in them outlives the young generation, which costs more than the work itself.
-// There is one timer for all of them, set to the earliest deadline; since hardly any comes due, it seldom has anything to do.
+// Ids are assigned in order without gaps, because the peer has to remember every gap. Requests are kept in a chained
+// hash table indexed by id modulo its size. A Map with this much turnover leaves behind old hash tables that point to
+// their successors, so their entries survive the young generation, and collecting them costs more than the work itself.
+// One timer, set to the earliest deadline, serves all requests.
 
 import { QuorateError } from '../errors.ts'
 import type { Clock, Timer } from '../ports/clock.ts'
@@ -20,7 +20,7 @@ export interface Asked<R extends Request> {
   readonly done: (answer: AnswerTo<R> | QuorateError) => void
 }
 
-/** One request as it waits; of its reply only the type is checked, and that before `done` is called. */
+/** A waiting request. The type of its reply is checked before `done` is called. */
 interface Waiting {
   readonly id: number
   readonly type: Request['type']
@@ -28,7 +28,7 @@ interface Waiting {
   readonly dueAt: number
   readonly signal: AbortSignal | undefined
   readonly abort: (() => void) | undefined
-  /** At the same place, mostly nobody. */
+  /** The next request in the same slot; usually none. */
   next: Waiting | undefined
   done(answer: Answer<Reply> | QuorateError): void
 }
@@ -40,12 +40,12 @@ const TICK_MS = 8
 export class InFlight {
   readonly #clock: Clock
   readonly #counters: LinkCounters
-  /** Its size is a power of two, and at most half as many wait. */
+  /** The size is a power of two, and the table is at most half full. */
   #waiting: (Waiting | undefined)[] = new Array<undefined>(TABLE_SIZE_MIN).fill(undefined)
   #count = 0
   #lastId = 0
   #timer: Timer | null = null
-  /** When the timer runs. */
+  /** When the timer fires. */
   #wakeAt = Infinity
 
   constructor(clock: Clock, counters: LinkCounters) {
@@ -57,7 +57,7 @@ export class InFlight {
     return this.#count
   }
 
-  /** The id to send the next request under: the same until one is added. */
+  /** The id for the next request. It stays the same until `add` is called. */
   nextId(): number {
     let id = this.#lastId
     do id = id === ID_MAX ? 1 : id + 1
@@ -65,7 +65,7 @@ export class InFlight {
     return id
   }
 
-  /** Was sent under that id, the next one, and waits from now on. */
+  /** Registers a request that was sent under `nextId()`. */
   add<R extends Request>(id: number, asked: Asked<R>, now: number): void {
     const { request, signal, done } = asked
     const budgetMs = Math.max(0, asked.budgetMs)
@@ -80,7 +80,7 @@ export class InFlight {
     if (dueAt <= this.#wakeAt - TICK_MS) this.#wake(dueAt, now)
   }
 
-  /** False when the reply does not fit its request. One that nobody waits for any more is welcome and ignored. */
+  /** Returns false if the reply's type does not match the request. A late or repeated reply is ignored. */
   complete({ id, time, reply }: ReplyFrame, storage: string): boolean {
     const waiting = this.#find(id)
     if (waiting === undefined) return true
@@ -94,7 +94,7 @@ export class InFlight {
     return fits
   }
 
-  /** The link has ended: nobody is answered any more. */
+  /** Fails all waiting requests, because the link has closed. */
   failAll(error: QuorateError): void {
     this.#timer?.cancel()
     this.#timer = null
@@ -106,7 +106,7 @@ export class InFlight {
     if (waiting) this.#fail(waiting, new QuorateError('timeout', `gave up waiting for the reply to ${waiting.type}`))
   }
 
-  /** Nothing happens to one that was settled meanwhile. */
+  /** Does nothing if the request has completed in the meantime. */
   #fail(waiting: Waiting, error: QuorateError): void {
     if (this.#find(waiting.id) !== waiting) return
     this.#forget(waiting)

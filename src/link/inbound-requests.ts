@@ -1,5 +1,5 @@
-// Requests of the peer on one link: each is handed to this node's handler, and what it answers is said. Knows nothing of bytes, nor of
-// what requests mean. Invariant: a request is handed on once, and has at most one reply, none where its handler failed.
+// Passes the peer's requests on one link to this node's handler and sends the replies.
+// Invariant: a request is handled once and gets at most one reply; it gets none if its handler fails.
 
 import { QuorateError } from '../errors.ts'
 import type { Reply, ReplyFrame, RequestFrame } from '../protocol/messages.ts'
@@ -14,7 +14,10 @@ export class InboundRequests {
   readonly #deduplicator: RequestDeduplicator
   #count = 0
 
-  /** `send` is false when the reply is too large, and throws `protocol` where the peer could not read it; `onLateCompletion` runs when one that was waited for is no longer under way. */
+  /**
+   * `send` returns false if the reply is too large, and throws `protocol` if the peer could not decode it.
+   * `onLateCompletion` runs whenever an asynchronous handler finishes.
+   */
   constructor(environment: LinkEnvironment, send: (frame: ReplyFrame) => boolean, onLateCompletion: () => void) {
     this.#environment = environment
     this.#deduplicator = new RequestDeduplicator(overtakenMax(environment.settings))
@@ -22,17 +25,20 @@ export class InboundRequests {
     this.#onLateCompletion = onLateCompletion
   }
 
-  /** How many are being worked on. */
+  /** The number of requests being handled. */
   get count(): number {
     return this.#count
   }
 
-  /** `time`: this node's hybrid time now. Throws `protocol` where nobody can tell any more whether the request came before. */
+  /**
+   * `time` is this node's current HLC time. Throws `protocol` if the request is too old to be checked for being a
+   * duplicate.
+   */
   serve(frame: RequestFrame, from: Parameters<RequestHandler>[0], time: number): void {
     if (!this.#deduplicator.isNew(frame.id)) return
     const { hooks } = this.#environment
     this.#count++
-    // A handler which throws is the same as one which rejects; one that need not wait costs no promise.
+    // A throw is treated like a rejection. A synchronous handler costs no promise.
     let reply: Reply | Promise<Reply>
     try {
       reply = hooks.handler(from, frame.request, frame)
@@ -61,15 +67,15 @@ export class InboundRequests {
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error
       counters.handlerErrors++
-      logger.error({ peer, request: request.type, error }, 'reply cannot be said')
+      logger.error({ peer, request: request.type, error }, 'reply cannot be encoded')
     }
   }
 
-  /** What it did before it failed is unknown, so a refusal would be a lie: the peer's deadline answers. */
+  /** Sends nothing, so the peer times out. A refusal would promise that the request had no effect, which is unknown. */
   #failed({ request }: RequestFrame, peer: string, error: unknown): void {
     const { counters, logger } = this.#environment
     this.#count--
-    // Its time was over before its answer was there: the peer has given up.
+    // The budget ran out, so the peer has already stopped waiting.
     if (error instanceof QuorateError && error.code === 'timeout') return
     counters.handlerErrors++
     logger.error({ peer, request: request.type, error }, 'request handler failed')

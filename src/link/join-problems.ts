@@ -1,4 +1,4 @@
-// Says why an address given to --join leads to no member, and what to do about it. Knows nothing of when addresses are tried.
+// Explains why an address given to --join leads to no member, and what to do about it.
 
 import type { HelloFrame } from '../protocol/messages.ts'
 import { clusterNamesDiffer, SECRETS_DIFFER } from './handshake.ts'
@@ -31,7 +31,10 @@ export function connectProblem(error: unknown): JoinProblem {
   return temporary(`does not answer${code ? ` (${code})` : ''}: check the address, the network and firewalls`)
 }
 
-/** For a connection that closed during the handshake. Null: the member there refused for a reason that is reported elsewhere. */
+/**
+ * For a connection that closed during the handshake. Returns null if the member refused for a reason that is reported
+ * elsewhere.
+ */
 export function handshakeProblem(
   reason: CloseReason | null,
   mine: Pick<HelloFrame, 'name' | 'clusterName'>,

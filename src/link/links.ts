@@ -1,6 +1,6 @@
-// All links of a node: one long-lived connection a pair, found, opened, and opened again. Implements Peers for the rooms above.
-// Who belongs to the cluster is decided by cluster, through hooks; where to connect is `dialing.ts`.
-// Invariant: at most one link a member carries new requests, and both ends choose the same one.
+// All links of a node: keeps one long-lived connection to each peer and implements `Peers` for the modules above. The
+// `cluster` module decides through hooks which peers are admitted, and `dialing.ts` decides where to connect.
+// Invariant: at most one link per member carries new requests, and both ends choose the same one.
 
 import { invariant, QuorateError } from '../errors.ts'
 import type { Connection, Listener, Transport } from '../ports/transport.ts'
@@ -36,16 +36,16 @@ export interface PeerLinksOptions {
   readonly logger: Logger
   /** `host:port` to listen on. */
   readonly listenAddress: string
-  /** Addresses to join by; each may be a name that stands for many. */
+  /** The `--join` addresses; a DNS name may resolve to several nodes. */
   readonly seeds: readonly string[]
-  /** Proven on every link; the first is ours, any is accepted. Empty: none is asked for. */
+  /** The cluster secrets: the first signs, any of them verifies. If empty, peers are not authenticated. */
   readonly secrets: readonly string[]
   readonly settings?: Partial<LinkSettings>
-  /** How frames of one turn are gathered; by default without timers. */
+  /** When batched frames are flushed; by default in a microtask. */
   readonly schedule?: Schedule
 }
 
-/** Ends that somebody wanted. */
+/** Close reasons that are intentional, and so not logged as warnings. */
 const EXPECTED_ENDS: ReadonlySet<CloseReason> = new Set(['closing', 'duplicate', 'replaced'])
 
 /** One link as operators see it. */
@@ -70,18 +70,18 @@ export class PeerLinks implements Peers {
   #attached: LinkEnvironment | null = null
   readonly #incarnation: Uint8Array
   readonly #dialing: Dialing
-  /** Who is refused comes again, for ever. */
+  /** Limits the logging of refusals, because a refused peer retries forever. */
   readonly #refusals: LogRateLimiter
   readonly #links = new Map<string, PeerLink>()
   /** Every link that is not closed, in any stage. */
   readonly #all = new Set<PeerLink>()
   readonly #heardAt = new Map<string, number>()
   readonly #adaptiveTimeouts = new Map<string, AdaptiveTimeout>()
-  /** Members whose link was given up in silence, with the run of the process that was there. */
+  /** Members whose link timed out, with the incarnation at the other end. */
   readonly #givenUp = new Map<string, string>()
   readonly #probeOrder: ProbeOrder
   #timer: Timer | null = null
-  /** What each member's software said it is, when it was last linked. */
+  /** The software version that each member reported when it was last linked. */
   readonly #software = new Map<string, string>()
   readonly #listeners = new Set<(member: string, reachable: boolean) => void>()
   #listener: Listener | null = null
@@ -139,12 +139,12 @@ export class PeerLinks implements Peers {
     return this.#attached
   }
 
-  /** The address that is listened on, once started. */
+  /** The listen address; after `start`, the one that was actually bound. */
   get address(): string {
     return this.#listener?.address ?? this.#listenAddress
   }
 
-  /** Listens, then begins to look for the others. Rejects when the address cannot be bound. */
+  /** Listens, then starts dialing. Rejects if the address cannot be bound. */
   async start(): Promise<void> {
     const listener = await this.#transport.listen(this.#listenAddress, (connection) => this.#accept(connection))
     if (this.#closed) return listener.close()
@@ -153,17 +153,17 @@ export class PeerLinks implements Peers {
     this.#askInTurn()
   }
 
-  /** Asks a member whether it is there, now and not in its turn. */
+  /** Probes a member now, outside the probe order. */
   probe(member: string): void {
     this.#links.get(member)?.probe()
   }
 
-  /** Waits no longer for a member that does not answer. */
+  /** Closes the link to an unresponsive member without waiting for the timeout. */
   giveUp(member: string): void {
     this.#links.get(member)?.giveUp()
   }
 
-  /** The member table changed: look for new members now. */
+  /** Call when the member table has changed, to dial new members immediately. */
   membersChanged(): void {
     this.#dialing.dialMissing()
   }
@@ -194,7 +194,7 @@ export class PeerLinks implements Peers {
     return this.#dialing.problems
   }
 
-  /** Who has a link now. */
+  /** The peers that currently have a link. */
   get members(): readonly string[] {
     return [...this.#links.keys()]
   }
@@ -207,7 +207,7 @@ export class PeerLinks implements Peers {
     return this.#links.get(member)?.heardAt ?? this.#heardAt.get(member) ?? null
   }
 
-  /** The version of the member's software, as it last said; null: it never did. */
+  /** The software version that the member last reported, or null. */
   softwareOf(member: string): string | null {
     return this.#software.get(member) ?? null
   }
@@ -222,18 +222,18 @@ export class PeerLinks implements Peers {
     return () => this.#listeners.delete(listener)
   }
 
-  /** Closes the links to a storage that is the member's no more, and says why. */
+  /** Closes the links to a storage that has been replaced, and sends the reason. */
   dismiss(member: string, storage: string, detail: string): void {
     for (const link of [...this.#all])
       if (link.peer?.name === member && link.peer.storage === storage) link.close('replaced', detail)
   }
 
-  /** For experiments: nothing passes to or from this member, in silence. */
+  /** Fault injection: silently drops all traffic to and from the member. */
   cut(member: string, cut: boolean): void {
     this.#environment.impairment.setCut(member, cut)
   }
 
-  /** For experiments: every frame is delayed, and lost with this probability. */
+  /** Fault injection: delays every frame, and drops it with probability `dropRate`. */
   impair(delayMs: number, dropRate: number): void {
     this.#environment.impairment.set(delayMs, dropRate)
   }
@@ -253,7 +253,9 @@ export class PeerLinks implements Peers {
     }))
   }
 
-  /** Says goodbye to everyone; requests that wait are rejected with `closed`. Resolves when the address is free. */
+  /**
+   * Sends a goodbye on every link and rejects waiting requests with `closed`. Resolves once the address is released.
+   */
   async close(): Promise<void> {
     if (this.#closed) return
     this.#closed = true
@@ -277,7 +279,7 @@ export class PeerLinks implements Peers {
     const { heartbeatMs, failureTimeoutMs } = this.#environment.settings
     let adaptiveTimeout = this.#adaptiveTimeouts.get(member)
     if (adaptiveTimeout === undefined) {
-      // Before it was asked it may have been silent for a heartbeat already.
+      // The member may already have been silent for one heartbeat interval before the probe.
       adaptiveTimeout = new AdaptiveTimeout(failureTimeoutMs - heartbeatMs)
       this.#adaptiveTimeouts.set(member, adaptiveTimeout)
     }
@@ -363,19 +365,22 @@ export class PeerLinks implements Peers {
     this.#all.add(link)
   }
 
-  /** One name and one storage in two places: whoever was there first stays, as long as it is heard. */
+  /**
+   * Detects a clone, a second process with the same name and storage. The first process stays for as long as it is
+   * responsive.
+   */
   #refusalOfDuplicate(hello: HelloFrame): Admission | null {
     const link = this.#links.get(hello.name)
     const before = link?.peer
     if (!link?.fresh || !before || before.storage !== hello.storage || incarnationOf(hello) === incarnationOf(before))
       return null
-    // Who has long been heard was here first, whatever the clocks said when the two began: one may have stood still, and is behind.
+    // A long-standing link wins regardless of the start times, because the clone's clock may be behind.
     const { clock, settings } = this.#environment
     const isEstablished = clock.monotonic() - link.openedAt > 2 * settings.failureTimeoutMs
     if (!isEstablished && !isLater(hello, before)) return null
-    // If only its connection is left, that is soon known, and the other will have come again.
+    // If the old process is dead, the challenge soon closes its link and the new process is admitted on a retry.
     link.challenge()
-    const detail = `${hello.name} runs already, at ${link.remote}: this one must have a copy of its directory`
+    const detail = `${hello.name} is already running at ${link.remote}; this node's data directory must be a copy of that one's`
     return { accept: false, reason: 'name-taken', detail }
   }
 
@@ -404,14 +409,15 @@ export class PeerLinks implements Peers {
   #refused(link: PeerLink, reason: GoodbyeFrame['reason'], detail: string): void {
     const { logger, hooks } = this.#environment
     const peer = link.claimed && printable(link.claimed.name, NAME_BYTES_MAX)
-    // Both ends greet first, so which of them refuses is a matter of chance: where we were sent to, it is all the same.
+    // Both ends send their hello at once, so either may refuse first. For a link that this node dialed, treat both
+    // cases alike.
     const isOurs = link.role === 'initiator' && (reason === 'wrong-cluster' || reason === 'bad-secret')
     if (isOurs) hooks.onGoodbye(peer, reason, detail)
     else if (this.#refusals.isDue(peer, reason))
       logger.warn({ peer, remote: link.remote, reason, detail }, 'peer refused')
   }
 
-  /** Takes no new requests; what is under way on it may finish. */
+  /** Closes a duplicate link after the requests in progress on it have had time to finish. */
   #retire(link: PeerLink): void {
     const { clock, settings } = this.#environment
     clock.after(settings.failureTimeoutMs, () => link.close('duplicate', 'another link of this pair is used'))

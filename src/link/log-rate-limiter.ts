@@ -1,5 +1,5 @@
-// What happens again and again and is to be said seldom: the first time, and then once an interval. Decides only whether it is due.
-// Invariant: what strangers make up as names takes bounded memory.
+// Limits a recurring log message to its first occurrence and then one per interval.
+// Invariant: memory is bounded, even though keys may contain names chosen by unauthenticated peers.
 
 const INTERVAL_MS = 60_000
 const KEYS_MAX = 1000
@@ -12,7 +12,7 @@ export class LogRateLimiter {
     this.#monotonic = monotonic
   }
 
-  /** True where nobody was told so within the interval; whoever asks tells then. */
+  /** Returns true if the key was not logged within the interval, and assumes that the caller logs it now. */
   isDue(...key: readonly (string | null)[]): boolean {
     const text = key.join('\n')
     const now = this.#monotonic()

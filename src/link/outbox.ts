@@ -1,6 +1,7 @@
-// What a link has said and not yet written: everything said within one turn of the event loop leaves in one write.
-// What is large leaves in parts, when nothing small waits, or much that is small has gone before. Knows nothing of frames' meaning.
-// Invariant: small frames leave whole and in order, large ones part by part and in order, and none while the connection is full.
+// The send queue of one link. Frames that are queued in the same turn of the event loop are batched into one write. A
+// large frame is sent in parts, when no small frame is waiting or after enough small frames have overtaken it.
+// Invariant: small frames are sent whole and in order, large ones part by part and in order, and nothing is sent while
+// the connection is full.
 
 import { crc32 } from 'node:zlib'
 import type { Connection } from '../ports/transport.ts'
@@ -13,16 +14,16 @@ import { HEAD_BYTES, writeHead, writeLength } from './framing.ts'
 /** Runs `flush` later in this turn or at its end. */
 export type Schedule = (flush: () => void) => void
 
-/** Without timers, so the same in the simulator: after the microtasks that are already queued. */
+/** Flushes after the microtasks that are already queued. It uses no timer, so it behaves the same in the simulator. */
 export const afterMicrotasks: Schedule = (flush) => void Promise.resolve().then(flush)
 
-/** Frames are written one behind the other into pieces of this size; a larger frame has a piece of its own. */
+/** Frames are written consecutively into buffers ("pieces") of this size; a larger frame gets its own. */
 const PIECE_BYTES = 64 * 1024
 
-/** So many parts' worth of small frames may leave before a part that waits. */
+/** Small frames may overtake a waiting part by up to this many times the part size. */
 const PASSED_PARTS = 4
 
-/** A body that is too large for one piece: chunks that never change, and how much of the first has left. */
+/** A frame that is sent in parts. `chunks` holds the bytes still to be sent, which must not be modified. */
 interface Large {
   readonly chunks: Uint8Array[]
   readonly length: number
@@ -32,38 +33,38 @@ interface Large {
 export class Outbox {
   readonly #connection: Connection
   readonly #schedule: Schedule
-  /** Where frames are written now: what lies before `#from` has left. Bytes that were handed out are never written again. */
+  /** The current piece. Bytes before `#from` have been handed to the connection and are never overwritten. */
   readonly #writer = new PackWriter()
   #from = 0
-  /** Full pieces, older than what lies in the writer. */
+  /** Full pieces, which precede the writer's contents. */
   #pieces: Buffer[] = []
   #pieceBytes = 0
   readonly #partBytes: number
   #large: Large[] = []
   #largeBytes = 0
-  /** Of small frames, since the last part. */
+  /** The bytes of small frames sent since the last part. */
   #passedBytes = 0
   #scheduled = false
   #full = false
 
-  /** `partBytes`: what is larger leaves in parts of so many bytes. */
+  /** Frames larger than `partBytes` are sent in parts of that size. */
   constructor(connection: Connection, schedule: Schedule, partBytes: number = PIECE_BYTES) {
     this.#connection = connection
     this.#schedule = schedule
     this.#partBytes = partBytes
   }
 
-  /** Bytes said and not yet handed to the wire. */
+  /** Bytes queued here or in the connection. */
   get pendingBytes(): number {
     return this.unwrittenBytes + this.#connection.pendingBytes
   }
 
-  /** Of these, what the connection has not yet been given. */
+  /** Bytes queued here and not yet handed to the connection. */
   get unwrittenBytes(): number {
     return this.#pieceBytes + this.#writer.at - this.#from + this.#largeBytes
   }
 
-  /** Returns the bytes of the frame's body. When they are more than `bytesMax`, nothing was said. */
+  /** Returns the size of the frame's body. If that exceeds `bytesMax`, nothing was queued. */
   send(frame: Frame, bytesMax: number): number {
     const spaceNeeded = commonFrameBytesMax(frame)
     if (spaceNeeded > 0) {
@@ -92,7 +93,7 @@ export class Outbox {
     return body.length
   }
 
-  /** Says a frame by its encoded body, which must not change any more. */
+  /** Queues an encoded body, which must not be modified afterwards. */
   push(body: Uint8Array): void {
     if (body.length > this.#partBytes) return this.#sendLarge([body], body.length)
     this.#ensureCapacity(HEAD_BYTES + body.length)
@@ -102,7 +103,7 @@ export class Outbox {
     this.#flushSoon()
   }
 
-  /** The connection takes bytes again. */
+  /** Call when the connection accepts bytes again. */
   drained(): void {
     this.#full = false
     this.flush()
@@ -115,7 +116,7 @@ export class Outbox {
     while (!this.#full && this.#large.length > 0) this.#sendPart()
   }
 
-  /** Whatever waits is given to the connection, however full that is; what is said after it comes last. */
+  /** Hands everything to the connection, even if it is full, so that the next frame is sent after all of it. */
   flushAll(): void {
     while (this.#large.length > 0) this.#sendPart()
     while (this.unwrittenBytes > 0) {
@@ -176,7 +177,7 @@ export class Outbox {
     this.#schedule(this.flush)
   }
 
-  /** So that this many bytes follow each other in one piece. */
+  /** Ensures that the current piece has this many contiguous bytes free. */
   #ensureCapacity(bytes: number): void {
     const writer = this.#writer
     if (writer.at + bytes <= writer.bytes.length) return
@@ -189,7 +190,10 @@ export class Outbox {
   }
 }
 
-/** The bytes of a frame that was written without its tail: small, and written over soon. */
+/**
+ * Splices the tail into a frame that was written without it. The rest is small and is copied, because the writer reuses
+ * those bytes.
+ */
 function around(body: Buffer, tail: Uint8Array | null, tailAt: number): Uint8Array[] {
   const kept = Buffer.from(body)
   return tail === null ? [kept] : [kept.subarray(0, tailAt), tail, kept.subarray(tailAt)]

@@ -1,18 +1,18 @@
-// Whether this process itself stood still (stopped, or its machine asleep), for so long that the others will have given it up. Then no
-// link is taken for good before something was heard on it again. Knows nothing of links.
+// Detects that this process was paused (stopped, or its machine suspended) for so long that its peers will have timed
+// it out. After such a pause a link counts as responsive only once something has been received on it again.
 
 export class PauseDetector {
   readonly #longMs: number
   #seenAt: number
   #endedAt = -Infinity
 
-  /** `longMs`: others wait no longer than that. */
+  /** `longMs` is the failure timeout of the peers. */
   constructor(longMs: number, now: number) {
     this.#longMs = longMs
     this.#seenAt = now
   }
 
-  /** To be called far more often than once in `longMs`. True: it has just ended. */
+  /** Returns true if a pause has just ended. Call it much more often than once per `longMs`. */
   isOver(now: number): boolean {
     const isLong = now - this.#seenAt > this.#longMs
     if (isLong) this.#endedAt = now
@@ -20,7 +20,10 @@ export class PauseDetector {
     return isLong
   }
 
-  /** What was heard at that time still holds. Requests may be read before any timer runs. */
+  /**
+   * Whether no pause has occurred since `heardAt`. This includes one that `isOver` has not seen yet, as requests may be
+   * read before timers run.
+   */
   isSince(heardAt: number, now: number): boolean {
     return heardAt >= this.#endedAt && now - this.#seenAt <= this.#longMs
   }

@@ -1,6 +1,6 @@
-// One connection to one peer: greeting, then requests and replies side by side, back-pressure, goodbye.
-// Knows nothing of other links, of addresses, or of what requests mean.
-// Invariant: every request settles exactly once; nothing is handled before both sides have admitted each other.
+// One connection to one peer: the handshake ("greeting"), multiplexed requests and replies, back-pressure, and the
+// closing goodbye.
+// Invariants: every request completes exactly once, and none is handled before both sides have admitted each other.
 
 import { QuorateError } from '../errors.ts'
 import type { Timer } from '../ports/clock.ts'
@@ -22,18 +22,20 @@ import type { LinkEnvironment } from './settings.ts'
 export type CloseReason = GoodbyeFrame['reason'] | 'broken' | 'silent' | 'greeting-timeout' | 'self'
 
 export interface LinkEvents {
-  /** The peer is admitted and has admitted us. */
+  /** Both sides have admitted each other. */
   readonly onOpen: (link: PeerLink) => void
-  /** This side refuses the peer; it is closed right after. */
+  /** This side refuses the peer; the link is closed right afterwards. */
   readonly onRefused: (link: PeerLink, reason: GoodbyeFrame['reason'], detail: string) => void
-  /** Runs once, whoever closed. `sent`: the reason came from the peer. */
+  /** Runs once, whichever side closed the link. `sent` is true if the reason came from the peer. */
   readonly onClosed: (link: PeerLink, reason: CloseReason, sent: boolean) => void
 }
 
-/** Of what makes a link stop reading. */
+/** A paused link resumes reading at this fraction of the limits that paused it. */
 const RESUMED_AT = 0.75
 
-/** That the other end is none of ours is said before it is known to be. */
+/**
+ * The goodbye reasons that are accepted from an unauthenticated peer, because they explain why authentication failed.
+ */
 const SENT_BEFORE_AUTHENTICATION: ReadonlySet<GoodbyeFrame['reason']> = new Set(['wrong-cluster', 'bad-secret'])
 
 type Stage = 'greeting' | 'admitted' | 'open' | 'closed'
@@ -49,18 +51,18 @@ export class PeerLink {
   readonly #limits: SendLimits
   readonly #reader: FrameReader
   #stage: Stage = 'greeting'
-  /** In monotonic time; Infinity: not yet. */
+  /** The monotonic time at which the link opened; Infinity until then. */
   openedAt: number = Infinity
   #peer: HelloFrame | null = null
-  /** Who asks, for the handler. */
+  /** The sender that is passed to the request handler. */
   #from: Parameters<RequestHandler>[0] = { name: '', storage: '', version: 0 }
   readonly #inboundRequests: InboundRequests
   readonly #heartbeats: Heartbeats
   #paused = false
   #reading = false
-  /** This node's hybrid time while what came at once is read: not earlier than any time heard in it. */
+  /** This node's HLC time, cached for one batch of received frames and advanced by the times in them. */
   #time = 0
-  /** Ends the greeting when it takes too long. */
+  /** The handshake timeout. */
   readonly #greeting: Timer
 
   constructor(
@@ -100,7 +102,7 @@ export class PeerLink {
     this.#greeting = clock.after(settings.greetingTimeoutMs, () => this.#end('greeting-timeout', false))
     connection.onData = (bytes) => this.#receive(bytes)
     connection.onDrain = () => {
-      // Where nothing is read since too much is to be written, this is all that can be heard of the peer.
+      // While reading is paused by a full send queue, a drain is the only sign that the peer is alive.
       if (this.#paused) this.#heartbeats.noteActivity()
       this.#outbox.drained()
       this.#adjustReading()
@@ -109,17 +111,17 @@ export class PeerLink {
     this.#handshake.begin(opening)
   }
 
-  /** The admitted peer's hello; null before. */
+  /** The peer's hello; null until it is authenticated. */
   get peer(): HelloFrame | null {
     return this.#peer
   }
 
-  /** Whom the peer says it is, even when it was refused. */
+  /** The hello that the peer sent, even if it was refused. */
   get claimed(): HelloFrame | null {
     return this.#handshake.claimed
   }
 
-  /** The hello of the side that began the connection; null before the handshake is over. */
+  /** The hello of the side that dialed; null on the accepting side until the handshake is over. */
   get initiatorHello(): HelloFrame | null {
     return this.role === 'initiator' ? this.#handshake.hello : this.#peer
   }
@@ -132,17 +134,19 @@ export class PeerLink {
     return this.#stage === 'open'
   }
 
-  /** Asks the peer whether it is there. */
   probe(): void {
     if (this.#stage === 'open') this.#heartbeats.ask()
   }
 
-  /** As if it had been silent for long enough. */
+  /** Closes the link as if it had timed out. */
   giveUp(): void {
     this.#end('silent', false)
   }
 
-  /** Open, and not silent when it should have spoken. */
+  /**
+   * Whether the link is open and responsive: no probe is overdue, and something was received since this process last
+   * paused.
+   */
   get fresh(): boolean {
     return this.#freshAt(this.#environment.clock.monotonic())
   }
@@ -159,7 +163,7 @@ export class PeerLink {
     return this.#heartbeats.offsetMs
   }
 
-  /** Requests of the peer that are being worked on. */
+  /** The number of the peer's requests being handled. */
   get inbound(): number {
     return this.#inboundRequests.count
   }
@@ -168,7 +172,7 @@ export class PeerLink {
     return this.#outbox.pendingBytes
   }
 
-  /** Sends a request; `done` runs once, at once when nothing was sent. */
+  /** Sends a request. `done` runs exactly once, synchronously if nothing was sent. */
   ask<R extends Request>(
     request: R,
     options: RequestOptions,
@@ -187,23 +191,23 @@ export class PeerLink {
     try {
       sent = this.#send(frame, bytesMax)
     } catch (error) {
-      // One that the peer would not understand: it ends here and not, with all the others, at the link.
+      // The peer could not decode this request. Fail it here, or the peer would close the link and fail all the others.
       if (error instanceof QuorateError) return done(error)
       throw error
     }
     if (sent) {
       this.requests.add(id, { request, budgetMs, signal, done }, now)
       this.#heartbeats.watch()
-    } else done(this.#overloaded(`${pending} bytes wait to be sent`))
+    } else done(this.#overloaded(`${pending} bytes are waiting to be sent`))
   }
 
-  /** Why nothing may be asked now, or null. */
+  /** The reason why no request can be sent now, or null. */
   #refusal(now: number, signal: AbortSignal | undefined): QuorateError | null {
     const { settings } = this.#environment
     if (!this.#freshAt(now)) return new QuorateError('unreachable', `no link to ${this.#peer?.name ?? this.remote}`)
-    if (signal?.aborted) return new QuorateError('unreachable', 'given up before it was sent')
+    if (signal?.aborted) return new QuorateError('unreachable', 'the request was aborted before it was sent')
     if (this.requests.count < settings.inFlightMax) return null
-    return this.#overloaded(`${settings.inFlightMax} requests wait`)
+    return this.#overloaded(`${settings.inFlightMax} requests are in flight`)
   }
 
   #overloaded(why: string): QuorateError {
@@ -217,11 +221,11 @@ export class PeerLink {
     return this.#stage === 'open' && !heartbeats.isOverdue(now) && pauseDetector.isSince(heartbeats.heardAt, now)
   }
 
-  /** Says why, as far as that is possible, and closes. */
+  /** Sends a goodbye with the reason, best effort, and closes the link. */
   close(reason: GoodbyeFrame['reason'], detail: string): void {
     if (this.#stage === 'closed') return
     const frame: GoodbyeFrame = { type: 'goodbye', reason, detail: detail.slice(0, 256).toWellFormed() }
-    // What was answered goes before it: who hears a goodbye listens no more.
+    // Flush queued replies first, because the peer stops reading at the goodbye.
     this.#outbox.flushAll()
     this.#send(frame)
     this.#outbox.flushAll()
@@ -235,15 +239,15 @@ export class PeerLink {
     this.#read()
   }
 
-  /** Takes frames off the reader until it is empty or the link should not read. */
+  /** Handles frames until the reader is empty or back-pressure pauses the link. */
   #read(): void {
-    // A handler that answers synchronously comes back here; the loop below goes on anyway.
+    // A handler that replies synchronously can re-enter here; the outer loop continues anyway.
     if (this.#reading) return
     this.#reading = true
     const { hooks, counters, settings } = this.#environment
     const reader = this.#reader
     this.#time = hooks.hybridTime()
-    // Nothing is written before the end of the turn, so this stays or shrinks.
+    // Nothing is written before the end of the turn, so this is an upper bound for the whole loop.
     const onWire = this.#connection.pendingBytes
     try {
       while (this.#stage !== 'closed' && !this.#paused && reader.advance()) {
@@ -294,7 +298,8 @@ export class PeerLink {
     const { hooks, settings, impairment } = this.#environment
     this.#peer = hello
     this.#from = { name: hello.name, storage: hello.storage, version: hello.version }
-    // Cut off for an experiment: say nothing more; the greeting times out, as on a silent network.
+    // The peer is cut off by fault injection: send nothing more, so that the handshake times out as on a silent
+    // network.
     if (impairment.isCut(hello.name)) return
     const verdict = hooks.admit(hello)
     if (!verdict.accept) return this.close(verdict.reason, verdict.detail)
@@ -338,7 +343,7 @@ export class PeerLink {
     this.#events.onOpen(this)
   }
 
-  /** A time that is not later than what this node's clock said already changes nothing, and is not told. */
+  /** Advances the HLC. A time that is not ahead of the cached one changes nothing, so the hook is skipped. */
   #observe(time: number): void {
     if (time <= this.#time) return
     const { hooks } = this.#environment
@@ -346,7 +351,7 @@ export class PeerLink {
     this.#time = hooks.hybridTime()
   }
 
-  /** Is anybody there? Ends the link if nothing comes back within half the interval of heartbeats. */
+  /** Probes the peer and closes the link if nothing arrives within half a heartbeat interval. */
   challenge(): void {
     const { clock, settings } = this.#environment
     const { heardAt } = this
@@ -365,7 +370,10 @@ export class PeerLink {
     this.#end(frame.reason, true)
   }
 
-  /** False when the frame is too large; then nothing was said, nor when it throws `protocol` since the peer could not read it. */
+  /**
+   * Returns false if the frame is too large, and throws `protocol` if the peer could not decode it. In both cases
+   * nothing is sent.
+   */
   #send(frame: Frame, bytesMax: number = this.#limits.frameBytesMax): boolean {
     const { counters, impairment } = this.#environment
     const length =
@@ -378,7 +386,9 @@ export class PeerLink {
     return true
   }
 
-  /** For experiments: later or never. Returns the bytes of the body, like the outbox. */
+  /**
+   * Sends through fault injection, which may delay or drop the frame. Returns the size of the body, like `Outbox.send`.
+   */
   #sendImpaired(name: string, frame: Frame, bytesMax: number): number {
     const body = encodeFrame(frame)
     if (body.length <= bytesMax)
@@ -393,7 +403,10 @@ export class PeerLink {
     return name !== undefined && this.#environment.impairment.isCut(name)
   }
 
-  /** Reads only while there is room for what reading brings about. */
+  /**
+   * Back-pressure: pauses reading while too many requests are being handled or too many bytes are queued, and resumes
+   * it afterwards.
+   */
   #adjustReading(): void {
     const { settings } = this.#environment
     if (this.#stage === 'closed') return

@@ -1,27 +1,27 @@
-// What the rooms above may know of other nodes: ask one by name, with a budget, and learn whether it can be reached.
-// Nothing above link sees connections, frames or addresses.
+// The interface through which higher modules reach other nodes: send a request to a member by name, with a time budget,
+// and check whether it is reachable. Connections, frames and addresses stay inside `link`.
 
 import type { QuorateError } from '../errors.ts'
 import type { Reply, ReplyOf, Request } from '../protocol/messages.ts'
 import type { Sender } from '../protocol/peer-requests.ts'
 
-/** An answer together with who really gave it: the storage that stood behind the name when the reply came. */
+/** A reply, with the identity of the storage that sent it. */
 export interface Answer<T extends Reply> {
   readonly reply: T
   readonly storage: string
-  /** The sender's hybrid time when it answered. */
+  /** The sender's HLC time when it replied. */
   readonly time: number
 }
 
-/** What may come back for a request: its own reply or a refusal. */
+/** The possible answers to a request: the reply of its type, or a refusal. */
 export type AnswerTo<R extends Request> = Answer<ReplyOf[R['type']] | Extract<Reply, { type: 'refused' }>>
 
 export interface RequestOptions {
   readonly budgetMs: number
-  /** Hybrid time to carry; taken from the node's clock when absent. */
+  /** The HLC time to send; by default the node's current one. */
   readonly time?: number
   readonly trace?: string | null
-  /** Gives up waiting (the peer may still act). */
+  /** Aborts the wait. The peer may still carry out the request. */
   readonly signal?: AbortSignal
 }
 
@@ -33,8 +33,8 @@ export interface Peers {
    */
   request<R extends Request>(member: string, request: R, options: RequestOptions): Promise<AnswerTo<R>>
   /**
-   * The same without a promise, for those who ask with every operation. `done` runs exactly once and must not throw: while the reply
-   * is being read, or at once, before `ask` returns, when nothing can be sent.
+   * Like `request` but without a promise, for the hot path. `done` runs exactly once and must not throw. It runs while
+   * the reply is being read, or before `ask` returns if nothing can be sent.
    */
   ask<R extends Request>(
     member: string,
@@ -42,17 +42,18 @@ export interface Peers {
     options: RequestOptions,
     done: (answer: AnswerTo<R> | QuorateError) => void,
   ): void
-  /** Whether a link is up and the member answers on it: a request could be sent now. */
+  /** Whether the member's link is open and responsive, so that a request could be sent now. */
   reachable(member: string): boolean
-  /** Monotonic time at which the member was last heard, or null. */
+  /** The monotonic time at which anything was last received from the member, or null. */
   lastHeardAt(member: string): number | null
-  /** Calls back whenever a member becomes reachable or unreachable; returns how to stop. */
+  /** Calls back whenever a member becomes reachable or unreachable. Returns a function that unsubscribes. */
   onChange(listener: (member: string, reachable: boolean) => void): () => void
 }
 
 /**
- * How a node answers its peers; one function for all requests, set by node/. `from` is proven by the handshake. It settles within the
- * budget or soon after it, if need be by rejecting with `timeout`: until then it takes one of the link's places.
+ * Handles all requests from peers; `from` is authenticated by the handshake. It must finish within the budget or soon
+ * after, if necessary by rejecting with `timeout`, because until then the request counts against the link's
+ * `inboundMax`.
  */
 export type RequestHandler = (
   from: Sender,

@@ -1,18 +1,18 @@
-// Whose turn it is to be asked whether it is there: everybody once a round, in an order drawn anew for each (SWIM, section 4.3). So the
-// cost does not grow with the number of members, and nobody is left out for longer than two rounds. Knows nothing of links.
+// Chooses which members to probe next: each one once per round, in a newly shuffled order (SWIM, section 4.3). The cost
+// per interval does not grow with the cluster, and every member is probed within two rounds.
 
 import type { Random } from '../ports/random.ts'
 
 export class ProbeOrder {
   readonly #random: Random
-  /** Who is still to come in this round; the last is next. */
+  /** The members still to be probed in this round; the last one is next. */
   #waiting: string[] = []
 
   constructor(random: Random) {
     this.#random = random
   }
 
-  /** The next so many of those who are there now, or all of them where they are fewer. */
+  /** The next `count` of the members in `present`, or all of them if there are no more than that. */
   next(present: ReadonlySet<string>, count: number): readonly string[] {
     if (present.size <= count) return [...present]
     const turn = new Set<string>()

@@ -1,6 +1,7 @@
-// Whether a request came before on this link. No transport that is right repeats one; if it happens, a write that was refused must not
-// be tried again when nobody waits for it any more. Invariant: memory is bounded, an id is new at most once until ids begin again, and
-// one that is new is never taken for a repetition.
+// Detects a request that has already arrived on this link. A correct transport never repeats one, but if it happens, a
+// write that was refused must not be retried after its sender has stopped waiting.
+// Invariants: memory is bounded, an id is new at most once until ids wrap around, and a new id is never reported as a
+// duplicate.
 
 import { QuorateError } from '../errors.ts'
 
@@ -9,17 +10,20 @@ const HALF = 2 ** 31
 export class RequestDeduplicator {
   readonly #openMax: number
   #highest = 0
-  /** Below the highest, and not here yet; the lowest first. */
+  /** The ids below the highest that have not arrived yet, in ascending order. */
   readonly #open = new Set<number>()
-  /** Up to here, what is not open may have come or not. */
+  /** For ids up to this one that are not in `#open`, it is no longer known whether they arrived. */
   #forgotten = 0
 
-  /** Of ids that were overtaken, or are lost, `openMax` are remembered. */
+  /** `openMax` is how many overtaken or lost ids are remembered. */
   constructor(openMax: number) {
     this.#openMax = openMax
   }
 
-  /** Ids are given in order, from 1 to 2^32 − 1 and then from 1 again. Throws `protocol` where too many others came before. */
+  /**
+   * Ids run from 1 to 2^32 − 1 and then wrap around to 1. Throws `protocol` if so many requests overtook this one that
+   * it was forgotten.
+   */
   isNew(id: number): boolean {
     if (id === this.#highest + 1) {
       this.#highest = id

@@ -17,7 +17,7 @@ export class SendLimits {
     this.frameBytesMax = settings.frameBytesMax
   }
 
-  /** Beyond it requests are refused and the link stops reading. */
+  /** Above this many queued bytes, requests are refused and the link stops reading. */
   get pendingBytesMax(): number {
     return this.#settings.pendingBytesMax + this.#oversizeBytes
   }
@@ -26,7 +26,7 @@ export class SendLimits {
     if (featureLevel >= OVERSIZE_FRAMES_LEVEL) this.frameBytesMax = this.#settings.oversizeFrameBytesMax
   }
 
-  /** The largest request that may join a queue of so many bytes. */
+  /** The largest request that may be added to a queue of `pendingBytes`. */
   requestBytesMax(pendingBytes: number): number {
     this.notePending(pendingBytes)
     if (this.#isShort(pendingBytes)) return this.frameBytesMax

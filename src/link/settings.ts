@@ -1,5 +1,5 @@
-// Every bound and interval of the links in one place, what the rooms above decide for them, and what else all links of a node share.
-// Types, defaults, and how large frames have to be.
+// The limits and intervals of links, the hooks that higher modules provide, and the environment that all links of a
+// node share.
 
 import type { Clock } from '../ports/clock.ts'
 import type { Random } from '../ports/random.ts'
@@ -14,32 +14,37 @@ import type { RequestHandler } from './peers.ts'
 import type { PauseDetector } from './pause-detector.ts'
 
 export interface LinkSettings {
-  /** How often some of the members are asked whether they are there, and one that does not answer again. */
+  /** The interval at which members are probed, and at which an unanswered probe is repeated. */
   readonly heartbeatMs: number
-  /** So many of them, in turn: what it costs does not depend on how many members there are. */
+  /**
+   * How many members are probed per interval. It is constant, so the cost does not depend on the size of the cluster.
+   */
   readonly askedAtOnce: number
-  /** A link on which nothing was heard for so long, though it was asked, is closed; later where answers usually take long. */
+  /**
+   * A probed link that stays silent for this long is closed. The timeout is extended for peers that usually reply
+   * slowly.
+   */
   readonly failureTimeoutMs: number
   readonly connectTimeoutMs: number
-  /** From the connection to the end of the handshake. */
+  /** The time allowed for the handshake. */
   readonly greetingTimeoutMs: number
   readonly backoffMinMs: number
   readonly backoffMaxMs: number
-  /** Requests of ours that wait for replies, per link. */
+  /** The limit on this node's requests waiting for replies, per link. */
   readonly inFlightMax: number
-  /** Requests of the peer that are being worked on, per link; beyond it the link stops reading. */
+  /** The limit on the peer's requests being handled, per link. At the limit the link stops reading. */
   readonly inboundMax: number
-  /** Bytes said and not yet on the wire, per link; beyond it requests are refused and reading stops. */
+  /** The limit on bytes queued for sending, per link. Above it requests are refused and the link stops reading. */
   readonly pendingBytesMax: number
   /** The largest ordinary frame. */
   readonly frameBytesMax: number
   /** The largest frame of all. One frame above `frameBytesMax` at a time may wait in a link's queue on top of `pendingBytesMax`. */
   readonly oversizeFrameBytesMax: number
-  /** Larger frames leave in parts of so many bytes, so that others need not wait for them. */
+  /** Larger frames are sent in parts of this size, so that they do not hold up small ones. */
   readonly partBytes: number
-  /** The larger of hello and proof; strangers get no more memory. */
+  /** The largest frame during the handshake, which bounds the memory that an unauthenticated peer can use. */
   readonly greetingBytesMax: number
-  /** Incoming connections that have not yet greeted. */
+  /** The limit on incoming connections that have not finished the handshake. */
   readonly greetingsMax: number
   /** How often seeds are resolved again once all of them are linked. */
   readonly seedIntervalMs: number
@@ -66,7 +71,7 @@ export const DEFAULT_LINK_SETTINGS: LinkSettings = {
 
 /** The replication factor that ordinary frames, and with them the queue of each link, are sized for. */
 const ORDINARY_REPLICAS = 3
-/** For the keys, contexts and metadata of the siblings on so many replicas. */
+/** The allowance for keys, contexts and metadata, per `ORDINARY_REPLICAS` replicas. */
 const MARGIN_BYTES = 4 * 1024 * 1024
 
 /** Peers below this feature level close the link on a frame larger than `frameBytesMax`. */
@@ -92,15 +97,18 @@ export function frameBounds(siblingBytesMax: number): FrameBounds {
   }
 }
 
-/** Frames below both this and `partBytes` always leave whole and in order: from this size on a value stays where it is. */
+/**
+ * Frames smaller than both this and `partBytes` are always sent whole and in order. From this size on, a value is sent
+ * without being copied.
+ */
 const LARGE_BYTES_MIN = 64 * 1024
 
-/** Of ids that are lost with their frames: on a bad network on purpose. */
+/** The allowance for requests that are dropped by fault injection. */
 const LOST_MAX = 1024
 
 /**
- * So many requests of a peer may be missing while later ones are here: only a large frame is ever overtaken, and at any time those that
- * wait have room in the peer's queue together.
+ * How many of a peer's requests can be missing while later ones have arrived. Only large frames are overtaken, and all
+ * those that are waiting fit into the peer's send queue together.
  */
 export function overtakenMax(settings: LinkSettings): number {
   const { frameBytesMax, oversizeFrameBytesMax, pendingBytesMax, partBytes } = settings
@@ -109,7 +117,7 @@ export function overtakenMax(settings: LinkSettings): number {
   return LOST_MAX + Math.ceil(bytesMax / Math.min(partBytes, LARGE_BYTES_MIN))
 }
 
-/** What this node says of itself; link adds the type, the nonce and whom it speaks to. */
+/** This node's hello, without the fields that the link fills in. */
 export type LocalHello = Omit<HelloFrame, 'type' | 'nonce' | 'to'>
 
 export type Admission =
@@ -121,40 +129,46 @@ export type Admission =
  * the secret.
  */
 export interface ForeignPeers {
-  /** Whether such a peer is to prove the secret before it is refused. */
+  /** Whether such a peer must prove the secret before it is refused. */
   readonly mustAuthenticate: boolean
   onAuthenticated(hello: HelloFrame): void
 }
 
-/** What the rooms above decide and want to know. All are called synchronously and must not throw. */
+/**
+ * The decisions and notifications that links delegate to higher modules. All hooks are called synchronously and must
+ * not throw.
+ */
 export interface LinkHooks {
   readonly localHello: () => LocalHello
-  /** Asked once the peer has proven the secret; cluster id and name were compared before. */
+  /** Called once the peer has proven the secret. The cluster name and id have already been compared. */
   readonly admit: (hello: HelloFrame) => Admission
   /** An admitted peer's hello. */
   readonly onHello: (hello: HelloFrame) => void
   readonly foreignPeers?: ForeignPeers
-  /** The peer closed the link and said why; `peer` is null when it never said who it is. */
+  /** The peer has closed the link with a reason. `peer` is null if it never sent its name. */
   readonly onGoodbye: (peer: string | null, reason: GoodbyeFrame['reason'], detail: string) => void
   readonly handler: RequestHandler
-  /** The peer's wall clock minus ours, and how long the question took. */
+  /** Reports the peer's wall clock minus this node's, and the round trip of the measurement. */
   readonly onClockSample: (member: string, offsetMs: number, rttMs: number) => void
   readonly hybridTime: () => number
-  /** `offsetMs`: how far the peer's wall clock is ahead, as far as that is known. */
+  /** Reports a peer's HLC time. `offsetMs` is how far its wall clock is ahead, or null if unknown. */
   readonly observeTime: (time: number, offsetMs: number | null) => void
   readonly digests: () => { readonly members: string; readonly settings: string }
-  /** How far this node's log is on its disk, as an LSN. */
+  /** The last durable LSN of this node's WAL. */
   readonly synced: () => number
-  /** The peer's, who said this hello. */
+  /** Reports the last durable LSN of the peer that sent `hello`. */
   readonly onSynced: (hello: HelloFrame, synced: number) => void
   readonly onHeartbeatDigests: (member: string, membersDigest: string, settingsDigest: string) => void
-  /** What a heartbeat to this member is to carry along; null: nothing. `isAnswer`: it has just said which tables it has. */
+  /**
+   * The gossip payload for a heartbeat to the member, or null. `isAnswer`: the heartbeat replies to one with the
+   * member's current digests.
+   */
   readonly gossipFor: (member: string, isAnswer: boolean) => Uint8Array | null
-  /** What one carried. May throw `protocol`, which ends the link. */
+  /** Handles a received gossip payload. Unlike the other hooks it may throw `protocol`, which closes the link. */
   readonly onGossip: (member: string, gossip: Uint8Array) => void
-  /** The member has not answered for longer than it ever takes; its link is not given up yet. Told again while that lasts. */
+  /** The member's reply is unusually late, but its link has not timed out yet. Called repeatedly while that lasts. */
   readonly onSuspect: (member: string) => void
-  /** The members that should be linked, and where; this node itself may be among them. */
+  /** The members to link to, with their addresses. The list may include this node. */
   readonly members: () => Iterable<{ readonly name: string; readonly peerAddress: string }>
 }
 
@@ -170,6 +184,6 @@ export interface LinkEnvironment {
   readonly impairment: Impairment
   readonly secrets: readonly string[]
   readonly pauseDetector: PauseDetector
-  /** With each member, whatever link leads to it. */
+  /** One per member, kept across reconnections. */
   readonly adaptiveTimeoutFor: (member: string) => AdaptiveTimeout
 }

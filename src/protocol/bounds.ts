@@ -1,18 +1,22 @@
-// Walks the raw MessagePack bytes of a frame before anything is decoded: what passes costs no more memory than its own size.
-// Knows nothing of frame types. Invariant: only nil, booleans, integers up to 32 bits, float64, valid UTF-8 text, binary and
-// arrays get through, none deeper than DEPTH_MAX, and every length lies inside the frame.
+// Validates the raw MessagePack bytes of a frame before decoding, so that the memory for decoding is bounded by the
+// frame's size.
+// Invariant: only nil, booleans, integers up to 32 bits, float64, valid UTF-8 text, binary and arrays pass, nested no
+// deeper than DEPTH_MAX, and every length lies inside the frame.
 
 import { isUtf8 } from 'node:buffer'
 import { REPLICAS_MAX } from '../core/ring/partition.ts'
 import { QuorateError } from '../errors.ts'
 
-/** What hints may make of one key at a home, in what a client may leave there: the replica sees to it, frames are made for it. */
+/**
+ * Hints may grow a key on a primary replica to this multiple of the sibling size limit. The replica enforces it, and
+ * frames are sized for it.
+ */
 export const GROWTH_MAX = 4
-/** The largest frame holds the siblings of so many replicas. */
+/** The largest frame holds the siblings of this many replicas. */
 export const UNION_REPLICAS_MAX: number = REPLICAS_MAX
 
 export const DEPTH_MAX = 8
-/** Items of all arrays together; a decoded array slot costs eight bytes. */
+/** The limit on the items of all arrays together; a decoded array slot costs eight bytes. */
 const ELEMENTS_MAX = 1_048_576
 
 function malformed(detail: string): QuorateError {
@@ -75,8 +79,8 @@ export function assertBounded(bytes: Uint8Array): void {
   }
 }
 
-// Bytes of length that follow a tag; 8 + n for n bytes of fixed payload; 0 for what is not allowed (maps, extensions,
-// float32 and 64-bit integers, which our encoder never writes).
+// For each tag, the size of the length that follows it, or 8 + n for a fixed payload of n bytes. Tags that are not
+// allowed have 0: maps, extensions, float32 and 64-bit integers, which the encoder never writes.
 const LENGTH_WIDTH: Uint8Array = new Uint8Array(256)
 for (const [tag, width] of [
   [0xc4, 1],

@@ -1,6 +1,7 @@
-// Frames as bytes and back: MessagePack positional arrays [frame code, …], without the length prefix (link's framing adds it).
-// Decides what a well-formed frame is; knows nothing of connections. Invariant: whatever the bytes, decoding returns a
-// well-formed frame or throws QuorateError('protocol'), at a cost bounded by the input's size; whatever is encoded is decoded again.
+// Encodes and decodes frame bodies as MessagePack positional arrays, `[frame code, …]`. `link/framing.ts` adds the
+// length and checksum.
+// Invariants: for any input, decoding returns a well-formed frame or throws QuorateError('protocol'), at a cost bounded
+// by the input's size. Every frame that encodes also decodes.
 
 import { Packr, Unpackr } from 'msgpackr'
 import { QuorateError } from '../errors.ts'
@@ -56,8 +57,8 @@ const packr = new Packr({ useRecords: false })
 const unpackr = new Unpackr({ useRecords: false })
 
 /**
- * The frame's body. The result is the caller's own. Throws `protocol` where `decodeFrame` would: a receiver ends the link over such a
- * frame, and with it the requests of everybody else.
+ * Returns the frame's body in a buffer that the caller owns. Throws `protocol` for a frame that `decodeFrame` would
+ * reject, because the receiver would close the link and fail all other requests on it.
  */
 export function encodeFrame(frame: Frame): Buffer {
   const fields = frameFields(frame)
@@ -72,7 +73,7 @@ export function decodeFrame(bytes: Buffer, from: number = 0, to: number = bytes.
   return readCommonFrame(bytes, from, to) ?? decodeAnyFrame(bytes.subarray(from, to))
 }
 
-/** The same without the short way for common frames. */
+/** Like `decodeFrame`, without the fast path for common frames. */
 export function decodeAnyFrame(bytes: Uint8Array): Frame {
   assertBounded(bytes)
   let fields: unknown
@@ -85,7 +86,7 @@ export function decodeAnyFrame(bytes: Uint8Array): Frame {
   return parseFrame(fields)
 }
 
-/** The type of an encoded frame by its first bytes alone; undefined when it is none of ours. */
+/** The type of an encoded frame, judged by its first bytes alone; undefined if they match no frame type. */
 export function frameTypeOf(bytes: Uint8Array): Frame['type'] | undefined {
   const tag = bytes[0]
   if (tag === undefined) return undefined

@@ -1,7 +1,8 @@
-// The frames of which nearly all traffic consists, `read` and `write` with their replies, without the detour over an array of fields:
-// the same bytes as `codec.ts` gives for them, and the same frames from those bytes, at a fraction of the cost.
-// Invariant: whatever is unusual about a frame or its bytes (other types, other text than ASCII, garbage) is left to `codec.ts`, which
-// alone decides what is well-formed. Each slot's bounds here are those of the general codecs; `test/protocol` compares the two.
+// The fast path for `read` and `write` requests and replies, which make up nearly all traffic. It skips the
+// intermediate array of fields, and produces the same bytes and frames as `codec.ts` at a fraction of the cost.
+// Invariant: anything unusual (other types, non-ASCII text, malformed bytes) falls back to `codec.ts`, which alone
+// decides what is well-formed. The bounds here equal those of `message-table.ts`; `test/protocol` compares the two
+// paths.
 
 import { Split } from '../core/bytes.ts'
 import type { ReplyFrame, RequestFrame, Frame, ReadRequest, Reply, Request, WriteRequest } from './messages.ts'
@@ -12,7 +13,7 @@ import { INTENTS, OUTCOMES } from './message-table.ts'
 
 export const REQUEST = 3
 export const REPLY = 4
-/** Requests and replies have the same codes for these. */
+/** A request and its reply share a code. */
 const WRITE = 1
 const READ = 2
 
@@ -21,10 +22,10 @@ const WRITE_REQUEST_SLOTS = 15
 const READ_REPLY_SLOTS = 8
 const WRITE_REPLY_SLOTS = 11
 
-/** More than all slots together take besides their text and binary fields. */
+/** An upper bound on the size of all slots, not counting the contents of text and binary fields. */
 const FIXED_BYTES_MAX = 128
 
-/** At least as many bytes as `writeCommonFrame` needs for this frame; 0 for a frame that is none of these. */
+/** An upper bound on the bytes that `writeCommonFrame` needs for the frame; 0 if it is not a common frame. */
 export function commonFrameBytesMax(frame: Frame): number {
   if (frame.type === 'request') {
     const { request, trace } = frame
@@ -45,12 +46,15 @@ function requestBytesMax({ bucket, key, membersDigest }: ReadRequest | WriteRequ
   return FIXED_BYTES_MAX + bucket.length + key.length + membersDigest.length + sizeOf(trace)
 }
 
-/** A tail needs no room: it is referred to. */
+/** The tail of a `Split` needs no space, because it is referenced instead of copied. */
 function sizeOf(field: string | Uint8Array | Split | null): number {
   return field === null ? 0 : field instanceof Split ? field.head.length : field.length
 }
 
-/** True when the frame was written, perhaps without a tail (`PackWriter.tail`); otherwise what was written is worth nothing, and `encodeFrame` must do it. */
+/**
+ * Returns true if the frame was written, possibly without its tail (`PackWriter.tail`). Otherwise the caller must
+ * discard the output and use `encodeFrame`.
+ */
 export function writeCommonFrame(to: PackWriter, frame: Frame): boolean {
   to.plain = true
   to.tail = null
@@ -118,11 +122,14 @@ function writeReply(to: PackWriter, frame: ReplyFrame, reply: Reply): void {
 }
 
 const reader = new PackReader()
-// What the last request said, since the next one mostly says the same.
+// Strings of the previous request. The next one usually repeats them, and reusing them saves an allocation.
 let lastBucket = ''
 let lastMembersDigest = ''
 
-/** The frame in `bytes` between `start` and `end`, its binary fields views on them; null when `codec.ts` must judge. */
+/**
+ * Reads the frame in `bytes[start, end)`; its binary fields are views on `bytes`. Returns null if `codec.ts` must
+ * decode it instead.
+ */
 export function readCommonFrame(bytes: Buffer, start: number, end: number): RequestFrame | ReplyFrame | null {
   const items = (bytes[start] as number) ^ 0x90
   const code = bytes[start + 1]
@@ -131,7 +138,7 @@ export function readCommonFrame(bytes: Buffer, start: number, end: number): Requ
   const frame = code === REQUEST ? readRequest(items) : readReply(items)
   if (frame === null || !reader.finished) return null
   if (frame.type === 'request' && (frame.request.type === 'read' || frame.request.type === 'write')) {
-    // Only of what was well read: a guess is believed without another look.
+    // Remember only strings from valid frames, because a matching guess is not validated again.
     lastBucket = frame.request.bucket
     lastMembersDigest = frame.request.membersDigest
   }

@@ -1,5 +1,4 @@
-// Narrow constructors: each turns one decoded slot into the type a message promises, or throws `protocol`.
-// Knows nothing of messages. Invariant: nothing unchecked leaves this file.
+// Validators for decoded slots. Each returns the value with the type that a message declares, or throws `protocol`.
 
 import { QuorateError } from '../errors.ts'
 
@@ -9,7 +8,7 @@ export type Fields = readonly unknown[]
 export const NAME_BYTES_MAX = 255
 export const BUCKET_BYTES_MAX = 255
 export const KEY_BYTES_MAX = 1024
-/** Digests, epochs, addresses, storage identities. */
+/** The limit for digests, sync ids, addresses and storage identities. */
 export const LABEL_BYTES_MAX = 512
 export const DETAIL_BYTES_MAX = 2048
 export const TRACE_BYTES_MAX = 256
@@ -32,7 +31,7 @@ export function boolean(fields: Fields, at: number): boolean {
 /** An integer from 0 to `max`. */
 export function integer(fields: Fields, at: number, max: number = UINT32_MAX): number {
   const value = fields[at]
-  // -0 is an integer to Number.isInteger, but not one that an encoder of counts writes.
+  // Number.isInteger accepts -0, but no encoder writes it for a count.
   if (typeof value !== 'number' || !Number.isInteger(value) || value < 0 || value > max || Object.is(value, -0)) {
     return reject(at, `an integer up to ${max}`)
   }
@@ -43,7 +42,7 @@ export function integer(fields: Fields, at: number, max: number = UINT32_MAX): n
 export function amount(fields: Fields, at: number): number {
   const value = fields[at]
   if (typeof value !== 'number' || !(value >= 0 && value <= Number.MAX_SAFE_INTEGER) || Object.is(value, -0)) {
-    return reject(at, 'an amount')
+    return reject(at, 'a non-negative number up to 2^53 - 1')
   }
   return value
 }
@@ -54,7 +53,7 @@ export function text(fields: Fields, at: number, bytesMax: number, bytesMin: num
   const length = value.length
   if (length < bytesMin || length > bytesMax) return reject(at, `text of ${bytesMin} to ${bytesMax} bytes`)
   if (length * 3 > bytesMax && Buffer.byteLength(value) > bytesMax) return reject(at, `text up to ${bytesMax} bytes`)
-  // Never so in what came, which was UTF-8; in what is to be sent it would become another text.
+  // Received text is always valid UTF-8, but a lone surrogate in outgoing text would be altered by encoding.
   if (!value.isWellFormed()) return reject(at, 'well-formed text')
   return value
 }
@@ -77,9 +76,9 @@ export function hash(fields: Fields, at: number): string {
   return typeof value === 'string' && HASH.test(value) ? value : reject(at, 'a hash')
 }
 
-/** One word of a closed list, sent as its position there. */
+/** One value of a closed list, sent as its index. */
 export function enumValue<W extends string>(fields: Fields, at: number, allowed: readonly W[]): W {
-  return allowed[integer(fields, at, allowed.length - 1)] ?? reject(at, 'a known word')
+  return allowed[integer(fields, at, allowed.length - 1)] ?? reject(at, 'a known enum value')
 }
 
 export function exactly(fields: Fields, length: number): void {

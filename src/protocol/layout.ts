@@ -7,7 +7,7 @@ import { amount, arrayOf, binary, boolean, exactly, type Fields, hash, integer, 
 /** How a value is written to one slot of an array, and how it is checked and read back. */
 export interface Field<T> {
   readonly parse: (fields: Fields, at: number) => T
-  /** Absent: the value is written as it is. */
+  /** If absent, the value is written unchanged. */
   readonly pack?: (value: T) => unknown
   /** Only for a last field: it is left off unless its value is truthy, so peers that predate it can read the usual case. */
   readonly optional?: { readonly isPresent: (fields: Fields, at: number) => boolean; readonly otherwise?: T }

@@ -1,124 +1,139 @@
-// Everything one node can say to another: requests with their replies, and the frames that carry them. Types only.
-// Binary fields are formats of core (views, dot sets, clocks), opaque here. The wire layout is in `message-table.ts`.
-// Invariant: a member of these unions is never changed in meaning; a new meaning is a new type and a new protocol version.
+// The types of all peer requests and replies, and of the frames that carry them. Binary fields hold formats defined in
+// `core` (key states, dot sets, clocks) and are opaque here. The wire layout is in `message-table.ts`.
+// Invariant: the meaning of a message never changes; a new meaning needs a new type and a new protocol version.
 
 import type { Split } from '../core/bytes.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 
-/** The version of this protocol; both sides of a link speak the lower of their two. */
+/** Both sides of a link use the lower of their two protocol versions. */
 export const PROTOCOL_VERSION = 9
-/** From which on `ReadReply.predatesMove` is understood. */
+/** The first protocol version that understands `ReadReply.predatesMove`. */
 export const PREDATES_MOVE_SINCE = 9
 
-/** In the length before a frame: not a whole one, but a part of one that is large. */
+/** The bit in a length prefix that marks one part of a large frame. */
 export const PART = 0x8000_0000
-/** Of a length as it travels (link/framing.ts), and of the CRC-32 before each body. */
+/** The wire size of a length (see link/framing.ts) and of the CRC-32 before each body. */
 export const LENGTH_BYTES = 8
 export const CHECK_BYTES = 4
 
-/** Where a key lives and how its versions meet: what every request on a key carries. */
+/** Identifies a key; part of every request for a single key. */
 export interface KeyAddress {
   readonly bucket: string
   readonly key: string
-  /** (partition, n): the unit of clock, Merkle tree and repair. */
+  /** The partition and replication factor, which together are the unit of clocks, Merkle trees and repair. */
   readonly partition: PartitionId
 }
 
-/** Why a replica refused; it then holds nothing of the request. */
+/** Why a replica refused a request. A refused request has had no effect. */
 export type RefusalReason =
-  | 'stale-members' // the sender's member table names another storage than mine does; tables must be exchanged
-  | 'stale-settings' // the bucket's settings differ; settings must be exchanged
-  | 'not-home' // neither a home of the partition nor asked to hold a hint
+  | 'stale-members' // the member tables differ and must be synced
+  | 'stale-settings' // the bucket's settings differ and must be synced
+  | 'not-home' // the receiver is not a primary replica of the partition and was not asked to hold a hint
   | 'too-many-siblings'
-  | 'idempotency-mismatch' // the tag is held with another body
-  | 'clock-ahead' // the stamp is more than the clock bound ahead
+  | 'idempotency-mismatch' // the idempotency token was already used with a different body
+  | 'clock-ahead' // the timestamp is further ahead than the clock bound allows
   | 'hints-full'
   | 'storage-full'
   | 'not-serving' // starting, draining, or stopped by a failed disk
-  | 'too-late' // news of a life that is over; whatever was to come of it has come
+  | 'too-late' // the write comes from a retired actor, whose writes are final
 
 // ── requests ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-/** Merge a view. `intent` tells a client's first write (limits apply) from healing (they do not). */
+/**
+ * Merges a key state. `intent` distinguishes a client's write, to which limits apply, from repair and handoff, to which
+ * they do not.
+ */
 export interface WriteRequest extends KeyAddress {
   readonly type: 'write'
   readonly intent: 'client' | 'repair' | 'handoff'
-  /** Encoded `View` (core/causality/key-state.ts); in one piece when it has come. */
+  /** An encoded `KeyState` (core/causality/key-state.ts). A received one is never a `Split`. */
   readonly keyState: Uint8Array | Split
-  /** Set: hold this as a hint for that member instead of merging it. */
+  /** If set, the receiver keeps the write as a hint for that member instead of merging it. */
   readonly hintFor: string | null
-  /** Acknowledge after the bytes are synced (false: after they are merged in memory). */
+  /** Whether to acknowledge only after the fsync, instead of after the merge in memory. */
   readonly durable: boolean
   /** Digest of (member name, storage) pairs as the sender knows them. */
   readonly membersDigest: string
   readonly settingsVersion: number
-  /** Of a hint that comes home: encoded `DotSet` of writes that others in the view replaced before any home was there. Absent: none. */
+  /**
+   * For hinted handoff: an encoded `DotSet` of the writes that were superseded within the hint before reaching any
+   * primary replica. Absent if there are none.
+   */
   readonly mergedAway?: Uint8Array
 }
 
-/** Tell what you know of a key. */
+/** Reads the receiver's state of a key. */
 export interface ReadRequest extends KeyAddress {
   readonly type: 'read'
-  /** `digest`: versions stay home unless their digest differs from `expectDigest`. */
+  /** If the receiver's digest equals this one, it leaves the key state out of its reply. */
   readonly expectDigest: string | null
   /** Encoded `DotSet` that the answer must include, or null. */
   readonly mustInclude: Uint8Array | null
-  /** Answer from hints: the receiver stands in for unreachable homes. */
+  /** The receiver acts as a fallback for unreachable primary replicas and answers from its hints. */
   readonly fallback: boolean
   readonly membersDigest: string
   readonly settingsVersion: number
 }
 
-/** Keys of one (partition, n) and bucket with a live version, in (hash, key) order. */
+/** Lists the keys of one bucket in one (partition, n), in (hash, key) order. */
 export interface ListRequest {
   readonly type: 'list'
   readonly bucket: string
   readonly partition: PartitionId
   readonly prefix: string
-  /** Only what comes after this position; hash as 16 hex digits. Null: from the start. */
+  /** Lists only keys after this position, or from the start if null. The hash is 16 hex digits. */
   readonly after: { readonly hash: string; readonly key: string } | null
   readonly limit: number
   readonly membersDigest: string
   readonly settingsVersion: number
 }
 
-/** Exchange member tables (mergeable; encoded by core/membership). */
+/** Push/pull sync of the member table, as encoded by cluster/tables.ts. */
 export interface MembersRequest {
   readonly type: 'members'
   readonly table: Uint8Array
 }
 
-/** Exchange bucket settings: everything of mine; answer with everything of yours, merged. */
+/** Push/pull sync of the bucket settings, or a step in finalizing a bucket (cluster/bucket-messages.ts). */
 export interface SettingsRequest {
   readonly type: 'settings'
   readonly settings: Uint8Array
 }
 
-/** Anti-entropy, step 1: digests of (clock, root) for every partition that we share; answered with those that differ. */
+/**
+ * Anti-entropy, step 1: the digests of (clock, Merkle root) for all shared partitions. The reply lists those that
+ * differ.
+ */
 export interface CompareRequest {
   readonly type: 'compare'
-  /** Digest over all entries; when it equals the receiver's own, nothing else need be said. */
+  /** A digest over all entries. If it equals the receiver's, the entries need not be sent. */
   readonly digest: string
-  /** Packed entries, or null in the first, cheap question. */
+  /** The packed entries, or null in the first request, which sends only the digest. */
   readonly entries: Uint8Array | null
-  /** Only among those who agree on who holds what, and in which era, is "equal" a proof. */
+  /** Equal digests prove convergence only between nodes that agree on the ring layout and the actor epoch. */
   readonly syncDigest: string
 }
 
-/** Anti-entropy, step 2: send me what my clock lacks of this partition. Pages until `next` is null. */
+/**
+ * Anti-entropy, step 2: fetches the records of a partition that the requester's clock lacks. Pages until `next` is
+ * null.
+ */
 export interface SyncRequest {
   readonly type: 'exchange'
   readonly partition: PartitionId
-  /** The asker's synced clock: only records with a dot outside it travel. */
+  /** The requester's durable partition clock. Only records with a dot outside it are sent. */
   readonly clock: Uint8Array
-  /** Whether that clock is the whole truth of a complete storage (counts as its reported clock). */
+  /** Whether the requester is bootstrapping. Only the clock of a complete replica counts as its reported clock. */
   readonly bootstrapping: boolean
-  /** Echoed; ties every page to one snapshot and to the asker's current storage. */
+  /** Echoed in the reply. It ties every page to one snapshot and to the requester's current storage. */
   readonly syncId: string
-  /** Where to go on (opaque), or null at first. */
+  /** The opaque position at which to continue; null for the first page. */
   readonly cursor: Uint8Array | null
   readonly bytesMax: number
-  /** Non-null: send these leaves' records whatever the clock says (damage found by the tree). */
+  /**
+   * If set, the records of these Merkle leaves are sent regardless of the clock, to repair corruption that the tree
+   * revealed.
+   */
   readonly leaves: readonly number[] | null
   readonly syncDigest: string
 }
@@ -131,23 +146,32 @@ export interface TreeRequest {
   readonly nodes: readonly number[]
 }
 
-/** May I deliver hints to you now? The receiver paces: it answers with how many bytes it will take. */
+/**
+ * Asks for permission to deliver hints. The receiver sets the pace by replying with the number of bytes that it will
+ * accept.
+ */
 export interface HandoffRequest {
   readonly type: 'handoff'
   readonly pendingBytes: number
 }
 
-/** How far are you with what is to be with you? For operators. */
+/** Asks for the receiver's streaming and rebuild progress, for display to operators. */
 export interface ProgressRequest {
   readonly type: 'progress'
 }
 
-/** Where do keys lie? That follows from all changes of members that there ever were, which takes a newcomer long to compute. */
+/**
+ * Asks for the partition placements. They derive from the whole history of ring layouts, which a joining node would
+ * take long to replay.
+ */
 export interface PlacementsRequest {
   readonly type: 'placements'
 }
 
-/** Is that member there? It answers for itself; whoever else is asked puts the question to it. */
+/**
+ * Checks whether a member is alive. The member itself answers directly; any other receiver probes it on the sender's
+ * behalf.
+ */
 export interface ProbeRequest {
   readonly type: 'probe'
   readonly member: string
@@ -171,42 +195,52 @@ export type Request =
 
 export interface WriteReply {
   readonly type: 'write'
-  /** `stored`: merged now. `already`: knew it before. `hinted`: held for another member. */
+  /** `stored`: merged now. `already`: the replica had seen it before. `hinted`: kept as a hint for another member. */
   readonly outcome: 'stored' | 'already' | 'hinted'
-  /** True when the bytes were synced before this reply. */
+  /** Whether the write was durable before this reply. */
   readonly durable: boolean
-  /** A live version, other than this write's own tag, was there before. */
+  /** Whether the key already had a live version, not counting duplicate attempts of this write. */
   readonly heldLive: boolean
-  /** Live versions now, those of one tag counted once. */
+  /** The number of live versions after the write; duplicate attempts count once. */
   readonly siblings: number
   /**
-   * Encoded `DotSet`: the replica's context, sent only by a complete replica that now holds exactly this version, and only to who is no
-   * home of the key.
+   * The replica's context as an encoded `DotSet`. It is sent only by a complete replica that now holds exactly this
+   * version, and only to a coordinator that is not a primary replica of the key.
    */
   readonly context: Uint8Array | null
-  /** Encoded dots of the view that this replica has dropped as superseded (a read leaves them out), or null. */
+  /**
+   * The encoded dots of the key state that this replica has dropped as superseded (a read leaves them out), or null.
+   */
   readonly refusedDots: Uint8Array | null
   readonly bootstrapping: boolean
 }
 
 export interface ReadReply {
   readonly type: 'read'
-  /** Digest of what is held: over the dots of the versions (deletions too), dead tags and context. */
+  /** A digest over the dots of all versions including tombstones, the token tombstones and the context. */
   readonly digest: string
-  /** Encoded `View` (in one piece when it has come), or null when the digest was the expected one, or when nothing at all is known. */
+  /**
+   * An encoded `KeyState`, never a `Split` when received. Null if the digest was the expected one or the key is
+   * unknown.
+   */
   readonly keyState: Uint8Array | Split | null
-  /** Encoded `DotSet`: the part of `mustInclude` that this replica does not know; null when it knows all. */
+  /**
+   * The part of `mustInclude` that this replica has not seen, as an encoded `DotSet`; null if it has seen all of it.
+   */
   readonly missing: Uint8Array | null
-  /** Then it counts in no R, and nobody merges from it. */
+  /** The reply of a bootstrapping replica does not count towards R and is not merged. */
   readonly bootstrapping: boolean
-  /** Homes move, and this was here before: the new ones get it from here before anybody reads there. */
+  /**
+   * The partition is moving and this state predates the move, so streaming delivers it to the new primary replicas
+   * before they serve reads.
+   */
   readonly predatesMove: boolean
 }
 
 export interface ListReply {
   readonly type: 'list'
   readonly bootstrapping: boolean
-  /** In order; `digest` is the record's (as in ReadReply), so that equal answers need no second look. */
+  /** In order. `digest` is the same as in `ReadReply`, so keys on which the replicas agree need no further read. */
   readonly keys: readonly {
     readonly hash: string
     readonly key: string
@@ -236,10 +270,13 @@ export interface CompareReply {
 export interface SyncReply {
   readonly type: 'exchange'
   readonly syncId: string
-  /** Encoded views with their addresses, in order; each is merged as a whole. */
+  /** Encoded key states with their buckets and keys, in order. Each is merged as a whole. */
   readonly records: readonly { readonly bucket: string; readonly key: string; readonly keyState: Uint8Array }[]
   readonly next: Uint8Array | null
-  /** The sender's synced clock and its tree's root at that moment, taken before any record was read; on the first page. */
+  /**
+   * On the first page only: the sender's durable partition clock and its Merkle root, both taken before any record was
+   * read.
+   */
   readonly clock: Uint8Array | null
   readonly root: string | null
   readonly bootstrapping: boolean
@@ -257,28 +294,28 @@ export interface HandoffReply {
 
 export interface ProgressReply {
   readonly type: 'progress'
-  /** Partitions that are to be here and are not complete yet. */
+  /** Partitions that this node is to hold and has not completely received. */
   readonly open: number
-  /** Those that have become complete since the members last began to change, or since this storage came. */
+  /** Partitions completed since the latest membership change began, or since this storage joined. */
   readonly done: number
-  /** What has come with them. */
+  /** The keys and bytes received for them. */
   readonly keys: number
   readonly bytes: number
-  /** Partitions that have their place elsewhere and are being removed here. */
+  /** Partitions that have moved elsewhere and are being removed from this node. */
   readonly leaving: number
 }
 
 export interface PlacementsReply {
   readonly type: 'placements'
-  /** For each replication factor in use: see `placementBytes` in core/ring. */
+  /** One for each replication factor in use; see `placementBytes` in core/ring. */
   readonly placements: readonly Uint8Array[]
 }
 
 export interface ProbeReply {
   readonly type: 'probe'
-  /** Which storage answered under that name; null: nobody did. */
+  /** The storage identity that answered under that name; null if none did. */
   readonly storage: string | null
-  /** Whoever answers lacks what its predecessor had. */
+  /** Whether the replying node is still rebuilding the data of the storage that it replaced. */
   readonly bootstrapping: boolean
 }
 
@@ -310,7 +347,7 @@ export type ReplyOf = { readonly [Message in Reply as Message['type']]: Message 
 
 // ── frames ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-/** First frame in both directions. Nothing else is heard before it was accepted. */
+/** The first frame in both directions. No other frame is handled before it has been accepted. */
 export interface HelloFrame {
   readonly type: 'hello'
   readonly version: number
@@ -321,21 +358,21 @@ export interface HelloFrame {
   /** Peer and client addresses that others may use, `host:port`. */
   readonly peerAddress: string
   readonly clientAddress: string
-  /** Null while founding. */
+  /** Null until the sender belongs to a cluster. */
   readonly clusterId: string | null
   readonly clusterName: string
   readonly nonce: Uint8Array
-  /** Encoded member table, or founding view (cluster/founding.ts). */
+  /** The encoded member table or formation view (cluster/tables.ts). */
   readonly table: Uint8Array
-  /** What the software there calls its own version, for operators. Null or absent: it does not say. */
+  /** The sender's software version, for operators. Null or absent if it reports none. */
   readonly software?: string | null
-  /** How far its log reached when this run of the process began, as an LSN. Null or absent: it does not say. */
+  /** The last LSN that the sender recovered from its WAL at startup. Null or absent if it reports none. */
   readonly recovered?: number | null
   /** The sender's feature level (cluster/feature-levels.ts). Absent: 0. */
   readonly featureLevel?: number
 }
 
-/** Second frame in both directions when a secret is set: HMAC-SHA256 over both hellos. Empty otherwise. */
+/** The second frame in both directions: an HMAC-SHA256 over both hellos, or empty if no secret is set. */
 export interface ProofFrame {
   readonly type: 'proof'
   readonly proof: Uint8Array
@@ -346,7 +383,7 @@ export interface RequestFrame {
   readonly id: number
   /** How long the sender will wait, in milliseconds from its sending. */
   readonly budgetMs: number
-  /** The sender's hybrid time (core/causality/hybrid-clock.ts). */
+  /** The sender's HLC time (core/causality/hybrid-clock.ts). */
   readonly time: number
   /** W3C traceparent, or null. */
   readonly trace: string | null
@@ -360,7 +397,7 @@ export interface ReplyFrame {
   readonly reply: Reply
 }
 
-/** Asks whether the other end is there; `echo` answers and brings back that one's `sentAt`, to measure round trip and offset. */
+/** A liveness probe or, with `echo`, the reply to one. The pair also measures the round trip and the clock offset. */
 export interface HeartbeatFrame {
   readonly type: 'heartbeat'
   /** The sender's monotonic milliseconds at sending. */
@@ -372,13 +409,13 @@ export interface HeartbeatFrame {
   readonly time: number
   readonly membersDigest: string
   readonly settingsDigest: string
-  /** How far the sender's log is on its disk, as an LSN. */
+  /** The last durable LSN of the sender's WAL. */
   readonly synced: number
-  /** What spreads from member to member (core/membership/gossip.ts). Absent: nothing new. */
+  /** Rumors and a member table delta (cluster/gossip-bytes.ts). Absent if there is nothing new. */
   readonly gossip?: Uint8Array
 }
 
-/** Why the connection is about to be closed; said once, best effort. */
+/** The reason why the connection is about to close; sent once, best effort. */
 export interface GoodbyeFrame {
   readonly type: 'goodbye'
   readonly reason:
@@ -387,11 +424,11 @@ export interface GoodbyeFrame {
     | 'wrong-cluster'
     | 'bad-secret'
     | 'unknown-member'
-    | 'name-taken' // the name's old storage is still heard
-    | 'replaced' // the name has another storage now
-    | 'outdated' // the storage was further when it was last heard: this is an older copy of it
+    | 'name-taken' // another process or storage is still alive under this name
+    | 'replaced' // the member has been replaced by another storage
+    | 'outdated' // the storage is an older copy: it has reported a later LSN before
     | 'wrong-peer' // another member answers at this address
-    | 'duplicate' // another link of the same pair won
+    | 'duplicate' // another link between the same two nodes won the tie-break
   readonly detail: string
 }
 

@@ -1,12 +1,13 @@
-// MessagePack items read one by one, straight from the bytes that came. Knows nothing of frames. Invariant: what is not exactly of the
-// asked kind, in its usual form and within its bounds leaves `plain` false; the values are then worth nothing, and the general way
-// (`codec.ts`) must say what the bytes are. So nothing is refused here, and reading past the end does no harm.
+// Reads MessagePack items one by one, directly from the received bytes, for the fast path in `common-frames.ts`.
+// Invariant: an item that is not of the requested type, in its usual encoding and within its bounds sets `plain` to
+// false. The caller then discards all values and falls back to `codec.ts`. So this reader never throws, and reading
+// past the end is harmless.
 
 const DOUBLE = new Uint8Array(8)
 const DOUBLE_VIEW = new DataView(DOUBLE.buffer)
 
 export class PackReader {
-  /** Everything so far was as it was asked for. */
+  /** Whether every item so far was valid for the fast path. */
   plain = true
   #bytes: Buffer = Buffer.alloc(0)
   #at = 0
@@ -19,7 +20,7 @@ export class PackReader {
     this.plain = true
   }
 
-  /** All was as it was asked for, and nothing is left. */
+  /** Whether all items were valid and no bytes remain. */
   get finished(): boolean {
     return this.plain && this.#at === this.#end
   }
@@ -39,7 +40,7 @@ export class PackReader {
     for (let i = 0; i < 8; i++) DOUBLE[i] = bytes[at + i] as number
     this.#at = at + 8
     const value = DOUBLE_VIEW.getFloat64(0)
-    // Greater than 0: -0 is no amount, and 0 itself is not written like this.
+    // This also excludes -0, which is invalid, and 0, which is encoded as an integer.
     if (!(value > 0 && value <= Number.MAX_SAFE_INTEGER)) this.plain = false
     return value
   }
@@ -50,7 +51,7 @@ export class PackReader {
     return tag === 0xc3
   }
 
-  /** ASCII text. When it is `guess`, as what comes again and again mostly is, no new text is made. */
+  /** Reads ASCII text. If it equals `guess`, that string is returned and no new one is allocated. */
   text(bytesMax: number, bytesMin: number = 0, guess: string = ''): string {
     const bytes = this.#bytes
     const tag = bytes[this.#at++] as number
@@ -117,13 +118,13 @@ export class PackReader {
 function isText(bytes: Buffer, from: number, text: string): boolean {
   for (let i = 0; i < text.length; i++) {
     const byte = bytes[from + i] as number
-    // A byte beyond ASCII is no character by itself, whatever the text looks like.
+    // A non-ASCII byte is not a character by itself, even if it equals the guess's code unit.
     if (byte !== text.charCodeAt(i) || byte > 0x7f) return false
   }
   return true
 }
 
-/** Digests have this length; made here they cost half of what a call out of the engine does. */
+/** Digests have 16 characters. Building the string here costs half as much as the native call behind `toString`. */
 function sixteen(b: Buffer, at: number): string {
   // prettier-ignore
   return String.fromCharCode(

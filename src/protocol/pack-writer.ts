@@ -1,27 +1,33 @@
-// MessagePack items written one by one, straight into the bytes that will be sent and byte for byte as msgpackr writes them. Knows
-// nothing of frames. Invariant: what it does not know how to write leaves `plain` false, and then msgpackr must write the whole.
+// Writes MessagePack items one by one, directly into the send buffer, with exactly the bytes that msgpackr would
+// produce.
+// Invariant: a value that this writer cannot encode sets `plain` to false, and the caller then encodes the whole frame
+// with msgpackr.
 
 import { Split } from '../core/bytes.ts'
 
 export class PackWriter {
   bytes: Buffer = Buffer.alloc(0)
-  /** Where the next item goes; the caller has made room for it. */
+  /** The offset of the next item. The caller ensures that there is enough space. */
   at = 0
-  /** Everything so far was of the plain kind that is written here. */
+  /** Whether every item so far could be encoded here. */
   plain = true
-  /** The large end of a binary item: it belongs at `tailAt` in `bytes`, and was not written. One for each frame. */
+  /**
+   * The large end of a binary item, which was not copied and belongs at `tailAt` in `bytes`. A frame has at most one.
+   */
   tail: Uint8Array | null = null
   tailAt = 0
   #view: DataView = new DataView(this.bytes.buffer, 0, 0)
 
-  /** Goes on in new bytes of that size; the old ones stay as they are with whoever holds them. */
+  /**
+   * Continues in a new buffer of this size. The old buffer is left untouched, since it may still be queued for sending.
+   */
   renew(size: number): void {
     this.bytes = Buffer.allocUnsafeSlow(size)
     this.#view = new DataView(this.bytes.buffer, this.bytes.byteOffset, size)
     this.at = 0
   }
 
-  /** An array of fewer than 16 items begins. */
+  /** Writes the header of an array with fewer than 16 items. */
   array(items: number): void {
     this.bytes[this.at++] = 0x90 | items
   }
@@ -34,7 +40,7 @@ export class PackWriter {
     this.bytes[this.at++] = value ? 0xc3 : 0xc2
   }
 
-  /** A number from 0 to 2^53 − 1: an integer of up to 32 bits by its size, any other as a double. */
+  /** Writes a number from 0 to 2^53 − 1: as an integer if it fits 32 bits, otherwise as a double. */
   amount(value: number): void {
     if (value >>> 0 === value) return this.integer(value)
     const { bytes, at } = this
@@ -44,7 +50,7 @@ export class PackWriter {
     this.at = at + 9
   }
 
-  /** An integer of up to 32 bits, by its size. */
+  /** Writes an unsigned integer of up to 32 bits in its shortest encoding. */
   integer(value: number): void {
     const { bytes, at } = this
     if (value >>> 0 !== value) this.plain = false
@@ -66,7 +72,10 @@ export class PackWriter {
     }
   }
 
-  /** Text of ASCII up to 255 characters, as nearly all names are: no slot's own bound is lower. */
+  /**
+   * Writes ASCII text of up to 255 characters, which covers nearly all names. No slot has a lower limit, so none is
+   * checked.
+   */
   text(value: string, bytesMin: number = 0): void {
     const { bytes } = this
     const { length } = value

@@ -1,5 +1,6 @@
-// Writes histograms that were counted elsewhere as Prometheus text (format 0.0.4); prom-client can only count its own. Knows nothing
-// of what was measured. Invariant: buckets are cumulative and end in +Inf, whose value is the count.
+// Formats histograms that were recorded elsewhere as Prometheus text (format 0.0.4); prom-client can export only its
+// own.
+// Invariant: buckets are cumulative and end in +Inf, whose value is the count.
 
 import type { LatencyHistogram } from './latency.ts'
 

@@ -1,7 +1,8 @@
-// Latencies in fixed buckets, cheap enough for every request: an observation is one scan and three additions. Knows nothing of
-// Prometheus or HTTP. Invariant: `counts` has one place more than `bounds`, for what is above them all.
+// Latency histograms with fixed buckets, cheap enough for every request: an observation is one scan and three
+// additions.
+// Invariant: `counts` has one more entry than `bounds`, for values above the highest bound.
 
-/** Seconds, ascending. Loopback reads take fractions of a millisecond, time-outs up to a minute. */
+/** In seconds, ascending. Loopback reads take a fraction of a millisecond, and timeouts up to a minute. */
 const LATENCY_BOUNDS: readonly number[] = [
   0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 60,
 ]

@@ -1,4 +1,5 @@
-// How a room says something to the operator: structured fields and a constant sentence. Types only; pino fits and is handed in.
+// The logging interface of all modules: structured fields and a constant message. A pino logger satisfies it and is
+// injected.
 
 export interface Logger {
   debug(fields: object, message: string): void

@@ -1,16 +1,15 @@
-// Makes the one pino logger that a process hands to everything that speaks. Decides field names and what is masked; knows nothing
-// of what is logged. Invariant: a log line is one line of JSON, and no secret, context token or value stands in it.
+// Creates the process's pino logger and decides its field names and which fields are masked.
+// Invariant: a log line is one line of JSON and contains no secret, context token or stored value.
 
 import { type DestinationStream, type LevelWithSilent, type Logger, pino, stdTimeFunctions } from 'pino'
 
-/** What the rooms ask of a logger; pino's fits. */
 export type { Logger } from './log.ts'
 
 export interface LoggerOptions {
-  /** The member's name: `node` on every line. */
+  /** The member's name, logged as `node` on every line. */
   readonly node: string
   readonly level: LevelWithSilent
-  /** Receives each line. It must not throw: a log that cannot be written is no reason to stop. */
+  /** Receives each line. It must not throw, because a logging failure must not stop the node. */
   readonly destination: DestinationStream
 }
 

@@ -186,11 +186,9 @@ function addPartitions(set: MetricSet, source: MetricsSource): void {
   const samples: Sample[] = []
   for (const [partition, replicas] of ring?.preferenceLists.entries() ?? []) {
     if (!replicas.includes(self)) continue
-    const epochBounds = replicas
-      .filter((index) => index !== self)
-      .map((index) => roundMs.get(names[index] ?? '') ?? null)
-    if (epochBounds.length > 0 && !epochBounds.includes(null))
-      samples.push([{ partition }, Math.max(...epochBounds.map(Number)) / 1000])
+    const agesMs = replicas.filter((index) => index !== self).map((index) => roundMs.get(names[index] ?? '') ?? null)
+    if (agesMs.length > 0 && !agesMs.includes(null))
+      samples.push([{ partition }, Math.max(...agesMs.map(Number)) / 1000])
   }
   set.gauge(
     'quorate_partition_comparison_age_seconds',

@@ -1,5 +1,6 @@
-// The process's memory usage, also while no file descriptor is free. On Linux `process.memoryUsage()` opens a file in /proc, and throws
-// if it cannot. The engine's own figures need no file, so the last reading is then advanced by how much they have changed.
+// Reads the process's memory usage, even when no file descriptor is free. On Linux `process.memoryUsage()` opens a file
+// in /proc and throws if it cannot. V8's heap statistics need no file, so the last reading is then adjusted by their
+// change.
 
 import { getHeapStatistics } from 'node:v8'
 

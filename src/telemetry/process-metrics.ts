@@ -1,6 +1,6 @@
-// What the process that a node runs in says of itself: memory, and how late its event loop is. Decides names and buckets; knows nothing
-// of HTTP or Prometheus. Invariant: the delays are only ever added to, so that whoever reads them twice has the time between, whatever
-// others read meanwhile.
+// The memory usage and event loop delay of the process.
+// Invariant: the delay histogram is never reset, so any reader can subtract two readings without disturbing other
+// readers.
 
 import { type LatencyHistogram, LatencyRecorder } from './latency.ts'
 
@@ -11,14 +11,14 @@ export interface ProcessMetrics {
   /** Outside V8's heap, array buffers included. */
   readonly externalBytes: number
   readonly arrayBuffersBytes: number
-  /** By how much a timer of `DELAY_SAMPLE_MS` was late each time; without the timer's own time. */
+  /** How late a timer of `DELAY_SAMPLE_MS` fired, not counting the interval itself. */
   readonly eventLoopDelaySeconds: LatencyHistogram
 }
 
-/** As often as `perf_hooks.monitorEventLoopDelay` looks unless told otherwise. */
+/** The default resolution of `perf_hooks.monitorEventLoopDelay`. */
 export const DELAY_SAMPLE_MS = 10
 
-/** Six to each doubling, half a millisecond to eight seconds: a percentile read from them is at most an eighth too high. */
+/** Six buckets per doubling, from 0.5 ms to 8 s, so a percentile read from them is at most one eighth too high. */
 const DELAY_BOUNDS: readonly number[] = Array.from({ length: 6 * 14 + 1 }, (_, index) =>
   Number((0.0005 * 2 ** (index / 6)).toPrecision(4)),
 )
