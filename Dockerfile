@@ -1,11 +1,11 @@
 # One node of a cluster: `docker run -e QUORATE_NAME=node-0 -v quorate:/data -p 7480:7480 quorate:0.1.0`. The image needs no writable root
-# (`--read-only` works) and no init for itself; pass `--init` where other processes are started inside.
+# (`--read-only` works) and no init process; pass `--init` if you start other processes in the container.
 
 FROM node:24-bookworm-slim AS base
 WORKDIR /app
 COPY package.json package-lock.json .npmrc ./
 
-# No package here needs its install script: the runtime is the image's own.
+# No package needs its install script, because the base image supplies the Node.js runtime.
 FROM base AS build
 RUN npm ci --ignore-scripts --no-audit --no-fund
 COPY tsconfig.json ./
@@ -27,16 +27,16 @@ WORKDIR /app
 COPY --from=dependencies /app/node_modules ./node_modules
 COPY --from=build /app/dist ./dist
 COPY package.json LICENSE ./
-# Before VOLUME, so that a fresh volume takes over the owner.
+# Before VOLUME, so that a new volume inherits the owner.
 RUN mkdir /data && chown node:node /data
 USER node
 VOLUME /data
-# 7480: clients (HTTP). 7481: the other nodes; never publish it to the world.
+# 7480: clients (HTTP). 7481: peers; never expose it to the internet.
 EXPOSE 7480 7481
 STOPSIGNAL SIGTERM
-# Alive, and done with reading its log: from then on others reach it. Never "has joined": a scheduler that waits for "healthy" before it
-# lets a node be found would wait for ever. The start period holds the longest recovery (some 200,000 keys a second); it ends with the
-# first success. Then a minute without an answer counts, and no less: that a machine is busy is no reason to kill its node.
+# Healthy means that the node is alive and has replayed its write-ahead log, so peers can reach it. It must not mean "has joined": a
+# scheduler that publishes a node only once it is healthy would wait forever. The start period covers the longest recovery (about 200,000
+# keys per second) and ends at the first success. After that it takes a minute of failures, so that a busy machine does not lose its node.
 # The check reads QUORATE_PORT, so change the port with that variable. Like the node, it skips quotes and ignores a tcp:// service link.
 HEALTHCHECK --interval=5s --timeout=10s --start-period=30m --retries=12 \
   CMD ["node", "-e", "fetch(`http://127.0.0.1:${/^[^0-9a-z]*([0-9]+)/.exec(process.env.QUORATE_PORT)?.[1] ?? 7480}/healthz`, { signal: AbortSignal.timeout(9000) }).then((r) => r.json()).then((health) => process.exit(health.recovered ? 0 : 1), () => process.exit(1))"]

@@ -1,4 +1,5 @@
-// What is fixed about a bucket is settled with every member's word, and a proposal that comes to nothing holds nobody up.
+// The two-phase commit of a bucket's fixed settings: it needs every member's promise, and an abandoned proposal blocks
+// no member.
 
 import { expect, test } from 'vitest'
 import { DEFAULT_BUCKET } from '../../src/core/membership/bucket-settings.ts'
@@ -13,7 +14,7 @@ const NAMES = ['x', 'y', 'z']
 interface Member {
   readonly primary: MemoryPrimary
   registry: BucketRegistry
-  /** Before this member answers a proposal. */
+  /** Runs before this member answers a message. */
   onAsked: () => unknown
   reachable: boolean
 }
@@ -59,14 +60,14 @@ function registryOf(primary: MemoryPrimary, members: readonly Member[]): BucketR
 const versionsOf = (members: readonly Member[]): number[] =>
   members.map(({ registry }) => registry.settingsOf('b').version)
 
-test('settled with everybody, it is the same everywhere', async () => {
+test('finalized settings are the same on every member', async () => {
   const members = await registries()
   expect(await members[0]!.registry.change('b', { n: 2 })).toMatchObject({ type: 'ok' })
   expect(members.map(({ registry }) => registry.settingsOf('b').settings.n)).toEqual([2, 2, 2])
   expect(new Set(versionsOf(members)).size).toBe(1)
 })
 
-test('while it is being settled nothing is built on it', async () => {
+test('a bucket is not served while it is being finalized', async () => {
   const members = await registries()
   const seen: number[][] = []
   members[2]!.onAsked = () => seen.push(versionsOf(members))
@@ -74,7 +75,7 @@ test('while it is being settled nothing is built on it', async () => {
   expect(seen[0]!.slice(0, 2)).toEqual([NOT_FINALIZED, NOT_FINALIZED])
 })
 
-test('where somebody holds keys it is fixed, and everybody serves on at once', async () => {
+test('a change of a fixed setting is refused if a member holds keys, and all members resume serving at once', async () => {
   const members = await registries()
   await members[2]!.primary.receive(
     { partition: 3, bucket: 'b', key: 'k' },
@@ -84,14 +85,14 @@ test('where somebody holds keys it is fixed, and everybody serves on at once', a
   expect(versionsOf(members)).toEqual([0, 0, 0])
 })
 
-test('without every word it is not settled, and those that were heard serve on at once', async () => {
+test('a change of a fixed setting is refused if a member is unreachable, and the others resume serving at once', async () => {
   const members = await registries()
   members[2]!.reachable = false
   expect(await members[0]!.registry.change('b', { n: 2 })).toEqual({ type: 'members-unreachable', members: ['z'] })
   expect(versionsOf(members)).toEqual([0, 0, 0])
 })
 
-test('whoever changes a bucket that is being settled waits until it is', async () => {
+test('a change to a bucket that is being finalized waits for the outcome', async () => {
   const members = await registries()
   let other: Promise<unknown> = Promise.resolve()
   members[2]!.onAsked = () => {
@@ -102,13 +103,12 @@ test('whoever changes a bucket that is being settled waits until it is', async (
   expect(await other).toMatchObject({ type: 'ok', settings: { n: 2, r: 'one' } })
 })
 
-/** As after a crash: what was in memory is gone. */
+/** Simulates a crash: only the stored state survives. */
 function restart(member: Member, members: readonly Member[]): void {
   member.registry = registryOf(member.primary, members)
 }
 
-// Found by seed 175: the bucket was refused for as long as who had settled it was out of reach.
-test('a promise whose end was lost to damage does not outlast the settings that came of it', async () => {
+test('a promise whose release was lost to corruption is dropped if the settings were committed', async () => {
   const members = await registries()
   const [finalizer, corrupted, last] = members as [Member, Member, Member]
   const { storage } = corrupted.primary
@@ -120,7 +120,7 @@ test('a promise whose end was lost to damage does not outlast the settings that 
   expect(corrupted.registry.settingsOf('b')).toEqual(finalizer.registry.settingsOf('b'))
 })
 
-test('who settles it dies before he tells anybody: the others find out that nothing came of it', async () => {
+test('if the proposer crashes before its decision reaches any member, the others abandon the proposal', async () => {
   const members = await registries()
   const [finalizer, ...others] = members as [Member, ...Member[]]
   const { storage } = finalizer.primary
@@ -134,7 +134,7 @@ test('who settles it dies before he tells anybody: the others find out that noth
   expect(versionsOf(others)).toEqual([NOT_FINALIZED, NOT_FINALIZED])
   for (const member of others) await member.registry.tick()
   expect(versionsOf(others)).toEqual([0, 0])
-  // He may have told somebody, and asks.
+  // The proposer cannot know whether its decision arrived, so it has to ask.
   restart(finalizer, members)
   expect(versionsOf([finalizer])).toEqual([NOT_FINALIZED])
   finalizer.reachable = true
@@ -142,12 +142,12 @@ test('who settles it dies before he tells anybody: the others find out that noth
   expect(versionsOf(members)).toEqual([0, 0, 0])
 })
 
-test('… or that one of them has it, and then it is so everywhere', async () => {
+test('if the proposer crashes after one member has committed, all members commit', async () => {
   const members = await registries()
   const [finalizer, reported, waiting] = members as [Member, Member, Member]
   let asked = 0
   waiting.onAsked = () => {
-    // His word he has given; what came of it he does not hear.
+    // This member makes its promise but never receives the decision.
     if (++asked === 1) return
     finalizer.reachable = false
     throw new QuorateError('timeout', 'z')
@@ -164,7 +164,7 @@ test('… or that one of them has it, and then it is so everywhere', async () =>
   expect(new Set(versionsOf(members)).size).toBe(1)
 })
 
-test('a decision that comes when all have given it up is taken by nobody', async () => {
+test('a decision that arrives after all members have abandoned the attempt is rejected', async () => {
   const members = await registries()
   const [finalizer, ...others] = members as [Member, ...Member[]]
   const { storage } = finalizer.primary
@@ -179,13 +179,12 @@ test('a decision that comes when all have given it up is taken by nobody', async
   expect(versionsOf(members)).toEqual([0, 0, 0])
 })
 
-// Found by a review: he served it by other settings than the two.
-test('… nor is his proposal, where it comes only then', async () => {
+test('members agree on the settings when a proposal arrives only after a status query has abandoned it', async () => {
   const members = await registries()
   const [finalizer, heard, slow] = members as [Member, Member, Member]
   slow.onAsked = () => {
     slow.onAsked = () => {}
-    // Before the proposal is read there.
+    // This runs before the slow member reads the proposal.
     finalizer.reachable = false
     return heard.registry.tick().then(() => (finalizer.reachable = true))
   }
@@ -194,7 +193,7 @@ test('… nor is his proposal, where it comes only then', async () => {
   expect(new Set(versionsOf(members)).size).toBe(1)
 })
 
-test('who dies while he settles it has settled nothing, and says so when he is back', async () => {
+test('a proposer that crashes before deciding reports the proposal as abandoned after its restart', async () => {
   const members = await registries()
   const [finalizer, ...others] = members as [Member, ...Member[]]
   others[1]!.onAsked = () => (finalizer.reachable = false)
@@ -208,7 +207,7 @@ test('who dies while he settles it has settled nothing, and says so when he is b
   expect(versionsOf(members)).toEqual([0, 0, 0])
 })
 
-test('who has lost his disk since is not believed alone: he may have told another', async () => {
+test('a proposer that has lost its disk cannot report the outcome, so the other members are asked', async () => {
   const members = await registries()
   const [finalizer, reported, waiting] = members as [Member, Member, Member]
   finalizer.primary.storage.synced = () => {
@@ -228,7 +227,7 @@ test('who has lost his disk since is not believed alone: he may have told anothe
   expect(waiting.registry.settingsOf('b').settings.n).toBe(2)
 })
 
-test('of two changes at once none is lost', async () => {
+test('neither of two concurrent changes is lost', async () => {
   const members = await registries()
   const changes = [members[0]!.registry.change('b', { w: 'all' }), members[1]!.registry.change('b', { ttlSeconds: 60 })]
   for (const outcome of await Promise.all(changes)) expect(outcome).toMatchObject({ type: 'ok' })

@@ -1,4 +1,4 @@
-// One clock that is wrong must not be blamed on all the others, neither by readiness nor by the figure that alerts look at.
+// One wrong clock must not be blamed on the other nodes, either by readiness or by the metric that alerts use.
 
 import { describe, expect, it } from 'vitest'
 import { ClockWatch } from '../../src/cluster/clock-watch.ts'
@@ -20,7 +20,7 @@ describe('the clock watch', () => {
     expect(metrics(watchWith())).toEqual({ offsetMs: 0, isOff: false })
   })
 
-  it('tells an offset beyond the bound exactly when the node does not serve', () => {
+  it('reports an offset beyond the bound exactly when the node does not serve', () => {
     for (let peers = 1; peers <= 6; peers++)
       for (let away = 0; away <= peers; away++) {
         const watch = watchWith(...Array.from({ length: peers }, (_, i) => (i < away ? -700 - i : i)))
@@ -29,11 +29,11 @@ describe('the clock watch', () => {
   })
 
   it.for([
-    ['towards the peer is believed at once', 2000, 1990, { offsetMs: 10, isOff: false }],
-    ['that is too short leaves it off', 2000, 1000, { offsetMs: 1000, isOff: true }],
-    ['that is too long leaves it off', -2000, -3000, { offsetMs: 1000, isOff: true }],
+    ['towards the peer counts at once', 2000, 1990, { offsetMs: 10, isOff: false }],
+    ['that is too small leaves the clock off', 2000, 1000, { offsetMs: 1000, isOff: true }],
+    ['that is too large leaves the clock off', -2000, -3000, { offsetMs: 1000, isOff: true }],
     ['away from the peer counts at once', 5, 60_000, { offsetMs: 59_995, isOff: true }],
-  ] as const)('a step of the own clock %s', ([, offsetMs, stepMs, expected]) => {
+  ] as const)('a step of the local clock %s', ([, offsetMs, stepMs, expected]) => {
     let [now, wall] = [0, 1_000_000]
     const watch = new ClockWatch(BOUND_MS, { now: () => wall, monotonic: () => now })
     watch.sample('peer', offsetMs, 1)
@@ -42,7 +42,7 @@ describe('the clock watch', () => {
     expect(metrics(watch)).toEqual(expected)
   })
 
-  it('forgets peers that it has not heard of late', () => {
+  it('ignores peers without a recent sample', () => {
     let now = 0
     const watch = new ClockWatch(BOUND_MS, { now: () => now, monotonic: () => now })
     watch.sample('gone', 900, 1)

@@ -23,7 +23,7 @@ const initialMembers = Array.from({ length: 100 }, (_, i) => ({
 }))
 const TABLE = MemberTable.formed(uuidOf(1000), { clusterName: 'test', partitions: 1024, defaults: '' }, initialMembers)
 
-test('rumours and news come back as they were', () => {
+test('rumors and table deltas survive a round trip', () => {
   const moved = TABLE.announce({ ...initialMembers[7]!, clientAddress: 'elsewhere:1' }) as MemberTable
   const news = moved.since(TABLE)
   fc.assert(
@@ -35,7 +35,7 @@ test('rumours and news come back as they were', () => {
   )
 })
 
-test('news hold what has changed and little more, and make an older table the newest', () => {
+test('a delta holds little more than the changes, and brings an older table up to date', () => {
   let now = TABLE
   for (const initialMember of initialMembers.slice(0, 3))
     now = now.announce({ ...initialMember, peerAddress: 'elsewhere:1' }) as MemberTable
@@ -45,11 +45,11 @@ test('news hold what has changed and little more, and make an older table the ne
   expect(news.members).toHaveLength(3)
   expect(packNews(news).length * 10).toBeLessThan(now.encode().length)
   expect((TABLE.merge(MemberTable.decode(news.encode())) as MemberTable).revision).toBe(now.revision)
-  // Where nothing has changed, too.
+  // An empty delta changes nothing.
   expect((now.merge(now.since(now)) as MemberTable).revision).toBe(now.revision)
 })
 
-test('any other bytes are malformed or gossip, nothing else, and a few never become very many', () => {
+test('arbitrary bytes either decode or throw MalformedBytes, and decompression is bounded', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
       try {

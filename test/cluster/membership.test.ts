@@ -1,4 +1,5 @@
-// When a new storage may take a known name's place, and what a failed disk does to a table that peers bring.
+// How a node forms, joins and leaves a cluster, when a new storage may replace a member, and how tables from peers are
+// handled.
 
 import { expect, test } from 'vitest'
 import type { Identity } from '../../src/core/membership/identity.ts'
@@ -44,7 +45,7 @@ function membershipOf(self: Identity, storage: Storage, deps: Partial<Membership
   })
 }
 
-test('a weight or zone that the node is started with anew becomes a change of members', async () => {
+test('restarting with a new weight or zone proposes a membership change', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const { storage } = primary!
   const started = async (zone: string): Promise<MemberTable> => {
@@ -58,12 +59,12 @@ test('a weight or zone that the node is started with anew becomes a change of me
   expect((await started('')).transitions.changes).toEqual([])
   const changes = [{ type: 'set', name: 'x', weight: 1, zone: 'west' }]
   expect((await started('west')).transitions.changes).toEqual(changes)
-  // Started so again, it says nothing more: what was changed meanwhile by a request is to stay.
+  // A restart with the same zone proposes nothing, so that a change made through the API in the meantime would stay in
+  // force.
   expect((await started('west')).transitions.changes).toEqual(changes)
 })
 
-// Found by a review: the next start saw no difference any more.
-test('… also where the node died before it could ask for the change', async () => {
+test('a new zone is still proposed if the node crashed before it could propose it', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const { storage } = primary!
   storage.setCatalog('members', TABLE.encode())
@@ -98,23 +99,23 @@ async function takesPlace(membership: Membership, isOverdue: boolean): Promise<b
   return membership.belongs
 }
 
-test('with every other member linked the place is free', async () => {
+test('a replacement proceeds once all other members are linked', async () => {
   const { membership } = await joiningNode(['y', 'z'])
   expect(await takesPlace(membership, false)).toBe(true)
   expect(membership.table?.storageOf('x')).toBe(NEW_X.storage)
 })
 
-test('a member that cannot be asked is waited for, but not for ever', async () => {
+test('a replacement waits for an unreachable member, but only until it is overdue', async () => {
   const { membership } = await joiningNode(['z'])
   expect(await takesPlace(membership, false)).toBe(false)
   expect(await takesPlace(membership, true)).toBe(true)
 })
 
-test('one that says that the old storage is alive is not passed over', async () => {
+test('a replacement does not proceed while a member reports that the old storage is alive', async () => {
   const { membership, time, fatal } = await joiningNode(['z'])
   time.ms = 3000
   membership.onGoodbye('y', 'name-taken', 'x is alive')
-  // Others who do not hear it let the newcomer in all the same.
+  // Members that cannot reach the old storage still admit the replacement.
   membership.onLinked('z')
   time.ms = 5000
   expect(await takesPlace(membership, true)).toBe(false)
@@ -123,8 +124,7 @@ test('one that says that the old storage is alive is not passed over', async () 
   expect(fatal).toHaveLength(1)
 })
 
-// Found by seed 8251: it was turned away as replaced, and ended; the others waited for its word for ever.
-test('a leaver is heard out that brings the last word on its leaving with a storage that damage has made new', async () => {
+test('a leaving member that brings its final acknowledgement is admitted, even if corruption has changed its storage identity', async () => {
   const [primary] = await memoryPrimaries(['y'])
   let transitions = TABLE.transitions.propose('x', { type: 'leave', name: 'x' })
   for (const name of [...TABLE.names, 'y', 'z']) transitions = transitions.acknowledge(name)
@@ -140,8 +140,8 @@ test('a leaver is heard out that brings the last word on its leaving with a stor
   expect(y.table?.names).toEqual(['y', 'z'])
 })
 
-// Found by seed 7727: a copy of a running member served, since the last who answered it had let it in; five others had not.
-test('a name is contested until who refused it takes that back, or has long been silent', async () => {
+// A clone must not start serving just because the last member to answer has admitted it.
+test('a name is contested until the refusing member admits the node or its refusal expires', async () => {
   const [primary] = await memoryPrimaries(['x'])
   primary!.storage.setCatalog('members', TABLE.encode())
   let now = 0
@@ -157,7 +157,7 @@ test('a name is contested until who refused it takes that back, or has long been
   expect(copy.isContested).toBe(false)
 })
 
-test('a newcomer is turned away while any member reaches the old storage, though this one does not', async () => {
+test('a replacement is refused while another member reaches the old storage, even if this one does not', async () => {
   const [primary] = await memoryPrimaries(['y'])
   let elsewhere: string | null = X.storage
   const y = membershipOf(Y, primary!.storage, { heardElsewhere: () => elsewhere })
@@ -168,7 +168,7 @@ test('a newcomer is turned away while any member reaches the old storage, though
   expect(y.admit(hello).accept).toBe(true)
 })
 
-test('a table that comes when the disk has failed stops the node, and throws at no peer', async () => {
+test('a table that arrives after the disk has failed stops the node without throwing into the link', async () => {
   const { membership, fatal, storage } = await joiningNode(['y', 'z'])
   await takesPlace(membership, false)
   await storage.close()
@@ -183,8 +183,7 @@ test('a table that comes when the disk has failed stops the node, and throws at 
   expect(fatal).toHaveLength(1)
 })
 
-// Found by an operator's audit: they waited for a second name for ever.
-test('of two founders with one name one goes', async () => {
+test('of two initial members with the same name, one stops', async () => {
   const fatal: string[] = []
   const time = { ms: 0 }
   const [first, second] = await Promise.all(
@@ -201,10 +200,9 @@ test('of two founders with one name one goes', async () => {
   const refused = first!.admit(helloOf(NEW_X, second!.encoded))
   if (refused.accept) throw new Error('accepted')
   for (time.ms of [0, 2000, 5000]) second!.onGoodbye(null, refused.reason, refused.detail)
-  expect(fatal).toEqual([expect.stringContaining('is called x too')])
+  expect(fatal).toEqual([expect.stringContaining('is also named x')])
 })
 
-// Found by an operator's audit: a node took another's directory for its own, and the other one was shut out as its predecessor.
 test('a storage that belongs to another member is refused, by the node itself and by the others', async () => {
   const started = (self: Identity, storage: Storage): Membership => {
     const membership = membershipOf(self, storage)
@@ -214,10 +212,10 @@ test('a storage that belongs to another member is refused, by the node itself an
   const [primary, other] = await memoryPrimaries(['x', 'y', 'z'])
   started(X, primary!.storage).receive('y', { type: 'formed', table: TABLE })
   expect(() => started(Y, primary!.storage)).toThrow('this storage belongs to x: start it under that name')
-  // Also where the identity is new, after damage.
+  // The same holds when corruption has given the storage a new identity.
   expect(() => started(identity('y', '8'), primary!.storage)).toThrow('belongs to x')
   expect(started(X, primary!.storage).table?.storageOf('x')).toBe(X.storage)
-  // One that never heard of a cluster is somebody's too.
+  // A storage that has never joined a cluster has an owner too.
   started(X, other!.storage)
   expect(() => started(Y, other!.storage)).toThrow('belongs to x')
   const z = started(Z, (await memoryPrimaries(['z']))[0]!.storage)
@@ -227,7 +225,7 @@ test('a storage that belongs to another member is refused, by the node itself an
   expect(z.admit(hello)).toMatchObject({ accept: false, reason: 'name-taken' })
 })
 
-test('after many changes it is written down where keys lie, and a later start goes on from there', async () => {
+test('placements are cached after many changes, and give the same result at the next start', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const { storage } = primary!
   let { transitions } = TABLE
@@ -248,8 +246,8 @@ test('after many changes it is written down where keys lie, and a later start go
   expect(primariesAfterStart()).toEqual(primaries)
 })
 
-// Found by a review: one stale address ended a node that had found its cluster.
-test('a stranger’s cluster is believed in only where nobody else is found for long', async () => {
+// One stale address must not stop a node that has found its cluster.
+test('wrong-cluster refusals stop a node only if they persist and it has found no cluster', async () => {
   const [primary] = await memoryPrimaries(['x'])
   const alone = (): { membership: Membership; time: { ms: number }; fatal: QuorateError[] } => {
     const [time, fatal] = [{ ms: 0 }, [] as QuorateError[]]
@@ -267,7 +265,7 @@ test('a stranger’s cluster is believed in only where nobody else is found for 
   }
 })
 
-test('after an older disk was put back this node’s own addresses are told again', async () => {
+test('after a restore from an older disk, the node announces its addresses again', async () => {
   const [primary] = await memoryPrimaries(['x'])
   primary!.storage.setCatalog('members', TABLE.encode())
   const here = { ...X, peerAddress: 'here:7481', clientAddress: 'here:7480' }
@@ -280,11 +278,11 @@ test('after an older disk was put back this node’s own addresses are told agai
   expect(membership.table?.member('x')).toMatchObject({ peerAddress: 'here:7481', addressVersion: 5 })
 })
 
-// Found by a review: he had agreed on the change as it was, and died before he told anybody.
-test('who is taken out of a change brings the others back to nothing that they have gone on from', async () => {
+// Member z acknowledged the change in its original form and crashed before publishing that.
+test('the table of a forcibly removed member cannot revive a step that the others have moved past', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   primary!.storage.setCatalog('members', TABLE.encode())
-  const membership = membershipOf(X, primary!.storage, { heard: () => 'somebody' })
+  const membership = membershipOf(X, primary!.storage, { heard: () => 'some storage' })
   membership.load()
   const set = { type: 'set', name: 'x', weight: 2, zone: '' } as const
   await membership.propose(set)
@@ -298,8 +296,8 @@ test('who is taken out of a change brings the others back to nothing that they h
   expect(membership.table!.transitions.step).toBe('switching')
 })
 
-// Found by a review: far from them they founded another cluster.
-test('who is passed over by founders waits to be taken in, and founds only where that takes too long', async () => {
+// Otherwise the remaining nodes would form a second cluster.
+test('a node that the initial members left out waits to be added, and freezes its own view only after a timeout', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const [A, B, C, D, E, F] = ['a', 'b', 'c', 'd', 'e', 'f'].map((name, i) => identity(name, String(i + 1))) as [
     ...[Identity, Identity, Identity, Identity, Identity, Identity],
@@ -316,13 +314,13 @@ test('who is passed over by founders waits to be taken in, and founds only where
   for (const initialMember of [A, B, C]) receive(initialMember, A, B, C)
   for (const other of [E, F]) receive(other, other)
   for (; now < 4000; now += 100) await membership.entry?.form()
-  expect(membership.waitingFor).toContain('enough are here')
+  expect(membership.waitingFor).toContain('all expected members are present')
   await membership.entry?.form()
   expect(membership.waitingFor).toContain('waiting for e, f')
 })
 
-// Found by the simulator (seed 801273): the one whom it had told lost his storage before he met the others, who waited for ever.
-test('who has left stays until a second member knows it, though all others are away', async () => {
+// A single informed member could lose its storage before it meets the others, which would then wait forever.
+test('a node that has left keeps running until a second member knows it, even if all others are unreachable', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   primary!.storage.setCatalog('members', TABLE.encode())
   const fatal: string[] = []
@@ -339,8 +337,8 @@ test('who has left stays until a second member knows it, though all others are a
   expect(fatal).toEqual(['left'])
 })
 
-// Found at the crash point staying:114: a member that was started again had settled the change, and the leaver ended as one who is refused.
-test('who has said his last word, and is a member no more for two others, has left', async () => {
+// The other members have committed the departure, so their refusals mean success rather than an error.
+test('a node that has sent its final acknowledgement has left once two members refuse it as unknown', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const proposed = TABLE.transitions.propose('y', { type: 'leave', name: 'y' })
   const reported = [...proposed.participants, 'y'].reduce((now, name) => now.acknowledge(name), proposed)

@@ -1,4 +1,4 @@
-// A name that somebody else is heard under: for how long it is waited, and what ends the wait.
+// How long a node tolerates refusals because its name is taken, and what restarts that period.
 
 import { expect, test } from 'vitest'
 import { PersistentRefusal } from '../../src/cluster/persistent-refusal.ts'
@@ -16,14 +16,18 @@ function refusedAt(...times: readonly (number | 'accepted')[]): boolean {
 }
 
 test.each([
-  ['a predecessor that died without a word is still heard for a while', [0, 400, 1000], false],
-  ['who is heard longer than the dead are lives', [0, 400, 1001], true],
-  ['refused once, and again after a long time: two matters', [0, 10_001], false],
-  ['where a member has let this node in since, another one may not have heard yet', [0, 'accepted', 1001], false],
-  ['and if it goes on all the same, the name is taken', [0, 'accepted', 1001, 2002], true],
+  [
+    'refusals within the failure timeout are tolerated, since a crashed predecessor may still seem alive',
+    [0, 400, 1000],
+    false,
+  ],
+  ['refusals that outlast the failure timeout are final', [0, 400, 1001], true],
+  ['two refusals far apart are separate series', [0, 10_001], false],
+  ['an admission restarts the series', [0, 'accepted', 1001], false],
+  ['refusals that persist after an admission are final', [0, 'accepted', 1001, 2002], true],
 ] as const)('%s', (_, times, isTaken) => expect(refusedAt(...times)).toBe(isTaken))
 
-test('contested as long as somebody said so lately', () => {
+test('a node counts as refused for one failure timeout after the last refusal', () => {
   const claim = new PersistentRefusal(SILENCE_MS)
   expect(claim.isRefused(0)).toBe(false)
   claim.refuse(0)

@@ -1,4 +1,4 @@
-// Which source wins, what is refused, and that all of it is told at once.
+// The precedence of sources, the validation of values, and that all errors are reported together.
 
 import { describe, expect, it } from 'vitest'
 import fc from 'fast-check'
@@ -37,7 +37,7 @@ function complaints(given: Given): string[] {
 describe('precedence', () => {
   const file = { configFile: 'q.json', files: { 'q.json': '{"port": 1000, "zone": "file", "weight": 3}' } }
 
-  it('takes flags before the environment, that before the file, and that before the defaults', () => {
+  it('prefers flags, then the environment, then the file, then the defaults', () => {
     const { settings, provenance } = effective({
       ...file,
       env: { QUORATE_PORT: '2000', QUORATE_ZONE: 'env' },
@@ -72,7 +72,7 @@ describe('precedence', () => {
     }
   })
 
-  it('reads a variable from the file that its _FILE twin names, without the line end', () => {
+  it('reads a value from the file that its _FILE variable names, without the line ending', () => {
     const { settings, provenance } = effective({
       env: { QUORATE_SECRET_FILE: '/run/s' },
       files: { '/run/s': 'new,old\n' },
@@ -81,7 +81,7 @@ describe('precedence', () => {
     expect(provenance.secret.from).toBe('QUORATE_SECRET_FILE=/run/s')
   })
 
-  it('treats data and memory as one choice that the more important source makes', () => {
+  it('treats data and memory as one choice, made by the source with the higher precedence', () => {
     expect(effective({ flags: { memory: true }, env: { QUORATE_DATA: '/data' } }).settings).toMatchObject({
       memory: true,
       data: null,
@@ -140,7 +140,7 @@ describe('values', () => {
 })
 
 describe('violations', () => {
-  it('are told all together, whichever source they stand in', () => {
+  it('are reported together, from all sources', () => {
     const reported = complaints({
       flags: { port: '99999', logLevel: 'loud' },
       env: { QUORATE_PROT: '1', QUORATE_WEIGHT: 'heavy', QUORATE_ZONE_FILE: '/gone' },
@@ -152,7 +152,7 @@ describe('violations', () => {
     expect(reported).toHaveLength(expected.length)
   })
 
-  it('hold against a file that it is empty, or a node would go without its secret', () => {
+  it('include an empty _FILE file, which would leave a node without its secret', () => {
     const reported = complaints({ env: { QUORATE_SECRET_FILE: '/run/s' }, files: { '/run/s': '\n' } })
     expect(reported).toEqual(['QUORATE_SECRET_FILE: /run/s is empty'])
   })
@@ -161,24 +161,24 @@ describe('violations', () => {
     expect(complaints({ env: { QUORATE_PROT: '1' } })[0]).toContain('did you mean QUORATE_PORT?')
   })
 
-  it('count also where another source outvotes the wrong value', () => {
+  it('include an invalid value that another source overrides', () => {
     expect(complaints({ flags: { port: '1' }, env: { QUORATE_PORT: 'x' } })).toEqual([
       expect.stringContaining('QUORATE_PORT'),
     ])
   })
 
-  it('do not count what the command line itself reads', () => {
+  it('exclude the variables that only the command line reads', () => {
     expect(complaints({ env: { QUORATE_URL: 'x', QUORATE_CONFIG: 'y', QUORATE_TEST_X: '1', OTHER: '1' } })).toEqual([])
   })
 
-  it('hold between settings too', () => {
+  it('include rules that span several settings', () => {
     expect(complaints({ flags: { port: '7481' } })).toEqual([expect.stringContaining('both 7481')])
     expect(complaints({ flags: { heartbeatMs: '1500' } })).toEqual([expect.stringContaining('two heartbeats')])
     expect(complaints({ flags: { valueBytesMax: '8MiB' } })).toEqual([expect.stringContaining('siblingBytesMax')])
-    expect(complaints({ flags: { expect: '3' } })).toEqual([expect.stringContaining('join names nobody')])
+    expect(complaints({ flags: { expect: '3' } })).toEqual([expect.stringContaining('join is empty')])
   })
 
-  it('say what is wrong with the file itself', () => {
+  it('say what is wrong with the config file itself', () => {
     expect(complaints({ configFile: 'q.json' })).toEqual(['q.json cannot be read (ENOENT)'])
     expect(complaints({ configFile: 'q.json', files: { 'q.json': '{' } })).toEqual([
       expect.stringContaining('is not JSON'),

@@ -4,7 +4,7 @@ rule_files: [../../scripts/deploy/monitoring/alerts.yml]
 evaluation_interval: 1m
 
 tests:
-  - name: one request of fifty fails, for two hours
+  - name: one request in fifty fails for two hours
     interval: 1m
     input_series:
       - series: quorate_http_request_duration_seconds_count{instance="a", route="/v1/kv/:bucket/:key", method="PUT", class="2xx"}
@@ -17,7 +17,7 @@ tests:
         values: 1x300
     alert_rule_test:
       - { alertname: QuorateFailingFast, eval_time: 59m }
-      # Two per cent are twenty times what the objective allows: within the hour.
+      # 2% is twenty times what the objective allows, so the alert fires within an hour.
       - alertname: QuorateFailingFast
         eval_time: 150m
         exp_alerts:
@@ -29,7 +29,7 @@ tests:
       - { alertname: QuorateFailingFast, eval_time: 215m }
       - { alertname: QuorateSlowFast, eval_time: 150m }
 
-  - name: one member is away, then a second one
+  - name: one member is unreachable, then a second one
     interval: 1m
     input_series:
       - { series: 'quorate_peer_reachable{instance="a", peer="b"}', values: 1x4 0x40 }
@@ -67,7 +67,7 @@ tests:
               summary: 'host-1 refuses writes because its storage is full'
               do: The quorate_storage_lacks_* metrics name the resource. Raise its limit, delete data or add a node.
 
-  - name: all are restarted, one after the other; later one crashes every four minutes
+  - name: all nodes restart in turn; later one crashes every four minutes
     interval: 1m
     input_series:
       - { series: 'quorate_peer_reachable{instance="a", peer="b"}', values: '1x4 0 1x60' }
@@ -125,7 +125,7 @@ tests:
               do: 'Run quorate cluster. An unreachable member is the usual cause.'
       - { alertname: QuorateNotCompared, eval_time: 50m }
 
-  - name: c is away and comes back; b is never compared, though it is there
+  - name: c is down and comes back; b is reachable but never synced
     interval: 1m
     input_series:
       - { series: 'quorate_peer_reachable{instance="a", peer="c"}', values: 0x25 1x30 }
@@ -158,7 +158,7 @@ tests:
       - { series: 'quorate_hint_bytes{instance="c"}', values: 0x30 }
       - { series: 'quorate_storage_memory_bytes_max{instance="c"}', values: 1000x30 }
       - { series: 'quorate_storage_addresses_used{instance="c"}', values: 0.95x30 }
-      # a: half of its limit, and hardly anything is free. b has no limit, c is near it.
+      # a uses half of its disk budget, but its file system is nearly full. b has no budget; c is near its budget.
       - { series: 'quorate_storage_disk_used_bytes{instance="a"}', values: 90x30 }
       - { series: 'quorate_storage_disk_free_bytes{instance="a"}', values: 10x30 }
       - { series: 'quorate_storage_disk_bytes_max{instance="a"}', values: 180x30 }
@@ -196,9 +196,9 @@ tests:
           - exp_labels: { severity: ticket, instance: a, node: host-1 }
             exp_annotations:
               summary: host-1 has used 90% of its disk
-              do: &room Add a node or free disk space on that host.
+              do: &capacity Add a node or free disk space on that host.
           - exp_labels: { severity: ticket, instance: c, node: host-3 }
-            exp_annotations: { summary: host-3 has used 95% of its disk, do: *room }
+            exp_annotations: { summary: host-3 has used 95% of its disk, do: *capacity }
 
   - name: one clock is 300 ms off and another 200 ms
     interval: 1m

@@ -1,4 +1,4 @@
-// Reads a Dockerfile into stages of instructions, as far as ours goes. Decides nothing about what they do.
+// Parses a Dockerfile into stages of instructions. It supports only the syntax that this project's Dockerfile uses.
 
 export interface Instruction {
   readonly word: string
@@ -31,14 +31,14 @@ export function readDockerfile(text: string): readonly Stage[] {
   return stages
 }
 
-/** What the last instruction of this word says; the latest wins, as there. */
+/** The argument of the last instruction of this kind, which is the one that Docker uses. */
 export function last(stage: Stage, word: string): string {
   const found = stage.instructions.findLast((instruction) => instruction.word === word)
   if (found === undefined) throw new Error(`the Dockerfile has no ${word}`)
   return found.rest
 }
 
-/** The exec form: a JSON array, behind whatever options there are. */
+/** Parses the exec form: a JSON array after any options. */
 export function execForm(rest: string): readonly string[] {
   const words: unknown = JSON.parse(rest.slice(rest.indexOf('[')))
   if (!Array.isArray(words)) throw new Error(`not in exec form: ${rest}`)

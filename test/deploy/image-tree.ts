@@ -1,6 +1,7 @@
-// The file tree that the Dockerfile describes, made without an engine: each instruction is carried out as it stands, in a root of its own that
-// has this machine's programs in place of the base image's. Everything is mounted in one private namespace and gone with the process that
-// holds it. Invariant: once built, nothing in it can be written but the volume.
+// Builds the file tree that the Dockerfile describes without a container engine. Each instruction is executed in a
+// separate root that has this machine's programs in place of the base image's. All mounts are in one private namespace
+// and disappear with the process that holds it.
+// Invariant: once the tree is built, only the volume is writable.
 
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
@@ -10,7 +11,7 @@ import { basename, dirname, join, resolve } from 'node:path'
 import { execForm, last, readDockerfile, type Stage } from './dockerfile.ts'
 
 const CLONE = resolve(import.meta.dirname, '../..')
-/** Where the runtime of the base image is: this clone's own. */
+/** The Node.js runtime of this checkout, which takes the place of the base image's. */
 const RUNTIME = '/runtime'
 
 export interface Ran {
@@ -20,11 +21,11 @@ export interface Ran {
 
 export class ImageTree {
   readonly #folder = mkdtempSync(join(tmpdir(), 'quorate-image-'))
-  /** Its namespaces are those of the container: mounts, and a network with nothing but a loopback. */
+  /** The process that holds the container's namespaces: its mounts, and a network with only a loopback interface. */
   readonly #holder: ChildProcess
   readonly #stages: readonly Stage[]
   readonly #image: Stage
-  /** A stage goes on where the one before it ended. */
+  /** Each stage continues from the result of the previous one. */
   readonly #directories = new Map<string, string>()
 
   constructor() {
@@ -38,14 +39,17 @@ export class ImageTree {
     for (const stage of this.#stages) this.#buildStage(stage)
     const root = this.#rootOf(this.#image.name)
     const volume = join(root, last(this.#image, 'VOLUME'))
-    // A new volume takes over what the image has there.
+    // A new volume inherits what the image has at its mount point.
     const fresh = join(this.#folder, 'volume')
     this.#inside(`cp -a ${volume} ${fresh}
       mount --rbind ${root} ${root} && mount -o remount,ro,bind ${root}
       mount --bind ${fresh} ${volume}`)
   }
 
-  /** As the image's user, with its settings, in its directory; what the engine does for the command and for each health check. */
+  /**
+   * Runs with the image's user, environment and working directory, as the engine does for the command and for each
+   * health check.
+   */
   command(words: readonly string[]): readonly string[] {
     const env = this.#image.instructions.filter(({ word }) => word === 'ENV').flatMap(({ rest }) => rest.split(/\s+/))
     const user = last(this.#image, 'USER')
@@ -56,7 +60,7 @@ export class ImageTree {
     ]
   }
 
-  /** What a container of this image runs. */
+  /** The command that a container of this image runs. */
   get entry(): readonly string[] {
     return [...execForm(last(this.#image, 'ENTRYPOINT')), ...execForm(last(this.#image, 'CMD'))]
   }
@@ -111,9 +115,9 @@ export class ImageTree {
     const to = join(directory, words.pop() ?? '')
     for (const from of words) {
       const source = join(stage === undefined ? CLONE : this.#rootOf(stage), from)
-      // A directory's content is copied, a file keeps its name.
+      // COPY copies the contents of a directory, and a file under its own name.
       const place = statSync(source).isDirectory() ? to : join(to, basename(source))
-      // Nobody writes to a stage that is finished, so it need not be copied.
+      // A finished stage is never modified, so it need not be copied.
       if (stage !== undefined) this.#inside(`mkdir -p ${place}\n${readOnly(source, place)}`)
       else copy(source, place)
     }
@@ -121,15 +125,15 @@ export class ImageTree {
 
   #run(line: string, root: string, directory: string): void {
     if (line.startsWith('npm ci') && !line.includes('--omit=dev')) {
-      // With everything for development: that is what this clone has.
+      // An install with development dependencies is what this checkout already has.
       const place = join(root, directory, 'node_modules')
       this.#inside(`mkdir ${place} && mount --bind ${CLONE}/node_modules ${place}`)
       return
     }
-    const primary = homedir()
-    this.#inside(`mkdir -p ${root}${primary} && mount --bind ${primary} ${root}${primary}
-      HOME=${primary} PATH=${RUNTIME}:$PATH npm_config_prefer_offline=true chroot ${root} sh -ec 'cd ${directory} && ${line}'
-      umount ${root}${primary}`)
+    const homeDirectory = homedir()
+    this.#inside(`mkdir -p ${root}${homeDirectory} && mount --bind ${homeDirectory} ${root}${homeDirectory}
+      HOME=${homeDirectory} PATH=${RUNTIME}:$PATH npm_config_prefer_offline=true chroot ${root} sh -ec 'cd ${directory} && ${line}'
+      umount ${root}${homeDirectory}`)
   }
 
   #inside(script: string): void {

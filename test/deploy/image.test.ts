@@ -1,5 +1,5 @@
-// The container image without an engine: its file tree serves as an unprivileged user on a read-only root. Skipped, with the reason, where
-// there are no namespaces.
+// Tests the container image without an engine: its file tree must serve as an unprivileged user on a read-only root.
+// Skipped, with the reason, where namespaces are unavailable.
 
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -23,7 +23,7 @@ describe.skipIf(why !== null)(`the image's file tree${why === null ? '' : ` (ski
 
   afterAll(() => image.remove(), 60_000)
 
-  test('holds what runs and nothing to build it with, and cannot be written but for the volume', () => {
+  test('contains the runtime but no build tools, and is read-only except for the volume', () => {
     expect(image.run(['ls', '-A', '/app']).output.split('\n').sort().join(' ').trim()).toBe(
       'LICENSE dist node_modules package.json',
     )
@@ -36,32 +36,36 @@ describe.skipIf(why !== null)(`the image's file tree${why === null ? '' : ` (ski
     )
   })
 
-  test('serves, passes its own health check, keeps a value, and ends in order', { timeout: 120_000 }, async () => {
-    expect(image.run(image.healthCheck).status).toBe(1)
-    const [program = '', ...args] = image.command(image.entry)
-    const node = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] })
-    const exited = once(node, 'exit')
-    let reported = ''
-    for (const stream of [node.stdout, node.stderr])
-      stream.on('data', (chunk: Buffer) => (reported += chunk.toString()))
-    try {
-      await until(
-        () => `healthy: ${reported}`,
-        () => image.run(image.healthCheck).status === 0,
-        30_000,
-      )
-      await until(
-        () => `ready: ${reported}`,
-        () => reported.includes('ready '),
-        10_000,
-      )
-      const quorate = image.entry.slice(0, 2)
-      expect(image.run([...quorate, 'put', 'b', 'k', 'value']).status).toBe(0)
-      expect(image.run([...quorate, 'get', 'b', 'k']).output).toContain('value')
-      node.kill(image.stopSignal as NodeJS.Signals)
-      expect(await exited, reported).toEqual([0, null])
-    } finally {
-      node.kill('SIGKILL')
-    }
-  })
+  test(
+    'serves, passes its own health check, stores a value, and shuts down cleanly',
+    { timeout: 120_000 },
+    async () => {
+      expect(image.run(image.healthCheck).status).toBe(1)
+      const [program = '', ...args] = image.command(image.entry)
+      const node = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] })
+      const exited = once(node, 'exit')
+      let reported = ''
+      for (const stream of [node.stdout, node.stderr])
+        stream.on('data', (chunk: Buffer) => (reported += chunk.toString()))
+      try {
+        await until(
+          () => `healthy: ${reported}`,
+          () => image.run(image.healthCheck).status === 0,
+          30_000,
+        )
+        await until(
+          () => `ready: ${reported}`,
+          () => reported.includes('ready '),
+          10_000,
+        )
+        const quorate = image.entry.slice(0, 2)
+        expect(image.run([...quorate, 'put', 'b', 'k', 'value']).status).toBe(0)
+        expect(image.run([...quorate, 'get', 'b', 'k']).output).toContain('value')
+        node.kill(image.stopSignal as NodeJS.Signals)
+        expect(await exited, reported).toEqual([0, null])
+      } finally {
+        node.kill('SIGKILL')
+      }
+    },
+  )
 })

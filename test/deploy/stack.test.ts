@@ -1,5 +1,5 @@
-// The files for Swarm and Compose: a docker client accepts them (skipped, with the reason, where there is none; it needs no engine), and a node
-// accepts what they tell it.
+// The Swarm and Compose files: a docker client accepts them, and a node accepts the settings in them. The first check
+// needs no engine, and is skipped with the reason where there is no client.
 
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
@@ -23,7 +23,10 @@ function servicesOf(file: string): readonly Service[] {
   return Object.values(services)
 }
 
-/** What a node makes of a service's environment; the orchestrator fills in the host's name and the secret. */
+/**
+ * The settings that a node derives from a service's environment. The orchestrator supplies the host name and the
+ * secret.
+ */
 function settingsOf({ environment }: Service): Settings {
   const env: Record<string, string> = {}
   for (const [name, value] of Object.entries(environment))
@@ -48,7 +51,7 @@ describe.each(['swarm/stack.yml', 'compose.yml', 'monitoring/monitoring.yml'])('
   })
 })
 
-test('in Swarm a node is named after its host, finds the others by a name, and founds nothing unless it is told', () => {
+test('in Swarm a node is named after its host, finds the others through DNS, and forms no cluster without QUORATE_EXPECT', () => {
   const [node, ...others] = servicesOf('swarm/stack.yml')
   expect(others).toEqual([])
   const settings = settingsOf(node as Service)
@@ -56,7 +59,7 @@ test('in Swarm a node is named after its host, finds the others by a name, and f
   expect(settings.secret).toEqual(['key'])
 })
 
-test('with Compose three nodes of different names found a cluster', () => {
+test('with Compose three nodes with different names form a cluster', () => {
   const nodes = servicesOf('compose.yml').map(settingsOf)
   expect(nodes.map(({ name }) => name)).toEqual(['node-0', 'node-1', 'node-2'])
   for (const { expect: initialMembers, join } of nodes)

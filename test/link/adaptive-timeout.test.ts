@@ -4,7 +4,7 @@ import { ProbeOrder } from '../../src/link/probe-order.ts'
 import { PauseDetector } from '../../src/link/pause-detector.ts'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
 
-test('who answers quickly gets the least; who answers slowly as much more as his answers take', () => {
+test('a fast peer gets the minimum timeout, and a slow peer gets its usual response time on top', () => {
   const quick = new AdaptiveTimeout(1500)
   const slow = new AdaptiveTimeout(1500)
   const random = new SeededRandom(1)
@@ -15,12 +15,12 @@ test('who answers quickly gets the least; who answers slowly as much more as his
   expect(quick.maxMs).toBeLessThan(1505)
   expect(slow.maxMs).toBeGreaterThan(2300)
   expect(slow.usualMs).toBeGreaterThan(800)
-  // One late answer in a hundred is no reason to wait for long.
+  // One late reply barely extends the timeout.
   quick.answered(300)
   expect(quick.maxMs).toBeLessThan(1800)
 })
 
-test('who was given up wrongly gets more time for a while, and never more than three times the least', () => {
+test('a false timeout extends the timeout for a while, up to three times the minimum', () => {
   const adaptiveTimeout = new AdaptiveTimeout(1500)
   for (let i = 0; i < 100; i++) adaptiveTimeout.answered(1)
   adaptiveTimeout.noteFalseTimeout(20_000)
@@ -32,7 +32,7 @@ test('who was given up wrongly gets more time for a while, and never more than t
   expect(adaptiveTimeout.maxMs).toBeLessThan(1600)
 })
 
-test('everybody has his turn once a round, also when members come and go', () => {
+test('the probe order covers every member once per round, also when members come and go', () => {
   const probeOrder = new ProbeOrder(new SeededRandom(1))
   const present = new Set(Array.from({ length: 10 }, (_, i) => `node-${i}`))
   const turns = Array.from({ length: 10 }, () => probeOrder.next(present, 4))
@@ -46,7 +46,7 @@ test('everybody has his turn once a round, also when members come and go', () =>
   expect(probeOrder.next(new Set(['a', 'b']), 4)).toEqual(['a', 'b'])
 })
 
-test('after this process stood still for long, nothing heard before counts, whoever asks first', () => {
+test('after a long pause of this process, earlier activity does not count, even before a timer has noticed the pause', () => {
   const pauseDetector = new PauseDetector(2000, 0)
   expect([pauseDetector.isOver(1900), pauseDetector.isSince(100, 2000)]).toEqual([false, true])
   // A request is read before any timer runs.

@@ -5,7 +5,7 @@ import { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import { SimulatedProcess } from '../../src/simulator/simulated-process.ts'
 import { VirtualTime } from '../../src/simulator/virtual-clock.ts'
 
-/** A node that looks for others by names; who is where, and what names stand for, is the test's. */
+/** A node that dials seeds by name. The test controls what names resolve to and which node answers at each address. */
 class Seeker {
   readonly time = new VirtualTime()
   readonly names = new Map<string, readonly string[] | 'no answer'>()
@@ -42,7 +42,7 @@ class Seeker {
 }
 
 describe('seeds', () => {
-  test('a name that stands for nobody is asked for ever, and seldom', async () => {
+  test('a name that does not resolve is retried forever, with backoff', async () => {
     const seeker = new Seeker(['gone:7481'])
     seeker.dialing.start()
     await seeker.time.runFor(60_000)
@@ -54,7 +54,7 @@ describe('seeds', () => {
     expect([...seeker.linked]).toEqual(['back'])
   })
 
-  test('a name that nobody answers for does not keep the others waiting', async () => {
+  test('a DNS lookup that hangs does not delay the other seeds', async () => {
     const seeker = new Seeker(['silent:7481', 'tasks:7481'])
     seeker.names.set('silent:7481', 'no answer').set('tasks:7481', ['10.0.0.7:7481'])
     seeker.nodes.set('10.0.0.7:7481', 'one')
@@ -63,7 +63,7 @@ describe('seeds', () => {
     expect([...seeker.linked]).toEqual(['one'])
   })
 
-  test('a member is called again where it answered, whatever address it gives itself', async () => {
+  test('a member is redialed at the address where it answered, whatever address it advertises', async () => {
     const seeker = new Seeker(['tasks:7481'])
     seeker.names.set('tasks:7481', ['10.0.0.7:7481'])
     seeker.nodes.set('10.0.0.7:7481', 'one')

@@ -1,4 +1,4 @@
-// Peers without links: each request is answered by a function of the test. Decides nothing.
+// A `Peers` without links, whose requests are answered by a function of the test.
 
 import { QuorateError } from '../../src/errors.ts'
 import type { Answer, Peers } from '../../src/link/peers.ts'
@@ -6,7 +6,7 @@ import type { Reply, Request } from '../../src/protocol/messages.ts'
 
 export type FakeAnswer = Answer<Reply> | Promise<Answer<Reply>>
 
-/** Everybody is reachable. What `answer` throws or rejects with is how the request fails. */
+/** Every member is reachable. If `answer` throws or rejects, the request fails with that error. */
 export function fakePeers(answer: (member: string, request: Request) => FakeAnswer): Peers {
   const request = async (member: string, asked: Request): Promise<never> => (await answer(member, asked)) as never
   return {

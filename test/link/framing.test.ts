@@ -30,7 +30,7 @@ describe('framing', () => {
     )
   })
 
-  test('takes a frame that drips in byte by byte, between large chunks', () => {
+  test('reads a frame that arrives byte by byte, between large chunks', () => {
     const large = new Uint8Array(200_000).fill(1)
     const small = new Uint8Array(30_000).fill(2)
     const stream = joinFrames([large, small, large])
@@ -48,7 +48,7 @@ describe('framing', () => {
     expect(lengths).toEqual([large.length, small.length, large.length])
   })
 
-  test('puts parts together, whatever comes between them', () => {
+  test('reassembles a frame from parts that are interleaved with other frames', () => {
     const prefixed = (length: number, ...bytes: Uint8Array[]): Buffer => {
       const prefix = Buffer.alloc(LENGTH_BYTES)
       writeLength(prefix, 0, length)
@@ -88,7 +88,7 @@ describe('framing', () => {
     )
   })
 
-  test('refuses parts that can not be those of a frame', () => {
+  test('rejects parts with invalid lengths', () => {
     const lengths = (...values: number[]): Buffer => {
       const bytes = Buffer.alloc(LENGTH_BYTES * values.length)
       values.forEach((value, i) => writeLength(bytes, LENGTH_BYTES * i, value))
@@ -110,7 +110,7 @@ describe('framing', () => {
     }
   })
 
-  test('hands over nothing in which a bit was changed on its way', () => {
+  test('never delivers a frame with a flipped bit', () => {
     const bodies = fc.array(fc.uint8Array({ minLength: 1, maxLength: 60 }), { minLength: 1, maxLength: 4 })
     fc.assert(
       fc.property(bodies, fc.nat(), fc.nat(7), (frames, place, bit) => {

@@ -1,4 +1,4 @@
-// Strangers on the peer port: whatever they send, they are turned away and the node goes on serving.
+// Misbehaving clients on the peer port: whatever they send, they are disconnected and the node keeps serving.
 
 import { describe, expect, test } from 'vitest'
 import type { Connection } from '../../src/ports/transport.ts'
@@ -73,10 +73,9 @@ const HEARTBEAT: Frame = {
   synced: 0,
 }
 
-describe('a stranger', () => {
-  // Found by a review: one such frame ended a node that served.
+describe('an unknown peer', () => {
   test.each(['replaced', 'unknown-member', 'name-taken'] as const)(
-    'is not believed when he says that this node is %s',
+    'is ignored when it sends the goodbye reason %s without authenticating',
     async (reason) => {
       const world = new World()
       const node = await alone(world, { secrets: ['x'] })
@@ -93,7 +92,7 @@ describe('a stranger', () => {
   for (const [what, bytes] of [
     ['garbage', Buffer.from('GET / HTTP/1.1\r\n\r\n')],
     ['an impossible length', Buffer.from([0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0])],
-    ['a frame that is no MessagePack', Buffer.from(joinFrames([Buffer.from([0xc1, 0xc1, 0xc1])]))],
+    ['a frame that is not MessagePack', Buffer.from(joinFrames([Buffer.from([0xc1, 0xc1, 0xc1])]))],
     ['deep nesting', Buffer.from(joinFrames([Buffer.alloc(65_536, 0x91)]))],
     [
       'a request before the handshake',
@@ -129,7 +128,7 @@ describe('a stranger', () => {
     })
   }
 
-  test('that says nothing is closed after the greeting time-out', async () => {
+  test('that sends nothing is closed after the handshake timeout', async () => {
     const world = new World()
     await alone(world)
     const peer = await unknownPeer(world, 'a')
@@ -137,7 +136,7 @@ describe('a stranger', () => {
     expect(await world.time.runUntilCondition(peer.closed, 1500)).toBe(true)
   })
 
-  test('finds no room once too many have not greeted, and room again later', async () => {
+  test('is disconnected while too many handshakes are pending, and accepted again later', async () => {
     const world = new World()
     await alone(world, { settings: { greetingsMax: 3 } })
     const first = [await unknownPeer(world, 'a')]
@@ -202,7 +201,7 @@ describe('a stranger', () => {
     expect(await world.time.runUntilCondition(peer.closed, 500)).toBe(true)
   })
 
-  test('whose request comes after so many others that it may be a repetition is told so, and not left waiting', async () => {
+  test('whose request is too late to be checked for being a duplicate gets a goodbye instead of being left waiting', async () => {
     const world = new World()
     const served: string[] = []
     await alone(world, {

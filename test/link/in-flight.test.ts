@@ -1,4 +1,4 @@
-// Requests that wait, on virtual time: each is settled once, in time, and none is mistaken for another.
+// In-flight requests on virtual time: each completes once, on time, and none is confused with another.
 
 import { describe, expect, test } from 'vitest'
 import { QuorateError } from '../../src/errors.ts'
@@ -28,7 +28,7 @@ function table(): Table {
   const ask = (budgetMs: number, signal?: AbortSignal): number => {
     const id = inFlight.nextId()
     const done = (answer: unknown): void => {
-      if (outcomes.has(id)) throw new Error('settled twice')
+      if (outcomes.has(id)) throw new Error('completed twice')
       outcomes.set(id, { outcome: answer instanceof QuorateError ? answer.code : 'answered', at: time.now })
     }
     inFlight.add(id, { request: write(), budgetMs, signal, done }, clock.monotonic())
@@ -40,7 +40,7 @@ function table(): Table {
 const replyTo = (id: number): ReplyFrame => ({ type: 'reply', id, time: 1, reply: stored() })
 
 describe('requests in flight', () => {
-  test('expire never before their time, nor later than a tick after it, whatever the order of their deadlines', async () => {
+  test('never expire early or more than one tick late, whatever the order of their deadlines', async () => {
     const { time, inFlight, counters, outcomes, ask } = table()
     const random = new SeededRandom('deadlines')
     const due = new Map<number, number>()
@@ -53,14 +53,14 @@ describe('requests in flight', () => {
     expect(inFlight.count).toBe(0)
     expect(counters.timeouts).toBe(400)
     for (const [id, dueAt] of due) {
-      const stable = outcomes.get(id)
-      expect(stable?.outcome).toBe('timeout')
-      expect(stable?.at).toBeGreaterThanOrEqual(dueAt - 1e-6)
-      expect(stable?.at).toBeLessThanOrEqual(dueAt + 8 + 1e-6)
+      const completed = outcomes.get(id)
+      expect(completed?.outcome).toBe('timeout')
+      expect(completed?.at).toBeGreaterThanOrEqual(dueAt - 1e-6)
+      expect(completed?.at).toBeLessThanOrEqual(dueAt + 8 + 1e-6)
     }
   })
 
-  test('are settled by their reply at once, and by nothing else', async () => {
+  test('are completed immediately by their own reply, and by no other', async () => {
     const { time, inFlight, outcomes, ask } = table()
     const ids = Array.from({ length: 1000 }, () => ask(50))
     for (const id of ids.filter((id) => id % 3 === 0)) {
@@ -74,7 +74,7 @@ describe('requests in flight', () => {
     expect(inFlight.count).toBe(0)
   })
 
-  test('one that waits for long keeps its place while many others come and go', () => {
+  test('a long-waiting request stays registered while many others come and go', () => {
     const { inFlight, outcomes, ask } = table()
     const patient = ask(60_000)
     for (let i = 0; i < 5000; i++) inFlight.complete(replyTo(ask(10)), 's')
@@ -83,7 +83,7 @@ describe('requests in flight', () => {
     expect(outcomes.get(patient)?.outcome).toBe('answered')
   })
 
-  test.each([10, 100, 1000])('ids have no gaps, though %i requests wait for long', (hanging) => {
+  test.each([10, 100, 1000])('ids have no gaps while %i requests keep waiting', (hanging) => {
     const { inFlight, outcomes, ask } = table()
     const patient = Array.from({ length: hanging }, () => ask(60_000))
     for (let i = 0; i < 5000; i++) {
@@ -100,14 +100,14 @@ describe('requests in flight', () => {
     expect(inFlight.count).toBe(0)
   })
 
-  test('an id under which nothing was sent is given again', () => {
+  test('an id under which nothing was sent is reused', () => {
     const { inFlight, ask } = table()
     const first = inFlight.nextId()
     expect(inFlight.nextId()).toBe(first)
     expect([ask(10), ask(10)]).toEqual([first, first + 1])
   })
 
-  test('a reply of another type fails the request and is told', () => {
+  test('a reply of another type fails the request and is reported', () => {
     const { inFlight, outcomes, ask } = table()
     const id = ask(10)
     const wrong: ReplyFrame = { type: 'reply', id, time: 1, reply: { type: 'handoff', bytesGranted: 1 } }
@@ -115,7 +115,7 @@ describe('requests in flight', () => {
     expect(outcomes.get(id)?.outcome).toBe('protocol')
   })
 
-  test('all fail when the link ends, and leave no timer behind', async () => {
+  test('all fail when the link closes, and leave no timer behind', async () => {
     const { time, inFlight, outcomes, ask } = table()
     const ids = [ask(10), ask(1000)]
     inFlight.failAll(new QuorateError('closed', 'closed'))
@@ -124,7 +124,7 @@ describe('requests in flight', () => {
     await time.runFor(2000)
   })
 
-  test('one that fails with the link may ask again from there', () => {
+  test('a completion callback may add a new request', () => {
     const { inFlight, ask, outcomes } = table()
     const id = inFlight.nextId()
     const done = (): void => void ask(10)
@@ -135,7 +135,7 @@ describe('requests in flight', () => {
     expect([...outcomes.values()].map(({ outcome }) => outcome)).toEqual(['closed'])
   })
 
-  test('a signal settles its own request only, and is let go afterwards', () => {
+  test('an abort signal fails only its own requests that are still waiting', () => {
     const { inFlight, outcomes, ask } = table()
     const controller = new AbortController()
     const first = ask(10, controller.signal)

@@ -15,7 +15,7 @@ async function codeOf(promise: Promise<unknown>): Promise<string> {
 }
 
 describe('a pair of nodes', () => {
-  test('answers requests, with the storage behind the name', async () => {
+  test('answers requests, and reports the storage identity of the sender', async () => {
     const world = new World()
     const heard: unknown[] = []
     const [a] = await world.pair(
@@ -36,7 +36,7 @@ describe('a pair of nodes', () => {
     ])
   })
 
-  test('calls back at once: with the answer while it is read, with the reason when nothing can be sent', async () => {
+  test('calls back synchronously: while the reply is read, or with the error if nothing can be sent', async () => {
     const world = new World()
     const [a, b] = await world.pair({}, { handler: () => stored(7) })
     const heard: string[] = []
@@ -57,7 +57,7 @@ describe('a pair of nodes', () => {
     expect(heard[2]).toBe('closed')
   })
 
-  test('what the other end could not read is not said: that one request fails, the link and all others stay', async () => {
+  test('fails a request that the peer could not decode without sending it, and keeps the link and other requests', async () => {
     const world = new World()
     const heard: Request[] = []
     const [a, b] = await world.pair(
@@ -77,7 +77,7 @@ describe('a pair of nodes', () => {
     )
     expect(await Promise.all(codes)).toEqual(codes.map(() => 'protocol'))
     expect((await world.time.runToCompletion(waiting)).reply).toEqual(stored(7))
-    // Nor a reply that cannot be read: the deadline answers.
+    // A reply that could not be decoded is not sent either, so the request times out.
     const late = codeOf(a.links.request('b', { type: 'handoff', pendingBytes: 1 }, { budgetMs: 100 }))
     expect(await world.time.runToCompletion(late)).toBe('timeout')
     expect(heard.map(({ type }) => type)).toEqual(['write', 'handoff'])
@@ -88,7 +88,7 @@ describe('a pair of nodes', () => {
     )
   })
 
-  test('a request that is asked from an answer goes out, and time heard with it is observed before it is handled', async () => {
+  test('can send a request from a reply callback, and observes the HLC time of a request before handling it', async () => {
     const world = new World()
     const [a, b] = await world.pair()
     const done = new Promise<void>((resolve, reject) =>
@@ -105,7 +105,7 @@ describe('a pair of nodes', () => {
     expect(Math.max(...b.observed.slice(0, -1), 0)).toBeLessThan(ahead)
   })
 
-  test('knows what software the other end runs, also when it is gone', async () => {
+  test('remembers the software version of the peer, also after it is gone', async () => {
     const world = new World()
     const a = world.node('a', { members: ['b', 'c'], software: '1.2.3' })
     const b = world.node('b', { members: ['a'], software: '1.3.0-rc.1' })
@@ -116,14 +116,14 @@ describe('a pair of nodes', () => {
     await world.time.runToCompletion(b.links.close())
     await world.time.runUntilCondition(() => !a.links.reachable('b'), 5000)
     expect([a.links.softwareOf('b'), a.links.softwareOf('c')]).toEqual(['1.3.0-rc.1', null])
-    // One that does not say.
+    // A peer that reports no version.
     const [c] = await new World().pair()
     expect(c.links.softwareOf('b')).toBeNull()
   })
 
-  test('keeps one link after a simultaneous open, begun by the smaller name', async () => {
+  test('keeps the link dialed by the smaller name after a simultaneous open', async () => {
     const world = new World()
-    // Slow enough that both have begun before either is greeted.
+    // The delay makes both nodes dial before either receives a hello.
     world.network.setDelay('a', 'b', 100)
     world.network.setDelay('b', 'a', 100)
     const [a, b] = await world.pair()
@@ -173,7 +173,7 @@ describe('a pair of nodes', () => {
     expect(await Promise.all(outcomes)).toEqual(['timeout', 'overloaded', 'timeout', 'overloaded'])
   })
 
-  test('a handler whose time is over gives its place up, without an answer and without an error', async () => {
+  test('frees the slot of a handler that times out, without a reply or a logged error', async () => {
     const world = new World()
     const lines: Line[] = []
     const late = (): Promise<never> => Promise.reject(new QuorateError('timeout', 'too late'))
@@ -185,7 +185,7 @@ describe('a pair of nodes', () => {
     expect(lines.filter(({ level }) => level === 'error')).toEqual([])
   })
 
-  test('settles a request when its signal aborts', async () => {
+  test('fails a request when its signal aborts', async () => {
     const world = new World()
     const [a] = await world.pair({}, { handler: () => new Promise(() => {}) })
     const controller = new AbortController()
@@ -196,7 +196,7 @@ describe('a pair of nodes', () => {
     expect(a.links.status()[0]?.inFlight).toBe(0)
   })
 
-  test('does not answer for a handler that failed, and lives', async () => {
+  test('sends no reply if the handler fails, and keeps the link', async () => {
     const world = new World()
     const [a, b] = await world.pair(
       {},
@@ -211,7 +211,7 @@ describe('a pair of nodes', () => {
     expect(a.links.reachable('b')).toBe(true)
   })
 
-  test('stops reading while too many requests are worked on, and loses none', async () => {
+  test('stops reading while too many requests are being handled, and loses none', async () => {
     const world = new World()
     const waiting: ((reply: Reply) => void)[] = []
     const [a, b] = await world.pair(
@@ -237,7 +237,7 @@ describe('a pair of nodes', () => {
     expect((await world.time.runToCompletion(answers)).length).toBe(50)
   })
 
-  test('sends what is said within one turn in one write', async () => {
+  test('batches the frames of one event loop turn into one write', async () => {
     const world = new World()
     const [a] = await world.pair()
     await world.time.runFor(100)
@@ -260,7 +260,7 @@ describe('a pair of nodes', () => {
 })
 
 describe('a failing network', () => {
-  test('a silent peer is unreachable after the failure time-out, and linked again after the partition', async () => {
+  test('a silent peer is unreachable after the failure timeout, and linked again after the partition', async () => {
     const world = new World()
     const [a, b] = await world.pair()
     await world.time.runFor(3000)
@@ -313,7 +313,7 @@ describe('a failing network', () => {
     expect(a.links.reachable('b')).toBe(true)
   })
 
-  test('every request settles under drops, duplicates, reordering and resets', async () => {
+  test('every request completes under drops, duplicates, reordering and resets', async () => {
     const world = new World('storm')
     const [a] = await world.pair()
     world.network.faults = {
@@ -329,15 +329,15 @@ describe('a failing network', () => {
       outcomes.push(codeOf(a.links.request('b', write({ key: `key-${i}` }), { budgetMs: 500 })))
       await world.time.runFor(5)
     }
-    const stable = await world.time.runToCompletion(Promise.all(outcomes), 5000)
-    const counts = Object.groupBy(stable, (code) => code)
+    const completed = await world.time.runToCompletion(Promise.all(outcomes), 5000)
+    const counts = Object.groupBy(completed, (code) => code)
     expect(counts.resolved?.length ?? 0).toBeGreaterThan(300)
     expect(counts.timeout?.length ?? 0).toBeGreaterThan(5)
     const { framesDropped, framesDuplicated, framesReordered } = world.network.counters
     expect(Math.min(framesDropped, framesDuplicated, framesReordered)).toBeGreaterThan(10)
   })
 
-  test('one seed gives one history', async () => {
+  test('the same seed gives the same history', async () => {
     const history = async (): Promise<string> => {
       const world = new World('same')
       const [a] = await world.pair()
@@ -358,7 +358,7 @@ describe('a failing network', () => {
     expect(await history()).toBe(await history())
   })
 
-  test('a member that is cut off for an experiment falls silent, and comes back', async () => {
+  test('a member that is cut off by fault injection falls silent, and comes back afterwards', async () => {
     const world = new World()
     const [a, b] = await world.pair()
     a.links.cut('b', true)
@@ -374,8 +374,8 @@ describe('a failing network', () => {
   })
 })
 
-describe('finding each other', () => {
-  test('through a name that stands for all, resolved again and again', async () => {
+describe('discovery and admission', () => {
+  test('nodes find each other through one DNS name that is resolved repeatedly', async () => {
     const world = new World()
     world.network.setName('tasks', ['n0'])
     const seeds = ['tasks:7481']
@@ -412,7 +412,7 @@ describe('finding each other', () => {
     }
   })
 
-  test('who is refused again and again hears so each time; whoever refuses says it once a minute', async () => {
+  test('a repeatedly refused peer gets the reason every time, and the refusal is logged once a minute', async () => {
     const world = new World()
     const lines: Line[] = []
     const a = world.node('a', { secrets: ['x'], members: ['b'] })
@@ -426,7 +426,7 @@ describe('finding each other', () => {
     expect(refused[0]).toMatchObject({ level: 'warn', fields: { peer: 'a', reason: 'bad-secret' } })
   })
 
-  test('a link that is lost is a warning, unless somebody wanted its end', async () => {
+  test('a lost link is logged as a warning unless it was closed on purpose', async () => {
     for (const [end, level, reason] of [
       ['close', 'info', 'closing'],
       ['cut', 'warn', 'silent'],
@@ -448,7 +448,7 @@ describe('finding each other', () => {
     expect(a.links.reachable('b')).toBe(true)
   })
 
-  test('a peer that is not admitted is told so, and never linked', async () => {
+  test('a peer that is not admitted gets the reason and is never linked', async () => {
     const world = new World()
     const a = world.node('a', { members: ['b'] })
     const b = world.node('b', { admit: () => ({ accept: false, reason: 'unknown-member', detail: 'who?' }) })
@@ -459,7 +459,7 @@ describe('finding each other', () => {
     expect(b.changes).toEqual([])
   })
 
-  test('a copy of a node is told so by all others, and by the node itself, which nobody turns away', async () => {
+  test('a clone is refused by other nodes and by the original, which keeps its links', async () => {
     const world = new World()
     const [a, b] = await world.pair()
     const copy = { calledAs: 'b', storage: 'storage-of-b' }
@@ -472,14 +472,13 @@ describe('finding each other', () => {
       expect.arrayContaining(['b name-taken']),
     ])
     expect([a.changes, b.goodbyes, late.changes, alone.changes]).toEqual([['b up'], [], [], []])
-    // Once the first is silent, its place is free.
+    // Once the original is silent, the clone is admitted.
     b.process.kill()
     await world.time.runUntilCondition(() => a.changes.length === 3, 10_000)
     expect(a.changes).toEqual(['b up', 'b down', 'b up'])
   })
 
-  // Found by a review: the one that had begun first drove out the one that had served since.
-  test('a copy that begins to speak later is the later one, whenever it was started', async () => {
+  test('an established node keeps its link even if its clone was started earlier', async () => {
     const world = new World()
     const copy = { calledAs: 'b', storage: 'storage-of-b', members: ['a'] }
     const early = world.node('elsewhere', copy)
@@ -492,8 +491,9 @@ describe('finding each other', () => {
     expect(early.goodbyes).toContain('a name-taken')
   })
 
-  // Found by a review: a link that did not read since too much was to be written was taken for alive as long as TCP did.
-  test('a peer that takes nothing any more is missed, though nothing is read from it either', async () => {
+  // The link has stopped reading because its send queue is full, which must not make the peer look alive until TCP
+  // gives up.
+  test('a peer that accepts no more bytes times out even while reading from it is paused', async () => {
     const world = new World()
     const answer = Promise.withResolvers<Reply>()
     const [a, b] = await world.pair({ settings: { pendingBytesMax: 100_000 }, handler: () => answer.promise })
@@ -502,7 +502,6 @@ describe('finding each other', () => {
     b.process.pause(600_000)
     answer.resolve({ type: 'members', table: new Uint8Array(100_000) })
     await world.time.runFor(100)
-    // Somebody wants to know whether it is there.
     a.links.probe('b')
     expect(await world.time.runUntilCondition(() => a.changes.includes('b down'), 30_000)).toBe(true)
   })
@@ -517,7 +516,7 @@ describe('finding each other', () => {
     expect(a.links.reachable('ghost')).toBe(false)
   })
 
-  test('close says goodbye and frees the address', async () => {
+  test('close sends a goodbye and releases the address', async () => {
     const world = new World()
     const [a, b] = await world.pair()
     await world.time.runToCompletion(a.links.close())

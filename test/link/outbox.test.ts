@@ -1,4 +1,4 @@
-// What is said is written whole, in order and once, however large it is and however often the connection is full.
+// Every queued frame is written whole, in order and once, however large it is and however often the connection is full.
 
 import { Split, whole } from '../../src/core/bytes.ts'
 import { expect, test } from 'vitest'
@@ -11,7 +11,7 @@ import { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import { stored, write } from './two-nodes.ts'
 
 interface Wire extends Connection {
-  /** Views as they were given: an outbox must never write to them again. */
+  /** The buffers as they were passed, not copies, so the tests notice if the outbox overwrites one. */
   readonly writes: Uint8Array[]
   full: boolean
 }
@@ -56,13 +56,13 @@ const asked = (id: number, bytes: number, key = `key-${id}`): Frame => ({
   request: write({ key, keyState: keyStateOf(bytes, id) }),
 })
 
-/** What is large may lie in two places. */
+/** Some large key states are split across two buffers. */
 function keyStateOf(bytes: number, fill: number): Uint8Array | Split {
   const all = new Uint8Array(bytes).fill(fill)
   return bytes > 60_000 && fill % 2 === 0 ? new Split(Buffer.from(all.subarray(0, 7)), all.subarray(7)) : all
 }
 
-test('frames of all sizes and kinds, through fulls and drains', () => {
+test('delivers frames of all sizes and types while the connection fills and drains', () => {
   const random = new SeededRandom('outbox')
   const connection = wire()
   let flush = (): void => {}
@@ -95,7 +95,7 @@ test('frames of all sizes and kinds, through fulls and drains', () => {
   const heard = framesIn(connection.writes)
   expect(heard.length).toBe(sent.length)
   expect(heard.map(summary).sort()).toEqual(sent.map(summary).sort())
-  // Those that leave in one piece keep their order, and so do those that leave in parts.
+  // Whole frames keep their order among themselves, and so do frames that are sent in parts.
   const inParts = (frame: Frame): boolean => encodeFrame(frame).length > 64 << 10
   for (const wanted of [true, false])
     expect(heard.filter((frame) => inParts(frame) === wanted).map(summary)).toEqual(
@@ -103,7 +103,7 @@ test('frames of all sizes and kinds, through fulls and drains', () => {
     )
 })
 
-test('what is small does not wait until what is large has left', () => {
+test('a small frame overtakes a large one', () => {
   const connection = wire()
   const outbox = new Outbox(connection, () => {}, 10_000)
   connection.full = true
@@ -127,12 +127,12 @@ function summary(frame: Frame): string {
   return `${frame.id} ${key} ${bytes.length} ${new Set(bytes).size} ${bytes[0]}`
 }
 
-test('what is small does not hold up what is large for ever', () => {
+test('small frames cannot starve a large one', () => {
   const connection = wire()
   const outbox = new Outbox(connection, () => {}, 10_000)
   outbox.send(asked(1, 100_000), 2 << 20)
   connection.full = true
-  // More comes at each drain than the connection takes but for the parts.
+  // Each drain brings new small frames, so the large one advances only through its guaranteed share.
   for (let drains = 0; outbox.unwrittenBytes > 0; drains++) {
     expect(drains).toBeLessThan(60)
     for (let i = 0; i < 10; i++) outbox.send(asked(i + 2, 2000), 2 << 20)
@@ -141,7 +141,7 @@ test('what is small does not hold up what is large for ever', () => {
   expect(framesIn(connection.writes).some((frame) => frame.type === 'request' && frame.id === 1)).toBe(true)
 })
 
-test('what is said last comes last, also behind what is large and over a connection that is full', () => {
+test('a frame queued after flushAll is sent last, even behind a large frame on a full connection', () => {
   const connection = wire()
   connection.full = true
   const outbox = new Outbox(connection, () => {}, 10_000)
@@ -155,7 +155,7 @@ test('what is said last comes last, also behind what is large and over a connect
   expect(outbox.unwrittenBytes).toBe(0)
 })
 
-test('a frame that is too large is not said, and leaves no trace', () => {
+test('a frame that is too large is not queued and leaves no trace', () => {
   const connection = wire()
   const outbox = new Outbox(connection, () => {})
   for (const key of ['key', 'ключ']) {

@@ -1,4 +1,4 @@
-// Frames above the ordinary limit: who is sent one, and what passes while one is queued.
+// Frames above the ordinary limit: which peers are sent one, and what else can be sent while one is queued.
 
 import { expect, test } from 'vitest'
 import { QuorateError } from '../../src/errors.ts'

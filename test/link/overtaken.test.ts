@@ -1,4 +1,4 @@
-// Large requests that others overtake on the way: each is served, whatever else was asked, refused or left unanswered meanwhile.
+// A large request that others overtake is still served, however many requests are sent or refused in the meantime.
 
 import { expect, test } from 'vitest'
 import { QuorateError } from '../../src/errors.ts'
@@ -7,8 +7,8 @@ import { stored, World, write } from './two-nodes.ts'
 const MIB = 1024 * 1024
 const SLOW = { settings: { failureTimeoutMs: 60_000 } }
 
-// Found by a review: each refusal took an id with it, and what had been overtaken was forgotten after so many of them.
-test('large requests are served although more than a thousand are refused while they are under way', async () => {
+// A refused request must not use up an id, or the receiver would forget the overtaken ones.
+test('large requests are served although more than a thousand others are refused while they are in transit', async () => {
   const world = new World()
   const heard: string[] = []
   const [a] = await world.pair(SLOW, {

@@ -1,10 +1,10 @@
-// A request is served once, whatever the way does to it.
+// A request is served once, however the network reorders, repeats or drops frames.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { RequestDeduplicator } from '../../src/link/request-deduplicator.ts'
 
-test('any order, any repetitions, ids that were never given: each is new once', () => {
+test('each id is new exactly once, under any reordering, repetition and gaps', () => {
   const ids = fc
     .uniqueArray(fc.integer({ min: 1, max: 900 }), { minLength: 1, maxLength: 200 })
     .chain((given) => fc.shuffledSubarray([...given, ...given, ...given], { minLength: 3 * given.length }))
@@ -16,7 +16,7 @@ test('any order, any repetitions, ids that were never given: each is new once', 
   )
 })
 
-test('what is overtaken by more than the bound is never taken for a repetition in silence', () => {
+test('an id overtaken by more than the bound throws instead of passing for a duplicate', () => {
   const deduplicator = new RequestDeduplicator(1000)
   for (let id = 2; id < 5000; id++) expect(deduplicator.isNew(id)).toBe(true)
   expect(deduplicator.isNew(1)).toBe(true)
@@ -28,14 +28,14 @@ test('what is overtaken by more than the bound is never taken for a repetition i
   expect(deduplicator.isNew(8999)).toBe(false)
 })
 
-test('what lies before a leap is not taken for a repetition in silence either', () => {
+test('an id far below a jump throws instead of passing for a duplicate', () => {
   const deduplicator = new RequestDeduplicator(1000)
   for (const id of [1, 2, 5000]) expect(deduplicator.isNew(id)).toBe(true)
   expect(() => deduplicator.isNew(3)).toThrow('too many')
   expect(deduplicator.isNew(4000)).toBe(true)
 })
 
-test('ids begin again', () => {
+test('ids wrap around', () => {
   const deduplicator = new RequestDeduplicator(1024)
   expect(deduplicator.isNew(2 ** 32 - 1)).toBe(true)
   expect(deduplicator.isNew(1)).toBe(true)
@@ -44,7 +44,7 @@ test('ids begin again', () => {
   expect(deduplicator.isNew(1)).toBe(false)
 })
 
-test('a stranger who leaps costs nothing', () => {
+test('huge jumps in the ids are cheap', () => {
   const deduplicator = new RequestDeduplicator(1024)
   const before = process.cpuUsage().user
   for (let i = 0; i < 1000; i++) deduplicator.isNew(1 + i * 4_000_000)

@@ -1,4 +1,5 @@
-// Five nodes through partitions, crashes and broken connections: afterwards everybody is linked, once, by the same connection.
+// Five nodes go through partitions, crashes and connection resets. Afterwards each pair has one link, and both ends
+// agree on which.
 
 import { describe, expect, test } from 'vitest'
 import { World, write } from './two-nodes.ts'
@@ -37,7 +38,7 @@ describe('after a storm', () => {
       const all = [...nodes.values()]
       const linked = (): boolean => all.every((x) => all.every((y) => x === y || x.links.reachable(y.name)))
       expect(await world.time.runUntilCondition(linked, 15_000)).toBe(true)
-      // Long enough that every link which lost against another is gone, and nobody opened or lost one for nothing.
+      // Wait until all duplicate links have closed. After that no link may open or close.
       await world.time.runFor(10_000)
       for (const node of all) node.changes.length = 0
       await world.time.runFor(30_000)

@@ -1,4 +1,4 @@
-// Nodes on a simulated network with links only: what every test of links needs. Decides nothing.
+// The fixture of the link tests: nodes that consist only of their links, on a simulated network.
 
 import { PeerLinks } from '../../src/link/links.ts'
 import type { Admission, LinkSettings } from '../../src/link/settings.ts'
@@ -19,7 +19,7 @@ export interface NodeOptions {
   readonly software?: string
   readonly featureLevel?: number
   readonly storage?: string
-  /** What it calls itself, where that is not the name of its host. */
+  /** The member name, if it differs from the host name. */
   readonly calledAs?: string
   readonly admit?: (hello: HelloFrame) => Admission
   readonly settings?: Partial<LinkSettings>
@@ -38,7 +38,7 @@ export interface TestNode {
   readonly samples: { member: string; offsetMs: number; rttMs: number }[]
   readonly changes: string[]
   readonly digests: string[]
-  /** Times of others that were later than the own clock. */
+  /** The HLC times of peers that were ahead of this node's clock. */
   readonly observed: number[]
 }
 
@@ -71,7 +71,7 @@ export class World {
     const links = new PeerLinks({
       clock: process.clock,
       transport: this.network.transport(name, process),
-      // Every run of a process draws afresh, or a restarted one would be its own twin.
+      // Each run of a process needs its own random stream, or a restarted node could get the same incarnation.
       random: this.random.fork(`${name}-${this.#runs++}`),
       logger: options.logger ?? SILENT_LOGGER,
       listenAddress: `${name}:7481`,

@@ -1,4 +1,4 @@
-// Any well-formed frame, for laws about the codec.
+// Generators of well-formed frames, for property tests of the codec.
 
 import fc from 'fast-check'
 import type { Arbitrary } from 'fast-check'

@@ -10,7 +10,7 @@ import { frame } from './arbitrary-frames.ts'
 
 const packr = new Packr({ useRecords: false })
 
-/** Binary fields come back as views of the frame, whatever class: compare bytes. */
+/** Decoded binary fields may be of another class than the originals, so compare their bytes. */
 function plain(value: unknown): unknown {
   if (value instanceof Uint8Array) return { bytes: Buffer.from(value).toString('hex') }
   if (Array.isArray(value)) return value.map(plain)
@@ -18,7 +18,7 @@ function plain(value: unknown): unknown {
   return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, plain(field)]))
 }
 
-/** A frame, or the one kind of error that may come of hostile bytes. */
+/** Returns null for a `protocol` error, the only error that malformed bytes may cause. */
 function tryDecode(bytes: Uint8Array): Frame | null {
   try {
     return decodeFrame(Buffer.from(bytes))
@@ -49,7 +49,7 @@ const writeFrame: Frame = {
 }
 
 describe('frames', () => {
-  test('come back as they were, whatever they are', () => {
+  test('survive a round trip', () => {
     fc.assert(
       fc.property(frame, (original) => {
         expect(plain(decodeFrame(encodeFrame(original)))).toEqual(plain(original))
@@ -71,7 +71,7 @@ describe('frames', () => {
 })
 
 describe('hostile bytes', () => {
-  test('random ones are a protocol error', () => {
+  test('random bytes cause at most a protocol error', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         tryDecode(bytes)
@@ -129,7 +129,7 @@ describe('hostile bytes', () => {
     expect(() => assertBounded(nested(DEPTH_MAX + 1))).toThrow('nested too deeply')
   })
 
-  test('lengths beyond the frame cost nothing', () => {
+  test('lengths beyond the end of the frame are rejected', () => {
     for (const claim of [
       [0xdd, 0xff, 0xff, 0xff, 0xff],
       [0xc6, 0xff, 0xff, 0xff, 0xff],
@@ -149,7 +149,7 @@ describe('hostile bytes', () => {
 
   test('keys and buckets outside their bounds are refused', () => {
     const withKey = (bucket: string, key: string): Frame | null =>
-      // Not by our encoder, which refuses the same.
+      // Packed directly, because the encoder enforces the same bounds.
       tryDecode(packr.pack([3, 1, 5000, 0, null, 1, bucket, key, 19, 0, new Uint8Array(30), null, true, 'digest', 1]))
     expect(withKey('b', 'ж'.repeat(512))).not.toBeNull()
     expect(withKey('b', 'ж'.repeat(513))).toBeNull()
@@ -165,7 +165,7 @@ describe('hostile bytes', () => {
     expect(tryDecode(packr.pack([4, 1, 0, 9, 0]))).not.toBeNull()
   })
 
-  test('a hello may say less than ours or more, but nothing without bounds', () => {
+  test('a hello may omit trailing fields or add unknown ones, but its known fields are validated', () => {
     const hello = [1, 1, 'a', null, 's', '', '', null, 'test', new Uint8Array(16), new Uint8Array(0)]
     const reported = (...more: readonly unknown[]): unknown => {
       const frame = tryDecode(packr.pack([...hello, ...more]))

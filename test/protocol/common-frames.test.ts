@@ -1,4 +1,5 @@
-// The short way for common frames against the general one: the same bytes, and never another opinion of what they mean.
+// Compares the fast path for common frames with the general codec: both must produce the same bytes and decode them
+// alike.
 
 import fc from 'fast-check'
 import type { Arbitrary } from 'fast-check'
@@ -88,7 +89,7 @@ function plain(value: unknown): unknown {
   return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, plain(field)]))
 }
 
-/** By the short way, or null. */
+/** Encodes with the fast path; null if it falls back. */
 function written(one: Frame): Buffer | null {
   const space = commonFrameBytesMax(one)
   if (space === 0) return null
@@ -100,7 +101,10 @@ function written(one: Frame): Buffer | null {
   return writer.bytes.subarray(3, writer.at)
 }
 
-/** The short way's frame is the general way's, or none; returns whether there was one. */
+/**
+ * Asserts that the fast path either falls back or decodes the same frame as the general codec. Returns false if it fell
+ * back.
+ */
 function agree(body: Uint8Array): boolean {
   const before = 5
   const bytes = Buffer.concat([Buffer.alloc(before, 0xc0), body, Buffer.from([0xc0, 1, 2, 3])])
@@ -111,7 +115,7 @@ function agree(body: Uint8Array): boolean {
 }
 
 describe('common frames', () => {
-  test('are the same bytes as by the general way', () => {
+  test('encode to the same bytes as with the general codec', () => {
     let count = 0
     fc.assert(
       fc.property(fc.oneof({ weight: 3, arbitrary: common }, frame), (one) => {
@@ -125,7 +129,7 @@ describe('common frames', () => {
     expect(count).toBeGreaterThan(500)
   })
 
-  test('what one frame said is no word for the next: names beyond ASCII come out the same again and again', () => {
+  test('decode non-ASCII names correctly, whatever strings the previous frame left cached', () => {
     for (const bucket of ['café', 'é', 'Ã©', 'café', 'bucket']) {
       for (const type of ['read', 'write'] as const) {
         const basis = { bucket, key: 'k', partition: 3, membersDigest: 'é0123456789abcde', settingsVersion: 0 }
@@ -142,7 +146,7 @@ describe('common frames', () => {
     }
   })
 
-  test('are read as by the general way, or left to it', () => {
+  test('decode as with the general codec, or fall back to it', () => {
     let count = 0
     fc.assert(
       fc.property(fc.oneof({ weight: 3, arbitrary: common }, frame), (one) => {
@@ -153,7 +157,7 @@ describe('common frames', () => {
     expect(count).toBeGreaterThan(500)
   })
 
-  test('are taken the short way when nothing is unusual about them', () => {
+  test('take the fast path when nothing is unusual about them', () => {
     const write = {
       bucket: 'b',
       key: 'k',
@@ -175,7 +179,7 @@ describe('common frames', () => {
     expect(agree(encodeFrame(one))).toBe(true)
   })
 
-  test('with any byte changed, cut off or added are left to the general way or mean the same to it', () => {
+  test('fall back or decode as with the general codec when any byte is changed, removed or added', () => {
     fc.assert(
       fc.property(common, fc.integer({ min: 1, max: 255 }), (one, mask) => {
         const bytes = encodeFrame(one)
@@ -191,7 +195,7 @@ describe('common frames', () => {
     )
   })
 
-  test('other text than ASCII, and numbers that are none, are left to the general way', () => {
+  test('fall back for non-ASCII text, long keys and NaN', () => {
     const one: Frame = {
       type: 'request',
       id: 1,

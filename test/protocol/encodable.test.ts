@@ -1,5 +1,5 @@
-// What one node says the other understands: whatever the encoder accepts, the decoder accepts, for every frame and field. A frame that
-// the receiver refuses ends the link, so one request that is out of bounds would cost all others theirs.
+// The decoder accepts whatever the encoder accepts, for every frame and field. A receiver closes the link on a frame
+// that it rejects, so one invalid request would otherwise fail all the others.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -10,7 +10,10 @@ import type { Frame, ListRequest } from '../../src/protocol/messages.ts'
 import { PackWriter } from '../../src/protocol/pack-writer.ts'
 import { frame } from './arbitrary-frames.ts'
 
-/** Texts right at and beyond every bound, in bytes, of characters of one to four bytes; and such as are no Unicode. */
+/**
+ * Strings at and just beyond every byte limit, made of characters of one to four bytes, and strings with lone
+ * surrogates.
+ */
 const oddText = fc.oneof(
   fc
     .tuple(
@@ -42,7 +45,7 @@ const oddNumber = fc.constantFrom(
 
 type Path = readonly (string | number)[]
 
-/** Where texts and numbers stand. */
+/** The paths of all strings and numbers in a value. */
 function leaves(value: unknown, path: Path = []): Path[] {
   if (typeof value === 'string' || typeof value === 'number') return path.at(-1) === 'type' ? [] : [path]
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return []
@@ -57,7 +60,7 @@ function replaced(value: unknown, path: Path, odd: (old: unknown) => unknown): u
   return copy
 }
 
-/** A well-formed frame of which some fields were made odd; of these fields only the type is right. */
+/** A well-formed frame with up to two fields replaced by edge cases of the same type. */
 const oddFrame = fc
   .tuple(frame, fc.array(fc.tuple(fc.nat(), oddText, oddNumber), { maxLength: 2 }))
   .map(([good, changes]) => {
@@ -87,7 +90,7 @@ function encoded(odd: Frame): Buffer | null {
   }
 }
 
-function writtenShort(odd: Frame): Buffer | null {
+function writtenFast(odd: Frame): Buffer | null {
   const space = commonFrameBytesMax(odd)
   if (space === 0) return null
   const writer = new PackWriter()
@@ -95,25 +98,25 @@ function writtenShort(odd: Frame): Buffer | null {
   return writeCommonFrame(writer, odd) ? writer.bytes.subarray(0, writer.at) : null
 }
 
-const ackOf = (one: Frame): string =>
+const labelOf = (one: Frame): string =>
   one.type === 'request' ? `request ${one.request.type}` : one.type === 'reply' ? `reply ${one.reply.type}` : one.type
 
-test('whatever is encoded is decoded, as what it was', () => {
+test('every frame that encodes also decodes to the same frame', () => {
   const accepted = new Set<string>()
   const refused = new Set<string>()
   fc.assert(
     fc.property(oddFrame, (odd) => {
       const bytes = encoded(odd)
-      ;(bytes === null ? refused : accepted).add(ackOf(odd))
-      for (const body of [bytes, writtenShort(odd)])
+      ;(bytes === null ? refused : accepted).add(labelOf(odd))
+      for (const body of [bytes, writtenFast(odd)])
         if (body !== null) expect(plain(decodeFrame(Buffer.from(body)))).toEqual(plain(odd))
     }),
     { numRuns: 20_000 },
   )
-  const acks = ['write', 'read', 'list', 'members', 'settings', 'compare', 'exchange', 'tree', 'handoff', 'probe']
-  for (const ack of acks) {
-    expect(accepted).toContain(`request ${ack}`)
-    expect(refused).toContain(`request ${ack}`)
+  const types = ['write', 'read', 'list', 'members', 'settings', 'compare', 'exchange', 'tree', 'handoff', 'probe']
+  for (const type of types) {
+    expect(accepted).toContain(`request ${type}`)
+    expect(refused).toContain(`request ${type}`)
   }
 })
 
@@ -128,7 +131,7 @@ const asked = (request: Partial<ListRequest>): Frame => ({
   request: { ...list, ...request },
 })
 
-test('bounds are of bytes, whatever the characters', () => {
+test('text limits count bytes, not characters', () => {
   for (const text of ['a'.repeat(1024), '€'.repeat(341), '😀'.repeat(256)]) {
     const place = { hash: '0'.repeat(16), key: text }
     expect(decodeFrame(encodeFrame(asked({ prefix: text, after: place })))).toMatchObject({ request: { prefix: text } })

@@ -1,4 +1,4 @@
-// The text that Prometheus reads: names, labels, cumulative buckets, and figures that come and go.
+// The text that Prometheus scrapes: names, labels, cumulative buckets, and metrics that are present only at times.
 
 import { expect, test } from 'vitest'
 import { QuorateError } from '../../src/errors.ts'
@@ -26,7 +26,7 @@ const RING = {
   preferenceLists: [[0, 1], [1, 2], [2, 0], [0]],
 }
 
-test('a scrape shows the source as it is now', async () => {
+test('a scrape shows the current state of the source', async () => {
   let targets = [{ node: 'node-1', hints: 2, bytes: 30, oldestMs: 2500 }]
   let rounds = 4
   let repair: object = { oldestComparisonMs: 61_500 }
@@ -79,7 +79,7 @@ test('a scrape shows the source as it is now', async () => {
   ]) {
     expect(text.split('\n'), line).toContain(line)
   }
-  // Nor of those that are not here, or that no other home was compared with.
+  // A partition has no age if this node is not its replica, is its only replica, or has not synced with all the others.
   expect(text.match(/^quorate_partition_comparison_age_seconds\{/gm)).toHaveLength(1)
   expect(text).toContain('nodejs_eventloop_lag_p99_seconds')
   expect(text).toContain('process_cpu_seconds_total')
@@ -94,7 +94,7 @@ test('a scrape shows the source as it is now', async () => {
   expect(later).not.toContain('quorate_repair_differing{')
 })
 
-test('a node that has not started still shows its process', async () => {
+test('a node that has not started still exports its process metrics', async () => {
   const closed = (): never => {
     throw new QuorateError('closed', 'not started')
   }
@@ -113,7 +113,7 @@ test('a node that has not started still shows its process', async () => {
   )
 })
 
-test('the process has its memory and its delays, whether the node has started or not', async () => {
+test('memory and event loop delay are exported before the node has started', async () => {
   const delays = delayRecorder()
   delays.observe(0.0002)
   delays.observe(0.016)

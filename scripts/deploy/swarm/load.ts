@@ -1,5 +1,5 @@
-// For try.sh: writes numbered keys through any node until it is told to stop, then reads back every write that was acknowledged.
-// Invariant: a key is counted as written only once an answer has said so.
+// The client of try.sh: writes numbered keys through any node until it is stopped, then reads back every acknowledged
+// write.
 
 const origin = 'http://quorate:7480/v1/kv/try/'
 const retries = 20
@@ -18,7 +18,7 @@ async function ask(key: number, options: RequestInit): Promise<{ status: number;
       if (answer.status < 500) return { status: answer.status, body }
       if (attempt === retries) return { status: answer.status, body }
     } catch (error) {
-      // A node that ends, or a name that still stands for one that has.
+      // The node is shutting down, or DNS still lists one that has stopped.
       if (attempt === retries) return { status: 0, body: String(error) }
     }
     refused++
