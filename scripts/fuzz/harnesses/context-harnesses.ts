@@ -50,7 +50,7 @@ function whyNot(bytes: Buffer): string | null {
   try {
     const reader = new ByteReader(padded(bytes))
     if (reader.u8() !== 3) return 'format'
-    if (reader.varint() >= Number.MAX_SAFE_INTEGER - 1) return 'stamp'
+    if (reader.varint() >= Number.MAX_SAFE_INTEGER - 1) return 'timestamp'
     const seen = DotSet.decode(reader)
     decodeTokenTombstones(reader, seen.actors())
     if (reader.remaining > 2) return 'longer'

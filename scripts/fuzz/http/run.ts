@@ -264,7 +264,8 @@ class HttpFuzz {
     )
     if (left > descriptors + 2) this.#fail('descriptors leak', `${descriptors} before, ${left} after`, Buffer.alloc(0))
     if (grown > GROWTH_MIB_MAX) this.#fail('memory grows', `by ${grown} MiB`, Buffer.alloc(0))
-    if (/defect/.test(node.log)) this.#fail('the node logged a bug', node.log.slice(-3000), Buffer.alloc(0))
+    if (/internal error|\bbug\b/.test(node.log))
+      this.#fail('the node logged a bug', node.log.slice(-3000), Buffer.alloc(0))
   }
 
   #report(seconds: number): void {
