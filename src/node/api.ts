@@ -1,5 +1,8 @@
-// What a running node offers to its own HTTP server (and to tests): the one surface above node/. Types only.
-// The status, plan and placement types are sent as JSON as they stand, so their field names and string values are public.
+// The interface that a running node offers to its HTTP server and to tests.
+//
+// The status, plan and placement types are sent as JSON unchanged, so their field names and string values are public.
+// In them, `home` means primary replica, `filling` bootstrapping, `comparison` an anti-entropy round with one peer, and
+// `collected` purged.
 
 import type { Sealer } from '../core/causality/context-token.ts'
 import type { Change } from '../core/membership/changes.ts'
@@ -15,15 +18,21 @@ export interface MemberStatus {
   readonly zone: string | null
   readonly weight: number
   readonly status: 'alive' | 'unreachable' | 'filling' | 'joining' | 'leaving' | 'self'
-  /** `here`: by this node. `others`: only by others, as far as they say. `nowhere`: by nobody. `unknown`: it is being found out. */
+  /**
+   * Who can reach the member: this node (`here`), only other members (`others`) or none (`nowhere`). `unknown` while
+   * probing.
+   */
   readonly reachableFrom: ReachableFrom
-  /** Milliseconds since it was last heard; 0 for this node; null: never. Where all is quiet members are asked in turn. */
+  /**
+   * The time since its last message: 0 for this node, null if there was none. Idle members are probed in turn, so this
+   * can be long.
+   */
   readonly lastHeartbeatMs: number | null
-  /** (partition, N=default) pairs that it is a home of. */
+  /** The number of partitions for which it is a primary replica, at the default N. */
   readonly ownedPartitions: number
-  /** Of the software there, as it last said; null: never heard. */
+  /** The software version that it last reported, or null if it has never connected. */
   readonly version: string | null
-  /** The feature level that it last advertised; 0 if it advertises none or was never heard. */
+  /** The feature level that it last advertised; 0 if it advertises none or has never connected. */
   readonly featureLevel: number
 }
 
@@ -34,60 +43,72 @@ export interface ClusterStatus {
   /** The lowest feature level of all members. */
   readonly featureLevel: number
   readonly members: readonly MemberStatus[]
-  /** What is under way; null: nothing. */
+  /** The membership change in progress, or null. */
   readonly change: MemberChange | null
-  /** Members that go as soon as a newcomer is here who takes their place. */
+  /** Members that will leave as soon as their named replacement joins. */
   readonly replacements: readonly { readonly member: string; readonly with: string }[]
 }
 
 export interface MemberChange {
-  /** `gathering`: the new homes are getting what they lack. `switching`: they have it, and everybody is being told. */
+  /**
+   * `gathering`: data is streaming to the new primaries. `switching`: cutover, in which all members switch to the new
+   * ring layout.
+   */
   readonly step: 'gathering' | 'switching'
   readonly joining: readonly string[]
   readonly leaving: readonly string[]
-  /** Members whose word is still missing for this step. */
+  /** The members that have not acknowledged this step yet. */
   readonly waitingFor: readonly string[]
 }
 
-/** What a change would come to. A home is one copy of one partition; each replication factor has partitions of its own. */
+/**
+ * The predicted effect of a membership change. `homes` counts partition replicas, and `homesMoved` those that would
+ * move.
+ */
 export interface MemberPlan {
-  /** That some bucket uses: all figures are of these together. */
+  /** The replication factors in use. Each has its own partitions, and all counts are summed over them. */
   readonly replicationFactors: readonly number[]
   readonly homesMoved: number
   readonly homes: number
-  /** Partitions of which so many homes are away, or would be gone, that nobody else may hold what was acknowledged, or no majority is left. */
+  /**
+   * Partitions with so many primaries unreachable or removed that an acknowledged write may be lost, or no majority is
+   * left.
+   */
   readonly quorumsAtRisk: number
-  /** Whom these lack. */
+  /** The unreachable or removed primaries of those partitions. */
   readonly away: readonly string[]
-  /** It is refused unless whoever asks says that the members are dead for good. */
+  /** The change is refused unless the operator forces it, confirming that the members are permanently dead. */
   readonly needsForce: boolean
-  /** Homes of each. */
+  /** The number of partition replicas on each member, before and after the change. */
   readonly members: readonly { readonly name: string; readonly before: number; readonly after: number }[]
 }
 
-/** How far a node is with what is to be with it, and what is no more. */
+/** A node's progress in receiving and dropping partitions. */
 export interface Progress {
-  /** Partitions that are not complete yet, and those that have become so since the members last began to change. */
+  /** The partitions still bootstrapping, and those completed since the last membership change began. */
   readonly open: number
   readonly done: number
-  /** What came with them. */
+  /** The keys and bytes received. */
   readonly keys: number
   readonly bytes: number
-  /** Partitions that are being removed, since their place is elsewhere. */
+  /** The partitions that remain to be dropped because they have moved to other members. */
   readonly leaving: number
 }
 
 export interface TransfersStatus extends Pick<ClusterStatus, 'change' | 'replacements'> {
-  /** Null: it did not say. */
+  /** `progress` is null if the node did not answer. */
   readonly nodes: readonly { readonly node: string; readonly progress: Progress | null }[]
 }
 
 export type MembersOutcome =
   | { readonly type: 'ok'; readonly plan: MemberPlan }
   | { readonly type: 'unknown-member'; readonly name: string }
-  /** No name of a member, or no zone. */
+  /** The change has an invalid member name or zone. */
   | { readonly type: 'bad-change'; readonly name: string }
-  /** `stays`: who would not go for all that; null: so many partitions would lack too many of their homes. */
+  /**
+   * `stays` names a member that could not be removed even by force. If it is null, `partitions` would lose too many
+   * primaries.
+   */
   | { readonly type: 'quorum-at-risk'; readonly partitions: number; readonly stays: string | null }
   | { readonly type: 'not-serving'; readonly detail: string }
 
@@ -95,7 +116,7 @@ export interface KeyPlacement {
   /** 16 hex digits. */
   readonly hash: string
   readonly partition: number
-  /** Version of the ring that places it so, as in receipts. */
+  /** The ring version, as in receipts. */
   readonly ring: number
   readonly preferenceList: readonly string[]
   readonly fallbacks: readonly string[]
@@ -106,7 +127,7 @@ export interface RingStatus {
   readonly partitions: number
   readonly n: number
   readonly members: readonly { readonly name: string; readonly primary: number; readonly owned: number }[]
-  /** For each partition its preference list, as indexes into `members`. */
+  /** The preference list of each partition, as indexes into `members`. */
   readonly preferenceLists: readonly (readonly number[])[]
 }
 
@@ -118,7 +139,7 @@ export interface HintStatus {
     readonly node: string
     readonly hints: number
     readonly bytes: number
-    /** Age of the oldest. */
+    /** The age of the oldest hint. */
     readonly oldestMs: number
     readonly reachable: boolean
   }[]
@@ -127,42 +148,42 @@ export interface HintStatus {
 export interface RepairStatus {
   readonly running: boolean
   readonly rounds: number
-  /** Partitions of this node's storage that are not complete yet. */
+  /** The number of local partitions that are still bootstrapping. */
   readonly filling: number
   readonly comparisons: number
   readonly keysRepaired: number
-  /** All bytes of anti-entropy frames, both directions. */
+  /** The size of all anti-entropy requests and replies, whichever node started the sync. */
   readonly bytesSent: number
   readonly bytesReceived: number
   readonly readRepairs: number
   readonly collected: number
   /**
-   * Age of the last round with the member that was compared longest ago, in ms; one that never was counts from when this node began to
-   * serve. Null: there is no other member.
+   * The longest time since a successful round with any one member. For a member without one, the time since this node
+   * began to serve. Null if there is no other member.
    */
   readonly oldestComparisonMs: number | null
-  /** Rounds with one peer that ended with an error. */
+  /** The number of rounds with a peer that ended in an error. */
   readonly roundFailures: number
   readonly peers: readonly {
     readonly node: string
-    /** Null: no round went through yet. */
+    /** The time since the last successful round, or null if there was none. */
     readonly lastRoundMs: number | null
     readonly differing: number
-    /** Why the last round failed; null: it went through. */
+    /** Why the last round failed, or null if it succeeded. */
     readonly error: string | null
   }[]
-  /** The newest of those errors, with the peer's name. */
+  /** The most recent of those errors, prefixed with the peer's name. */
   readonly lastError: string | null
 }
 
 export interface RepairOutcome extends RepairStatus {
-  /** What failed in the round that was asked for: `node: why`. */
+  /** The failures in the requested round, each as `node: reason`. */
   readonly failed: readonly string[]
 }
 
 export interface BucketState {
   readonly settings: BucketSettings
-  /** False: the settings are the cluster's defaults. */
+  /** False if the bucket uses the cluster's default settings. */
   readonly configured: boolean
 }
 
@@ -181,7 +202,7 @@ export interface DevLinks {
 
 export type Readiness =
   | { readonly ready: true }
-  /** `finishes`: it is about to end, and takes what its clients had begun before. */
+  /** `finishes` is true if the node is shutting down but still serves requests that had begun to arrive. */
   | { readonly ready: false; readonly reason: string; readonly finishes?: boolean }
 
 export interface NodeApi {
@@ -191,40 +212,43 @@ export interface NodeApi {
   /** Known once the cluster is formed (`ready`). */
   readonly clusterId: string | null
   readonly sealer: Sealer
-  /** It has read what its disk holds, so that others can reach it. */
+  /** Whether the storage has been recovered from disk, so that peers can connect. */
   readonly isRecovered: boolean
-  /** Serving: it has joined, is not draining, its clock and disk are fine. Otherwise why not, in words. */
+  /**
+   * The node is ready once it has joined, unless it is draining or its clock or disk is faulty. Otherwise gives a
+   * readable reason.
+   */
   readiness(): Readiness
   listBuckets(): readonly { readonly name: string; readonly settings: BucketSettings; readonly configured: boolean }[]
   getBucket(bucket: string): BucketState
-  /** What these changes of members would come to; with `isMade` they are also begun. */
+  /** Predicts the effect of membership changes, and starts them if `isMade`. */
   changeMembers(changes: readonly Change[], isMade: boolean): Promise<MembersOutcome>
-  /** The change is made only on top of a state that satisfies `precondition`. */
+  /** Changes a bucket's settings, provided that the current state satisfies `precondition`. */
   putBucket(
     bucket: string,
     changes: Partial<BucketSettings>,
     precondition?: (current: BucketState) => boolean,
   ): Promise<BucketOutcome>
-  /** As this node knows it, without asking anybody. */
+  /** The cluster status from this node's own knowledge. */
   cluster(): ClusterStatus
-  /** And who lacks what it is to hold, by each one's own word. */
+  /** Like `cluster`, but also asks each member whether it is bootstrapping. */
   pollCluster(): Promise<ClusterStatus>
   ring(n?: number): RingStatus
-  /** As this node knows it, without asking anybody. */
+  /** A key's placement from this node's own knowledge. */
   place(bucket: string, key: string): KeyPlacement
-  /** And which replica counts in no read, by each one's own word. */
+  /** Like `place`, but also asks each replica whether the key's partition is bootstrapping. */
   pollPlacement(bucket: string, key: string): Promise<KeyPlacement>
-  /** What moves between the members, by each one's own word. */
+  /** Asks every member for its progress in the current membership change. */
   transfers(): Promise<TransfersStatus>
   hints(): HintStatus
   repairStatus(): RepairStatus
-  /** Starts a round with every reachable peer now; resolves with the status after it. */
+  /** Runs an anti-entropy round with every reachable peer now, and resolves with the status afterwards. */
   repairNow(): Promise<RepairOutcome>
-  /** The other members, as far as they are known, and whether each is heard now. */
+  /** The other known members, and whether each is reachable. */
   peers(): readonly { readonly name: string; readonly reachable: boolean }[]
-  /** Free-form gauges and counters by area, for /v1/stats; plain JSON. */
+  /** Gauges and counters for /v1/stats, as plain JSON grouped by area. */
   stats(): Record<string, unknown>
-  /** Only in dev. */
+  /** Injects network faults. Null unless the node runs in dev mode. */
   readonly devLinks: ((links: DevLinks) => void) | null
   /** This node's clock, for HTTP dates and TTLs. */
   nowMs(): number

@@ -1,5 +1,8 @@
-// The work that goes on without being asked: hints to their homes, rounds of anti-entropy, collection, tables brought together. Decides
-// only when; each piece of work is a room's. Invariant: one of each kind at a time, all end with `stop`, none rejects.
+// Runs a node's periodic and detached work, such as hinted handoff, anti-entropy and tombstone GC, and waits for it on
+// shutdown.
+//
+// Invariants: a periodic task never overlaps with itself, no task outlives `stop`, and errors are logged instead of
+// thrown.
 
 import type { Clock } from '../ports/clock.ts'
 import type { Random } from '../ports/random.ts'
@@ -10,11 +13,11 @@ export class Background {
   readonly #random: Random
   readonly #logger: Logger
   readonly #abort = new AbortController()
-  /** Pieces of work that have not ended, and who waits until none is left. A count, since every write has one. */
+  /** The number of running tasks. A counter is cheaper than a set of promises, and every write starts a task. */
   #running = 0
   #ended: (() => void) | null = null
   readonly #wakers = new Map<string, () => void>()
-  /** Woken while at work: the next pause is skipped. */
+  /** Periodic tasks that were woken while running. They skip their next pause. */
   readonly #woken = new Set<string>()
 
   constructor(deps: { clock: Clock; random: Random; logger: Logger }) {
@@ -27,7 +30,7 @@ export class Background {
     return this.#abort.signal
   }
 
-  /** Repeats `work` with about `intervalMs` (± 20 %) between the end of one and the start of the next; `wake(name)` starts it now. */
+  /** Repeats `work`, pausing `intervalMs` ± 20% between runs. `wake(name)` ends the pause early. */
   every(name: string, intervalMs: number, work: (signal: AbortSignal) => Promise<void>): void {
     this.own(this.#loop(name, intervalMs, work))
   }
@@ -38,7 +41,7 @@ export class Background {
     else this.#woken.add(name)
   }
 
-  /** Keeps a piece of work until it ends; `stop` waits for it. */
+  /** Tracks a detached task, so that `stop` waits for it. */
   own(work: Promise<void>): void {
     const end = this.begin()
     work.then(end, (error: unknown) => {
@@ -47,7 +50,7 @@ export class Background {
     })
   }
 
-  /** A piece of work that has no promise: to be called once, when it has ended. */
+  /** Tracks a task that has no promise. Call the returned function exactly once, when the task ends. */
   begin(): () => void {
     this.#running++
     return this.#end

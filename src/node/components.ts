@@ -11,7 +11,7 @@ import { openStorageLayer, type StorageLayer } from './storage-layer.ts'
 
 /** Everything that exists once the storage is open. */
 export interface Components extends StorageLayer, ControlPlane, DataPlane, RepairLayer {
-  /** Throws `cluster` before the cluster is known. */
+  /** Throws a `cluster` error until the node has joined a cluster. */
   readonly clusterView: () => ClusterView
 }
 

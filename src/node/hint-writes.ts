@@ -1,5 +1,7 @@
-// Where the coordinator's writes and repair's hints meet, two rooms that do not know each other: a write that a home has missed becomes a hint,
-// and a hint becomes a write again. Knows nothing of when. Invariant: no hint is called done that may hold what was acknowledged and is not at home.
+// Connects the coordinator and hinted handoff, which do not import each other. It stores a write that a primary replica
+// missed as a hint, and later sends the hint as a write.
+//
+// Invariant: a hint that may hold an acknowledged write is never discarded before a primary has it.
 
 import type { BucketRegistry } from '../cluster/bucket-registry.ts'
 import type { OutgoingWrite } from '../coordinator/replica-answers.ts'
@@ -22,7 +24,7 @@ export interface HintWriteDeps {
   readonly replicas: Replicas
 }
 
-/** As far as there is room. */
+/** Stores a hint for `target`, unless the hint store is full. */
 export function keepHint(
   { clusterView, storage, replica }: HintWriteDeps,
   { name, keyState }: OutgoingWrite,
@@ -32,17 +34,18 @@ export function keepHint(
   try {
     storage.hints.add(target, name, conflict, keyState, replica.hintBytesMax)
   } catch (error) {
-    // A disk that failed stops the node by itself; nobody waits for this.
+    // A storage failure stops the node through its own listener, and no caller waits for this hint.
     if (!(error instanceof QuorateError)) throw error
   }
 }
 
-/** True: it need not be kept any more. */
+/** Resolves to true if the hint can be removed. */
 export function sendHint(deps: HintWriteDeps, hint: Hint, budgetMs: number): Promise<boolean> {
   const { clusterView, clock, buckets, replicas } = deps
   const { partition, bucket, key, keyState, mergedAway } = hint
   const configured = buckets.configured.get(bucket)
-  // Settled while nobody held a key of it: nothing acknowledged is in a hint by another n, and no home will ever take it.
+  // A bucket's N can be set only while it has no keys. A hint under another N holds nothing acknowledged, and no
+  // primary accepts it.
   if (configured && configured.settings.n !== replicationOf(partition)) return Promise.resolve(true)
   const durable = clusterView().settingsOf(bucket).settings.durability === 'durable'
   const write = { name: { partition, bucket, key }, keyState, intent: 'handoff', durable, mergedAway } as const

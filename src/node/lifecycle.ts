@@ -1,6 +1,8 @@
-// The life of one node: opens its rooms, joins, serves, drains, stops; and why it may not serve now. Decides nothing that a room could. The
-// same code runs over sockets and disks and in the simulator. Invariant: nothing is served before the storage is recovered, the cluster is known,
-// and the time that an earlier life of this node may have told has passed.
+// The lifecycle of a node: it opens the components, joins the cluster, serves, drains and stops, and reports why it is
+// not serving. The same code runs in production and in the simulator.
+//
+// Invariant: no client is served before the storage is recovered, the cluster is known, and the clock has passed any
+// time that this node may have reported before it restarted.
 
 import { ClockWatch } from '../cluster/clock-watch.ts'
 import { TIME_AHEAD_BOUNDS } from '../cluster/peer-clocks.ts'
@@ -23,7 +25,7 @@ const JOIN_PROBLEMS_SHOWN_MAX = 3
 export class NodeLifecycle {
   readonly background: Background
   readonly clockWatch: ClockWatch
-  /** From a write's acknowledgement to its last home's, hints included. */
+  /** The time from a write's acknowledgement until its last primary replica has it, hints included. */
   readonly replicationLatency: LatencyRecorder = new LatencyRecorder()
   readonly #options: NodeOptions
   readonly #hybrid: HybridClock
@@ -49,18 +51,18 @@ export class NodeLifecycle {
     return this.#components
   }
 
-  /** Requests of clients that are being answered. */
+  /** The number of client requests in flight. */
   get inFlight(): number {
     return this.#inFlight
   }
 
-  /** Calls back once, when this node must stop: its disk failed, or the cluster refuses it. */
+  /** Calls `listener` once if the node must stop, for example because its disk failed or the cluster refuses it. */
   onFatal(listener: (error: QuorateError) => void): void {
     this.#fatalListeners.push(listener)
     if (this.#failure) listener(this.#failure)
   }
 
-  /** Resolves once this node serves; rejects with a `QuorateError` when it never can. */
+  /** Resolves once the node is serving. Rejects with a `QuorateError` if it never can. */
   async start(): Promise<void> {
     const { clock, timings, logger } = this.#options
     const startedAt = clock.monotonic()
@@ -82,7 +84,7 @@ export class NodeLifecycle {
       this.#throwIfStopped()
       isTaught ||= await this.#learnPlacements(components)
       const waitingFor = this.#waitingFor
-      // Whoever starts a node that nobody answers must see why it does not get ready.
+      // Log each new reason, so that the operator can see why the node does not become ready.
       if (waitingFor !== null && waitingFor !== reported)
         logger.info({ join: this.#options.join }, `waiting: ${waitingFor}`)
       reported = waitingFor
@@ -94,7 +96,8 @@ export class NodeLifecycle {
     await storage.synced(storage.lastLsn)
     if (storage.recovery.isNew || storage.recovery.corrupted.length > 0) await this.#fetchBuckets(components)
     if (!storage.recovery.isNew) await this.#beAdmitted(components)
-    // An earlier life may have told times as far ahead as it took them over; by now this clock has passed them (causality: expiry).
+    // Before the restart, this node may have reported a time that it adopted from a peer whose clock was ahead. Wait
+    // until the local clock has passed that time, so that an expired value does not become live again.
     const stableAt = startedAt + TIME_AHEAD_BOUNDS * timings.clockBoundMs
     if (!storage.recovery.isNew && clock.monotonic() < stableAt) await sleep(clock, stableAt - clock.monotonic())
     while (membership.isContested && !this.#failure) await sleep(clock, timings.heartbeatMs / 5)
@@ -115,8 +118,9 @@ export class NodeLifecycle {
   }
 
   /**
-   * That its directory is an older copy, or one of a node that runs, only members can tell it, when it greets them. All who are there answer at
-   * about the same time; where none does it serves alone.
+   * Waits for peer handshakes before serving: only peers can detect a stale backup or a cloned data directory. Running
+   * peers all answer at about the same time, so the wait ends soon after the first handshake. If no peer answers, the
+   * node serves alone.
    */
   async #beAdmitted({ links, membership }: Components): Promise<void> {
     const { clock, timings, name } = this.#options
@@ -129,7 +133,10 @@ export class NodeLifecycle {
     }
   }
 
-  /** A storage that knows no bucket would serve all by the defaults. Where nobody answers in time, there is nobody to disagree with. */
+  /**
+   * Fetches the bucket settings, so that a new or corrupted storage does not serve with the defaults. Gives up if no
+   * peer answers.
+   */
   async #fetchBuckets({ buckets, pushPull, links, membership }: Components): Promise<void> {
     const { clock, timings, name } = this.#options
     const until = clock.monotonic() + 2 * timings.failureTimeoutMs
@@ -141,12 +148,12 @@ export class NodeLifecycle {
     }
   }
 
-  /** Says that it is not ready any more; what is asked of it all the same is still carried out (a request of which half is there). */
+  /** Reports the node as not ready, but still serves requests, such as one that has only partly arrived. */
   finish(): void {
     if (this.#state === 'serving') this.#state = 'finishing'
   }
 
-  /** Stops taking requests, lets those under way finish for at most `deadlineMs`, syncs. */
+  /** Refuses new requests, waits up to `deadlineMs` for those in flight, and then stops the node. */
   async drain(deadlineMs: number): Promise<void> {
     const { clock } = this.#options
     const deadline = clock.monotonic() + deadlineMs
@@ -192,8 +199,9 @@ export class NodeLifecycle {
   }
 
   /**
-   * Writes need newcomers from the moment at which they are members. What others wait for after a start, times that were told and settings that
-   * were known, there is none of in a new storage; the refusals of the members' requests teach it the settings.
+   * Whether a node that is still starting may already answer peers. Writes need a joining node as soon as it is a
+   * member. A new storage can skip the startup waits: it has reported no time before, and it learns the bucket settings
+   * from the first `stale-settings` refusal.
    */
   get #isNewPrimary(): boolean {
     if (!this.#components) return false
@@ -201,7 +209,7 @@ export class NodeLifecycle {
     return storage.recovery.isNew && membership.belongs && !membership.isContested
   }
 
-  /** For a start that may be overtaken by the end. */
+  /** Aborts `start` if the node has failed or was stopped meanwhile. */
   #throwIfStopped(): void {
     if (this.#failure) throw this.#failure
     if (this.#state === 'stopped') throw new QuorateError('closed', 'this node was stopped before it served')
@@ -223,7 +231,7 @@ export class NodeLifecycle {
     for (const listener of this.#fatalListeners) listener(error)
   }
 
-  /** Why clients may not be answered, in words; null: they may. */
+  /** Returns a readable reason why clients cannot be served, or null if they can. */
   whyNotServing(): string | null {
     if (this.#failure) return this.#failure.message
     if (this.#state === 'draining' || this.#state === 'stopped') return SHUTTING_DOWN
@@ -237,7 +245,9 @@ export class NodeLifecycle {
     return null
   }
 
-  /** What keeps this node from being a member, with what is wrong with its --join addresses until it has found a cluster. */
+  /**
+   * Why this node is not a member yet. Until it has found a cluster, this includes problems with its --join addresses.
+   */
   get #waitingFor(): string | null {
     if (!this.#components) return null
     const { membership, links } = this.#components
@@ -258,13 +268,19 @@ export class NodeLifecycle {
     if (this.clockWatch.isOff) for (const member of links.members) links.probe(member)
   }
 
-  /** Once this node serves, one member may be wrong: it slept while this one was started again, and still has the link of before. */
+  /**
+   * Whether another node has taken this name. Once serving, this node believes that only if it has no links left: a
+   * single member may be mistaken, because it was paused during this node's restart and still holds the old link.
+   */
   get #isRemoved(): boolean {
     if (!this.#components?.membership.isContested) return false
     return this.#state === 'starting' || this.#components.links.members.length === 0
   }
 
-  /** From any member, before this node needs them: after some hundreds of changes it would stand still for seconds. */
+  /**
+   * Fetches cached placements from a member. Recomputing them after hundreds of membership changes would block for
+   * seconds.
+   */
   async #learnPlacements({ links, membership }: Components): Promise<boolean> {
     const { timings } = this.#options
     const [member] = links.members

@@ -1,5 +1,8 @@
-// Changes of members as operators ask for them: what would come of them, and whether they may be made. Reads only; whoever makes the change
-// is cluster/. Invariant: what `planOf` says is what will happen, if nothing else changes meanwhile: it places data as the ring does.
+// Predicts the effect of the membership changes that an operator requests, and checks whether they are allowed.
+// `cluster` carries them out.
+//
+// Invariant: unless something else changes meanwhile, the plan matches what will happen, because it uses the ring's own
+// placement code.
 
 import type { BucketSettings, Level } from '../core/membership/bucket-settings.ts'
 import { type Change, replacementOf, removedBy, layoutAfter } from '../core/membership/changes.ts'
@@ -10,7 +13,7 @@ import { Ring } from '../core/ring/ring.ts'
 import { type Clock, sleep } from '../ports/clock.ts'
 import type { MemberPlan } from './api.ts'
 
-/** Of all replication factors that are in use together, each in a turn of its own; `buckets`: the N and W of each. */
+/** Sums the plans for all replication factors in use, yielding to the event loop between them. */
 export async function planOf(
   table: MemberTable,
   changes: readonly Change[],
@@ -26,7 +29,7 @@ export async function planOf(
   return plans.reduce(together)
 }
 
-/** Both are of the same members. */
+/** Adds two plans that list the same members in the same order. */
 function together(a: MemberPlan, b: MemberPlan): MemberPlan {
   return {
     replicationFactors: [...a.replicationFactors, ...b.replicationFactors],
@@ -43,7 +46,7 @@ function together(a: MemberPlan, b: MemberPlan): MemberPlan {
   }
 }
 
-/** `levels`: the W of its buckets. */
+/** `levels` are the W settings of the buckets with this N. */
 function planOfFactor(
   table: MemberTable,
   changes: readonly Change[],
@@ -53,13 +56,13 @@ function planOfFactor(
 ): MemberPlan {
   const { transitions, params } = table
   const { layouts, next, step, changes: inProgress } = transitions
-  // What is under way already will be there by then.
+  // Assume that the change in progress has completed by then.
   const history = step === 'settled' ? layouts : [...layouts, next]
   const before = new Ring(history, params.partitions)
   const after = new Ring([...history, layoutAfter(next, withReplacements(table, changes))], params.partitions)
-  // With who is being removed already: two in a row risk what two at once do.
+  // Include removals in progress: two removals in a row are as risky as two at once.
   const gone = new Set([...inProgress, ...changes].flatMap(({ type, name }) => (type === 'remove' ? [name] : [])))
-  // A newcomer who has not got all that it is to hold is not needed for anything yet.
+  // A joining node that has not received all its data can be removed without risk.
   const isNeeded = (primary: string): boolean =>
     step !== 'gathering' || transitions.mayPropose(primary) || transitions.hasAllData(primary)
   const isAway = (primary: string): boolean => (gone.has(primary) ? isNeeded(primary) : !reachable(primary))
@@ -68,7 +71,7 @@ function planOfFactor(
     const primaries = before.primaries(partition)
     return sum + after.primaries(partition).filter((primary) => !primaries.includes(primary)).length
   }, 0)
-  // Until a change is through, the old homes are what counts.
+  // Until the change in progress completes, the old primaries count as well.
   const effective = step === 'settled' ? [before] : [before, new Ring(layouts, params.partitions)]
   const atRisk = partitions.filter((partition) =>
     effective.some((ring) => {
@@ -93,7 +96,9 @@ function planOfFactor(
   }
 }
 
-/** So many homes, of so many that there are by this N, may be all that hold what was acknowledged, or all that a majority needs. */
+/**
+ * The fewest missing primaries that put a partition at risk: enough to hold the only copies of a write, or a majority.
+ */
 function leastThatMatter(levels: readonly Level[], primaries: number): number {
   return levels.reduce<number>(
     (least, w) => Math.min(least, effectiveQuorum(w, primaries)),
@@ -101,7 +106,7 @@ function leastThatMatter(levels: readonly Level[], primaries: number): number {
   )
 }
 
-/** Heirs who are not here yet will be; what they are is taken from those whose place they take. */
+/** Adds a join for each replacement node, with the attributes of the member that it replaces. */
 function withReplacements({ transitions: { next } }: MemberTable, changes: readonly Change[]): readonly Change[] {
   const joining = changes.flatMap((change) => {
     const [name, place] = [
@@ -117,24 +122,26 @@ function unforced(change: Change): Change {
   return change.type === 'remove' ? { ...change, isForced: false } : change
 }
 
-/** Who would be left where the others cannot do without him, or be waited for though he is gone. Null: all who are to go will. */
+/**
+ * Returns a member that would stay in the ring although a change removes it or lets it leave, or null if there is none.
+ */
 export function memberThatMustStay(table: MemberTable, changes: readonly Change[]): string | null {
   const { next, changes: inProgress, layouts } = table.transitions
-  // Whether somebody may be removed depends on who is removed with him.
+  // Whether a member may be removed depends on which others are removed with it.
   const [now, all] = [layouts.at(-1) ?? next, [...inProgress, ...withReplacements(table, changes)]]
   const { ringMembers } = layoutAfter(now, all)
-  // It may be for this transition or for the next.
+  // The removal may take effect in the current transition or in the next.
   const [removed, removedLater] = [removedBy(all, now), removedBy(changes, next)]
   const isStaying = (change: Change): boolean =>
     change.type === 'remove'
       ? !removed.has(change.name) || (changes.includes(change) && !removedLater.has(change.name))
       : change.type === 'leave' && ringMembers.some(({ name }) => name === change.name)
-  // One more removal may be the one by which an earlier one does not count any more.
+  // A new removal can invalidate an earlier one, so check those in progress too.
   const isRemoval = changes.some(({ type }) => type === 'remove')
   return (isRemoval ? all : changes).find(isStaying)?.name ?? null
 }
 
-/** Who is to change must be there. Null: all are. */
+/** Returns the first name in `changes` that should be a member and is not, or null. */
 export function unknownIn({ names }: MemberTable, changes: readonly Change[]): string | null {
   return changes.find(({ type, name }) => type !== 'join' && !names.includes(name))?.name ?? null
 }

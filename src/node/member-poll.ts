@@ -1,5 +1,5 @@
-// What only each member itself can say: how far it is with what is to be with it, and whether it has all of a partition. Asks them, for
-// operators. Reads only. Invariant: whoever does not answer in time holds up no answer, and is shown as this node sees him.
+// Asks the members for status that only they know: their transfer progress and whether they are bootstrapping. A member
+// that does not answer in time is shown as this node last saw it.
 
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { partitionId } from '../core/ring/partition.ts'
@@ -10,12 +10,12 @@ import type { ClusterStatus, KeyPlacement, Progress } from './api.ts'
 export interface PollDeps {
   readonly links: Pick<PeerLinks, 'request'>
   readonly self: string
-  /** This node's own. */
+  /** Returns this node's own progress. */
   readonly progress: () => Progress
   readonly budgetMs: number
 }
 
-/** Null: it did not say. */
+/** Returns null if the member does not answer. */
 export async function progressOf(
   member: string,
   { links, self, progress, budgetMs }: PollDeps,
@@ -26,7 +26,7 @@ export async function progressOf(
   return { open: reply.open, done: reply.done, keys: reply.keys, bytes: reply.bytes, leaving: reply.leaving }
 }
 
-/** Besides being there, a member may lack what it is to hold. */
+/** Marks the reachable members that are bootstrapping with the public status `filling`. */
 export async function withBootstrapping(status: ClusterStatus, { links, budgetMs }: PollDeps): Promise<ClusterStatus> {
   const members = status.members.map(async (member) => {
     if (member.status !== 'alive') return member
@@ -36,7 +36,10 @@ export async function withBootstrapping(status: ClusterStatus, { links, budgetMs
   return { ...status, members: await Promise.all(members) }
 }
 
-/** Any answer on a partition says whether it counts. */
+/**
+ * Marks the bootstrapping replicas of a key. It sends a minimal list request, because every list reply carries that
+ * flag.
+ */
 export async function withBootstrappingReplicas(
   placement: KeyPlacement,
   bucket: string,

@@ -1,5 +1,6 @@
-// One node as HTTP, tests and the simulator see it: its answers are its rooms' (`components.ts`), as long as it lives (`lifecycle.ts`). Decides nothing that
-// a room could. Invariant: before the cluster is known whoever asks for it hears what is being waited for.
+// Implements `NodeApi` for the HTTP server, tests and the simulator, by delegating to the components (`components.ts`)
+// and the lifecycle (`lifecycle.ts`). Until the node has joined a cluster, status calls fail with what it is waiting
+// for.
 
 import { bucketDefaults } from '../cluster/cluster-view.ts'
 import type { Sealer } from '../core/causality/context-token.ts'
@@ -33,7 +34,7 @@ import { clusterStatus, hintStatus, keyPlacement, ringStatus } from './status.ts
 import { progressOf, type PollDeps, withBootstrapping, withBootstrappingReplicas } from './member-poll.ts'
 import type { Components } from './components.ts'
 
-/** For somebody who waits for the answer. */
+/** How long an operator's request waits for this node to become eligible to propose a membership change. */
 const PROPOSE_WITHIN_MS = 5000
 
 export class QuorateNode implements NodeApi {
@@ -59,7 +60,7 @@ export class QuorateNode implements NodeApi {
     return this.lifecycle.components?.membership.table?.clusterId ?? null
   }
 
-  /** The rooms, for the simulator's checkers. */
+  /** Exposed for the simulator's checkers. */
   get components(): Components | null {
     return this.lifecycle.components
   }
@@ -113,7 +114,7 @@ export class QuorateNode implements NodeApi {
     const inUse = [...buckets.configured.values()].map(({ settings }) => settings)
     const plan = await planOf(table, changes, [bucketDefaults(membership), ...inUse], isThere, this.#options.clock)
     if (!isMade) return { type: 'ok', plan }
-    // What it risks was judged by members that have changed meanwhile.
+    // The member table changed while the plan was being computed, so plan again.
     if (membership.table?.digest !== table.digest) return this.changeMembers(changes, isMade)
     const isForced = changes.every((change) => change.type !== 'remove' || change.isForced)
     const [partitions, stays] = [plan.quorumsAtRisk, memberThatMustStay(table, changes)]
@@ -122,7 +123,10 @@ export class QuorateNode implements NodeApi {
     return { type: 'ok', plan }
   }
 
-  /** Who has just come may change something once it holds data, which is soon where there is little. */
+  /**
+   * A joining node may propose changes only once it holds data. In a small cluster that takes a moment, so wait
+   * briefly.
+   */
   async #waitUntilMayPropose(): Promise<boolean> {
     const { clock, timings } = this.#options
     const { membership } = this.#opened()
@@ -225,7 +229,7 @@ export class QuorateNode implements NodeApi {
     return this.lifecycle.components
   }
 
-  /** Before that, whoever asks hears what is waited for, as from /readyz. */
+  /** Returns the components. Until the node has joined, throws with the same reason that /readyz reports. */
   #joined(): Components {
     const components = this.#opened()
     if (!components.membership.table) throw new QuorateError('cluster', this.lifecycle.whyNotServing() ?? 'starting')

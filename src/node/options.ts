@@ -1,4 +1,5 @@
-// Everything a node is made of and told. The world (ports) and the settings come in here and nowhere else.
+// A node's settings and ports (clock, transport, disk, randomness). A node reaches the outside world only through
+// these.
 
 import type { Schedule } from '../link/outbox.ts'
 import { DEFAULT_LINK_SETTINGS } from '../link/settings.ts'
@@ -15,17 +16,20 @@ export interface NodeOptions {
   /** The feature level to advertise; by default that of this build. Simulations lower it to model mixed versions. */
   readonly featureLevel?: number
   readonly clusterName: string
-  /** The first seals and proves, all are accepted; empty: none. */
+  /** Cluster secrets. The first signs contexts and handshakes, and all are accepted. Empty if there is no secret. */
   readonly secrets: readonly string[]
-  /** Q; settled by the founders. */
+  /** The number of partitions (Q). It is fixed at cluster formation. */
   readonly partitions: number
-  /** Founders to wait for. Null with `join`: the cluster exists. One without `join`. */
+  /**
+   * The number of initial members to wait for. Null means joining an existing cluster, or forming one alone if `join`
+   * is empty.
+   */
   readonly expect: number | null
   /** Peer addresses, `host:port`. */
   readonly join: readonly string[]
   /** Where to listen for peers, `host:port`. */
   readonly peerAddress: string
-  /** What others are told; null: the address that is listened on. */
+  /** The peer address announced to other members. Null means the listen address. */
   readonly advertisedPeerAddress: string | null
   readonly clientAddress: string
   readonly zone: string | null
@@ -34,15 +38,15 @@ export interface NodeOptions {
 
   readonly clock: Clock
   readonly transport: Transport
-  /** Null: memory only; then every start is a new storage. */
+  /** Null keeps data in memory only, so that every start has a new storage identity. */
   readonly disk: Disk | null
   readonly random: Random
   readonly logger: Logger
-  /** How frames of one turn of the event loop are gathered into one write; by default without timers. */
+  /** Schedules the write that batches the frames of one event loop turn. The default uses no timers. */
   readonly schedule?: Schedule
-  /** What the process takes, in bytes; by default nobody tells. */
+  /** Reports the process's memory use in bytes. If omitted, only live data is counted. */
   readonly processMemory?: () => { readonly resident: number; readonly buffers: number; readonly heap: number }
-  /** Makes the process collect its garbage: asked for now and then where memory is used up and data has given some back. */
+  /** Forces a garbage collection. Called occasionally when memory is at its limit although data has been freed. */
   readonly collectGarbage?: () => void
 
   readonly limits: NodeLimits
@@ -54,21 +58,21 @@ export interface NodeLimits {
   readonly siblingsMax: number
   readonly siblingBytesMax: number
   readonly hintBytesMax: number
-  /** Resident memory of the process; where nobody tells that: live data, keys and hints included. */
+  /** The limit on resident memory or, without `processMemory`, on live data including keys and hints. */
   readonly bytesMax: number
-  /** The data directory; null: what the file system has. */
+  /** The size limit of the data directory. Null means the space of the file system. */
   readonly diskBytesMax: number | null
   readonly segmentBytesMax: number
   readonly checkpointBytesMin: number
-  /** So many bytes of what was overwritten may stay in memory, however little is live: cleaning less costs more than it gives. */
+  /** Overwritten data up to this size may always stay in memory, because compacting less is not worth the cost. */
   readonly deadBytesMin: number
-  /** Messages between nodes that are larger leave in parts of so many bytes. */
+  /** Larger peer messages are split into parts of this size. */
   readonly partBytes: number
-  /** Granted to a peer that wants to deliver hints, at a time. */
+  /** The most hint bytes granted to a peer per handoff request. */
   readonly handoffBytesMax: number
-  /** Records on one page of an exchange. */
+  /** The size limit for the records in one page of an anti-entropy sync. */
   readonly syncBytesMax: number
-  /** A partition clock may have so many lives beside some of each member before those that are over are closed. */
+  /** How many actors a partition clock may hold, beyond a few per member, before old ones are retired. */
   readonly endedActorsMax: number
 }
 
@@ -79,25 +83,28 @@ export interface NodeTimings {
   readonly antiEntropyIntervalMs: number
   readonly purgeIntervalMs: number
   readonly hintIntervalMs: number
-  /** Without an answer for so long, another replica is asked too. */
+  /** How long to wait for a replica before asking another one too. */
   readonly hedgeMs: number
   readonly reachGraceMs: number
-  /** For one question between nodes that no client waits for. */
+  /** The timeout of a peer request that no client is waiting for. */
   readonly repairBudgetMs: number
-  /** Before the next era is wanted, however many lives have ended. */
+  /** The minimum duration of an actor epoch, however many actors have ended. */
   readonly epochMsMin: number
   /** How long a forward step of the wall clock must last before expired values are purged by it. */
   readonly clockStepHoldMs: number
 }
 
-/** What heals besides quorums; each can be switched off where it is to be shown that the others suffice. */
+/** The repair mechanisms. Tests disable each of them to show that the others suffice. */
 export interface RepairOptions {
   readonly readRepair: boolean
   readonly handoff: boolean
   readonly antiEntropy: boolean
-  /** Part of reads (0..1) that ask all homes. */
+  /** The fraction of reads (0..1) that ask all primary replicas. */
   readonly readAllRate: number
-  /** Part of anti-entropy's time (0..1) that may be own work, not waiting, before it exchanges one partition at a time beside clients. */
+  /**
+   * If local work, as opposed to waiting, exceeds this fraction of sync time, partitions are synced one at a time under
+   * client load.
+   */
   readonly ownShareMax: number
 }
 

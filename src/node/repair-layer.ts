@@ -66,7 +66,7 @@ export function buildRepairLayer(
     onDelivered: (ageMs) => lifecycle.replicationLatency.observe(ageMs / 1000),
     onPassedOver: ({ target, bucket, key }) => {
       if (logLimiter.isDue(target))
-        logger.warn({ target, bucket, key }, 'a hint was not taken by its home; tried again')
+        logger.warn({ target, bucket, key }, 'a replica did not accept a hint; it will be retried')
     },
     send: (hint, withinMs) => sendHint(below.hintWrites, hint, withinMs),
   })

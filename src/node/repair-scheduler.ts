@@ -1,5 +1,7 @@
-// Keeps the healing going: hints as soon as their home is back, rounds of anti-entropy with each peer in turn, collection behind them.
-// Decides order and pace, counts what was done. What each piece does belongs to repair. Invariant: one round with a peer at a time.
+// Schedules the background work of `repair` and counts its results: hinted handoff as soon as a target is reachable,
+// anti-entropy with each peer in turn, partition handoff, actor retirement and tombstone GC.
+//
+// Invariant: at most one anti-entropy round runs at a time.
 
 import { MalformedBytes } from '../core/bytes.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
@@ -37,22 +39,25 @@ export interface RepairSchedulerDeps {
 }
 
 interface PeerRounds {
-  /** Of the last round that went through; null: none did. */
+  /** When the last successful round ended, or null if there was none. */
   lastAt: number | null
   differing: number
-  /** Why the last round failed; null: it went through. */
+  /** Why the last round failed, or null if it succeeded. */
   error: string | null
   failedAt: number
-  /** Failures that were logged since the last round that went through. */
+  /** The errors logged since the last successful round. */
   readonly loggedErrors: Set<string>
 }
 
-/** A message may hold figures, so that each is another one: so many of one peer are logged. */
+/**
+ * The most distinct errors logged per peer. Messages can contain numbers, so deduplication alone does not bound them.
+ */
 const LOGGED_ERRORS_MAX = 8
 
 /**
- * Newcomers are mostly started together, and come some heartbeats apart. A round ends with the word that closes the set of changes: whoever
- * came after it would need a transition of his own, and much would move twice.
+ * How many heartbeats to wait for more joining nodes before streaming. Nodes are often started together and join a few
+ * heartbeats apart. A round ends with the acknowledgement that closes the set of changes, so a later node would need a
+ * second transition, and much data would move twice.
  */
 const JOINING_NODES_BEATS = 4
 
@@ -65,7 +70,7 @@ const REPAIR_FRAMES = [
   'reply.tree',
 ]
 
-/** Bytes of anti-entropy's frames, whoever began. */
+/** The size of all anti-entropy frames, whichever node started the sync. */
 function repairBytes(traffic: ReadonlyMap<string, Traffic>): number {
   return REPAIR_FRAMES.reduce((sum, label) => sum + (traffic.get(label)?.bytes ?? 0), 0)
 }
@@ -77,10 +82,10 @@ export class RepairScheduler {
   #comparisons = 0
   #keysRepaired = 0
   #failures = 0
-  /** Since when members that were never compared are overdue. */
+  /** When scheduling began. A member without a successful round counts as overdue from then. */
   #begunAt: number | null = null
   #round: Promise<readonly string[]> | null = null
-  /** Hints on their way, by target. */
+  /** The running hint delivery for each target. */
   readonly #delivering = new Map<string, Promise<void>>()
 
   constructor(deps: RepairSchedulerDeps) {
@@ -101,30 +106,33 @@ export class RepairScheduler {
         if (reachable) background.wake('hints')
       })
     }
-    background.every('moving out', timings.heartbeatMs, (signal) => partitionHandoff.pass(signal))
+    background.every('partition handoff', timings.heartbeatMs, (signal) => partitionHandoff.pass(signal))
     if (repairOptions.antiEntropy) {
       background.every('anti-entropy', timings.antiEntropyIntervalMs, async () => void (await this.#roundWithAll()))
       let beatsWithJoiningNodes = 0
-      background.every('filling', timings.heartbeatMs, async () => {
+      background.every('bootstrap', timings.heartbeatMs, async () => {
         beatsWithJoiningNodes = clusterView().ring.hasJoiningNodes ? beatsWithJoiningNodes + 1 : 0
         const mayMoreCome =
           beatsWithJoiningNodes > 0 && beatsWithJoiningNodes <= JOINING_NODES_BEATS && !bootstrap.isOfStorage
         if (bootstrap.isActive && !mayMoreCome) await this.#roundWithAll()
       })
-      background.every('closing lives', timings.heartbeatMs, async () => {
-        // Not for ever while somebody is away: the era cannot end without him.
+      background.every('actor retirement', timings.heartbeatMs, async () => {
+        // The epoch cannot end while a member is unreachable, so do not sync on every heartbeat until it is back.
         if ((await actorRetirement.pass()) === 'needs-sync' && this.#areAllReachable) await this.#roundWithAll()
       })
-      background.every('collection', timings.purgeIntervalMs, (signal) => tombstoneGc.pass(signal))
+      background.every('tombstone GC', timings.purgeIntervalMs, (signal) => tombstoneGc.pass(signal))
     }
   }
 
   /** Until replicas have retired the same actors they send each other whole key states instead of digests, so this must not wait. */
   onMembersChanged(): void {
-    this.#deps.background.wake('closing lives')
+    this.#deps.background.wake('actor retirement')
   }
 
-  /** A round with every reachable peer, trees made anew from the data, then a pass of collection. Resolves with what failed. */
+  /**
+   * Discards the Merkle trees, delivers hints, syncs with every reachable peer and runs tombstone GC. Resolves with the
+   * failures.
+   */
   async repairNow(signal: AbortSignal): Promise<readonly string[]> {
     const { storage, indexes, tombstoneGc } = this.#deps
     for (const partition of storage.partitions()) indexes.forget(partition)
@@ -154,9 +162,9 @@ export class RepairScheduler {
     this.#rounds++
     const others = ring.members.filter((member) => member !== self)
     for (const peer of this.#peers.keys()) if (!others.includes(peer)) this.#peers.delete(peer)
-    // Those who are being removed have nothing to say.
+    // Members that are being removed take no part in syncs.
     if (!others.some((member) => participants.includes(member))) await antiEntropy.roundAlone()
-    // Not everybody begins with the same peer.
+    // Start at a random peer, so that the nodes do not all sync with the same one first.
     const from = Math.floor(options.random.next() * others.length)
     for (const peer of [...others.slice(from), ...others.slice(0, from)]) {
       if (!links.reachable(peer)) continue
@@ -173,7 +181,7 @@ export class RepairScheduler {
           loggedErrors: new Set(),
         })
       } catch (error) {
-        // One peer that is away, or says what nobody understands, must not keep the others from being healed.
+        // A peer that is unreachable or sends malformed data must not prevent syncs with the others.
         if (!(error instanceof QuorateError || error instanceof MalformedBytes)) throw error
         this.#failed(peer, error)
         failed.push(`${peer}: ${error.message}`)
@@ -188,11 +196,14 @@ export class RepairScheduler {
     const { lastAt = null, differing = 0, loggedErrors = new Set<string>() } = this.#peers.get(peer) ?? {}
     this.#failures++
     this.#peers.set(peer, { lastAt, differing, error: error.message, failedAt: clock.monotonic(), loggedErrors })
-    // A link that went away is logged as such, by whoever saw it.
+    // The link layer already logs closed links.
     const isGone = error instanceof QuorateError && error.code === 'closed'
     if (isGone || loggedErrors.has(error.message) || loggedErrors.size >= LOGGED_ERRORS_MAX) return
     loggedErrors.add(error.message)
-    logger.warn({ peer, error: error.message }, 'comparing with a peer failed; told once, tried again and again')
+    logger.warn(
+      { peer, error: error.message },
+      'anti-entropy sync with a peer failed; retrying, without logging this error again',
+    )
   }
 
   get #lastError(): string | null {
@@ -201,7 +212,7 @@ export class RepairScheduler {
     return last === undefined ? null : `${last[0]}: ${last[1].error}`
   }
 
-  /** To each for itself: who is slow, or gets ever more, holds up nobody else. */
+  /** Delivers to each target independently, so that a slow target or a growing queue delays no other. */
   async #deliverAll(): Promise<void> {
     await Promise.all(
       this.#deps.storage.hints.targets().map((target) => {
@@ -213,10 +224,10 @@ export class RepairScheduler {
     )
   }
 
-  /** As long as the target takes them and some are left. */
+  /** Delivers hints until none is left or the target stops accepting them. */
   async #deliver(target: string): Promise<void> {
     const { handoff, links, clusterView } = this.#deps
-    // This node may owe itself one: its own copy refused what another home took.
+    // This node can hold a hint for itself, if its own replica refused a write that another primary accepted.
     const here = target === clusterView().self
     for (let more = true; more && (here || links.reachable(target));) more = await handoff.deliver(target)
   }
@@ -224,7 +235,7 @@ export class RepairScheduler {
   get progress(): Progress {
     const { bootstrap, rebuildTracker, partitionHandoff } = this.#deps
     const { partitions, keys, bytes } = rebuildTracker.progress
-    // Before the first comparison nobody knows how many there are.
+    // The count is unknown until the first round, so report at least one while bootstrapping.
     const open = bootstrap.isActive ? Math.max(1, rebuildTracker.openPartitions) : 0
     return { open, done: partitions, keys, bytes, leaving: partitionHandoff.left }
   }

@@ -1,17 +1,17 @@
-// Seals contexts: a keyed hash over (cluster, bucket, key, payload), so that an altered or foreign one is refused. With a secret it
-// also resists forgery; without one it detects accidents. Knows nothing of what it seals.
+// Seals context tokens with a keyed hash over (cluster, bucket, key, payload), so that an altered token, or one for
+// another key, is refused. With a secret the seal resists forgery; without one it only detects accidents.
 
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { SEAL_CHARS, type Sealer } from '../core/causality/context-token.ts'
 import { hash64, seedOf } from '../core/hash64.ts'
 
-/** `secrets`: the first seals, all open. */
+/** The first secret seals tokens, and any of them verifies. */
 export function createSealer(clusterId: () => string, secrets: readonly string[]): Sealer {
   const [first] = secrets
   if (first === undefined) return new AccidentSealer(clusterId)
   const seal = (secret: string, bucket: string, key: string, payload: string): string =>
     createHmac('sha256', `quorate-context:${secret}`)
-      // Each length stands before its part: no part can be mistaken for another, whatever they hold.
+      // Length prefixes keep the field boundaries unambiguous.
       .update(`${clusterId()}\n${bucket.length}:${bucket}\n${key.length}:${key}\n${payload}`)
       .digest('base64url')
       .slice(0, SEAL_CHARS)
@@ -25,7 +25,7 @@ export function createSealer(clusterId: () => string, secrets: readonly string[]
   }
 }
 
-/** XXH64, keyed with the cluster's id. */
+/** The sealer used without a secret: XXH64, seeded with the cluster id. */
 class AccidentSealer implements Sealer {
   readonly #clusterId: () => string
   #cluster: string | null = null
@@ -41,7 +41,7 @@ class AccidentSealer implements Sealer {
       this.#cluster = cluster
       this.#seed = seedOf(cluster)
     }
-    // Each length stands before its part: no part can be mistaken for another, whatever they hold.
+    // Length prefixes keep the field boundaries unambiguous.
     const { hi, lo } = hash64(`${bucket.length}:${bucket}${key.length}:${key}${payload}`, this.#seed)
     return sealText(hi, lo)
   }
@@ -53,12 +53,12 @@ class AccidentSealer implements Sealer {
 
 const ALPHABET = Buffer.from('ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_', 'latin1')
 
-/** The code of the character for the lowest six bits. */
+/** The base64url character code for the lowest six bits. */
 function sextet(bits: number): number {
   return ALPHABET[bits & 0x3f] as number
 }
 
-/** Six characters for each half. */
+/** Encodes each 32-bit half of the hash as six characters. */
 function sealText(left: number, right: number): string {
   return String.fromCharCode(
     sextet(left >>> 30),

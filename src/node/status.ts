@@ -1,4 +1,4 @@
-// What a node tells operators about the cluster, computed when asked. Reads only.
+// Builds the cluster, ring, key placement and hint status for operators from this node's own state.
 
 import { hexOf } from '../core/hash64.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
@@ -32,7 +32,7 @@ export function clusterStatus(deps: {
   const ringMembers = new Map(
     (transitions.layouts.at(-1)?.ringMembers ?? []).map((ringMember) => [ringMember.name, ringMember]),
   )
-  // Also what a change under way will make of them, and the ones that wait behind it: whoever asked for it is to see it.
+  // Include the weights and zones of pending and queued changes, so that an operator sees a requested change at once.
   const attributes = new Map(
     [...transitions.next.ringMembers, ...transitions.awaitedAttributes].map((ringMember) => [
       ringMember.name,
@@ -143,7 +143,7 @@ export function hintStatus(
       node: target,
       hints: count,
       bytes,
-      // The store keeps since when; whoever watches wants to know how long.
+      // The store's `oldestMs` is a point in time; the API reports an age.
       oldestMs: Math.max(0, Math.round(nowMs - oldestMs)),
       reachable: reachable(target),
     })),

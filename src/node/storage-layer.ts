@@ -49,7 +49,10 @@ export async function openStorageLayer(options: NodeOptions, lifecycle: Lifecycl
   })
   const { corrupted } = storage.recovery
   if (corrupted.length > 0) {
-    logger.error({ damaged: corrupted }, 'stored bytes are damaged: quarantined, and every partition is filled anew')
+    logger.error(
+      { damaged: corrupted },
+      'stored data is corrupt; the files are quarantined and all partitions will be rebuilt from peers',
+    )
     await replica.rebuildAfterCorruption(rebuildIdOf(identity))
   }
   return {

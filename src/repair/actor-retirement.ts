@@ -1,6 +1,10 @@
-// What this node does for lives to be forgotten: it says when it has done what an era asks of it, and takes closed lives out of its clocks.
-// What eras are, and why this is enough, is told in `core/membership/actor-epochs.ts`. Invariant: a clock takes lives for closed only where this very
-// storage had exchanged with all homes since nothing new came of them; an older disk that was put back gets that by exchange, as it gets the rest.
+// This node's part in retiring old actors: it acknowledges each actor epoch once it has done the work that the epoch
+// requires, and removes retired actors from its partition clocks. `core/membership/actor-epochs.ts` explains the
+// protocol.
+//
+// Invariant: a clock marks actors as retired only if this same storage synced with all other primary replicas after
+// those actors' last write. A disk restored from an older copy learns of retirements through anti-entropy, together
+// with the data.
 
 import type { Actor } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
@@ -12,35 +16,49 @@ import type { SyncServiceDeps } from './sync-service.ts'
 
 export interface ActorRetirementDeps extends SyncServiceDeps {
   readonly antiEntropy: Pick<AntiEntropy, 'hasSyncedWithAll'>
-  /** The last word on this era: nobody's, others' alone, or this node's too. */
+  /**
+   * Which members have acknowledged the current epoch. `by-self` means that this node has, whether or not others have.
+   */
   readonly acknowledged: () => 'by-nobody' | 'by-others' | 'by-self'
-  /** Tells all members that this one has done what the era asks; durable first. */
+  /** Persists this node's acknowledgement of the current epoch, and then announces it to all members. */
   readonly acknowledge: (syncDigest: string) => Promise<void>
-  /** A write under some life up to this one has not ended here. */
+  /** Whether this node is still coordinating a write under `last` or an earlier actor. */
   readonly isWriting: (last: Actor) => boolean
-  /** A clock may have so many lives beside those of `EPOCHS_KEPT` eras, one of each member. */
+  /**
+   * How many extra actors a clock may hold, beyond one per member for each of `EPOCHS_KEPT` epochs, before a new epoch
+   * is requested.
+   */
   readonly endedActorsMax: number
-  /** Nobody wants the next era sooner, for there is an end of them: milliseconds. */
+  /** The minimum time before this node requests the next epoch. The number of epochs is finite. */
   readonly epochMsMin: number
 }
 
-/** The last era in which this storage had exchanged with all others, as decimal text. */
+/**
+ * Catalog key for the last actor epoch in which this storage synced with all other members, as decimal text. "Era"
+ * means epoch.
+ */
 const SYNCED = 'exchanged-in-era'
 
-/** Lives of these are not closed yet: a clock that has no more than one of each member in each would not become smaller. */
+/**
+ * The number of recent epochs whose actors are not retired yet. A clock with one actor per member in each of them
+ * cannot shrink.
+ */
 const EPOCHS_KEPT = 4
 
 export class ActorRetirement {
   readonly #deps: ActorRetirementDeps
   #epoch: ActorEpoch = 0
-  /** When this run first knew of it; monotonic. */
+  /** The monotonic time at which this process learned of the current epoch. */
   #epochSince = 0
 
   constructor(deps: ActorRetirementDeps) {
     this.#deps = deps
   }
 
-  /** `to-exchange`: rounds with all others are what is missing. */
+  /**
+   * Returns `needs-sync` if only an anti-entropy round with every other member is missing before the epoch can be
+   * acknowledged.
+   */
   async pass(): Promise<'needs-sync' | 'done'> {
     const { clusterView, storage, acknowledged, acknowledge, isWriting, antiEntropy } = this.#deps
     const now = clusterView()
@@ -52,7 +70,7 @@ export class ActorRetirement {
     const { epochBounds, syncDigest } = now
     if (isWriting(epochBounds.ended) || storage.hints.holdsUpTo(epochBounds.written)) return 'done'
     if (!antiEntropy.hasSyncedWithAll(syncDigest)) return 'needs-sync'
-    // In the log before the word, and so durable before anybody hears it.
+    // This entry precedes the acknowledgement in the WAL, so it is durable before any peer receives that.
     storage.setCatalog(SYNCED, Buffer.from(String(epochBounds.epoch)))
     await acknowledge(syncDigest)
     return 'done'

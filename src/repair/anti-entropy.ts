@@ -1,7 +1,10 @@
-// Pulls from the other homes what this node lacks, pair by pair: digests say which partitions differ, clocks say which records travel,
-// Merkle trees find what clocks cannot (damage; a filling storage's strays), and at the end of a full exchange the clocks join.
-// Invariant: clocks join only after every record was merged here that the peer had at its snapshot and that this clock lacked; and never
-// with a filling peer's.
+// The requesting side of an anti-entropy sync: pulls what this node lacks from one peer at a time. Digests show which
+// partitions differ, and partition clocks show which records to send. Merkle trees find the differences that clocks
+// cannot: records lost to corruption, and obsolete versions that a bootstrapping replica accepted. A full sync ends by
+// joining the peer's clock into the local one.
+//
+// Invariant: the clocks are joined only after every record in the peer's snapshot that the local clock lacked has been
+// merged, and never if the peer is bootstrapping.
 
 import type { DotSet } from '../core/causality/dot-set.ts'
 import { decodeDotSet, encodeDotSet } from '../core/causality/dot-set-bytes.ts'
@@ -24,9 +27,12 @@ export interface AntiEntropyDeps extends SyncServiceDeps {
   readonly bootstrap: BootstrapState
   readonly rebuildTracker: RebuildTracker
   readonly budgetMs: number
-  /** Bytes of records on one page; also what bounds a peer's work for one question. */
+  /** The size limit for the records in one page. It also bounds the peer's work per request. */
   readonly pageBytes: number
-  /** From this part of its time on (0..1) in work of its own, it exchanges one partition at a time beside clients. */
+  /**
+   * If local work, as opposed to waiting, exceeds this fraction of sync time, partitions are synced one at a time under
+   * client load.
+   */
   readonly ownShareMax: number
 }
 
@@ -39,11 +45,14 @@ export class AntiEntropy {
   readonly #deps: AntiEntropyDeps
   readonly #rebuildTracker: RebuildTracker
   readonly #throttle: RepairThrottle
-  /** Peers that the last round found something different with: under load every round does. */
+  /** Peers with which the last round found a difference. Under write load, every round does. */
   readonly #differed = new Set<string>()
-  /** What was agreed on when a round with each peer last went through, with both sides complete: see `core/membership/actor-epochs.ts`. */
+  /**
+   * For each peer, the `syncDigest` of the last successful round in which neither side was bootstrapping. Used for
+   * actor retirement.
+   */
   readonly #syncedIn = new Map<string, string>()
-  /** In the current round some partition was filling, here or there. */
+  /** Whether the current round found a partition bootstrapping on either side. */
   #isPartial = false
 
   constructor(deps: AntiEntropyDeps) {
@@ -52,7 +61,7 @@ export class AntiEntropy {
     this.#throttle = new RepairThrottle(deps, { ownShareMax: deps.ownShareMax })
   }
 
-  /** One round with one peer. Rejects with a `QuorateError` when the peer cannot be asked. */
+  /** Runs one round with one peer. Rejects with a `QuorateError` if a request to the peer fails. */
   async round(peer: string): Promise<RoundOutcome> {
     const { bootstrap } = this.#deps
     this.#rebuildTracker.resetIfRestarted()
@@ -65,13 +74,16 @@ export class AntiEntropy {
     return { differing: partitions.length, keysMerged }
   }
 
-  /** In place of a round where there is no other member: then everything is here. */
+  /** Replaces a round when there is no other member. The local data is then complete by definition. */
   async roundAlone(): Promise<void> {
     this.#rebuildTracker.resetIfRestarted()
     await this.#rebuildTracker.complete()
   }
 
-  /** All that any complete home had, at some time since this was agreed on, is here. */
+  /**
+   * Whether a complete round has succeeded with every other member under `syncDigest`, so that this node has all they
+   * had then.
+   */
   hasSyncedWithAll(syncDigest: string): boolean {
     const { ring, self } = this.#clusterView()
     return ring.members.every((member) => member === self || this.#syncedIn.get(member) === syncDigest)
@@ -87,14 +99,15 @@ export class AntiEntropy {
     })
     await storage.synced(storage.lastLsn)
     const theirStorage = clusterView.storageOf(peer) ?? ''
-    // An equal entry is as good as an exchange: the peer has said that its clock is this one.
+    // An equal digest proves that the peer has the same clock, which is as good as a report from a sync.
     const noteEqual = (unlike: ReadonlySet<PartitionId>): void => {
       for (const [partition, clock] of clocks) {
         if (unlike.has(partition) || replica.isBootstrapping(partition)) continue
         reported.report(partition, peer, theirStorage, clock)
       }
     }
-    // The short question costs the peer as much as the long one, and saves that only where all is equal.
+    // Try a single digest first. It costs the peer as much as the per-partition comparison, so it only pays if nothing
+    // differs.
     if (!this.#deps.bootstrap.isActive && !this.#differed.has(peer)) {
       const short = await this.#ask(peer, { type: 'compare', digest: digestOf(entries), entries: null, syncDigest })
       if (short.equal) {
@@ -107,16 +120,18 @@ export class AntiEntropy {
     const unlike = new Set(long.differing ? unpackPartitions(long.differing) : [])
     if (unlike.size > 0) this.#differed.add(peer)
     else this.#differed.delete(peer)
-    // With equal clocks and trees an exchange has nothing to bring (causality: rule 8), and only a complete peer says "equal".
+    // With equal clocks and trees a sync would transfer nothing (causality README, rule 8). Only a complete peer
+    // reports "equal".
     for (const partition of entries.keys())
       if (replica.isBootstrapping(partition) && !unlike.has(partition))
         this.#rebuildTracker.note(peer, partition, 'done')
-    // What a third home was asked about, and both sides here hold nothing of: is this peer complete, or filling too? That must be heard.
+    // Also sync partitions that only a third replica holds data for: the rebuild needs to know whether this peer is
+    // complete.
     for (const partition of this.#rebuildTracker.partitions)
       if (replica.isBootstrapping(partition) && !entries.has(partition)) unlike.add(partition)
     noteEqual(unlike)
-    // Who is only being given a partition has nothing for a home that is complete. To ask it for each of hundreds takes as many round
-    // trips, and holds up the word that the others wait for.
+    // A peer that is still receiving a partition has nothing for a complete replica. Syncing hundreds of them would
+    // cost a round trip each, and delay the acknowledgement that other members are waiting for.
     for (const partition of unlike) {
       if (replica.isBootstrapping(partition) || !clusterView.ring.isArriving(partition, peer)) continue
       reported.retract(partition, peer)
@@ -137,7 +152,10 @@ export class AntiEntropy {
       .sort((a, b) => a - b)
   }
 
-  /** As many at once as clients leave room for. Rejects when none is under way any more. */
+  /**
+   * Syncs the partitions with the concurrency that the throttle allows. After a failure, rejects once all running syncs
+   * have ended.
+   */
   async #syncAll(peer: string, partitions: readonly PartitionId[]): Promise<number> {
     this.#throttle.begin()
     let merged = 0
@@ -152,7 +170,7 @@ export class AntiEntropy {
           if (isOutdated) return
         }
       } catch (error) {
-        // Where one has failed, the others would: this peer is away, or members have changed.
+        // The remaining syncs would fail too: the peer is unreachable or the members have changed.
         left.length = 0
         throw error
       }
@@ -167,7 +185,7 @@ export class AntiEntropy {
     return merged
   }
 
-  /** A full exchange of one partition, peer → here. Returns how many records were merged. */
+  /** Runs a full sync of one partition from the peer to this node. Returns the number of records merged. */
   async #sync(peer: string, partition: PartitionId): Promise<number> {
     const { replica, storage, reported } = this.#deps
     const bootstrapping = replica.isBootstrapping(partition)
@@ -178,7 +196,8 @@ export class AntiEntropy {
       this.#isPartial = true
       reported.retract(partition, peer)
       if (!bootstrapping) return 0
-      // Also beside complete peers: what it took while it was filling may be here and there alone. Before that is here, it was not heard.
+      // Take the peer's records even if complete replicas exist, because it may hold the only copy of a write that it
+      // accepted while bootstrapping. The peer counts as synced only after that.
       const taken = await this.#takeKeyStates(peer, partition, stay, mine, first)
       this.#rebuildTracker.note(peer, partition, 'bootstrapping')
       if (this.#rebuildTracker.noReplicaIsComplete(partition)) this.#rebuildTracker.note(peer, partition, 'taken')
@@ -191,9 +210,11 @@ export class AntiEntropy {
       merged += await this.#merge(partition, stay, page, theirs)
     }
     this.#mustBeHere(partition, stay)
-    // Before the walk: from here on what the peer has superseded is refused at the door, so no stray slips in behind the walk's back.
+    // Join the clocks before the tree walk. Versions that the peer has superseded are then refused, so none can arrive
+    // behind the walk.
     const joined = replica.joinClock(partition, theirs)
-    // Equal clocks with unequal trees, or a storage that has taken strays while it knew nothing: the tree tells where.
+    // Walk the trees if they differ despite equal clocks, or if this replica may have accepted obsolete versions while
+    // bootstrapping.
     await treeMade(this.#deps.indexes, partition, new TimeSlicer(this.#deps.clock))
     this.#mustBeHere(partition, stay)
     const sameClock = storage.clockOf(partition).equals(theirs)
@@ -229,22 +250,24 @@ export class AntiEntropy {
   }
 
   /**
-   * Members may have come or gone since the peer was asked, and what was here may be on its way out; or it is gone, and to come back: then
-   * what the peer left out, because it was here, is not.
+   * Aborts the sync if a membership change has taken the partition from this node. That includes a partition that was
+   * dropped and has returned: the peer omitted records that this node had at the start and no longer has.
    */
   #mustBeHere(partition: PartitionId, stay: string): void {
     const { ring, self } = this.#clusterView()
     const { bootstrap } = this.#deps
     if (!ring.isPrimary(partition, self) || bootstrap.leaving.has(partition) || bootstrap.stayOf(partition) !== stay)
-      throw new QuorateError('refused', `partition ${partition} is not here any more`)
+      throw new QuorateError('refused', `partition ${partition} was moved off this node during the sync`)
   }
 
-  /** What is stored in a partition is taken for its own by the replica's door: a peer's stray key must not get there. */
+  /** Rejects a peer's misplaced key. `ReplicaService` assumes that every stored key is in its correct partition. */
   #belongs({ partition, bucket, key }: KeyName): boolean {
     return this.#deps.clusterView()?.ring.partitionIdOf(bucket, key, replicationOf(partition)) === partition
   }
 
-  /** Finds the leaves that differ and settles every record in them, those that only this side has included. */
+  /**
+   * Finds the Merkle leaves that differ and reconciles every record in them, including records that only this node has.
+   */
   async #walk(
     peer: string,
     partition: PartitionId,
@@ -291,7 +314,7 @@ export class AntiEntropy {
     return changed
   }
 
-  /** From a peer that is filling only views are taken, never its clock. */
+  /** Merges the records of a bootstrapping peer, without using or joining its clock. */
   async #takeKeyStates(
     peer: string,
     partition: PartitionId,
@@ -307,7 +330,7 @@ export class AntiEntropy {
     return merged
   }
 
-  // ── asking ───────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── requests ─────────────────────────────────────────────────────────────────────────────────────────────────────
 
   async #page(
     peer: string,
@@ -331,13 +354,14 @@ export class AntiEntropy {
       leaves,
       syncDigest: this.#clusterView().syncDigest,
     })
-    if (reply.syncId !== syncId) throw new QuorateError('protocol', 'an exchange answered for another epoch')
+    if (reply.syncId !== syncId)
+      throw new QuorateError('protocol', 'the sync reply has a different sync id than the request')
     return reply
   }
 
   /**
-   * Of a complete peer. It may have lost its storage since the first one: then it has no more to send, and what it said that it had, it has not
-   * given.
+   * Fetches the next page from a peer that was complete on the first one. Fails if the peer has lost its data since,
+   * because its empty page would look like the end of the sync, and its clock would be joined without the records.
    */
   async #nextPage(
     peer: string,
@@ -359,7 +383,7 @@ export class AntiEntropy {
     const { reply, storage } = await peers.request(peer, request, { budgetMs })
     if (reply.type === 'refused') throw new QuorateError('refused', `${peer} refused: ${reply.reason}`)
     if (storage !== this.#clusterView().storageOf(peer))
-      throw new QuorateError('refused', `${peer} has another storage now`)
+      throw new QuorateError('refused', `the storage of ${peer} was replaced during the sync`)
     return reply
   }
 
@@ -379,5 +403,5 @@ function nameOf(bucket: string, key: string): string {
 }
 
 function lostBy(peer: string): QuorateError {
-  return new QuorateError('refused', `${peer} has lost what it was about to send`)
+  return new QuorateError('refused', `${peer} has lost its data during the sync and is bootstrapping`)
 }

@@ -1,5 +1,5 @@
-// How much has come since this storage last began to be filled: by a change of members, or because it is new. Counts only. Invariant: it stays
-// to be read after the end, until the next beginning.
+// Counts the partitions, keys and bytes received during a bootstrap. The counts stay readable until the next bootstrap
+// begins.
 
 export class BootstrapProgress {
   #isOver = true
@@ -11,7 +11,7 @@ export class BootstrapProgress {
     return this.#complete.size
   }
 
-  /** Also when more is to come than there was. */
+  /** Also called when a running bootstrap is extended. The key and byte counts then carry on. */
   begin(): void {
     this.#complete.clear()
     if (this.#isOver) this.keys = this.bytes = 0

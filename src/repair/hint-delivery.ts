@@ -1,6 +1,7 @@
-// Brings hints home: as soon as a member can be reached, and at the pace that it grants. Decides order and concurrency; what a hint is
-// and when it is durable is storage's. Invariant: a hint is removed only after its home, by its current storage, acknowledged the very
-// revision that is held; one that cannot be delivered holds up no other for longer than a turn.
+// Hinted handoff: delivers stored hints to their target once it is reachable, at the rate that the target grants.
+//
+// Invariants: a hint is removed only after the target's current storage has acknowledged the exact revision that is
+// stored. A hint that cannot be delivered delays the others by at most one call of `deliver`.
 
 import { QuorateError } from '../errors.ts'
 import type { Peers } from '../link/peers.ts'
@@ -11,26 +12,29 @@ export interface HintDeliveryDeps {
   readonly self: string
   readonly storage: Storage
   readonly peers: Peers
-  /** Merges the hint at its home; true: the home's current storage acknowledged it, as durable as the bucket asks. */
+  /**
+   * Sends a hint to its target. Resolves to true once the target's current storage has acknowledged it with the
+   * bucket's durability.
+   */
   readonly send: (hint: Hint, budgetMs: number) => Promise<boolean>
-  /** A hint reached its home, so many milliseconds after it was first held. */
+  /** Called after a delivery, with the time since the hint was first stored. */
   readonly onDelivered: (ageMs: number) => void
   readonly now: () => number
   readonly budgetMs: number
-  /** Hints on their way to one member at a time. */
+  /** The maximum number of hints in flight to one member. */
   readonly concurrency: number
-  /** Its home was there and did not take it: it is left for the next pass. */
+  /** Called when a reachable target did not accept a hint. The hint is retried in the next pass. */
   readonly onPassedOver?: (hint: Hint) => void
 }
 
-/** One way through a target's queue; what is left behind is come back to after its end. */
+/** One pass through a target's hint queue. Skipped hints are retried after the pass ends. */
 interface Pass {
-  /** The place of the last hint that was tried. */
+  /** The queue position of the last hint tried. */
   position: number
   passedOver: boolean
 }
 
-/** Of what this node owes itself, at a time. */
+/** The batch size for hints whose target is this node, which needs no grant. */
 const OWN_BYTES = 1 << 20
 
 export class HintDelivery {
@@ -47,14 +51,14 @@ export class HintDelivery {
     return this.#delivered
   }
 
-  /** How often a hint was not taken by a home that was there. */
+  /** How many times a reachable target did not accept a hint. */
   get passedOver(): number {
     return this.#passedOver
   }
 
   /**
-   * Delivers what the target grants now. Resolves with whether to go on at once: some of that was taken, and some was not tried yet.
-   * Never rejects.
+   * Delivers as many hints as the target grants now. Resolves to true if the caller should call again at once, because
+   * delivery made progress and untried hints remain. Never rejects.
    */
   async deliver(target: string): Promise<boolean> {
     const { self, storage, peers, budgetMs } = this.#deps
@@ -65,7 +69,7 @@ export class HintDelivery {
       if (target === self) granted = Math.min(pendingBytes, OWN_BYTES)
       else {
         const { reply } = await peers.request(target, { type: 'handoff', pendingBytes }, { budgetMs })
-        // A page is never empty, so "nothing" must be heard here.
+        // `hints.next` always returns at least one hint, so a grant of zero must be handled here.
         if (reply.type === 'refused' || reply.bytesGranted === 0) return false
         granted = reply.bytesGranted
       }
@@ -80,12 +84,12 @@ export class HintDelivery {
       pass.position = (batch.at(-1) as Hint).position
       if (!delivered.includes(false)) continue
       pass.passedOver = true
-      // Gone, too slow or unwilling: no more now, and the next turn begins with others.
+      // The target is unreachable, slow or refusing. Stop for now; the next call resumes after these hints.
       if (!delivered.includes(true) || !this.#isThere(target)) return false
     }
     if (storage.hints.next(target, 1, pass.position).length > 0) return true
     this.#passes.delete(target)
-    // What was merged into while it was on its way is still held, and came before.
+    // A hint that was updated while in flight is still stored, at a position that this pass has already visited.
     return !pass.passedOver && storage.hints.next(target, 1).length > 0
   }
 
@@ -111,7 +115,7 @@ export class HintDelivery {
     return target === self || peers.reachable(target)
   }
 
-  /** A disk that failed or is being closed keeps its hints: they are delivered again. */
+  /** Returns false if the storage has failed or is closing. The hint is then kept and delivered again later. */
   #remove(hint: Hint): boolean {
     try {
       this.#deps.storage.hints.remove(hint)

@@ -1,6 +1,8 @@
-// What this node keeps although its place is elsewhere now: partitions that it is no home of any more, and hints for members that are none.
-// Decides what goes and in which order. Invariant: a partition whose removal has begun is taken for nobody's until it has ended, whatever
-// becomes of the ring meanwhile: its clock claims writes that are gone.
+// Cleans up after a membership change: drops partitions for which this node is no longer a primary replica, and
+// redirects hints whose target is no longer one.
+//
+// Invariant: once the drop of a partition has begun, the partition serves no request until the drop ends, even if the
+// ring assigns it to this node again. Its clock claims writes whose records are already gone.
 
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
@@ -18,14 +20,14 @@ const HINT_BYTES = 1 << 20
 
 export class PartitionHandoff {
   readonly #deps: PartitionHandoffDeps
-  /** Partitions that are to go and are not gone. */
+  /** The number of partitions that remain to be dropped. */
   left = 0
 
   constructor(deps: PartitionHandoffDeps) {
     this.#deps = deps
   }
 
-  /** Brings what is here into accordance with the ring; nearly always it is. */
+  /** Brings the local data in line with the ring. There is usually nothing to do. */
   async pass(signal: AbortSignal): Promise<void> {
     const { clusterView, storage, bootstrap } = this.#deps
     const now = clusterView()
@@ -33,14 +35,14 @@ export class PartitionHandoff {
     const turns = new TimeSlicer(this.#deps.clock)
     for (const target of storage.hints.targets())
       if (!now.participants.includes(target)) await this.#forwardAll(target, now, turns, signal)
-    // By what holds when their turn comes: until then what comes back is as good as it was.
+    // Check the ring again just before each drop. A partition that returns to this node before then is still intact.
     const isStray = (partition: PartitionId): boolean => {
       const { ring, self } = clusterView() ?? now
       return bootstrap.leaving.has(partition) || !ring.isPrimary(partition, self)
     }
     const strays = new Set([...bootstrap.leaving, ...storage.partitions().filter(isStray)])
     this.left = strays.size
-    // Small pieces, many of them, and memory that others wait for.
+    // Cap the pauses: the drop consists of many small steps, and other partitions may be waiting for the memory.
     const throttle = new RepairThrottle(this.#deps, { shareMax: REST_SHARE })
     for (const partition of strays) {
       if (isStray(partition)) await this.#drop(partition, turns, throttle, signal)
@@ -49,7 +51,7 @@ export class PartitionHandoff {
     }
   }
 
-  /** Hints for who is no member any more, or is being removed. */
+  /** Redirects all hints for a target that is no longer a member, or is being removed. */
   async #forwardAll(target: string, clusterView: ClusterView, turns: TimeSlicer, signal: AbortSignal): Promise<void> {
     const { storage } = this.#deps
     for (;;) {
@@ -80,7 +82,10 @@ export class PartitionHandoff {
   }
 }
 
-/** True: the hint is where it belongs. `write` brings it to its home, and says whether that took it. */
+/**
+ * Delivers a hint with `write`, or redirects it if its target is no longer a primary. Returns true if the hint is dealt
+ * with.
+ */
 export async function deliverToPrimaries(
   { storage, clusterView }: { readonly storage: Storage; readonly clusterView: () => ClusterView },
   hint: Hint,
@@ -89,13 +94,13 @@ export async function deliverToPrimaries(
   const { partition, target } = hint
   if (!clusterView().ring.isPrimary(partition, target)) return forward(storage, clusterView(), hint)
   if (!(await write(target))) return false
-  // Whoever takes its place may have asked it for everything before this came.
+  // If the target is giving up the partition, its successor may have streamed the data before this hint arrived.
   return clusterView().ring.isStaying(partition, target) || forward(storage, clusterView(), hint)
 }
 
 /**
- * A hint whose target is no home of its key any more, or will soon be none and has taken it, is for those who are: they may lack what it
- * says. False: it is still here.
+ * Requeues a hint for the key's other primaries, which may lack it. Used when the target is no longer a primary, or has
+ * accepted the hint but is giving up the partition. Returns false if the original hint is still stored.
  */
 function forward({ hints }: Storage, { ring, participants }: ClusterView, hint: Hint): boolean {
   const { partition, target } = hint

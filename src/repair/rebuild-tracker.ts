@@ -1,5 +1,7 @@
-// When a partition that is being filled is complete: what became of it with each other home, since the fill began. Knows nothing of how it
-// is exchanged. Invariant: complete means exchanged with every other complete home; where there is none, with every other home.
+// Determines when a bootstrapping partition is complete, from the results of its syncs with each other primary replica.
+//
+// Invariant: a partition is complete only after a sync with every other complete primary or, if none is complete, with
+// every other primary.
 
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
@@ -7,16 +9,21 @@ import type { BootstrapState } from '../replica/bootstrap-state.ts'
 import type { Storage } from '../storage/storage.ts'
 import { BootstrapProgress } from './bootstrap-progress.ts'
 
-/** `done`: exchanged with it. `bootstrap`: it is not complete itself. `taken`: nor is any other, so what it has was taken. */
+/**
+ * The result of syncing a partition with one peer.
+ * - `done`: the peer is complete and the sync finished.
+ * - `bootstrapping`: the peer is bootstrapping too.
+ * - `taken`: no other primary is complete either, and the peer's records were merged.
+ */
 type Status = 'done' | 'bootstrapping' | 'taken'
 
 export interface RebuildTrackerDeps {
   readonly storage: Storage
   readonly bootstrap: BootstrapState
   readonly clusterView: () => ClusterView
-  /** It could serve now, with the time that all others have. Who comes is not to hold data before. */
+  /** Whether this node's clock agrees with its peers'. A joining node must not take over data until it does. */
   readonly isClockRight: () => boolean
-  /** While members come or go: this node has all that it is to hold then. */
+  /** Called during a membership change, once this node has all the data that the new ring layout assigns to it. */
   readonly onHasAllData: (membersDigest: string) => Promise<void>
 }
 
@@ -24,7 +31,7 @@ export class RebuildTracker {
   readonly #deps: RebuildTrackerDeps
   #syncId = ''
   readonly #statuses = new Map<PartitionId, Map<string, Status>>()
-  /** Peers whose every partition was compared, by the storage that they had. */
+  /** Peers with which a full round has finished, each with its storage identity at the time. */
   readonly #compared = new Map<string, string>()
   readonly progress: BootstrapProgress = new BootstrapProgress()
 
@@ -32,17 +39,17 @@ export class RebuildTracker {
     this.#deps = deps
   }
 
-  /** Ties an exchange to the fill that it was begun in. */
+  /** Ties a sync to the bootstrap in which it began. */
   get syncId(): string {
     return this.#syncId
   }
 
-  /** Partitions of which some home has said something. */
+  /** The partitions that some other primary has reported on. */
   get partitions(): Iterable<PartitionId> {
     return this.#statuses.keys()
   }
 
-  /** What was noted of an earlier fill proves nothing in this one. */
+  /** Discards all results if a new bootstrap has begun, since results from an earlier one prove nothing. */
   resetIfRestarted(): void {
     const { bootstrap } = this.#deps
     if (bootstrap.syncId === this.#syncId) return
@@ -62,30 +69,31 @@ export class RebuildTracker {
     return known
   }
 
-  /** Every partition was compared with this peer, and completes what can be. */
+  /** Records that a round with this peer has finished, and completes the partitions that are ready. */
   async noteCompared(peer: string): Promise<void> {
     const { bootstrap, clusterView } = this.#deps
-    // What was asked of a peer before it knew who comes or goes proves nothing.
+    // Ignore a round that began before the current bootstrap or membership change.
     if (!bootstrap.isActive || bootstrap.syncId !== this.#syncId) return
     this.#compared.set(peer, clusterView().storageOf(peer) ?? '')
     await this.complete()
   }
 
   /**
-   * Whoever is being given the partition as well has only parts of it, and would give them twice: with what they supersede, which only a home
-   * that held it all the time can say, they come again from there. So that one is heard first, as long as it is `inReach`.
+   * Whether to postpone syncing a partition with a peer that is itself still receiving it. That peer has only part of
+   * the data, and its records would be sent again by an established primary, which alone knows what they supersede. So
+   * an established primary goes first, as long as one is reachable.
    */
   comesLater(partition: PartitionId, peer: string, inReach: (member: string) => boolean): boolean {
     const { ring } = this.#deps.clusterView()
     if (!ring.isArriving(partition, peer)) return false
-    // From now on everybody is asked about it: perhaps nobody else has anything of it.
+    // Track the partition, so that every primary is asked about it even if no other holds any of its data.
     const heard = this.#of(partition)
     return this.#others(partition).some(
       (primary) => !ring.isArriving(partition, primary) && !heard.has(primary) && inReach(primary),
     )
   }
 
-  /** Every other home has said that it is filling as well: what the homes had together is all there is. */
+  /** Whether every other primary is bootstrapping too. The union of their records is then all that exists. */
   noReplicaIsComplete(partition: PartitionId): boolean {
     return this.#others(partition).every((primary) => {
       const status = this.#statuses.get(partition)?.get(primary)
@@ -93,11 +101,11 @@ export class RebuildTracker {
     })
   }
 
-  /** Ends the fill where nothing is left to come. */
+  /** Marks the fully synced partitions as complete, and ends the bootstrap if none is left. */
   async complete(): Promise<void> {
     const { bootstrap, isClockRight, onHasAllData } = this.#deps
     if (!bootstrap.isActive) return
-    // Marked side by side: one sync for all of them, where one after the other would take a sync each.
+    // Write the markers concurrently, so that they share one fsync.
     const markers: Promise<void>[] = []
     for (const [partition, statuses] of this.#statuses) {
       if (!bootstrap.isBootstrapping(partition)) continue
@@ -114,7 +122,7 @@ export class RebuildTracker {
     const { ring, self, participants } = clusterView
     const peers = ring.members.filter((member) => member !== self && participants.includes(member))
     if (!peers.every((peer) => this.#compared.get(peer) === clusterView.storageOf(peer))) return
-    // What comes back while it is being removed is complete only after that.
+    // A partition that returns to this node while it is being dropped can be completed only after the drop.
     const isRemoving = [...bootstrap.leaving].some((partition) => ring.isPrimary(partition, self))
     if (this.openPartitions > 0 || isRemoving || bootstrap.syncId !== this.#syncId) return
     if (clusterView.isStreaming && !isClockRight()) return
@@ -123,7 +131,7 @@ export class RebuildTracker {
     if (clusterView.isStreaming) await onHasAllData(clusterView.membersDigest)
   }
 
-  /** How many of this node's partitions somebody is known to hold something of, and are not complete here. */
+  /** The number of this node's partitions that are still bootstrapping and are known to hold data on some replica. */
   get openPartitions(): number {
     const { bootstrap, storage, clusterView } = this.#deps
     if (!bootstrap.isActive) return 0

@@ -1,6 +1,8 @@
-// What the other homes have said of their partition clocks. Decides what is stable: the dots that every home of a partition has, each
-// by its current storage and none of them filling. Collection and stripping stand on this proof and on nothing else.
-// Invariant: a report is a synced clock, bound to the storage that gave it; a replaced storage's word is forgotten.
+// The partition clocks that other primary replicas have reported. A dot is stable when every primary of the partition
+// has reported it, from its current storage and while not bootstrapping. Purging tombstones and stripping records rely
+// on stability alone.
+//
+// Invariant: a reported clock is durable on its sender, and stops counting when the sender's storage is replaced.
 
 import type { DotSet } from '../core/causality/dot-set.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
@@ -25,7 +27,7 @@ export class ReportedClocks {
     this.#reports.get(partition)?.delete(member)
   }
 
-  /** Null: some home has not reported yet. `own` is this node's synced clock. */
+  /** Returns the stable dots, or null if some primary has not reported yet. `own` is this node's durable clock. */
   stable(partition: PartitionId, clusterView: ClusterView, own: DotSet): DotSet | null {
     let stable = own
     for (const primary of clusterView.ring.primaries(partition)) {

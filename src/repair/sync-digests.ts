@@ -1,7 +1,8 @@
-// The cheap question of anti-entropy: do we two hold the same in the partitions that we share? One digest over all of them first, then
-// one for each; an entry covers the partition clock and the Merkle root. Pure packing besides reading the two.
-// Invariant: equal entries mean equal clocks and equal (key, dots) — but for hash collisions.
-// An entry is of one moment, all of them together are not: they are made in several turns.
+// The first step of anti-entropy: digests that show cheaply whether two nodes agree on the partitions that they share.
+// There is one entry per partition, covering its clock and Merkle root, and one digest over all entries.
+//
+// Invariant: barring hash collisions, equal entries mean equal clocks and the same dots for every key. Each entry is a
+// consistent snapshot, but the set of entries is not, because it is computed over several time slices.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../core/bytes.ts'
 import type { DotSet } from '../core/causality/dot-set.ts'
@@ -24,8 +25,8 @@ export interface SyncDigestDeps {
 }
 
 /**
- * What this node would say to `peer`: every partition that both are homes of and that holds anything here. `onEntry` gets each as it
- * is made, with the live clock that it covers.
+ * Computes an entry for every non-empty partition for which both this node and `peer` are primaries. `onEntry` is
+ * called as each entry is computed, with the partition clock that it covers (not a copy).
  */
 export async function entriesFor(
   peer: string,

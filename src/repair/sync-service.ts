@@ -1,6 +1,8 @@
-// Answers a peer's anti-entropy: compares digests, hands over what the peer's clock lacks, shows the tree. Reads only (but for noting
-// the clock that the peer reports). Invariant: the clock that opens an exchange is synced and was taken before any record was read, so
-// whatever is newer in the records is only more; it goes out once, on the first page.
+// The responding side of an anti-entropy sync: compares digests, sends the records that the peer's clock lacks, and
+// serves Merkle tree nodes. It changes nothing, apart from recording the clock that the peer reports.
+//
+// Invariant: the partition clock is sent once, on the first page. It is durable and was copied before any record was
+// read, so the records cover at least what the clock claims.
 
 import { ByteReader, ByteWriter } from '../core/bytes.ts'
 import type { DotSet } from '../core/causality/dot-set.ts'
@@ -51,7 +53,8 @@ export class SyncService {
     budgetMs?: number,
   ): Promise<CompareReply> {
     const { storage, replica } = this.#deps
-    // "Equal" is the word of a complete home, and proof of what it has: a filling one never says it.
+    // The peer takes "equal" as proof of what this replica holds, so a bootstrapping partition is always reported as
+    // different.
     const bootstrapping: PartitionId[] = []
     const mine = await entriesFor(from.name, this.#clusterViewWith(from), this.#deps, (partition) => {
       if (replica.isBootstrapping(partition)) bootstrapping.push(partition)
@@ -92,7 +95,7 @@ export class SyncService {
     const clock = storage.clockOf(partition).clone()
     const root = indexes.tree(partition).rootHex
     const leaves = request.leaves && new Set(request.leaves)
-    // Nobody merges from a filling home, unless it is filling as well and nobody else is left.
+    // Only a peer that is bootstrapping itself merges records from a bootstrapping replica.
     const isUseless = bootstrapping && !request.bootstrapping
     const page = isUseless
       ? { records: [], next: null }
@@ -130,7 +133,8 @@ export class SyncService {
     let bytes = 0
     for (const entry of storage.memtable.scan(partition, request.cursor && decodeCursor(request.cursor))) {
       const record = decodeRecord(entry.bytes)
-      // As it is now: record and clock belong together, and a scan that paused goes on with both as they have become.
+      // Fetch the clock for each record. A record is only meaningful with the current clock, which may change while the
+      // scan yields.
       const clock = storage.clockOf(partition)
       if (wanted(record, clock, entry)) {
         const keyState = encodeKeyState(keyStateOf(record, clock))
@@ -138,20 +142,21 @@ export class SyncService {
         bytes += keyState.length + entry.key.length
         if (bytes >= request.bytesMax) return { records, next: encodeCursor(entry) }
       }
-      // Behind the record, never between it and its clock.
+      // Yield only here, never between reading a record and reading its clock.
       if (turns.isOver(WORK.record)) await turns.next()
     }
     return { records, next: null }
   }
 
   /**
-   * Whoever was served here must be the storage behind its name here too: from then on writes built on its predecessor are refused
-   * (the acknowledgement of a replaced storage would else make a quorum with a write that came after the snapshot).
+   * Returns the cluster view, provided that it lists the requester's storage for that member. This node then refuses
+   * writes built on the member's previous storage. Otherwise an acknowledgement from that storage could form a quorum
+   * for a write that this snapshot does not include.
    */
   #clusterViewWith(from: { readonly name: string; readonly storage: string }): ClusterView {
     const clusterView = this.#deps.clusterView()
     if (clusterView?.storageOf(from.name) !== from.storage) {
-      throw new QuorateError('refused', `${from.name} is known here with another storage, or not at all`)
+      throw new QuorateError('refused', `${from.name} is not a member, or is known here with another storage`)
     }
     return clusterView
   }
@@ -166,9 +171,12 @@ export class SyncService {
 }
 
 /**
- * Whether the record has something for a peer with this clock. Dots may have come into the clock and left no version (a dead tag's):
- * what they superseded is known by this record alone, and must get there before the clocks join. Of tags no clock tells: who has nearly
- * nothing is given those that are alone, and what else differs in tags the trees find, with both sides complete at the latest.
+ * Whether a peer with the clock `theirs` needs this record.
+ *
+ * A dot can enter the clock without leaving a version, if a token tombstone rejected it. Only the record knows what
+ * that write superseded, so it must reach the peer before the clocks are joined. Clocks say nothing about token
+ * tombstones: a bootstrapping peer is sent the records that hold nothing else, and the Merkle trees find any remaining
+ * difference once both sides are complete.
  */
 function peerIsMissing(record: KeyRecord, clock: DotSet, theirs: DotSet, bootstrapping: boolean): boolean {
   if (record.versions.some((version) => !theirs.has(version.dot))) return true

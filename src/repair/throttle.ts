@@ -1,18 +1,18 @@
-// Long work in short turns, with rests between them while clients are served, so that their requests do not wait behind a round of
-// healing. Decides how much is done in one go. Turns count work instead of asking what time it is: the simulator must do the same work in
-// the same order again.
+// Keeps repair from delaying client requests. `TimeSlicer` breaks long loops into short slices, and `RepairThrottle`
+// adds pauses while clients are being served. Slices are measured in units of work instead of time, so that the
+// simulator stays deterministic.
 
 import type { PartitionId } from '../core/ring/partition.ts'
 import { type Clock, sleep } from '../ports/clock.ts'
 import type { PartitionIndexes } from '../replica/partition-index.ts'
 import type { Replica } from '../replica/replica.ts'
 
-/** Rough costs in units of some five microseconds. */
+/** Approximate costs, in units of about five microseconds. */
 export const WORK = { record: 1, passedOver: 0.05, pruned: 3, merged: 6, removed: 12, partition: 6 }
 
 const TURN = 256
 
-/** Makes a partition's tree before it is asked for; state may have changed behind it. */
+/** Builds a partition's Merkle tree in time slices. It yields, so the caller must recheck its state afterwards. */
 export async function treeMade(indexes: PartitionIndexes, partition: PartitionId, turns: TimeSlicer): Promise<void> {
   while (!indexes.prepare(partition, TREE_STEP)) if (turns.isOver(WORK.record * TREE_STEP)) await turns.next()
 }
@@ -27,13 +27,16 @@ export class TimeSlicer {
     this.#clock = clock
   }
 
-  /** To be asked before each piece of work; when true, `next` is due. A call costs nothing, where a promise for each record would. */
+  /**
+   * Charges `work` to the slice, and returns true if the caller should await `next`. It is synchronous to avoid a
+   * promise per record.
+   */
   isOver(work: number): boolean {
     this.#left -= work
     return this.#left <= 0
   }
 
-  /** Gives everybody else a turn. State may have changed behind it. */
+  /** Yields to the event loop and starts a new slice. Any state may have changed when it resolves. */
   async next(signal?: AbortSignal): Promise<void> {
     this.#left = TURN
     await sleep(this.#clock, 0, signal)
@@ -41,27 +44,32 @@ export class TimeSlicer {
 }
 
 /**
- * Of the time under load a fourth is healing's, where there is time: with half of it clients wait longer, and it is hardly done sooner. On a
- * machine that has no more to give, one that wakes up late, it is much less.
+ * The ratio of pause to work under client load, which gives repair a quarter of the time. Giving it half would slow
+ * clients and hardly speed up repair. The ratio grows on a saturated machine, which shows as timers firing late.
  */
 export const REST_SHARE = 3
 const REST_SHARE_MAX = 24
-/** For each millisecond that a rest ended too late, on average. */
+/** Added to the ratio for each millisecond by which pauses overrun on average. */
 const REST_SHARE_LATE = 6
-/** For each piece that is done at once. */
+/** The longest pause, per concurrent task. */
 const REST_MS_MAX = 100
-/** An exchange waits for the network, and for a disk on either side. A page of records each is in memory. */
+/**
+ * The most concurrent syncs. Each waits for the network and for both disks, and holds one page of records in memory.
+ */
 const AT_ONCE_MAX = 3
-/** Where more of healing's time is this node's own work, pieces side by side are one long piece to a client. */
+/**
+ * Above this fraction of local work, concurrent syncs delay clients as much as one long task, so they run one at a
+ * time.
+ */
 export const OWN_SHARE_MAX = 0.1
-/** Clients are gone when they have not caused a rest for so long. */
+/** The node counts as idle after this long without a pause for clients. */
 const ALONE_MS = 1000
-/** Timers of an idle machine are late by as much. */
+/** Timers are this late even on an idle machine. */
 const TIMER_MS = 1
 
 /**
- * Healing gives way: where clients asked for anything since the last rest, they get three times as long to themselves as healing has had, or more
- * where the machine is busy. Where nobody asks, it goes on at once.
+ * Makes repair yield to clients. If any client request was served since the last pause, repair pauses three times as
+ * long as it has worked, or longer on a busy machine. Otherwise it continues at once.
  */
 export class RepairThrottle {
   readonly #clock: Clock
@@ -70,14 +78,14 @@ export class RepairThrottle {
   readonly #ownShareMax: number
   #served = 0
   #since = 0
-  /** How much longer than wanted rests have taken lately: others had the processor. Milliseconds. */
+  /** Moving average of how far pauses overran, which indicates competition for the CPU. */
   #lateMs = 0
-  /** Own work since the last rest, and which part of the time between rests it has been lately. */
+  /** The local work since the last pause, and a moving average of its share of the time between pauses. */
   #ownMs = 0
   #ownShare = 0
   #restedAt = -Infinity
   #granted = AT_ONCE_MAX
-  /** One for all that is under way. */
+  /** The current pause, shared by all concurrent tasks. */
   #rest: Promise<void> | null = null
 
   constructor(
@@ -91,30 +99,39 @@ export class RepairThrottle {
     this.begin()
   }
 
-  /** After a time without healing. */
+  /** Restarts the measurement after a period without repair work. */
   begin(): void {
     this.#served = this.#replica.served
     this.#since = this.#clock.monotonic()
     this.#ownMs = 0
   }
 
-  /** So long a piece waited for neither peer nor disk; the turns that others had meanwhile count with it. */
+  /**
+   * Records time spent on local work instead of waiting for a peer or disk. It includes the time yielded between
+   * slices.
+   */
   noteWork(ms: number): void {
     this.#ownMs += ms
   }
 
-  /** How many pieces may be under way: beside clients only one, unless they are nearly all waiting. */
+  /**
+   * How many tasks may run concurrently. Under client load only one, unless the tasks spend nearly all their time
+   * waiting.
+   */
   get atOnce(): number {
     const isAlone = this.#replica.served === this.#served && this.#clock.monotonic() - this.#restedAt > ALONE_MS
     return isAlone || this.#ownShare < this.#ownShareMax ? AT_ONCE_MAX : 1
   }
 
-  /** `atOnce`, for whoever begins that many now: they share each rest, so it may be as many times longer. */
+  /**
+   * Returns `atOnce` to a caller that starts that many tasks. They share each pause, so its limit grows by the same
+   * factor.
+   */
   grant(): number {
     return (this.#granted = this.atOnce)
   }
 
-  /** Between two pieces. State may have changed behind it. */
+  /** Call between two steps, to pause if clients are being served. Any state may have changed when it resolves. */
   next(signal?: AbortSignal): Promise<void> {
     if (this.#rest === null && this.#replica.served === this.#served) return Promise.resolve()
     return (this.#rest ??= this.#take(signal).finally(() => {

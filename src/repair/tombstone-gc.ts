@@ -1,6 +1,9 @@
-// Takes away what is no longer needed: deletions and expired versions that every home has, and the parts of records that the clocks say
-// anyway. On proof, never after a time alone. Works through one partition at a time, in short turns.
-// Invariant: nothing leaves before every home, by its current storage and complete, has reported a clock that covers it.
+// Tombstone GC: purges the tombstones and expired versions that every primary replica has seen, and strips causal
+// metadata that the partition clock already implies. There is no grace period after which a purge is assumed to be
+// safe; it always needs proof from the other replicas.
+//
+// Invariant: nothing is removed until every primary has reported a clock that covers it, from its current storage and
+// while not bootstrapping.
 
 import { IDEMPOTENCY_WINDOW_MS } from '../core/causality/attempts.ts'
 import type { DotSet } from '../core/causality/dot-set.ts'
@@ -15,16 +18,16 @@ import { TimeSlicer, WORK } from './throttle.ts'
 
 export interface TombstoneGcDeps extends SyncServiceDeps {
   readonly clockBoundMs: number
-  /** This node's clock is not that of its peers: what it takes for expired may live. */
+  /** Whether this node's clock disagrees with its peers', so that a version that seems expired may still be live. */
   readonly isClockOff: () => boolean
   /** Wall time that does not follow a forward step at once. */
   readonly steadyNow: () => number
 }
 
-/** What one pass goes by in one partition. */
+/** The inputs to one pass over one partition. */
 interface PurgeCriteria {
   readonly due: DueLeaves
-  /** What every home has. */
+  /** The dots that every primary has seen. */
   readonly stable: DotSet
   readonly spentBeforeMs: number
   readonly forgetTokensBeforeMs: number
@@ -44,8 +47,8 @@ export class TombstoneGc {
   }
 
   /**
-   * One pass over every partition that this node is a home of, after the one that is under way: two at once would each take for looked through
-   * what the other has looked at with older news.
+   * Runs one pass over every partition for which this node is a primary. Passes are serialized, because a concurrent
+   * pass would skip leaves that the other had scanned with an older stable set.
    */
   pass(signal: AbortSignal): Promise<void> {
     const passed = this.#last.then(() => this.#pass(signal))
@@ -64,7 +67,10 @@ export class TombstoneGc {
     }
   }
 
-  /** Leaf by leaf: where nothing has changed, no deadline passed and no news come since the last pass, nothing is looked at. */
+  /**
+   * Scans only the leaves that are due: a record changed, an expiry passed, or a record was waiting and the stable set
+   * has changed.
+   */
   async #partition(
     partition: PartitionId,
     clusterView: ClusterView,
@@ -97,12 +103,15 @@ export class TombstoneGc {
     due.heard(news)
   }
 
-  /** Tends what is to be tended in one leaf, and notes what is left to do. Gives the work done whenever a pause may be made. */
+  /**
+   * Prunes the records in one leaf and notes when it is next due. Yields the amount of work done wherever the caller
+   * may pause.
+   */
   *#leaf(partition: PartitionId, leaf: number, criteria: PurgeCriteria): IterableIterator<number> {
     const { replica, storage, indexes } = this.#deps
     const { due, stable, spentBeforeMs, forgetTokensBeforeMs } = criteria
     let passedOver = 0
-    // What is neither a deletion nor due, and says no more than the clock does, is passed over without a closer look.
+    // Skip, without decoding it, any record that has no tombstone, no expired version and no metadata to strip.
     const needsPruning = (buffer: Buffer, at: number): boolean => {
       const expiresAtMs = expiryOf(buffer, at)
       if (expiresAtMs < spentBeforeMs) return true
@@ -123,7 +132,7 @@ export class TombstoneGc {
     yield passedOver * WORK.passedOver
   }
 
-  /** What was proof before a pause is none now. */
+  /** Whether the pass must stop after a pause, because it was aborted or its stable set may no longer be valid. */
   #isOutdated(partition: PartitionId, clusterView: ClusterView, signal: AbortSignal): boolean {
     const isSame = this.#deps.clusterView()?.membersDigest === clusterView.membersDigest
     return signal.aborted || !isSame || this.#deps.replica.isBootstrapping(partition)

@@ -60,7 +60,7 @@ export type RejectReason =
 export interface Rejected {
   readonly type: 'rejected'
   readonly reason: RejectReason
-  /** For people. It names no header or command and does not repeat the client's text. */
+  /** A human-readable explanation. It names no header or command and does not repeat the client's input. */
   readonly detail: string
 }
 
