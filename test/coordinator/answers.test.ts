@@ -1,4 +1,4 @@
-// What a lost write is called: the one cause that a client can do something about.
+// How a failed write is reported: as `storage-full` if that is its only cause, and otherwise as `quorum-not-met`.
 
 import { expect, test } from 'vitest'
 import { beginWrite, tallyWrite, type WriteEvent, writeVerdict } from '../../src/core/quorum/write-tally.ts'
@@ -12,8 +12,8 @@ const PARAMS = { primaries: ['a', 'b', 'c'], fallbacks: ['d'], required: 2, slop
 function named(...events: WriteEvent<RefusalReason>[]): unknown {
   const tally = [...events, { type: 'deadline' } as const].reduce(tallyWrite<RefusalReason>, beginWrite(PARAMS))
   const verdict = writeVerdict(tally)
-  if (verdict.state === 'pending') throw new Error('not decided')
-  // Of the plan only W is told, and the receipt is passed on.
+  if (verdict.state === 'pending') throw new Error('the verdict is still pending')
+  // `lost` reads only W from the plan, and passes the receipt through.
   const failure = lost(
     { w: 2 } as Plan,
     { verdict, written: [], hinted: [], tally, notAsked: new Set() },
@@ -26,7 +26,7 @@ function refused(replica: string, reason: RefusalReason): WriteEvent<RefusalReas
   return { type: 'refused', replica, reason, absent: reason !== 'storage-full' }
 }
 
-test('homes without room, and a stand-in without room for hints, are one cause', () => {
+test('full primaries and a fallback with a full hint store are reported as storage-full', () => {
   const full = [refused('a', 'storage-full'), refused('b', 'storage-full')]
   expect(named(...full, refused('c', 'storage-full'))).toBe('storage-full not-applied')
   expect(named(...full, { type: 'unreachable', replica: 'c' }, refused('d', 'hints-full'))).toBe(
@@ -35,7 +35,7 @@ test('homes without room, and a stand-in without room for hints, are one cause',
   expect(named(...full, { type: 'acknowledged', replica: 'c', durable: true })).toBe('storage-full unknown')
 })
 
-test('other causes beside it leave a quorum that was not met', () => {
+test('any additional cause is reported as quorum-not-met', () => {
   const full = [refused('a', 'storage-full'), refused('b', 'storage-full')]
   expect(named(...full, refused('c', 'not-serving'))).toBe('quorum-not-met not-applied')
   expect(named(...full, { type: 'failed', replica: 'c' })).toBe('quorum-not-met unknown')

@@ -1,4 +1,4 @@
-// Who asks while a bucket is being settled waits for that; what may have been carried out is not asked again.
+// A request waits while its bucket is being finalized, and is retried only if it was certainly not applied.
 
 import { expect, test } from 'vitest'
 import type { Failure } from '../../src/coordinator/operations.ts'
@@ -20,7 +20,10 @@ function refusal(outcome: 'not-applied' | 'unknown', answer: string = 'refused:s
   return { type: 'quorum-not-met', operation: 'write', required: 2, acknowledged: 0, replicas, outcome, receipt }
 }
 
-/** What was answered last, and the time that each question had. `finalizedAt`: when this node knows that the bucket is settled. */
+/**
+ * Returns the final outcome and the timeout of each attempt. `finalizedAt` is when this node learns that the bucket is
+ * finalized.
+ */
 async function asked(
   finalizedAt: number,
   ...answers: readonly (Failure | { readonly type: 'stored' })[]
@@ -46,18 +49,18 @@ async function asked(
 
 const REFUSED = refusal('not-applied')
 
-test('while this node knows that the bucket is being settled, nobody is asked', async () =>
+test('nothing is sent while this node knows that the bucket is being finalized', async () =>
   expect(await asked(30, { type: 'stored' })).toEqual(['stored', [45]]))
 
-test('where others know it, they are asked less and less often', async () =>
+test('retries back off if only other nodes know of the finalization', async () =>
   expect(await asked(0, REFUSED, REFUSED, { type: 'stored' })).toEqual(['stored', [75, 65, 45]]))
 
-test('… until there is no time left', async () => {
+test('retries stop at the deadline', async () => {
   expect(await asked(0)).toEqual(['quorum-not-met', [75, 65, 45, 5]])
   expect(await asked(Infinity)).toEqual(['quorum-not-met', [5]])
 })
 
-test('what may have been carried out, or failed for another reason, is not asked again', async () => {
+test('a request that may have been applied, or failed for another reason, is not retried', async () => {
   expect((await asked(0, refusal('unknown')))[1]).toEqual([75])
   expect((await asked(0, refusal('not-applied', 'failed')))[1]).toEqual([75])
 })

@@ -1,4 +1,4 @@
-// No dot is handed out twice, and refused writes leave few gaps in any one life.
+// No dot is allocated twice, and refused writes leave only a few gaps per actor.
 
 import { expect, test } from 'vitest'
 import { formatDot } from '../../src/core/causality/dot.ts'
@@ -11,7 +11,7 @@ const HERE = 16
 const ELSEWHERE = 32
 const inFirstEpoch = (): DotAllocator => new DotAllocator(new SeededRandom(1), () => 1)
 
-test('each partition has a series of its own', () => {
+test('each partition has its own counter', () => {
   const dotAllocator = inFirstEpoch()
   const dot = dotAllocator.next(HERE)
   dotAllocator.abandon(HERE, dot)
@@ -19,7 +19,7 @@ test('each partition has a series of its own', () => {
   expect(dotAllocator.next(HERE)).toEqual({ ...dot, counter: 2 })
 })
 
-test('refused and taken in turn: every dot is another one, and no life has many gaps', () => {
+test('when every other write is refused, dots stay unique and no actor has many gaps', () => {
   const dotAllocator = inFirstEpoch()
   const all = new Set<string>()
   const clock = DotSet.empty()
@@ -33,14 +33,14 @@ test('refused and taken in turn: every dot is another one, and no life has many 
   for (const actor of clock.actors()) expect(clock.of(actor).length / 2).toBeLessThanOrEqual(9)
 })
 
-test('refused one after another they are one gap', () => {
+test('consecutive abandoned dots count as one gap', () => {
   const dotAllocator = inFirstEpoch()
   const first = dotAllocator.next(HERE)
   for (let i = 0; i < 1000; i++) dotAllocator.abandon(HERE, dotAllocator.next(HERE))
   expect(dotAllocator.next(HERE)).toEqual({ ...first, counter: 1002 })
 })
 
-test('with an era another life begins, and nothing goes back to the one before', () => {
+test('a new epoch starts a new actor, and the old one is never resumed', () => {
   let epoch = 1
   const dotAllocator = new DotAllocator(new SeededRandom(1), () => epoch)
   const before = dotAllocator.next(HERE)

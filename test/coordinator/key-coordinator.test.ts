@@ -1,4 +1,4 @@
-// What a PUT may say of itself when the cluster changes under it, and when it is a retry.
+// The outcome of a PUT when the cluster changes during it, and when it is a retry.
 
 import { expect, test } from 'vitest'
 import { EMPTY_CONTEXT } from '../../src/core/causality/context-token.ts'
@@ -41,7 +41,10 @@ const PUT = {
   timeoutMs: 1000,
 } satisfies PutOptions
 
-/** A storage is replaced whenever `replacedIn` names the round that is under way; all homes answer as `answer` says. */
+/**
+ * Runs a PUT against mock primaries that reply with `answer`. A storage is replaced during each round for which
+ * `replacedIn` is true.
+ */
 async function putWhile(
   replacedIn: (round: number) => boolean,
   answer: (round: number, member: string) => WriteAnswer,
@@ -66,7 +69,7 @@ async function putWhile(
   }
   const coordinator = new KeyCoordinator({
     clusterView: () => clusterView,
-    notServing: () => (reported.length > 0 && isEnding ? 'it shuts down' : null),
+    notServing: () => (reported.length > 0 && isEnding ? 'shutting down' : null),
     replicas: replicas as Replicas,
     clock: STILL_CLOCK,
     hybrid: new HybridClock(),
@@ -85,7 +88,7 @@ async function putWhile(
   return coordinator.put({ ...PUT, ...options })
 }
 
-test('acknowledgements of a replaced storage are asked for again', async () =>
+test('a write is repeated if a storage is replaced during it', async () =>
   expect(
     (
       await putWhile(
@@ -95,7 +98,7 @@ test('acknowledgements of a replaced storage are asked for again', async () =>
     ).type,
   ).toBe('stored'))
 
-test('a write that was met once is never called "not applied", whatever a later round hears', async () => {
+test('a write that once reached its quorum is never reported as "not applied"', async () => {
   const refused: WriteAnswer = { type: 'refused', reason: 'too-many-siblings' }
   const outcome = await putWhile(
     (round) => round === 1,
@@ -104,7 +107,7 @@ test('a write that was met once is never called "not applied", whatever a later 
   expect(outcome).toMatchObject({ type: 'quorum-not-met', outcome: 'unknown' })
 })
 
-test('where a storage is replaced in every round there is no acknowledgement to give', async () =>
+test('a write is not acknowledged if a storage is replaced in every round', async () =>
   expect(
     await putWhile(
       () => true,
@@ -112,21 +115,23 @@ test('where a storage is replaced in every round there is no acknowledgement to 
     ),
   ).toMatchObject({ type: 'quorum-not-met', outcome: 'unknown' }))
 
-// A node that ends waited for its links, which it had closed itself, until its time was over.
-test.each([true, false])('a write whose links broke is sent again unless its node is ending (%s)', async (isEnding) => {
-  const reported: string[] = []
-  await putWhile(
-    () => false,
-    () => ({ type: 'failed' }),
-    { w: 3, sloppy: false },
-    reported,
-    isEnding,
-  )
-  expect(reported).toHaveLength(isEnding ? 3 : 9)
-})
+// A node that is shutting down has closed its own links, and must not wait for them until the deadline.
+test.each([true, false])(
+  'a write whose links broke is resent unless the node is shutting down (%s)',
+  async (isEnding) => {
+    const reported: string[] = []
+    await putWhile(
+      () => false,
+      () => ({ type: 'failed' }),
+      { w: 3, sloppy: false },
+      reported,
+      isEnding,
+    )
+    expect(reported).toHaveLength(isEnding ? 3 : 9)
+  },
+)
 
-// Found by a review: it went to everybody three times.
-test('a write that found no room in a queue is not sent again to those who have it', async () => {
+test('a write that a full send queue rejected is not resent to the replicas that have it', async () => {
   const reported: string[] = []
   const answer = (_: number, member: string): WriteAnswer => (member === 'z' ? { type: 'unreachable' } : WRITTEN)
   const outcome = await putWhile(() => false, answer, { w: 3, sloppy: false }, reported)
@@ -134,7 +139,7 @@ test('a write that found no room in a queue is not sent again to those who have 
   expect(reported.toSorted()).toEqual(['x', 'y', 'z'])
 })
 
-test('a retry under a context that has seen the first attempt does not take the value away', async () => {
+test('a retry whose context includes the first attempt does not supersede it', async () => {
   const cluster = new SimulatedCluster({ seed: 1, nodes: 3, partitions: 4 })
   cluster.startAll()
   expect(await cluster.untilServing()).toBe(true)
@@ -143,7 +148,7 @@ test('a retry under a context that has seen the first attempt does not take the 
   const first = await cluster.time.runToCompletion(coordinator.put(options))
   const context = first.type === 'stored' ? first.context : EMPTY_CONTEXT
   expect(context.tokenTombstones).toHaveLength(1)
-  // With one home away a read of all three can tell nothing of the first attempt.
+  // With one primary down, a read at R=all fails and cannot find the first attempt.
   cluster.crash(cluster.hosts[2]!, 'reset', false)
   await cluster.time.runFor(2000)
   const retried = await cluster.time.runToCompletion(coordinator.put({ ...options, context, r: 'all' }))
@@ -155,15 +160,15 @@ test('a retry under a context that has seen the first attempt does not take the 
   ])
 })
 
-// Found by the simulator (seed 530542): a later write, which one home alone held, kept the retry of the first from being answered.
-test('a retry of what every home has is answered, though what was found beside it comes too late', async () => {
+// The key state also has a later write that only one primary holds, and which the others refuse as too late.
+test('a retry of a write that every primary has succeeds even if a sibling is refused as too late', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const directory = { ...primary!.clusterView, epochBounds: epochBoundsIn(9) }
   const versionOf = (epoch: number): Version =>
     version({ actor: actorOf(epoch, Buffer.alloc(8, 1)), counter: 1 }, 'value')
   const retry = (first: Version) => {
     const plan = planFor(directory, PUT, 0)
-    invariant('w' in plan, 'there is a quorum')
+    invariant('w' in plan, 'the plan has a valid quorum')
     const replicas: Pick<Replicas, 'write' | 'reachable' | 'onChange'> = {
       reachable: () => true,
       onChange: () => () => {},
@@ -189,7 +194,7 @@ test('a retry of what every home has is answered, though what was found beside i
   expect((await retry(versionOf(7))).result.verdict.state).toBe('lost')
 })
 
-test('a write that two nodes took is found by the tag that either gave', async () => {
+test('an idempotent write sent through two coordinators matches the ETag from either', async () => {
   const cluster = new SimulatedCluster({ seed: 1, nodes: 3, partitions: 4 })
   cluster.startAll()
   expect(await cluster.untilServing()).toBe(true)
@@ -198,7 +203,7 @@ test('a write that two nodes took is found by the tag that either gave', async (
   const stored = await cluster.time.runToCompletion(Promise.all([one!.put(options), other!.put(options)]))
   const tokens = stored.map((outcome) => (outcome.type === 'stored' ? outcome.etag : null))
   const found = await cluster.time.runToCompletion(one!.get(PUT))
-  invariant(found.type === 'found', 'it is there')
+  invariant(found.type === 'found', 'the key is found')
   expect(tokens).toContain(found.etag)
   const duplicate = tokens.find((token) => token !== found.etag) ?? ''
   expect([...(found.aliases ?? [])]).toEqual([[duplicate, found.etag]])
@@ -206,13 +211,13 @@ test('a write that two nodes took is found by the tag that either gave', async (
   expect((await cluster.time.runToCompletion(other!.delete({ ...PUT, precondition }))).type).toBe('deleted')
 })
 
-// In an `lww` bucket; its client was told of one sibling, and of no tag.
-test('a write that loses to a later one has a tag of its own', async () => {
+// In an `lww` bucket, the receipt reports one sibling, so the client expects an ETag.
+test('a write that loses to a later one still gets its own ETag', async () => {
   const first = await putWhile(
     () => false,
     () => WRITTEN,
   )
-  invariant(first.type === 'stored', 'it is')
+  invariant(first.type === 'stored', 'the first write is stored')
   const { version: dot, etag } = first
   const loser = await putWhile(
     () => false,
@@ -222,13 +227,13 @@ test('a write that loses to a later one has a tag of its own', async () => {
   expect(etag).toBe(formatDot(dot))
 })
 
-test('a deletion whose context would fit no token is refused as a write is, and deletes nothing', async () => {
+test('a DELETE with an oversized context is refused like a PUT, and deletes nothing', async () => {
   const cluster = new SimulatedCluster({ seed: 1, nodes: 3, partitions: 4 })
   cluster.startAll()
   expect(await cluster.untilServing()).toBe(true)
   const { coordinator } = cluster.hosts[0]!.node!
   const first = await cluster.time.runToCompletion(coordinator.put(PUT))
-  invariant(first.type === 'stored', 'it is there')
+  invariant(first.type === 'stored', 'the first write is stored')
   const seen = DotSet.of(...Array.from({ length: 3000 }, (_, i) => ({ ...first.version, counter: 3 * i + 1 })))
   const context = { ...first.context, seen }
   for (const outcome of [coordinator.put({ ...PUT, context }), coordinator.delete({ ...PUT, context })])
@@ -236,7 +241,7 @@ test('a deletion whose context would fit no token is refused as a write is, and 
   expect((await cluster.time.runToCompletion(coordinator.get(PUT))).type).toBe('found')
 })
 
-test('metadata in another order is the same body', () => {
+test('the order of metadata does not change the idempotency token', () => {
   const content = (...meta: readonly [string, string][]): Content => ({ contentType: '', meta, bytes: Buffer.of(1) })
   const [a, b] = [['a', '1'] as const, ['b', '2'] as const]
   const marks = [content([...a], [...b]), content([...b], [...a])].map((each) =>

@@ -1,4 +1,4 @@
-// A listing believes a home only as far as its page makes sense.
+// Listings against mock primary replicas: validation of their pages, cursors and timeouts.
 
 import { expect, test } from 'vitest'
 import { hexOf } from '../../src/core/hash64.ts'
@@ -43,22 +43,22 @@ async function listed(
 const sorted = (outcome: ListOutcome): readonly string[] =>
   outcome.type === 'page' ? outcome.keys.toSorted() : [outcome.type]
 
-test('homes that agree are believed', async () =>
+test('keys on which the primaries agree are listed', async () =>
   expect(sorted(await listed(10, (_, ask) => honest(ask)))).toEqual(KEYS))
 
 const MADE_UP: readonly [string, (reply: ListReply) => ListReply][] = [
-  ['is cut short before its first key', (reply) => ({ ...reply, keys: [], more: true })],
-  ['names no hash', (reply) => ({ ...reply, keys: [{ hash: 'zz', key: 'a', digest: 'd', live: true }] })],
+  ['is truncated before its first key', (reply) => ({ ...reply, keys: [], more: true })],
+  ['has an invalid hash', (reply) => ({ ...reply, keys: [{ hash: 'zz', key: 'a', digest: 'd', live: true }] })],
   ['is out of order', (reply) => ({ ...reply, keys: reply.keys.toReversed().concat(reply.keys) })],
 ]
 for (const [what, garble] of MADE_UP) {
-  test(`the page of a home that ${what} counts for nothing; another home is asked`, async () => {
+  test(`a page that ${what} is ignored, and another primary is asked`, async () => {
     const outcome = await listed(10, (member, ask) => (member === 'y' ? garble(honest(ask)) : honest(ask)))
     expect(sorted(outcome)).toEqual(KEYS)
   })
 }
 
-test('a page asked ahead that fails when nobody waits for it ends no process', async () => {
+test('a prefetch that fails after the listing has returned causes no unhandled rejection', async () => {
   const outcome = await listed(1, (_, ask) => {
     if (ask.partition >> 4 === PARTITIONS - 1) throw new Error('a bug')
     return honest(ask)
@@ -69,7 +69,7 @@ test('a page asked ahead that fails when nobody waits for it ends no process', a
 
 const cursorOf = (outcome: ListOutcome): string | null => (outcome.type === 'page' ? outcome.cursor : null)
 
-test('a cursor goes on with the listing that gave it, and is refused by any other', async () => {
+test('a cursor continues its own listing, and is refused for another bucket or prefix', async () => {
   const first = await listed(2, (_, ask) => honest(ask))
   const cursor = cursorOf(first)
   expect(cursor).not.toBeNull()
@@ -85,12 +85,12 @@ test('a cursor goes on with the listing that gave it, and is refused by any othe
   expect(asked).toEqual([])
 })
 
-test('a cursor whose key no peer would understand is refused', async () => {
+test('a cursor with a key that peers could not decode is refused', async () => {
   const cursor = cursorOf(await listed(2, (_, ask) => honest(ask))) as string
   const head = Buffer.from(cursor, 'base64url').subarray(0, 24)
   const forged = (key: string | Buffer): string => Buffer.concat([head, Buffer.from(key)]).toString('base64url')
   const fails = (_: string): ListReply => {
-    throw new Error('a home was asked')
+    throw new Error('no primary should be asked')
   }
   const bad = [forged('a'.repeat(1025)), forged('€'.repeat(342)), forged(Buffer.of(0xff)), forged(''.padEnd(2000, 'a'))]
   const foreign = [Buffer.from('0'.repeat(16) + 'a'.repeat(2000)).toString('base64url'), 'nonsense', `${cursor}=`]
@@ -99,7 +99,7 @@ test('a cursor whose key no peer would understand is refused', async () => {
   expect((await listed(10, (_, ask) => honest(ask), { cursor: forged('€'.repeat(341)) })).type).toBe('page')
 })
 
-test('where nothing is found in half of the time the place is told, so that the next page gets further', async () => {
+test('a listing that finds nothing by half time returns a cursor, so that the next page makes progress', async () => {
   let nowMs = 0
   const nothing = (): ListReply => ({ type: 'list', bootstrapping: false, keys: [], more: false })
   const slow = (): ListReply => {
@@ -113,8 +113,7 @@ test('where nothing is found in half of the time the place is told, so that the 
   expect(await listed(10, nothing, { cursor: cursorOf(first) }, clock)).toMatchObject({ keys: [], more: false })
 })
 
-// Found by seed 570601.
-test('a listing that begins anew because members have changed has the time that is left, no more', async () => {
+test('a listing that restarts after a membership change keeps its original deadline', async () => {
   const { clusterView } = (await memoryPrimaries(['x', 'y', 'z']))[0]!
   let nowMs = 0
   const deadlines: number[] = []
@@ -140,8 +139,8 @@ test('a listing that begins anew because members have changed has the time that 
   expect(Math.max(...deadlines)).toBe(1000)
 })
 
-// Found by fuzzing: a node that asks nobody else waited for nothing, and went through all of its keys in one go.
-test('a listing of this node alone gives others a turn', async () => {
+// At R=1 the listing needs only local data, so it never waits for I/O.
+test('a purely local listing yields to the event loop', async () => {
   let [nowMs, turns] = [0, 0]
   const after: Clock['after'] = (delayMs, callback) => {
     turns++

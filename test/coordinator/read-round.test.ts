@@ -51,10 +51,11 @@ async function verdictWhere(hangs: (member: string) => boolean): Promise<[string
   return [verdict.state, time.now]
 }
 
-test('with all in place it is met at once', async () => expect(await verdictWhere(() => false)).toEqual(['met', 0]))
+test('the quorum is met at once when all replicas answer', async () =>
+  expect(await verdictWhere(() => false)).toEqual(['met', 0]))
 
-test("this node's own disk may hang: the others are asked in its place", async () =>
+test('other replicas are asked when the local disk hangs', async () =>
   expect(await verdictWhere((member) => member === 'x')).toEqual(['met', 100]))
 
-test('with too few that answer it is lost at the deadline', async () =>
+test('the read fails at the deadline when too few replicas answer', async () =>
   expect(await verdictWhere((member) => member !== 'y')).toEqual(['lost', 1000]))

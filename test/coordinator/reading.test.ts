@@ -1,4 +1,4 @@
-// A read whose write-back meets homes that have moved on, or homes that are moving.
+// A read's write-back, when primaries have newer versions or a membership change is moving the partition.
 
 import { expect, test } from 'vitest'
 import type { Dot } from '../../src/core/causality/dot.ts'
@@ -16,13 +16,13 @@ import { A, B, memoryPrimaries, version, write } from '../replica/memory-primary
 
 type Played = Pick<Replicas, 'read' | 'write' | 'reachable' | 'onChange'>
 
-/** A read at R=2 through x, of the homes x, y and z. */
+/** Sets up a read at R=2, coordinated by x, with the primaries x, y and z. */
 async function stage() {
   const time = new VirtualTime()
   const { clock } = new SimulatedProcess(time, 'x')
   const { clusterView } = (await memoryPrimaries(['x', 'y', 'z']))[0]!
   const plan = planFor(clusterView, { bucket: 'b', key: 'k', timeoutMs: 4000, r: 2 }, clock.monotonic())
-  invariant(!('badQuorum' in plan), 'a plan')
+  invariant(!('badQuorum' in plan), 'the plan has a valid quorum')
   const deps = { clusterView: () => clusterView, clock, hybrid: new HybridClock(), random: new SeededRandom(1) }
   const how = { hedgeMs: 100, readAllRate: 0, readRepair: true, onReadRepair: () => {} }
   const readFrom = (replicas: Played, by: Plan, mustInclude: DotSet | null = null): ReturnType<typeof read> =>
@@ -30,8 +30,8 @@ async function stage() {
   return { time, plan, readFrom }
 }
 
-// Found by a review: it waited for its own disk, which was full, until its time was over, and then could not ask again.
-test('it asks again as soon as one says so, whoever else has not answered', async () => {
+// The local disk is full and never acknowledges the write-back. Waiting for it would leave no time for another round.
+test('a read is repeated as soon as one primary refuses the write-back, without waiting for the others', async () => {
   const { time, plan, readFrom } = await stage()
   const dots = [A, B].map((actor) => ({ actor, counter: 1 }))
   const [mine, theirs] = dots.map((dot) => write(version(dot, `by ${dot.actor}`)))
@@ -67,8 +67,7 @@ test('it asks again as soon as one says so, whoever else has not answered', asyn
   expect(time.now).toBeLessThan(1000)
 })
 
-// Found by seed 731938.
-test('where all that a stand-in shows is long gone, the answer counts homes alone', async () => {
+test('a fallback that holds only purged versions does not count towards the answer', async () => {
   const { time, plan, readFrom } = await stage()
   const dot = { actor: A, counter: 1 }
   const wanted = DotSet.of({ actor: B, counter: 1 })
@@ -76,8 +75,8 @@ test('where all that a stand-in shows is long gone, the answer counts homes alon
     reachable: (member) => member !== 'z',
     onChange: () => () => {},
     read: (member, _question, _deadlineAt, done) => {
-      const keyState = member === 'stand-in' ? write(version(dot, 'deleted and collected')) : null
-      // The slow home alone has all that the client has seen.
+      const keyState = member === 'fallback' ? write(version(dot, 'deleted and purged')) : null
+      // Only the slow primary has seen the client's whole context.
       const missing = member === 'y' ? DotSet.empty() : wanted
       time.after(member === 'y' ? 200 : 1, () =>
         done({ type: 'answered', keyState, same: false, missing, bootstrapping: false, predatesMove: false, time: 1 }),
@@ -88,12 +87,11 @@ test('where all that a stand-in shows is long gone, the answer counts homes alon
       time.after(1, () => done({ type: 'written', refused: [dot], ...facts }))
     },
   }
-  const result = await readFrom(replicas, { ...plan, fallbacks: ['stand-in'] }, wanted)
+  const result = await readFrom(replicas, { ...plan, fallbacks: ['fallback'] }, wanted)
   expect(result).toMatchObject({ keyState: { versions: [] }, replied: 2, hinted: 0 })
 })
 
-// Found by seed 1200253: it failed at once, with most of its time left and the answer of a home on its way.
-test('where a stand-in was faster than a home, and what it shows was overwritten meanwhile, it asks again', async () => {
+test('a read is repeated if a fallback answers before a primary, with a version that was overwritten', async () => {
   const { time, plan, readFrom } = await stage()
   const [first, second, third] = [1, 2, 3].map((counter) => ({ actor: A, counter })) as [Dot, Dot, Dot]
   const old = write(version(first, 'first'))
@@ -103,9 +101,9 @@ test('where a stand-in was faster than a home, and what it shows was overwritten
     reachable: () => true,
     onChange: () => () => {},
     read: (member, _question, _deadlineAt, done) => {
-      // Its disk is full.
+      // The disk of y is full, so it never answers.
       if (member === 'y') return
-      const keyState = member === 'stand-in' ? hinted : time.now < 50 ? old : newest
+      const keyState = member === 'fallback' ? hinted : time.now < 50 ? old : newest
       const facts = { same: false, missing: DotSet.empty(), bootstrapping: false, predatesMove: false, time: 1 }
       time.after(member === 'z' ? 2 : 1, () => done({ type: 'answered', keyState, ...facts }))
     },
@@ -114,18 +112,18 @@ test('where a stand-in was faster than a home, and what it shows was overwritten
       done({ type: 'written', refused: [second], ...facts })
     },
   }
-  const result = await readFrom(replicas, { ...plan, primaries: ['x', 'y', 'z'], fallbacks: ['stand-in'] })
+  const result = await readFrom(replicas, { ...plan, primaries: ['x', 'y', 'z'], fallbacks: ['fallback'] })
   expect(result).toMatchObject({ type: 'read', keyState: { versions: [{ dot: third }] } })
 })
 
 test.each([
-  // This node will be a home: its own word is enough beside that of one who stays.
+  // This node is a future primary, so it and the primary that stays make a quorum.
   { others: ['y', 'w', 'x'], silent: [], asked: ['x'], withinMs: 50 },
   { others: ['x', 'v', 'w'], silent: [], asked: ['x', 'v'], withinMs: 50 },
   { others: ['u', 'v', 'w'], silent: [], asked: ['u', 'v'], withinMs: 50 },
   { others: ['u', 'v', 'w'], silent: ['v'], asked: ['u', 'v', 'w'], withinMs: 150 },
 ])(
-  'while homes move, no more of $others than needed are told of it',
+  'during a membership change, the write-back goes to no more of $others than needed',
   async ({ others: next, silent, asked, withinMs }) => {
     const { time, plan: finalized, readFrom } = await stage()
     const others = { primaries: next, r: 2, w: 2, bucketR: 2, bucketW: 2 }

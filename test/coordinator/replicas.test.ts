@@ -1,4 +1,4 @@
-// What an answer from a peer is worth, however it is made.
+// How `Replicas` turns valid, malformed and late replies into answers.
 
 import { expect, test } from 'vitest'
 import { ByteWriter } from '../../src/core/bytes.ts'
@@ -54,7 +54,7 @@ function replicasOver(
   asked: Request[] = [],
 ): Replicas {
   const peers: Peers = {
-    request: () => Promise.reject(new Error('the callback form is used')),
+    request: () => Promise.reject(new Error('Replicas should use ask, not request')),
     ask: (member, request, _options, done) => {
       asked.push(request)
       done({ reply: reply as never, storage: clusterView.storageOf(member) ?? '', time: 5 })
@@ -80,15 +80,15 @@ async function written(reply: WriteReply | Refusal, settingsVersion?: number): P
   return new Promise((resolve) => replicas.write('y', outgoing, null, 1000, resolve))
 }
 
-test('an acknowledgement is one', async () =>
+test('an acknowledgement becomes a written answer', async () =>
   expect(await written(WRITTEN)).toMatchObject({ type: 'written', refused: [] }))
 
-test('garbled fields are a failure, for the write may have been taken', async () => {
+test('a malformed reply is a failure, because the write may have been applied', async () => {
   expect(await written({ ...WRITTEN, context: Buffer.from('garbage') })).toEqual({ type: 'failed' })
   expect(await written({ ...WRITTEN, refusedDots: Buffer.of(0xff) })).toEqual({ type: 'failed' })
 })
 
-test('of refused dots only those count that were sent, however many are named', async () => {
+test('refused dots are limited to those that were sent, however many the reply names', async () => {
   const all = new ByteWriter()
   all.varint(1)
   all.hex(A, 8)
@@ -100,7 +100,7 @@ test('of refused dots only those count that were sent, however many are named', 
   expect(await written({ ...WRITTEN, refusedDots: other })).toMatchObject({ type: 'written', refused: [] })
 })
 
-test('while the settings are being settled nothing is sent', async () => {
+test('nothing is sent while the bucket is being finalized', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const { replicas, asked } = await replicasWith(WRITTEN, NOT_FINALIZED)
   const outgoing = { name: keyIn(primary!.clusterView, 1), keyState, intent: 'client', durable: true } as const
@@ -111,7 +111,7 @@ test('while the settings are being settled nothing is sent', async () => {
   expect(asked).toEqual([])
 })
 
-test("the time that a home knows is its own word, not the question's", async () => {
+test('a read answer carries the time from the reply, not from the request', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const { replicas } = await replicasWith(EMPTY)
   const question = { name: keyIn(primary!.clusterView, 1), fallback: false, expect: null, mustInclude: null }
@@ -119,12 +119,12 @@ test("the time that a home knows is its own word, not the question's", async () 
   expect(answer).toMatchObject({ type: 'answered', time: 5 })
 })
 
-test('a read or a repair here that waits for the disk ends with its time; a write of a client waits on', async () => {
+test('local reads and repairs wait for the disk until their deadline, and client writes without a limit', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const budgets: (number | undefined)[] = []
   const late = (budgetMs?: number): Promise<never> => {
     budgets.push(budgetMs)
-    return Promise.reject(new QuorateError('timeout', 'no room'))
+    return Promise.reject(new QuorateError('timeout', 'the disk is full'))
   }
   const service: Partial<ReplicaService> = {
     localRead: (_name, _basis, _mustInclude, budgetMs) => late(budgetMs),

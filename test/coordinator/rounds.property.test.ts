@@ -1,5 +1,6 @@
-// The coordinator's rounds under every order of answers, refusals, failures, late words and hedges, against a model that only counts: a
-// write is met with the W-th slot filled, a read with the R-th complete home, each at that very moment, and lost only when it cannot be.
+// Checks read and write rounds against a counting model, under random orders of answers, refusals, failures, late
+// replies and hedges. A write succeeds exactly when its W-th slot is filled, by a primary or by a fallback for it. A
+// read succeeds exactly when the R-th complete primary answers. Either fails only when it can no longer succeed.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -18,14 +19,17 @@ const DEADLINE_MS = 1000
 const HEDGE_MS = 100
 const NAME = { partition: 3, bucket: 'b', key: 'k' }
 
-/** `silent`: the link gives it up when the deadline is over. */
+/**
+ * `away` is a temporary refusal and `no` a final one. `silent` fails after the deadline. `filling` answers as
+ * bootstrapping.
+ */
 type ScriptedAnswer = 'yes' | 'away' | 'no' | 'failed' | 'unreachable' | 'silent' | 'filling'
 
 interface Script {
   readonly reachable: boolean
   readonly behaviour: ScriptedAnswer
   readonly delayMs: number
-  /** Which of four versions a read finds there, as bits. */
+  /** A bit mask of the four versions that this replica returns to a read. */
   readonly holds: number
 }
 
@@ -45,7 +49,7 @@ const params = fc
   })
   .map((given) => ({ ...given, required: 1 + (given.required % given.primaries.length) }))
 
-/** `h0` … are homes, `f0` … fallbacks. */
+/** Primaries are named `h0`, `h1`, … and fallbacks `f0`, `f1`, … */
 class Members {
   readonly time: VirtualTime = new VirtualTime()
   readonly primaries: readonly string[]
@@ -63,7 +67,7 @@ class Members {
     return this.#scripts.get(name) as Script
   }
 
-  /** When its word comes, from now on. */
+  /** The delay until the member answers. */
   after(name: string): number {
     const { behaviour, delayMs } = this.of(name)
     return behaviour === 'silent' ? DEADLINE_MS + 5 - this.time.now : delayMs
@@ -105,14 +109,14 @@ const slotsOf = (heard: readonly Heard[]): number =>
     ),
   ).size
 
-test('a write is met with the W-th slot, lost when it cannot be, and every home that missed it gets a hint', async () => {
+test('a write succeeds with the W-th slot, fails only when it must, and leaves a hint for each primary that missed it', async () => {
   const seen = { met: 0, unknown: 0, 'not-applied': 0 }
   await fc.assert(
     fc.asyncProperty(params, async ({ primaries, fallbacks, required, sloppy }) => {
       const members = new Members(primaries, fallbacks)
       const { time } = members
       const heard: Heard[] = []
-      /** For whom: null is for themselves. */
+      /** Each member asked, with the primary that it should hold a hint for (null for a primary). */
       const asked = new Map<string, string | null>()
       const kept: string[] = []
       let finalized: boolean | null = null
@@ -121,7 +125,7 @@ test('a write is met with the W-th slot, lost when it cannot be, and every home 
         write: (member, _write, hintFor, _deadlineAt, done) => {
           expect(asked.has(member)).toBe(false)
           asked.set(member, hintFor)
-          // Whoever has it, or said no to it, needs nobody who holds it for him; and a late stand-in is no use to the client.
+          // No fallback is asked for a primary that has already acknowledged the write or refused it for good.
           if (hintFor !== null) {
             const behaviour = heard.find(({ from }) => from === hintFor)?.answer
             expect(
@@ -166,14 +170,14 @@ test('a write is met with the W-th slot, lost when it cannot be, and every home 
         expect(slotsOf(before)).toBeLessThan(required)
       } else {
         expect(slotsOf(before)).toBeLessThan(required)
-        // What comes in time from those who were asked would not have been enough either.
+        // The answers that arrived before the deadline would not have been enough either.
         if (!sloppy) expect(slotsOf(heard.filter((one) => one.at < DEADLINE_MS))).toBeLessThan(required)
         const isClean = heard.every(({ answer }) => answer.type === 'refused' || answer.type === 'unreachable')
         const isHeard = heard.every((one) => one.at < DEADLINE_MS)
         if (verdict.outcome === 'not-applied') expect(isClean).toBe(true)
-        // With a first refusal it is worth waiting for the last word.
+        // After a first refusal, the round must wait for the last answer, which may prove "not applied".
         else expect(isClean && isHeard && before.some(({ answer }) => answer.type === 'refused')).toBe(false)
-        // Where a home is away and nobody stands in for it, there was nobody left to ask.
+        // If a primary is unavailable and has no fallback, every reachable fallback must have been asked.
         const isOpen = (primary: string): boolean => {
           const fallbacks = [...asked].filter(([, hintFor]) => hintFor === primary).map(([member]) => member)
           return fallbacks.some((member) => {
@@ -189,7 +193,8 @@ test('a write is met with the W-th slot, lost when it cannot be, and every home 
         if (sloppy && members.primaries.some((primary) => isAway(primary) && !isOpen(primary)))
           for (const fallback of members.fallbacks)
             expect(asked.has(fallback) || !members.of(fallback).reachable, fallback).toBe(true)
-        // Nor was there where somebody hangs, home or stand-in, for as long as it takes to ask all fallbacks one after the other.
+        // The same holds if a primary and its fallbacks hang until the deadline, which is long enough to try every
+        // fallback.
         const goesUnheard = (primary: string): boolean =>
           members.of(primary).reachable &&
           members.of(primary).behaviour === 'silent' &&
@@ -248,7 +253,7 @@ function readAnswer({ behaviour, holds }: Script): ReadAnswer {
   }
 }
 
-test('a read is met with the R-th complete home, and shows what these know, all of it and nothing else', async () => {
+test('a read succeeds with the R-th complete primary, and returns exactly the union of their versions', async () => {
   const seen = { met: 0, lost: 0, late: 0 }
   await fc.assert(
     fc.asyncProperty(params, fc.boolean(), async ({ primaries, required }, askAll) => {
@@ -287,7 +292,7 @@ test('a read is met with the R-th complete home, and shows what these know, all 
       seen[result.verdict.state]++
       if (late.length > 0) seen.late++
       expect(at).toBeLessThanOrEqual(DEADLINE_MS)
-      // Whose answer counted had answered, in that order; all others that are complete came late.
+      // The counted answers are the first to arrive, in order. All other complete answers are reported as late.
       expect(counted).toEqual(complete.slice(0, counted.length).map(({ from }) => from))
       expect(late).toEqual(complete.slice(counted.length).map(({ from }) => from))
       const known = complete.slice(0, counted.length).map(({ keyState }) => keyState ?? EMPTY_KEY_STATE)
@@ -303,7 +308,7 @@ test('a read is met with the R-th complete home, and shows what these know, all 
           .filter((one) => one.reachable && one.behaviour === 'yes')
         expect(able.filter(({ delayMs }) => HEDGE_MS + delayMs < DEADLINE_MS).length).toBeLessThan(required)
       }
-      // No more than needed unless somebody failed, was slow, or it is time to look at all.
+      // Only R replicas are asked, unless one fails, one is slow or `askAll` is set.
       const isSmooth = members.primaries.every((primary) => {
         const { reachable, behaviour, delayMs } = members.of(primary)
         return reachable && behaviour === 'yes' && delayMs < HEDGE_MS

@@ -1,4 +1,4 @@
-// What operators are told when something is wrong: figures that can alarm, a line once and not at every attempt, causes in words.
+// What operators see when something is wrong: metrics to alert on, log lines that do not repeat, and readable causes.
 
 import { expect, test } from 'vitest'
 import { invariant, QuorateError } from '../../src/errors.ts'
@@ -22,7 +22,7 @@ async function formed(options: Partial<SimulatedClusterOptions> = {}): Promise<W
     lines.set(host, own)
     return remember(own)
   }
-  // Spread would read what a getter gives only once.
+  // Copy property descriptors, because a spread would evaluate getters only once.
   const all = Object.defineProperties({ seed: 'told', nodes: 3, partitions: 8, logger }, descriptors(options))
   const cluster = new SimulatedCluster(all)
   const [a, b, c] = cluster.hosts
@@ -37,11 +37,11 @@ function descriptors(options: object): PropertyDescriptorMap {
 }
 
 function nodeOf({ node }: Host): QuorateNode {
-  invariant(node !== null, 'it runs')
+  invariant(node !== null, 'the node is running')
   return node
 }
 
-test('the oldest comparison also counts a member that was never compared with, from when this node began to serve', async () => {
+test('oldestComparisonMs counts a member that was never synced from when this node began to serve', async () => {
   const { cluster, a, b, c } = await formed()
   cluster.crash(a, 'reset', false)
   cluster.crash(c, 'reset', false)
@@ -63,15 +63,15 @@ test('the oldest comparison also counts a member that was never compared with, f
   expect(nodeOf(a).repairStatus().oldestComparisonMs).toBeLessThan(5000)
 })
 
-test('without other members there is no oldest comparison', async () => {
+test('oldestComparisonMs is null without other members', async () => {
   const cluster = new SimulatedCluster({ seed: 'alone', nodes: 1, partitions: 8 })
   cluster.startAll()
-  invariant(await cluster.untilServing(), 'it serves')
+  invariant(await cluster.untilServing(), 'the node serves')
   await cluster.time.runFor(5000)
   expect(nodeOf(cluster.hosts[0]!).repairStatus().oldestComparisonMs).toBeNull()
 })
 
-test('rounds that fail are counted, told once, and forgotten once one goes through', async () => {
+test('failed rounds are counted, logged once, and cleared by a successful round', async () => {
   const { cluster, a, b, c, lines } = await formed()
   const node = nodeOf(a)
   const { links } = node.components!
@@ -92,14 +92,14 @@ test('rounds that fail are counted, told once, and forgotten once one goes throu
   const { roundFailures } = node.repairStatus()
   await cluster.time.runUntilCondition(() => node.repairStatus().roundFailures >= roundFailures + 2, 60_000)
   expect(reported()).toHaveLength(2)
-  // A round that is under way has been refused already, and would be joined.
+  // Let the running round end first: it has already failed, and `repairNow` would join it.
   await cluster.time.runUntilCondition(() => !node.repairStatus().running, 60_000)
   why = null
   expect((await cluster.time.runToCompletion(node.repairNow())).failed).toEqual([])
   expect(node.repairStatus().lastError).toBeNull()
 })
 
-test('a full disk is named as such, and is waited for', async () => {
+test('a full disk is logged as such, and the node waits for space', async () => {
   const { cluster, a, lines } = await formed()
   const node = nodeOf(a)
   const { storage } = node.components!
@@ -118,7 +118,7 @@ test('a full disk is named as such, and is waited for', async () => {
   expect(reported()).toMatchObject([{ level: 'warn' }, { level: 'info' }])
 })
 
-test('whoever has another secret hears so as an error, of each peer and once a minute', async () => {
+test('a wrong secret is logged as an error, at most once a minute per peer', async () => {
   let secrets = ['ours']
   const { cluster, a, b, c, lines } = await formed({
     get secrets() {
@@ -144,7 +144,7 @@ test('whoever has another secret hears so as an error, of each peer and once a m
   }
 })
 
-test('before it belongs to a cluster a node shows the same reason everywhere', async () => {
+test('before it has joined, a node gives the same reason in readiness and status calls', async () => {
   const cluster = new SimulatedCluster({ seed: 'waiting', nodes: 3, partitions: 8 })
   const [host] = cluster.hosts
   cluster.start(host!)
@@ -157,15 +157,14 @@ test('before it belongs to a cluster a node shows the same reason everywhere', a
   expect(() => node.ring()).toThrow(reason)
 })
 
-// Found by fuzzing: with many replication factors in use the node stood still for all of them at once.
-test('a plan of several replication factors gives others a turn, and is of all of them', async () => {
+test('a plan covers all replication factors in use, and yields between them', async () => {
   const { cluster, a } = await formed()
   for (const n of [1, 2]) await cluster.time.runToCompletion(a.node!.putBucket(`of-${n}`, { n }))
   let hadTurn = false
   cluster.time.after(0, () => (hadTurn = true))
   const outcome = await cluster.time.runToCompletion(a.node!.changeMembers([{ type: 'leave', name: 'node-2' }], false))
   expect(hadTurn).toBe(true)
-  invariant(outcome.type === 'ok', 'a plan')
+  invariant(outcome.type === 'ok', 'the plan succeeds')
   expect(outcome.plan).toMatchObject({ replicationFactors: [1, 2, 3], homes: 8 * (1 + 2 + 2) })
   expect(outcome.plan.members.map(({ after }) => after)).toEqual([20, 20, 0])
 })

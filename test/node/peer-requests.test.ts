@@ -1,4 +1,4 @@
-// What a peer is told when the disk fails under its write, or takes too long.
+// How peer requests are answered, especially when the disk fails or is too slow.
 
 import { expect, test } from 'vitest'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
@@ -57,7 +57,7 @@ test('a write that was merged and cannot be synced is not refused: it may be the
     await expect(Promise.resolve(handle(FROM, requestFor(hintFor), CONTEXT))).rejects.toBe(FAILED)
 })
 
-test('a hint may say what was merged away in it, and only of what it has seen', () => {
+test('merged-away dots are accepted only by a primary, and only if the key state has seen them', () => {
   const reported: (DotSet | undefined)[] = []
   const { handle } = routerOver({
     write: (_asker, _name, _keyState, _basis, { mergedAway }) => {
@@ -78,7 +78,7 @@ test('a hint may say what was merged away in it, and only of what it has seen', 
   expect(reported.length).toBe(1)
 })
 
-test('one that was not merged is refused', () => {
+test('a write that fails before the merge is refused', () => {
   const { handle } = routerOver({
     write: () => {
       throw FAILED
@@ -87,7 +87,7 @@ test('one that was not merged is refused', () => {
   expect(handle(FROM, requestFor(null), CONTEXT)).toMatchObject({ type: 'refused', reason: 'not-serving' })
 })
 
-test('what the disk had no room for within the budget is not told at all, and not refused', async () => {
+test('a request whose fsync times out gets neither a reply nor a refusal', async () => {
   const service: Partial<ReplicaService> = {
     write: (_asker, _name, _keyState, _basis, { budgetMs }) => late(budgetMs),
     hint: (_name, _keyState, _basis, _target, { budgetMs }) => late(budgetMs),
@@ -114,13 +114,13 @@ test('what the disk had no room for within the budget is not told at all, and no
   }
 })
 
-test('a listing by other settings of the bucket is refused: its keys would be looked for where none are', async () => {
+test('a listing under other bucket settings is refused, because it would search the wrong partitions', async () => {
   const request = { type: 'list', bucket: 'b', settingsVersion: 7 } as Request
   const answer = await routerOver({}).handle(FROM, request, CONTEXT)
   expect(answer).toEqual({ type: 'refused', reason: 'stale-settings', correction: Buffer.from('table') })
 })
 
-test('a node of the version before is told no slot that it would close the link for', () => {
+test('a peer on the previous protocol version is not sent a field that would make it close the link', () => {
   const found = {
     type: 'local-read',
     keyState: null,

@@ -1,4 +1,4 @@
-// What a node knows of its peers and what it asks of them, with whole nodes on a simulated network.
+// A node's view of its peers and its requests to them, tested with whole nodes on a simulated network.
 
 import { expect, test } from 'vitest'
 import { invariant } from '../../src/errors.ts'
@@ -15,7 +15,7 @@ async function formed(): Promise<{ cluster: SimulatedCluster; a: Host; b: Host; 
 }
 
 function nodeOf({ node }: Host): QuorateNode {
-  invariant(node !== null, 'it runs')
+  invariant(node !== null, 'the node is running')
   return node
 }
 
@@ -26,7 +26,7 @@ const versions = (host: Host): unknown =>
       .members.map(({ name, version }) => [name, version]),
   )
 
-test('the version of each member is known, unless it was never heard', async () => {
+test('the software version of each member is known once it has connected', async () => {
   const { cluster, a, c } = await formed()
   const all = { 'node-0': 'simulated', 'node-1': 'simulated', 'node-2': 'simulated' }
   expect(versions(a)).toEqual(all)
@@ -39,7 +39,7 @@ test('the version of each member is known, unless it was never heard', async () 
   expect(versions(a)).toEqual({ ...all, 'node-2': null })
 })
 
-test('a listing that no peer would understand costs itself, not the links', async () => {
+test('a listing that peers could not decode fails without closing any link', async () => {
   const { cluster, a, b, c } = await formed()
   const lost: string[] = []
   for (const host of [a, b, c]) {

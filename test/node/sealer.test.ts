@@ -9,7 +9,7 @@ const sealers = [
 ] as const
 
 describe.each(sealers)('a seal %s', (_name, sealer) => {
-  test('is some characters of base64url, the same each time', () => {
+  test('is deterministic base64url text of a fixed length', () => {
     fc.assert(
       fc.property(fc.string(), fc.string(), fc.string(), (bucket, key, payload) => {
         const seal = sealer.seal(bucket, key, payload)
@@ -21,7 +21,7 @@ describe.each(sealers)('a seal %s', (_name, sealer) => {
       }),
     )
   })
-  test('is another one for a payload in which anything was altered', () => {
+  test('changes with any change to the payload', () => {
     fc.assert(
       fc.property(fc.string({ minLength: 1, maxLength: 200 }), fc.nat(), fc.nat(0xffff), (payload, place, other) => {
         const at = place % payload.length
@@ -30,7 +30,7 @@ describe.each(sealers)('a seal %s', (_name, sealer) => {
       }),
     )
   })
-  test('is another one wherever a boundary lies elsewhere', () => {
+  test('changes when a boundary between fields moves', () => {
     const whole = 'aaaaaaaaaaaa'
     const seals = new Set<string>()
     for (let i = 0; i <= whole.length; i++) {
@@ -41,12 +41,13 @@ describe.each(sealers)('a seal %s', (_name, sealer) => {
   })
 })
 
-test('seals of many neighbours are all different, in each half', () => {
+test('seals of similar inputs are all different, and well distributed in each half', () => {
   const sealer = createSealer(() => 'cluster', [])
   const seals = new Set<string>()
   for (let i = 0; i < 300; i++) for (let j = 0; j < 300; j++) seals.add(sealer.seal('b', `key-${i}`, `payload ${j}`))
   expect(seals.size).toBe(90_000)
-  // 32 bits are expected to meet once among so many: often would mean that a lane does not spread.
+  // About one collision is expected in 32 bits at this count. Many would mean that one half of the hash is poorly
+  // mixed.
   for (const [from, to] of [
     [0, 6],
     [6, 12],
@@ -54,7 +55,7 @@ test('seals of many neighbours are all different, in each half', () => {
     expect(new Set([...seals].map((seal) => seal.slice(from, to))).size).toBeGreaterThan(89_980)
 })
 
-test('another cluster, another secret: another seal; every secret opens, the first seals', () => {
+test('a seal depends on the cluster and the first secret, and any listed secret verifies it', () => {
   let cluster = 'one'
   const accident = createSealer(() => cluster, [])
   const old = createSealer(() => cluster, ['old'])

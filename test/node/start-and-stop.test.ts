@@ -1,14 +1,14 @@
-// A node that is stopped before it serves never begins to; one that starts again lets the times pass that it may have told before.
+// Stopping a node during startup, stopping it twice, and the wait after a restart.
 
 import { expect, test } from 'vitest'
 import { SimulatedCluster } from '../../src/simulator/simulated-cluster.ts'
 
-test('a start that is overtaken by a stop ends, and nothing is served', async () => {
+test('a node that is stopped during startup never serves', async () => {
   const cluster = new SimulatedCluster({ seed: 1, nodes: 3, partitions: 4 })
   const [host] = cluster.hosts
   cluster.start(host!)
   const { node } = host!
-  // Between two looks at whether it may go on: the one that finds it stopped ends the process.
+  // Stop between two polls of the startup loop. The next poll notices and ends the process.
   await cluster.time.runFor(450)
   expect(node!.readiness().ready).toBe(false)
   await cluster.time.runToCompletion(node!.lifecycle.stop())
@@ -17,7 +17,7 @@ test('a start that is overtaken by a stop ends, and nothing is served', async ()
   expect(node!.readiness().ready).toBe(false)
 })
 
-test('whoever stops it twice waits for the one end', async () => {
+test('a second stop waits for the first to finish', async () => {
   const cluster = new SimulatedCluster({ seed: 2, nodes: 1, partitions: 4 })
   cluster.startAll()
   expect(await cluster.untilServing()).toBe(true)
@@ -34,7 +34,7 @@ test('whoever stops it twice waits for the one end', async () => {
   expect(() => node.components!.storage.setCatalog('late', Buffer.of(1))).toThrow('closed')
 })
 
-test('a restart waits until all times that its earlier life may have told have passed', async () => {
+test('a restarted node waits until any time that it may have reported before has passed', async () => {
   const cluster = new SimulatedCluster({ seed: 3, nodes: 1, partitions: 4 })
   cluster.startAll()
   expect(await cluster.untilServing()).toBe(true)
@@ -43,6 +43,6 @@ test('a restart waits until all times that its earlier life may have told have p
   const from = cluster.time.now
   cluster.start(host!)
   expect(await cluster.untilServing()).toBe(true)
-  // Times are taken over up to two clock bounds of 500 ms ahead.
+  // A node adopts peers' times up to two clock bounds of 500 ms ahead.
   expect(cluster.time.now - from).toBeGreaterThanOrEqual(1000)
 })

@@ -1,4 +1,4 @@
-// Exchanges between homes: what must hold although writes go on in the middle of them.
+// Anti-entropy syncs between primary replicas, including writes and failures in the middle of a sync.
 
 import { expect, test, vi } from 'vitest'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
@@ -24,18 +24,18 @@ function keysTogether(clusterView: ClusterView): [KeyName, KeyName] {
   }
 }
 
-test('a filling home that takes a stray in the middle of the walk does not keep it', async () => {
+test('a bootstrapping replica does not keep an obsolete version that arrives during the tree walk', async () => {
   const [, y, z] = await syncingPrimaries(NAMES)
   const [key, other] = keysTogether(y!.clusterView)
   const d0 = { actor: A, counter: 1 }
   const e0 = { actor: A, counter: 2 }
-  // At z both were superseded long ago, and the records stripped or collected: nothing but the clock tells of d0 and e0.
+  // At z, d0 and e0 were superseded long ago and their records stripped or purged. Only the clock still covers them.
   z!.replica.joinClock(key.partition, DotSet.of(d0, e0))
   await z!.receive(key, write(version({ actor: B, counter: 1 }, 'new')))
   await y!.bootstrap.begin('epoch')
   z!.onRequest = async (request) => {
     if (request.type !== 'exchange') return
-    // An old hint of e0, so that there is a walk, and while it goes on one of d0, in another leaf.
+    // An old hint with e0 forces a tree walk. During the walk, another with d0 arrives in a different leaf.
     if (request.leaves === null) await y!.receive(other, write(version(e0, 'stray')))
     else await y!.receive(key, write(version(d0, 'old')))
   }
@@ -45,8 +45,8 @@ test('a filling home that takes a stray in the middle of the walk does not keep 
   expect(await y!.texts(key)).toEqual(['new'])
 })
 
-// Found by a review: an empty page, which a filling home gives, was taken for the end.
-test('a home that loses its storage between two pages is not taken for one that has sent all', async () => {
+// A bootstrapping peer returns an empty page, which looks like the end of the sync.
+test('a sync fails if the peer loses its storage between two pages', async () => {
   const [x, y] = await syncingPrimaries(NAMES)
   const keys = keysTogether(y!.clusterView)
   for (const [i, key] of keys.entries())
@@ -61,7 +61,7 @@ test('a home that loses its storage between two pages is not taken for one that 
   }
 })
 
-test('what a write under a dead tag had superseded is known after the clocks joined', async () => {
+test('versions superseded by an attempt that a token tombstone rejected are removed by a sync', async () => {
   const [x, y] = await syncingPrimaries(NAMES)
   const key = keyIn(x!.clusterView, 1)
   const token = { id: '7777777777777777', fingerprint: '11111111', basis: 0, replaces: false }
@@ -76,7 +76,7 @@ test('what a write under a dead tag had superseded is known after the clocks joi
   expect(await y!.texts(key)).toEqual(['successor'])
 })
 
-test('where no home is complete, each takes what all the others have before it calls itself complete', async () => {
+test('if no primary is complete, each merges the records of all others before it completes', async () => {
   const [x, y, z] = await syncingPrimaries(NAMES)
   const key = keyIn(x!.clusterView, 1)
   for (const primary of [x!, y!, z!]) await primary.bootstrap.begin('epoch')
@@ -90,7 +90,7 @@ test('where no home is complete, each takes what all the others have before it c
   expect(await y!.texts(key)).toEqual(['at x alone'])
 })
 
-test('a filling home is no proof of anything: its silence about a partition is not taken for agreement', async () => {
+test('a bootstrapping replica that omits a partition does not make its dots stable', async () => {
   const [x, y, z] = await syncingPrimaries(NAMES)
   const key = keyIn(x!.clusterView, 1)
   for (const primary of [x!, z!]) await primary.receive(key, write(version({ actor: A, counter: 1 }, 'value')))
@@ -105,7 +105,7 @@ test('a filling home is no proof of anything: its silence about a partition is n
   expect(x!.reported.stable(key.partition, x!.clusterView, own)?.isEmpty).toBe(false)
 })
 
-test('a storage that is not behind its name yet is served no snapshot', async () => {
+test('a sync is refused for a storage that the member table does not list, or a partition that is not shared', async () => {
   const [x, y] = await syncingPrimaries(NAMES)
   const key = keyIn(x!.clusterView, 1)
   await x!.receive(key, write(version({ actor: A, counter: 1 }, 'value')))
@@ -128,7 +128,7 @@ test('a storage that is not behind its name yet is served no snapshot', async ()
   await expect(asked(y!.storageId, 16 * 1000 + 3)).rejects.toThrow('not shared')
 })
 
-test('records that are overwritten while a long page is read arrive, and none is taken for superseded', async () => {
+test('records overwritten while a long page is read all arrive, and none is mistaken for superseded', async () => {
   const [x, y] = await syncingPrimaries(NAMES)
   const keys: KeyName[] = []
   for (let i = 0; keys.length < 1000; i++) {
@@ -157,7 +157,7 @@ test('records that are overwritten while a long page is read arrive, and none is
   await y!.antiEntropy.round('x')
   isRunning = false
   await meddling
-  // It paused, or this has shown nothing.
+  // The test is only meaningful if the sync yielded to the writer.
   expect(overwritten).toBeGreaterThan(3)
   const behind = keys.filter((key) => !y!.storage.clockOf(key.partition).has({ actor: A, counter: last.get(key) ?? 0 }))
   for (const key of keys.filter((each) => !behind.includes(each)))
@@ -166,7 +166,7 @@ test('records that are overwritten while a long page is read arrive, and none is
   for (const key of keys) expect(await y!.texts(key)).toEqual(await x!.texts(key))
 })
 
-test('a filling home is given what was overwritten under idempotency keys by one home, and by the next what that one lacked', async () => {
+test('a bootstrapping replica gets records with token tombstones once, and only the missing ones from the next peer', async () => {
   const [x, y, z] = await syncingPrimaries(NAMES)
   const token = (id: number): AttemptToken => ({
     id: `${id}`.padStart(16, '0'),

@@ -1,4 +1,5 @@
-// How many partitions are exchanged side by side: several where that only fills waits, one where clients would wait behind them.
+// How many partitions are synced concurrently: several while the syncs mostly wait, and one if they would delay
+// clients.
 
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { RepairThrottle } from '../../src/repair/throttle.ts'
@@ -8,14 +9,14 @@ import { syncingPrimaries } from './syncing-primaries.ts'
 const KEYS = 200
 
 interface Round {
-  /** For each record, and for each question. */
+  /** The time to merge one record. `wayMs` is the round-trip time of a request. */
   readonly mergeMs: number
   readonly wayMs?: number
-  /** Clients ask until so many questions have been put. */
+  /** Clients keep reading until this many sync requests have been sent. */
   readonly clientsUntil: number
 }
 
-/** For each question of a round, how many were open with it. */
+/** Runs a round, and returns the number of sync requests in flight at the start of each one. */
 async function openQuestions({ mergeMs, wayMs = 300, clientsUntil }: Round): Promise<number[]> {
   let nowMs = 0
   const clock = { ...TURNING_CLOCK, monotonic: () => nowMs }
@@ -42,25 +43,25 @@ async function openQuestions({ mergeMs, wayMs = 300, clientsUntil }: Round): Pro
 
 const mostInTheEnd = (counts: readonly number[]): number => Math.max(...counts.slice(-6))
 
-it('is one beside clients where there is much to merge', async () => {
+it('syncs one partition at a time under client load when there is much to merge', async () => {
   expect(mostInTheEnd(await openQuestions({ mergeMs: 50, clientsUntil: Infinity }))).toBe(1)
 })
 
-it('is three beside clients where nearly all is waiting', async () => {
+it('syncs three at a time under client load when the syncs mostly wait', async () => {
   expect(mostInTheEnd(await openQuestions({ mergeMs: 0.1, clientsUntil: Infinity }))).toBe(3)
 })
 
-it('is three again once clients have gone', async () => {
+it('returns to three at a time once the client load ends', async () => {
   const counts = await openQuestions({ mergeMs: 50, clientsUntil: 30 })
   expect(mostInTheEnd(counts.slice(0, 30))).toBe(1)
   expect(mostInTheEnd(counts)).toBe(3)
 })
 
-it('stays one where an answer takes seconds', async () => {
+it('stays at one when a reply takes seconds', async () => {
   expect(mostInTheEnd(await openQuestions({ mergeMs: 500, wayMs: 3000, clientsUntil: Infinity }))).toBe(1)
 })
 
-it('is three again where only one of them saw that it should be less', async () => {
+it('returns to three when only one worker saw the lower limit', async () => {
   const spy = vi
     .spyOn(RepairThrottle.prototype, 'atOnce', 'get')
     .mockReturnValue(3)

@@ -1,11 +1,14 @@
-// Hints go home at the pace that the home grants, and one that is not taken holds up no others.
+// Hints are delivered at the rate that the target grants, and a refused hint does not block the others.
 
 import { expect, test } from 'vitest'
 import { HintDelivery } from '../../src/repair/hint-delivery.ts'
 import { fakePeers } from '../link/fake-peers.ts'
 import { A, keyIn, memoryPrimaries, version, write } from '../replica/memory-primary.ts'
 
-/** Three hints for `y`; after each turn how many were delivered in all, and whether it goes on at once. */
+/**
+ * Stores three hints for `y` and calls `deliver` `count` times. Returns the total delivered and the result after each
+ * call.
+ */
 async function turns(
   count: number,
   { bytesGranted = 1_000_000, takes = (_key: string): boolean => true, concurrency = 1 },
@@ -36,7 +39,7 @@ async function turns(
   return after
 }
 
-test('all that is granted, and on at once while some is left', async () => {
+test('delivers all granted hints, and asks to continue while some remain', async () => {
   expect(await turns(1, {})).toEqual([[3, false]])
   expect(await turns(3, { bytesGranted: 1 })).toEqual([
     [1, true],
@@ -45,17 +48,17 @@ test('all that is granted, and on at once while some is left', async () => {
   ])
 })
 
-test('a home that is full grants nothing, and gets nothing', async () =>
+test('sends nothing to a target that grants nothing', async () =>
   expect(await turns(1, { bytesGranted: 0 })).toEqual([[0, false]]))
 
-// Found by a review: a hint larger than a frame ended every turn, and those behind it stayed for ever.
-test('one that is not taken is passed over', async () =>
+// A hint that can never be delivered, such as one larger than a frame, must not block those behind it.
+test('skips a hint that is refused', async () =>
   expect(await turns(2, { takes: (key) => key !== 'k1', concurrency: 2 })).toEqual([
     [2, false],
     [2, false],
   ]))
 
-test('where nothing is taken the turn ends; the next goes on behind it, and comes back to it after the end', async () => {
+test('stops when a whole batch is refused, resumes after it, and retries it in the next pass', async () => {
   let refusals = 2
   const takes = (key: string): boolean => key !== 'k1' || refusals-- <= 0
   expect(await turns(4, { takes })).toEqual([

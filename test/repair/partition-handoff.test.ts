@@ -1,4 +1,4 @@
-// What this node keeps although its place is elsewhere: it goes, but not what comes back before its turn.
+// Partitions that moved to other members are dropped, unless they return before their drop begins.
 
 import { expect, test } from 'vitest'
 import type { ClusterView } from '../../src/core/membership/cluster-view.ts'
@@ -6,8 +6,7 @@ import { PartitionHandoff } from '../../src/repair/partition-handoff.ts'
 import { ReportedClocks } from '../../src/repair/reported-clocks.ts'
 import { A, keyIn, memoryPrimaries, TURNING_CLOCK, version, write } from '../replica/memory-primary.ts'
 
-// Found by a review: all that had been given away was refused until the last of it was removed.
-test('partitions that come back before their turn are served all the time, and stay', async () => {
+test('partitions that return before their drop begins stay available and are kept', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const { clusterView, storage } = primary!
   const keys = Array.from({ length: 400 }, (_, i) => keyIn(clusterView, i))
@@ -28,7 +27,7 @@ test('partitions that come back before their turn are served all the time, and s
   expect([...primary!.bootstrap.leaving]).toHaveLength(1)
   expect(partitionHandoff.left).toBe(partitions)
   await pass
-  // The one that had begun to go is gone.
+  // Only the partition whose drop had begun is gone.
   expect([storage.partitions().length, partitionHandoff.left]).toEqual([partitions - 1, 0])
   isAway = true
   await partitionHandoff.pass(new AbortController().signal)

@@ -1,10 +1,10 @@
-// What a comparison of replicas is packed into.
+// The encoding of digest entries and partition lists.
 
 import { expect, it } from 'vitest'
 import { ByteWriter, MalformedBytes } from '../../src/core/bytes.ts'
 import { differing, packPartitions, unpackEntries, unpackPartitions } from '../../src/repair/sync-digests.ts'
 
-it('refuses partitions that no number names: the answer could not be written', () => {
+it('rejects partition ids beyond the safe integers, which the reply could not encode', () => {
   const entries = new ByteWriter()
   const partitions = new ByteWriter()
   for (const writer of [entries, partitions]) writer.varint(3)
@@ -17,7 +17,7 @@ it('refuses partitions that no number names: the answer could not be written', (
   expect(() => unpackPartitions(partitions.finish())).toThrow(MalformedBytes)
 })
 
-it('answers with the partitions that differ, the last one that can be among them', () => {
+it('encodes the differing partitions, up to the largest possible id', () => {
   const theirs = new Map([
     [1, '0123456789abcdef'],
     [Number.MAX_SAFE_INTEGER, '0123456789abcdef'],

@@ -1,4 +1,4 @@
-// Homes in memory that exchange with each other over function calls: anti-entropy's two sides and nothing between them.
+// Fixture: in-memory primary replicas that run anti-entropy with each other through direct calls, without a network.
 
 import type { ReplyOf, Request } from '../../src/protocol/messages.ts'
 import { QuorateError } from '../../src/errors.ts'
@@ -15,7 +15,7 @@ export interface SyncingPrimary extends MemoryPrimary {
   readonly antiEntropy: AntiEntropy
   readonly syncService: SyncService
   readonly reported: ReportedClocks
-  /** Called before this home answers. */
+  /** Called before this replica answers a request. */
   onRequest: (request: Request) => Promise<void>
 }
 
@@ -68,5 +68,5 @@ function answer(
   if (request.type === 'compare') return service.compare(from, request)
   if (request.type === 'exchange') return service.sync(from, request)
   if (request.type === 'tree') return service.tree(from, request)
-  throw new Error(`not asked here: ${request.type}`)
+  throw new Error(`unexpected request type: ${request.type}`)
 }

@@ -1,4 +1,4 @@
-// Healing steps back while clients are served, and loses no time while none is.
+// Repair pauses while clients are being served, and runs at full speed otherwise.
 import { expect, it } from 'vitest'
 import type { Clock } from '../../src/ports/clock.ts'
 import { RepairThrottle } from '../../src/repair/throttle.ts'
@@ -27,7 +27,7 @@ function repairOptions(lateMs = 0): { work: (ms: number) => void; serve: () => v
   }
 }
 
-it('rests three times as long as it has worked where clients were served meanwhile, and never long', async () => {
+it('pauses three times as long as it worked if clients were served, up to a limit', async () => {
   const { work, serve, restMs } = repairOptions()
   work(5)
   serve()
@@ -40,7 +40,7 @@ it('rests three times as long as it has worked where clients were served meanwhi
   expect(await restMs()).toBe(300)
 })
 
-it('goes on at once where nobody asks', async () => {
+it('does not pause without client requests', async () => {
   const { work, serve, restMs } = repairOptions()
   work(5)
   expect(await restMs()).toBe(0)
@@ -50,7 +50,7 @@ it('goes on at once where nobody asks', async () => {
   expect(await restMs()).toBe(0)
 })
 
-it('rests longer on a machine that wakes it up late', async () => {
+it('pauses longer when timers fire late', async () => {
   const { work, serve, restMs } = repairOptions(3)
   const throttle: number[] = []
   for (let i = 0; i < 40; i++) {
@@ -59,6 +59,6 @@ it('rests longer on a machine that wakes it up late', async () => {
     throttle.push(await restMs())
   }
   expect(throttle[0]).toBe(15 + 3)
-  // Of three milliseconds one is the timer's own.
+  // One of the three milliseconds counts as normal timer latency.
   expect(throttle.at(-1)).toBeCloseTo(5 * (3 + 2 * 6) + 3, 0)
 })

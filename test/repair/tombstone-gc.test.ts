@@ -1,4 +1,4 @@
-// Collection looks only where something can be due. It must not miss anything by that, nor look elsewhere.
+// Tombstone GC scans only the leaves that may be due. It must miss nothing, and scan nothing else.
 import fc from 'fast-check'
 import { describe, expect, it, vi } from 'vitest'
 import { IDEMPOTENCY_WINDOW_MS } from '../../src/core/causality/attempts.ts'
@@ -74,7 +74,7 @@ class PurgingPrimary {
     await this.primary.receive(key, write(made, how.isBlind ? undefined : keyState?.seen))
   }
 
-  /** The peer says that it has what this home has by now. */
+  /** Makes the peer report the same clocks that this replica has now. */
   report(peer: (typeof PEERS)[number]): void {
     const { storage } = this.primary
     for (const partition of storage.partitions())
@@ -85,7 +85,7 @@ class PurgingPrimary {
     return this.tombstoneGc.pass(NEVER)
   }
 
-  /** Every record as it is kept. */
+  /** Every stored record, as text. */
   records(): string[] {
     const { memtable } = this.primary.storage
     return memtable
@@ -96,8 +96,8 @@ class PurgingPrimary {
   }
 }
 
-describe('collection', () => {
-  it('takes nothing for expired while its clock is not that of the peers', async () => {
+describe('tombstone GC', () => {
+  it('purges no expired value while its clock disagrees with the peers', async () => {
     const primary = await PurgingPrimary.open()
     await primary.put(1, 'for an hour', { ttlMs: 3_600_000 })
     for (const peer of PEERS) primary.report(peer)
@@ -110,7 +110,7 @@ describe('collection', () => {
     expect(primary.records()).toHaveLength(0)
   })
 
-  it('leaves nothing to a pass that looks through everything', async () => {
+  it('leaves nothing that a full scan would prune', async () => {
     const step = fc.oneof(
       {
         weight: 4,
@@ -150,7 +150,7 @@ describe('collection', () => {
           else if (one.do === 'time') x.nowMs += one.ms
           else await x.pass()
         }
-        // What a pass took away may have left something for the next.
+        // One pass may enable more pruning in the next.
         await x.pass()
         await x.pass()
         const left = x.records()
@@ -163,7 +163,7 @@ describe('collection', () => {
     expect(purged).toBeGreaterThan(0)
   })
 
-  it('looks through no more leaves than were changed, and through none where nothing was', async () => {
+  it('scans only the leaves that changed', async () => {
     const x = await PurgingPrimary.open()
     const keys = 3000
     for (let i = 0; i < keys; i++) await x.put(i, 'first', { ttlMs: i < 10 ? 5000 : 3_600_000 })
@@ -180,19 +180,19 @@ describe('collection', () => {
     const changed = await lookedThrough()
     expect(changed).toBeGreaterThan(0)
     expect(changed).toBeLessThanOrEqual(4)
-    expect(await lookedThrough(), 'it waits for the peers').toBe(0)
+    expect(await lookedThrough(), 'the records are waiting for the peers').toBe(0)
     for (const peer of PEERS) x.report(peer)
-    expect(await lookedThrough(), 'they have it now').toBe(changed)
-    expect(await lookedThrough(), 'what was stripped is looked at once more').toBeLessThanOrEqual(changed)
+    expect(await lookedThrough(), 'the peers have reported the new dots').toBe(changed)
+    expect(await lookedThrough(), 'stripped records are scanned once more').toBeLessThanOrEqual(changed)
     expect(await lookedThrough()).toBe(0)
     x.nowMs += 10_000
     expect(await lookedThrough()).toBeLessThanOrEqual(10)
     expect(x.tombstoneGc.purged).toBe(10)
   })
 
-  it('gives others a turn while it looks through many, and keeps what is written then', async () => {
+  it('yields during a long scan, and keeps the writes made meanwhile', async () => {
     const x = await PurgingPrimary.open()
-    // An odd number: each is overwritten by the other life.
+    // An odd number, so that each key is overwritten by the other actor.
     const keys = 2001
     for (let i = 0; i < 2 * keys; i++) await x.put(i % keys, `put ${i}`)
     for (const peer of PEERS) x.report(peer)

@@ -1,10 +1,11 @@
-// A home that takes a partition over holds nothing of it, so no tree was begun: it is made in turns all the same.
+// A replica that takes over a partition has no Merkle tree for it yet. Building that tree must not block the event
+// loop.
 import { expect, it, vi } from 'vitest'
 import { PartitionIndexes } from '../../src/replica/partition-index.ts'
 import { A, keyIn, version, write } from '../replica/memory-primary.ts'
 import { syncingPrimaries } from './syncing-primaries.ts'
 
-it('makes the tree of a partition that it has just taken over in turns', async () => {
+it('builds the tree of a newly received partition in time slices', async () => {
   const [x, y] = await syncingPrimaries(['x', 'y', 'z'])
   let counter = 0
   for (let i = 0; i < 4000; i++) {

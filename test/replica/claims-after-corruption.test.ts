@@ -1,4 +1,5 @@
-// Small directories with damage, each of another kind, after which a record must not claim to have superseded what it has only lost.
+// After corruption, a record must not claim to have superseded a version that was merely lost, because the other
+// replicas would then drop that version too. Each test corrupts a small data directory in a different way.
 
 import { describe, expect, test } from 'vitest'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
@@ -14,10 +15,13 @@ import { A, B, version, write } from './memory-primary.ts'
 
 const LOST = { actor: A, counter: 1 }
 
-describe('lost before the newest of several ranges was begun', () => {
+describe('WAL entries lost from before the newest checkpoint range began', () => {
   const limits = { segmentBytesMax: 1 << 20, checkpointBytesMin: 8000 }
 
-  /** While the range of `k` is being written, A-2 comes, and then A-1, its sibling: this is where that is in the log. */
+  /**
+   * Writes A-2, then its sibling A-1, while the range of `k` is being checkpointed. Returns the disk image and A-1's
+   * WAL position.
+   */
   async function written() {
     const disk = new CrashDisk()
     const storage = await openStorage(disk, limits)
@@ -29,7 +33,7 @@ describe('lost before the newest of several ranges was begun', () => {
       isHeld = true
       return held.promise
     }
-    // Both partitions are large enough for a range of their own.
+    // Make both partitions large enough to get their own checkpoint range.
     for (let i = 0; !isHeld; i++) {
       await bring(replica, named(`big ${i}`, i % 2), 1000 + i, 500)
       await turns(3)
@@ -46,14 +50,14 @@ describe('lost before the newest of several ranges was begun', () => {
     return { image: disk.image(), name, from }
   }
 
-  test('a batch: the clock of the older range has come beyond it', async () => {
+  test('a corrupt batch is not claimed, although the clock in the older checkpoint covers it', async () => {
     const { image, name, from } = await written()
     const again = await openStorage(CrashDisk.of(rotten(image, name, from + 50)), limits)
     expect(again.recovery.corrupted).toMatchObject([{ file: name }])
     await expectKept(again)
   })
 
-  test('the end of the log: likewise', async () => {
+  test('a truncated end of the WAL is not claimed either', async () => {
     const { image, name, from } = await written()
     const cut = (image.get(name) as Uint8Array).slice(0, from)
     const again = await openStorage(CrashDisk.of(new Map(image).set(name, cut)), limits)
@@ -61,7 +65,7 @@ describe('lost before the newest of several ranges was begun', () => {
     await expectKept(again)
   })
 
-  test('the whole log: a checkpoint into which nothing else came while it was written is believed', async () => {
+  test('if the whole WAL is lost, a checkpoint written without concurrent changes keeps its history', async () => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk, limits)
     const replica = replicaOn(storage)
@@ -91,7 +95,7 @@ describe('lost before the newest of several ranges was begun', () => {
     const { bytes } = storage.memtable.get(0, 'b', 'k') as { bytes: Buffer }
     expect(decodeRecord(bytes).versions.map(({ dot }) => dot.counter)).toEqual([2])
     expect(claims(storage, named('k'), LOST)).toBe(false)
-    // The other home, where both were acknowledged, keeps both.
+    // Another primary that acknowledged both siblings must keep both after a sync.
     const other = replicaOn(await openStorage(null))
     for (const counter of [2, 1]) await bring(other, named('k'), counter)
     const { keyState } = await replica.localRead(named('k'), true)
@@ -100,13 +104,13 @@ describe('lost before the newest of several ranges was begun', () => {
   }
 })
 
-describe('a damaged checkpoint to which the log does not lead', () => {
-  test('its header, while the log that another range needs is missing: nothing says what it covered', async () => {
+describe('a corrupt checkpoint whose preceding WAL is gone', () => {
+  test('nothing lost is claimed if its header is corrupt and a segment that another range needs is missing', async () => {
     const limits = { segmentBytesMax: 900, checkpointBytesMin: 12_000 }
     const disk = new CrashDisk()
     const storage = await openStorage(disk, limits)
     const replica = replicaOn(storage)
-    // Two ranges: the facts with partition 0, and partition 1.
+    // Two checkpoint ranges: the catalog with partition 0, and partition 1.
     await bring(replica, named('k'), 2)
     for (let i = 0; storage.stats.checkpoints < 2; i++) {
       await bring(replica, named(`big ${i}`, i % 2), 1000 + i, 700)
@@ -131,7 +135,7 @@ describe('a damaged checkpoint to which the log does not lead', () => {
     }
   })
 
-  test('any block of it, over an older one that a power cut has brought back without its log', async () => {
+  test('nothing lost is claimed for any corrupt block, if a power cut restored an older checkpoint without its WAL', async () => {
     const limits = { segmentBytesMax: 1 << 20, checkpointBytesMin: 300_000 }
     const disk = new CrashDisk()
     const storage = await openStorage(disk, limits)
@@ -151,7 +155,8 @@ describe('a damaged checkpoint to which the log does not lead', () => {
     for (const [i, name] of keys.entries()) await bring(replica, name, 10 * i + 1)
     const [older, newer] = ['checkpoint-00000001', 'checkpoint-00000002'] as const
     const before = disk.image().get(older) as Uint8Array
-    // What is removed is gone, each name for itself, only when the directory is synced: all may be but the checkpoint.
+    // Each unlink becomes durable only with the directory's fsync. Model a crash in which all did except the old
+    // checkpoint's.
     let left: Image | null = null
     disk.delay = (operation) => {
       if (operation !== 'syncDirectory' || !disk.names.has(newer) || disk.names.has(older)) return Promise.resolve()
@@ -176,7 +181,7 @@ describe('a damaged checkpoint to which the log does not lead', () => {
     expect(blocks).toBeGreaterThan(2)
   })
 
-  test('but what is intact of one to which it leads keeps its history', async () => {
+  test('the intact blocks keep their history if the preceding WAL is still there', async () => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk, { checkpointBytesMin: 300_000 })
     const replica = replicaOn(storage)
@@ -198,13 +203,13 @@ describe('a damaged checkpoint to which the log does not lead', () => {
       blocks++
       if (claims(again, named('k'), first)) reported++
     }
-    // But for the block with the record, and that with the clock.
+    // The history survives unless the corrupt block holds the record or the clock.
     expect(reported).toBe(blocks - 2)
     expect(reported).toBeGreaterThan(1)
   })
 })
 
-/** Damage, and a rebuild of which no checkpoint comes about: the disk has no room for one. */
+/** Opens a corrupt image and runs a rebuild whose checkpoint fails for lack of disk space. */
 async function rebuiltWithoutSpace(image: Image): Promise<CrashDisk> {
   const disk = CrashDisk.of(image)
   const storage = await openStorage(disk, ONE_SEGMENT)
@@ -218,11 +223,14 @@ async function rebuiltWithoutSpace(image: Image): Promise<CrashDisk> {
 
 const ONE_SEGMENT = { segmentBytesMax: 1 << 30 }
 
-describe('a rebuild that found no room for its checkpoints', () => {
+describe('a rebuild that had no space for its checkpoints', () => {
   const keys = Array.from({ length: 8 }, (_, i) => named(`k${i}`))
   const lost = keys.map((_, i) => 10 * i + 1)
 
-  /** The batch that brought siblings of what is in the keys is lost; what comes after it names them. */
+  /**
+   * Returns an image in which the batch with a sibling for each key is corrupt, and a later clock entry covers those
+   * siblings.
+   */
   async function written(large: number): Promise<Image> {
     const disk = new CrashDisk()
     const storage = await openStorage(disk, ONE_SEGMENT)
@@ -245,7 +253,7 @@ describe('a rebuild that found no room for its checkpoints', () => {
     }
   }
 
-  test('and then any batch of it: what is left is not read by the clock before', async () => {
+  test('nothing lost is claimed if any batch of the rebuild is then corrupted too', async () => {
     const disk = await rebuiltWithoutSpace(await written(6))
     const image = disk.image()
     const rebuilt = logsOf(disk)[1] as string
@@ -255,11 +263,11 @@ describe('a rebuild that found no room for its checkpoints', () => {
       batches++
       await expectNoClaims(rotten(image, rebuilt, at + FRAME_HEADER_BYTES))
     }
-    // One that is repeated, and that everything is to be filled.
+    // One batch that is written again, and one with the bootstrap marker.
     expect(batches).toBe(2)
   })
 
-  test('and then all of it, but not what a later segment says of it: the next one is written behind that', async () => {
+  test('nothing lost is claimed if the whole segment of the rebuild is then lost, and a second rebuild follows', async () => {
     const disk = await rebuiltWithoutSpace(await written(0))
     const [, rebuilt, later] = logsOf(disk) as [string, string, string]
     expect((disk.image().get(later) as Uint8Array).length).toBe(HEADER_BYTES)

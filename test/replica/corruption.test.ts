@@ -1,4 +1,4 @@
-// What a record may say of its past after a part of the log was lost: not what the lost part brought.
+// After part of the WAL is lost, a record's causal history must not include the writes in the lost part.
 
 import { describe, expect, test } from 'vitest'
 import { type Dot, formatDot } from '../../src/core/causality/dot.ts'
@@ -12,15 +12,15 @@ import { openStorage } from '../storage/fixture.ts'
 import { claims, dotsOf as dots, named, REPAIR, replicaOn } from './primary-on-disk.ts'
 import { A, B, version } from './memory-primary.ts'
 
-describe('the clock by which a past is told', () => {
-  test('is that of now for what was written after the last loss', () => {
+describe('the clock used to restore the history of a record', () => {
+  test('is the current clock for a record written after the last loss', () => {
     const losses = new ClocksAtLoss()
     expect(losses.clockFor(1, 5, dots(1, 2))).toEqual(dots(1, 2))
     losses.note(10, () => new Map([[1, dots(1)]]))
     expect(losses.clockFor(1, 10, dots(1, 2))).toEqual(dots(1, 2))
   })
 
-  test('is that of the first loss after it was written, or none', () => {
+  test('is the clock at the first loss after the record was written, or empty if there was none', () => {
     const losses = new ClocksAtLoss()
     losses.note(10, () => new Map([[1, dots(1)]]))
     losses.note(20, () => new Map([[1, dots(1, 2)]]))
@@ -31,7 +31,7 @@ describe('the clock by which a past is told', () => {
     expect(losses.clockFor(1, 9, dots(1, 2, 3))).toEqual(dots(1, 2, 3))
   })
 
-  test('is none where there were very many', () => {
+  test('is empty beyond the limit on tracked losses', () => {
     const losses = new ClocksAtLoss()
     for (let i = 1; i <= 100; i++) losses.note(10 * i, () => new Map([[1, dots(i)]]))
     expect(losses.clockFor(1, 5, dots(500))).toEqual(dots(1))
@@ -40,10 +40,10 @@ describe('the clock by which a past is told', () => {
   })
 })
 
-// Found by seed 82697: the record from before the lost batch, read by the clock from after it, had superseded what that batch brought,
-// and took it from the others.
+// If a record from before a lost batch were read with the clock from after it, it would appear to supersede that
+// batch's writes, and anti-entropy would remove them from the other replicas.
 test.each(['a', 'b', 'c', 'd', 'e', 'f'])(
-  'no byte that changes makes a replica claim to have seen, and not to hold, what it held (%s)',
+  'no corrupt byte makes a replica claim that a live version was superseded (%s)',
   async (seed) => {
     const { image, held } = await written(seed)
     let corrupted = 0
@@ -58,7 +58,7 @@ test.each(['a', 'b', 'c', 'd', 'e', 'f'])(
         for (const { partition, key, dots: live } of held) {
           for (const dot of live)
             if (claims(storage, named(key, partition), dot))
-              expect.fail(`${name} changed at ${at}: ${key} has seen ${formatDot(dot)}`)
+              expect.fail(`${name} corrupted at ${at}: ${key} claims to have superseded ${formatDot(dot)}`)
         }
       }
     }
@@ -74,7 +74,7 @@ interface Held {
   readonly dots: readonly Dot[]
 }
 
-/** Siblings that come in any order, with clocks of others joined in between, as it is while a replica is filled. */
+/** Writes siblings in random order and joins peers' clocks in between, as happens during a bootstrap. */
 async function written(seed: string): Promise<{ image: ReadonlyMap<string, Uint8Array>; held: readonly Held[] }> {
   const disk = new CrashDisk()
   const storage = await openStorage(disk, LIMITS)

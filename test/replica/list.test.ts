@@ -1,4 +1,4 @@
-// A home's pages of a listing go on after the position that they are given, whatever the bucket is called.
+// A replica's listing resumes after the given position, whatever the bucket's name.
 
 import { expect, test } from 'vitest'
 import { HybridClock } from '../../src/core/causality/hybrid-clock.ts'

@@ -1,4 +1,4 @@
-// One home's rooms over a storage in memory, with a clock that stands still: what replica, repair and coordinator tests ask.
+// Fixture for the replica, repair and coordinator tests: primary replicas with in-memory storage and a frozen clock.
 
 import { DotSet } from '../../src/core/causality/dot-set.ts'
 import type { Dot } from '../../src/core/causality/dot.ts'
@@ -26,7 +26,7 @@ export const STILL_CLOCK: Clock = {
   after: () => ({ cancel() {} }),
 }
 
-/** Stands still, but lets long work go on after each turn. */
+/** A frozen clock whose timers fire immediately, so that time-sliced work makes progress. */
 export const TURNING_CLOCK: Clock = {
   ...STILL_CLOCK,
   after: (_delayMs, callback) => {
@@ -55,12 +55,12 @@ export interface MemoryPrimary {
   readonly indexes: PartitionIndexes
   readonly replica: Replica
   readonly clusterView: ClusterView
-  /** Merges as a client's write would, here alone. */
+  /** Merges a key state into this replica only, as a client write. */
   receive(key: KeyName, keyState: KeyState): Promise<void>
   texts(key: KeyName): Promise<string[]>
 }
 
-/** Homes that know each other; `storageId` of each may be changed, and all see it. */
+/** Creates primaries that share a ring. A change to one's `storageId` shows in every cluster view. */
 export async function memoryPrimaries(
   names: readonly string[],
   settings: { bucket: BucketSettings; version: number } = { bucket: DEFAULT_BUCKET, version: 0 },
@@ -123,7 +123,7 @@ export async function memoryPrimaries(
   return primaries
 }
 
-/** A key of bucket `b`, told by a number, where it belongs. */
+/** The name of key `k<number>` in bucket `b`, with its correct partition. */
 export function keyIn(clusterView: ClusterView, number: number): KeyName {
   const key = `k${number}`
   return { partition: clusterView.ring.partitionIdOf('b', key, 3), bucket: 'b', key }

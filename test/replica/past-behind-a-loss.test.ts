@@ -1,4 +1,5 @@
-// The other half of `claims-after-damage`: a record whose own entry in the log is intact has forgotten nothing, whatever else was lost.
+// The converse of `claims-after-corruption.test.ts`: a record whose own WAL entry is intact keeps its whole causal
+// history, whatever else was lost.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -17,7 +18,10 @@ interface Write {
   readonly keyState: KeyState
 }
 
-/** Of two keys through two lives, each blind or over the one before it; in the order in which they come to this home, if they do. */
+/**
+ * Writes to two keys by two actors, each blind or superseding the previous one. A random subset arrives, in random
+ * order.
+ */
 const arrivals: fc.Arbitrary<Write[]> = fc
   .array(fc.record({ key: fc.constantFrom('k', 'l'), actor: fc.constantFrom(A, B), isBlind: fc.boolean() }), {
     minLength: 2,
@@ -43,7 +47,7 @@ async function expectNothingForgotten(writes: readonly Write[], lost: number): P
     batches.push(logEnd(disk))
     await replica.write(name, keyState, REPAIR)
   }
-  // Damage in the last batch would be a torn tail.
+  // Add a final batch, because corruption in the last one would count as a torn tail.
   await bring(replica, named('last'), 100)
   const { name: file, size } = batches[lost] as { name: string; size: number }
   const again = await openStorage(CrashDisk.of(rotten(disk.image(), file, size)))
@@ -55,7 +59,7 @@ async function expectNothingForgotten(writes: readonly Write[], lost: number): P
   }
 }
 
-test('a write that came after the one that superseded it stays superseded', async () => {
+test('a write that arrived after its successor stays superseded', async () => {
   const [first, second, other] = [A, B, B].map((actor, i) => ({ actor, counter: i + 1 })) as [Dot, Dot, Dot]
   const writes = [
     { name: named('l'), dot: other, keyState: write(version(other, 'of another key')) },
@@ -65,7 +69,7 @@ test('a write that came after the one that superseded it stays superseded', asyn
   await expectNothingForgotten(writes, 0)
 })
 
-test('in whatever order writes came, and whichever batch is lost', async () => {
+test('no history is forgotten, for any arrival order and any lost batch', async () => {
   await fc.assert(
     fc.asyncProperty(arrivals, fc.nat(), (writes, at) => expectNothingForgotten(writes, at % writes.length)),
     { numRuns: 300 },

@@ -1,4 +1,5 @@
-// One home over a disk that can be harmed, and what its records claim after that.
+// Fixture for the corruption tests: a replica on a disk that can be corrupted, and a check of what its records claim
+// afterwards.
 
 import type { Dot } from '../../src/core/causality/dot.ts'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
@@ -12,7 +13,7 @@ import type { Storage } from '../../src/storage/storage.ts'
 import { A, TURNING_CLOCK, version, write } from './memory-primary.ts'
 import type { CrashDisk, Image } from '../storage/crash-disk.ts'
 
-/** As repair brings it: durable, without limits. */
+/** Options for a repair write: durable, and exempt from the client limits. */
 export const REPAIR: WriteOptions = { intent: 'repair', conflict: 'siblings', durable: true, returnContext: false }
 
 export function replicaOn(storage: Storage): Replica {
@@ -27,12 +28,15 @@ export function named(key: string, partition = 0): KeyName {
   return { partition, bucket: 'b', key }
 }
 
-/** A sibling of all that is there: dot A-`counter`, a value of so many bytes, and no context. Resolves when it is acknowledged. */
+/**
+ * Writes a value of `bytes` bytes with the dot A-`counter` and no context, so it becomes a sibling. Resolves once
+ * acknowledged.
+ */
 export async function bring(replica: Replica, name: KeyName, counter: number, bytes = 20): Promise<void> {
   await replica.write(name, write(version({ actor: A, counter }, `v${counter}`.padEnd(bytes, '.'))), REPAIR)
 }
 
-/** Whether it says of a version that it has seen it, and does not hold it: then others drop it. */
+/** Whether the replica has seen the dot but does not hold its version, which would make other replicas drop it. */
 export function claims(storage: Storage, { partition, bucket, key }: KeyName, dot: Dot): boolean {
   const entry = storage.memtable.get(partition, bucket, key)
   const record = entry ? decodeRecord(entry.bytes) : EMPTY_RECORD
@@ -43,7 +47,7 @@ export function dotsOf(...counters: number[]): DotSet {
   return DotSet.of(...counters.map((counter) => ({ actor: A, counter })))
 }
 
-/** Lets a storage on a disk that answers at once do what it has begun. */
+/** Runs the event loop `count` times, so that the storage can finish its background work. */
 export async function turns(count: number): Promise<void> {
   for (let i = 0; i < count; i++) await new Promise((resolve) => setImmediate(resolve))
 }
@@ -52,13 +56,13 @@ export function logsOf(disk: CrashDisk): string[] {
   return [...disk.names.keys()].filter((name) => /^log-\d+$/.test(name)).sort()
 }
 
-/** Of the last segment. */
+/** The name and size of the last WAL segment. */
 export function logEnd(disk: CrashDisk): { readonly name: string; readonly size: number } {
   const name = logsOf(disk).at(-1) as string
   return { name, size: (disk.image().get(name) as Uint8Array).length }
 }
 
-/** One byte of a file is another one. */
+/** Returns a copy of the image with one byte of a file corrupted. */
 export function rotten(image: Image, name: string, at: number): Map<string, Uint8Array> {
   const bytes = Uint8Array.from(image.get(name) as Uint8Array)
   bytes[at] = (bytes[at] as number) ^ 0x55

@@ -1,4 +1,4 @@
-// What the walk of a tree may do to a record that two complete homes hold differently.
+// How a Merkle tree walk reconciles a record on which two complete primary replicas differ.
 
 import { expect, test } from 'vitest'
 import { hybridFromMs } from '../../src/core/causality/hybrid-clock.ts'
@@ -8,7 +8,7 @@ import { A, B, keyIn, memoryPrimaries, NOW_MS, version, write } from './memory-p
 const d0 = { actor: A, counter: 1 }
 const d1 = { actor: B, counter: 1 }
 
-test('what the clock covers and the peer still holds was lost to damage here: it is taken back', async () => {
+test('a version that the clock covers and the peer still holds was lost locally, and is restored', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const key = keyIn(primary!.clusterView, 1)
   primary!.replica.joinClock(key.partition, DotSet.of(d0))
@@ -17,17 +17,17 @@ test('what the clock covers and the peer still holds was lost to damage here: it
   expect(await primary!.texts(key)).toEqual(['value'])
 })
 
-test('but not from a peer whose clock was older: the version may have been deleted and collected since', async () => {
+test('a version is not restored from a peer with an older clock, because it may have been purged since', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const key = keyIn(primary!.clusterView, 1)
-  // The deletion d1 of d0 came, every home had it, and it was collected, all while the peer's page was on its way.
+  // While the peer's page was in transit, the tombstone d1 replaced d0, reached every primary and was purged.
   primary!.replica.joinClock(key.partition, DotSet.of(d0, d1))
   const keyState = write(version(d0, 'deleted'))
   expect(primary!.replica.reconcile(key, keyState, DotSet.of(d0), 'siblings', false)).toBe(false)
   expect(await primary!.texts(key)).toEqual([])
 })
 
-test("a peer's record without versions is not the same as no record: it says what was superseded", async () => {
+test('a stub from the peer removes the versions that it has seen', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const key = keyIn(primary!.clusterView, 1)
   await primary!.receive(key, write(version(d0, 'superseded')))
@@ -45,7 +45,7 @@ test('a live version is never dropped because a complete peer has no record of i
   expect(await primary!.texts(key)).toEqual(['value'])
 })
 
-test('where both have collected a write, and the tag is known to one of them only, the other learns it', async () => {
+test('a replica that has purged a write learns its token tombstone from the peer', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const key = keyIn(primary!.clusterView, 1)
   primary!.replica.joinClock(key.partition, DotSet.of(d0))
@@ -61,7 +61,7 @@ test('where both have collected a write, and the tag is known to one of them onl
   expect(keyState?.tokenTombstones).toEqual([token])
 })
 
-test('a tag whose day is over is taken back from nobody: homes forget it at different moments', async () => {
+test('an expired token tombstone is not accepted from a peer', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const key = keyIn(primary!.clusterView, 1)
   const latest = write(version(d1, 'latest'), DotSet.of(d0))
@@ -78,10 +78,11 @@ test('a tag whose day is over is taken back from nobody: homes forget it at diff
   expect((await primary!.replica.localRead(key, false)).keyState?.tokenTombstones).toEqual([kept])
 })
 
-test('what a home has lost it refuses as old, but makes no tag dead and no stub: it lives elsewhere', async () => {
+test('a replica refuses versions that it lost as old, but records no token tombstone or stub for them', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const key = keyIn(primary!.clusterView, 1)
-  // Both attempts came, and the record was lost from memory; a read that found them elsewhere writes them back.
+  // Both attempts arrived, and then the record was lost from memory. A read finds them on other replicas and writes
+  // them back.
   primary!.replica.joinClock(key.partition, DotSet.of(d0, d1))
   const token = { id: '7777777777777777', fingerprint: '11111111', basis: 0, replaces: false }
   const versions = [d0, d1].map((dot) => ({ ...version(dot, 'value'), token }))
@@ -92,13 +93,13 @@ test('what a home has lost it refuses as old, but makes no tag dead and no stub:
   expect(await primary!.replica.write(key, keyState, options)).toMatchObject({ stored: false, refused: [d0, d1] })
   expect(await primary!.replica.localRead(key, false)).toMatchObject({ keyState: null, bootstrapping: false })
   expect(primary!.replica.mergeSynced(key, keyState, keyState.seen, 'siblings').changed).toBe(false)
-  // Then a hash tree tells it from a deletion.
+  // The Merkle tree walk can then tell the loss from a delete.
   expect(primary!.replica.reconcile(key, keyState, keyState.seen, 'siblings', false)).toBe(true)
   expect(await primary!.texts(key)).toEqual(['value', 'value'])
 })
 
-// In `lww` a late write may live where a greater one was collected, while other homes had both and let it go.
-test('what a record without versions does not name was lost here as well', async () => {
+// In `lww`, a late write survives on a replica that has purged a greater one, while replicas that had both dropped it.
+test('a version that the local stub has not seen is restored too', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const key = keyIn(primary!.clusterView, 1)
   primary!.replica.joinClock(key.partition, DotSet.of(d0, d1))
@@ -115,7 +116,7 @@ test('what a record without versions does not name was lost here as well', async
   expect(await primary!.texts(key)).toEqual(['late'])
 })
 
-test('where the last writer wins, two homes that each let go what the other holds agree on the greater one', async () => {
+test('in lww, two replicas that each dropped the version of the other converge on the greater one', async () => {
   const primaries = (await memoryPrimaries(['x', 'y', 'z'])).slice(0, 2)
   const key = keyIn(primaries[0]!.clusterView, 1)
   const keyStates = [

@@ -1,4 +1,5 @@
-// The door of a replica: what was built on another basis leaves no trace.
+// Admission to a replica: a request built on other settings, another placement or an old actor is refused and changes
+// nothing.
 
 import { expect, test } from 'vitest'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
@@ -28,13 +29,13 @@ async function asked(settingsVersion: number, place: (key: KeyName) => KeyName =
   return result.type === 'refused' ? result.reason : result.type
 }
 
-test('a write on the settings in force is taken', async () => expect(await asked(7)).toBe('written'))
+test('a write under the current settings is accepted', async () => expect(await asked(7)).toBe('written'))
 
-test('while the settings are being settled, two nodes that both wait for the result agree on nothing', async () =>
+test('a write is refused while the bucket is being finalized, even if both nodes are in that state', async () =>
   expect(await asked(NOT_FINALIZED)).toBe('stale-settings'))
 
-// By a write-back, say: then only the hint brings what was replaced in it.
-test('what was merged away in a hint counts as received, also where the rest of it came before', async () => {
+// The key state may have arrived earlier through a write-back. Only the hint carries the dots that were merged away.
+test('dots merged away in a hint count as received, even if its key state arrived earlier', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const { clusterView, replica, storage } = primary!
   const key = keyIn(clusterView, 1)
@@ -47,7 +48,7 @@ test('what was merged away in a hint counts as received, also where the rest of 
   expect(storage.clockOf(key.partition).toString()).toBe('{aaaa:1-2}')
 })
 
-test('a key that does not belong to the partition is not taken into it', async () =>
+test('a key that does not belong to the partition is refused', async () =>
   expect(await asked(7, (key) => ({ ...key, partition: key.partition ^ 16 }))).toBe('not-home'))
 
 test('a partition that does not exist is refused like any other', async () =>
@@ -55,23 +56,24 @@ test('a partition that does not exist is refused like any other', async () =>
 
 test.each([
   ['x', 'itself', true],
-  ['y', 'another home', false],
-  ['w', 'no home', true],
-])('asked by %s, %s, it tells its context: %s', async (asker, _, reported) => {
+  ['y', 'another primary', false],
+  ['w', 'a non-primary', true],
+])('when asked by %s (%s), the replica returns its context: %s', async (asker, _, reported) => {
   const result = await written(asker, 7, (key) => key)
   expect(result.type === 'written' && result.context !== null).toBe(reported)
 })
 
 test.each([
-  // In era 9: what of eras before is news from a client, or from who heals, and what is known already.
+  // The current epoch is 9. Columns: the write's epoch, and the outcome of a client write, a new repair write and a
+  // known one.
   [9, 'written', 'written', 'written'],
   [8, 'written', 'written', 'written'],
   [7, 'too-late', 'written', 'written'],
   [6, 'too-late', 'too-late', 'written'],
-  // A new disk takes it with the rest; any other has it closed.
+  // A new disk accepts the write during its rebuild. Every other replica has retired the actor.
   [5, 'too-late', 'written', 'written'],
 ] as const)(
-  'a write of era %i: of a client %s, healing %s, known %s',
+  'a write from epoch %i: client %s, repair %s, repair of a known dot %s',
   async (epoch, ofClient, repairOptions, known) => {
     const dot = { actor: actorOf(epoch, Buffer.alloc(8, 1)), counter: 1 }
     const outcome = async (intent: 'client' | 'repair', isKnown: boolean): Promise<string> => {
@@ -96,7 +98,7 @@ test.each([
   },
 )
 
-test('a home that has not heard that lives are closed lacks nothing of them', async () => {
+test('dots of retired actors never count as missing, even before the replica learns of the retirement', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const key = keyIn(primary!.clusterView, 1)
   const context = DotSet.retiredUpTo(lastActorOf(3))

@@ -1,4 +1,5 @@
-// What a rebuild after damage asks of a disk and of memory that are not empty: a rotten byte must not keep a node from starting.
+// The disk space and memory that a rebuild after corruption needs. One corrupt byte must not keep a well-filled node
+// from starting.
 
 import { expect, test } from 'vitest'
 import { CrashDisk } from '../storage/crash-disk.ts'
@@ -7,7 +8,7 @@ import { bring, named, replicaOn, rotten, turns } from './primary-on-disk.ts'
 
 const LIMITS = { segmentBytesMax: 1 << 20, checkpointBytesMin: 400_000 }
 
-/** One byte of a checkpoint is another one; so much of the disk is in use. */
+/** Returns a disk with one corrupt byte in a checkpoint, and with `share` of its capacity in use. */
 async function corruptedPrimary(share: number): Promise<CrashDisk> {
   const disk = new CrashDisk()
   const storage = await openStorage(disk, LIMITS)
@@ -25,7 +26,7 @@ async function corruptedPrimary(share: number): Promise<CrashDisk> {
   return affected
 }
 
-test('a disk that is half full has room for it, and memory is needed for little beside the data', async () => {
+test('a rebuild fits on a half-full disk and needs little extra memory', async () => {
   const disk = await corruptedPrimary(0.48)
   const storage = await openStorage(disk, LIMITS)
   expect(storage.recovery.corrupted).not.toEqual([])
@@ -35,7 +36,7 @@ test('a disk that is half full has room for it, and memory is needed for little 
   expect((await openStorage(CrashDisk.of(disk.image()), LIMITS)).recovery.corrupted).toEqual([])
 })
 
-test('where there is no room nothing is left of the attempt, and the next start with more room settles it', async () => {
+test('a rebuild without enough space leaves nothing behind, and succeeds at the next start with more space', async () => {
   const disk = await corruptedPrimary(0.7)
   const { used, capacity } = disk
   for (let start = 0; start < 4; start++) {

@@ -1,4 +1,4 @@
-// Who waits for the log, on virtual time: told in order when it is synced, let go when his time is over.
+// `SyncWaits` on virtual time: waiters resolve in order after the fsync, and are rejected after their timeout.
 
 import { expect, test, vi } from 'vitest'
 import { QuorateError } from '../../src/errors.ts'
@@ -6,7 +6,7 @@ import { SyncWaits } from '../../src/replica/sync-waits.ts'
 import { SimulatedProcess } from '../../src/simulator/simulated-process.ts'
 import { VirtualTime } from '../../src/simulator/virtual-clock.ts'
 
-/** A log of which each change is a batch of its own, synced when the test says so. */
+/** A fake WAL in which each LSN is its own batch, which becomes durable when the test resolves it. */
 function slowLog(): {
   time: VirtualTime
   waits: SyncWaits
@@ -31,7 +31,7 @@ function slowLog(): {
   return { time, waits, batches, reactions, heard, wait }
 }
 
-test('all of a batch are told at once and in order, and no timer is left behind', async () => {
+test('the waiters of a batch resolve together and in order, and leave no timer behind', async () => {
   const { time, waits, batches, heard, wait } = slowLog()
   wait(0, 1000, 'a')
   wait(1, 100, 'b')
@@ -50,7 +50,7 @@ test('all of a batch are told at once and in order, and no timer is left behind'
   expect(heard[3]).toBe('synced already synced')
 })
 
-test('whoever has waited for his time is let go, not before it and not long after; the others wait on', async () => {
+test('a waiter times out soon after its budget and never before, while the others keep waiting', async () => {
   const { time, waits, batches, heard, wait } = slowLog()
   const at = new Map<string, number>()
   for (const [budgetMs, lsn] of [
@@ -78,7 +78,7 @@ test('whoever has waited for his time is let go, not before it and not long afte
   expect(heard[5]).toBe('patient synced')
 })
 
-test('thousands who wait in vain leave one reaction on the log', async () => {
+test('thousands of timed-out waiters leave only one handler on each WAL promise', async () => {
   const { time, waits, reactions, heard, wait } = slowLog()
   for (let i = 0; i < 5000; i++) {
     wait(i % 2, 10, 'x')

@@ -1,4 +1,4 @@
-// What a home refuses of a client's write, and how much it takes until then.
+// The limits on which a replica refuses a client's write.
 
 import { describe, expect, test } from 'vitest'
 import { tokenTombstonesOf } from '../../src/core/causality/attempts.ts'
@@ -25,7 +25,7 @@ function reasonFor(keyState: KeyState): RefusalReason | null {
   return reasonToRefuse(LIMITS, false, { before: undefined, merged, keyState }, TIME)
 }
 
-/** How many of these, each by a client that saw nothing, are taken until one is refused. */
+/** The number of these versions, each written without a context, that are accepted before the first refusal. */
 function space(versions: readonly Version[]): number {
   let record: KeyRecord | undefined
   for (const [count, each] of versions.entries()) {
@@ -37,33 +37,33 @@ function space(versions: readonly Version[]): number {
   return versions.length
 }
 
-describe('a time beyond the clock bound', () => {
+describe('a timestamp beyond the clock bound', () => {
   const own = version({ actor: A, counter: 1 }, 'v')
   const other = at(NOW_MS + 501, version({ actor: B, counter: 1 }, 'w', TOKEN))
 
-  test('of the write', () => {
+  test('is refused on the version', () => {
     expect(reasonFor(writeKeyState(at(NOW_MS + 500, own), DotSet.empty(), []))).toBeNull()
     expect(reasonFor(writeKeyState(at(NOW_MS + 501, own), DotSet.empty(), []))).toBe('clock-ahead')
   })
-  test('of a tag in its context, which nobody would ever forget', () => {
+  test('is refused on a token tombstone, which would never be forgotten', () => {
     const seen = DotSet.of(other.dot)
     expect(reasonFor(writeKeyState(at(NOW_MS, own), seen, tokenTombstonesOf([other], true)))).toBe('clock-ahead')
     expect(reasonFor(writeKeyState(at(NOW_MS, own), seen, tokenTombstonesOf([at(NOW_MS, other)], true)))).toBeNull()
   })
 })
 
-describe('a key has room for', () => {
+describe('a key accepts at most', () => {
   const dots = Array.from({ length: 100 }, (_, i) => ({ actor: A, counter: i + 1 }))
 
-  test('so many siblings', () => expect(space(dots.map((dot) => version(dot, 'v')))).toBe(10))
-  test('four times as many deletions', () =>
+  test('siblingsMax live siblings', () => expect(space(dots.map((dot) => version(dot, 'v')))).toBe(10))
+  test('four times as many tombstones', () =>
     expect(space(dots.map((dot) => ({ ...version(dot, 'v'), content: null })))).toBe(40))
-  test('and as many more attempts of one write', () =>
+  test('four times as many duplicate attempts of one write', () =>
     expect(space(dots.map((dot) => version(dot, 'v', TOKEN)))).toBe(41))
 })
 
-// Found by a review: one after the other could become large, until no frame held them together.
-test('siblings grow beyond what they may take together neither by another one nor by what replaces one of them', () => {
+// Otherwise the siblings could be enlarged one at a time, until the record no longer fits in a frame.
+test('the size limit on siblings also applies to a write that replaces one of them', () => {
   const large = 'x'.repeat(LIMITS.siblingBytesMax / 2 + 1)
   const dotOf = (counter: number): Dot => ({ actor: A, counter })
   let record: KeyRecord | undefined

@@ -1,9 +1,9 @@
-// What a home says of a write that it took.
+// A replica's acknowledgement of a write.
 
 import { expect, test } from 'vitest'
 import { A, keyIn, memoryPrimaries, version, write } from './memory-primary.ts'
 
-test('a home that has the very version already does not say that something else was live before', async () => {
+test('a replica that already has the version does not report an earlier live value', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const key = keyIn(primary!.clusterView, 1)
   const keyState = write(version({ actor: A, counter: 1 }, 'value'))
