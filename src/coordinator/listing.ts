@@ -73,7 +73,7 @@ async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOu
   const n = clusterView.ring.effectiveN(settings.n)
   const required = options.r === undefined ? effectiveQuorum(settings.r, n) : resolveQuorum(options.r, n)
   if (required === 'bad-quorum')
-    return { type: 'bad-quorum', detail: `R=${options.r} was asked for, and ${n} replicas are in force` }
+    return { type: 'bad-quorum', detail: `R=${options.r} cannot be met: the effective N is ${n}` }
   // Until the bucket's settings are finalized, the placement of its keys is unknown.
   if (version === NOT_FINALIZED)
     return {

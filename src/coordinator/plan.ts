@@ -85,7 +85,7 @@ export function planFor(
       node: self,
       ring: ring.version,
     }
-    return { badQuorum: `${which}=${asked} was asked for, and ${n} replicas are in force`, receipt }
+    return { badQuorum: `${which}=${asked} cannot be met: the effective N is ${n}`, receipt }
   }
   const deadlineAt = monotonicNow + options.timeoutMs
   return {

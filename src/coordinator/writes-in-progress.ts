@@ -2,6 +2,7 @@
 // until every primary replica has answered or has a hint.
 
 import type { Dot, Actor } from '../core/causality/dot.ts'
+import { invariant } from '../errors.ts'
 
 export class WritesInProgress {
   readonly #counts = new Map<Actor, number>()
@@ -18,6 +19,7 @@ export class WritesInProgress {
 
   end({ actor }: Dot): void {
     const left = (this.#counts.get(actor) ?? 0) - 1
+    invariant(left >= 0, 'a write ends only after it has begun')
     if (left > 0) this.#counts.set(actor, left)
     else this.#counts.delete(actor)
     this.#count--
