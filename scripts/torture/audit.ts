@@ -1,21 +1,23 @@
-// The writers' own record of what they did: who wrote what, what each write had seen, how it ended. Decides what a read may and may
-// not show. Knows nothing of HTTP. Invariant: a write is in here before its request leaves, so that no reader can see an unknown one.
+// The clients' own log of their writes: each write's causal history and outcome. Reads are checked against this log, so
+// the check does not depend on what the cluster reports about itself.
+//
+// A write is logged before its request is sent, so a reader never sees a write that the log does not have.
 
 export type Outcome = 'pending' | 'acknowledged' | 'unknown' | 'not-applied'
 
 export interface Write {
-  /** Also the value's first line. */
+  /** The write's id, which is also the first line of its value. */
   readonly id: string
   readonly key: string
   readonly kind: 'put' | 'delete'
-  /** Everything that its context covers, transitively. */
+  /** The ids of all writes that this write's context covers, transitively. */
   readonly saw: ReadonlySet<string>
   outcome: Outcome
 }
 
 interface KeyLog {
   readonly writes: Map<string, Write>
-  /** What a strict read that begins now must include. */
+  /** The writes that a strict read starting now must reflect. */
   readonly fresh: Set<string>
 }
 
@@ -28,7 +30,7 @@ export class Audit {
     return this.#acknowledged
   }
 
-  /** What became of all writes. */
+  /** The number of writes with each outcome. Pending writes count as unknown. */
   get tally(): Record<'acknowledged' | 'failed' | 'unknown', number> {
     const tally = { acknowledged: 0, failed: 0, unknown: 0 }
     for (const { outcome } of this.writes) {
@@ -63,18 +65,18 @@ export class Audit {
     if (outcome === 'acknowledged' && strict) this.#log(write.key).fresh.add(write.id)
   }
 
-  /** To be taken before a read's request leaves. */
+  /** The writes that a strict read must reflect. Call this before sending the read. */
   freshNow(key: string): ReadonlySet<string> {
     return new Set(this.#log(key).fresh)
   }
 
-  /** A strict read showed these: later strict ones must include them. */
+  /** Records what a strict read returned, because later strict reads must reflect it too. */
   noteStrictRead(key: string, visible: ReadonlySet<string>): void {
     const { fresh } = this.#log(key)
     for (const id of visible) fresh.add(id)
   }
 
-  /** What somebody knows who was shown these. */
+  /** The causal history of a client that has read these writes: the writes themselves and all that they supersede. */
   closure(key: string, visible: Iterable<string>): Set<string> {
     const { writes } = this.#log(key)
     const known = new Set<string>()
@@ -85,34 +87,40 @@ export class Audit {
     return known
   }
 
-  /** What is wrong with a result that must include `wanted` (and what it superseded must not come back). */
+  /**
+   * Checks a read result and returns its violations. Each write in `wanted` must be visible or superseded, and the
+   * writes that it superseded must not be visible.
+   */
   judge(key: string, visible: readonly string[], wanted: ReadonlySet<string>): string[] {
     const { writes } = this.#log(key)
     const shown = new Set(visible)
     const wrong: string[] = []
-    if (shown.size < visible.length) wrong.push(`${key}: one write shows as several siblings: ${visible.join()}`)
+    if (shown.size < visible.length) wrong.push(`${key}: one write appears as several siblings: ${visible.join()}`)
     for (const id of shown) {
       const write = writes.get(id)
       if (write === undefined) wrong.push(`${key}: ${id} was never written`)
-      else if (write.outcome === 'not-applied') wrong.push(`${key}: ${id} shows, and was said not to be applied`)
+      else if (write.outcome === 'not-applied') wrong.push(`${key}: ${id} is visible, but was reported as not applied`)
     }
     for (const id of wanted) {
       if (!this.#isKept(id, shown, writes, new Set())) {
-        wrong.push(`${key}: ${id} is missing; shown: ${visible.join() || 'nothing'}`)
+        wrong.push(`${key}: ${id} is missing; the read returned: ${visible.join() || 'nothing'}`)
       }
       for (const old of writes.get(id)?.saw ?? []) {
-        if (shown.has(old)) wrong.push(`${key}: ${old} is back, though ${id} had superseded it`)
+        if (shown.has(old)) wrong.push(`${key}: ${old} is visible again, although ${id} superseded it`)
       }
     }
     return wrong
   }
 
-  /** Every write of a key that must be visible or superseded. */
+  /** The key's acknowledged writes, each of which must be visible or superseded. */
   acknowledged(key: string): ReadonlySet<string> {
     return new Set([...this.#log(key).writes.values()].filter((w) => w.outcome === 'acknowledged').map((w) => w.id))
   }
 
-  /** Visible, or superseded by one that is kept. A deletion that was begun may have done its work. */
+  /**
+   * Whether the write is visible, or superseded by a write that is itself kept. A delete counts as kept unless it is
+   * known not to have been applied, because tombstones are not visible.
+   */
   #isKept(id: string, shown: ReadonlySet<string>, writes: ReadonlyMap<string, Write>, asked: Set<string>): boolean {
     if (shown.has(id)) return true
     if (asked.has(id)) return false

@@ -1,5 +1,5 @@
-// Puts, gets and deletes through whichever node serves, with every request and answer in the audit log, and every strict answer judged
-// as it comes. Decides how an answer is booked: done, refused, unknown. Knows no workload.
+// A client that sends puts, gets and deletes through any serving node. It logs each write in the audit log as
+// acknowledged, not applied or unknown, and checks each strict read against the log as soon as the response arrives.
 
 import type { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import type { Audit, Outcome, Write } from './audit.ts'
@@ -12,9 +12,9 @@ export interface Done {
   readonly outcome: Outcome
   readonly context: string | null
   readonly siblings: number
-  /** The problem's code, the status, or how the connection broke. */
+  /** The problem code, the HTTP status, or the kind of connection failure. */
   readonly why: string
-  /** The problem's own words. */
+  /** The start of the error body, or the connection error's message. */
   readonly detail: string
 }
 
@@ -30,7 +30,7 @@ export interface WriteOptions {
   readonly sloppy?: boolean
 }
 
-/** Sloppy puts that must be acknowledged while W nodes are in reach, by which a story holds the cluster to its word. */
+/** The fraction of sloppy puts that must be acknowledged while their coordinator can reach W nodes. */
 export const SLOPPY_LEAST = 0.999
 const TIMEOUT_MS = 20_000
 const FILLER = 'abcdefghijklmnopqrstuvwxyz012345'
@@ -43,19 +43,22 @@ export class AuditedClient {
   readonly random: SeededRandom
   readonly #nodes: SeededRandom
   /**
-   * Names the stretch of time in which this node has been reaching W nodes; null while it does not. A sloppy put that begins and ends in
-   * one stretch must succeed.
+   * Identifies the current period during which the node has been able to reach W nodes, or returns null while it
+   * cannot. A sloppy put that starts and ends within one period is expected to succeed.
    */
   reachOf: (node: NodeProcess) => string | null = (node) => (node.isWell ? node.incarnation : null)
-  /** How long a request's answer is waited for. */
+  /** Returns the client-side timeout for the next request. */
   timeoutMs: () => number = () => TIMEOUT_MS
-  /** Nodes that a client that looks for one passes over. */
+  /** Whether `anyNode` should skip this node. */
   avoids: (node: NodeProcess) => boolean = () => false
-  /** Off while a storage may have forgotten what it acknowledged, and nobody can know: then strict answers are only counted. */
+  /**
+   * False while a node may have lost acknowledged writes without the cluster being able to detect it. Stale strict
+   * reads are then counted instead of being reported as violations.
+   */
   judgesFreshness = true
-  /** Called for each write that was not acknowledged and each read without a result. */
+  /** Called for each unacknowledged write and each failed read. */
   onFailure: (node: NodeProcess, what: string) => void = () => {}
-  /** Every version's name, as it was told, and the write that it is. */
+  /** Maps a key and a `Quorate-Version` header to the id of the write that received that version. */
   readonly #versions = new Map<string, string>()
 
   constructor(cluster: Cluster, audit: Audit, verdict: Verdict, bucket: string, random: SeededRandom) {
@@ -86,7 +89,7 @@ export class AuditedClient {
         ? this.cluster.http.call(node.url, 'PUT', path, { headers, body: valueOf(write), timeoutMs })
         : this.cluster.http.call(node.url, 'DELETE', path, { headers, timeoutMs }),
     )
-    // Deletions and idempotent writes read first, which is another promise.
+    // Deletes and idempotent writes read before they write, so the availability target for sloppy puts excludes them.
     const isPlain = write.kind === 'put' && options.sloppy !== false && options.idempotencyKey === undefined
     if (isPlain && reach !== null && reach === this.reachOf(node))
       this.#countSloppy(done, node, performance.now() - startedAt)
@@ -95,10 +98,13 @@ export class AuditedClient {
     return this.#booked(write, done, strict, options)
   }
 
-  /** G3: a dot names one write for ever. */
+  /** Checks G3: a dot is never reused for another write. */
   #named(version: string, { id, key }: Write): void {
     const before = this.#versions.get(`${key} ${version}`)
-    this.verdict.hold(before === undefined || before === id, `${key}: ${version} names ${before} and ${id}`)
+    this.verdict.hold(
+      before === undefined || before === id,
+      `${key}: version ${version} was given to both ${before} and ${id}`,
+    )
     this.#versions.set(`${key} ${version}`, id)
   }
 
@@ -107,16 +113,16 @@ export class AuditedClient {
     sloppy.sent++
     if (done.outcome === 'acknowledged') sloppy.acknowledged++
     else {
-      this.verdict.count(`  sloppy, though ${node.name} reached W nodes: ${done.outcome}, ${done.why}`)
-      const since = `${node.name} begun or signalled ${Math.round(node.incarnationMs)} ms ago`
+      this.verdict.count(`  sloppy puts while ${node.name} could reach W nodes: ${done.outcome}, ${done.why}`)
+      const since = `${node.name} was started or signaled ${Math.round(node.incarnationMs)} ms ago`
       const others = this.cluster.nodes.filter(({ isWell }) => !isWell).map(({ name }) => name)
-      const reported = `${done.outcome}, ${done.detail}; after ${Math.round(tookMs)} ms; ${since}; not well: ${others.join()}`
+      const reported = `${done.outcome}, ${done.detail}; after ${Math.round(tookMs)} ms; ${since}; not serving: ${others.join()}`
       if (sloppy.sent - sloppy.acknowledged <= 5)
         this.verdict.metrics[`sloppy put that failed (${sloppy.sent - sloppy.acknowledged})`] = reported
     }
   }
 
-  /** To be called when all is over. */
+  /** Adds the write totals to the verdict and checks the success rate of sloppy puts. Call it at the end of a run. */
   book(): void {
     const { verdict, audit } = this
     const { acknowledged: stored, failed, unknown } = audit.tally
@@ -126,11 +132,14 @@ export class AuditedClient {
     const { sent, acknowledged } = verdict.sloppy
     verdict.hold(
       acknowledged >= SLOPPY_LEAST * sent,
-      `${sent - acknowledged} of ${sent} sloppy puts failed through nodes that reached W nodes`,
+      `${sent - acknowledged} of ${sent} sloppy puts failed on coordinators that could reach W nodes`,
     )
   }
 
-  /** An idempotent write is one write: what one attempt has settled no later one unsettles. */
+  /**
+   * Logs an attempt's outcome. All attempts of an idempotent write are one write, so a later attempt cannot undo an
+   * acknowledgement or turn an unknown outcome into `not-applied`.
+   */
   #booked(write: Write, done: Done, strict: boolean, options: WriteOptions): Done {
     const before = write.outcome
     const stable = before === 'acknowledged' || (before === 'unknown' && done.outcome === 'not-applied')
@@ -138,11 +147,11 @@ export class AuditedClient {
     this.audit.end(write, outcome, strict)
     this.verdict.count(`${write.kind}s ${done.outcome}`)
     if (done.outcome !== 'acknowledged')
-      this.verdict.count(`  ${options.sloppy === false ? 'home replicas only' : 'sloppy'}, because ${done.why}`)
+      this.verdict.count(`  ${options.sloppy === false ? 'primaries only' : 'sloppy'}, because ${done.why}`)
     return done
   }
 
-  /** Null where it was not answered with a result. `context`: what the result must include. */
+  /** Reads a key, or returns null if the read fails. The result must reflect all that `options.context` covers. */
   async read(
     key: string,
     options: { readonly context?: string | null; readonly node?: NodeProcess; readonly strictly?: boolean } = {},
@@ -170,7 +179,7 @@ export class AuditedClient {
     if (strict) {
       for (const wrong of audit.judge(key, visible, wanted)) {
         if (judgesFreshness && this.judgesFreshness) verdict.violate(`strict read through ${node.name}: ${wrong}`)
-        else verdict.count('strict reads that missed something while a storage had forgotten it')
+        else verdict.count('stale strict reads while a node may have lost data undetected')
       }
       audit.noteStrictRead(key, new Set(visible))
     }
@@ -218,13 +227,13 @@ function outcomeOf({ status, body }: Answer, code: string | null): Outcome {
 }
 
 export function valueOf(write: Write): string {
-  // Sizes from a few bytes to some KiB, by the write's own name, so that a retry sends the same bytes.
+  // The size (up to 1500 bytes) is derived from the write itself, so that a retry sends the same bytes.
   const size =
     (write.id.length * 131 + write.saw.size * 17 + (write.id.codePointAt(write.id.length - 1) ?? 0) * 29) % 1500
   return `${write.id}\n${FILLER.repeat(Math.ceil(size / FILLER.length)).slice(0, size)}`
 }
 
-/** The ids that an answer shows; null where it is no result. */
+/** The ids of the writes in a read response, or null for an error response. */
 export function visibleOf({ status, body }: Answer): readonly string[] | null {
   if (status === 200) return [idOf(body.toString())]
   if (status === 404) return []

@@ -1,5 +1,5 @@
-// A cluster of real processes on this machine, for torture runs and integration tests: founds it, looks into it over HTTP, waits for
-// it to become quiet, and leaves nothing behind. Knows no story. Invariant: after `stop` none of its processes or files are left.
+// A cluster of real node processes on this machine, for torture scenarios and integration tests. It starts the nodes,
+// changes the membership, and inspects the cluster over HTTP. `stop` kills all members and removes their files.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -11,15 +11,15 @@ import { until } from './waiting.ts'
 
 export interface ClusterOptions {
   readonly nodes?: number
-  /** More options of `quorate start`, for every node. */
+  /** Extra `quorate start` arguments for the initial members. */
   readonly args?: readonly string[]
-  /** A node's directory, where it is not in the cluster's folder. */
+  /** Returns a node's data directory. By default it is inside the cluster's folder. */
   readonly dirOf?: (index: number) => string
-  /** Where the nodes are, where that is not the loopback of this machine. */
+  /** The network that the nodes run in. By default they use this machine's loopback. */
   readonly network?: Network
-  /** More flags of the runtime for the node of this name; `folder`: for its files, there as long as the cluster is. */
+  /** Returns extra Node.js flags for a node. `folder` is the cluster's folder, which exists until the cluster stops. */
   readonly runtimeFlags?: (name: string, folder: string) => readonly string[]
-  /** Whoever starts later, or again, does it aside: see `NodePlan`. */
+  /** Whether nodes start at low CPU priority. See `NodePlan.startsAside`. */
   readonly startsAside?: boolean
   /** The entry point that the nodes run; by default that of this working tree. */
   readonly main?: string
@@ -27,16 +27,16 @@ export interface ClusterOptions {
   readonly addressOf?: (index: number) => PortPair & { readonly host: string }
 }
 
-/** Each node has an address of its own there, and every port of it. */
+/** A network in which each node has its own IP address, so all nodes can use the standard ports. */
 export interface Network {
   readonly hostOf: (index: number) => string
-  /** What starts a process there; it must become that process. */
+  /** The command prefix that runs a node in the network. It must exec the node, so that signals reach it. */
   readonly startedBy: (index: number) => readonly string[]
 }
 
-/** Far beyond what a change of members takes: a busy machine needs half a minute to start a process. */
+/** The timeout for a membership change. It is generous because a busy machine can take 30 s to start a process. */
 export const CHANGED_WITHIN_MS = 180_000
-/** Whoever is asked is to have time for its clients. */
+/** Polling is slow so that it takes little time away from client requests. */
 const POLL_MS = 500
 const STANDARD_PORTS = { client: 7480, peer: 7481 }
 
@@ -73,7 +73,7 @@ export class Cluster {
     this.#main = options.main ?? MAIN
   }
 
-  /** Founds a cluster and waits until all of it serves. */
+  /** Forms a cluster and waits until all nodes are ready. */
   static async start(options: ClusterOptions = {}): Promise<Cluster> {
     const cluster = await Cluster.prepare(options)
     try {
@@ -122,7 +122,7 @@ export class Cluster {
     await Promise.all(nodes.map((node) => node.ready(CHANGED_WITHIN_MS)))
   }
 
-  /** A process that is no member yet: sent to all members, under this name, with this directory. Whoever asks for it kills it. */
+  /** Prepares a process that uses all members as seeds. The caller must start it and kill it. */
   async another(name: string, dir: string): Promise<NodeProcess> {
     const [ports = { client: 0, peer: 0 }] = await freePorts(1)
     const members = this.nodes.map(({ host, plan }) => `${host}:${plan.peerPort}`).join()
@@ -144,13 +144,13 @@ export class Cluster {
     })
   }
 
-  /** One more, under a new name: started by whoever asks for it, and a member once it is added to `nodes`. */
+  /** Prepares a joining node with a new name. The caller starts it and adds it to `nodes`. */
   guest(): Promise<NodeProcess> {
     const name = `guest-${++this.#guests}`
     return this.another(name, join(this.folder, name))
   }
 
-  /** One more member. Serves when this resolves, and is being given its share. */
+  /** Adds a member. When this resolves the node is ready, but it may still be receiving its partitions. */
   async join(): Promise<NodeProcess> {
     const node = await this.guest()
     node.start()
@@ -159,12 +159,16 @@ export class Cluster {
     return node
   }
 
-  /** Hands over what it holds, and is gone when this resolves. Clients ask it no more, for they would not know when it ends. */
+  /**
+   * Makes the node leave, and waits until it has handed off its data and exited. Clients stop using it at once, because
+   * they cannot know when it will exit.
+   */
   async leave(node: NodeProcess, withinMs: number = CHANGED_WITHIN_MS): Promise<void> {
     this.nodes = this.nodes.filter((other) => other !== node)
     node.mayEnd()
     const answer = await this.http.call(node.url, 'POST', '/v1/cluster/leave')
-    if (answer.status !== 200) throw new Error(`${node.name} may not leave: ${answer.status} ${answer.body.toString()}`)
+    if (answer.status !== 200)
+      throw new Error(`${node.name} refused to leave: ${answer.status} ${answer.body.toString()}`)
     await until(
       () => `${node.name} has left; its log ends:\n${node.logTail()}`,
       () => !node.running,
@@ -172,7 +176,7 @@ export class Cluster {
     )
   }
 
-  /** What it alone had is lost with it. */
+  /** Kills the node and removes it from the cluster. Data that no other node holds is lost. */
   async remove(node: NodeProcess): Promise<void> {
     await node.kill()
     this.nodes = this.nodes.filter((other) => other !== node)
@@ -181,23 +185,23 @@ export class Cluster {
     if (answer.status !== 200) throw new Error(`${path}: ${answer.status} ${answer.body.toString()}`)
   }
 
-  /** The members as this node sees them; null while it does not say. */
+  /** The membership as this node sees it, or null if the request fails. */
   async members(node: NodeProcess): Promise<MembersJson | null> {
     const answer = await this.http.tryCall(node.url, 'GET', '/v1/cluster')
     return answer?.status === 200 ? (JSON.parse(answer.body.toString()) as MembersJson) : null
   }
 
-  /** Waits until nobody comes or goes any more, and all know it. */
+  /** Waits until every node reports the expected number of members and no change in progress. */
   async untilStable(withinMs: number = CHANGED_WITHIN_MS): Promise<void> {
     let seen = ''
     await until(
-      () => `members are settled: ${seen}`,
+      () => `the membership is stable: ${seen}`,
       async () => {
-        // The next one only when those before say so: all at once, again and again, they would keep their clients waiting for it.
+        // Ask one node at a time and stop at the first that is not stable. Polling all of them would delay clients.
         for (const node of this.nodes) {
-          const keyState = await this.members(node)
-          seen = `${node.name} says ${JSON.stringify(keyState && [keyState.change, keyState.members.length])}`
-          if (keyState?.change !== null || keyState.members.length !== this.nodes.length) return false
+          const view = await this.members(node)
+          seen = `${node.name} reports ${JSON.stringify(view && [view.change, view.members.length])}`
+          if (view?.change !== null || view.members.length !== this.nodes.length) return false
         }
         return true
       },
@@ -206,7 +210,7 @@ export class Cluster {
     )
   }
 
-  /** Kills what runs and removes every file. */
+  /** Kills all members and removes the cluster's folder, unless TORTURE_KEEP is set. */
   async stop(): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.kill()))
     await this.http.close()
@@ -231,7 +235,7 @@ export class Cluster {
     return node
   }
 
-  /** Those that serve, as far as is known without asking. */
+  /** The nodes that are running and have printed their ready line. */
   get serving(): readonly NodeProcess[] {
     return this.nodes.filter((node) => node.running && node.reportedReady)
   }
@@ -244,7 +248,7 @@ export class Cluster {
   async json<T>(node: NodeProcess, path: string): Promise<T> {
     const answer = await this.http.call(node.url, 'GET', path)
     if (answer.status !== 200) throw new Error(`${node.name} ${path}: ${answer.status} ${answer.body.toString()}`)
-    return JSON.parse(answer.body.toString()) as T // the public contract's shapes; a missing property fails the story
+    return JSON.parse(answer.body.toString()) as T // a missing property fails the scenario
   }
 
   repair(node: NodeProcess): Promise<RepairJson> {
@@ -253,17 +257,17 @@ export class Cluster {
 
   async primariesOf(bucket: string, key: string): Promise<readonly string[]> {
     const [node] = this.serving
-    if (node === undefined) throw new Error('no node serves')
+    if (node === undefined) throw new Error('no node is serving')
     const path = `/v1/ring/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`
     return (await this.json<{ readonly preferenceList: readonly string[] }>(node, path)).preferenceList
   }
 
-  /** Cuts peer links, on every node that runs. */
+  /** Cuts the peer links between these pairs of nodes. Only running nodes receive the setting. */
   cut(pairs: readonly (readonly [string, string])[]): Promise<void> {
     return this.#impair({ cut: pairs })
   }
 
-  /** Of all frames between nodes this part is lost, on every node that runs; none is cut off. */
+  /** Makes all running nodes drop this fraction of their peer frames, and restores any links that were cut. */
   lose(part: number): Promise<void> {
     return this.#impair({ cut: [], dropRate: part })
   }
@@ -279,16 +283,16 @@ export class Cluster {
     }
   }
 
-  /** Waits until every node sees every other one. */
+  /** Waits until no node reports another as unreachable. */
   async whole(withinMs: number = 30_000): Promise<void> {
     let seen = ''
     await until(
-      () => `every node sees every other one: ${seen}`,
+      () => `all nodes can reach each other: ${seen}`,
       async () => {
         for (const node of this.nodes) {
           const { members } = await this.json<MembersJson>(node, '/v1/cluster')
           const away = members.filter((member) => member.status === 'unreachable')
-          seen = `not by ${node.name}: ${away.map((member) => member.name).join()}`
+          seen = `${node.name} cannot reach ${away.map((member) => member.name).join()}`
           if (away.length > 0) return false
         }
         return true
@@ -298,19 +302,19 @@ export class Cluster {
     )
   }
 
-  /** Waits until nothing is left to heal: no hints, nothing filling, and no pair of replicas that differs. */
+  /** Waits until no hints remain and no partition is bootstrapping, then triggers repair until no replicas differ. */
   async quiet(withinMs: number = 60_000): Promise<void> {
     await this.whole(withinMs)
     let left = ''
     await until(
-      () => `quiet: ${left}`,
+      () => `the replicas have converged: ${left}`,
       async () => {
         const hints = await Promise.all(
           this.nodes.map((node) => this.json<{ readonly hints: number }>(node, '/v1/hints')),
         )
-        const filling = await Promise.all(this.nodes.map((node) => this.repair(node)))
-        left = `hints ${hints.map((each) => each.hints).join()}, filling ${filling.map((each) => each.filling).join()}`
-        if (hints.some((each) => each.hints > 0) || filling.some((each) => each.filling > 0)) return false
+        const repairs = await Promise.all(this.nodes.map((node) => this.repair(node)))
+        left = `hints ${hints.map((each) => each.hints).join()}, bootstrapping ${repairs.map((each) => each.filling).join()}`
+        if (hints.some((each) => each.hints > 0) || repairs.some((each) => each.filling > 0)) return false
         const rounds: RepairJson[] = []
         for (const node of this.nodes) {
           const answer = await this.http.call(node.url, 'POST', '/v1/repair', { timeoutMs: withinMs })
@@ -327,7 +331,7 @@ export class Cluster {
     )
   }
 
-  /** All answers of all nodes to one request. */
+  /** Sends the same GET to every node and returns the responses. */
   fromEach(path: string, headers: Readonly<Record<string, string>> = {}): Promise<Answer[]> {
     return Promise.all(this.nodes.map((node) => this.http.call(node.url, 'GET', path, { headers })))
   }

@@ -1,6 +1,8 @@
-// How fast replicas become equal after faults: counts the keys that differ as healing finds them, waits until nothing is left to heal, and
-// holds the time against the bound. Decides only the bound. Invariant: in a long run nodes are only looked at until they say themselves that
-// they are one; the repair that is then asked for must find no more.
+// Measures how long replicas take to converge after the faults end, and checks the time against a bound that grows with
+// the number of divergent keys.
+//
+// A long run only observes the nodes until they report that they agree, so that it tests background repair. It then
+// triggers a repair, which must find nothing more.
 
 import type { Cluster } from './cluster.ts'
 import type { Verdict } from './verdict.ts'
@@ -8,28 +10,31 @@ import { until } from './waiting.ts'
 
 const SECONDS_FOR = 30
 const KEYS = 100_000
-/** Waits far beyond the bound, so that a slow healing is told from none. */
+/** The timeout as a multiple of the bound. It is large so that slow repair can be told apart from no repair. */
 const TIMEOUT = 6
 const POLL_MS = 250
 
 export interface ConvergenceParams {
-  /** Repair is asked for: the nodes' own rounds are ten seconds apart. */
+  /** Whether to trigger repair at once instead of waiting for the background rounds, which are ten seconds apart. */
   readonly short: boolean
-  /** At least so many keys were missed, each with one hint. Then only hints count: a comparison may bring the same key first. */
+  /**
+   * The least number of keys that must have been missed, each leaving one hint. If it is set, only hints are counted,
+   * because anti-entropy may repair a key before its hint is delivered.
+   */
   readonly hintsMin?: number
 }
 
-/** Of all nodes together. */
+/** Repair progress, summed over all nodes. */
 interface Sample {
   readonly hints: number
   readonly bootstrapping: number
-  /** Keys that comparisons and reads have repaired so far. */
+  /** The number of keys that anti-entropy and read repair have repaired so far. */
   readonly repaired: number
-  /** Since when each node has compared with each other one and found nothing, by `performance.now()`. */
+  /** The time (`performance.now()`) since which every node has synced with every other and found no difference. */
   readonly alikeSince: number
 }
 
-/** From now, the end of the faults, until the last thing that was to heal. All nodes run. */
+/** Waits for convergence and records the time taken. Call it when the faults have ended and all nodes are running. */
 export async function converge(cluster: Cluster, verdict: Verdict, params: ConvergenceParams): Promise<void> {
   const startedAt = performance.now()
   const first = await sampleCluster(cluster)
@@ -41,13 +46,13 @@ export async function converge(cluster: Cluster, verdict: Verdict, params: Conve
   const seconds = ((isDone ? unaided.repairedAt : performance.now()) - startedAt) / 1000
   const keys = first.hints + (params.hintsMin === undefined ? repaired - first.repaired : 0)
   verdict.convergences.push({ keys, seconds })
-  verdict.metrics[`keys that differed, and seconds until healed (${verdict.convergences.length})`] =
+  verdict.metrics[`divergent keys, seconds to converge (${verdict.convergences.length})`] =
     `${keys}, ${seconds.toFixed(1)}`
-  verdict.hold(unaided === null || isDone, `${repaired - (unaided?.repaired ?? 0)} keys were healed only when asked`)
-  verdict.hold(keys >= (params.hintsMin ?? 0), `${keys} keys differed; it was to be tried with ${params.hintsMin}`)
+  verdict.hold(unaided === null || isDone, `${repaired - (unaided?.repaired ?? 0)} keys were repaired only on request`)
+  verdict.hold(keys >= (params.hintsMin ?? 0), `only ${keys} keys diverged; the scenario needs ${params.hintsMin}`)
   verdict.hold(
     seconds * 1000 <= boundMs(keys),
-    `${keys} keys that differed took ${seconds.toFixed(1)} s to heal; ${(boundMs(keys) / 1000).toFixed(0)} are allowed`,
+    `${keys} divergent keys took ${seconds.toFixed(1)} s to converge; the limit is ${(boundMs(keys) / 1000).toFixed(0)} s`,
   )
 }
 
@@ -55,12 +60,15 @@ function boundMs(keys: number): number {
   return SECONDS_FOR * 1000 * Math.max(1, keys / KEYS)
 }
 
-/** Until a comparison of every pair has confirmed it. `repairedAt`: the first look after which there was no healing any more. */
+/**
+ * Waits until background anti-entropy has found every pair of nodes equal. `repairedAt` is the time of the last poll
+ * that saw repair activity.
+ */
 async function repairsByItself(cluster: Cluster, withinMs: number): Promise<{ repairedAt: number; repaired: number }> {
   let last = await sampleCluster(cluster)
   let repairedAt = performance.now()
   await until(
-    () => `healed by itself: ${JSON.stringify(last)}`,
+    () => `background repair has finished: ${JSON.stringify(last)}`,
     async () => {
       const before = last
       last = await sampleCluster(cluster)
@@ -80,13 +88,11 @@ async function sampleCluster(cluster: Cluster): Promise<Sample> {
   const hints = await Promise.all(nodes.map((node) => cluster.json<{ readonly hints: number }>(node, '/v1/hints')))
   const repairs = await Promise.all(nodes.map((node) => cluster.repair(node)))
   const rounds = repairs.flatMap(({ peers }) => peers)
-  const epochBounds = rounds.map(({ differing, lastRoundMs }) =>
-    differing === 0 ? (lastRoundMs ?? Infinity) : Infinity,
-  )
+  const ages = rounds.map(({ differing, lastRoundMs }) => (differing === 0 ? (lastRoundMs ?? Infinity) : Infinity))
   return {
     hints: hints.reduce((sum, each) => sum + each.hints, 0),
     bootstrapping: repairs.reduce((sum, each) => sum + each.filling, 0),
     repaired: repairs.reduce((sum, each) => sum + each.keysRepaired + each.readRepairs, 0),
-    alikeSince: rounds.length < nodes.length * (nodes.length - 1) ? -Infinity : askedAt - Math.max(...epochBounds),
+    alikeSince: rounds.length < nodes.length * (nodes.length - 1) ? -Infinity : askedAt - Math.max(...ages),
   }
 }

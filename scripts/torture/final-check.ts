@@ -1,11 +1,11 @@
-// The end of a run: every acknowledged write is read again at all its replicas, and the replicas are compared. Decides by the audit log.
-// Invariant: a read that is no result is a violation too.
+// The check at the end of a run: reads every key from all its replicas, checks the result against the audit log, and
+// compares the replicas with each other. A read that fails is a violation too.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { type AuditedClient, visibleOf } from './audited-client.ts'
 import { type Answer, kvPath } from './http-client.ts'
 
-/** The figure of what must never be counted. */
+/** The name of the metric that counts lost writes. `without-fsync.ts` looks for it in a run's output. */
 export const MISSING = 'acknowledged writes that were missing'
 const TIMEOUT_MS = 30_000
 const RETRY_MS = 200
@@ -20,7 +20,10 @@ export async function checkEverything(client: AuditedClient): Promise<void> {
   client.book()
 }
 
-/** To be called when the cluster is quiet: nothing acknowledged is missing, replicas say the same, nodes answer the same. */
+/**
+ * Checks that no acknowledged write is missing, that replicas agree, and that all coordinators return the same result
+ * for a sample of keys. The cluster must have converged.
+ */
 export async function checkKeys(client: AuditedClient, keys: readonly string[]): Promise<void> {
   const { cluster, verdict } = client
   const step = Math.max(1, Math.floor(keys.length / COMPARED_THROUGH_EACH_NODE))
@@ -29,14 +32,14 @@ export async function checkKeys(client: AuditedClient, keys: readonly string[]):
     verdict.hold(replicas.size <= 1, `${key}: replicas differ: ${answer.headers['quorate-explain']}`)
     if (index % step !== 0) return
     verdict.count('keys compared through each node')
-    const tokens = (await cluster.fromEach(kvPath(client.bucket, key))).map(
+    const results = (await cluster.fromEach(kvPath(client.bucket, key))).map(
       ({ status, headers }) => `${status} ${headers['etag'] ?? ''}`,
     )
-    verdict.hold(new Set(tokens).size === 1, `${key}: nodes answer differently: ${tokens.join(', ')}`)
+    verdict.hold(new Set(results).size === 1, `${key}: nodes answer differently: ${results.join(', ')}`)
   })
 }
 
-/** Nothing acknowledged is missing; this holds before replicas are equal as well. */
+/** Checks that no acknowledged write is missing. This must hold even before the replicas have converged. */
 export async function judgeKeys(
   client: AuditedClient,
   keys: readonly string[],
@@ -48,7 +51,7 @@ export async function judgeKeys(
     const node = cluster.node(index % cluster.nodes.length)
     const path = `${kvPath(client.bucket, key)}?explain=1`
     let answer = await cluster.http.call(node.url, 'GET', path, { headers: { 'quorate-r': 'all' } })
-    // Who has just started may be filling; all keys together have so much patience.
+    // A node that has just started may still be bootstrapping. All keys share one deadline for retries.
     while (answer.status === 503 && performance.now() < giveUpAt) {
       await delay(RETRY_MS)
       answer = await cluster.http.call(node.url, 'GET', path, { headers: { 'quorate-r': 'all' } })
@@ -59,14 +62,14 @@ export async function judgeKeys(
       return
     }
     for (const wrong of audit.judge(key, visible, audit.acknowledged(key))) {
-      verdict.violate(`in the end: ${wrong}`)
+      verdict.violate(`final check: ${wrong}`)
       if (wrong.includes(' is missing')) verdict.count(MISSING)
     }
     await more(key, index, answer)
   })
 }
 
-/** What each replica said, by `?explain=1`. */
+/** The versions that each replica returned, taken from the `Quorate-Explain` header. */
 function versionsOfReplicas({ headers }: Answer): string[] {
   const explained = headers['quorate-explain'] ?? ''
   return [...explained.matchAll(/answer="answered";versions="([^"]*)"/g)].map(([, text = '']) =>

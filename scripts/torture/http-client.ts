@@ -1,5 +1,5 @@
-// A small HTTP client for stories. Decides only whether a failed request can have reached the node; knows no routes.
-// Invariant: never retries, since a retry would be another request than the one that the audit log knows of.
+// A small HTTP client for scenarios, which reports whether a failed request may have reached the node. It never
+// retries, because the audit log must know about every request.
 
 import { Agent, request } from 'undici'
 
@@ -17,10 +17,10 @@ export interface CallOptions {
 
 const TIMEOUT_MS = 20_000
 
-/** No answer came. `sent` is false where no connection was made. */
+/** Thrown when a request gets no response. `sent` is false if no connection was made. */
 export class NoAnswer extends Error {
   readonly sent: boolean
-  /** How the system or the client calls it. */
+  /** The error code from the operating system or from undici. */
   readonly code: string
 
   constructor(cause: unknown) {
@@ -35,7 +35,7 @@ export class NoAnswer extends Error {
 export class HttpClient {
   readonly #agent: Agent = new Agent({ connections: 64, pipelining: 1, keepAliveTimeout: 10_000 })
 
-  /** Throws `NoAnswer`. */
+  /** Sends a request. Throws `NoAnswer` if there is no response. */
   async call(
     url: string,
     method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'PATCH' | 'DELETE',
@@ -61,7 +61,7 @@ export class HttpClient {
     }
   }
 
-  /** Null where no answer came. */
+  /** Like `call`, but returns null if there is no response. */
   async tryCall(...args: Parameters<HttpClient['call']>): Promise<Answer | null> {
     try {
       return await this.call(...args)
@@ -76,7 +76,7 @@ export class HttpClient {
   }
 }
 
-/** The code of a problem body; null where the answer is none. */
+/** The `code` of a problem response, or null for any other response. */
 export function problemCode({ headers, body }: Answer): string | null {
   if (headers['content-type'] !== 'application/problem+json') return null
   const problem: unknown = JSON.parse(body.toString())

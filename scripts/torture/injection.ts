@@ -1,12 +1,17 @@
-// System calls of a running process that fail, or are slow, for as long as strace is attached to it. A call that fails so was never made:
-// what was to be written is not in the page cache either, so an acknowledgement that did not wait for it is seen after a mere kill.
-// Invariant: strace is gone when `end` resolves, or with this process; what it held goes on as it was.
+// Makes a running process's system calls fail or slow down by attaching strace to it. A failed call is never executed,
+// so its data does not reach the page cache. A plain kill is therefore enough to expose an acknowledgement that did not
+// wait for the write.
+//
+// strace exits when `end` is called or this process exits, and the traced process then continues normally.
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { readFileSync, rmSync } from 'node:fs'
 import { until } from './waiting.ts'
 
-/** How a log is written: with O_DSYNC, so that the call that writes is the call that syncs (`src/io/file-disk.ts`). Sockets use others. */
+/**
+ * The calls that write the WAL. It is opened with O_DSYNC, so they also sync it (`src/io/file-disk.ts`). Sockets use
+ * other calls and are not affected.
+ */
 export const WRITES = 'pwrite64,pwritev,pwritev2'
 export const SYNCS = 'fdatasync,fsync'
 const ATTACH_WITHIN_MS = 10_000
@@ -18,7 +23,7 @@ export class Injection {
   #ended = false
   readonly #onExit = (): void => void this.#strace.kill('SIGTERM')
 
-  /** `what` as `strace -e inject=` takes it behind the calls: `error=EIO`, `error=EIO:when=3`, `delay_enter=500ms`. */
+  /** `what` is the last part of `strace -e inject=`, such as `error=EIO`, `error=EIO:when=3` or `delay_enter=500ms`. */
   constructor(pid: number, calls: string, what: string, log: string) {
     this.#log = log
     const trace = ['-f', '-p', String(pid), '-o', log, '-e', `trace=${calls}`, '-e', `inject=${calls}:${what}`]
@@ -29,7 +34,7 @@ export class Injection {
     process.on('exit', this.#onExit)
   }
 
-  /** Attached, to all threads; throws where that is not possible. */
+  /** Waits until strace has attached to all threads. Throws if it cannot attach. */
   async attached(): Promise<this> {
     const isAttached = (): boolean => /Process \d+ attached/.test(this.#stderr)
     await until('strace is attached', () => isAttached() || this.#ended, ATTACH_WITHIN_MS, 5)
@@ -40,7 +45,7 @@ export class Injection {
     return this
   }
 
-  /** Calls that have failed or were slowed down. */
+  /** The number of calls that were failed or delayed so far. */
   get count(): number {
     try {
       return readFileSync(this.#log, 'utf8').split(/\((?:INJECTED|DELAYED)\)/).length - 1
@@ -49,7 +54,7 @@ export class Injection {
     }
   }
 
-  /** Lets go; resolves with the count. */
+  /** Detaches strace and returns the final count. */
   async end(): Promise<number> {
     this.#strace.kill('SIGTERM')
     await until('strace has ended', () => this.#ended, ATTACH_WITHIN_MS, 5)
@@ -60,10 +65,10 @@ export class Injection {
   }
 }
 
-/** Why calls cannot be made to fail here; null where they can. `log`: a file that may be written. */
+/** Returns why fault injection is unavailable on this machine, or null if it works. `log` is a scratch file. */
 export async function whyNoInjection(log: string): Promise<string | null> {
   if (process.platform !== 'linux') return 'this needs Linux'
-  if (spawnSync('strace', ['-V']).error) return 'there is no strace (Debian, Ubuntu: apt-get install strace)'
+  if (spawnSync('strace', ['-V']).error) return 'strace is not installed (Debian, Ubuntu: apt-get install strace)'
   const sleeper = spawn('sleep', ['60'], { stdio: 'ignore' })
   try {
     const injection = await new Injection(sleeper.pid ?? 0, SYNCS, 'error=EIO', log).attached()

@@ -1,4 +1,4 @@
-// Lists a bucket page by page as a client would, and loads one with `quorate import`. Decides nothing about what should be listed.
+// Helpers for the listing scenario: list a bucket page by page, and load a bucket with `quorate import`.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -14,7 +14,7 @@ export type Listed =
       readonly keys: readonly string[]
       readonly status: number
       readonly code: string | null
-      /** Where to go on; null where the answer named none. */
+      /** The cursor to resume from, or null if the error response had none. */
       readonly cursor: string | null
     }
 
@@ -22,7 +22,7 @@ export interface ListRequest {
   readonly bucket: string
   readonly limit?: number
   readonly cursor?: string | null
-  /** Before each page: through which node it is asked. */
+  /** Chooses the node for each page. */
   readonly through: () => NodeProcess
 }
 
@@ -51,7 +51,7 @@ export async function listAll(cluster: Cluster, request: ListRequest): Promise<L
   }
 }
 
-/** Runs `quorate import` through all nodes; throws when not every item was stored. */
+/** Runs `quorate import` against all nodes. Throws unless every item was stored. */
 export async function importFile(cluster: Cluster, file: string, bucket: string, keyTemplate: string): Promise<string> {
   const main = fileURLToPath(new URL('../../src/main.ts', import.meta.url))
   const urls = cluster.nodes.map(({ url }) => url).join(',')
@@ -75,6 +75,6 @@ export async function importFile(cluster: Cluster, file: string, bucket: string,
   child.stdout.on('data', (chunk: Buffer) => (reported += chunk.toString()))
   child.stderr.on('data', (chunk: Buffer) => (reported += chunk.toString()))
   await once(child, 'close')
-  if (child.exitCode !== 0) throw new Error(`import ended with ${child.exitCode}: ${reported}`)
+  if (child.exitCode !== 0) throw new Error(`import exited with ${child.exitCode}: ${reported}`)
   return reported.trim()
 }

@@ -1,39 +1,39 @@
-// What operators do to a cluster of three real nodes: two changes at a time, to their end. Whoever is killed meanwhile is started again by somebody
-// else. Decides who takes part and what is asked for. Invariant: three nodes are left, and nothing is under way.
+// Scripted operator actions ("plays") on a three-node cluster. Each play runs two membership changes concurrently and
+// ends with three members and no change in progress. A node may be killed during a play; the caller restarts it.
 
 import { CHANGED_WITHIN_MS, type Cluster } from './cluster.ts'
 import type { NodeProcess } from './node-process.ts'
 import { until } from './waiting.ts'
 
 export type Role = 'joiner' | 'leaver' | 'stayer'
-/** `observer`: is never killed. */
+/** The node that takes each role. The observer is never killed. */
 export type Cast = Readonly<Record<Role | 'observer', NodeProcess>>
 
 export interface Play {
   readonly name: string
-  /** Who may be killed and comes back. */
+  /** The roles whose node may be killed and restarted. */
   readonly roles: readonly Role[]
   carryOut(cluster: Cluster, cast: Cast): Promise<void>
 }
 
 const exchange: Play = {
-  name: 'one joins while one leaves',
+  name: 'one node joins and another leaves',
   roles: ['joiner', 'leaver', 'stayer'],
   async carryOut(cluster, { joiner, leaver, observer }) {
     cluster.nodes = cluster.nodes.filter((node) => node !== leaver)
     joiner.start()
     await taken(cluster, joiner, observer)
     const hasLeft = (): boolean => !leaver.running && leaver.exit?.signal !== 'SIGKILL'
-    // Who was killed when it was asked has perhaps not heard it.
+    // Repeat the request, because the node may be killed before it has recorded it.
     const isAsked = async (): Promise<boolean> => hasLeft() || (await ask(cluster, leaver, 'POST', 'leave'))
-    await until(`${leaver.name} is asked to leave`, isAsked, CHANGED_WITHIN_MS)
+    await until(`${leaver.name} accepts the request to leave`, isAsked, CHANGED_WITHIN_MS)
     await until(() => `${leaver.name} has left; its log ends:\n${leaver.logTail()}`, hasLeft, CHANGED_WITHIN_MS)
     await welcome(cluster, joiner)
   },
 }
 
 const replacement: Play = {
-  name: 'one takes the place of a dead one while another gets more weight',
+  name: 'a dead node is replaced and another changes weight',
   roles: ['joiner', 'stayer'],
   async carryOut(cluster, { joiner, leaver, stayer, observer }) {
     await giveUp(cluster, leaver, joiner, observer)
@@ -41,14 +41,14 @@ const replacement: Play = {
     await taken(cluster, joiner, observer)
     const weight = (await memberAt(cluster, observer, stayer.name))?.weight === 1 ? 2 : 1
     const isWeighed = (): Promise<boolean> => ask(cluster, observer, 'PATCH', `members/${stayer.name}`, { weight })
-    await until(`${stayer.name} gets another weight`, isWeighed, CHANGED_WITHIN_MS)
+    await until(`the weight of ${stayer.name} is changed`, isWeighed, CHANGED_WITHIN_MS)
     await welcome(cluster, joiner)
   },
 }
 
 export const PLAYS: readonly Play[] = [exchange, replacement]
 
-/** Kills it for good, and asks for the newcomer in its place. */
+/** Kills `dead` permanently and asks the cluster to replace it with `joiner`. */
 export async function giveUp(
   cluster: Cluster,
   dead: NodeProcess,
@@ -59,10 +59,10 @@ export async function giveUp(
   await dead.kill()
   const isMissed = async (): Promise<boolean> =>
     (await memberAt(cluster, observer, dead.name))?.status === 'unreachable'
-  await until(`${dead.name} is missed`, isMissed, CHANGED_WITHIN_MS)
+  await until(`${dead.name} is reported unreachable`, isMissed, CHANGED_WITHIN_MS)
   const replace = `members/${dead.name}/replace`
   const isAsked = (): Promise<boolean> => ask(cluster, observer, 'POST', replace, { with: joiner.name })
-  await until(`${dead.name} is to be replaced`, isAsked, CHANGED_WITHIN_MS)
+  await until(`the replacement of ${dead.name} is accepted`, isAsked, CHANGED_WITHIN_MS)
 }
 
 type MemberJson = NonNullable<Awaited<ReturnType<Cluster['members']>>>['members'][number]
@@ -73,12 +73,12 @@ async function memberAt(cluster: Cluster, node: NodeProcess, name: string): Prom
 
 function taken(cluster: Cluster, joiner: NodeProcess, observer: NodeProcess): Promise<void> {
   const isKnown = async (): Promise<boolean> => (await memberAt(cluster, observer, joiner.name)) !== undefined
-  return until(() => `${joiner.name} is taken in; its log ends:\n${joiner.logTail()}`, isKnown, CHANGED_WITHIN_MS)
+  return until(() => `${joiner.name} is admitted; its log ends:\n${joiner.logTail()}`, isKnown, CHANGED_WITHIN_MS)
 }
 
-/** It serves, and all is settled. */
+/** Waits until the joining node is ready, adds it to `cluster.nodes`, and waits for a stable membership. */
 export async function welcome(cluster: Cluster, joiner: NodeProcess): Promise<void> {
-  await until(`${joiner.name} serves`, () => joiner.running && joiner.reportedReady, CHANGED_WITHIN_MS)
+  await until(`${joiner.name} is ready`, () => joiner.running && joiner.reportedReady, CHANGED_WITHIN_MS)
   cluster.nodes = [...cluster.nodes, joiner]
   await cluster.untilStable()
 }

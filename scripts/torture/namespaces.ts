@@ -1,17 +1,19 @@
-// A network of its own for a cluster: every node in a network namespace, each on a link of its own to a router in yet another one, and
-// this process on a link to it too. What a node sends to another is dropped in the router, without a word to either, by a routing rule for
-// that pair in that direction; what clients send passes. Needs root and `ip`; leaves this machine's own network as it is but for one
-// device and one route. Invariant: namespaces and device are gone when this process ends, however it ends, but by SIGKILL.
+// A private network for a cluster, in which packets between nodes can be dropped. Each node runs in its own network
+// namespace, with a veth link to a router in another namespace. This process has a link to the router too. A blackhole
+// rule in the router silently drops one direction between a pair of nodes; client traffic always passes.
+//
+// This needs root and `ip`. It adds only one device and one route to the host's network. The device and the namespaces
+// are removed when this process exits, unless it is killed with SIGKILL.
 
 import { spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import type { Network } from './cluster.ts'
 
-/** 198.18.0.0/15 is for benchmarks of networks (RFC 2544): it is nobody's. */
+/** The number of /24 blocks in 198.18.0.0/15, which is reserved for network benchmarks (RFC 2544). */
 const BLOCKS = 512
 
 export class Namespaces implements Network {
-  /** Short enough for the name of a device. */
+  /** Kept short, because it is also used as a network device name. */
   readonly #name: string = `qt${randomBytes(3).toString('hex')}`
   readonly #block: string
   readonly #nodes: number
@@ -32,14 +34,14 @@ export class Namespaces implements Network {
 
   readonly hostOf = (node: number): string => `${this.#block}.${4 * node + 2}`
 
-  /** Where those in the namespaces reach this process. */
+  /** The address at which the nodes can reach this process. */
   get outside(): string {
     return `${this.#block}.254`
   }
 
   readonly startedBy = (node: number): readonly string[] => ['ip', 'netns', 'exec', `${this.#name}-${node}`]
 
-  /** From now on exactly these are dropped: what the first of a pair sends to the second. */
+  /** Drops all packets from the first node of each pair to the second. This replaces any earlier cuts. */
   cut(pairs: readonly (readonly [from: number, to: number])[]): void {
     const wanted = new Set(pairs.map(([from, to]) => `from ${this.hostOf(from)} to ${this.hostOf(to)} blackhole`))
     const changes = [
@@ -52,8 +54,8 @@ export class Namespaces implements Network {
   }
 
   /**
-   * From now on so many packets in a hundred are lost between nodes, by chance; none of the clients'. Returns how many were since the last
-   * time.
+   * Randomly drops this percentage of the packets between nodes, but no client packets. Returns the number of packets
+   * dropped since the previous call.
    */
   lose(percent: number): number {
     const clients = `${this.#block}.254`
@@ -103,7 +105,7 @@ export class Namespaces implements Network {
     ip(['-batch', '-'], [...here, `route add ${this.#block}.0/24 via ${there}`].join('\n'))
   }
 
-  /** Removing one end of a link, or the namespace that it is in, removes the other end, and routes over it. */
+  /** Deleting one end of a veth link, or its namespace, also deletes the other end and the routes that use it. */
   #remove(): void {
     const spaces = [this.#router, ...Array.from({ length: this.#nodes }, (_, node) => `${this.#name}-${node}`)]
     spawnSync('ip', ['link', 'del', this.#name], { stdio: 'ignore' })
@@ -111,7 +113,7 @@ export class Namespaces implements Network {
   }
 }
 
-/** Why a network of namespaces cannot be had here; null where it can. Tries all that a partition needs. */
+/** Returns why network namespaces are unavailable on this machine, or null if a trial partition works. */
 export function whyNoNamespaces(): string | null {
   if (process.platform !== 'linux') return 'this needs Linux'
   if (process.getuid?.() !== 0) return 'network namespaces need root'
@@ -127,7 +129,7 @@ export function whyNoNamespaces(): string | null {
   }
 }
 
-/** The same for lost packets. */
+/** Returns why random packet loss is unavailable on this machine, or null if it works. */
 export function whyNoLoss(): string | null {
   const why = whyNoNamespaces()
   if (why !== null) return why
@@ -158,11 +160,11 @@ function ip(args: readonly string[], input?: string): string {
   return run('ip', args, 'iproute2', input)
 }
 
-/** `from`: the package that it is in. */
+/** Runs a command. `from` is the Debian package that provides it, for the error message. */
 function run(command: string, args: readonly string[], from: string, input?: string): string {
   const { status, stdout, stderr, error } = spawnSync(command, args, { encoding: 'utf8', ...(input && { input }) })
   const where = `(Debian, Ubuntu: apt-get install ${from})`
   if (error !== undefined) throw new Error(`${command}: ${error.message} ${where}`)
-  if (status !== 0) throw new Error(`${command} ${args.join(' ')} ended with ${status}: ${stderr.trim()} ${where}`)
+  if (status !== 0) throw new Error(`${command} ${args.join(' ')} exited with ${status}: ${stderr.trim()} ${where}`)
   return stdout
 }

@@ -1,5 +1,5 @@
-// One node as a real process with a directory and ports that outlive it: started, killed, started again, its directory wiped.
-// Decides nothing about clusters. Invariant: a process that was started is dead when `end` resolves, and dies with its parent.
+// One node as a real process. Its data directory and ports stay the same across kills and restarts. The process runs
+// with `--with-parent`, so it exits when this process does.
 
 import { spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
@@ -16,7 +16,7 @@ export const MAIN: string = fileURLToPath(new URL('../../src/main.ts', import.me
 const READY_WITHIN_MS = 60_000
 const EXIT_WITHIN_MS = 60_000
 const POLL_MS = 20
-/** What this shell says of its own nodes is not for these. */
+/** The environment without `QUORATE_*` variables, so that the user's own settings do not affect test nodes. */
 export const WITHOUT_SETTINGS: NodeJS.ProcessEnv = Object.fromEntries(
   Object.entries(process.env).filter(([name]) => !name.startsWith('QUORATE_')),
 )
@@ -31,13 +31,16 @@ export interface NodePlan {
   readonly logFile: string
   /** The entry point to run; by default that of this working tree. */
   readonly main?: string
-  /** Where clients and nodes find it; without it the loopback. */
+  /** The address for clients and peers; by default 127.0.0.1. */
   readonly host?: string
-  /** What the process is started by, where that is not this process itself (`ip netns exec …`). It must become the process. */
+  /** A command prefix, such as `ip netns exec …`. It must exec the node, so that signals reach it. */
   readonly startedBy?: readonly string[]
-  /** More flags of the runtime. */
+  /** Extra Node.js flags. */
   readonly runtimeFlags?: readonly string[]
-  /** Until it turns to the others it gets only what time they leave, as if it had a machine of its own to start on. */
+  /**
+   * Runs the node at the lowest CPU priority until its client port opens. Its startup then takes no CPU time from the
+   * running nodes, as if it had its own machine.
+   */
   readonly startsAside?: boolean
 }
 
@@ -84,17 +87,17 @@ export class NodeProcess {
     return this.#isPaused
   }
 
-  /** Serves as far as is known: ready, and nothing was done to it that stops or ends it. */
+  /** Whether the node should be serving: it is ready, and has not been paused, signaled or asked to leave. */
   get isWell(): boolean {
     return this.running && this.reportedReady && !this.#isPaused && !this.#isEnding
   }
 
-  /** It is asked to go: from now on it may turn requests away. */
+  /** Marks the node as shutting down, so that it is allowed to reject requests. */
   mayEnd(): void {
     this.#isEnding = true
   }
 
-  /** Names the stretch of time since the last start or signal. */
+  /** Identifies the period since the last start or signal. This is unrelated to SWIM's incarnation number. */
   get incarnation(): string {
     return String(this.#incarnations)
   }
@@ -107,12 +110,12 @@ export class NodeProcess {
     return this.#run?.child.pid
   }
 
-  /** Has printed its ready line since it was last started. */
+  /** Whether the node has printed its ready line since it was last started. */
   get reportedReady(): boolean {
     return this.#run?.stdout.includes(`ready ${this.name} `) ?? false
   }
 
-  /** How the last run ended; null while it runs. */
+  /** How the last run exited, or null while it is running. */
   get exit(): Exit | null {
     return this.#run?.exit ?? null
   }
@@ -121,9 +124,9 @@ export class NodeProcess {
     return this.#run?.exited ?? Promise.resolve({ code: null, signal: null })
   }
 
-  /** Starts it; does not wait. */
+  /** Starts the process without waiting for it to be ready. */
   start(...moreArgs: string[]): void {
-    if (this.running) throw new Error(`${this.name} runs already`)
+    if (this.running) throw new Error(`${this.name} is already running`)
     const log = openSync(this.plan.logFile, 'a')
     const [command, ...args] = [
       ...(this.plan.startedBy ?? []),
@@ -141,7 +144,7 @@ export class NodeProcess {
       env: serverEnvironment(WITHOUT_SETTINGS),
     })
     closeSync(log)
-    // One that is paused would not notice that its parent has gone.
+    // Resume the node when this process exits, because a stopped node cannot notice that its parent is gone.
     const wake = (): void => void child.kill('SIGCONT')
     process.setMaxListeners(0).once('exit', wake)
     const exited = new Promise<Exit>((done) => {
@@ -156,15 +159,15 @@ export class NodeProcess {
     child.stdout?.on('data', (chunk: Buffer) => {
       run.stdout += chunk.toString()
     })
-    if (isAside) void this.#comesForward(run)
+    if (isAside) void this.#restorePriority(run)
     this.#run = run
     this.#newIncarnation()
     this.#isPaused = false
     this.#isEnding = false
   }
 
-  /** It has loaded what it needs, and turns to the others: from now on they wait for its answers. */
-  async #comesForward(run: Run): Promise<void> {
+  /** Restores normal priority once the client port opens, because from then on peers wait for this node's responses. */
+  async #restorePriority(run: Run): Promise<void> {
     while (run.exit === null && !(await accepts(this.host, this.plan.clientPort))) await delay(POLL_MS)
     if (run.exit === null) setPriorityOf(run.child.pid, constants.priority.PRIORITY_NORMAL)
   }
@@ -176,7 +179,8 @@ export class NodeProcess {
       withinMs,
       20,
     )
-    if (!this.reportedReady) throw new Error(`${this.name} ended before it was ready; its log ends:\n${this.logTail()}`)
+    if (!this.reportedReady)
+      throw new Error(`${this.name} exited before it was ready; its log ends:\n${this.logTail()}`)
   }
 
   signal(signal: NodeJS.Signals): void {
@@ -204,15 +208,15 @@ export class NodeProcess {
     this.#incarnationBeganAt = performance.now()
   }
 
-  /** SIGKILL, and gone. */
+  /** Sends SIGKILL and waits for the process to exit. */
   async kill(): Promise<Exit> {
     this.signal('SIGKILL')
     return this.exited
   }
 
-  /** Removes its directory; it must not run. */
+  /** Removes the data directory. The node must not be running. */
   wipe(): void {
-    if (this.running) throw new Error(`${this.name} still runs`)
+    if (this.running) throw new Error(`${this.name} is still running`)
     rmSync(this.plan.dir, { recursive: true, force: true })
   }
 
@@ -235,7 +239,10 @@ function accepts(host: string, port: number): Promise<boolean> {
     .finally(() => socket.destroy())
 }
 
-/** Of all its threads, which have priorities of their own on Linux. False: nothing was changed, since only root may take it back. */
+/**
+ * Sets the priority of every thread, because Linux keeps one per thread. Returns false and changes nothing unless this
+ * process is root on Linux, because only root can raise the priority again.
+ */
 function setPriorityOf(pid: number | undefined, priority: number): boolean {
   if (pid === undefined || process.platform !== 'linux' || process.getuid?.() !== 0) return false
   for (const thread of readdirSync(`/proc/${pid}/task`)) setPriority(Number(thread), priority)

@@ -1,5 +1,5 @@
-// Finds ports for a cluster on this machine, below the range from which the system takes ports of outgoing connections.
-// Invariant: what is returned was free a moment ago; who loses a race for it sees the node's own message.
+// Finds free loopback ports for a cluster, below the ephemeral port range. The ports are not reserved: if another
+// process takes one first, the node fails to start and reports why.
 
 import { createServer } from 'node:net'
 
@@ -12,7 +12,7 @@ export interface PortPair {
   readonly peer: number
 }
 
-/** Node i has client port base + 10·i and the next one for its peers, like `quorate dev`. */
+/** Node i gets client port base + 10·i and the next port for peers, as in `quorate dev`. */
 export async function freePorts(nodes: number): Promise<PortPair[]> {
   const base = await freeBasePort(nodes)
   return Array.from({ length: nodes }, (_, index) => ({ client: base + 10 * index, peer: base + 10 * index + 1 }))
@@ -21,7 +21,7 @@ export async function freePorts(nodes: number): Promise<PortPair[]> {
 export async function freeBasePort(nodes: number): Promise<number> {
   const span = 10 * nodes
   const places = Math.floor((HIGHEST - LOWEST) / span)
-  // Several suites look at the same time: each begins elsewhere.
+  // Start at a random position, because several test suites may be searching at once.
   const first = Math.floor(Math.random() * places)
   for (let place = 0; place < places; place++) {
     const base = LOWEST + ((first + place) % places) * span

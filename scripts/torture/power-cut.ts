@@ -1,6 +1,8 @@
-// File systems whose power can be cut: ext4 on loop devices, shut down by FS_IOC_SHUTDOWN without flushing the journal, and mounted
-// again. A killed process keeps its page cache, so only this shows an acknowledgement that came before its fsync.
-// Invariant: what was mounted is unmounted when this process ends, however it ends.
+// A disk that can simulate a power cut: ext4 on a loop device, shut down by FS_IOC_SHUTDOWN without flushing the
+// journal, and then remounted. The page cache survives a killed process, so only a power cut exposes a write that was
+// acknowledged before its fsync.
+//
+// The disk is unmounted when this process exits.
 
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, rmSync } from 'node:fs'
@@ -10,7 +12,7 @@ import { join } from 'node:path'
 const CUT =
   'open(my $d, "<", $ARGV[0]) or die $!; my $how = pack("L", 2); defined ioctl($d, 0x8004587d, $how) or die $!'
 const IMAGE_SIZE = '256M'
-/** Half a second lies between them. */
+/** The number of remount attempts, half a second apart. */
 const RESTORES_MAX = 100
 
 export class PowerCutDisk {
@@ -32,21 +34,24 @@ export class PowerCutDisk {
     run('mount', '-o', 'loop', this.#image, this.mountPoint)
   }
 
-  /** From here on nothing reaches the disk, and what was not synced before is gone. */
+  /** Cuts the power: unsynced data is lost, and no later write reaches the disk. */
   cut(): void {
     run('perl', '-e', CUT, this.mountPoint)
   }
 
   /**
-   * The power is back; nobody may have files open. Whoever began a mount namespace meanwhile (a test with network namespaces, say) has this
-   * mount in it as well, and until that has ended it is the same file system, without power.
+   * Restores the power by remounting. No process may have files open on the disk.
+   *
+   * A mount namespace created in the meantime (by a test that uses network namespaces, for example) holds a copy of the
+   * mount. Until that namespace is gone, remounting yields the same shut-down file system, so this retries.
    */
   restore(): void {
     for (let attempt = 1; ; attempt++) {
       run('umount', this.mountPoint)
       this.mount()
       if (spawnSync('touch', [this.mountPoint]).status === 0) return
-      if (attempt === RESTORES_MAX) throw new Error(`${this.mountPoint} has no power: somebody else has it mounted`)
+      if (attempt === RESTORES_MAX)
+        throw new Error(`${this.mountPoint} is still shut down, because another mount namespace holds it`)
       spawnSync('sleep', ['0.5'])
     }
   }
@@ -59,12 +64,12 @@ export class PowerCutDisk {
 
   #unmount(): void {
     spawnSync('umount', ['-l', this.mountPoint])
-    // Where it is mounted still this fails, and takes nothing with it.
+    // Use rmdir, which fails harmlessly if the disk is still mounted.
     spawnSync('rmdir', [this.mountPoint])
   }
 }
 
-/** Why power cannot be cut here; null where it can. */
+/** Returns why power cuts are unavailable on this machine, or null if they work. */
 export function whyNoPowerCut(folder: string): string | null {
   if (process.platform !== 'linux') return 'this needs Linux'
   if (process.getuid?.() !== 0) return 'mounting needs root'
@@ -84,5 +89,5 @@ export function whyNoPowerCut(folder: string): string | null {
 function run(command: string, ...args: readonly string[]): void {
   const { status, stderr, error } = spawnSync(command, args, { encoding: 'utf8' })
   if (error !== undefined) throw new Error(`${command}: ${error.message}`)
-  if (status !== 0) throw new Error(`${command} ended with ${status}: ${stderr.trim()}`)
+  if (status !== 0) throw new Error(`${command} exited with ${status}: ${stderr.trim()}`)
 }

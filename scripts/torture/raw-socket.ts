@@ -1,17 +1,17 @@
-// Bytes on a socket, as no well-behaved client would send them. Knows neither HTTP nor frames.
+// Raw socket helpers for sending malformed input that an ordinary HTTP client would refuse to send.
 
 import { createConnection, type Socket } from 'node:net'
 
 export interface RawOptions {
-  /** Waits so long for the other side to close, then closes itself. */
+  /** How long to wait for the server to close the connection before closing it from this side. */
   readonly waitMs?: number
-  /** Resolves as soon as the answer holds a whole HTTP response's head and as many bytes as it announces. */
+  /** Whether to resolve as soon as a complete HTTP response has arrived. */
   readonly untilResponse?: boolean
 }
 
 const WAIT_MS = 5000
 
-/** Sends the pieces one after the other and resolves with everything that came back. Never rejects. */
+/** Sends the pieces in order and resolves with all bytes received. Never rejects. */
 export function exchange(
   port: number,
   pieces: readonly (Buffer | string)[],
@@ -20,16 +20,16 @@ export function exchange(
   const { waitMs = WAIT_MS, untilResponse = false } = options
   return new Promise((resolve) => {
     const socket = createConnection(port, '127.0.0.1')
-    const heard: Buffer[] = []
+    const received: Buffer[] = []
     const end = (): void => {
       clearTimeout(timer)
       socket.destroy()
-      resolve(Buffer.concat(heard))
+      resolve(Buffer.concat(received))
     }
     const timer = setTimeout(end, waitMs)
     socket.on('data', (data: Buffer) => {
-      heard.push(data)
-      if (untilResponse && isWhole(Buffer.concat(heard))) end()
+      received.push(data)
+      if (untilResponse && isWhole(Buffer.concat(received))) end()
     })
     socket.on('error', end)
     socket.on('close', end)
@@ -49,7 +49,7 @@ function isWhole(bytes: Buffer): boolean {
 }
 
 export interface RawResponse {
-  /** 0: no response at all. */
+  /** The HTTP status, or 0 if there was no response. */
   readonly status: number
   readonly headers: ReadonlyMap<string, string>
   readonly body: string
@@ -69,7 +69,7 @@ export function parseResponse(bytes: Buffer): RawResponse {
   return { status: Number(status), headers, body: bytes.toString('utf8', end + 4) }
 }
 
-/** Opens connections and keeps them, silent or after saying `first`. */
+/** Opens `count` connections, sends `first` on each unless it is null, and keeps them open until released. */
 export async function hold(port: number, count: number, first: string | null): Promise<{ release(): void }> {
   const sockets: Socket[] = []
   for (let opened = 0; opened < count; opened += 200) {

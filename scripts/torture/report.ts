@@ -1,23 +1,23 @@
-// The table at the end of a run: what each story injected, what became of its writes, how it healed, what was skipped and why.
-// Decides nothing. Invariant: every story that was asked for has a row.
+// The summary table at the end of a run. It has one row per scenario, with the faults injected, write outcomes,
+// convergence times, violations and skipped parts.
 
 import Table from 'cli-table3'
 import type { Convergence, Verdict } from './verdict.ts'
 
 export interface Row {
   readonly name: string
-  /** What broke it off, where it came to no verdict. */
+  /** The verdict, or the error message if the scenario was aborted. */
   readonly verdict: Verdict | string
   readonly seconds: number
 }
 
-const HEAD = ['story', 'injected', 'writes: acknowledged, failed, unknown', 'sloppy puts', 'healed', 'found', 's']
+const HEAD = ['scenario', 'injected', 'writes: acknowledged, failed, unknown', 'sloppy puts', 'converged', 'found', 's']
 const WIDTHS = [13, 36, 16, 15, 22, 26, 6]
 
 export function tableOf(rows: readonly Row[]): string {
   const table = new Table({ head: HEAD, colWidths: WIDTHS, wordWrap: true, style: { head: [], border: [] } })
   for (const { name, verdict, seconds } of rows) {
-    const cells = typeof verdict === 'string' ? ['', '', '', '', `broke off: ${verdict}`] : cellsOf(verdict)
+    const cells = typeof verdict === 'string' ? ['', '', '', '', `aborted: ${verdict}`] : cellsOf(verdict)
     table.push([name, ...cells, seconds.toFixed(0)])
   }
   return table.toString()
@@ -43,7 +43,7 @@ function repaired(all: readonly Convergence[]): string {
     : all.map(({ keys, seconds }) => `${keys} keys: ${seconds.toFixed(1)} s`).join('\n')
 }
 
-/** With as many digits as the number of requests bears. */
+/** Formats the success rate of sloppy puts, or returns an empty string if none were sent. */
 export function sloppyRate({ sloppy: { sent, acknowledged } }: Verdict): string {
   return sent === 0 ? '' : `${((100 * acknowledged) / sent).toFixed(3)} % of ${sent}`
 }

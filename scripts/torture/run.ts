@@ -1,6 +1,5 @@
-// `npm run torture -- <story> [--cycles N] [--seconds N] [--short] [--seed N]`: runs one story, or all of them, against real processes and
-// prints what it found, at the end in a table. Invariant: exit status 0 only when nothing was violated; interrupted, it takes its
-// processes along.
+// The entry point of `npm run torture`. Runs the chosen scenarios against real processes and prints their results. The
+// exit status is 0 only if no guarantee was violated.
 
 import { randomInt } from 'node:crypto'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
@@ -28,7 +27,7 @@ import type { Scenario } from './verdict.ts'
 interface Entry {
   readonly scenario: Scenario
   readonly seconds: number
-  /** Of each kind of fault that the story injects; 0: it has no count, or an end of its own. */
+  /** The default number of faults of each kind, or 0 if the scenario does not count faults. */
   readonly cycles: number
   readonly shortCycles?: number
 }
@@ -56,14 +55,14 @@ const SCENARIOS: ReadonlyMap<string, Entry> = new Map([
 const counted = (): string =>
   [...SCENARIOS].flatMap(([name, { cycles }]) => (cycles > 0 ? [`${name} ${cycles}`] : [])).join(', ')
 
-const USAGE = `torture [story…] [--cycles N] [--seconds N] [--short] [--seed N] [--without-fsync]
+const USAGE = `torture [scenario…] [--cycles N] [--seconds N] [--short] [--seed N] [--without-fsync]
 
-  story        ${[...SCENARIOS.keys()].join(', ')}, or all (the default)
-  --cycles N   how many faults of each kind, in the stories that count them (${counted()})
-  --seconds N  how long the others go on that have no end of their own; of those that count, instead of their number
-  --short      a few seconds of each
-  --without-fsync  of power only that a copy of the sources without fsync is caught
-  --seed N     makes the choices of the run that printed N
+  scenario         ${[...SCENARIOS.keys()].join(', ')}, or all (the default)
+  --cycles N       faults of each kind, for scenarios that count faults (defaults: ${counted()})
+  --seconds N      duration of timed scenarios; kill, partition, pause and power use it instead of their default count
+  --short          run each scenario for a few seconds
+  --without-fsync  in the power scenario, only check that a build without fsync is caught
+  --seed N         repeat the random choices of the run that printed this seed
 `
 
 const { values, positionals } = readArguments(
@@ -91,10 +90,10 @@ const seed = values.seed === undefined ? randomInt(2 ** 31) : wholeNumber('seed'
 const names = positionals.length === 0 || positionals[0] === 'all' ? [...SCENARIOS.keys()] : positionals
 const unknown = names.filter((name) => !SCENARIOS.has(name))
 if (unknown.length > 0) {
-  console.error(`no story ${unknown.join(', ')}; there are: ${[...SCENARIOS.keys()].join(', ')}, all`)
+  console.error(`unknown scenario ${unknown.join(', ')}; choose from: ${[...SCENARIOS.keys()].join(', ')}, all`)
   process.exit(2)
 }
-// The nodes end with their parent: their channel closes.
+// Exiting closes the IPC channels, which makes the nodes exit too.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130))
 
 let violated = 0
@@ -114,7 +113,8 @@ for (const name of names) {
     const scenario = values['without-fsync'] && name === 'power' ? powerWithoutFsync : entry.scenario
     const verdict = await scenario({ seconds, cycles, short: values.short, random, printStatus })
     for (const [metric, value] of Object.entries(verdict.metrics)) console.log(`  ${metric}: ${value}`)
-    if (verdict.sloppy.sent > 0) console.log(`  sloppy puts through nodes that reached W nodes: ${sloppyRate(verdict)}`)
+    if (verdict.sloppy.sent > 0)
+      console.log(`  sloppy puts on coordinators that could reach W nodes: ${sloppyRate(verdict)}`)
     for (const [what, why] of Object.entries(verdict.skipped)) console.log(`  skipped ${what}: ${why}`)
     for (const violation of verdict.violations) console.log(`  VIOLATED ${violation}`)
     violated += verdict.violated
@@ -123,9 +123,9 @@ for (const name of names) {
   } catch (error) {
     violated++
     rows.push({ name, verdict: error instanceof Error ? error.message : String(error), seconds: secondsSoFar() })
-    printStatus(`${name}: broke off: ${error instanceof Error ? error.stack : String(error)}`)
+    printStatus(`${name}: aborted: ${error instanceof Error ? error.stack : String(error)}`)
   }
 }
 console.log(tableOf(rows))
-// A story that broke off may have left clients that ask on and on.
+// Exit explicitly, because an aborted scenario may have left clients running.
 process.exit(violated === 0 ? 0 : 1)

@@ -1,5 +1,5 @@
-// A small file system that can be filled to the last byte and emptied again: a tmpfs, and a file in it that is nobody's. Knows nothing of nodes.
-// Invariant: what was mounted is unmounted when this process ends, however it ends, but by SIGKILL.
+// A small tmpfs that can be filled completely with a ballast file and freed again. It is unmounted when this process
+// exits, unless the process is killed with SIGKILL.
 
 import { spawnSync } from 'node:child_process'
 import { closeSync, mkdirSync, openSync, rmSync, statfsSync, writeSync } from 'node:fs'
@@ -11,7 +11,7 @@ export class SmallDisk {
   readonly mountPoint: string
   readonly #onExit = (): void => this.#unmount()
 
-  /** `size` as mount takes it. */
+  /** `size` has the syntax of the tmpfs mount option, such as `64m`. */
   constructor(folder: string, name: string, size: string) {
     this.mountPoint = join(folder, `${name}-disk`)
     mkdirSync(this.mountPoint)
@@ -26,7 +26,7 @@ export class SmallDisk {
     process.on('exit', this.#onExit)
   }
 
-  /** Takes every byte that is left. */
+  /** Uses up all remaining space. */
   fill(): void {
     const file = openSync(this.#ballast, 'a')
     try {
@@ -63,12 +63,12 @@ export class SmallDisk {
 
   #unmount(): void {
     spawnSync('umount', ['-l', this.mountPoint])
-    // Where it is mounted still this fails, and takes nothing with it.
+    // Use rmdir, which fails harmlessly if the disk is still mounted.
     spawnSync('rmdir', [this.mountPoint])
   }
 }
 
-/** Why a small disk cannot be had here; null where it can. */
+/** Returns why a tmpfs cannot be mounted on this machine, or null if it can. */
 export function whyNoSmallDisk(folder: string): string | null {
   try {
     new SmallDisk(folder, 'probe', '1m').remove()

@@ -1,12 +1,13 @@
-// Whether this machine kept a process from running: then it was silent indeed, and others who say so are right. By the kernel's own account of
-// how long the process was ready and had to wait (Linux; elsewhere nobody is ever excused). Decides nothing about nodes.
+// Detects CPU starvation of a process, from the run-queue wait time in `/proc/<pid>/schedstat`. A starved node really
+// is silent, so a peer that reports it as unreachable has not raised a false alarm. On other systems than Linux, no
+// process counts as starved.
 
 import { readFileSync } from 'node:fs'
 
-/** Somebody who waits for most of a failure time-out cannot answer within it. */
+/** A process is starved if it waits `WAITED_MS` for a CPU within this window, which is most of a failure timeout. */
 const WINDOW_MS = 2500
 const WAITED_MS = 1500
-/** Until all links are up again and everybody says so. */
+/** How long starvation counts as recent: enough for links to reconnect and all nodes to report it. */
 const FOLLOWS_MS = 10_000
 
 interface Sample {
@@ -18,7 +19,7 @@ export class Starvation {
   readonly #samples = new Map<number, Sample[]>()
   readonly #starvedAt = new Map<number, number>()
 
-  /** To be called several times a second. */
+  /** Takes a sample. Call it several times a second. */
   poll(pid: number): void {
     const now = performance.now()
     const samples = (this.#samples.get(pid) ?? []).filter(({ at }) => now - at <= WINDOW_MS)

@@ -1,6 +1,6 @@
-// Runs inside a node, before anything of it (`node --import`): writes down each durable step that the node takes when members come and go, and
-// kills the process at the one that is asked for. So the sources know nothing of being killed, and the moment is exact. Invariant: `before`,
-// nothing of the step is on disk; `after`, it is, and nobody who waits for that has heard of it.
+// Preloaded into a node with `node --import`. It wraps the storage methods to log each durable step of a membership
+// change, and kills the process at the step that the scenario orders. This hits the exact moment without test hooks in
+// the production code. `durable-steps.ts` is the scenario's side.
 
 import { appendFileSync, readFileSync } from 'node:fs'
 import { MemberTable } from '../../src/core/membership/member-table.ts'
@@ -9,13 +9,13 @@ import { Storage } from '../../src/storage/storage.ts'
 import { factStep, tableStep } from './step-names.ts'
 
 const { searchParams } = new URL(import.meta.url)
-/** A line for each step: `<name>`. */
+/** The file to which each step's name is appended, one per line. */
 const steps = searchParams.get('steps') ?? ''
-/** `<moment> <count> <name>`: at which step, and at how manieth of that name from then on. */
+/** The file with the kill order, `<moment> <count> <name>`. Occurrences are counted from when the order changes. */
 const order = searchParams.get('order') ?? ''
 const self = searchParams.get('name') ?? ''
 
-/** How often each name has come since the order was given. */
+/** The occurrences of each step since the current order was given. */
 let counts = new Map<string, number>()
 let given = ''
 
@@ -29,7 +29,7 @@ function take<T>(step: string | null, change: () => T, storage: Storage): T {
   appendFileSync(steps, `${step}\n`)
   if (now === `before ${count} ${step}`) die()
   const done = change()
-  // The first to wait for it, so it is the first to hear.
+  // This is the first waiter for the fsync, so the process dies before any other code learns that the step is durable.
   if (now === `after ${count} ${step}`) storage.synced(storage.lastLsn).then(die, die)
   return done
 }
@@ -45,20 +45,20 @@ Storage.prototype.setCatalog = function (this: Storage, name, bytes) {
   return take(step, () => setCatalog.call(this, name, bytes), this)
 }
 Storage.prototype.joinClock = function (this: Storage, partition, clock) {
-  return take('a partition is exchanged', () => joinClock.call(this, partition, clock), this)
+  return take('a partition is synced', () => joinClock.call(this, partition, clock), this)
 }
 Storage.prototype.forgetClock = function (this: Storage, partition) {
-  return take("a partition's clock goes", () => forgetClock.call(this, partition), this)
+  return take("a partition's clock is dropped", () => forgetClock.call(this, partition), this)
 }
 
-// Hints do not know their storage; a node has one.
+// A `HintStore` does not expose its storage, so capture the node's only `Storage` when it opens.
 let opened: Storage | null = null
 const { open } = Storage
 Storage.open = async (options): Promise<Storage> => (opened = await open.call(Storage, options))
 const { handOn } = HintStore.prototype
 HintStore.prototype.handOn = function (this: HintStore, hint, targets) {
   const change = (): boolean => handOn.call(this, hint, targets)
-  return opened === null || targets.length === 0 ? change() : take('a hint is handed on', change, opened)
+  return opened === null || targets.length === 0 ? change() : take('a hint is reassigned', change, opened)
 }
 
 function membersStep(before: Uint8Array | undefined, after: Uint8Array): string | null {

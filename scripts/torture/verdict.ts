@@ -1,50 +1,53 @@
-// What a story found: violations of guarantees, what was injected, and figures. Decides nothing. Invariant: a violation is never lost,
-// though only the first ones keep their words.
+// The options and the result of a scenario: violations, injected faults and metrics. Every violation is counted, but
+// only the first messages are kept.
 
 import type { SeededRandom } from '../../src/simulator/seeded-random.ts'
 
 export interface ScenarioOptions {
-  /** How long the story's load and faults last, where it is not counted in cycles. */
+  /** The duration of the load and faults, if the scenario is not limited by `cycles`. */
   readonly seconds: number
-  /** How many faults of each kind; 0: as many as the time allows. */
+  /** The number of faults of each kind, or 0 to inject faults until `seconds` have passed. */
   readonly cycles: number
-  /** Seconds-long form, for the integration tests. */
+  /** Whether to run the short form that the integration tests use. */
   readonly short: boolean
-  /** All that is left to chance, one fork for each who chooses. The same seed chooses alike; processes still race as they like. */
+  /**
+   * The source of all random choices; each user takes its own fork. A seed repeats the choices, but not the timing of
+   * the processes.
+   */
   readonly random: SeededRandom
   readonly printStatus: (line: string) => void
 }
 
 export type Scenario = (options: ScenarioOptions) => Promise<Verdict>
 
-/** How the healing of what differed went. */
+/** One convergence after faults: the number of divergent keys and the time to repair them. */
 export interface Convergence {
   readonly keys: number
   readonly seconds: number
 }
 
-const WORDS_MAX = 50
+const MESSAGES_MAX = 50
 
 export class Verdict {
-  readonly #words: string[] = []
+  readonly #messages: string[] = []
   #violations = 0
   readonly metrics: Record<string, number | string> = {}
-  /** Faults by kind. */
+  /** The number of injected faults of each kind. */
   readonly injected: Record<string, number> = {}
-  /** What could not be done on this system, and why. */
+  /** The parts that could not run on this system, each with its reason. */
   readonly skipped: Record<string, string> = {}
-  /** Writes by what became of them, each once however often it was sent. */
+  /** The number of writes with each outcome. Retries of a write count once. */
   readonly writes: Record<'acknowledged' | 'failed' | 'unknown', number> = { acknowledged: 0, failed: 0, unknown: 0 }
-  /** Sloppy puts sent through nodes that reached W nodes until they answered. */
+  /** Sloppy puts whose coordinator could reach W nodes for the whole request. */
   readonly sloppy: Record<'sent' | 'acknowledged', number> = { sent: 0, acknowledged: 0 }
   readonly convergences: Convergence[] = []
 
   violate(what: string): void {
     this.#violations++
-    if (this.#words.length < WORDS_MAX) this.#words.push(what)
+    if (this.#messages.length < MESSAGES_MAX) this.#messages.push(what)
   }
 
-  /** Notes a violation unless `holds`. */
+  /** Records the violation `what` unless `holds` is true. */
   hold(holds: boolean, what: string): boolean {
     if (!holds) this.violate(what)
     return holds
@@ -55,7 +58,7 @@ export class Verdict {
     this.metrics[metric] = (typeof before === 'number' ? before : 0) + by
   }
 
-  /** A fault was injected. */
+  /** Counts an injected fault. */
   inject(fault: string): void {
     this.injected[fault] = (this.injected[fault] ?? 0) + 1
   }
@@ -70,6 +73,6 @@ export class Verdict {
   }
 
   get violations(): readonly string[] {
-    return this.#words
+    return this.#messages
   }
 }

@@ -1,10 +1,13 @@
-// Waits for conditions of real processes. Invariant: never waits a fixed time for something to have happened.
+// Helpers for waiting on real processes by polling a condition instead of sleeping for a fixed time.
 
 import { setTimeout as delay } from 'node:timers/promises'
 
 const POLL_MS = 50
 
-/** `what` says, when it is asked for, what was waited for and how far it came. */
+/**
+ * Polls until `holds` is true, or throws on timeout. `what` describes the condition for the error message; pass a
+ * function to include the latest state.
+ */
 export async function until(
   what: string | (() => string),
   holds: () => boolean | Promise<boolean>,
@@ -14,13 +17,13 @@ export async function until(
   const giveUpAt = performance.now() + withinMs
   while (!(await holds())) {
     if (performance.now() > giveUpAt) {
-      throw new Error(`not within ${withinMs} ms: ${typeof what === 'string' ? what : what()}`)
+      throw new Error(`timed out after ${withinMs} ms waiting until ${typeof what === 'string' ? what : what()}`)
     }
     await delay(pollMs)
   }
 }
 
-/** Resolves with what came, or with null when it did not come in time. */
+/** Resolves with the promise's value, or with null after `ms` milliseconds. */
 export async function within<T>(ms: number, promise: Promise<T>): Promise<T | null> {
   const abort = new AbortController()
   const tooLate = delay(ms, null, { signal: abort.signal }).catch(() => null)

@@ -1,5 +1,5 @@
-// The clients of a torture run: blind writers, one-client chains that carry their context, several clients that read, merge and write
-// the same keys, idempotent writers, readers. Each books what it does; decides only what to do next. All stop when they are told to.
+// The mixed workload of a torture run: blind writers, single-client chains that pass their context along, clients that
+// read, merge and write shared keys, idempotent writers, and readers. All of them use the audited client.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { AuditedClient, Done } from './audited-client.ts'
@@ -12,20 +12,20 @@ const RETRIES_MAX = 60
 let workloads = 0
 
 export interface WorkloadOptions {
-  /** Of each kind of client. */
+  /** The number of clients of each kind. */
   readonly clients: number
-  /** A pause between one client's operations, so that small machines have time for the nodes. */
+  /** The pause between a client's operations, which leaves CPU time for the nodes on small machines. */
   readonly paceMs: number
 }
 
 export class Workload {
   readonly #client: AuditedClient
   readonly #options: WorkloadOptions
-  /** Keys of one workload are never another one's: its clients would not know what was written before. */
+  /** Makes keys unique to this workload, because its clients have no contexts for an earlier workload's writes. */
   readonly #run: number = ++workloads
   #stopping = false
   #work: Promise<unknown> = Promise.resolve()
-  /** Keys written lately, for readers. */
+  /** Recently written keys, from which the readers choose. */
   readonly #recent: string[] = []
 
   constructor(client: AuditedClient, options: WorkloadOptions) {
@@ -42,7 +42,7 @@ export class Workload {
         ),
       ),
     )
-    // Whoever waits for the end sees the failure.
+    // Avoid an unhandled rejection. `end` rethrows the failure.
     this.#work.catch(() => {})
   }
 
@@ -60,7 +60,9 @@ export class Workload {
     }
   }
 
-  /** One client that carries its context never sees siblings, as long as every write of it was answered. */
+  /**
+   * A single client that always sends its last context must never see siblings while all its writes are acknowledged.
+   */
   async #chain(name: string): Promise<void> {
     const { audit, verdict } = this.#client
     for (let round = 0; !this.#stopping; round++) {
@@ -71,7 +73,7 @@ export class Workload {
         const isTombstone = i % 10 === 9
         const write = audit.begin(key, isTombstone ? 'delete' : 'put', saw)
         const done: Done = await this.#client.write(write, { context, sloppy: i % 3 !== 0 })
-        // From here on nobody knows whether it is a chain still.
+        // The write may or may not have been applied, so siblings are now possible. Move on to a new key.
         if (done.outcome !== 'acknowledged') break
         verdict.hold(done.siblings <= 1, `${key}: a chain's put saw ${done.siblings} siblings`)
         context = done.context ?? context
@@ -106,7 +108,7 @@ export class Workload {
     }
   }
 
-  /** Sends each write again, through whichever node, until it is acknowledged; now and then once more after that. */
+  /** Retries each write on random nodes until it is acknowledged, and sends every third write once more after that. */
   async #idempotent(name: string): Promise<void> {
     const { audit } = this.#client
     for (let count = 0; !this.#stopping; count++) {
@@ -136,7 +138,10 @@ export class Workload {
     return key
   }
 
-  /** While nobody serves, refusals teach nothing, and take the time that nodes need to start. */
+  /**
+   * Pauses between operations, and for as long as no node is serving. Requests would test nothing then, and would take
+   * CPU time from the starting nodes.
+   */
   async #pause(): Promise<void> {
     do await delay(this.#options.paceMs)
     while (!this.#stopping && this.#client.cluster.serving.length === 0)

@@ -1,12 +1,12 @@
-// Keep-alive connections to nodes that come and go: one request at a time on each, opened when they are needed. Knows nothing of what is asked.
-// Invariant: a connection that broke, or whose answer came too late, is never used again.
+// A pool of keep-alive connections to a changing set of nodes. Connections open on demand and carry one request at a
+// time. A connection that breaks or times out is never reused.
 
 import { type Answer, HttpConnection } from '../../bench/quorum/http-connection.ts'
 
 export class Connections {
   readonly #idle = new Map<number, HttpConnection[]>()
 
-  /** Rejects where no answer came: `isSent` tells whether the request may have arrived. */
+  /** Sends a request. Rejects with `NoAnswer`, whose `isSent` says whether the request may have reached the node. */
   async ask(port: number, head: string, body: Buffer | null, withinMs: number): Promise<Answer> {
     const connection = this.#takeIdle(port) ?? (await this.#open(port))
     return new Promise((resolve, reject) => {

@@ -1,26 +1,33 @@
-// How long requests took, in windows of two seconds, so that what a busy machine does to one of them does not decide. Decides what counts as
-// unnoticed, and what as an outage. Invariant: a request belongs to the window in which it was due.
+// Request latencies, and the limits that they must meet during a membership change. Latencies are kept in two-second
+// windows, so that one window disturbed by a busy machine does not decide the result. A request belongs to the window
+// in which it was scheduled.
 
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks'
 import { median } from '../../bench/parts/metrics.ts'
 
 const WINDOW_MS = 2000
-/** A window with fewer has no 99th percentile. */
+/** A window with fewer requests has no meaningful p99. */
 const REQUESTS_LEAST = 100
 const TIMES_MAX = 2
 const MORE_MS_MAX = 10
-/** So many windows, or up to twice as many, are a span: in a longer one a second without answers would be less than one request in a hundred. */
+/**
+ * A span has between this many and twice as many windows. In a longer span, a one-second outage would delay fewer than
+ * 1 % of the requests and not show in the p99.
+ */
 const SPAN_WINDOWS = 10
-/** Of a span with a second without answers it is 600 at least. */
+/** The limit for a span's p99. A one-second outage raises the p99 to at least 600 ms. */
 export const SPAN_P99_MS_MAX = 500
-/** Nodes take another one for dead after two seconds of silence, and ask others at once: who waits a second longer has met an outage. */
+/**
+ * The limit for any one request. Nodes declare a silent peer down after two seconds and then use other replicas at
+ * once, so a request that takes a second longer than that indicates an outage.
+ */
 export const LONGEST_MS_MAX = 3000
 
 export interface Stretch {
-  /** Median of the windows, and the worst of them. */
+  /** The median of the windows' p99 values. `worstP99Ms` is their maximum. */
   readonly p99Ms: number
   readonly worstP99Ms: number
-  /** Of all requests, in the worst span. */
+  /** The p99 over all requests of the worst span. */
   readonly spanP99Ms: number
   readonly maxMs: number
 }
@@ -35,7 +42,10 @@ export class Latencies {
     histogram.record(Math.max(1, Math.round(tookMs * 1000)))
   }
 
-  /** Between two times. The median is of windows that lie wholly between them where there are any; nobody who waited long is left out. */
+  /**
+   * Summarizes the latencies between two times. The median uses only the windows that lie wholly in the interval, if
+   * there are any. The span p99 and the maximum use every overlapping window, so that no slow request is left out.
+   */
   between(from: number, to: number): Stretch {
     const first = Math.ceil(from / WINDOW_MS)
     const last = Math.max(first, Math.floor(to / WINDOW_MS) - 1)
@@ -57,7 +67,7 @@ export class Latencies {
   }
 }
 
-/** All of them, in equal parts. */
+/** Merges the windows into spans of equal length. */
 function spansOf(windows: readonly RecordableHistogram[]): RecordableHistogram[] {
   const count = Math.max(1, Math.floor(windows.length / SPAN_WINDOWS))
   return Array.from({ length: count }, (_, index) => {

@@ -1,5 +1,7 @@
-// The audit of a steady load, small enough for a million requests: each key has one writer at a time, whose writes are numbered. Decides what a
-// read may show. Knows nothing of HTTP. Invariant: a write's number is in here before its request leaves.
+// A compact audit log for the steady load, small enough for millions of requests. Each key has one writer at a time and
+// its writes are numbered, so a few counters per key are enough to check a read.
+//
+// A write's number is logged before its request is sent.
 
 export type Fate = 'acknowledged' | 'failed' | 'unknown'
 
@@ -8,7 +10,7 @@ export class Ledger {
   readonly tally: Record<Fate, number> = { acknowledged: 0, failed: 0, unknown: 0 }
   readonly #sent: Uint32Array
   readonly #acknowledged: Uint32Array
-  /** What strict reads must show, or something later. */
+  /** For each key, the lowest write number that a strict read may return. */
   readonly #fresh: Uint32Array
   readonly #isBusy: Uint8Array
   readonly #unsure = new Set<number>()
@@ -23,7 +25,7 @@ export class Ledger {
     this.#contexts = new Array<string | null>(keys).fill(null)
   }
 
-  /** This key, or the next that nobody writes; null: all are being written. */
+  /** Returns this key or the next one with no write in progress, or null if all keys are being written. */
   free(key: number): number | null {
     for (let step = 0; step < this.keys; step++) {
       const free = (key + step) % this.keys
@@ -32,7 +34,7 @@ export class Ledger {
     return null
   }
 
-  /** The number of the write that begins, and what its writer knows. */
+  /** Starts a write. Returns its number and the context to send with it. */
   begin(key: number): { readonly number: number; readonly context: string | null } {
     this.#isBusy[key] = 1
     const number = (this.#sent[key] ?? 0) + 1
@@ -50,24 +52,27 @@ export class Ledger {
     if (isStrict) this.#fresh[key] = number
   }
 
-  /** Of some write nobody knows what became of it. */
+  /** Whether any write to this key had an unknown outcome. */
   isUnsure(key: number): boolean {
     return this.#unsure.has(key)
   }
 
-  /** To be taken before a read leaves. */
+  /** The lowest write number that a strict read may return. Call this before sending the read. */
   freshNow(key: number): number {
     return this.#fresh[key] ?? 0
   }
 
-  /** What is wrong with a strict read that began when `wanted` was fresh and shows `number`, 0 for nothing; null: it is right. */
+  /**
+   * Checks a strict read that returned write `number` (0 for not found). `wanted` is the result of `freshNow` before
+   * the read was sent. Returns the violation, or null if there is none.
+   */
   judgeStrict(key: number, wanted: number, number: number): string | null {
     const wrong = this.#judge(key, wanted, number)
     if (wrong === null && number > this.freshNow(key)) this.#fresh[key] = number
     return wrong
   }
 
-  /** When nothing is under way any more. */
+  /** Checks a read made after all writes have finished. */
   judgeLast(key: number, number: number): string | null {
     return this.#judge(key, this.#acknowledged[key] ?? 0, number)
   }
@@ -75,6 +80,6 @@ export class Ledger {
   #judge(key: number, least: number, number: number): string | null {
     const sent = this.#sent[key] ?? 0
     if (number >= least && number <= sent) return null
-    return `key ${key} shows write ${number} of ${sent}, after ${least} was known`
+    return `key ${key} returned write ${number}; expected a write from ${least} to ${sent}`
   }
 }

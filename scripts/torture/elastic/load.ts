@@ -1,6 +1,8 @@
-// Clients as a service has them, at a constant rate: half reads, half overwrites of what they know, each tried again on another node until it
-// succeeds, writes under an Idempotency-Key. Judges every strict answer by the ledger. Knows nothing of who comes and goes. Invariant: a
-// request counts from when it was due, and once, however often it was sent.
+// A constant-rate load that behaves like an application's clients. Half of the requests are reads, and half are
+// overwrites with the key's last context and an Idempotency-Key. A failed request is retried on another node. Strict
+// reads are checked against the ledger.
+//
+// A request's latency runs from its scheduled time to its final response, so it includes queueing and retries.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
@@ -12,9 +14,11 @@ import { Latencies } from './latencies.ts'
 import type { Fate, Ledger } from './ledger.ts'
 
 const BUCKET = 'elastic'
-/** A request that has not succeeded by then has failed: twice what a node takes at most before it says that it can not. */
+/**
+ * A request fails if it has not succeeded by then. This is twice the longest time that a node takes to return an error.
+ */
 const GIVE_UP_MS = 10_000
-/** A node that did not answer well is left alone for so long, as long as there are others. */
+/** How long clients avoid a node after it fails a request, provided that other nodes are left. */
 const AVOIDED_MS = 500
 const ROUND_MS = 50
 const CONTEXT = /\r\nquorate-context: *([\w-]+)/i
@@ -22,7 +26,7 @@ const STRICT = 'guarantee="strict"'
 const READ_ALL = 'Quorate-R: all\r\n'
 
 export interface LoadDeps {
-  /** Whom clients know: also who has just died, or is about to leave. */
+  /** The nodes that clients know about, including any that have just died or are leaving. */
   readonly nodes: () => readonly NodeProcess[]
   readonly ledger: Ledger
   readonly verdict: Verdict
@@ -31,9 +35,9 @@ export interface LoadDeps {
 }
 
 interface Outcome {
-  /** Null: given up. */
+  /** The response, or null if the client gave up. */
   readonly answer: Answer | null
-  /** An attempt without success may have been carried out. */
+  /** Whether a failed attempt may have been applied. */
   readonly isUnsure: boolean
 }
 
@@ -52,7 +56,7 @@ export class SteadyLoad {
     this.#filler = 'quorate '.repeat(Math.ceil(deps.valueBytes / 8))
   }
 
-  /** Every key once. */
+  /** Writes every key once. */
   async fill(atOnce: number): Promise<void> {
     let next = 0
     const writer = async (): Promise<void> => {
@@ -61,7 +65,7 @@ export class SteadyLoad {
     await Promise.all(Array.from({ length: atOnce }, writer))
   }
 
-  /** Requests a second when so many clients wait for nothing but their answers. */
+  /** Measures the requests per second of `atOnce` closed-loop clients. */
   async fullSpeed(seconds: number, atOnce: number): Promise<number> {
     const from = performance.now()
     let count = 0
@@ -92,12 +96,12 @@ export class SteadyLoad {
     await this.answered()
   }
 
-  /** Whatever is under way now: before that nobody knows how long it took. */
+  /** Waits for the requests now in flight, so that their latencies are recorded. */
   async answered(): Promise<void> {
     await Promise.all(this.#inProgress)
   }
 
-  /** Every key once more, at all its replicas. */
+  /** Reads every key from all its replicas and checks it against the ledger. */
   async check(atOnce: number): Promise<void> {
     const { ledger, verdict } = this.#deps
     let next = 0
@@ -105,9 +109,8 @@ export class SteadyLoad {
       while (next < ledger.keys) {
         const key = next++
         const { answer } = await this.#ask(`GET ${pathOf(key)}`, READ_ALL, null)
-        const wrong =
-          answer === null ? `key ${key} can not be read` : ledger.judgeLast(key, this.#numberIn(key, answer))
-        if (wrong !== null) verdict.violate(`in the end: ${wrong}`)
+        const wrong = answer === null ? `key ${key} cannot be read` : ledger.judgeLast(key, this.#numberIn(key, answer))
+        if (wrong !== null) verdict.violate(`final check: ${wrong}`)
       }
     }
     await Promise.all(Array.from({ length: atOnce }, reader))
@@ -149,7 +152,7 @@ export class SteadyLoad {
     ledger.end(key, number, fate, given, answer?.head.includes(STRICT) ?? false)
   }
 
-  /** Through one node after the other, until one gives a result. */
+  /** Tries one node after another until the request succeeds or the client gives up. */
   async #ask(what: string, headers: string, body: Buffer | null): Promise<Outcome> {
     const { verdict } = this.#deps
     const giveUpAt = performance.now() + GIVE_UP_MS
@@ -171,12 +174,12 @@ export class SteadyLoad {
         why = `${answer.status} ${answer.body.toString().slice(0, 300)}`
         if (answer.status < 500) break
         isUnsure ||= !answer.body.includes('"outcome":"not-applied"') && !answer.body.includes('"not-ready"')
-        verdict.count(`tried again after ${answer.status} ${codeIn(answer)}`)
+        verdict.count(`retries after ${answer.status} ${codeIn(answer)}`)
       } catch (error) {
         if (!(error instanceof NoAnswer)) throw error
         why = error.message
         isUnsure ||= error.isSent
-        verdict.count(`tried again after ${error.isSent ? 'a broken connection' : 'no connection'}`)
+        verdict.count(`retries after ${error.isSent ? 'a broken connection' : 'a failure to connect'}`)
       }
       this.#avoidedUntil.set(node, performance.now() + AVOIDED_MS)
     }
@@ -184,7 +187,7 @@ export class SteadyLoad {
     return { answer: null, isUnsure }
   }
 
-  /** In turn; null: all were tried. */
+  /** Picks an untried node in round-robin order, or returns null if all have been tried. */
   #pick(tried: ReadonlySet<NodeProcess>): NodeProcess | null {
     const left = this.#deps.nodes().filter((node) => !tried.has(node))
     const now = performance.now()
@@ -193,14 +196,15 @@ export class SteadyLoad {
     return candidates[this.#turn++ % candidates.length] ?? null
   }
 
-  /** The latest write that shows; 0: nothing is there. */
+  /** The highest write number in the response, or 0 if the key was not found. */
   #numberIn(key: number, { status, body }: Answer): number {
     if (status === 404) return 0
     if (status !== 300) return numberOf(body.toString('latin1', 0, 12))
     const { ledger, verdict } = this.#deps
     const { siblings } = JSON.parse(body.toString()) as { readonly siblings: readonly { readonly text?: string }[] }
     const numbers = siblings.map(({ text = '' }) => numberOf(text))
-    // Whoever never heard what became of a write overwrites what was before it, and it may surface beside that.
+    // Siblings are legitimate only after a write with an unknown outcome. The next write's context does not cover that
+    // write, so both may survive.
     verdict.hold(ledger.isUnsure(key), `key ${key} has siblings: ${numbers.join()}`)
     return Math.max(...numbers)
   }

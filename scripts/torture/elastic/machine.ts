@@ -1,12 +1,12 @@
-// How busy this machine was, and how much of its time others took (steal): figures of a run mean little without them. Linux only; elsewhere
-// nothing is said.
+// Measures the machine's CPU utilization and steal time, which are needed to interpret a run's latencies. Other systems
+// than Linux report "unknown".
 
 import { readFileSync } from 'node:fs'
 
 export class MachineWatch {
   readonly #from: readonly number[] | null = ticks()
 
-  /** Of all CPU time since this was made. */
+  /** The busy and stolen shares of all CPU time since this object was created. */
   toString(): string {
     const to = ticks()
     if (this.#from === null || to === null) return 'unknown'

@@ -1,5 +1,5 @@
-// What had to move when homes changed, and what did. Reads a cluster over HTTP while members come and go. Decides the least possible: for each member
-// the partitions that it has more than before, whole, once.
+// Compares the bytes transferred during a membership change with the minimum. The transferred bytes come from polling
+// `/v1/transfers`. The minimum is one full copy of a partition for each partition by which a member's share grew.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Cluster } from '../cluster.ts'
@@ -18,7 +18,7 @@ const POLL_MS = 1000
 export class Movement {
   readonly #cluster: Cluster
   readonly #before: Ring
-  /** Of each node, since it last began to be filled. */
+  /** Each node's last reported byte count. The count restarts with each new transfer. */
   readonly #seen = new Map<string, number>()
   #bytes = 0
   #isOver = false
@@ -37,7 +37,7 @@ export class Movement {
     return movement
   }
 
-  /** `bytesHeld`: of all keys, each once. */
+  /** Stops polling. `bytesHeld` is the size of the whole data set, without replication. */
   async end(bytesHeld: number): Promise<{ readonly bytes: number; readonly least: number }> {
     this.#isOver = true
     await this.#checking

@@ -1,5 +1,5 @@
-// SIGKILL, again and again, of a single node that is nearly always writing a checkpoint, under writers of all kinds: nobody else holds a
-// copy, so what its own directory does not give back is missing. Nothing acknowledged may be, and it must never report damage.
+// Repeatedly kills a single node that is almost always writing a checkpoint, under a mixed workload. There are no other
+// replicas, so recovery alone must restore every acknowledged write. The node must never report corruption.
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -13,20 +13,20 @@ import { type ScenarioOptions, Verdict } from '../verdict.ts'
 import { until } from '../waiting.ts'
 import { Workload } from '../workload.ts'
 
-/** The least that there are: a checkpoint is due each time the log has outgrown the data. */
+/** The smallest allowed sizes, so that a checkpoint starts whenever the WAL outgrows the data. */
 const SETTINGS = ['--segment-bytes-max', '64KiB', '--checkpoint-bytes-min', '64KiB']
 const UP_MS = [20, 1200] as const
-/** So long it is waited for a checkpoint to kill it in. */
+/** How long to wait for a checkpoint to start before killing the node anyway. */
 const CHECKPOINT_WITHIN_MS = 3000
 const POLL_MS = 1
-/** However slow the machine. */
+/** The minimum number of kills, even if a slow machine overruns the scenario's time. */
 const KILLS_LEAST = 4
 
 export async function checkpoints({ seconds, short, random, printStatus }: ScenarioOptions): Promise<Verdict> {
   const verdict = new Verdict()
   await using cluster = await Cluster.start({ nodes: 1, args: ['--log-level', 'warn', ...SETTINGS] })
   const node = cluster.node(0)
-  printStatus(`one node serves; data and log in ${cluster.folder}`)
+  printStatus(`one node is ready; data and log in ${cluster.folder}`)
   const client = new AuditedClient(cluster, new Audit(), verdict, 'torture', random)
   const workload = new Workload(client, { clients: short ? 2 : 3, paceMs: 1 })
   const endsAt = performance.now() + seconds * 1000
@@ -34,18 +34,18 @@ export async function checkpoints({ seconds, short, random, printStatus }: Scena
   workload.begin()
   for (let done = 0; done < KILLS_LEAST || performance.now() < endsAt; done++) await killOnce(client, node, kills)
   await workload.end()
-  printStatus(`${verdict.metrics['kills']} kills are over; reading everything again`)
+  printStatus(`${verdict.metrics['kills']} kills done; checking all keys`)
   await cluster.quiet()
   await checkEverything(client)
   const corruption = readFileSync(node.plan.logFile, 'utf8')
     .split('\n')
-    .filter((line) => /damage|quarantine/i.test(line))
-  for (const line of corruption) verdict.violate(`${node.name} speaks of damage: ${line}`)
-  for (const name of filesOf(node)) verdict.hold(!name.startsWith('quarantine-'), `${name} was set aside`)
+    .filter((line) => /corrupt|damage|quarantine/i.test(line))
+  for (const line of corruption) verdict.violate(`${node.name} reported corruption: ${line}`)
+  for (const name of filesOf(node)) verdict.hold(!name.startsWith('quarantine-'), `a file was quarantined: ${name}`)
   return verdict
 }
 
-/** At a moment of chance, or as soon as it is seen to write a checkpoint and a little after that. */
+/** Kills and restarts the node, either at a random time or just after it starts writing a checkpoint. */
 async function killOnce({ audit, verdict }: AuditedClient, node: NodeProcess, random: SeededRandom): Promise<void> {
   const before = audit.acknowledgedCount
   await until('writes are acknowledged again', () => audit.acknowledgedCount > before, 30_000)

@@ -1,5 +1,5 @@
-// Disks that are full, that fail and that are slow. Full and slow ones stand under a cluster, whose other nodes must go on for it; failing
-// ones under a node alone, since what that acknowledged wrongly nobody else can give back. Decides only what is done where.
+// Runs the scenarios for full, failing and slow disks. Full and slow disks are tested in a cluster, where the other
+// nodes must keep serving. Failing disks are tested on a single node, so that no other replica can hide a lost write.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

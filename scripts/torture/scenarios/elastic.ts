@@ -1,8 +1,10 @@
-// A service that grows and shrinks under a steady load of 40 % of what six processes can carry: three nodes become six, one dies and is replaced, all
-// are restarted in turn, three leave. No request fails, no write is lost, no strict read is stale, hardly anybody waits longer, and nobody long.
+// Grows and shrinks a cluster under a steady load of 40 % of the capacity of six nodes. Three nodes become six, one
+// dies and is replaced, all restart in turn, and three leave. No request may fail, no write may be lost, no strict read
+// may be stale, and latencies must stay within the limits in `elastic/latencies.ts`.
 //
-// All of them share one machine. So that this shows the cluster and not the machine, whoever starts does it with the time that others leave.
-// Times are compared with those while nothing happens; of six nodes these are taken twice, since the machine is not always the same.
+// All nodes share one machine, so they start at low CPU priority; otherwise the results would measure competition for
+// the CPU. Latencies are compared with a baseline taken while no change is in progress. The six-node baseline is taken
+// twice, because the machine's speed varies.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { Cluster } from '../cluster.ts'
@@ -17,21 +19,23 @@ import { type ScenarioOptions, Verdict } from '../verdict.ts'
 
 const LOAD_SHARE = 0.4
 const AT_ONCE = 32
-/** Whoever waits longer than this, of a hundred, does so because work piles up. */
+/** A p99 above this means that requests are queueing and the cluster is not keeping up. */
 const KEEPING_UP_MS = 50
 const STEP_MS = 8000
 const NODE_ARGS = ['--log-level', 'warn']
-/** A record's key, clock and versions beside its value. */
+/** The size of a record apart from its value: key, clock and version metadata. */
 const RECORD_BYTES = 60
 
 interface Scale {
   readonly keys: number
   readonly valueBytes: number
-  /** Of each measurement while nothing happens. */
+  /** The duration of each baseline measurement. */
   readonly calmSeconds: number
-  /** From one restarted node to the next: as the stack for Docker Swarm does it. */
+  /** The pause between restarts. The long form uses the same pause as the Docker Swarm stack. */
   readonly restSeconds: number
-  /** Null: it is measured, and so are the times. */
+  /**
+   * A fixed request rate, or null to derive it from the measured capacity. Latencies are compared only if it is null.
+   */
   readonly ratePerSecond: number | null
 }
 
@@ -43,10 +47,10 @@ export async function elastic(options: ScenarioOptions): Promise<Verdict> {
   const verdict = new Verdict()
   const scale = short ? SHORT : LONG
   const rate = scale.ratePerSecond ?? LOAD_SHARE * (await capacityOfSix(options, verdict, scale))
-  verdict.metrics['requests a second'] = Math.round(rate)
-  // Where no times are compared the machine may be busy, and leave none to start in.
+  verdict.metrics['requests per second'] = Math.round(rate)
+  // Short runs may share the machine with other tests, where a low-priority node might never get to start.
   await using cluster = await Cluster.start({ nodes: 3, args: NODE_ARGS, startsAside: !short })
-  printStatus(`three nodes serve, ${Math.round(rate)} requests a second; data and logs in ${cluster.folder}`)
+  printStatus(`three nodes are ready, ${Math.round(rate)} requests per second; data and logs in ${cluster.folder}`)
   using service = new Service(cluster, options, verdict, scale)
   await service.open(rate)
 
@@ -91,7 +95,7 @@ export async function elastic(options: ScenarioOptions): Promise<Verdict> {
   return verdict
 }
 
-/** The highest rate at which the same requests may come steadily, whether or not those before were answered, without work piling up. */
+/** Measures the highest open-loop request rate that six nodes sustain without queueing. */
 async function capacityOfSix(
   { random, printStatus }: ScenarioOptions,
   verdict: Verdict,
@@ -118,19 +122,19 @@ async function capacityOfSix(
     await load.end()
     return load.latencies.between(from, from + STEP_MS).p99Ms <= KEEPING_UP_MS
   }
-  // Once may be the machine's fault.
+  // Try each rate twice, because one failure may be noise from the machine.
   for (let rate = atMost / 4; rate < atMost && ((await keepsUp(rate)) || (await keepsUp(rate))); rate *= 1.15)
     kept = rate
-  const metrics = `${Math.round(kept)} requests a second steadily; ${Math.round(atMost)} where ${AT_ONCE} clients wait for their answers`
-  verdict.metrics['six processes carry'] = metrics
-  verdict.hold(kept > 0, 'six processes do not carry a quarter of what they answer at most')
-  printStatus(`six processes carry ${metrics}`)
+  const metrics = `${Math.round(kept)} requests per second sustained; ${Math.round(atMost)} with ${AT_ONCE} closed-loop clients`
+  verdict.metrics['capacity of six nodes'] = metrics
+  verdict.hold(kept > 0, 'six nodes cannot sustain a quarter of their closed-loop throughput')
+  printStatus(`capacity of six nodes: ${metrics}`)
   return kept
 }
 
-/** The cluster with its clients, and how they fare from one change to the next. */
+/** Runs the load against the cluster and measures each phase of the scenario. */
 class Service {
-  /** Who has died, or is leaving: clients know them until the change is over. */
+  /** Nodes that have died or are leaving. Clients keep trying them until the change is complete. */
   readonly gone: NodeProcess[] = []
   readonly #cluster: Cluster
   readonly #printStatus: ScenarioOptions['printStatus']
@@ -159,11 +163,14 @@ class Service {
     this.#load.begin(ratePerSecond)
   }
 
-  /** No client works any more: what is there now is what is left. */
+  /** Stops the load, waits for convergence and checks every key. */
   async close(): Promise<void> {
     await this.#load.end()
     const { maxMs } = this.#load.latencies.between(0, performance.now())
-    this.#verdict.hold(maxMs <= LONGEST_MS_MAX, `a request took ${maxMs.toFixed(0)} ms; ${LONGEST_MS_MAX} are allowed`)
+    this.#verdict.hold(
+      maxMs <= LONGEST_MS_MAX,
+      `a request took ${maxMs.toFixed(0)} ms; the limit is ${LONGEST_MS_MAX} ms`,
+    )
     await this.#cluster.quiet()
     await this.#load.check(AT_ONCE)
     Object.assign(this.#verdict.writes, this.#ledger.tally)
@@ -189,12 +196,12 @@ class Service {
   }
 
   compare(what: string, { p99Ms, spanP99Ms }: Stretch, calmMs: number): void {
-    // A rate that was not measured says nothing about times.
+    // Latencies are only meaningful at a rate derived from this machine's capacity.
     if (this.#scale.ratePerSecond !== null) return
     const isHeld = isUnnoticed(calmMs, p99Ms)
-    this.#verdict.hold(isHeld, `${what}: p99 ${p99Ms.toFixed(1)} ms, without it ${calmMs.toFixed(1)} ms`)
+    this.#verdict.hold(isHeld, `${what}: p99 ${p99Ms.toFixed(1)} ms, baseline ${calmMs.toFixed(1)} ms`)
     const isServed = spanP99Ms <= SPAN_P99_MS_MAX
-    this.#verdict.hold(isServed, `${what}: p99 of all ${spanP99Ms.toFixed(1)} ms; ${SPAN_P99_MS_MAX} are allowed`)
+    this.#verdict.hold(isServed, `${what}: overall p99 ${spanP99Ms.toFixed(1)} ms; the limit is ${SPAN_P99_MS_MAX} ms`)
   }
 
   async #measured(what: string, work: () => Promise<void>): Promise<Stretch> {
@@ -206,7 +213,7 @@ class Service {
     const times = this.#load.latencies.between(from, to)
     const { p99Ms, worstP99Ms, spanP99Ms, maxMs } = times
     const windows = `p99 ${p99Ms.toFixed(1)} ms, in the worst window ${worstP99Ms.toFixed(1)}`
-    const metrics = `${windows}, of all ${spanP99Ms.toFixed(1)}, longest ${maxMs.toFixed(0)}`
+    const metrics = `${windows}, overall ${spanP99Ms.toFixed(1)}, longest ${maxMs.toFixed(0)}`
     this.#report(what, `${((to - from) / 1000).toFixed(1)} s; ${metrics}; machine ${String(machine)}`)
     return times
   }

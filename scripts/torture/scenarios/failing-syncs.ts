@@ -1,5 +1,6 @@
-// Writes and syncs of a node that is alone begin to fail, under load: it must end rather than acknowledge what is not on its disk. Then the
-// power of that disk is cut, where that can be done, so that nothing is left but what was synced; and all that was acknowledged is read again.
+// Makes a single node's writes and fsyncs fail under load. The node must exit rather than acknowledge a write that is
+// not durable. The scenario then cuts the disk's power, if it can, so that only synced data remains, and checks every
+// acknowledged write.
 
 import { join } from 'node:path'
 import { Audit } from '../audit.ts'
@@ -12,19 +13,19 @@ import type { ScenarioOptions, Verdict } from '../verdict.ts'
 import { until, within } from '../waiting.ts'
 import { Workload } from '../workload.ts'
 
-/** Small files, so that syncs of checkpoints, segments and manifests come all the time. */
+/** Small files make the node sync checkpoints, segments and manifests frequently. */
 const SETTINGS = ['--segment-bytes-max', '64KiB', '--checkpoint-bytes-min', '64KiB', '--log-level', 'warn']
 const WRITES_LEAST = 60
 const FAILS_WITHIN_MS = 30_000
 const ENDS_WITHIN_MS = 10_000
-/** Where the node may live on (what failed was not its log), it is left alone for a while. */
+/** How long to let the node run after a failure that it may survive (one outside the WAL). */
 const UPTIME_MS = 1500
 
 interface Failure {
   readonly name: string
   readonly calls: string
   readonly what: string
-  /** The log itself fails, so the node must end. */
+  /** Whether the failure is certain to hit the WAL, in which case the node must exit. */
   readonly mustEnd: boolean
 }
 
@@ -36,22 +37,22 @@ export async function failingSyncs(options: ScenarioOptions, verdict: Verdict, f
   try {
     const dirOf = (): string => join(disk?.mountPoint ?? folder, 'data')
     await using cluster = await Cluster.start({ nodes: 1, dirOf, args: SETTINGS })
-    printStatus('one node serves alone, on a disk that will fail')
+    printStatus('one node is ready, on a disk that will fail')
     const client = new AuditedClient(cluster, new Audit(), verdict, 'torture', random.fork('failing'))
-    // It is alone: while its disk fails nothing is in reach.
+    // The only node's disk is failing, so sloppy puts are not expected to succeed.
     client.reachOf = () => null
     const choice = random.fork('failures')
     for (let count = 0; count < Math.max(1, cycles); count++) {
       const failures: readonly Failure[] = [
         { name: 'EIO from every write and sync', calls: `${WRITES},${SYNCS}`, what: 'error=EIO', mustEnd: true },
         {
-          name: 'EIO from one write of the log, then none',
+          name: 'EIO from a single write',
           calls: WRITES,
           what: `error=EIO:when=${choice.integer(1, 8)}`,
-          // It may have been a write of a checkpoint, which is given up.
+          // The failed write may belong to a checkpoint, which the node simply abandons.
           mustEnd: false,
         },
-        { name: 'EIO from syncs alone', calls: SYNCS, what: 'error=EIO', mustEnd: false },
+        { name: 'EIO from syncs only', calls: SYNCS, what: 'error=EIO', mustEnd: false },
       ]
       await failUnderLoad(client, disk, failures[count % failures.length] as Failure, join(folder, 'strace.log'))
     }
@@ -78,11 +79,12 @@ async function failUnderLoad(
   await until(`calls fail: ${failure.name}`, () => injection.count > 0 || !node.running, FAILS_WITHIN_MS, 5)
   const acknowledged = audit.acknowledgedCount
   const exit = await within(failure.mustEnd ? ENDS_WITHIN_MS : UPTIME_MS, node.exited)
-  if (failure.mustEnd) verdict.hold(exit !== null, `a node whose log cannot be written runs on (${failure.name})`)
+  if (failure.mustEnd)
+    verdict.hold(exit !== null, `the node kept running although its WAL cannot be written (${failure.name})`)
   if (exit !== null) {
     verdict.count('nodes that ended because their disk failed')
-    verdict.hold(exit.code === 1, `a node whose disk failed ended with ${exit.code ?? exit.signal}`)
-  } else verdict.count('nodes that went on without what had failed')
+    verdict.hold(exit.code === 1, `a node whose disk failed exited with ${exit.code ?? exit.signal}`)
+  } else verdict.count('nodes that survived a disk failure')
   verdict.count('writes acknowledged after the first failure', audit.acknowledgedCount - acknowledged)
   disk?.cut()
   verdict.inject(`${failure.name}${disk === null ? ', kill' : ', power cut'}`)

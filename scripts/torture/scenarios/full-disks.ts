@@ -1,6 +1,6 @@
-// The disks of one, two or all five nodes become full in the middle of the load, again and again. Reads go on, also through full nodes;
-// sloppy puts go on while W nodes have room, and are refused with 507 when none has; writes return when there is room again. Every third
-// time the full nodes are killed as well: what they acknowledged with their last bytes is there.
+// Repeatedly fills the disks of one, two or all five nodes under load. Reads must continue, even through full nodes.
+// Sloppy puts must succeed while W nodes have space, and get 507 when none has. Writes must resume once space is freed.
+// In every third cycle the full nodes are also killed, to check that their last acknowledged writes are durable.
 
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -21,7 +21,9 @@ const SIZE = '64m'
 const FULL_AT_ONCE = [1, 2, NODES] as const
 const WRITES_LEAST = 50
 const READS_OF_EACH = 20
-/** The log has made room ahead for some writes; a node looks for room once a second. */
+/**
+ * These waits are long because the WAL preallocates space, and a full node checks for free space only once a second.
+ */
 const FULL_WITHIN_MS = 30_000
 const SPACE_WITHIN_MS = 30_000
 
@@ -32,7 +34,7 @@ export async function fullDisks(options: ScenarioOptions, verdict: Verdict, fold
     for (let i = 0; i < NODES; i++) disks.push(new SmallDisk(folder, `node-${i}`, SIZE))
     const dirOf = (index: number): string => join((disks[index] as SmallDisk).mountPoint, 'data')
     await using cluster = await Cluster.start({ nodes: NODES, dirOf, args: ['--log-level', 'warn'] })
-    printStatus('five nodes serve, each on a small disk of its own')
+    printStatus('five nodes are ready, each on its own small disk')
     const client = new AuditedClient(cluster, new Audit(), verdict, 'torture', random.fork('full'))
     const choice = random.fork('which disks')
     for (let count = 0; count < Math.max(1, cycles); count++) {
@@ -40,7 +42,7 @@ export async function fullDisks(options: ScenarioOptions, verdict: Verdict, fold
       printStatus(`full: ${full.map(({ name }) => name).join()}`)
       await fillUnderLoad(client, full, (node) => disks[cluster.nodes.indexOf(node)] as SmallDisk, count % 3 === 1)
     }
-    printStatus('full disks are over; waiting for hints to drain and replicas to agree')
+    printStatus('the disk faults have ended; waiting for hints to drain and replicas to agree')
     await converge(cluster, verdict, options)
     await checkEverything(client)
   } finally {
@@ -61,13 +63,13 @@ async function fillUnderLoad(
   await until('clients have written', () => audit.acknowledgedCount >= enough, 30_000)
   const probes = new Map(await Promise.all(full.map(async (node) => [node, await keyOf(client, node)] as const)))
   const refusals = new Map<NodeProcess, string>()
-  // Those who have room stand in for those who have none.
+  // Nodes with space act as fallbacks for full ones, so sloppy puts may fail only when all disks are full.
   if (full.length === NODES) client.reachOf = () => null
   const writesBefore = new Map(audit.keys.map((key) => [key, audit.writesOf(key).length]))
   for (const node of full) diskOf(node).fill()
   verdict.inject(full.length === 1 ? 'full disk' : `${full.length} full disks at once`)
   await until(
-    () => `full nodes refuse what needs them: ${[...refusals.values()].join()}`,
+    () => `full nodes reject writes with W=all: ${[...refusals.values()].join()}`,
     async () => {
       for (const [node, key] of probes) {
         const answer = await putAtAll(client, node, key)
@@ -79,7 +81,8 @@ async function fillUnderLoad(
     FULL_WITHIN_MS,
   )
   if (full.length === NODES) await until507(client)
-  // A home with a write that waits for room in its log tells nothing of that key; so of keys that nobody has written since.
+  // A replica does not serve a key while a write to it is waiting for WAL space. Read only keys that have not been
+  // written since the disks filled up.
   const isStable = (key: string): boolean => {
     const writes = audit.writesOf(key)
     return writes.length === writesBefore.get(key) && writes.every(({ outcome }) => outcome === 'acknowledged')
@@ -88,7 +91,7 @@ async function fillUnderLoad(
     for (const key of audit.keys.filter(isStable).slice(-READS_OF_EACH)) {
       if (!isStable(key)) continue
       const read = await client.read(key, { node })
-      verdict.hold(read !== null || !isStable(key), `${key}: no read through ${node.name}, whose disk is full`)
+      verdict.hold(read !== null || !isStable(key), `${key}: a read failed through ${node.name}, whose disk is full`)
       verdict.count('reads through full nodes')
     }
   }
@@ -98,13 +101,14 @@ async function fillUnderLoad(
   }
   for (const node of full) diskOf(node).makeSpace()
   for (const node of full) {
-    if (!node.running) verdict.hold(alsoKill, `${node.name} ended of a full disk; its log ends:\n${node.logTail()}`)
+    if (!node.running)
+      verdict.hold(alsoKill, `${node.name} exited when its disk was full; its log ends:\n${node.logTail()}`)
     if (!node.running) node.start()
   }
   await Promise.all(full.map((node) => node.ready()))
   for (const [node, key] of probes) {
     await until(
-      `${node.name} takes writes again`,
+      `${node.name} accepts writes again`,
       async () => (await putAtAll(client, node, key)).status < 300,
       SPACE_WITHIN_MS,
     )
@@ -114,7 +118,7 @@ async function fillUnderLoad(
   await workload.end()
 }
 
-/** A key that this node is a home of, in a bucket that is not audited. */
+/** Finds a key for which this node is a primary replica, in a bucket that is not audited. */
 async function keyOf({ cluster }: AuditedClient, node: NodeProcess): Promise<string> {
   for (let i = 0; ; i++)
     if ((await cluster.primariesOf('probes', `probe-${i}`)).includes(node.name)) return `probe-${i}`
@@ -125,12 +129,12 @@ function putAtAll({ cluster }: AuditedClient, node: NodeProcess, key: string): P
   return cluster.http.call(node.url, 'PUT', kvPath('probes', key), { headers, body: 'x'.repeat(2000) })
 }
 
-/** Nobody has room: refused with the status that says so. */
+/** Waits until a write is rejected with 507, as it must be when all disks are full. */
 async function until507(client: AuditedClient): Promise<void> {
   const { cluster, verdict } = client
   let last = ''
   await until(
-    () => `507 where all disks are full, not ${last}`,
+    () => `a write gets 507 when all disks are full; the last got ${last}`,
     async () => {
       const answer = await cluster.http.call(cluster.node(0).url, 'PUT', kvPath('probes', 'anywhere'), {
         headers: { 'quorate-timeout': '1500' },
@@ -141,6 +145,6 @@ async function until507(client: AuditedClient): Promise<void> {
     },
     FULL_WITHIN_MS,
   )
-  verdict.count('507 where all disks were full')
+  verdict.count('507 responses with all disks full')
   await delay(client.random.next() * 1000)
 }

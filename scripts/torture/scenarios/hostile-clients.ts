@@ -1,5 +1,5 @@
-// Every limit that the client port answers clearly, as a table: what is sent, which status and which code must come back. Each error
-// body must be a problem of its own code and status. Knows nothing of the peer port.
+// Sends malformed and over-limit requests to the client port. A table gives each request with its expected status and
+// problem code. Every error body must be a well-formed problem document with that status and code.
 
 import type { Cluster } from '../cluster.ts'
 import { kvPath } from '../http-client.ts'
@@ -11,7 +11,7 @@ interface Case {
   readonly what: string
   readonly send: readonly (string | Buffer)[]
   readonly status: number
-  /** Null: the answer is no problem. */
+  /** The expected problem code, or null if the request must succeed. */
   readonly code: string | null
   readonly header?: readonly [string, RegExp]
   readonly waitMs?: number
@@ -42,7 +42,12 @@ function cases(slow: 'headers' | 'all'): readonly Case[] {
   const longest = '€'.repeat(341) + 'x'
   const longestPath = `/v1/kv/hostile/${encodeURIComponent(longest)}`
   const all: Case[] = [
-    { what: 'no HTTP at all', send: ['\x16\x03\x01\x02\x00\x01\x00\r\n\r\n'], status: 400, code: 'bad-request' },
+    {
+      what: 'bytes that are not HTTP',
+      send: ['\x16\x03\x01\x02\x00\x01\x00\r\n\r\n'],
+      status: 400,
+      code: 'bad-request',
+    },
     { what: 'a request line without a version', send: ['GET\r\n\r\n'], status: 400, code: 'bad-request' },
     { what: 'no Host', send: ['GET /healthz HTTP/1.1\r\n\r\n'], status: 400, code: 'bad-request' },
     {
@@ -52,7 +57,7 @@ function cases(slow: 'headers' | 'all'): readonly Case[] {
       code: 'bad-request',
     },
     {
-      what: 'a length and chunks',
+      what: 'both Content-Length and chunked encoding',
       send: [`PUT ${KEY} HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n`],
       status: 400,
       code: 'bad-request',
@@ -64,48 +69,53 @@ function cases(slow: 'headers' | 'all'): readonly Case[] {
       code: 'bad-request',
     },
     { what: 'bad percent-encoding in a key', send: get('/v1/kv/hostile/%zz'), status: 400, code: 'bad-url' },
-    { what: 'a key that is no UTF-8', send: get('/v1/kv/hostile/%ff%fe'), status: 400, code: 'bad-url' },
+    { what: 'a key that is not UTF-8', send: get('/v1/kv/hostile/%ff%fe'), status: 400, code: 'bad-url' },
     { what: 'bad percent-encoding in a prefix', send: get('/v1/kv/hostile?prefix=%zz'), status: 400, code: 'bad-url' },
     { what: 'the key .', send: get('/v1/kv/hostile/.'), status: 400, code: 'bad-key' },
     { what: 'the key .. encoded', send: get('/v1/kv/hostile/%2E%2E'), status: 400, code: 'bad-key' },
     { what: 'R=0', send: get(KEY, { 'Quorate-R': '0' }), status: 400, code: 'bad-quorum' },
-    { what: 'R beyond N', send: get(KEY, { 'Quorate-R': '4' }), status: 400, code: 'bad-quorum' },
-    { what: 'W beyond N', send: [http('PUT', KEY, { 'Quorate-W': '99' }, 'x')], status: 400, code: 'bad-quorum' },
+    { what: 'R greater than N', send: get(KEY, { 'Quorate-R': '4' }), status: 400, code: 'bad-quorum' },
+    { what: 'W greater than N', send: [http('PUT', KEY, { 'Quorate-W': '99' }, 'x')], status: 400, code: 'bad-quorum' },
     { what: 'R=many', send: get(KEY, { 'Quorate-R': 'many' }), status: 400, code: 'bad-header' },
-    { what: 'a negative time-out', send: get(KEY, { 'Quorate-Timeout': '-1' }), status: 400, code: 'bad-header' },
-    { what: 'too long a time-out', send: get(KEY, { 'Quorate-Timeout': '60001' }), status: 400, code: 'bad-header' },
-    { what: 'a boolean that is none', send: get(KEY, { 'Quorate-Sloppy': 'maybe' }), status: 400, code: 'bad-header' },
+    { what: 'a negative timeout', send: get(KEY, { 'Quorate-Timeout': '-1' }), status: 400, code: 'bad-header' },
     {
-      what: 'a TTL in words',
+      what: 'a timeout above the limit',
+      send: get(KEY, { 'Quorate-Timeout': '60001' }),
+      status: 400,
+      code: 'bad-header',
+    },
+    { what: 'an invalid boolean', send: get(KEY, { 'Quorate-Sloppy': 'maybe' }), status: 400, code: 'bad-header' },
+    {
+      what: 'a non-numeric TTL',
       send: [http('PUT', KEY, { 'Quorate-TTL': 'soon' }, 'x')],
       status: 400,
       code: 'bad-header',
     },
     {
-      what: 'an endless idempotency key',
+      what: 'an idempotency key above the limit',
       send: [http('PUT', KEY, { 'Idempotency-Key': 'x'.repeat(65) }, 'x')],
       status: 400,
       code: 'bad-header',
     },
-    { what: 'a context of noise', send: get(KEY, { 'Quorate-Context': 'bm9pc2U' }), status: 400, code: 'bad-context' },
+    { what: 'a garbage context', send: get(KEY, { 'Quorate-Context': 'bm9pc2U' }), status: 400, code: 'bad-context' },
     {
-      what: 'a context that is no base64url',
+      what: 'a context that is not base64url',
       send: get(KEY, { 'Quorate-Context': 'a+b/c=' }),
       status: 400,
       code: 'bad-context',
     },
     {
-      what: 'a context beyond 4 KiB',
+      what: 'a context above 4 KiB',
       send: get(KEY, { 'Quorate-Context': 'A'.repeat(4100) }),
       status: 400,
       code: 'bad-context',
     },
-    { what: 'a cursor of noise', send: get('/v1/kv/hostile?cursor=bm9pc2U'), status: 400, code: 'bad-cursor' },
+    { what: 'a garbage cursor', send: get('/v1/kv/hostile?cursor=bm9pc2U'), status: 400, code: 'bad-cursor' },
     { what: 'a limit of 0', send: get('/v1/kv/hostile?limit=0'), status: 400, code: 'bad-query' },
     { what: 'an unknown route', send: get('/v2/kv/hostile/key'), status: 404, code: 'unknown-route' },
     { what: 'a key with a bare slash', send: get('/v1/kv/hostile/a/b'), status: 404, code: 'unknown-route' },
     {
-      what: 'a method that the route lacks',
+      what: 'an unsupported method',
       send: [http('POST', KEY)],
       status: 405,
       code: 'method-not-allowed',
@@ -118,7 +128,7 @@ function cases(slow: 'headers' | 'all'): readonly Case[] {
       code: 'precondition-failed',
     },
     {
-      what: 'a value that is announced too large',
+      what: 'a Content-Length above the limit',
       send: [
         `PUT ${KEY} HTTP/1.1\r\nHost: x\r\nContent-Length: ${VALUE_BYTES_MAX + 1}\r\n\r\n`,
         Buffer.alloc(VALUE_BYTES_MAX + 1),
@@ -127,7 +137,7 @@ function cases(slow: 'headers' | 'all'): readonly Case[] {
       code: 'value-too-large',
     },
     {
-      what: 'a value that is announced too large and waits',
+      what: 'a Content-Length above the limit, with Expect: 100-continue',
       send: [
         `PUT ${KEY} HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: ${VALUE_BYTES_MAX + 1}\r\n\r\n`,
       ],
@@ -135,7 +145,7 @@ function cases(slow: 'headers' | 'all'): readonly Case[] {
       code: 'value-too-large',
     },
     {
-      what: 'chunks that never end',
+      what: 'a chunked body above the limit',
       send: [
         `PUT ${KEY} HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n`,
         ...Array.from({ length: 20 }, () => chunk(64 * 1024)),
@@ -145,7 +155,7 @@ function cases(slow: 'headers' | 'all'): readonly Case[] {
     },
     { what: 'a key of 1025 bytes', send: get(`/v1/kv/hostile/${'k'.repeat(1025)}`), status: 414, code: 'key-too-long' },
     {
-      what: 'a key of 342 characters of three bytes',
+      what: 'a key of 342 three-byte characters',
       send: get(`/v1/kv/hostile/${encodeURIComponent('€'.repeat(342))}`),
       status: 414,
       code: 'key-too-long',
@@ -176,19 +186,19 @@ function cases(slow: 'headers' | 'all'): readonly Case[] {
       code: 'meta-too-large',
     },
     {
-      what: 'settings that are no JSON type',
+      what: 'settings with a non-JSON content type',
       send: [http('PUT', '/v1/buckets/hostile2', { 'Content-Type': 'text/plain' }, '{}')],
       status: 415,
       code: 'unsupported-media-type',
     },
     {
-      what: 'settings that are no JSON',
+      what: 'settings that are not valid JSON',
       send: [http('PUT', '/v1/buckets/hostile2', JSON_TYPE, '{')],
       status: 400,
       code: 'bad-body',
     },
     {
-      what: 'an expectation that nobody has',
+      what: 'an unknown Expect header',
       send: [http('PUT', KEY, { Expect: 'miracles' }, 'x')],
       status: 417,
       code: 'expectation-failed',
@@ -212,7 +222,7 @@ function cases(slow: 'headers' | 'all'): readonly Case[] {
       code: 'bad-body',
     },
     {
-      what: 'n of a bucket that holds keys',
+      what: 'changing n of a bucket that holds keys',
       send: [http('PUT', '/v1/buckets/hostile', JSON_TYPE, '{"n":1}')],
       status: 409,
       code: 'bucket-fixed',
@@ -248,7 +258,7 @@ export async function hostileClients(
 ): Promise<void> {
   await cluster.http.call(node.url, 'PUT', `${KEY}-held`, { body: 'held' })
   const port = node.plan.clientPort
-  // The slow ones take their time beside the others; those that depend on one another are in order.
+  // The slow cases run concurrently. The others run in order, because some depend on earlier ones.
   const patient = cases(slow).filter((each) => each.waitMs !== undefined)
   const waiting = Promise.all(patient.map((each) => one(port, each, verdict)))
   for (const each of cases(slow)) if (each.waitMs === undefined) await one(port, each, verdict)
@@ -264,7 +274,7 @@ async function one(port: number, { what, send, status, code, header, waitMs }: C
   )
   verdict.count('hostile requests')
   const got = `${answer.status} ${answer.body.slice(0, 200)}`
-  if (!verdict.hold(answer.status === status, `${what}: wanted ${status}, got ${got}`)) return
+  if (!verdict.hold(answer.status === status, `${what}: expected ${status}, got ${got}`)) return
   if (code !== null) isProblem(what, answer, code, verdict)
   if (header !== undefined) {
     verdict.hold(
@@ -279,7 +289,7 @@ function isProblem(what: string, { status, headers, body }: RawResponse, code: s
   try {
     problem = JSON.parse(body) as Record<string, unknown>
   } catch {
-    // It stays empty, and is no problem.
+    // `problem` stays empty and fails the check below.
   }
   const holds =
     headers.get('content-type') === 'application/problem+json' &&
@@ -288,10 +298,13 @@ function isProblem(what: string, { status, headers, body }: RawResponse, code: s
     problem['status'] === status &&
     typeof problem['title'] === 'string' &&
     typeof problem['detail'] === 'string'
-  verdict.hold(holds, `${what}: not the problem ${code}: ${headers.get('content-type')} ${body.slice(0, 200)}`)
+  verdict.hold(holds, `${what}: expected the problem ${code}, got ${headers.get('content-type')} ${body.slice(0, 200)}`)
 }
 
-/** One character changed at every position, one cut off, one added, and the context of another key. */
+/**
+ * Checks that a context is rejected if any character is changed, if it is shortened or extended, or if it belongs to
+ * another key.
+ */
 async function alteredContexts(cluster: Cluster, node: NodeProcess, verdict: Verdict): Promise<void> {
   const path = kvPath('hostile', 'sealed')
   const put = await cluster.http.call(node.url, 'PUT', path, { body: 'first' })
@@ -340,5 +353,8 @@ async function anotherBody(cluster: Cluster, node: NodeProcess, verdict: Verdict
   const headers = { 'idempotency-key': '"the same"' }
   await cluster.http.call(node.url, 'PUT', path, { headers, body: 'one' })
   const again = await cluster.http.call(node.url, 'PUT', path, { headers, body: 'another' })
-  verdict.hold(again.status === 422, `another body under an idempotency key: ${again.status} ${again.body.toString()}`)
+  verdict.hold(
+    again.status === 422,
+    `an idempotency key reused with a different body: ${again.status} ${again.body.toString()}`,
+  )
 }

@@ -1,5 +1,6 @@
-// Strangers on the peer port of a node that lives in a cluster: noise, impossible lengths, deep nesting, good greetings with noise
-// behind them, thousands of connections that never greet. Afterwards the node must serve and still be linked to all others.
+// Sends malformed input to the peer port of a cluster member: random bytes, impossible lengths, deep nesting, valid
+// hello frames followed by garbage, and thousands of connections that never send a hello. Afterwards the node must
+// still serve and be connected to all its peers.
 
 import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
 import { encodeTable } from '../../../src/cluster/tables.ts'
@@ -39,12 +40,12 @@ export async function hostilePeers(
     await hold(node.plan.peerPort, connections / 2, null),
     await hold(node.plan.peerPort, connections / 2, UPGRADE),
   ]
-  verdict.metrics['connections that never greet'] = connections
+  verdict.metrics['connections that never send a hello'] = connections
   const path = '/v1/kv/hostile/meanwhile'
   const put = await cluster.http.call(node.url, 'PUT', path, { body: 'x', headers: { 'quorate-w': 'all' } })
-  verdict.hold(put.status < 300, `a write among silent connections: ${put.status} ${put.body.toString()}`)
+  verdict.hold(put.status < 300, `a write while idle connections are held open: ${put.status} ${put.body.toString()}`)
   const growth = (await residentBytes(cluster, node)) - before
-  verdict.metrics['resident MiB that they cost'] = (growth / 2 ** 20).toFixed(1)
+  verdict.metrics['resident MiB used by those connections'] = (growth / 2 ** 20).toFixed(1)
   for (const each of held) each.release()
   await cluster.whole(10_000)
 }
@@ -69,7 +70,7 @@ function attacks(node: NodeProcess, clusterId: string, random: SeededRandom): re
   return [
     { what: 'noise instead of HTTP', send: [noise(4096)] },
     { what: 'a request for the client port', send: ['GET /v1/kv/a/b HTTP/1.1\r\nHost: x\r\n\r\n'] },
-    { what: 'another upgrade', send: [UPGRADE.replace('quorate', 'websocket')] },
+    { what: 'an upgrade to another protocol', send: [UPGRADE.replace('quorate', 'websocket')] },
     { what: 'endless headers', send: [`GET / HTTP/1.1\r\nHost: ${'x'.repeat(20_000)}\r\n\r\n`] },
     ...Array.from({ length: 5 }, (_, size): Attack => ({
       what: `noise ${size}`,
@@ -78,10 +79,10 @@ function attacks(node: NodeProcess, clusterId: string, random: SeededRandom): re
     { what: 'an empty frame', send: [UPGRADE, prefix(0)] },
     { what: 'a frame of 2^31 bytes', send: [UPGRADE, prefix(2 ** 31), noise(1000)] },
     { what: 'a frame of 2^32 - 1 bytes', send: [UPGRADE, prefix(2 ** 32 - 1), noise(1000)] },
-    { what: 'a frame that is cut off', send: [UPGRADE, prefix(1000), noise(500)] },
-    { what: 'arrays in arrays', send: [UPGRADE, framed(Buffer.alloc(500_000, 0x91))] },
+    { what: 'a truncated frame', send: [UPGRADE, prefix(1000), noise(500)] },
+    { what: 'deeply nested arrays', send: [UPGRADE, framed(Buffer.alloc(500_000, 0x91))] },
     {
-      what: 'maps in maps',
+      what: 'deeply nested maps',
       send: [UPGRADE, framed(Buffer.concat(Array.from({ length: 100_000 }, () => Buffer.from([0x81, 0xa1, 0x61]))))],
     },
     {
@@ -92,22 +93,22 @@ function attacks(node: NodeProcess, clusterId: string, random: SeededRandom): re
       what: 'a string that claims 2^32 - 1 bytes',
       send: [UPGRADE, framed(Buffer.from([0x91, 0xdb, 0xff, 0xff, 0xff, 0xff]))],
     },
-    { what: 'an extension', send: [UPGRADE, framed(Buffer.from([0x91, 0xd4, 0x72, 0x40]))] },
+    { what: 'a MessagePack extension type', send: [UPGRADE, framed(Buffer.from([0x91, 0xd4, 0x72, 0x40]))] },
     {
-      what: 'a prototype',
+      what: 'a __proto__ key',
       send: [UPGRADE, framed(Buffer.from([0x91, 0x81, 0xa9, ...Buffer.from('__proto__'), 0x80]))],
     },
-    { what: 'a proof before any greeting', send: [UPGRADE, proof] },
-    { what: 'a greeting of another cluster', send: [UPGRADE, greeting({ clusterName: 'another' }), proof] },
+    { what: 'a proof before any hello', send: [UPGRADE, proof] },
+    { what: 'a hello with another cluster name', send: [UPGRADE, greeting({ clusterName: 'another' }), proof] },
     {
-      what: 'a greeting of another cluster id',
+      what: 'a hello with another cluster id',
       send: [UPGRADE, greeting({ clusterId: '00000000-0000-4000-8000-000000000000' }), proof],
     },
-    { what: 'a greeting of an unknown member', send: [UPGRADE, greeting(), proof] },
-    { what: 'a good greeting, then noise', send: [UPGRADE, greeting(), noise(10_000)] },
-    { what: 'a good greeting, then nesting', send: [UPGRADE, greeting(), framed(Buffer.alloc(300_000, 0x91))] },
+    { what: 'a hello from an unknown node', send: [UPGRADE, greeting(), proof] },
+    { what: 'a valid hello, then noise', send: [UPGRADE, greeting(), noise(10_000)] },
+    { what: 'a valid hello, then deep nesting', send: [UPGRADE, greeting(), framed(Buffer.alloc(300_000, 0x91))] },
     { what: "a member's name, then noise", send: [UPGRADE, asMember, proof, noise(10_000)] },
-    { what: 'a greeting with a member table of noise', send: [UPGRADE, greeting({ table: noise(200) }), proof] },
+    { what: 'a hello with a garbage member table', send: [UPGRADE, greeting({ table: noise(200) }), proof] },
   ]
 }
 

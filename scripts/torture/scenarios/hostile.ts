@@ -1,4 +1,5 @@
-// Hostile input on both ports of a node in a cluster, and a node that is full: every limit is answered clearly, and nobody dies of it.
+// Sends malformed input to the client and peer ports, and fills a node up to its quotas. Every limit must produce a
+// clear error, and no node may crash.
 
 import { Cluster } from '../cluster.ts'
 import { type Answer, kvPath, problemCode } from '../http-client.ts'
@@ -15,10 +16,10 @@ export async function hostile({ short, random, printStatus }: ScenarioOptions): 
     const pids = cluster.nodes.map(({ pid }) => pid)
     await Promise.all([
       hostileClients(cluster, node, verdict, short ? 'headers' : 'all').then(() =>
-        printStatus('the client port has answered'),
+        printStatus('the client port checks are done'),
       ),
       hostilePeers(cluster, cluster.node(1), verdict, short ? 600 : 6000, random).then(() =>
-        printStatus('the peer port has survived'),
+        printStatus('the peer port checks are done'),
       ),
     ])
     await cluster.quiet()
@@ -28,7 +29,7 @@ export async function hostile({ short, random, printStatus }: ScenarioOptions): 
     )
     verdict.hold(
       cluster.nodes.every(({ pid }, index) => pid === pids[index]),
-      'a node is another process now',
+      'a node was restarted',
     )
     const put = await cluster.http.call(node.url, 'PUT', kvPath('hostile', 'after'), {
       body: 'x',
@@ -38,11 +39,14 @@ export async function hostile({ short, random, printStatus }: ScenarioOptions): 
   }
   await full(verdict, 'memory', ['--memory-bytes-max', '1MiB'])
   await full(verdict, 'the disk', ['--disk-bytes-max', '8MiB'])
-  printStatus('a full node has refused writes only')
+  printStatus('the quota checks are done')
   return verdict
 }
 
-/** A node that has no room refuses writes with 507; reads and deletions go on, and after deletions writes are taken again. */
+/**
+ * Checks that a node at its quota rejects writes with 507, still serves reads and deletes, and accepts writes again
+ * after enough deletes.
+ */
 async function full(verdict: Verdict, what: string, limit: readonly string[]): Promise<void> {
   await using cluster = await Cluster.start({ nodes: 1, args: ['--log-level', 'warn', ...limit] })
   const node = cluster.node(0)
@@ -56,15 +60,15 @@ async function full(verdict: Verdict, what: string, limit: readonly string[]): P
   }
   verdict.metrics[`values of 100 kB until ${what} was full`] = stored
   const refusal = answer && `${answer.status} ${problemCode(answer)}`
-  verdict.hold(refusal === '507 storage-full', `a node without room in ${what} answered ${refusal}`)
+  verdict.hold(refusal === '507 storage-full', `with ${what} full, a write was answered with ${refusal}`)
   const { storage } = await cluster.json<{ storage: { full: boolean; fullReason: string } }>(node, '/v1/stats')
-  verdict.hold(storage.full, `${what} is full, and the figures do not say so`)
+  verdict.hold(storage.full, `${what} is full, but /v1/stats does not report it`)
   for (let i = 0; i < stored; i++) {
     const read = await cluster.http.call(node.url, 'GET', kvPath('full', `k${i}`))
-    verdict.hold(read.status === 200 && read.body.equals(body), `a read without room in ${what}: ${read.status}`)
+    verdict.hold(read.status === 200 && read.body.equals(body), `a read with ${what} full: ${read.status}`)
     if (i % 4 === 3) continue
     const deleted = await cluster.http.call(node.url, 'DELETE', kvPath('full', `k${i}`))
-    verdict.hold(deleted.status === 204, `a deletion without room in ${what}: ${deleted.status}`)
+    verdict.hold(deleted.status === 204, `a delete with ${what} full: ${deleted.status}`)
   }
   const isTaken = async (): Promise<boolean> => (answer = await put('again')).status === 201
   await until(() => `a write after deletions, ${what}: ${answer?.status} ${answer?.body.toString()}`, isTaken, 30_000)

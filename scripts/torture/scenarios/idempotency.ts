@@ -1,5 +1,6 @@
-// One Idempotency-Key sent at once through five nodes that a partition divides, the first coordinator killed in the middle: one write,
-// one sibling. Sent again after an overwrite with a context: nothing comes back, on either side.
+// Sends a write with one Idempotency-Key through all five nodes of a partitioned cluster at once, and kills the first
+// coordinator meanwhile. The attempts must result in a single sibling. After the value has been overwritten, further
+// retries on either side of the partition must not bring it back.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
@@ -19,7 +20,7 @@ export async function idempotency({ seconds, short, random, printStatus }: Scena
   const until_ = performance.now() + seconds * 1000
   for (let round = 0; round === 0 || (!short && performance.now() < until_); round++) {
     await oneRound(cluster, verdict, round, random.fork(`round ${round}`))
-    printStatus(`round ${round} is over`)
+    printStatus(`round ${round} is done`)
     verdict.count('rounds')
   }
   return verdict
@@ -33,7 +34,7 @@ async function oneRound(cluster: Cluster, verdict: Verdict, round: number, rando
   await cluster.cut(pairs)
   await dividedBy(cluster, small, large)
 
-  // At once through all five; the one that was asked first dies under it.
+  // Send through all five nodes at once, and kill the first coordinator while its requests are in flight.
   const first = shuffled[round % 2 === 0 ? 2 : 0] as NodeProcess
   const sent = keys.map((key) => sendThroughAll(cluster, [first, ...shuffled.filter((node) => node !== first)], key))
   await delay(random.next() * 15)
@@ -47,7 +48,7 @@ async function oneRound(cluster: Cluster, verdict: Verdict, round: number, rando
   await cluster.cut(pairs)
   await dividedBy(cluster, small, large)
 
-  // Half of them are overwritten with a context while the cluster is divided, and sent again on both sides.
+  // Overwrite half of the keys during the partition, then retry their original writes on both sides.
   const overwrittenEarly = keys.slice(0, KEYS / 2)
   for (const key of overwrittenEarly) await overwrite(cluster, verdict, large, key)
   await Promise.all(overwrittenEarly.map((key) => sendThroughAll(cluster, cluster.nodes, key)))
@@ -75,7 +76,7 @@ function sendThroughAll(cluster: Cluster, nodes: readonly NodeProcess[], key: st
   )
 }
 
-/** Reads and overwrites through a node that can; sloppy, so that either side of a partition may. */
+/** Reads the key and overwrites it through the first node that succeeds. Sloppy quorums let either side do so. */
 async function overwrite(
   cluster: Cluster,
   verdict: Verdict,
@@ -104,7 +105,7 @@ async function showsOnly(cluster: Cluster, verdict: Verdict, key: string, wanted
     const shown = visibleOf(answer)
     verdict.hold(
       shown?.length === 1 && shown[0] === wanted && isStrict(answer),
-      `${key} ${when}: wanted ${wanted}, got ${answer.status} ${shown?.join() ?? answer.body.toString()} (${answer.headers['quorate-receipt']})`,
+      `${key} ${when}: expected ${wanted}, got ${answer.status} ${shown?.join() ?? answer.body.toString()} (${answer.headers['quorate-receipt']})`,
     )
   }
 }

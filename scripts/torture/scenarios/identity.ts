@@ -1,6 +1,6 @@
-// Directories that are not what their node believes: wiped, copied and started a second time, put back from an old copy; one at a time, each
-// repaired before the next. Nothing acknowledged is lost, no version's name is given twice, nothing superseded is back. What is no node's
-// directory any more never serves.
+// Tampers with data directories under load: wipes one, starts a clone of one, and restores one from a stale backup. The
+// cluster converges after each fault. No acknowledged write may be lost, no dot reused and no superseded value
+// resurrected. A node must never serve from a cloned or stale directory.
 
 import { cpSync, renameSync, rmSync } from 'node:fs'
 import { basename, join } from 'node:path'
@@ -22,14 +22,14 @@ const REFUSED_WITHIN_MS = 30_000
 export async function identity({ cycles, short, random, printStatus }: ScenarioOptions): Promise<Verdict> {
   const verdict = new Verdict()
   await using cluster = await Cluster.start({ args: ['--log-level', 'warn'] })
-  printStatus(`five nodes serve; data and logs in ${cluster.folder}`)
+  printStatus(`five nodes are ready; data and logs in ${cluster.folder}`)
   const client = new AuditedClient(cluster, new Audit(), verdict, 'torture', random)
   const scenario = new Identities(client, random.fork('directories'), short)
   for (let count = 0; count < Math.max(1, cycles); count++) {
     await scenario.underLoad((node) => scenario.wiped(node))
     await scenario.underLoad((node) => (count % 2 === 0 ? scenario.clone(node) : scenario.impostors(node)))
     await scenario.underLoad((node) => scenario.restored(node))
-    printStatus(`${count + 1} of each`)
+    printStatus(`cycle ${count + 1} is done`)
   }
   await checkEverything(client)
   return verdict
@@ -46,7 +46,7 @@ class Identities {
     this.#short = short
   }
 
-  /** Does it to some node under load, waits until all is repaired, and reads again what was written meanwhile. */
+  /** Applies the fault to a random node under load, waits for convergence, and checks the keys written meanwhile. */
   async underLoad(what: (node: NodeProcess) => Promise<void>): Promise<void> {
     const { cluster, audit, verdict } = this.#client
     const known = new Set(audit.keys)
@@ -70,7 +70,10 @@ class Identities {
     await node.ready()
   }
 
-  /** An old copy of the directory is put back after more was written: it has not what it said that it has, and members remember that. */
+  /**
+   * Restores a stale backup of the data directory. Peers remember that the node had acknowledged later writes, so it
+   * must exit without serving.
+   */
   async restored(node: NodeProcess): Promise<void> {
     const { cluster, verdict } = this.#client
     const old = `${node.plan.dir}-old`
@@ -83,44 +86,52 @@ class Identities {
     await node.kill()
     node.wipe()
     renameSync(old, node.plan.dir)
-    verdict.inject('old copy of a directory put back')
+    verdict.inject('stale backup restored')
     node.mayEnd()
     node.start()
     const exit = await within(REFUSED_WITHIN_MS, node.exited)
-    verdict.hold(exit?.code === 1, `with an old copy it ended with ${exit?.code ?? exit?.signal ?? 'nothing, in time'}`)
-    verdict.hold(!node.reportedReady, 'a node served with an old copy')
+    verdict.hold(
+      exit?.code === 1,
+      `a node with a stale backup exited with ${exit?.code ?? exit?.signal ?? 'nothing (still running)'}`,
+    )
+    verdict.hold(!node.reportedReady, 'a node served from a stale backup')
     node.wipe()
     node.start()
     await node.ready()
   }
 
-  /** A copy of the directory is started elsewhere under the same name, while the first runs: it never serves, and stops. */
+  /**
+   * Starts a clone of the directory under the same name while the original runs. The clone must exit without serving.
+   */
   async clone(node: NodeProcess): Promise<void> {
     const { cluster, verdict } = this.#client
-    const dir = join(cluster.folder, 'twin')
-    // As a snapshot of the file system would be.
+    const dir = join(cluster.folder, 'clone')
+    // Stop the node during the copy, so that the copy is consistent like a file system snapshot.
     node.signal('SIGSTOP')
     copyOf(node, dir)
     node.signal('SIGCONT')
-    // Where nobody heard the first, the second would be taken for it.
+    // Peers can detect the clone only while they are connected to the original.
     await cluster.whole()
     this.#client.judgesFreshness = false
     const clone = await cluster.another(node.name, dir)
     try {
       clone.start()
       verdict.inject('copy of a directory started under the same name')
-      await until('the twin has served or ended', () => clone.reportedReady || !clone.running, REFUSED_WITHIN_MS)
-      verdict.hold(!clone.reportedReady, 'a twin said that it was ready')
+      await until('the clone is ready or has exited', () => clone.reportedReady || !clone.running, REFUSED_WITHIN_MS)
+      verdict.hold(!clone.reportedReady, 'a clone reported that it was ready')
       const exit = await within(REFUSED_WITHIN_MS, clone.exited)
-      verdict.hold(exit?.code === 1, `a twin ended with ${exit?.code ?? exit?.signal ?? 'nothing, in time'}`)
-      verdict.hold(node.running, 'a member ended because of its twin')
+      verdict.hold(exit?.code === 1, `a clone exited with ${exit?.code ?? exit?.signal ?? 'nothing (still running)'}`)
+      verdict.hold(node.running, 'a member exited because of its clone')
     } finally {
       await clone.kill()
       rmSync(dir, { recursive: true, force: true })
     }
   }
 
-  /** A copy under another member's name, and a second process on the very directory, are turned away, and change nothing. */
+  /**
+   * Starts a copy of the directory under another member's name, and a second process on the directory itself. Both must
+   * be rejected without affecting the members.
+   */
   async impostors(node: NodeProcess): Promise<void> {
     const { cluster, verdict } = this.#client
     const dir = join(cluster.folder, 'impostor')
@@ -138,14 +149,14 @@ class Identities {
         impostor.start()
         verdict.inject(`${what}`)
         const exit = await within(REFUSED_WITHIN_MS, impostor.exited)
-        verdict.hold(exit?.code === 1, `${what} ended with ${exit?.code ?? exit?.signal ?? 'nothing, in time'}`)
-        verdict.hold(!impostor.reportedReady, `${what} said that it was ready`)
+        verdict.hold(exit?.code === 1, `${what} exited with ${exit?.code ?? exit?.signal ?? 'nothing (still running)'}`)
+        verdict.hold(!impostor.reportedReady, `${what} reported that it was ready`)
       } finally {
         await impostor.kill()
       }
     }
     rmSync(dir, { recursive: true, force: true })
-    verdict.hold(node.running && other.running, 'a member ended because of an impostor')
+    verdict.hold(node.running && other.running, 'a member exited because of an impostor')
   }
 
   async #written(): Promise<void> {
@@ -156,7 +167,7 @@ class Identities {
   }
 }
 
-/** But for the lock, which is a socket. */
+/** Copies the data directory, except for its lock, which is a socket. */
 function copyOf(node: NodeProcess, to: string): void {
   cpSync(node.plan.dir, to, { recursive: true, filter: (path) => !basename(path).startsWith('.') })
 }

@@ -1,5 +1,6 @@
-// SIGKILL, again and again, of at most two of five nodes at a time, under writers of all kinds. Afterwards nothing that was acknowledged
-// may be missing, nothing superseded may be back, the replicas must be identical and the hints gone; strict answers are judged at once.
+// Repeatedly kills nodes with SIGKILL under a mixed workload, with at most two of five down at a time. Strict reads are
+// checked as they return. Afterwards no acknowledged write may be missing, no superseded value may reappear, the
+// replicas must be identical, and no hints may remain.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
@@ -19,7 +20,7 @@ const BETWEEN_MS = [200, 2500] as const
 export async function kill({ seconds, cycles, short, random, printStatus }: ScenarioOptions): Promise<Verdict> {
   const verdict = new Verdict()
   await using cluster = await Cluster.start({ args: ['--log-level', 'warn'] })
-  printStatus(`five nodes serve; data and logs in ${cluster.folder}`)
+  printStatus(`five nodes are ready; data and logs in ${cluster.folder}`)
   const client = new AuditedClient(cluster, new Audit(), verdict, 'torture', random)
   const workload = new Workload(client, { clients: short ? 1 : 2, paceMs: short ? 10 : 5 })
   const until = performance.now() + seconds * 1000

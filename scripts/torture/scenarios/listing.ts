@@ -1,5 +1,6 @@
-// The cities of the world, loaded by `quorate import`, listed page by page while other keys are written: with a node down, with a node
-// that is being filled, and with partitions that have too few complete homes, where the listing must stop with a cursor and go on later.
+// Imports a data set of cities and lists it page by page while other keys are written. The listing must be complete
+// with one node down and with one node bootstrapping. When a partition has fewer than R complete primary replicas, the
+// listing must stop with a cursor and resume once they are back.
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -15,7 +16,7 @@ import { wipeAndStart } from './wipe.ts'
 
 const BUCKET = 'cities'
 const TEMPLATE = '{country}/{admin1}/{name}/{lat}/{lng}'
-/** Keys of the same bucket that are written while it is listed. */
+/** The prefix of the keys that are written to the bucket while it is being listed. */
 const OTHERS = 'written-meanwhile/'
 const RESUME_WITHIN_MS = 120_000
 
@@ -47,17 +48,14 @@ export async function listing({ short, printStatus }: ScenarioOptions): Promise<
     const wiped = cluster.node(1)
     await wipeAndStart(wiped)
     const { filling: bootstrapping } = await cluster.repair(wiped)
-    await checked.whole(
-      `one wiped (${bootstrapping} partitions left to fill as it began), asked through it`,
-      () => wiped,
-    )
-    await until('it is filled', async () => (await cluster.repair(wiped)).filling === 0, 180_000)
-    await checked.whole('that one filled, each page through another node', inTurn(cluster))
+    await checked.whole(`through a wiped node (${bootstrapping} partitions bootstrapping at the start)`, () => wiped)
+    await until('the wiped node has bootstrapped', async () => (await cluster.repair(wiped)).filling === 0, 180_000)
+    await checked.whole('after the bootstrap, each page through a different node', inTurn(cluster))
 
     const [a, b] = [cluster.node(0), cluster.node(4)]
     await Promise.all([a.kill(), b.kill()])
     await checked.stopsAndResumes(
-      'two homes down',
+      'two primaries down',
       () => cluster.node(2),
       async () => {
         for (const node of [a, b]) node.start()
@@ -66,12 +64,12 @@ export async function listing({ short, printStatus }: ScenarioOptions): Promise<
     )
     await cluster.whole()
 
-    // With a home away, an empty one cannot become complete where the two of them are homes.
+    // While one primary is down, a wiped node cannot finish bootstrapping the partitions that the two share.
     const [away, empty] = [cluster.node(2), cluster.node(0)]
     await away.kill()
     await wipeAndStart(empty)
     await checked.stopsAndResumes(
-      'one down, one filling',
+      'one down, one bootstrapping',
       () => cluster.node(3),
       async () => {
         away.start()
@@ -82,7 +80,7 @@ export async function listing({ short, printStatus }: ScenarioOptions): Promise<
     await writers.end()
   }
   await cluster.quiet(180_000)
-  await checked.whole('in the end', inTurn(cluster))
+  await checked.whole('at the end', inTurn(cluster))
   return verdict
 }
 
@@ -125,11 +123,11 @@ class Checked {
     this.#printStatus(`${when}: listed ${keys.length} keys in ${ms} ms`)
   }
 
-  async stopsAndResumes(when: string, through: () => NodeProcess, heal: () => Promise<void>): Promise<void> {
+  async stopsAndResumes(when: string, through: () => NodeProcess, restore: () => Promise<void>): Promise<void> {
     const stopped = await listAll(this.#cluster, { bucket: BUCKET, limit: this.#limit, through })
     if (stopped.type === 'complete') {
-      this.#verdict.violate(`${when}: the listing came to an end with ${stopped.keys.length} keys`)
-      await heal()
+      this.#verdict.violate(`${when}: the listing should have stopped, but completed with ${stopped.keys.length} keys`)
+      await restore()
       return
     }
     const { status, code, cursor } = stopped
@@ -137,20 +135,22 @@ class Checked {
       status === 503 && code === 'quorum-not-met',
       `${when}: the listing stopped with ${status} ${code}`,
     )
-    this.#verdict.hold(cursor !== null, `${when}: the answer names no cursor`)
+    this.#verdict.hold(cursor !== null, `${when}: the error response has no cursor`)
     this.#verdict.metrics[`${when}: keys listed before it stopped`] = stopped.keys.length
     const again = await listAll(this.#cluster, { bucket: BUCKET, limit: this.#limit, cursor, through })
     this.#verdict.hold(
       again.type === 'stopped' && again.keys.length === 0,
-      `${when}: resumed, though nothing was healed`,
+      `${when}: the listing resumed while the replicas were still unavailable`,
     )
-    await heal()
+    await restore()
     const { keys } = await this.#untilComplete(through, cursor)
     this.#judge(`${when}, resumed`, [...stopped.keys, ...keys])
-    this.#printStatus(`${when}: stopped after ${stopped.keys.length} keys, went on with ${keys.length}`)
+    this.#printStatus(`${when}: stopped after ${stopped.keys.length} keys, then listed ${keys.length} more`)
   }
 
-  /** Where a fault has only just begun or ended, the nodes may need a moment to see it: then it goes on where it stopped. */
+  /**
+   * Lists to the end, resuming after each 503, because nodes need a moment to notice that a fault has begun or ended.
+   */
   async #untilComplete(
     through: () => NodeProcess,
     from: string | null,
@@ -164,8 +164,7 @@ class Checked {
       if (listed.type === 'complete') return { listed, keys }
       this.#verdict.hold(listed.status === 503, `listing: ${listed.status} ${listed.code}`)
       this.#verdict.count('listings resumed')
-      if (performance.now() > giveUpAt)
-        throw new Error(`the listing does not come to an end: ${listed.status} ${listed.code}`)
+      if (performance.now() > giveUpAt) throw new Error(`the listing did not complete: ${listed.status} ${listed.code}`)
       cursor = listed.cursor
       await delay(100)
     }
@@ -177,10 +176,10 @@ class Checked {
     this.#verdict.hold(seen.size === cities.length, `${when}: ${cities.length - seen.size} keys are listed twice`)
     const missing = [...this.#wanted].filter((key) => !seen.has(key))
     const foreign = [...seen].filter((key) => !this.#wanted.has(key))
-    this.#verdict.hold(missing.length === 0, `${when}: ${missing.length} keys are not listed, ${missing[0]} for one`)
+    this.#verdict.hold(missing.length === 0, `${when}: ${missing.length} keys are not listed, such as ${missing[0]}`)
     this.#verdict.hold(
       foreign.length === 0,
-      `${when}: ${foreign.length} keys are listed and were not written, ${foreign[0]} for one`,
+      `${when}: ${foreign.length} listed keys were never written, such as ${foreign[0]}`,
     )
   }
 }
@@ -190,7 +189,7 @@ function inTurn(cluster: Cluster): () => NodeProcess {
   return () => cluster.node(turn++ % cluster.nodes.length)
 }
 
-/** Writes other keys, in this bucket and in another one, through whichever node serves, until it is ended. */
+/** Writes other keys to this bucket and to a second one, through any serving node, until `end` is called. */
 function writeOthers(cluster: Cluster, verdict: Verdict): { end(): Promise<void> } {
   let ending = false
   const write = async (bucket: string, prefix: string): Promise<void> => {

@@ -1,5 +1,5 @@
-// Members come and go under load: each round somebody joins, somebody leaves, and one that dies is removed and replaced. Nothing acknowledged is
-// lost, no strict read misses anything, and what moves is what must.
+// Changes the membership under load. In each round two nodes join at once, one leaves, and one is killed and removed.
+// No acknowledged write may be lost, and no strict read may be stale.
 
 import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
 import { Audit } from '../audit.ts'
@@ -16,13 +16,13 @@ const WRITES_LEAST = 100
 export async function members({ cycles, short, random, printStatus }: ScenarioOptions): Promise<Verdict> {
   const verdict = new Verdict()
   await using cluster = await Cluster.start({ nodes: 3, args: ['--log-level', 'warn'] })
-  printStatus(`three nodes serve; data and logs in ${cluster.folder}`)
+  printStatus(`three nodes are ready; data and logs in ${cluster.folder}`)
   const client = new AuditedClient(cluster, new Audit(), verdict, 'torture', random)
   const workload = new Workload(client, { clients: short ? 1 : 3, paceMs: short ? 10 : 5 })
   workload.begin()
   const written = async (): Promise<void> => {
     const before = client.audit.tally.acknowledged
-    await until('writes go on', () => client.audit.tally.acknowledged >= before + WRITES_LEAST, 30_000)
+    await until('more writes are acknowledged', () => client.audit.tally.acknowledged >= before + WRITES_LEAST, 30_000)
   }
   for (let round = 0; round < Math.max(1, cycles); round++) {
     await written()

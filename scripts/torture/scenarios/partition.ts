@@ -1,6 +1,7 @@
-// Packets between nodes are lost, again and again, while clients reach all of them: one node cut off from all others, one direction only,
-// links that flap. Sloppy puts through whoever reaches W nodes must go on succeeding, from the moment of the cut, and after it everything
-// holds that holds after kills. In the end one node misses many keys, for the time that it takes to bring them home.
+// Repeatedly partitions the network between nodes while clients can reach all of them: isolated nodes, one-way cuts and
+// flapping links. Sloppy puts must keep succeeding, from the moment of the cut, on every coordinator that can reach W
+// nodes. The final checks are those of the kill scenario. A long run also makes one node miss many writes, to measure
+// hinted handoff.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
@@ -15,13 +16,13 @@ import { type ScenarioOptions, Verdict } from '../verdict.ts'
 import { Workload } from '../workload.ts'
 
 const NODES = 5
-/** On both sides of the failure time-out, 2 s. */
+/** Cuts are both shorter and longer than the 2 s failure timeout. */
 const CUT_MS = [1000, 5000] as const
 const FLAP_MS = [100, 1500] as const
 const FLAPS = [4, 9] as const
 const BETWEEN_MS = [300, 1500] as const
 const KEYS_MISSED = 100_000
-/** A node is a home of three keys in five, give or take. */
+/** Enough to reach `KEYS_MISSED` with a margin, since a node is a primary replica for about three keys in five. */
 const KEYS_WRITTEN = 172_000
 
 type Pair = readonly [from: number, to: number]
@@ -33,7 +34,7 @@ export async function partition({ seconds, cycles, short, random, printStatus }:
   const network = new Namespaces(NODES)
   try {
     await using cluster = await Cluster.start({ nodes: NODES, network, args: ['--log-level', 'warn'] })
-    printStatus(`five nodes serve, each in a network namespace; data and logs in ${cluster.folder}`)
+    printStatus(`five nodes are ready, each in a network namespace; data and logs in ${cluster.folder}`)
     const client = new AuditedClient(cluster, new Audit(), verdict, 'torture', random)
     const cutter = new Cutter(cluster, network, verdict, random.fork('cuts'))
     client.reachOf = cutter.reachOf
@@ -56,7 +57,7 @@ export async function partition({ seconds, cycles, short, random, printStatus }:
   return verdict
 }
 
-/** One node is away for so long that it misses many keys. */
+/** Isolates one node while many keys are written, then measures how long it takes to catch up. */
 async function missMany(
   client: AuditedClient,
   cutter: Cutter,
@@ -66,7 +67,7 @@ async function missMany(
   const away = cutter.oneNode()
   cutter.cut(away.pairs)
   const present = cluster.nodes.filter((_, index) => index !== away.node)
-  // A cut that lasts is no test of the rate.
+  // Exclude these writes from the success rate of sloppy puts, which is meant to measure changing partitions.
   client.reachOf = () => null
   printStatus(`${KEYS_WRITTEN} keys are written while node-${away.node} is cut off`)
   await inParallel(
@@ -77,7 +78,7 @@ async function missMany(
   )
   cutter.cut([])
   verdict.inject(`one node cut off while ${KEYS_WRITTEN} keys are written`)
-  printStatus('it is back')
+  printStatus('the node is reconnected')
   await converge(cluster, verdict, { short: false, hintsMin: KEYS_MISSED })
 }
 
@@ -87,7 +88,7 @@ class Cutter {
   readonly #verdict: Verdict
   readonly #random: SeededRandom
   #cut: readonly Pair[] = []
-  /** For each node, how often it has lost or regained its last peer. */
+  /** For each node, how many times it has switched between reaching some peer and reaching none. */
   readonly #turns: number[] = Array.from({ length: NODES }, () => 0)
 
   constructor(cluster: Cluster, network: Namespaces, verdict: Verdict, random: SeededRandom) {
@@ -97,7 +98,7 @@ class Cutter {
     this.#random = random
   }
 
-  /** With W = 2, one other node that it hears and that hears it is enough. */
+  /** With W=2, a node only needs a two-way connection to one peer. */
   readonly reachOf = (node: NodeProcess): string | null => {
     const index = this.#cluster.nodes.indexOf(node)
     return this.#reachesAnother(index, this.#cut) ? String(this.#turns[index]) : null
@@ -108,7 +109,7 @@ class Cutter {
       const changes = this.#reachesAnother(node, this.#cut) !== this.#reachesAnother(node, pairs)
       if (changes) this.#turns[node] = turns + 1
     }
-    // Nothing is sent in between: both are synchronous.
+    // Both updates are synchronous, so no request is sent between them.
     this.#cut = pairs
     this.#network.cut(pairs)
   }
@@ -127,7 +128,7 @@ class Cutter {
     return least + this.#random.next() * (most - least)
   }
 
-  /** All that one node sends and is sent. */
+  /** Picks a node and returns the pairs that isolate it in both directions. */
   oneNode(): { readonly node: number; readonly pairs: readonly Pair[] } {
     const node = this.#random.integer(0, NODES)
     const pairs = others(node).flatMap((other): Pair[] => [
@@ -146,7 +147,7 @@ class Cutter {
     ]
   }
 
-  /** What one node sends to another is lost, or to all others; or what all others send to it. What comes back arrives. */
+  /** Picks a one-way cut: from one node to another, from one node to all others, or from all others to one node. */
   #oneWay(): readonly Pair[] {
     const node = this.#random.integer(0, NODES)
     const draw = this.#random.next()
@@ -158,13 +159,13 @@ class Cutter {
     const flaps = Math.round(this.between(FLAPS))
     for (let flap = 0; flap < flaps; flap++) {
       this.cut(flap % 2 === 0 ? pairs : [])
-      this.#verdict.count('cuts and mends of flapping links')
+      this.#verdict.count('link flaps')
       await delay(this.between(FLAP_MS))
     }
     this.cut([])
   }
 
-  /** Whether the nodes have noticed: a story whose packets are not lost would never fail. */
+  /** Counts the cuts that some node has noticed, as evidence that packets really are being dropped. */
   async #seen(): Promise<void> {
     for (const node of this.#cluster.nodes) {
       const { members } = await this.#cluster.json<{ readonly members: readonly { readonly status: string }[] }>(

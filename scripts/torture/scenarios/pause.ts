@@ -1,5 +1,6 @@
-// SIGSTOP, again and again, of at most two of five nodes at a time, for 1 to 30 s: to the others a paused node is one that died, to itself
-// no time has passed. It may acknowledge nothing wrongly when it awakes, must remove nothing, and what was in its sockets is old by then.
+// Repeatedly pauses nodes with SIGSTOP for 1 to 30 s, at most two of five at a time. Peers see a paused node as dead.
+// When it resumes, its state is outdated and its sockets hold old messages. It must not acknowledge anything wrongly or
+// remove any member.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
@@ -16,17 +17,19 @@ const PAUSED_MAX = 2
 const PAUSE_MS = [1000, 30_000] as const
 const SHORT_PAUSE_MS = [800, 3500] as const
 const BETWEEN_MS = [200, 2000] as const
-/** Most clients turn to another node; some wait for the answer of the one that awakes. */
+/** Most requests use the short timeout. The fraction `PATIENT` waits long enough for a paused node to resume. */
 const TIMEOUT_MS = [4000, 35_000] as const
 const PATIENT = 0.1
-/** So many of the requests that could go to a paused node do; with all of them every client would wait most of the time. */
+/**
+ * The probability that a request may choose a paused node. If all could, clients would spend most of the run waiting.
+ */
 const UNLUCKY = 0.1
 
 export async function pause({ seconds, cycles, short, random, printStatus }: ScenarioOptions): Promise<Verdict> {
   const verdict = new Verdict()
-  if (process.platform === 'win32') return verdict.skip('pauses', 'this needs signals that stop a process')
+  if (process.platform === 'win32') return verdict.skip('pauses', 'this needs SIGSTOP and SIGCONT')
   await using cluster = await Cluster.start({ args: ['--log-level', 'warn'] })
-  printStatus(`five nodes serve; data and logs in ${cluster.folder}`)
+  printStatus(`five nodes are ready; data and logs in ${cluster.folder}`)
   const client = new AuditedClient(cluster, new Audit(), verdict, 'torture', random)
   const timeout = random.fork('patience')
   client.timeoutMs = () => TIMEOUT_MS[!short && timeout.next() < PATIENT ? 1 : 0]
@@ -47,10 +50,10 @@ export async function pause({ seconds, cycles, short, random, printStatus }: Sce
   }
   await Promise.all(paused)
   await workload.end()
-  printStatus('all run again; waiting for hints to drain and replicas to agree')
+  printStatus('all nodes have resumed; waiting for hints to drain and replicas to agree')
   await converge(cluster, verdict, { short })
   await checkEverything(client)
-  for (const node of cluster.nodes) verdict.hold(node.running, `${node.name} ended; its log ends:\n${node.logTail()}`)
+  for (const node of cluster.nodes) verdict.hold(node.running, `${node.name} exited; its log ends:\n${node.logTail()}`)
   return verdict
 }
 
@@ -67,7 +70,7 @@ function between(random: SeededRandom, [least, most]: readonly [number, number])
   return least + random.next() * (most - least)
 }
 
-/** As many between 1 and 2 s as between 15 and 30 s. */
+/** Draws from a log-uniform distribution, so that 1 to 2 s is as likely as 15 to 30 s. */
 function logUniform(random: SeededRandom, [least, most]: readonly [number, number]): number {
   return least * (most / least) ** random.next()
 }

@@ -1,6 +1,6 @@
-// The power of all five nodes' disks is cut at once, under load, again and again: what was acknowledged was synced before, so it is there
-// when the power is back, at once and without repair. A copy of the sources that does not sync must be caught by the very same story.
-// Skipped, with the reason, where file systems cannot be mounted and shut down.
+// Repeatedly cuts the power to all five nodes' disks at once, under load. Every acknowledged write must be readable
+// right after the restart, without waiting for repair. As a control, the same scenario must catch a build that does not
+// fsync. The scenario is skipped if file systems cannot be mounted and shut down.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -19,7 +19,7 @@ import { mustBeCaught } from './without-fsync.ts'
 
 const NODES = 5
 const WRITES_LEAST = 60
-/** The first one catches it nearly always. */
+/** The first cut almost always catches the build without fsync. */
 const CONTROL_CYCLES_MAX = 5
 
 export async function power(options: ScenarioOptions): Promise<Verdict> {
@@ -37,7 +37,7 @@ export async function power(options: ScenarioOptions): Promise<Verdict> {
   return verdict
 }
 
-/** Only the control: the broken copy, cut so many times. */
+/** Runs only the control: `cycles` power cuts of the build without fsync. */
 export async function powerWithoutFsync({ cycles, random, printStatus }: ScenarioOptions): Promise<Verdict> {
   const verdict = new Verdict()
   const folder = mkdtempSync(join(tmpdir(), 'quorate-power-'))
@@ -58,7 +58,7 @@ async function cuts(
     for (let i = 0; i < NODES; i++) disks.push(new PowerCutDisk(folder, `node-${i}`))
     const dirOf = (index: number): string => join((disks[index] as PowerCutDisk).mountPoint, 'data')
     await using cluster = await Cluster.start({ nodes: NODES, dirOf, args: ['--log-level', 'warn'] })
-    printStatus('five nodes serve, each on a disk of its own')
+    printStatus('five nodes are ready, each on its own disk')
     const client = new AuditedClient(cluster, new Audit(), verdict, 'torture', random)
     const end = performance.now() + seconds * 1000
     let count = 0
@@ -82,7 +82,7 @@ async function cutUnderLoad(client: AuditedClient, disks: readonly PowerCutDisk[
   await until('clients have written', () => audit.acknowledgedCount >= enough, 30_000)
   await delay(client.random.next() * 1000)
   client.reachOf = () => null
-  // One after the other within milliseconds; what is acknowledged between the first and the last has its quorum on the others.
+  // The cuts are milliseconds apart. A write acknowledged between them has its quorum on the disks not yet cut.
   for (const disk of disks) disk.cut()
   await Promise.all(cluster.nodes.map((node) => node.kill()))
   await workload.end()

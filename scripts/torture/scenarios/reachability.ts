@@ -1,6 +1,6 @@
-// Who is gone is missed soon, and nobody else ever: nodes are killed, fall silent, are stopped for 20 s, lose one of their links, and for
-// minutes every hundredth packet. How long it takes until all others say so is measured over HTTP, as an operator sees it. Whatever is said
-// of a node, it stays a member and keeps what it owns.
+// Tests failure detection. Nodes are killed, fall silent, are paused for 20 s, lose one link, and lose 1 % of their
+// packets for several minutes. Failed nodes must be reported promptly and healthy ones never. Detection time is
+// measured over HTTP, as an operator sees it. An unreachable node must remain a member and keep its partitions.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
@@ -29,7 +29,7 @@ interface Member {
 export async function reachability({ cycles, short, random, printStatus }: ScenarioOptions): Promise<Verdict> {
   const verdict = new Verdict()
   const why = whyNoLoss()
-  if (why !== null) verdict.skip('packets are lost', `${why}; nodes lose frames instead`)
+  if (why !== null) verdict.skip('packet loss', `${why}; the nodes drop frames instead`)
   const network = why === null ? new Namespaces(NODES) : undefined
   try {
     await using cluster = await Cluster.start({
@@ -38,18 +38,18 @@ export async function reachability({ cycles, short, random, printStatus }: Scena
       ...(network && { network }),
     })
     await cluster.whole()
-    printStatus(`five nodes serve; data and logs in ${cluster.folder}`)
+    printStatus(`five nodes are ready; data and logs in ${cluster.folder}`)
     const rings = await ringsOf(cluster)
     await kills(cluster, verdict, random.fork('kills'), Math.max(1, cycles))
-    printStatus('kills are over; nodes fall silent')
+    printStatus('the kills are done; silencing nodes')
     await silences(cluster, verdict, random.fork('silences'), short ? 1 : Math.max(1, cycles))
-    printStatus('a node is stopped')
+    printStatus('pausing a node')
     await stop(cluster, verdict, random.fork('stop'), short ? SHORT_PAUSE_MS : PAUSE_MS)
-    printStatus(`one ${network ? 'packet' : 'frame'} in a hundred is lost`)
+    printStatus(`dropping 1 % of ${network ? 'packets' : 'frames'}`)
     await lossy(cluster, network, verdict, short ? SHORT_LOSS_MS : LOSS_MS)
     verdict.hold(
       (await ringsOf(cluster)).join() === rings.join(),
-      'who owns what has changed, though nobody asked for it',
+      'partition ownership changed without a membership change',
     )
   } finally {
     network?.remove()
@@ -69,11 +69,11 @@ async function kills(cluster: Cluster, verdict: Verdict, random: SeededRandom, c
     await node.ready()
     await cluster.whole()
   }
-  report(verdict, 'a kill is noticed', times)
-  verdict.hold(median(times) <= KILL_NOTICED_MS, `a kill is noticed after ${median(times)} ms`)
+  report(verdict, 'time to detect a kill', times)
+  verdict.hold(median(times) <= KILL_NOTICED_MS, `the median time to detect a kill is ${median(times)} ms`)
 }
 
-/** As when a machine loses its power: no connection ends. */
+/** Silences nodes without closing their connections, as when a machine loses power. */
 async function silences(cluster: Cluster, verdict: Verdict, random: SeededRandom, count: number): Promise<void> {
   const times: number[] = []
   for (let i = 0; i < count; i++) {
@@ -84,7 +84,7 @@ async function silences(cluster: Cluster, verdict: Verdict, random: SeededRandom
     await cluster.cut(others.map(({ name }) => [node.name, name] as const))
     times.push(await noticed(cluster, node, began))
     await until(
-      'nobody reaches it',
+      'all peers report the node as reachable from nowhere',
       () => allReport(cluster, node, ({ reachableFrom }) => reachableFrom === 'nowhere'),
       20_000,
     )
@@ -93,14 +93,14 @@ async function silences(cluster: Cluster, verdict: Verdict, random: SeededRandom
     verdict.inject('one link falls silent')
     await cluster.cut([[node.name, other.name]])
     await until(
-      'only others reach it',
+      'the node is reported as reachable only from other members',
       async () => (await memberOf(cluster, other, node)).reachableFrom === 'others',
       20_000,
     )
     await cluster.cut([])
     await cluster.whole()
   }
-  report(verdict, 'silence is noticed', times)
+  report(verdict, 'time to detect a silent node', times)
 }
 
 async function stop(cluster: Cluster, verdict: Verdict, random: SeededRandom, ms: number): Promise<void> {
@@ -142,22 +142,22 @@ async function lossy(cluster: Cluster, network: Namespaces | undefined, verdict:
       for (const { name, status } of await membersOf(cluster, node)) {
         if (status !== 'unreachable') continue
         if (isExcused(node) || isExcused(cluster.named(name)))
-          verdict.count('nodes missed that this machine did not let run')
-        else verdict.violate(`false alarm: ${node.name} takes ${name} for gone`)
+          verdict.count('nodes reported unreachable during CPU starvation')
+        else verdict.violate(`false alarm: ${node.name} reports ${name} as unreachable`)
       }
     }
-    verdict.count('looks for false alarms')
-    if ((await put).status === 201) verdict.count('writes at all homes under loss')
+    verdict.count('checks for false alarms')
+    if ((await put).status === 201) verdict.count('writes with W=all under packet loss')
     await delay(POLL_MS)
   }
   if (network) verdict.count('packets lost', network.lose(0))
   else await cluster.lose(0)
 }
 
-/** Milliseconds until all others say that it is unreachable. */
+/** Returns the milliseconds until all other nodes report the node as unreachable. */
 async function noticed(cluster: Cluster, node: NodeProcess, began: number = performance.now()): Promise<number> {
   await until(
-    `${node.name} is missed`,
+    `${node.name} is reported unreachable`,
     () => allReport(cluster, node, ({ status }) => status === 'unreachable'),
     20_000,
     10,
@@ -172,7 +172,7 @@ async function allReport(cluster: Cluster, node: NodeProcess, holds: (member: Me
 
 async function memberOf(cluster: Cluster, asked: NodeProcess, node: NodeProcess): Promise<Member> {
   const member = (await membersOf(cluster, asked)).find(({ name }) => name === node.name)
-  if (member === undefined) throw new Error(`${asked.name} does not know ${node.name} any more`)
+  if (member === undefined) throw new Error(`${asked.name} no longer lists ${node.name} as a member`)
   return member
 }
 

@@ -1,5 +1,6 @@
-// How nodes end and begin: SIGTERM lets requests finish and exits with 0 in time; newcomers that may not join end with 1; and after all
-// five were killed at once, everything that was acknowledged is there.
+// Tests shutdown and startup. After SIGTERM a node must finish its requests and exit with status 0 in time. A node that
+// is not allowed to join must exit with status 1. After all five nodes are killed at once, every acknowledged write
+// must survive.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { Audit } from '../audit.ts'
@@ -17,16 +18,16 @@ const DRAIN_MS = 10_000
 const SLOW_MS = 600
 const JOINING_NODE_WITHIN_MS = 30_000
 const IN_FLIGHT = 20
-/** Before all are killed. */
+/** The number of acknowledged writes to wait for before killing all nodes. */
 const WRITES_LEAST = 60
 
 export async function restart({ seconds, short, random, printStatus }: ScenarioOptions): Promise<Verdict> {
   const verdict = new Verdict()
   await using cluster = await Cluster.start({ args: ['--log-level', 'warn'] })
   await drains(cluster, verdict)
-  printStatus('SIGTERM has let requests finish')
+  printStatus('the SIGTERM checks are done')
   await joiningNodes(cluster, verdict)
-  printStatus('newcomers were turned away')
+  printStatus('the checks of rejected joins are done')
 
   const client = new AuditedClient(cluster, new Audit(), verdict, 'torture', random)
   const until_ = performance.now() + seconds * 1000
@@ -80,8 +81,11 @@ async function drains(cluster: Cluster, verdict: Verdict): Promise<void> {
     `in flight at SIGTERM: ${answers.map((answer) => answer?.status ?? 'no answer').join()}`,
   )
   const exit = await within(DRAIN_MS + 2000, node.exited)
-  verdict.metrics['ms from SIGTERM to the end'] = Math.round(performance.now() - startedAt)
-  verdict.hold(exit?.code === 0, `a drained node ended with ${exit?.code ?? exit?.signal ?? 'nothing, in time'}`)
+  verdict.metrics['ms from SIGTERM to exit'] = Math.round(performance.now() - startedAt)
+  verdict.hold(
+    exit?.code === 0,
+    `a drained node exited with ${exit?.code ?? exit?.signal ?? 'nothing (still running)'}`,
+  )
   node.start()
   await node.ready()
   await cluster.whole()
@@ -96,7 +100,7 @@ async function joiningNodes(cluster: Cluster, verdict: Verdict): Promise<void> {
   const ports = await freePorts(2)
   const plan = (index: number, name: string, ...more: readonly string[]): NodeProcess => {
     const { client = 0, peer = 0 } = ports[index] ?? {}
-    const dir = `${cluster.folder}/newcomer-${index}`
+    const dir = `${cluster.folder}/joining-${index}`
     const args = [
       '--name',
       name,
@@ -115,16 +119,16 @@ async function joiningNodes(cluster: Cluster, verdict: Verdict): Promise<void> {
   const [clone, foreigner] = [plan(0, 'node-1'), plan(1, 'node-2', '--cluster', 'another')]
   try {
     const cases = [
-      [clone, 'a second storage under a living name'],
+      [clone, 'a new node with the name of a running member'],
       [foreigner, 'a node of another cluster'],
     ] as const
     await Promise.all(
       cases.map(async ([node, what]) => {
         node.start()
         const exit = await within(JOINING_NODE_WITHIN_MS, node.exited)
-        const how = exit?.code ?? exit?.signal ?? 'nothing, in time'
-        verdict.hold(exit?.code === 1, `${what} ended with ${how}; its log: ${node.logTail(4)}`)
-        verdict.hold(!node.reportedReady, `${what} said that it was ready`)
+        const how = exit?.code ?? exit?.signal ?? 'nothing (still running)'
+        verdict.hold(exit?.code === 1, `${what} exited with ${how}; its log: ${node.logTail(4)}`)
+        verdict.hold(!node.reportedReady, `${what} reported that it was ready`)
       }),
     )
   } finally {
@@ -136,11 +140,11 @@ async function joiningNodes(cluster: Cluster, verdict: Verdict): Promise<void> {
   )
   verdict.hold(
     members.length === cluster.nodes.length,
-    `members after newcomers: ${members.map(({ name }) => name).join()}`,
+    `members after the rejected joins: ${members.map(({ name }) => name).join()}`,
   )
   verdict.hold(
     cluster.nodes.every(({ running }) => running),
-    'a member ended because of a newcomer',
+    'a member exited because of a rejected join',
   )
   await cluster.whole()
 }

@@ -1,5 +1,5 @@
-// Every write and sync of one node's disk takes hundreds of milliseconds, for a few seconds, again and again: the others make W without it,
-// and so does that node for its own clients.
+// Repeatedly delays every disk write and fsync of one node by 0.2 to 1.5 s, for a few seconds at a time. The other
+// replicas must form write quorums without it, even for requests that the slow node coordinates.
 
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -39,7 +39,7 @@ export async function slowDisks(options: ScenarioOptions, verdict: Verdict, fold
     verdict.inject('slow disk')
   }
   await workload.end()
-  printStatus('slow disks are over')
+  printStatus('the slow-disk faults have ended')
   await converge(cluster, verdict, options)
   await checkEverything(client)
 }

@@ -1,5 +1,6 @@
-// What nodes make durable while members come and go, step by step: first it is seen which steps there are, then a node is killed at each, right
-// before and right after it, while another change is under way. Nothing acknowledged may be lost, and both changes come to their end.
+// Crash-point testing of membership changes on real processes. A rehearsal records the durable steps that each node
+// takes. A node is then killed just before and just after each step, while a second change is in progress. No
+// acknowledged write may be lost, and both changes must complete.
 
 import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
 import { Audit } from '../audit.ts'
@@ -14,15 +15,15 @@ import { type ScenarioOptions, Verdict } from '../verdict.ts'
 import { until } from '../waiting.ts'
 import { Workload } from '../workload.ts'
 
-/** A step that is taken for each partition or hint comes more often: then the first, and one in the middle. */
+/** A step that occurs this often (once per partition or hint) is tested at its first occurrence and at a middle one. */
 const MANY = 8
-/** How many hints there are is another matter each time. */
+/** Caps the middle occurrence, because the number of hints differs between runs. */
 const MIDDLE_MOST = 16
 const POLL_MS = 20
-/** So that most partitions hold something when members come and go. */
+/** Enough writes that most partitions hold data before the membership changes. */
 const WRITES_LEAST = 500
 const WRITTEN_WITHIN_MS = 60_000
-/** Of the places: some steps come only where processes race for them. */
+/** The fraction of crash points that must be hit. It is below 1 because some steps occur only in certain races. */
 const KILLED_PART_LEAST = 0.9
 
 interface Scene extends Point {
@@ -33,18 +34,22 @@ interface Scene extends Point {
 export async function steps({ cycles, short, random, printStatus }: ScenarioOptions): Promise<Verdict> {
   const verdict = new Verdict()
   await using cluster = await Cluster.start({ nodes: 3, args: ['--log-level', 'warn'], runtimeFlags: watched })
-  printStatus(`three nodes serve; data and logs in ${cluster.folder}`)
+  printStatus(`three nodes are ready; data and logs in ${cluster.folder}`)
   const client = new AuditedClient(cluster, new Audit(), verdict, 'torture', random)
-  // Of three nodes two may be away: how available that leaves them is what `elastic` is about.
+  // Two of the three nodes may be down here, so availability is not checked. The elastic scenario covers it.
   client.reachOf = () => null
   const workload = new Workload(client, { clients: 1, paceMs: 20 })
   workload.begin()
-  await until('something is written', () => client.audit.acknowledgedCount >= WRITES_LEAST, WRITTEN_WITHIN_MS)
+  await until(
+    'the initial writes are acknowledged',
+    () => client.audit.acknowledgedCount >= WRITES_LEAST,
+    WRITTEN_WITHIN_MS,
+  )
   const stage = new Stage(cluster, random.fork('roles'))
   const scenes: Scene[] = []
   for (const play of PLAYS) scenes.push(...(await stage.rehearse(play)))
-  verdict.metrics['places to be killed at'] = scenes.length
-  printStatus(`${scenes.length} places to be killed at`)
+  verdict.metrics['crash points found'] = scenes.length
+  printStatus(`${scenes.length} crash points found`)
   const shuffled = random.fork('scenes').shuffle(scenes)
   const chosen = short ? shuffled.slice(0, Math.max(1, cycles)) : shuffled
   let kills = 0
@@ -52,27 +57,27 @@ export async function steps({ cycles, short, random, printStatus }: ScenarioOpti
     const { play, role, moment, step, count } = scene
     const what = `${play.name}: ${role}, ${moment} "${step}"${count > 1 ? ` (${count})` : ''}`
     const startedAt = performance.now()
-    // What did not come may come the next time.
+    // Try twice, because a step may not occur in every run.
     const wasKilled = (await stage.act(scene)) || (await stage.act(scene))
     const seconds = ((performance.now() - startedAt) / 1000).toFixed(1)
-    verdict.metrics[what] = wasKilled ? `killed, and settled after ${seconds} s` : 'did not come again'
+    verdict.metrics[what] = wasKilled ? `killed; stable after ${seconds} s` : 'the step did not recur'
     if (wasKilled) {
       kills++
       verdict.inject(`SIGKILL at a durable step while ${play.name}`)
     }
     printStatus(`${what}: ${verdict.metrics[what]}`)
   }
-  verdict.metrics['places killed at'] = kills
-  // A few scenes say little of a part.
+  verdict.metrics['crash points hit'] = kills
+  // A short run tries too few crash points for a fraction to be meaningful.
   const least = short ? 1 : Math.ceil(KILLED_PART_LEAST * chosen.length)
-  verdict.hold(kills >= least, `nodes were killed at ${kills} of ${chosen.length} places; at least at ${least}`)
+  verdict.hold(kills >= least, `only ${kills} of ${chosen.length} crash points were hit; at least ${least} must be`)
   await workload.end()
   await converge(cluster, verdict, { short })
   await checkEverything(client)
   return verdict
 }
 
-/** One node after the other takes another one's place. */
+/** Runs plays on the cluster. Each play replaces one member with a new node. */
 class Stage {
   readonly #cluster: Cluster
   readonly #random: SeededRandom
@@ -84,7 +89,7 @@ class Stage {
     this.#steps = new DurableSteps(cluster.folder)
   }
 
-  /** Nobody is killed. All the steps that are taken, each with its moments. */
+  /** Runs the play without kills, and returns a crash point before and after each step that it took. */
   async rehearse(play: Play): Promise<Scene[]> {
     const cast = await this.#cast()
     const before = new Map(play.roles.map((role) => [role, this.#steps.takenBy(cast[role]).length]))
@@ -94,7 +99,7 @@ class Stage {
     )
   }
 
-  /** Whether the step came, and the node was killed at it. */
+  /** Runs the play with a kill at the crash point. Returns whether the step occurred and the node was killed. */
   async act({ play, role, ...point }: Scene): Promise<boolean> {
     const cast = await this.#cast()
     const victim = cast[role]
@@ -109,7 +114,7 @@ class Stage {
     try {
       await play.carryOut(this.#cluster, cast)
       this.#steps.order(victim, null)
-      // It may be dying of the last step of all.
+      // The victim may still be about to die at the very last step, so wait again while it can be restarted.
       await this.#cluster.untilStable()
     } finally {
       clearInterval(keeper)

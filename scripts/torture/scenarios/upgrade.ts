@@ -18,7 +18,7 @@ const WRITES_PER_STAGE_MIN = 40
 const WITHIN_MS = 60_000
 const LISTED_BUCKET = 'listed'
 const LISTED_KEYS = ['a', 'b', 'c', 'd', 'e', 'f']
-/** Longer than the secret that nodes warn about. */
+/** Long enough that nodes do not warn about a short secret. */
 const SECRET = 'a-secret-for-the-upgrade-scenario-only'
 
 interface Levels {
@@ -36,7 +36,7 @@ export async function upgrade({ seconds, short, random, printStatus }: ScenarioO
     main: release.main,
     args: ['--log-level', 'warn', '--secret', SECRET],
   })
-  printStatus(`${cluster.nodes.length} nodes of ${shortName(commit)} serve; data and logs in ${cluster.folder}`)
+  printStatus(`${cluster.nodes.length} nodes of ${shortName(commit)} are ready; data and logs in ${cluster.folder}`)
   await cluster.whole()
   const releaseLevel = (await cluster.json<Levels>(cluster.node(0), '/v1/cluster')).featureLevel ?? 0
   verdict.metrics['feature level before'] = releaseLevel

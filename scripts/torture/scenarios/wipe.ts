@@ -1,6 +1,6 @@
-// A node loses its directory and comes back empty, under load: strict reads through every node stay right all the time, the node is
-// filled, and anti-entropy's bytes stay near what really differed. Bytes are those of the wiped node's new process, sent and received:
-// all anti-entropy to and from it, counted once.
+// Wipes a node's data directory and restarts it, first on an idle cluster and then under load. Strict reads through
+// every node must stay correct, the node must bootstrap, and anti-entropy traffic must stay close to the size of the
+// missing data. Traffic is what the restarted node sends and receives, so each byte is counted once.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { Audit } from '../audit.ts'
@@ -13,7 +13,7 @@ import { type ScenarioOptions, Verdict } from '../verdict.ts'
 import { until } from '../waiting.ts'
 import { Workload } from '../workload.ts'
 
-/** What anti-entropy may cost: the data that differs, a little more of it, and bookkeeping for each key and partition. */
+/** Anti-entropy may transfer this multiple of the missing data, plus `BYTES_EACH` per key and per partition. */
 const DATA_FACTOR = 1.2
 const BYTES_EACH = 64
 const BOOTSTRAP_WITHIN_MS = 180_000
@@ -21,19 +21,19 @@ const BOOTSTRAP_WITHIN_MS = 180_000
 export async function wipe({ seconds, short, random, printStatus }: ScenarioOptions): Promise<Verdict> {
   const verdict = new Verdict()
   await using cluster = await Cluster.start({ args: ['--log-level', 'warn', '--anti-entropy-interval-ms', '600s'] })
-  printStatus(`five nodes serve; data and logs in ${cluster.folder}`)
+  printStatus(`five nodes are ready; data and logs in ${cluster.folder}`)
   const client = new AuditedClient(cluster, new Audit(), verdict, 'torture', random)
   await bootstrappingCountsInNoRead(cluster, verdict)
-  printStatus('an empty home has made no "not found"')
+  printStatus('checked that a bootstrapping replica does not count toward a read quorum')
   await preload(client, short ? 400 : 5000)
   await cluster.quiet()
-  printStatus('loaded; the first wipe, with nothing else going on')
+  printStatus('the keys are loaded; wiping a node of the idle cluster')
   const calm = cluster.node(2)
   await wipeAndStart(calm)
   await bootstrapped(cluster, calm)
-  await judgeTraffic(client, calm, 'calm')
+  await judgeTraffic(client, calm, 'idle')
 
-  printStatus('the second wipe, under load, with strict reads through every node')
+  printStatus('wiping a node under load, with strict reads through every node')
   const workload = new Workload(client, { clients: 1, paceMs: short ? 20 : 5 })
   const stop = new AbortController()
   workload.begin()
@@ -42,17 +42,14 @@ export async function wipe({ seconds, short, random, printStatus }: ScenarioOpti
   const startedAt = performance.now()
   const sampled = { bootstrapping: 0, last: '' }
   await wipeAndStart(wiped)
-  await until(
-    'the cluster shows the wiped node as filling or filled',
-    async () => (await statusOf(cluster, wiped)) !== '',
-    10_000,
-  )
+  await until('the wiped node lists itself as a member', async () => (await statusOf(cluster, wiped)) !== '', 10_000)
   await bootstrapped(cluster, wiped, (metrics) => {
     sampled.bootstrapping++
     sampled.last = `${metrics.filling} partitions, last error ${metrics.lastError}`
   })
-  verdict.metrics['under load: ms from start to filled'] = Math.round(performance.now() - startedAt)
-  verdict.metrics['under load: times seen filling, and the last time'] = `${sampled.bootstrapping}, ${sampled.last}`
+  verdict.metrics['under load: ms from restart to bootstrapped'] = Math.round(performance.now() - startedAt)
+  verdict.metrics['under load: polls while bootstrapping, and the last one'] =
+    `${sampled.bootstrapping}, ${sampled.last}`
   await judgeTraffic(client, wiped, 'under load')
   const rest = seconds * 1000 - (performance.now() - startedAt)
   if (rest > 0) await delay(rest)
@@ -64,20 +61,22 @@ export async function wipe({ seconds, short, random, printStatus }: ScenarioOpti
 }
 
 /**
- * A value that two homes hold. One of the two is wiped and cannot be filled; through the third, which never had it, those two are in
- * reach: an empty home that is filling and one without the value are no quorum for "not found".
+ * Checks that a bootstrapping replica does not count toward a read quorum. Two primaries hold a value, and one of them
+ * is wiped and kept from bootstrapping. The third primary never had the value and can reach only the wiped one. A
+ * strict read through it must fail instead of returning "not found".
  */
 async function bootstrappingCountsInNoRead(cluster: Cluster, verdict: Verdict): Promise<void> {
   const [bucket, key] = ['narrow', 'held-by-two']
   const [without, holder, wiped] = (await cluster.primariesOf(bucket, key)).map((name) => cluster.named(name))
-  if (without === undefined || holder === undefined || wiped === undefined) throw new Error('three homes are wanted')
+  if (without === undefined || holder === undefined || wiped === undefined)
+    throw new Error('the key must have three primaries')
   const path = kvPath(bucket, key)
   const strictly = { 'quorate-sloppy': '?0', 'quorate-timeout': '2000' }
   await cluster.cut([[without.name, holder.name]])
   const put = await cluster.http.call(holder.url, 'PUT', path, { headers: strictly, body: 'held' })
   verdict.hold(
     put.status === 201 && isStrict(put),
-    `a write at two homes: ${put.status} ${put.headers['quorate-receipt']}`,
+    `a write to two primaries: ${put.status} ${put.headers['quorate-receipt']}`,
   )
   await cluster.cut([
     [without.name, holder.name],
@@ -86,11 +85,11 @@ async function bootstrappingCountsInNoRead(cluster: Cluster, verdict: Verdict): 
   await wipeAndStart(wiped)
   for (let i = 0; i < 5; i++) {
     const read = await cluster.http.call(without.url, 'GET', path, { headers: strictly })
-    verdict.hold(read.status === 503, `a read where one home is empty and filling, one away: ${read.status}`)
-    verdict.count('reads while an empty home could have made a quorum')
+    verdict.hold(read.status === 503, `a read with one primary bootstrapping and one unreachable: ${read.status}`)
+    verdict.count('reads that must not count a bootstrapping replica')
   }
   const left = (await cluster.repair(wiped)).filling
-  verdict.hold(left > 0, 'the wiped home was complete before it could ask the only holder')
+  verdict.hold(left > 0, 'the wiped node finished bootstrapping without reaching the only replica that has the value')
   await cluster.cut([])
   await cluster.quiet()
   for (const read of await cluster.fromEach(path, { ...strictly, 'quorate-r': 'all' })) {
@@ -127,7 +126,7 @@ async function bootstrapped(
 ): Promise<void> {
   let last = ''
   await until(
-    () => `${node.name} is filled: ${last}`,
+    () => `${node.name} has bootstrapped: ${last}`,
     async () => {
       const metrics = await cluster.repair(node)
       last = JSON.stringify(metrics)
@@ -142,7 +141,7 @@ async function bootstrapped(
 async function judgeTraffic(client: AuditedClient, node: NodeProcess, when: string): Promise<void> {
   const { cluster, audit, verdict, bucket } = client
   const { bytesSent, bytesReceived } = await cluster.repair(node)
-  // Every partition that the node is a home of is compared, whether it holds anything or not.
+  // Anti-entropy compares every partition that the node owns, including empty ones.
   const { members } = await cluster.json<{
     readonly members: readonly { readonly name: string; readonly owned: number }[]
   }>(node, '/v1/ring')
@@ -159,7 +158,7 @@ async function judgeTraffic(client: AuditedClient, node: NodeProcess, when: stri
     if (!place.preferenceList.includes(node.name)) return
     keys++
     partitions.add(place.partition)
-    // What the key holds: the versions that no other one of it has superseded.
+    // The key's live data is the versions that no other write has superseded.
     const writes = audit.writesOf(key).filter((write) => write.outcome === 'acknowledged' && write.kind === 'put')
     const superseded = new Set(writes.flatMap((write) => [...write.saw]))
     for (const write of writes) if (!superseded.has(write.id)) data += key.length + valueOf(write).length
@@ -169,18 +168,15 @@ async function judgeTraffic(client: AuditedClient, node: NodeProcess, when: stri
   const allowedTightly = DATA_FACTOR * data + BYTES_EACH * (keys + partitions.size)
   verdict.metrics[`${when}: keys, partitions, data bytes that differed`] = `${keys}, ${partitions.size}, ${data}`
   verdict.metrics[`${when}: anti-entropy bytes (sent, received)`] = `${traffic} (${bytesSent}, ${bytesReceived})`
-  verdict.metrics[`${when}: bytes allowed, and the part used`] =
-    `${Math.round(allowed)}, ${(traffic / allowed).toFixed(3)}`
-  verdict.metrics[`${when}: the part used, counting only partitions that hold something`] = (
-    traffic / allowedTightly
-  ).toFixed(3)
+  verdict.metrics[`${when}: bytes allowed, fraction used`] = `${Math.round(allowed)}, ${(traffic / allowed).toFixed(3)}`
+  verdict.metrics[`${when}: fraction used, counting only non-empty partitions`] = (traffic / allowedTightly).toFixed(3)
   verdict.hold(
     traffic <= allowed,
-    `${when}: anti-entropy took ${traffic} bytes where ${Math.round(allowed)} were allowed`,
+    `${when}: anti-entropy transferred ${traffic} bytes; the limit is ${Math.round(allowed)}`,
   )
 }
 
-/** Strict reads of what was loaded, through one node, for as long as it is asked to; the audit log judges each. */
+/** Sends audited strict reads of the preloaded keys through one node until the signal aborts. */
 async function readThrough(client: AuditedClient, node: NodeProcess, signal: AbortSignal): Promise<void> {
   const loaded = client.audit.keys.filter((key) => key.startsWith('loaded-'))
   const random = client.random.fork(`reads through ${node.name}`)

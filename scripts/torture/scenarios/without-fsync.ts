@@ -1,5 +1,6 @@
-// The power story once more, on a copy of the sources that acknowledges what it has written but not synced: it must find that out, or it
-// would find nothing. Decides what is taken out. Invariant: caught means that something acknowledged was missing, nothing else counts.
+// The control for the power scenario: runs it on a copy of the sources that acknowledges writes without fsync, to prove
+// that the scenario can detect lost writes. The copy counts as caught only if an acknowledged write is missing; other
+// violations do not count.
 
 import { resolve } from 'node:path'
 import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
@@ -8,7 +9,7 @@ import type { Mutant } from '../../mutants/list.ts'
 import { MISSING } from '../final-check.ts'
 import type { Verdict } from '../verdict.ts'
 
-/** The simulator never runs this file: it has a disk of its own. */
+/** This mutant is not in `scripts/mutants`, because the simulator uses its own disk and never runs this file. */
 const FILE = 'src/io/file-disk.ts'
 const WITHOUT_FSYNC: Mutant = {
   name: 'without-fsync',
@@ -34,7 +35,7 @@ export async function mustBeCaught(
   random: SeededRandom,
   printStatus: (line: string) => void,
 ): Promise<void> {
-  printStatus(`the same on a copy of the sources whose log is not synced, at most ${cycles} cuts`)
+  printStatus(`control: up to ${cycles} power cuts of a build that does not fsync its WAL`)
   const seed = random.fork('without fsync').integer(0, 2 ** 31)
   const { output, status } = await inMutant(ROOT, WITHOUT_FSYNC, async (run) => {
     const args = ['power', '--short', '--cycles', String(cycles), '--seed', String(seed)]
@@ -45,12 +46,12 @@ export async function mustBeCaught(
   })
   const metric = (name: string): string => new RegExp(`^ {2}${name}: (.*)$`, 'm').exec(output)?.[1] ?? '0'
   verdict.inject('control without fsync')
-  verdict.metrics['without fsync: cuts, and those after which something was wrong'] =
+  verdict.metrics['without fsync: power cuts, cuts with violations'] =
     `${metric('power cuts of all five')}, ${metric('power cuts after which something was wrong')}`
   const missing = Number(metric(MISSING))
   verdict.metrics[`without fsync: ${MISSING}`] = missing
   verdict.hold(
     status === 1 && missing > 0,
-    `a copy without fsync was not caught in ${cycles} power cuts (exit status ${status}); it said:\n${output.slice(-2000)}`,
+    `a build without fsync was not caught in ${cycles} power cuts (exit status ${status}); its output ends:\n${output.slice(-2000)}`,
   )
 }
