@@ -1,5 +1,6 @@
-// The capacity benchmark: ten million keys on one node. Whether memory grows in a line, what of it is V8's heap, and whether the event
-// loop is later with many keys than with few, beside a bare server in the same run. Decides the steps and prints the tables.
+// The capacity benchmark: loads ten million keys into one node. It checks that memory grows linearly, that the V8 heap
+// stays small, and that event-loop delay does not grow with the number of keys. A bare server in the same run is the
+// control.
 
 import { fork } from 'node:child_process'
 import { join } from 'node:path'
@@ -23,13 +24,13 @@ const { values: flags } = readArguments(
   {
     options: {
       keys: { type: 'string', default: '10000000' },
-      /** With so many keys the event loop is measured for the first time. */
+      /** The key count at which event-loop delay is first measured. */
       small: { type: 'string', default: '1000000' },
-      /** Reads and writes a second of the steady mix. */
+      /** Requests per second during the delay measurement. */
       rate: { type: 'string', default: '1000' },
-      /** For which that counts, each time. */
+      /** The duration of each delay measurement. */
       seconds: { type: 'string', default: '60' },
-      /** Of the steady mix, in turns with the bare server; medians count. */
+      /** The number of delay measurements, alternating with the bare server. Results are medians. */
       rounds: { type: 'string', default: '3' },
       durable: { type: 'boolean', default: false },
       dir: { type: 'string', default: tmpdir() },
@@ -45,12 +46,12 @@ const REST_SECONDS_MAX = 120
 const HEAP_TARGET_BYTES = 100e6
 const DELAY_TARGET_MS = 20
 const DELAY_RATIO_TARGET = 1.5
-/** A few connections, as a few services would have. */
+/** A small number of connections, as a few application servers would have. */
 const STEADY_PACE = { connections: 16, depth: 16 }
 
 const keys = wholeNumber('keys', flags.keys, 1000, USAGE)
 const small = wholeNumber('small', flags.small, 100, USAGE)
-if (small > keys) refuse('--small takes no more than --keys', USAGE)
+if (small > keys) refuse('--small must not exceed --keys', USAGE)
 const rounds = wholeNumber('rounds', flags.rounds, 1, USAGE)
 const mix: Mix = {
   ratePerSecond: wholeNumber('rate', flags.rate, 10, USAGE),
@@ -60,7 +61,7 @@ const mix: Mix = {
 
 interface Point {
   readonly keys: number
-  /** Over the empty process. */
+  /** The growth over the empty process, like the next two fields. */
   readonly rss: number
   readonly heapUsed: number
   readonly offHeap: number
@@ -93,7 +94,7 @@ await inSession(async (session) => {
 
   checked('warm-up', await driver.run(loading(keys, keys + 32, null)))
   const empty = await memoryOf(node)
-  printStatus(`empty: ${megabytes(empty.rss)} MB, of it heap ${megabytes(empty.heapUsed)} MB`)
+  printStatus(`empty: ${megabytes(empty.rss)} MB, including a heap of ${megabytes(empty.heapUsed)} MB`)
   const points: Point[] = []
   const counts = Array.from({ length: POINTS }, (_, index) => Math.round(((index + 1) * keys) / POINTS))
   let loaded = 0
@@ -128,7 +129,7 @@ interface Memory {
   readonly isQuiet: boolean
 }
 
-/** At rest. Of the heap the least that was seen: the rest is what requests left behind and nobody has cleared away yet. */
+/** Measures memory once the node is idle. The heap size is the smallest sample, because the others include garbage. */
 async function memoryOf(node: QuorateServer): Promise<Memory> {
   let heapUsed = Number.POSITIVE_INFINITY
   let offHeap = Number.NaN
@@ -140,7 +141,7 @@ async function memoryOf(node: QuorateServer): Promise<Memory> {
   return { rss: rest.rss, heapUsed, offHeap, isQuiet: rest.isQuiet }
 }
 
-/** The same mix on few keys of a bare server. */
+/** Runs the same load against a bare server with few keys. */
 async function controlDelay(session: Session): Promise<Steady> {
   const child = fork(join(import.meta.dirname, 'capacity', 'control.ts'))
   const ended = new Promise<void>((resolve) => child.once('exit', () => resolve()))
@@ -151,7 +152,7 @@ async function controlDelay(session: Session): Promise<Steady> {
   session.onEnd(stop)
   const port = await new Promise<number>((resolve, reject) => {
     child.once('message', (message) => resolve(Number(message)))
-    child.once('exit', () => reject(new Error('the bare server did not come up')))
+    child.once('exit', () => reject(new Error('the bare server did not start')))
   })
   const driver = new Driver(port, new QuorateDialect(port, BUCKET, 'blindly'), STEADY_PACE)
   checked('load of the bare server', await driver.run(loading(0, CONTROL_KEYS, null)))
@@ -178,11 +179,11 @@ function report(points: readonly Point[], delays: readonly Delay[], empty: Memor
   const heap = Math.max(...points.map((point) => point.heapUsed))
   const lines = [
     machineLine(),
-    `One node, ${flags.durable ? 'durable' : 'in memory'}, n=r=w=1, siblings; keys of ${KEY_BYTES} bytes, values of ${VALUE_BYTES}. Every answer was checked.`,
+    `One node, ${flags.durable ? 'durable' : 'in memory'}, n=r=w=1, siblings; ${KEY_BYTES}-byte keys, ${VALUE_BYTES}-byte values. Every response was checked.`,
     '',
-    `Memory at rest over the empty process (${megabytes(empty.rss)} MB, heap ${megabytes(empty.heapUsed)} MB)`,
+    `Idle memory, as growth over the empty process (${megabytes(empty.rss)} MB, heap ${megabytes(empty.heapUsed)} MB)`,
     tableOf(
-      ['keys', 'RSS MB', 'bytes/key', 'heap MB', 'external MB', 'off the line', 'loaded/s', 'at rest'],
+      ['keys', 'RSS MB', 'bytes/key', 'heap MB', 'external MB', 'deviation', 'loaded/s', 'idle'],
       points.map((point) => [
         ...[whole(point.keys), megabytes(point.rss), (point.rss / point.keys).toFixed(1)],
         ...[megabytes(point.heapUsed), megabytes(point.offHeap)],
@@ -190,13 +191,13 @@ function report(points: readonly Point[], delays: readonly Delay[], empty: Memor
         ...[whole(point.loadedPerSecond), point.isQuiet ? 'yes' : 'no'],
       ]),
     ),
-    `The line: ${line.slope.toFixed(1)} bytes for each key and ${megabytes(line.offset)} MB; largest deviation ${percent(line.deviation)} of the greatest growth.`,
+    `Linear fit: ${line.slope.toFixed(1)} bytes per key plus ${megabytes(line.offset)} MB; the largest deviation is ${percent(line.deviation)} of the total growth.`,
     `V8's heap grew by at most ${megabytes(heap)} MB: ${verdict(`< ${HEAP_TARGET_BYTES / 1e6} MB`, heap < HEAP_TARGET_BYTES)}.`,
     '',
-    `How late the event loop was, under ${mix.ratePerSecond} tasks a second for ${mix.seconds} s, half of them reads, half overwrites, of keys at random.`,
-    'Late is what a timer of 10 ms took beyond its time (perf_hooks counts those 10 ms in). The bare server ran just before; `client` is the load’s own loop.',
+    `Event-loop delay under ${mix.ratePerSecond} requests per second for ${mix.seconds} s, half reads and half overwrites of random keys.`,
+    'Delay is how late a 10 ms timer fires (perf_hooks would include the 10 ms). The bare server ran just before; "client" is the load generator.',
     tableOf(
-      ['keys', 'server', 'p99.9 ms', 'longest ms', 'samples', 'client ms', 'longest ms', 'answers p50 ms', 'p99.9 ms'],
+      ['keys', 'server', 'p99.9 ms', 'max ms', 'samples', 'client p99.9 ms', 'max ms', 'latency p50 ms', 'p99.9 ms'],
       delays.flatMap(({ keys: held, bare, quorate }) => [
         delayRow(held, 'bare', bare),
         delayRow(held, 'Quorate', quorate),
@@ -205,12 +206,12 @@ function report(points: readonly Point[], delays: readonly Delay[], empty: Memor
     ...[small, keys].map((held) => {
       const late = typical('quorate', held)
       const met = verdict(`<= ${DELAY_TARGET_MS} ms`, late <= DELAY_TARGET_MS)
-      return `p99.9 with ${whole(held)} keys, median of ${rounds}: ${late.toFixed(1)} ms, ${met}; the bare server's ${typical('bare', held).toFixed(1)} ms`
+      return `p99.9 with ${whole(held)} keys, median of ${rounds}: ${late.toFixed(1)} ms, ${met}; bare server ${typical('bare', held).toFixed(1)} ms`
     }),
     ...(isBusy
-      ? ['The machine itself was late: the client, too, was held up for longer than the target. Run it alone.']
+      ? ["The machine was busy: even the client's delay exceeded the target. Run the benchmark on an idle machine."]
       : []),
-    `With all keys ${ratioOf('quorate').toFixed(2)} x that with ${whole(small)}: ${verdict(`<= ${DELAY_RATIO_TARGET} x`, ratioOf('quorate') <= DELAY_RATIO_TARGET)}; the bare server's, between the same times, ${ratioOf('bare').toFixed(2)} x`,
+    `With all keys the delay is ${ratioOf('quorate').toFixed(2)} x that with ${whole(small)}: ${verdict(`<= ${DELAY_RATIO_TARGET} x`, ratioOf('quorate') <= DELAY_RATIO_TARGET)}; the bare server's changed by ${ratioOf('bare').toFixed(2)} x`,
   ]
   process.stdout.write(`${lines.join('\n')}\n`)
 }

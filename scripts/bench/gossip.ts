@@ -1,5 +1,6 @@
-// `npm run bench -- gossip`: what it costs many nodes to watch each other, how fast a change gets around, and how soon they miss one that is
-// gone. Whole simulated nodes of production code, at production's pace; nothing here depends on the machine but how long it takes.
+// The gossip benchmark: measures the traffic of failure detection, how fast a membership change spreads, and how soon a
+// failed node is detected. It runs production nodes with production timings in the simulator, so the results do not
+// depend on the machine.
 
 import type { Host, SimulatedCluster } from '../../src/simulator/simulated-cluster.ts'
 import { readArguments, wholeNumber } from '../command-line.ts'
@@ -12,7 +13,7 @@ const { values: flags } = readArguments(
   {
     options: {
       nodes: { type: 'string', default: '10,30,100' },
-      /** Simulated, of rest. */
+      /** The simulated seconds over which idle traffic is measured. */
       seconds: { type: 'string', default: '60' },
       changes: { type: 'string', default: '10' },
       seed: { type: 'string', default: '1' },
@@ -26,7 +27,7 @@ const seconds = wholeNumber('seconds', flags.seconds, 1, USAGE)
 const changes = wholeNumber('changes', flags.changes, 1, USAGE)
 const seed = wholeNumber('seed', flags.seed, 0, USAGE)
 
-/** Links that have just come up have more to say. */
+/** A wait before measuring, because new links carry extra traffic. */
 const SETTLE_MS = 10_000
 
 interface Metrics {
@@ -35,33 +36,33 @@ interface Metrics {
   readonly bytesPerNodeAndChange: number
   readonly rounds: readonly number[]
   readonly knownMs: readonly number[]
-  /** Connections that break: the process was killed. */
+  /** The time until all nodes detect a killed process, whose connections are reset. */
   readonly killMissedMs: number
-  /** Connections that say nothing any more: the machine is gone. */
+  /** The time until all nodes detect a lost machine, whose connections stay open but silent. */
   readonly silenceMissedMs: number
-  /** All say that nobody reaches it. */
+  /** The time until all nodes report the silent node as reachable from nowhere. */
   readonly silenceAgreedMs: number
 }
 
 async function measure(nodes: number): Promise<Metrics> {
   const cluster = await formedCluster(nodes, seed)
   const { time, hosts } = cluster
-  printStatus(`${nodes} nodes are linked`)
+  printStatus(`${nodes} nodes are connected`)
   await time.runFor(SETTLE_MS)
   const before = bytesOf(cluster)
   await time.runFor(seconds * 1000)
   const bytesPerNodeAndSecond = (bytesOf(cluster) - before) / nodes / seconds
   const [killed, silent] = hosts.slice(-2) as [Host, Host]
   cluster.crash(killed, 'reset', false)
-  const killMissedMs = await missed(cluster, killed, ['unreachable'])
+  const killMissedMs = await detected(cluster, killed, ['unreachable'])
   await time.runFor(SETTLE_MS)
   const spreadings = []
   const others = hosts.filter((host) => host !== killed)
   for (let i = 0; i < changes; i++) spreadings.push(await spread(cluster, others[i % others.length] as Host, killed, i))
-  printStatus(`${changes} changes are known to all`)
+  printStatus(`${changes} changes have reached all nodes`)
   const reported = spreadings.reduce((sum, { bytes }) => sum + bytes, 0) / nodes / changes
   cluster.crash(silent, 'silent', false)
-  const silenceMissedMs = await missed(cluster, silent, ['unreachable'])
+  const silenceMissedMs = await detected(cluster, silent, ['unreachable'])
   return {
     nodes,
     bytesPerNodeAndSecond,
@@ -70,18 +71,18 @@ async function measure(nodes: number): Promise<Metrics> {
     knownMs: spreadings.map(({ ms }) => ms),
     killMissedMs,
     silenceMissedMs,
-    silenceAgreedMs: silenceMissedMs + (await missed(cluster, silent, ['nowhere'])),
+    silenceAgreedMs: silenceMissedMs + (await detected(cluster, silent, ['nowhere'])),
   }
 }
 
-/** Until all others say so of it: as a status, or from where it is reachable. */
-async function missed({ time, hosts }: SimulatedCluster, gone: Host, words: readonly string[]): Promise<number> {
+/** Returns the time until every running node reports one of `states` as the `status` or `reachableFrom` of `gone`. */
+async function detected({ time, hosts }: SimulatedCluster, gone: Host, states: readonly string[]): Promise<number> {
   const from = time.now
   const reports = ({ node }: Host): boolean => {
     const member = node?.cluster().members.find(({ name }) => name === gone.name)
     return (
       node === null ||
-      (member !== undefined && words.some((word) => word === member.status || word === member.reachableFrom))
+      (member !== undefined && states.some((state) => state === member.status || state === member.reachableFrom))
     )
   }
   while (!hosts.every(reports)) await time.runFor(10)
@@ -96,13 +97,13 @@ if (flags.json) process.stdout.write(`${JSON.stringify(all)}\n`)
 else {
   const head = [
     'nodes',
-    'bytes a node and second',
-    'a node and change',
-    'rounds (most)',
-    'all know, ms (most)',
-    'kill missed by all, ms',
-    'silence missed, ms',
-    'and agreed on, ms',
+    'bytes/node/s',
+    'bytes/node/change',
+    'rounds (max)',
+    'spread ms (max)',
+    'kill detected ms',
+    'silence detected ms',
+    'agreed on ms',
   ]
   const rows = all.map((each) => [
     String(each.nodes),

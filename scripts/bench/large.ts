@@ -1,5 +1,5 @@
-// The benchmark of large values: what they do to the event loops of a cluster and to the small requests beside them. Decides the phases
-// and prints the table. Every value that is read is compared with what was written.
+// The large-value benchmark: measures how large values affect a cluster's event-loop delay and the latency of
+// concurrent small requests.
 
 import { readArguments, wholeNumber } from '../command-line.ts'
 import { Cluster } from '../torture/cluster.ts'
@@ -11,9 +11,9 @@ const USAGE = 'npm run bench -- large [--mib 16] [--seconds 10] [--rounds 3] [--
 const { values: flags } = readArguments(
   {
     options: {
-      /** Of a value. */
+      /** The size of a large value, in MiB. */
       mib: { type: 'string', default: '16' },
-      /** Of each phase. */
+      /** The duration of each phase. */
       seconds: { type: 'string', default: '10' },
       rounds: { type: 'string', default: '3' },
       json: { type: 'boolean', default: false },
@@ -49,7 +49,7 @@ await inSession(async (session) => {
       for (const phase of PHASES) {
         const row = { durability, phase, ...(await work.run(phase)) }
         rows.push(row)
-        printStatus(`${durability}, ${phase}: event loop at most ${row.loop.max.toFixed(1)} ms late`)
+        printStatus(`${durability}, ${phase}: maximum event-loop delay ${row.loop.max.toFixed(1)} ms`)
       }
     }
   }
@@ -63,11 +63,11 @@ function report(rows: readonly Row[]): void {
   }
   const lines = [
     machineLine(),
-    `Three nodes and the load; values of ${bytes >> 20} MiB, one at a time, beside small requests, one at a time; ${rounds} rounds of ${seconds} s.`,
-    'Late is what a timer of 10 ms was late by, on the node that was worst; with fewer cores than busy processes that is also the wait for one.',
+    `Three nodes; one request for a ${bytes >> 20} MiB value and one small request in flight at a time; ${rounds} rounds of ${seconds} s.`,
+    'Loop delay is how late a 10 ms timer fires on the worst node. With fewer cores than busy processes, it includes waiting for a core.',
     '',
     tableOf(
-      ['bucket', 'phase', 'large/s', 'small p50 ms', 'p99', 'max', 'loop late p99 ms', 'p99.9', 'max'],
+      ['bucket', 'phase', 'large/s', 'small p50 ms', 'p99', 'max', 'loop delay p99 ms', 'p99.9', 'max'],
       rows.map(({ durability, phase, largePerSecond, small, loop }) => [
         ...[durability, phase, largePerSecond.toFixed(1)],
         ...[small.p50, small.p99, small.max, loop.p99, loop.p999, loop.max].map((ms) => ms.toFixed(1)),

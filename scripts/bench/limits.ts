@@ -1,5 +1,6 @@
-// The limits benchmark: one durable node whose budget, for memory or for the disk, is loaded twice over. Whether it refuses as it says,
-// stays within the budget, serves meanwhile, and comes back. Decides the scenarios and prints the table.
+// The limits benchmark: offers one durable node twice its memory or disk budget. The node must reject writes with the
+// documented error, stay within the budget, keep serving reads and deletes, and accept writes again once space is
+// freed.
 
 import { spawnSync } from 'node:child_process'
 import { tmpdir } from 'node:os'
@@ -17,12 +18,12 @@ const { values: flags } = readArguments(
     options: {
       memory: { type: 'string', default: '512MiB' },
       disk: { type: 'string', default: '512MiB' },
-      /** A small file system in memory, without a budget; only root may mount it. */
+      /** The size of a tmpfs that limits a node without a disk budget. Only root can mount it. */
       tmpfs: { type: 'string', default: '256MiB' },
       only: { type: 'string', default: 'memory,disk,tmpfs' },
-      /** Bytes of a value, in hundreds. */
+      /** The value size in bytes, a multiple of 100. */
       value: { type: 'string', default: '1000' },
-      /** At the limit, under load. */
+      /** How long to keep the node under load at its limit. */
       seconds: { type: 'string', default: '15' },
       dir: { type: 'string', default: tmpdir() },
       json: { type: 'boolean', default: false },
@@ -72,7 +73,7 @@ function* scenarios(session: Session, skipped: string[]): IterableIterator<Scena
 }
 
 function bytesOf(name: string, text: string): number {
-  return parseSize(text) ?? refuse(`--${name} takes a size: 512MiB`, USAGE)
+  return parseSize(text) ?? refuse(`--${name} takes a size, such as 512MiB`, USAGE)
 }
 
 function mounted(session: Session, place: string, bytes: number): boolean {
@@ -91,8 +92,8 @@ function report(outcomes: readonly Outcome[], skipped: readonly string[]): void 
   }
   const lines = [
     machineLine(),
-    `One durable node, keys with values of ${whole(value)} bytes, loaded with twice the budget, then ${holdSeconds} s at the limit under reads and writes that are refused; half of the keys deleted.`,
-    'Every answer was checked: 201, or 507 with the problem of the contract; reads and deletions all the time; all values at the end.',
+    `One durable node with ${whole(value)}-byte values is offered twice its budget and kept at the limit for ${holdSeconds} s; then half of the keys are deleted.`,
+    'Every response was checked: 201 or 507 storage-full for writes, reads and deletes throughout, and all values at the end.',
     '',
     tableOf(
       [
@@ -100,13 +101,13 @@ function report(outcomes: readonly Outcome[], skipped: readonly string[]): void 
         'budget MB',
         'stored',
         'refused',
-        'at the limit/s',
+        'ops/s at limit',
         'resident MB',
         'disk MB',
-        'of the budget',
+        'x budget',
         'probes, slowest ms',
-        'back after s',
-        'taken then',
+        'resumed after s',
+        'then stored',
       ],
       outcomes.map((one) => [
         ...[one.scenario.name, megabytes(one.scenario.budgetBytes), whole(one.stored), whole(one.refused)],
@@ -116,9 +117,9 @@ function report(outcomes: readonly Outcome[], skipped: readonly string[]): void 
       ]),
     ),
     ...outcomes.flatMap(({ scenario, refused, probes, ratio, backSeconds, takenAgain }) => [
-      `${scenario.name}: ${scenario.of} at most ${ratio.toFixed(2)} of the budget: ${verdict(`<= ${RATIO_TARGET}`, ratio <= RATIO_TARGET)}`,
-      `${scenario.name}: ${whole(refused)} writes refused: ${verdict('> 0', refused > 0)}; ${probes.wrong} of ${whole(probes.tasks)} reads and deletions failed: ${verdict('0', probes.wrong === 0)}`,
-      `${scenario.name}: writes back ${backSeconds === null ? 'never' : `after ${backSeconds.toFixed(1)} s`}: ${verdict(`<= ${BACK_TARGET_SECONDS} s`, backSeconds !== null && backSeconds <= BACK_TARGET_SECONDS && takenAgain > 0)}`,
+      `${scenario.name}: ${scenario.of} peaked at ${ratio.toFixed(2)} x the budget: ${verdict(`<= ${RATIO_TARGET}`, ratio <= RATIO_TARGET)}`,
+      `${scenario.name}: ${whole(refused)} writes refused: ${verdict('> 0', refused > 0)}; ${probes.wrong} of ${whole(probes.tasks)} reads and deletes failed: ${verdict('0', probes.wrong === 0)}`,
+      `${scenario.name}: writes resumed ${backSeconds === null ? 'never' : `after ${backSeconds.toFixed(1)} s`}: ${verdict(`<= ${BACK_TARGET_SECONDS} s`, backSeconds !== null && backSeconds <= BACK_TARGET_SECONDS && takenAgain > 0)}`,
     ]),
     ...skipped,
   ]

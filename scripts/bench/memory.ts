@@ -1,5 +1,5 @@
-// The memory benchmark: what a key costs in resident memory, beside Redis with the same keys, values and expiries in the same run. Decides
-// the counts of keys and prints the tables; `memory/measure.ts` measures.
+// The memory benchmark: compares resident memory per key with Redis, using the same keys, values and TTLs in the same
+// run. The measurement itself is in `memory/measure.ts`.
 
 import { tmpdir } from 'node:os'
 import { readArguments, refuse, wholeNumber } from '../command-line.ts'
@@ -13,13 +13,13 @@ const USAGE = `npm run bench -- memory [--keys 500000,1000000,…] [--durable] [
 const { values: flags } = readArguments(
   {
     options: {
-      /** Not all of them at the same place between two powers of two, at which hash tables grow. */
+      /** The counts lie at different points between powers of two, because hash tables grow by doubling. */
       keys: { type: 'string', default: '500000,1000000,1500000,2200000,3000000' },
-      /** Quorate with its log on disk. */
+      /** Runs Quorate with its WAL on disk. */
       durable: { type: 'boolean', default: false },
-      /** Where that is. */
+      /** Where the data directory is created. */
       dir: { type: 'string', default: tmpdir() },
-      /** Of the keys that must not expire while they are measured. */
+      /** The TTL in seconds of the keys that must outlive the measurement. */
       ttl: { type: 'string', default: '86400' },
       json: { type: 'boolean', default: false },
     },
@@ -31,8 +31,7 @@ const TARGET = 1
 const counts = flags.keys.split(',').map((text) => wholeNumber('keys', text, 1000, USAGE))
 const ttlSeconds = wholeNumber('ttl', flags.ttl, 600, USAGE)
 const redisVersion = RedisServer.version()
-if (redisVersion === null)
-  refuse('redis-server is not there; on Debian and Ubuntu `apt-get install redis-server` brings it', USAGE)
+if (redisVersion === null) refuse('redis-server is not installed (Debian, Ubuntu: apt-get install redis-server)', USAGE)
 
 interface Pair {
   readonly keys: number
@@ -63,23 +62,23 @@ function report(pairs: readonly Pair[]): void {
   const lines = [
     machineLine(),
     redisVersion ?? '',
-    `Keys of ${KEY_BYTES} bytes, values of ${VALUE_BYTES}, all with an expiry. Redis as it ships, without saving; Quorate: one node, n=r=w=1,`,
-    `siblings, ${flags.durable ? 'its log on disk' : 'in memory'}. Bytes are growth of VmRSS over the empty process, which was ready and had written, read and`,
-    `deleted ${WARM_UP_KEYS} keys, divided by the keys that are live. Churn: 30 % overwritten, 10 % deleted, 10 % expired, all of that really gone.`,
-    'Every answer was checked, and values at random after each step.',
+    `${KEY_BYTES}-byte keys and ${VALUE_BYTES}-byte values, all with a TTL. Redis: default settings without persistence. Quorate: one node, n=r=w=1,`,
+    `siblings, ${flags.durable ? 'durable' : 'in memory'}. Bytes per key are the growth of VmRSS over the empty process (after writing, reading and`,
+    `deleting ${WARM_UP_KEYS} keys), divided by the live keys. Churn: 30 % overwritten, 10 % deleted, 10 % expired; measured after those are purged.`,
+    'Every response was checked, and random values after each step.',
     '',
-    'Growth of resident memory, bytes for each live key',
+    'Growth of resident memory, in bytes per live key',
     tableOf(
-      ['keys', 'step', 'live', 'Quorate', 'Redis', 'ratio', 'target', 'Quorate anon.', 'Redis anon.', 'at rest'],
+      ['keys', 'step', 'live', 'Quorate', 'Redis', 'ratio', 'target', 'Quorate anon.', 'Redis anon.', 'idle'],
       pairs.flatMap(({ keys, quorate, redis }) => [
         row(keys, 'loaded', quorate.loaded, redis.loaded),
         row(keys, 'churned', quorate.churned, redis.churned),
       ]),
     ),
     '',
-    'The processes: resident MB when empty (RSS, and Pss), loaded and churned; tasks a second, of which there is one client process',
+    'Resident MB when empty (RSS and PSS), loaded and churned; requests per second from one client process',
     tableOf(
-      ['keys', 'server', 'empty', 'Pss', 'loaded', 'churned', 'loaded/s', 'churned/s', 'gone after s'],
+      ['keys', 'server', 'empty', 'Pss', 'loaded', 'churned', 'loaded/s', 'churned/s', 'purged after s'],
       pairs.flatMap(({ keys, quorate, redis }) => [
         processRow(keys, 'Quorate', quorate),
         processRow(keys, 'Redis', redis),

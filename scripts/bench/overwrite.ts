@@ -1,5 +1,5 @@
-// The overwrite benchmark: durable keys that are overwritten at random for minutes. Whether the rate stays even, how much disk it takes,
-// and whether answers stall longer than the disk itself does. Decides what is sampled and prints the tables.
+// The overwrite benchmark: overwrites random durable keys for several minutes. It checks that throughput stays even,
+// that disk use stays bounded, and that responses do not stall for much longer than the disk itself does.
 
 import { fork } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
@@ -25,10 +25,12 @@ const { values: flags } = readArguments(
     options: {
       keys: { type: 'string', default: '1000000' },
       minutes: { type: 'string', default: '10' },
-      /** With the context of the key's last answer, with `latest`, or without any to a bucket in which the last write wins. */
+      /**
+       * `carried` sends the key's last context, `latest` sends `Quorate-Context: latest`, and `lww` uses an LWW bucket.
+       */
       writes: { type: 'string', default: 'carried' },
       dir: { type: 'string', default: tmpdir() },
-      /** A file for the figures of each second, as comma-separated values. */
+      /** A CSV file for the per-second samples. */
       series: { type: 'string' },
       json: { type: 'boolean', default: false },
     },
@@ -39,7 +41,7 @@ const AMPLIFICATION_TARGET = 2
 const UNEVENNESS_TARGET = 0.2
 const STALL_TARGET_MS = 50
 const SPOT_CHECKS = 1000
-/** Not sampled: compilers run, and the bare loop has begun. */
+/** Unsampled load beforehand, for JIT compilation and to let the control loop start. */
 const WARM_UP_SECONDS = 10
 const WRITES = ['carried', 'latest', 'lww']
 
@@ -68,7 +70,7 @@ await inSession(async (session) => {
   const seconds: Second[] = []
   const sampling = sampleEachSecond(driver, node.dataDir, bare, seconds)
   session.onEnd(() => clearInterval(sampling))
-  // A little longer: timers come late, and the last window would lack a second.
+  // Run slightly longer, because timers drift and the last window would otherwise miss a sample.
   const run = await overwrite(minutes * 60 + 2)
   clearInterval(sampling)
   if (seconds.length < minutes * 60) throw new Error(`only ${seconds.length} seconds of ${minutes} min were sampled`)
@@ -79,7 +81,9 @@ await inSession(async (session) => {
   report(seconds, run)
 })
 
-/** Gives the slowest since it was asked last, and the computing that was told last. */
+/**
+ * Starts the control loop. The returned function gives the slowest append since its last call, and the latest medians.
+ */
 function bareSync(session: Session, folder: string): () => Reported {
   const child = fork(join(import.meta.dirname, 'overwrite', 'bare-sync.ts'), [join(folder, 'bare')])
   const ended = new Promise<void>((resolve) => child.once('exit', () => resolve()))
@@ -89,13 +93,13 @@ function bareSync(session: Session, folder: string): () => Reported {
   })
   let slowestMs = 0
   let last = { appendMs: Number.NaN, workMs: Number.NaN }
-  // Our own process.
+  // The message comes from this benchmark's own child process, so it needs no validation.
   child.on('message', (reported: Reported) => {
     slowestMs = Math.max(slowestMs, reported.slowestMs)
     last = reported
   })
   return () => {
-    if (child.exitCode !== null) throw new Error('the bare loop ended')
+    if (child.exitCode !== null) throw new Error('the control loop exited')
     const reported = { ...last, slowestMs }
     slowestMs = 0
     return reported
@@ -149,25 +153,25 @@ function report(seconds: readonly Second[], run: RunResult): void {
   const beyond = all.slowestMs - all.slowestBareMs
   const lines = [
     machineLine(),
-    `${whole(keys)} durable keys of ${KEY_BYTES} bytes with values of ${VALUE_BYTES}, one node, overwritten at random at full speed (${writes}) for ${minutes} min:`,
-    `${whole(run.tasks)} writes, p50 ${run.p50Ms.toFixed(1)} ms, p99 ${run.p99Ms.toFixed(1)} ms, p99.9 ${run.p999Ms.toFixed(1)} ms. Every answer was checked, and ${SPOT_CHECKS} values at random after it.`,
+    `${whole(keys)} durable ${KEY_BYTES}-byte keys with ${VALUE_BYTES}-byte values on one node, overwritten at random at full speed (${writes}) for ${minutes} min:`,
+    `${whole(run.tasks)} writes, p50 ${run.p50Ms.toFixed(1)} ms, p99 ${run.p99Ms.toFixed(1)} ms, p99.9 ${run.p999Ms.toFixed(1)} ms. Every response was checked, and ${SPOT_CHECKS} random values afterwards.`,
     '',
-    'Windows of ten seconds: rate, with its least and greatest second; most disk in use, as a multiple of keys and values; slowest answer,',
-    'and slowest and usual append of 16 KiB with fdatasync in a bare loop on the same disk at the same time; the CPU time of a fixed',
-    'piece of computing in that loop, which says how fast the machine was, and the rate at even speed, as a part of its median',
+    'Ten-second windows: the rate with its slowest and fastest second, peak disk use as a multiple of the data, and the slowest response.',
+    '"bare" is a 16 KiB append with fdatasync in a control loop on the same disk. "work" is the CPU time of a fixed computation in that',
+    'loop, which tracks the machine\'s speed. "corrected" is the rate adjusted for that speed, relative to its median.',
     tableOf(
       [
         'from s',
         'writes/s',
-        'least',
-        'greatest',
-        'of the median',
+        'min',
+        'max',
+        'x median',
         'disk x',
         'slowest ms',
-        'bare ms',
-        'usual bare',
+        'bare max ms',
+        'bare median ms',
         'work ms',
-        'at even speed',
+        'corrected',
       ],
       windows.map((window, index) => [
         ...[String(index * WINDOW_SECONDS), whole(window.perSecond), whole(window.leastPerSecond)],
@@ -181,8 +185,8 @@ function report(seconds: readonly Second[], run: RunResult): void {
       ]),
     ),
     `Disk at most ${all.amplification.toFixed(2)} x keys and values (${megabytes(rawBytes)} MB): ${verdict(`<= ${AMPLIFICATION_TARGET}`, all.amplification <= AMPLIFICATION_TARGET)}`,
-    `Windows within ${(raw.largest * 100).toFixed(0)} % of their median, ${whole(raw.median)}/s; at even speed of the machine within ${(even.largest * 100).toFixed(0)} %: ${verdict(`<= ${UNEVENNESS_TARGET * 100} %`, even.largest <= UNEVENNESS_TARGET)}`,
-    `Slowest answer ${all.slowestMs.toFixed(0)} ms, ${beyond.toFixed(0)} ms beyond the slowest bare append: ${verdict(`<= ${STALL_TARGET_MS}`, beyond <= STALL_TARGET_MS)}`,
+    `Windows within ${(raw.largest * 100).toFixed(0)} % of their median, ${whole(raw.median)}/s; corrected for machine speed, within ${(even.largest * 100).toFixed(0)} %: ${verdict(`<= ${UNEVENNESS_TARGET * 100} %`, even.largest <= UNEVENNESS_TARGET)}`,
+    `Slowest response ${all.slowestMs.toFixed(0)} ms, ${beyond.toFixed(0)} ms longer than the slowest bare append: ${verdict(`<= ${STALL_TARGET_MS}`, beyond <= STALL_TARGET_MS)}`,
   ]
   process.stdout.write(`${lines.join('\n')}\n`)
 }

@@ -1,5 +1,5 @@
-// `npm run bench -- placement`: how even placement is, how far it spreads over zones, how much a change moves, and what it takes to
-// compute, beside the best that can be had. For shares and moves flows say what that is.
+// The placement benchmark: measures the balance and zone spread of placement, how many replicas a membership change
+// moves, and the time to compute it. Balance and moves are compared with the optimum from a network-flow solver.
 
 import { placementOf, type RingLayout } from '../../src/core/ring/placement.ts'
 import type { Primaries } from '../../src/core/ring/rebalance.ts'
@@ -14,7 +14,7 @@ function layout(size: number, zones: number, weights: number): RingLayout {
   const ringMembers = Array.from({ length: size }, (_, i) => ({
     name: `node-${i}`,
     weight: 1 + (i % weights),
-    // Not in step with the weights.
+    // Dividing by `weights` keeps a node's zone independent of its weight.
     zone: `zone-${Math.floor(i / weights) % zones}`,
   }))
   return { ringMembers }
@@ -24,7 +24,7 @@ function namesOf(primaries: Primaries, { ringMembers }: RingLayout): ReadonlySet
   return primaries.map((members) => new Set(Array.from(members, (member) => (ringMembers[member] as RingMember).name)))
 }
 
-/** Different zones among the homes of a partition, where they are fewest, and as many as there can be. */
+/** Formats the smallest number of zones that any partition's primaries span, and the largest possible number. */
 function zonesOf(primaries: readonly ReadonlySet<string>[], { ringMembers }: RingLayout): string {
   const zones = new Map(ringMembers.map(({ name, zone }) => [name, zone]))
   const counts = primaries.map((names) => new Set([...names].map((name) => zones.get(name))).size)
@@ -47,8 +47,8 @@ function change(before: RingLayout, after: RingLayout): Change {
   return { moved: `${moved} of ${leastMoves(after.ringMembers, n, fairShares(after.ringMembers, Q, n), then)}`, ms }
 }
 
-const CHANGES = ['a node joins', 'as many join', 'one leaves', 'weighs more']
-const HEAD = ['nodes', 'zones', 'weights', 'largest share', 'attainable', 'fewest zones', ...CHANGES, 'ms at most']
+const CHANGES = ['one joins', 'size doubles', 'one leaves', 'weight +1']
+const HEAD = ['nodes', 'zones', 'weights', 'largest share', 'attainable', 'fewest zones', ...CHANGES, 'max ms']
 const rows: string[][] = []
 for (const size of [3, 5, 10, 30, 100]) {
   for (const [zones, weights] of [
@@ -83,7 +83,7 @@ for (const size of [3, 5, 10, 30, 100]) {
   }
 }
 const LEGEND = [
-  `Q = ${Q}, N = ${N}; shares in partitions for each unit of weight; zones of the partition whose homes are in the fewest, of as many as`,
-  'can be; homes that move, of the fewest that must',
+  `Q = ${Q}, N = ${N}. Shares are partitions per unit of weight. "fewest zones" is the worst partition's zone count, of the possible count.`,
+  'Each change shows the replicas moved, of the minimum that must move.',
 ]
 process.stdout.write(`${LEGEND.join('\n')}\n${tableOf(HEAD, rows)}\n`)

@@ -1,5 +1,5 @@
-// Summarises V8 CPU profiles (`npm run bench -- quorum --profile DIR`): self time by function and by file, over all given files.
-// Reads .cpuprofile files only; decides nothing.
+// Summarizes V8 CPU profiles, such as those from `npm run bench -- quorum --profile DIR`: self time by function and by
+// file, summed over all given profiles.
 
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
@@ -26,9 +26,9 @@ const { values: flags, positionals } = readArguments(
     allowPositionals: true,
     options: {
       top: { type: 'string', default: '60' },
-      /** Inclusive time instead of self time. */
+      /** Reports inclusive time instead of self time. */
       total: { type: 'boolean', default: false },
-      /** Only the share of a function's callers: part of a name. */
+      /** Reports only the functions whose name contains this text, broken down by caller. */
       callers: { type: 'string' },
     },
   },
@@ -47,7 +47,7 @@ const byFunction = new Map<string, number>()
 const byFile = new Map<string, number>()
 let busy = 0
 for (const file of files) {
-  // Written by V8 itself.
+  // V8 wrote the file, so its format is not validated.
   const profile = JSON.parse(readFileSync(file, 'utf8')) as Profile
   addProfile(profile)
 }

@@ -1,5 +1,5 @@
-// The quorum benchmark: what strict reads and writes of a real cluster cost beside a bare fastify server, and how long they take at
-// half load. Decides which clusters are measured and prints the tables; `quorum/measure.ts` measures.
+// The quorum benchmark: measures the CPU cost of strict reads and writes on a real cluster relative to a bare fastify
+// server, and their latency at half load. The measurement itself is in `quorum/measure.ts`.
 
 import { cpus, release } from 'node:os'
 import Table from 'cli-table3'
@@ -23,17 +23,17 @@ const { values: flags } = readArguments(
     options: {
       rounds: { type: 'string', default: '5' },
       seconds: { type: 'string', default: '4' },
-      /** Operations of each kind for each process, before anything is measured. */
+      /** Warm-up operations of each kind per server process. */
       'warm-up': { type: 'string', default: '50000' },
-      /** Sizes of clusters. */
+      /** The cluster sizes to measure. */
       nodes: { type: 'string', default: '3,5' },
-      /** memory, durable, or both. */
+      /** The storage modes to measure. */
       storage: { type: 'string', default: 'memory,durable' },
-      /** Operations. */
+      /** The operations to measure. */
       only: { type: 'string', default: 'get,put' },
       'no-latency': { type: 'boolean', default: false },
       'no-ratio': { type: 'boolean', default: false },
-      /** Also a store of the same shape with nothing in it. */
+      /** Also measures the minimal store in `quorum/empty-store.ts`. */
       empty: { type: 'boolean', default: false },
       json: { type: 'boolean', default: false },
       /** A directory for the nodes' CPU profiles. */
@@ -90,10 +90,10 @@ async function measure(nodes: number, storage: string): Promise<Measured> {
   const cluster = await started(
     startCluster({ nodes, durable: storage === 'durable', profiles: flags.profile ?? null }),
   )
-  // A load process of its own: it remembers the contexts that this cluster gave.
+  // Each cluster gets a new load process, because the process keeps the contexts that the cluster issued.
   const load = new Load()
   running.add(load)
-  printStatus(`${nodes} nodes, ${storage}: filling ${KEYS} keys`)
+  printStatus(`${nodes} nodes, ${storage}: loading ${KEYS} keys`)
   await fill(load, cluster)
   const answers = await answersOf(cluster)
   const bareOnes = (count: number): Promise<Servers> =>
@@ -109,7 +109,7 @@ async function measure(nodes: number, storage: string): Promise<Measured> {
         ),
       )
   const latencies: Latency[] = []
-  // The promise about latency is for N=3 on three nodes; more nodes than cores would measure the scheduler.
+  // The latency target is for N=3 on three nodes. Larger clusters on few cores would mostly measure the scheduler.
   if (!flags['no-latency'] && nodes === Math.min(...sizes)) {
     for (const operation of operations) {
       for (const level of LEVELS) {
@@ -142,10 +142,10 @@ function report(measured: readonly Measured[]): void {
   }
   const lines = [
     `${machine.cpu}, ${machine.cores} cores, Linux ${machine.kernel}, Node ${machine.node}`,
-    `${KEYS} keys of ${VALUE_BYTES} bytes, ${CONNECTIONS} connections over all nodes, N=3, R=W=2 unless said otherwise;`,
-    `medians of ${rounds} rounds of ${seconds} s, in turns with a bare fastify server that gets the same requests and answers the same`,
-    'bytes: in one process (ratio), and in as many as there are nodes (to as many). CPU time of all server processes, user and system.',
-    'Every answer was checked: 2xx, its length, and a strict receipt.',
+    `${KEYS} keys with ${VALUE_BYTES}-byte values, ${CONNECTIONS} connections over all nodes, N=3, R=W=2 unless noted.`,
+    `Medians of ${rounds} rounds of ${seconds} s, alternating with a bare fastify server that gets the same requests and returns the same`,
+    'bytes, as one process ("ratio") and as one per node ("ratio, per node"). CPU time is user and system time of all server processes.',
+    'Every response was checked for a 2xx status, its length and a strict receipt.',
   ]
   if (measured.some(({ comparisons }) => comparisons.length > 0)) {
     const table = new Table({
@@ -156,9 +156,9 @@ function report(measured: readonly Measured[]): void {
         'ops/CPU-s',
         'bare',
         'ratio',
-        'least',
+        'min',
         'target',
-        'to as many',
+        'ratio, per node',
         'empty store',
         'ops/s',
       ],
@@ -182,18 +182,7 @@ function report(measured: readonly Measured[]): void {
   }
   if (measured.some(({ latencies }) => latencies.length > 0)) {
     const table = new Table({
-      head: [
-        'nodes',
-        'storage',
-        'operation',
-        'level',
-        'greatest/s',
-        'load/s',
-        'p50 ms',
-        'p99 ms',
-        'p99.9 ms',
-        'target',
-      ],
+      head: ['nodes', 'storage', 'operation', 'level', 'max/s', 'load/s', 'p50 ms', 'p99 ms', 'p99.9 ms', 'target'],
       style: { head: [], border: [] },
     })
     for (const { nodes, storage, latencies } of measured) {
@@ -205,7 +194,7 @@ function report(measured: readonly Measured[]): void {
         ])
       }
     }
-    lines.push('', 'Latency at half of the greatest throughput, from when a request was due', table.toString())
+    lines.push('', "Latency at half of the maximum throughput, from each request's scheduled time", table.toString())
   }
   process.stdout.write(`${lines.join('\n')}\n`)
 }

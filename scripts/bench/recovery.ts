@@ -1,5 +1,5 @@
-// The recovery benchmark: how long a node with many durable keys takes to serve again, after it was killed and after it was stopped in
-// good order. Decides the variants and prints the table.
+// The recovery benchmark: measures how long a node with many durable keys takes to serve again after SIGKILL and after
+// a clean shutdown.
 
 import { tmpdir } from 'node:os'
 import { readArguments, wholeNumber } from '../command-line.ts'
@@ -17,7 +17,7 @@ const { values: flags } = readArguments(
   {
     options: {
       keys: { type: 'string', default: '5000000' },
-      /** Of killing, and of stopping. */
+      /** Each round kills the node once and stops it cleanly once. */
       rounds: { type: 'string', default: '3' },
       dir: { type: 'string', default: tmpdir() },
       json: { type: 'boolean', default: false },
@@ -36,11 +36,11 @@ type Ending = (typeof ENDINGS)[number]
 
 interface Recovery {
   readonly ending: Ending
-  /** From the start of the process until it said that it is ready, and /readyz agreed. */
+  /** The time from process start until the node printed its ready line and `/readyz` succeeded. */
   readonly readySeconds: number
-  /** What it reports itself. */
+  /** The recovery time that the node reports in `/v1/stats`. */
   readonly reportedSeconds: number
-  /** Allocated on disk when it began. */
+  /** The size of the data directory before the restart. */
   readonly diskBytes: number
 }
 
@@ -71,7 +71,7 @@ await inSession(async (session) => {
   const emptyReady = await readySecondsOfNone()
   report(recoveries, perSecond, emptyReady)
 
-  /** What a start takes that has nothing to recover. */
+  /** Measures the restart time of a node that has nothing to recover. */
   async function readySecondsOfNone(): Promise<number> {
     const empty = await QuorateServer.start(session, { place: flags.dir })
     await empty.stop()
@@ -101,12 +101,12 @@ function report(recoveries: readonly Recovery[], loadedPerSecond: number, emptyS
   })
   const lines = [
     machineLine(),
-    `${whole(keys)} durable keys of ${KEY_BYTES} bytes with values of ${VALUE_BYTES}, one node, loaded at ${whole(loadedPerSecond)}/s; medians of ${rounds} rounds.`,
-    `All keys were found each time, and ${SPOT_CHECKS} values at random were right. The files were in the page cache, as after any death of a`,
-    `process alone. A restart with nothing to recover took ${emptySeconds.toFixed(2)} s until it was ready.`,
+    `${whole(keys)} durable ${KEY_BYTES}-byte keys with ${VALUE_BYTES}-byte values on one node, loaded at ${whole(loadedPerSecond)}/s; medians of ${rounds} rounds.`,
+    `Each restart recovered all keys, and ${SPOT_CHECKS} random values were correct. The files were in the page cache, as they are after`,
+    `a process crash. A restart with nothing to recover took ${emptySeconds.toFixed(2)} s.`,
     '',
     tableOf(
-      ['ended', 'disk MB', 'ready s', 'own report s', 'keys/s, own', 'target', 'keys/s, until ready', 'target'],
+      ['shutdown', 'disk MB', 'ready s', 'reported s', 'keys/s, reported', 'target', 'keys/s, until ready', 'target'],
       rows,
     ),
   ]

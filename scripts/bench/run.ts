@@ -1,4 +1,4 @@
-// `npm run bench -- <name> …`: runs one of the benchmarks that lie beside this file, or lists them. Decides nothing else.
+// The entry point of `npm run bench -- <name> …`. Runs the benchmark of that name in this folder, or lists them all.
 
 import { spawn } from 'node:child_process'
 import { readdirSync } from 'node:fs'
@@ -11,12 +11,12 @@ const names = readdirSync(import.meta.dirname)
 
 if (name === undefined) process.stdout.write(names.map((one) => `${one}\n`).join(''))
 else if (!names.includes(name)) {
-  process.stderr.write(`there is no benchmark "${name}"; there are: ${names.join(', ')}\n`)
+  process.stderr.write(`unknown benchmark "${name}"; choose from: ${names.join(', ')}\n`)
   process.exitCode = 2
 } else {
   const file = join(import.meta.dirname, `${name}.ts`)
   const child = spawn(process.execPath, ['--disable-warning=ExperimentalWarning', file, ...args], { stdio: 'inherit' })
-  // Ctrl-C reaches the child by itself; it stops what it started before it ends.
+  // The terminal sends Ctrl-C to the child too, so ignore it here and let the child clean up.
   process.on('SIGINT', () => {}).on('SIGTERM', () => child.kill('SIGTERM'))
   child.once('exit', (code) => {
     process.exitCode = code ?? 1

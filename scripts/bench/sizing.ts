@@ -1,5 +1,5 @@
-// The sizing benchmark: everything that `quorate plan-capacity` reckons with, measured anew and printed beside what the code says now. Decides
-// the sizes of values, and what measures which figure; the parts measure. CPU time is counted, not time, so that others may use the machine.
+// The sizing benchmark: measures the cost model of `quorate plan-capacity` and prints it beside the built-in values. It
+// measures CPU time instead of elapsed time, so that other work on the machine affects it less.
 
 import { tmpdir } from 'node:os'
 import { type CostModel, MEASURED, type RequestCost } from '../../src/capacity/measured.ts'
@@ -21,9 +21,9 @@ const USAGE = `npm run bench -- sizing [--scale 1] [--rounds 3] [--only ${PARTS}
 const { values: flags } = readArguments(
   {
     options: {
-      /** So many times as many records and requests. */
+      /** A multiplier for the numbers of records and requests. */
       scale: { type: 'string', default: '1' },
-      /** Of runs of requests; medians count. */
+      /** The number of runs for each kind of request. Results are medians. */
       rounds: { type: 'string', default: '3' },
       only: { type: 'string', default: PARTS },
       dir: { type: 'string', default: tmpdir() },
@@ -35,7 +35,7 @@ const { values: flags } = readArguments(
 const SMALL = { valueBytes: 100, inMemory: 300_000, onDisk: 60_000 }
 const LARGE = { valueBytes: 8192, inMemory: 20_000, onDisk: 10_000 }
 const SIZES = [SMALL, LARGE] as const
-/** Most copies lie on other nodes than the one that is asked, as in any cluster that is worth planning. */
+/** With four nodes most replicas are remote to the coordinator, as in a realistic cluster. */
 const NODES = 4
 const REQUESTS = { keys: 1000, operations: 2500, warmUp: 10_000 }
 
@@ -67,7 +67,8 @@ async function holding(
   const small = await keptOf(session.folder(flags.dir), SMALL.onDisk * scale, SMALL.valueBytes)
   const large = await keptOf(session.folder(flags.dir), LARGE.onDisk * scale, LARGE.valueBytes)
   printStatus(`on disk: ${JSON.stringify([small, large])}`)
-  // Of few small values the log holds more than the data: what they show is no part of anything.
+  // Take the disk factors from the large values only. With few small values the WAL is larger than the data, so the
+  // ratios would be meaningless.
   const { diskFactor, diskWriteFactor } = large
   return { memory, diskFactor, diskWriteFactor, restart: costOf(small.restart, large.restart) }
 }
@@ -105,8 +106,8 @@ function report(now: Partial<CostModel>, rebuild: Rebuild | null): void {
   })
   const lines = [
     machineLine(),
-    `Values of ${SMALL.valueBytes} and ${LARGE.valueBytes} bytes. Bytes, and seconds of CPU time: for each record or request, and for each byte of it.`,
-    tableOf(['figure', 'in the code', 'measured', 'ratio'], rows),
+    `Values of ${SMALL.valueBytes} and ${LARGE.valueBytes} bytes. Costs are in bytes or CPU seconds, per record or request ("each") and per byte.`,
+    tableOf(['cost', 'built in', 'measured', 'ratio'], rows),
     ...(rebuild ? rebuildLines(rebuild) : []),
   ]
   process.stdout.write(`${lines.join('\n')}\n`)
@@ -116,12 +117,12 @@ function rebuildLines(rebuild: Rebuild): readonly string[] {
   const { bytes, seconds, writesPerSecond } = rebuild
   const { calm, busy } = reckonedFor(rebuild, MEASURED)
   return [
-    `A node that came back empty had its ${megabytes(bytes)} MB after ${seconds.toFixed(0)} s, beside ${writesPerSecond} writes a second;`,
-    `by the code after ${calm.toFixed(0)} s, on busy machines up to ${busy.toFixed(0)} s.`,
+    `A wiped node rebuilt ${megabytes(bytes)} MB in ${seconds.toFixed(0)} s, under ${writesPerSecond} writes per second.`,
+    `The planner estimates ${calm.toFixed(0)} s, and up to ${busy.toFixed(0)} s on busy machines.`,
   ]
 }
 
-/** `writeCpu.once.each` and so on. */
+/** Flattens nested numbers into dotted paths such as `writeCpu.once.each`. */
 function flat(value: object, prefix = ''): Map<string, number> {
   return new Map(
     Object.entries(value).flatMap(([name, part]: [string, unknown]) =>

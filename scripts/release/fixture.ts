@@ -14,7 +14,10 @@ export interface FixtureKind {
   readonly args: readonly string[]
 }
 
-/** Few partitions keep the files small. Without anti-entropy, tombstones stay and no peer can make up for a misread directory. */
+/**
+ * Few partitions keep the files small. Without anti-entropy, tombstones are not purged and no peer can repair a
+ * directory that a later build misreads.
+ */
 const ARGS = ['--partitions', '16', '--anti-entropy-interval-ms', '86400000', '--log-level', 'warn']
 
 export const FIXTURE_KINDS: readonly FixtureKind[] = [
@@ -22,7 +25,7 @@ export const FIXTURE_KINDS: readonly FixtureKind[] = [
   { name: 'cluster', nodes: 4, args: [...ARGS, '--secret', 'a-secret-for-the-recorded-fixture-only'] },
 ]
 
-/** What must be the same whenever the key is read. */
+/** The parts of a read response that every later build must reproduce. */
 export interface Content {
   readonly status: number
   readonly headers: Readonly<Record<string, string>>
@@ -56,7 +59,7 @@ export interface Fixture extends FixtureKind {
   /** By node: the number of records in its directory, and the hints that it holds for the last node. */
   readonly stored: readonly { readonly keys: number; readonly hints: number }[]
   readonly keys: readonly RecordedKey[]
-  /** Contexts that have seen only the first of their key's two siblings. */
+  /** Contexts that cover only the first of their key's two siblings. */
   readonly partialContexts: readonly { readonly path: string; readonly context: string; readonly unseen: string }[]
   readonly idempotentPuts: readonly (Put & { readonly version: string })[]
   readonly listings: readonly { readonly path: string; readonly pages: readonly Page[] }[]
@@ -91,7 +94,8 @@ export function storageStats(
 
 /** Writes `<name>.tar.gz` and `<name>.json` into the folder. */
 export async function recordFixture(kind: FixtureKind, main: string, folder: string): Promise<void> {
-  // A reopened node dials the addresses in its directory, so they are ones that no other test or local cluster listens on.
+  // A reopened node connects to the addresses stored in its directory, so use ones that no other test or local cluster
+  // listens on.
   const addressOf = (index: number) => ({ host: '127.81.0.1', client: 23_900 + 10 * index, peer: 23_901 + 10 * index })
   await using cluster = await Cluster.prepare({ ...kind, main, addressOf })
   const fixture = await new Recorder(cluster).record(kind)
@@ -241,7 +245,10 @@ class Recorder {
     return this.#send('PUT', path, { body, headers: { 'content-type': 'text/plain', ...headers } })
   }
 
-  /** Nodes take turns, so that records hold the dots of several actors. Writes wait for all copies, hints included. */
+  /**
+   * Rotates over the nodes, so that records hold the dots of several actors. Writes wait for all replicas or their
+   * fallbacks.
+   */
   async #send(method: 'PUT' | 'DELETE', path: string, options: CallOptions = {}): Promise<Answer> {
     const { serving, http } = this.#cluster
     const url = serving[this.#requests++ % serving.length]?.url ?? ''

@@ -10,9 +10,12 @@ import { AREAS, Facts } from './surface/facts.ts'
 import { observeOffline } from './surface/offline.ts'
 import { observeCluster } from './surface/running.ts'
 
-/** What a cluster shows depends partly on timing. Only facts that every run shows are recorded. */
+/** A cluster's responses depend partly on timing, so only the facts that appear in every run are recorded. */
 const CLUSTER_RUNS = 2
-/** Brief states that a slow machine shows in every run and a fast one in none. The OpenAPI facts cover the fields' values. */
+/**
+ * Short-lived states that a slow machine shows in every run and a fast one never does. They are not recorded; the
+ * OpenAPI facts cover these fields' values.
+ */
 const TRANSIENT = [
   /\.(status|state|step|reachableFrom) = (filling|leaving|switching|unknown|others)$/,
   /answer ?= ?"?(in-flight|failed)/,

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { PROJECT_ROOT } from './checkout.ts'
 
 const RECORDINGS = join(PROJECT_ROOT, 'test/release/recorded')
-/** One full commit hash a line, oldest first. */
+/** The file has one full commit hash per line, oldest first. */
 const LIST = join(RECORDINGS, 'releases.txt')
 
 export function releases(): string[] {

@@ -41,6 +41,7 @@ const POLL_MS = 500
 const STANDARD_PORTS = { client: 7480, peer: 7481 }
 
 export interface RepairJson {
+  /** The number of partitions that are still bootstrapping. */
   readonly filling: number
   readonly running: boolean
   readonly bytesSent: number

@@ -1,16 +1,16 @@
-// Shows that costs are found again in totals that were made of them.
+// Checks that the sizing benchmark recovers known costs from totals computed with them.
 
 import { expect, test } from 'vitest'
 import { costOf, requestCostOf } from '../../scripts/bench/sizing/costs.ts'
 
-test('a cost is found in two totals of different sizes', () => {
+test('derives the per-record and per-byte cost from two totals', () => {
   const totalOf = (records: number, bytes: number) => ({ records, bytes, total: records * 40 + bytes * 1.5 })
   const { each, perByte } = costOf(totalOf(1000, 100_000), totalOf(50, 400_000))
   expect(each).toBeCloseTo(40)
   expect(perByte).toBeCloseTo(1.5)
 })
 
-test('what a request costs once is told from what each copy costs', () => {
+test('separates the fixed cost of a request from the cost per replica', () => {
   const totalOf = (bytes: number, copies: number) => ({
     ...{ bytes, copies },
     total: 30 + 0.01 * bytes + copies * (20 + 0.002 * bytes),

@@ -1,11 +1,11 @@
-// What `npm run bench -- gossip` looks at happens: a change gets around, soon and from mouth to mouth.
+// Runs the gossip benchmark's measurement on a small cluster, to check that a change spreads quickly.
 
 import { expect, test } from 'vitest'
 import { formedCluster } from '../../scripts/bench/gossip/formed-cluster.ts'
 import { spread } from '../../scripts/bench/gossip/spreading.ts'
 import type { Host } from '../../src/simulator/simulated-cluster.ts'
 
-test('all of ten nodes hear of a change within three rounds', async () => {
+test('a change reaches all running nodes of a ten-node cluster within three rounds', async () => {
   const cluster = await formedCluster(10, 1)
   const [reporter, gone] = cluster.hosts as [Host, Host]
   cluster.crash(gone, 'reset', false)

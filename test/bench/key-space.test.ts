@@ -1,4 +1,4 @@
-// Shows that keys are distinct, values tell what they belong to, and every key comes once, in whatever order.
+// Checks the keys and values that the benchmarks generate.
 
 import { expect, test } from 'vitest'
 import {
@@ -12,16 +12,16 @@ import {
   writeValue,
 } from '../../scripts/bench/parts/key-space.ts'
 
-test('keys are of one length, distinct, and the same each time', () => {
+test('keys are fixed-length, distinct and deterministic', () => {
   const keys = Array.from({ length: 20_000 }, (_, index) => keyOf(index))
   expect(new Set(keys).size).toBe(keys.length)
   for (const key of keys) expect(key).toMatch(/^[0-9a-f]{11}$/)
   expect(keyOf(9_999_999)).toBe(keyOf(9_999_999))
-  // Neighbours share no beginning.
+  // Consecutive keys share no prefix.
   expect(keyOf(1).slice(0, 4)).not.toBe(keyOf(2).slice(0, 4))
 })
 
-test('a value belongs to one key and one version', () => {
+test('a value verifies only for its own key and version', () => {
   const value = valueOf(7, 42)
   expect(value).toHaveLength(VALUE_BYTES)
   expect(value.toString('latin1')).toMatch(new RegExp(`^${keyOf(7)} 0000000042 [A-Za-z0-9+/]{77}$`))
@@ -33,7 +33,7 @@ test('a value belongs to one key and one version', () => {
   expect(isValueOf(value, 0, VALUE_BYTES, 7, 42)).toBe(false)
 })
 
-test('what is written stays within its place', () => {
+test('writing a key or value leaves the surrounding bytes untouched', () => {
   const target = Buffer.alloc(3 + VALUE_BYTES + KEY_BYTES + 3, 0xff)
   writeValue(target, 3, 123, 1)
   writeKey(target, 3 + VALUE_BYTES, 123)
@@ -41,7 +41,7 @@ test('what is written stays within its place', () => {
   expect(isValueOf(target, 3, 3 + VALUE_BYTES, 123, 1)).toBe(true)
 })
 
-test.each([1, 2, 999, 1000, 65_536])('in scattered order each of %i keys comes once', (count) => {
+test.each([1, 2, 999, 1000, 65_536])('the scattered order visits each of %i keys once', (count) => {
   const seen = new Set(Array.from({ length: count }, (_, i) => scattered(i, count)))
   expect(seen.size).toBe(count)
   expect(Math.max(...seen)).toBe(count - 1)

@@ -1,4 +1,4 @@
-// Shows that the benchmarks' own arithmetic is right: nothing is judged better than it was.
+// Checks the benchmarks' statistics, so that no result is reported as better than it is.
 
 import { expect, test } from 'vitest'
 import { atEvenSpeed, spanOf, unevenness, windowsOf } from '../../scripts/bench/overwrite/seconds.ts'
@@ -6,13 +6,13 @@ import { delaysOf, lineThrough, median, percentileOf, windowOf } from '../../scr
 import { isAtRest, kibibytes } from '../../scripts/bench/parts/proc.ts'
 import { fateOf, versionAfterChurn } from '../../scripts/bench/parts/tasks.ts'
 
-test('medians', () => {
+test('computes the median of odd, even and empty lists', () => {
   expect(median([3, 1, 2])).toBe(2)
   expect(median([4, 1, 2, 3])).toBe(2.5)
   expect(median([])).toBeNaN()
 })
 
-test('percentiles of a window are never less than they were', () => {
+test('percentiles of a histogram window round up to the bucket bound', () => {
   const bounds = [1, 2, 4]
   const before = { bounds, counts: [5, 0, 0, 1], count: 6, sum: 9 }
   const after = { bounds, counts: [1003, 1, 1, 1], count: 1006, sum: 99 }
@@ -27,13 +27,13 @@ test('percentiles of a window are never less than they were', () => {
   expect(() => windowOf({ ...before, bounds: [1] }, after)).toThrow('different')
 })
 
-test('delays are found in the figures of a node', () => {
+test("extracts the event-loop delay histogram from a node's stats", () => {
   const delays = { bounds: [1], counts: [0, 0], count: 0, sum: 0 }
   expect(delaysOf({ process: { eventLoopDelaySeconds: delays } })).toBe(delays)
   for (const other of [null, {}, { process: {} }]) expect(() => delaysOf(other)).toThrow('/v1/stats')
 })
 
-test('a line, and what is off it', () => {
+test('fits a line and reports the largest deviation from it', () => {
   const straight = lineThrough([
     [1, 30],
     [2, 50],
@@ -42,7 +42,7 @@ test('a line, and what is off it', () => {
   expect(straight.slope).toBeCloseTo(20)
   expect(straight.offset).toBeCloseTo(10)
   expect(straight.deviation).toBeCloseTo(0)
-  // The middle one is 30 above both others' line: a third of that stays on either side, two thirds above.
+  // The fitted line is y = 10, so the middle point deviates by 20 of the maximum 30.
   const bent = lineThrough([
     [1, 0],
     [2, 30],
@@ -51,7 +51,7 @@ test('a line, and what is off it', () => {
   expect(bent.deviation).toBeCloseTo(20 / 30)
 })
 
-test('a process is at rest when it does little and its memory stays', () => {
+test('a process is idle when its CPU use is low and its memory is stable', () => {
   const still = Array.from({ length: 5 }, () => ({ rss: 100e6, cpu: 0.01 }))
   expect(isAtRest(still)).toBe(true)
   expect(isAtRest([...still, { rss: 103e6, cpu: 0 }])).toBe(false)
@@ -60,7 +60,7 @@ test('a process is at rest when it does little and its memory stays', () => {
   expect(() => kibibytes('VmRSS: 1 kB\n', 'Pss')).toThrow('Pss')
 })
 
-test('windows of ten seconds, whole ones only', () => {
+test('groups samples into complete ten-second windows', () => {
   const second = (perSecond: number, workMs = 1) => ({
     ...{ perSecond, amplification: perSecond / 100, slowestMs: 5, slowestBareMs: 3, bareMs: 1, workMs },
   })
@@ -80,14 +80,14 @@ test('windows of ten seconds, whole ones only', () => {
   })
 })
 
-test('what a slow machine took is given back, and nothing else', () => {
+test("corrects rates for the machine's speed but keeps other variation", () => {
   const window = (perSecond: number, workMs: number) => ({
     ...spanOf([{ perSecond, amplification: 1, slowestMs: 5, slowestBareMs: 3, bareMs: 1, workMs }]),
   })
   expect(atEvenSpeed([window(100, 1), window(80, 1.25), window(120, 1), window(60, 1)])).toEqual([100, 100, 120, 60])
 })
 
-test('churn does to keys what it says', () => {
+test('churn assigns the documented share of keys to each outcome', () => {
   const counts: Record<string, number> = {}
   for (let index = 0; index < 20_000; index++) {
     const fate = fateOf(index)

@@ -1,5 +1,6 @@
-// The control: a bare fastify server that keeps values in a Map and watches its event loop as a node does. What it is late by, the
-// machine and the runtime are; what a node is late by beyond that, the node is.
+// The control for the capacity benchmark: a bare fastify server that keeps values in a Map and measures event-loop
+// delay as a node does. Its delay comes from the machine and the runtime, so only a node's delay beyond that is due to
+// Quorate.
 
 import { fastify } from 'fastify'
 import { watchEventLoop } from '../../../src/http/event-loop-watch.ts'
@@ -17,7 +18,7 @@ app.get<{ Params: { key: string } }>('/v1/kv/:bucket/:key', (request, reply) => 
 app.put<{ Params: { key: string } }>('/v1/kv/:bucket/:key', (request, reply) => {
   const { key } = request.params
   const isNew = !values.has(key)
-  // A copy: a slice of what was read would keep all of it.
+  // Copy the body, because a slice would keep the whole read buffer alive.
   if (Buffer.isBuffer(request.body)) values.set(key, Buffer.from(request.body))
   return reply
     .header('quorate-siblings', '1')

@@ -1,5 +1,4 @@
-// The steady mix: reads and overwrites of keys at random at a constant rate, and how late the server's event loop is meanwhile. Decides
-// what is asked and which window counts; knows nothing of how many keys there should be.
+// Measures a server's event-loop delay under a constant rate of random reads and overwrites.
 
 import { watchEventLoop } from '../../../src/http/event-loop-watch.ts'
 import type { LatencyHistogram } from '../../../src/telemetry/latency.ts'
@@ -10,10 +9,10 @@ import type { Versions } from '../parts/versions.ts'
 
 export interface Steady {
   readonly p999Ms: number
-  /** Of the last bucket in which anything is. */
+  /** The upper bound of the highest non-empty histogram bucket. */
   readonly maxMs: number
   readonly samples: number
-  /** Of this process meanwhile, which has little to do: what holds it up holds up all. */
+  /** The delay of this process. It has little to do, so any delay here points to a busy machine. */
   readonly ownP999Ms: number
   readonly ownMaxMs: number
   readonly answers: RunResult
@@ -22,11 +21,11 @@ export interface Steady {
 export interface Mix {
   readonly ratePerSecond: number
   readonly seconds: number
-  /** Before what counts: compilers run, and the memory of a load is cleared away. */
+  /** Unmeasured load beforehand, for JIT compilation and to collect the garbage from loading the keys. */
   readonly warmUpSeconds: number
 }
 
-/** Half reads, half overwrites. */
+/** Runs a load of half reads and half overwrites. `delays` fetches the server's cumulative histogram. */
 export async function steadyDelay(
   what: string,
   driver: Driver,
@@ -48,7 +47,7 @@ export async function steadyDelay(
   watch.stop()
   const window = windowOf(before, await delays())
   const own = watch.metrics().eventLoopDelaySeconds
-  const ms = (costModel: LatencyHistogram, percentile: number): number => percentileOf(costModel, percentile) * 1000
+  const ms = (histogram: LatencyHistogram, percentile: number): number => percentileOf(histogram, percentile) * 1000
   return {
     ...{ p999Ms: ms(window, 99.9), maxMs: ms(window, 100), samples: window.count, answers },
     ...{ ownP999Ms: ms(own, 99.9), ownMaxMs: ms(own, 100) },

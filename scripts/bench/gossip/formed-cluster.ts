@@ -1,5 +1,5 @@
-// Many simulated nodes that have long been one cluster: whole nodes of production code, each with a disk that holds the member table already.
-// A hundred nodes that found a cluster together would be another story, and most of the time that this one takes.
+// Builds a large simulated cluster whose nodes already have the member table on disk. This skips cluster formation,
+// which would take most of the benchmark's time with a hundred nodes.
 
 import { Membership } from '../../../src/cluster/membership.ts'
 import { DEFAULT_BUCKET } from '../../../src/core/membership/bucket-settings.ts'
@@ -15,7 +15,9 @@ const PARTITIONS = 64
 const CLUSTER_ID = '00000000-0000-4000-8000-000000000001'
 const NEVER_MS = 1e9
 
-/** As in production, but that nothing is compared or collected: only what nodes say of each other is to be heard. */
+/**
+ * Production timings, but without anti-entropy, tombstone GC or hint delivery, so that only membership traffic remains.
+ */
 const TIMINGS: NodeTimings = {
   ...DEFAULT_TIMINGS,
   antiEntropyIntervalMs: NEVER_MS,
@@ -23,7 +25,7 @@ const TIMINGS: NodeTimings = {
   hintIntervalMs: NEVER_MS,
 }
 
-/** All serve and are linked to all others when this resolves. */
+/** Resolves when every node is serving and connected to all others. */
 export async function formedCluster(nodes: number, seed: number): Promise<SimulatedCluster> {
   const cluster = new SimulatedCluster({ seed, nodes, partitions: PARTITIONS, timings: TIMINGS })
   const { time } = cluster
@@ -39,7 +41,7 @@ export async function formedCluster(nodes: number, seed: number): Promise<Simula
   cluster.startAll()
   const isWhole = ({ node }: Host): boolean => node?.components?.links.members.length === nodes - 1
   const isUp = await time.runUntilCondition(() => cluster.hosts.every((host) => host.serving && isWhole(host)))
-  if (!isUp) throw new Error(`${nodes} nodes did not come up`)
+  if (!isUp) throw new Error(`the cluster of ${nodes} nodes did not start`)
   return cluster
 }
 
@@ -50,14 +52,14 @@ function storageOf({ time, random }: SimulatedCluster, { name, disk }: Host): Pr
 }
 
 function keep(storage: Storage, self: Identity, table: MemberTable): void {
-  const nobody = (): null => null
+  const none = (): null => null
   const membership = new Membership({
     onFirstEntry: () => {},
     onForeignTable: () => {},
     ...{ storage, self, params: table.params, logger: SILENT_LOGGER, expect: null, silenceMs: 0, debounceMs: 0 },
     monotonic: () => 0,
-    heard: nobody,
-    heardElsewhere: nobody,
+    heard: none,
+    heardElsewhere: none,
     isOutdated: () => false,
     isFree: () => true,
     onFatal: (error) => {

@@ -1,5 +1,5 @@
-// What is asked of a cluster while its event loops are watched: small requests, and large ones beside them. Decides keys and order; prints
-// nothing. Invariant: every answer is checked, and every value that is read compared with what was written.
+// The workload of the large-value benchmark: small requests, alone or alongside large ones. Every response is checked,
+// and every value read is compared with the value written.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { LatencyHistogram } from '../../../src/telemetry/latency.ts'
@@ -10,16 +10,16 @@ import { delaysOf, percentileOf, windowOf } from '../parts/metrics.ts'
 const LARGE_KEYS = 5
 const SMALL_KEYS = 50
 const SMALL = Buffer.alloc(100, 's')
-/** Between two small requests. */
+/** The pause between small requests. */
 const PAUSE_MS = 2
 export const PHASES = ['small alone', 'large written', 'large read'] as const
 export type Phase = (typeof PHASES)[number]
 
 export interface Metrics {
   readonly largePerSecond: number
-  /** Of small requests, ms. */
+  /** The latency of small requests, in ms. */
   readonly small: { readonly p50: number; readonly p99: number; readonly max: number }
-  /** Of the node that was worst, ms. */
+  /** The event-loop delay of the worst node, in ms. */
   readonly loop: { readonly p99: number; readonly p999: number; readonly max: number }
 }
 
@@ -30,7 +30,7 @@ export class Work {
   readonly #seconds: number
   readonly #contexts = new Map<string, string>()
 
-  /** `seconds`: of each phase. */
+  /** `seconds` is the duration of each phase. */
   constructor(cluster: Cluster, bucket: string, value: Buffer, seconds: number) {
     this.#seconds = seconds
     this.#cluster = cluster
@@ -45,12 +45,12 @@ export class Work {
       `/v1/buckets/${this.#bucket}`,
       { headers: { 'content-type': 'application/json' }, body: JSON.stringify({ durability }) },
     )
-    if (status >= 300) throw new Error(`the bucket: ${status} ${body.toString()}`)
+    if (status >= 300) throw new Error(`cannot configure the bucket: ${status} ${body.toString()}`)
     for (let i = 0; i < LARGE_KEYS; i++) await this.#put(i, `large-${i}`, this.#value)
     for (let i = 0; i < SMALL_KEYS; i++) await this.#put(i, `small-${i}`, SMALL)
   }
 
-  /** Small requests one after the other through the first node; large ones likewise through all in turn. */
+  /** Runs one phase. Small requests go to the first node and large ones to each node in turn, one of each at a time. */
   async run(phase: Phase): Promise<Metrics> {
     const before = await this.#delays()
     const end = performance.now() + this.#seconds * 1000
@@ -94,7 +94,7 @@ export class Work {
     if (status !== 200 || !body.equals(expected)) throw new Error(`${key}: ${status}, ${body.length} bytes`)
   }
 
-  /** With the last context, so that no siblings arise. */
+  /** Sends the key's last context, so that no siblings arise. */
   async #put(through: number, key: string, body: Buffer): Promise<void> {
     const context = this.#contexts.get(key)
     const headers = context === undefined ? {} : { 'quorate-context': context }

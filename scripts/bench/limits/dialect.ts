@@ -1,5 +1,5 @@
-// Tasks on larger values, to a node that may have no room. Decides when an answer is right: a write may be refused, in the words of the
-// contract. Invariant: which keys were stored, and which were refused, is known of every write that was answered.
+// A dialect for larger values and a node that may be full. A write may succeed or be rejected with 507 `storage-full`.
+// The dialect records which happened to each key, so that it can check later reads.
 
 import type { Dialect, Task } from '../parts/dialects.ts'
 import { isValueOf, KEY_BYTES, VALUE_BYTES, writeKey, writeValue } from '../parts/key-space.ts'
@@ -8,7 +8,7 @@ import { type AnswerReader, HttpReader, type OnAnswer } from '../parts/wire.ts'
 const PROBLEM = Buffer.from('content-type: application/problem+json')
 const VERBS = { put: 'PUT', get: 'GET', delete: 'DELETE' } as const
 
-/** Of each key. */
+/** The states of a key in `LimitsDialect.fates`. */
 export const FATE = { unknown: 0, stored: 1, refused: 2, deleted: 3 } as const
 
 export class LimitsDialect implements Dialect {
@@ -20,7 +20,7 @@ export class LimitsDialect implements Dialect {
   readonly #target: string
   readonly #end: Record<Task['kind'], Buffer>
 
-  /** A value is this many times the one of `key-space`. */
+  /** Each value consists of `copies` repetitions of the 100-byte value from `parts/key-space.ts`. */
   constructor(port: number, bucket: string, { keys, copies }: { readonly keys: number; readonly copies: number }) {
     this.#copies = copies
     this.#target = `/v1/kv/${bucket}/`
@@ -83,7 +83,7 @@ export class LimitsDialect implements Dialect {
   }
 }
 
-/** The problem body of the contract. */
+/** Whether the response is the documented `storage-full` problem. */
 function isStorageFull(bytes: Buffer, from: number, to: number, headAt: number): boolean {
   if (!bytes.subarray(headAt, from).includes(PROBLEM)) return false
   try {

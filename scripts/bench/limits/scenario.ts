@@ -1,5 +1,5 @@
-// One budget, loaded twice over: what was refused and how, what went on meanwhile, what the process took, and when writes were taken again
-// after half was deleted. Decides the steps and measures; knows nothing of targets.
+// Runs one scenario of the limits benchmark: offers a node twice its budget, keeps it under load at the limit, deletes
+// half of the keys, and waits for writes to resume. It samples memory and disk use throughout.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { diskUsage } from '../parts/disk.ts'
@@ -16,10 +16,10 @@ import { FATE, LimitsDialect } from './dialect.ts'
 export interface Scenario {
   readonly name: string
   readonly budgetBytes: number
-  /** Where its data lies. */
+  /** The directory in which the node's data directory is created. */
   readonly place: string
   readonly args: readonly string[]
-  /** What must stay within the budget. */
+  /** The resource that must stay within the budget. */
   readonly of: 'resident memory' | 'data directory'
   readonly valueCopies: number
   readonly holdSeconds: number
@@ -30,15 +30,15 @@ export interface Outcome {
   readonly stored: number
   readonly refused: number
   readonly load: RunResult
-  /** At the limit: reads, deletions, and writes that are refused. */
+  /** The full-speed mix of reads and writes at the limit. */
   readonly hold: RunResult
-  /** Greatest, as a multiple of the budget. */
+  /** The peak use of the resource, as a multiple of the budget. */
   readonly ratio: number
   readonly residentMax: number
   readonly diskMax: number
-  /** Of a small part that asked all the time: whether all was answered, and the slowest. */
+  /** The low-rate reads and deletes that ran during the load and at the limit. */
   readonly probes: RunResult
-  /** From the last of the deletions; null: never. */
+  /** The time from the last delete until a write succeeded, or null if none did. */
   readonly backSeconds: number | null
   readonly takenAgain: number
   readonly valuesRead: number
@@ -71,7 +71,7 @@ export async function play(session: Session, scenario: Scenario): Promise<Outcom
   }
   const hold = checked('at the limit', await driver.run(mix))
   probing.isOver = true
-  const probed = checked('reads and deletions meanwhile', await probes)
+  const probed = checked('probe reads and deletes', await probes)
   printStatus(`at the limit: ${whole(hold.perSecond)}/s, ${whole(dialect.refused - refused)} refused`)
 
   const obsolete = [...halfOf(dialect.fates)]
@@ -80,9 +80,7 @@ export async function play(session: Session, scenario: Scenario): Promise<Outcom
   const deletedAt = performance.now()
   printStatus(`${whole(obsolete.length)} deleted`)
   const backSeconds = await takesAgain(driver, dialect, () => next++, deletedAt)
-  printStatus(
-    backSeconds === null ? 'no write was taken again' : `writes are taken again after ${backSeconds.toFixed(1)} s`,
-  )
+  printStatus(backSeconds === null ? 'writes did not resume' : `writes resumed after ${backSeconds.toFixed(1)} s`)
   const before = dialect.stored
   const until = Math.min(next + Math.floor(obsolete.length / 4), 2 * keys - 1)
   checked('writes again', await driver.run(() => (next < until ? putting(next++) : null)))
@@ -91,7 +89,7 @@ export async function play(session: Session, scenario: Scenario): Promise<Outcom
   const all = (): Task | null => (key < next ? reading(key++) : null)
   const read = checked('all values', await driver.run(all))
   if (read.wrong > 0) throw new Error(`${read.wrong} values were wrong: ${read.samples.join('\n')}`)
-  if (!node.isRunning) throw new Error('the node has ended')
+  if (!node.isRunning) throw new Error('the node has exited')
   driver.close()
   prober.close()
   const metrics = greatest()
@@ -114,7 +112,7 @@ function reading(index: number): Task {
   return { ...putting(index), kind: 'get' }
 }
 
-/** Reads of what is stored, and now and then a deletion, each of a key that nothing else is under way with. */
+/** Generates reads and occasional deletes of stored keys. Reads and deletes use different keys, so they never race. */
 class Probes {
   isOver = false
   readonly #dialect: LimitsDialect
@@ -129,7 +127,7 @@ class Probes {
 
   readonly next = (): Task | null => {
     if (this.isOver) return null
-    // The first keys are for deletions, the others for reads.
+    // Every sixteenth key is reserved for deletes.
     const index = this.#deleted * 16
     if (this.#count++ % 4 === 3 && this.#dialect.fates[index] === FATE.stored) {
       this.#deleted++
@@ -144,7 +142,7 @@ class Probes {
       const index = Math.floor(Math.random() * this.#keys)
       if (index % 16 !== 0 && fates[index] === FATE.stored) return reading(index)
     }
-    // Nothing is stored yet: whatever it is, it is not there.
+    // Nothing is stored yet, so read a key that is never written and expect 404.
     this.#dialect.fates[this.#dialect.fates.length - 1] = FATE.refused
     return reading(this.#dialect.fates.length - 1)
   }
@@ -155,7 +153,7 @@ function* halfOf(fates: Uint8Array): IterableIterator<number> {
   for (let index = 0; index < fates.length; index++) if (fates[index] === FATE.stored && turn++ % 2 === 0) yield index
 }
 
-/** Tries with one write after the other. */
+/** Tries one write at a time. Returns the seconds from `from` until one succeeds, or null on timeout. */
 async function takesAgain(
   driver: Driver,
   dialect: LimitsDialect,

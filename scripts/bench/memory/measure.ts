@@ -1,5 +1,5 @@
-// Growth of one server's resident memory: empty, with all keys, after churn. Decides the steps, the same for every server, and what
-// counts as failed; prints nothing. Invariant: no figure is returned of a server that gave wrong answers or kept what must be gone.
+// Measures one server's resident memory when empty, when loaded and after churn. The steps are the same for Quorate and
+// Redis. The measurement fails if the server gives wrong responses or does not purge deleted and expired keys.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { ABSENT, type Dialect, type Task } from '../parts/dialects.ts'
@@ -8,10 +8,12 @@ import { atRest, type Rest } from '../parts/proc.ts'
 import type { Server } from '../parts/servers.ts'
 import { each, fateOf, loading, reading, spotChecks, versionAfterChurn } from '../parts/tasks.ts'
 
-/** Written, read and deleted before a process counts as empty, so that what any request needs is there. */
+/**
+ * Keys written, read and deleted before the empty process is measured, so that it includes the request path's memory.
+ */
 export const WARM_UP_KEYS = 32
 const SPOT_CHECKS = 1000
-/** Short, but not so short that it is over before the last key has it. */
+/** The TTL of the keys that expire during churn. It is short, but meant to outlast the churn's writes. */
 const EXPIRY_SECONDS = 5
 const REST_SECONDS_MAX = 180
 const GONE_SECONDS_MAX = 600
@@ -28,7 +30,7 @@ export interface Measured {
   readonly churned: Growth
   readonly loadedPerSecond: number
   readonly churnedPerSecond: number
-  /** From the end of the churn until nothing was left of what was deleted and expired. */
+  /** The time from the end of the churn until all deleted and expired keys were purged. */
   readonly goneSeconds: number
 }
 
@@ -47,7 +49,7 @@ export async function measureGrowth(server: Server, dialect: Dialect, params: Pa
   const growth = async (live: number, empty: Rest): Promise<Growth> => {
     const rest = await atRest(server.pid, REST_SECONDS_MAX)
     const bytesPerKey = (rest.rss - empty.rss) / live
-    printStatus(`${bytesPerKey.toFixed(1)} bytes for each of ${live} keys${rest.isQuiet ? '' : ' (not at rest)'}`)
+    printStatus(`${bytesPerKey.toFixed(1)} bytes per key for ${live} keys${rest.isQuiet ? '' : ' (not idle)'}`)
     return { ...rest, live, bytesPerKey, anonymousPerKey: (rest.anonymous - empty.anonymous) / live }
   }
   try {
@@ -71,11 +73,11 @@ export async function measureGrowth(server: Server, dialect: Dialect, params: Pa
     )
     printStatus(`churned, ${churnedPerSecond.toFixed(0)}/s`)
     const from = performance.now()
-    // The deadline of the last one, and what clocks may differ by.
+    // Wait for the last TTL, plus a second for clock differences.
     await delay((EXPIRY_SECONDS + 1) * 1000)
-    // Redis finds most of what has expired only when it is asked for; so all of it is asked for, here and there.
+    // Redis removes most expired keys only when they are read, so read all of them, on both servers.
     await run(
-      'reads of what expired',
+      'reads of expired keys',
       each(keys, (index) => (fateOf(index) === 'expired' ? reading(index, ABSENT) : null)),
     )
     const live = liveAfterChurn(keys)
@@ -89,7 +91,7 @@ export async function measureGrowth(server: Server, dialect: Dialect, params: Pa
   }
 }
 
-/** Keys of their own, behind those that are measured. */
+/** Uses keys numbered after the measured ones. */
 async function warmUp(run: (what: string, next: () => Task | null) => Promise<number>, keys: number): Promise<void> {
   const to = keys + WARM_UP_KEYS
   const one = (kind: 'get' | 'delete'): (() => Task | null) => {
@@ -125,7 +127,7 @@ async function mustHold(server: Server, keys: number): Promise<void> {
   if (held !== keys) throw new Error(`${server.name} holds ${held} keys, not ${keys}`)
 }
 
-/** Until it holds no more than so many keys: what was deleted or has expired takes no room any more. */
+/** Waits until the server holds exactly `keys` keys, which means that deleted and expired keys have been purged. */
 async function untilKeys(server: Server, keys: number): Promise<void> {
   const giveUpAt = performance.now() + GONE_SECONDS_MAX * 1000
   for (;;) {

@@ -1,7 +1,7 @@
-// The controls, beside what is measured and at the same time. For stalls: appends as much as a batch of a log and makes it durable, again
-// and again, on the same disk; what this is held up by, the disk and the scheduler are. For the rate: a fixed piece of computing, now and
-// then; a core that is shared with others takes more of its own time for it. Tells its parent, once a second, how long the slowest append
-// took, and the medians of both.
+// The control loop of the overwrite benchmark, which runs as a child process during the measurement. It provides two
+// controls and reports them to its parent once a second:
+// - It appends and fsyncs a WAL-sized batch on the same disk. Its stalls come from the disk and the scheduler.
+// - It runs a fixed computation, whose CPU time rises when the machine slows down (on a shared core, for example).
 
 import { createHash } from 'node:crypto'
 import { median } from '../parts/metrics.ts'
@@ -9,10 +9,10 @@ import { closeSync, fdatasyncSync, ftruncateSync, openSync, rmSync, writeSync } 
 
 const BATCH = Buffer.alloc(16 << 10, 'b')
 const FILE_BYTES_MAX = 64 << 20
-/** Between two, so that it takes little of the disk from what is measured. */
+/** The pause between appends, so that the control takes little disk bandwidth from the node. */
 const PAUSE_MS = 10
 const REPORT_MS = 1000
-/** Takes a good half of a millisecond, so one core in a hundred. */
+/** Hashing this takes about half a millisecond, so the control uses about 1 % of a core. */
 const WORK = Buffer.alloc(256 << 10, 'w')
 const WORK_EACH = 5
 
@@ -27,9 +27,9 @@ let appendMs: number[] = []
 
 export interface Reported {
   readonly slowestMs: number
-  /** Of an append, usually. */
+  /** The median duration of an append. */
   readonly appendMs: number
-  /** CPU time, so what a busy scheduler takes does not count. */
+  /** The median CPU time of the computation. CPU time excludes waiting for the scheduler. */
   readonly workMs: number
 }
 

@@ -1,16 +1,16 @@
-// What each second of an overwriting run had, and what windows of ten of them say. Pure.
+// The per-second samples of the overwrite benchmark, and their aggregation into ten-second windows.
 
 import { median } from '../parts/metrics.ts'
 
 export interface Second {
   readonly perSecond: number
-  /** Allocated on disk, as a multiple of keys and values. */
+  /** Allocated disk space, as a multiple of the size of the keys and values. */
   readonly amplification: number
   readonly slowestMs: number
-  /** Of the bare loop. */
+  /** The slowest append of the control loop. `bareMs` is its median append. */
   readonly slowestBareMs: number
   readonly bareMs: number
-  /** CPU time of a fixed piece of computing meanwhile. */
+  /** The CPU time of the control loop's fixed computation. */
   readonly workMs: number
 }
 
@@ -27,7 +27,7 @@ export interface Span {
 
 export const WINDOW_SECONDS = 10
 
-/** Whole windows only. */
+/** Groups the samples into windows, dropping an incomplete last one. */
 export function windowsOf(seconds: readonly Second[]): Span[] {
   const windows: Span[] = []
   for (let from = 0; from + WINDOW_SECONDS <= seconds.length; from += WINDOW_SECONDS)
@@ -51,7 +51,7 @@ export function spanOf(seconds: readonly Second[]): Span {
 
 export interface Unevenness {
   readonly median: number
-  /** How far the window farthest from the median of all is away from it, as a part of that. */
+  /** The largest deviation of a window from the median, as a fraction of the median. */
   readonly largest: number
 }
 
@@ -60,7 +60,7 @@ export function unevenness(rates: readonly number[]): Unevenness {
   return { median: middle, largest: Math.max(...rates.map((rate) => Math.abs(rate / middle - 1))) }
 }
 
-/** What the rates would have been, had the machine been as fast all the time as in the middle window. */
+/** Corrects each window's rate to what it would have been at the machine's median speed. */
 export function atEvenSpeed(windows: readonly Span[]): number[] {
   const usual = median(windows.map(({ workMs }) => workMs))
   return windows.map(({ perSecond, workMs }) => (perSecond * workMs) / usual)

@@ -1,9 +1,9 @@
-// The contexts that a client was given, by key, in one piece of memory: a million strings would cost the client more time than its
-// requests. Invariant: what is written is what was noted last, or nothing.
+// Stores each key's last context in one buffer, because a million strings would cost the client more time than its
+// requests do. Each key has a fixed slot: one length byte, then the context.
 
 import type { Contexts } from './dialects.ts'
 
-/** Far more than a context of one node's writes has; of a longer one nothing is kept. */
+/** Ample for a single node's contexts. A context that does not fit is dropped. */
 const SLOT_BYTES = 96
 
 export class KeptContexts implements Contexts {

@@ -1,5 +1,5 @@
-// How one task on a key is said to a Quorate node and to Redis, and when an answer to it is right. Knows nothing of connections or pace.
-// Invariant: a task's bytes follow from the task alone, and an answer counts as right only if status and value are what they must be.
+// A task is one operation on a numbered key. A dialect encodes tasks for one kind of server (Quorate or Redis) and
+// checks the status and value of each response.
 
 import { KEY_BYTES, VALUE_BYTES, isValueOf, writeKey, writeValue } from './key-space.ts'
 import { type AnswerReader, HttpReader, type OnAnswer, RESP, RespReader } from './wire.ts'
@@ -7,34 +7,34 @@ import { type AnswerReader, HttpReader, type OnAnswer, RESP, RespReader } from '
 export interface Task {
   readonly kind: 'put' | 'get' | 'delete'
   readonly index: number
-  /** Written, or expected by a get; `ABSENT`: there must be none. */
+  /** The version that a put writes or a get expects. `ABSENT` means that the key must not exist. */
   readonly version: number
-  /** Of a put; null: it does not expire. */
+  /** The TTL of a put, or null for no expiry. */
   readonly ttlSeconds: number | null
-  /** Of a put: no value is there yet. Others replace what is. */
+  /** Whether a put creates the key instead of overwriting it. */
   readonly creates: boolean
 }
 
 export const ABSENT = -1
 
 export interface Dialect {
-  /** No task takes more. */
+  /** The maximum size of an encoded task. */
   readonly bytesMax: number
-  /** Returns where it ends. */
+  /** Encodes the task at offset `at` and returns the end offset. */
   write(target: Buffer, at: number, task: Task): number
   reader(onAnswer: OnAnswer): AnswerReader
   isRight(task: Task, status: number, bytes: Buffer, from: number, to: number, headAt: number): boolean
 }
 
-/** Where a client keeps the contexts that it was given, to send them with its next write. */
+/** A client's store of the last context for each key, which it sends with the next write. */
 export interface Contexts {
-  /** Returns where it ends; `at`: nothing is known of this key. */
+  /** Copies the key's context to offset `at` and returns the end offset, which is `at` if there is no context. */
   write(target: Buffer, at: number, index: number): number
-  /** From an answer's head. */
+  /** Stores the context found between `from` and `to` in a response. */
   note(index: number, bytes: Buffer, from: number, to: number): void
 }
 
-/** How a put replaces what is there without making siblings. */
+/** How a put overwrites without creating siblings: with `latest`, without a context, or with a stored context. */
 export type Replacing = 'latest' | 'blindly' | Contexts
 
 const CONTEXT = Buffer.from('\r\nquorate-context: ')
@@ -47,10 +47,10 @@ export class QuorateDialect implements Dialect {
   readonly #replacing: Replacing
   readonly #target: string
   readonly #host: string
-  /** By what varies besides key and value. */
+  /** Encoded request fragments, cached by their text. */
   readonly #heads = new Map<string, Buffer>()
 
-  /** `blindly` is for buckets in which the last write wins. */
+  /** Use `blindly` only with LWW buckets. */
   constructor(port: number, bucket: string, replacing: Replacing) {
     this.#target = `/v1/kv/${bucket}/`
     this.#host = ` HTTP/1.1\r\nHost: 127.0.0.1:${port}\r\n`
@@ -132,7 +132,7 @@ export class RedisDialect implements Dialect {
 
   isRight({ kind, index, version }: Task, status: number, bytes: Buffer, from: number, to: number): boolean {
     if (kind === 'put') return status === RESP.ok
-    // Of DEL: how many keys there were.
+    // DEL returns the number of keys removed, which must be 1.
     if (kind === 'delete') return status === RESP.integer && bytes[from] === 0x31
     return version === ABSENT ? status === RESP.nil : status === RESP.bulk && isValueOf(bytes, from, to, index, version)
   }

@@ -1,11 +1,13 @@
-// What a directory takes on its disk. Knows nothing of what is in it.
+// Measures the disk usage of a directory.
 
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 
 const BLOCK_BYTES = 512
 
-/** Allocated blocks of all files in it, as `du` counts them; files that go meanwhile count for nothing. */
+/**
+ * The allocated bytes of all files in the directory, as `du` counts them. Files deleted during the scan are skipped.
+ */
 export function diskUsage(directory: string): number {
   let bytes = 0
   for (const entry of readdirSync(directory, { withFileTypes: true, recursive: true })) {

@@ -1,5 +1,5 @@
-// Sends tasks over a few keep-alive connections, many under way on each, and judges every answer. Decides the pace: as fast as answers
-// come, or a constant rate. Knows nothing of what tasks mean. Invariant: a task is judged exactly once, or the run fails.
+// The load generator of the single-node benchmarks. It pipelines tasks over keep-alive connections, at full speed or at
+// a constant rate, and checks every response. A run fails unless each task gets exactly one response.
 
 import { createHistogram, performance } from 'node:perf_hooks'
 import { connect, type Socket } from 'node:net'
@@ -7,12 +7,15 @@ import type { Dialect, Task } from './dialects.ts'
 
 export interface Pace {
   readonly connections: number
-  /** Tasks under way on one connection. A node serves them one after the other: durable writes want connections, not depth. */
+  /**
+   * The pipeline depth per connection. A node serves a connection's requests in order, so durable writes need more
+   * connections rather than more depth.
+   */
   readonly depth: number
 }
 
 export interface RunOptions {
-  /** Tasks are due at this rate whatever becomes of those before, and times count from when each was due. Absent: full speed. */
+  /** The rate of an open-loop run, in which latency counts from each task's scheduled time. By default, full speed. */
   readonly ratePerSecond?: number
   readonly onJudged?: (task: Task, isRight: boolean) => void
 }
@@ -26,23 +29,23 @@ export interface RunResult {
   readonly p99Ms: number
   readonly p999Ms: number
   readonly maxMs: number
-  /** What the first few wrong answers said. */
+  /** The first few wrong responses. */
   readonly samples: readonly string[]
 }
 
-/** More wrong answers than this part, and figures count for nothing. */
+/** A run with a larger share of wrong responses is invalid. */
 export const WRONG_SHARE_MAX = 0.001
 
 const SAMPLES_MAX = 3
 const SAMPLE_BYTES = 400
-/** Without any answer for so long the run has failed. */
+/** A run fails if no response arrives for this long. */
 const SILENCE_MS_MAX = 60_000
 
-/** A run that was wrong too often, or did nothing, is no run. */
+/** Returns the result, or throws if the run was empty or had too many wrong responses. */
 export function checked(what: string, result: RunResult): RunResult {
-  if (result.tasks === 0) throw new Error(`${what}: nothing was done`)
+  if (result.tasks === 0) throw new Error(`${what}: no requests were sent`)
   if (result.wrong > result.tasks * WRONG_SHARE_MAX)
-    throw new Error(`${what}: ${result.wrong} of ${result.tasks} answers were wrong:\n${result.samples.join('\n')}`)
+    throw new Error(`${what}: ${result.wrong} of ${result.tasks} responses were wrong:\n${result.samples.join('\n')}`)
   return result
 }
 
@@ -51,7 +54,7 @@ export class Driver {
   readonly #pace: Pace
   readonly #port: number
   #lines: Line[] = []
-  /** Answers so far, of all runs. */
+  /** The number of responses checked, over all runs. */
   judged = 0
   #slowestMs = 0
   #latencies = createHistogram()
@@ -61,21 +64,21 @@ export class Driver {
   #fail: ((error: Error) => void) | null = null
   #more: (line: Line) => void = () => {}
 
-  /** Connections are opened when they are needed: a server closes those that were idle for long. */
+  /** Connections are opened at the start of each run, because servers close idle ones. */
   constructor(port: number, dialect: Dialect, pace: Pace) {
     this.#port = port
     this.#dialect = dialect
     this.#pace = pace
   }
 
-  /** Of the answers since this was asked last. */
+  /** Returns the highest latency since the previous call. */
   takeSlowestMs(): number {
     const slowest = this.#slowestMs
     this.#slowestMs = 0
     return slowest
   }
 
-  /** Until `next` gives null and all answers have come. */
+  /** Sends tasks until `next` returns null, and waits for all responses. */
   async run(next: () => Task | null, options: RunOptions = {}): Promise<RunResult> {
     const { ratePerSecond, onJudged = null } = options
     const before = this.judged
@@ -88,10 +91,10 @@ export class Driver {
     const from = performance.now()
     const { promise, resolve, reject } = Promise.withResolvers<void>()
     this.#fail = reject
-    let heard = this.judged
+    let received = this.judged
     const watch = setInterval(() => {
-      if (heard === this.judged) reject(new Error(`no answer for ${SILENCE_MS_MAX / 1000} s`))
-      heard = this.judged
+      if (received === this.judged) reject(new Error(`no response for ${SILENCE_MS_MAX / 1000} s`))
+      received = this.judged
     }, SILENCE_MS_MAX)
     try {
       if (ratePerSecond === undefined) this.#fullSpeed(next, resolve)
@@ -121,7 +124,7 @@ export class Driver {
     let isOver = false
     let open = this.#lines.length
     this.#more = (line) => {
-      // Several at a time: one write for each would be most of the work.
+      // Refill the pipeline in batches, because one socket write per task would dominate the client's CPU time.
       if (line.inProgress.length > depth / 2) return
       const now = performance.now()
       while (!isOver && line.inProgress.length < depth) {
@@ -177,7 +180,7 @@ export class Driver {
     let now = 0
     const reader = this.#dialect.reader((status, bytes, from, to, headAt) => {
       const { task, dueAt } = line.inProgress.shift() ?? {}
-      if (task === undefined || dueAt === undefined) throw new Error('an answer that nobody asked for')
+      if (task === undefined || dueAt === undefined) throw new Error('received a response without a request')
       const ms = now - dueAt
       this.#latencies.record(Math.max(1, Math.round(ms * 1e6)))
       if (ms > this.#slowestMs) this.#slowestMs = ms
@@ -208,7 +211,7 @@ export class Driver {
   }
 }
 
-/** One connection and what waits on it. */
+/** One connection with its send buffer and its in-flight tasks. */
 class Line {
   readonly socket: Socket
   readonly inProgress: { readonly task: Task; readonly dueAt: number }[] = []

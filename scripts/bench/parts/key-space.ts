@@ -1,16 +1,16 @@
-// Keys and values by number: key i has 11 bytes, and its value says which key and which version it belongs to, so that whoever reads it
-// back can tell a right answer from a wrong one without having kept anything. Pure. Invariant: no two numbers have the same key.
+// Generates keys and values from numbers. Each number has its own 11-byte key. A value is a function of its key and
+// version, so a reader can verify it without storing any values.
 
 export const KEY_BYTES = 11
 export const VALUE_BYTES = 100
 
 const HEX = Buffer.from('0123456789abcdef')
 const LETTERS = Buffer.from('ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/')
-/** Of the version within a value. */
+/** The number of digits that the version takes in a value. */
 const VERSION_DIGITS = 10
 const SPACE = 0x20
 
-/** A bijection of 32-bit numbers (the finalizer of MurmurHash3): neighbours have nothing in common afterwards. */
+/** The MurmurHash3 finalizer: a bijection on 32-bit integers that scatters consecutive inputs. */
 export function mix32(number: number): number {
   let x = number | 0
   x = Math.imul(x ^ (x >>> 16), 0x85eb_ca6b)
@@ -18,7 +18,7 @@ export function mix32(number: number): number {
   return (x ^ (x >>> 16)) >>> 0
 }
 
-/** Neither in order nor with common beginnings: a store must not profit from how the benchmark counts. */
+/** Writes a key. Keys are unordered and share no prefix, so a store cannot benefit from their being sequential. */
 export function writeKey(target: Buffer, at: number, index: number): void {
   const first = mix32(index)
   for (let i = 0; i < 8; i++) target[at + i] = HEX[(first >>> (4 * i)) & 15] as number
@@ -26,7 +26,7 @@ export function writeKey(target: Buffer, at: number, index: number): void {
   for (let i = 0; i < 3; i++) target[at + 8 + i] = HEX[(second >>> (4 * i)) & 15] as number
 }
 
-/** The key, a blank, ten digits of the version, a blank, and letters that look like chance: nothing in it can be compressed away. */
+/** Writes a value: the key, the version and pseudo-random padding that resists compression, separated by spaces. */
 export function writeValue(target: Buffer, at: number, index: number, version: number): void {
   writeKey(target, at, index)
   let place = at + KEY_BYTES
@@ -63,17 +63,17 @@ export function valueOf(index: number, version: number): Buffer {
 
 const expected = Buffer.alloc(VALUE_BYTES)
 
-/** Whether the bytes from `at` to `end` are the value of this key in this version. */
+/** Whether the bytes from `at` to `end` are the value for this key and version. */
 export function isValueOf(bytes: Buffer, at: number, end: number, index: number, version: number): boolean {
   if (end - at !== VALUE_BYTES) return false
   writeValue(expected, 0, index, version)
   return expected.compare(bytes, at, end) === 0
 }
 
-/** Greater than any number of keys times this stays exact, and prime, so that steps of it meet every key once. */
+/** A prime, so stepping by it visits every key once. It is small enough that its product with a key number is exact. */
 const STEP = 15_485_863
 
-/** The i-th of `count` keys in an order that has nothing to do with that of their numbers; each comes once. */
+/** The i-th key in a scattered permutation of `count` keys. */
 export function scattered(i: number, count: number): number {
   return (i * STEP) % count
 }

@@ -1,4 +1,4 @@
-// Figures of figures: medians, windows of a histogram that only grows, how straight a line is. Pure; prints nothing.
+// Statistics for the benchmarks: medians, windows and percentiles of cumulative histograms, and linear fits.
 
 import type { LatencyHistogram } from '../../../src/telemetry/latency.ts'
 
@@ -9,9 +9,9 @@ export function median(values: readonly number[]): number {
   return sorted.length % 2 === 1 ? upper : ((sorted[middle - 1] ?? Number.NaN) + upper) / 2
 }
 
-/** What came between two readings of one histogram. */
+/** The samples recorded between two readings of a cumulative histogram. */
 export function windowOf(before: LatencyHistogram, after: LatencyHistogram): LatencyHistogram {
-  if (before.bounds.length !== after.bounds.length) throw new Error('two different histograms')
+  if (before.bounds.length !== after.bounds.length) throw new Error('the histograms have different buckets')
   return {
     bounds: after.bounds,
     counts: after.counts.map((count, index) => count - (before.counts[index] ?? 0)),
@@ -20,7 +20,10 @@ export function windowOf(before: LatencyHistogram, after: LatencyHistogram): Lat
   }
 }
 
-/** The upper bound of the bucket that holds it: never less than it was. Seconds; Infinity beyond the last bound, NaN of nothing. */
+/**
+ * A percentile in seconds, as the upper bound of its bucket, so it is never underestimated. Returns Infinity beyond the
+ * last bound and NaN for an empty histogram.
+ */
 export function percentileOf({ bounds, counts, count }: LatencyHistogram, percentile: number): number {
   if (count === 0) return Number.NaN
   const rank = Math.max(1, Math.ceil((count * percentile) / 100))
@@ -35,11 +38,11 @@ export function percentileOf({ bounds, counts, count }: LatencyHistogram, percen
 export interface Line {
   readonly slope: number
   readonly offset: number
-  /** Largest distance of a point from the line, as a part of the greatest y. */
+  /** The largest distance of a point from the line, as a fraction of the largest y. */
   readonly deviation: number
 }
 
-/** Least squares. */
+/** Fits a line by least squares. */
 export function lineThrough(points: readonly (readonly [number, number])[]): Line {
   const { length } = points
   const meanX = points.reduce((sum, [x]) => sum + x, 0) / length
@@ -56,10 +59,10 @@ export function lineThrough(points: readonly (readonly [number, number])[]): Lin
   return { slope, offset, deviation: farthest / greatest }
 }
 
-/** The event loop's delays in the answer of /v1/stats. */
+/** Extracts the event-loop delay histogram from a `/v1/stats` response. */
 export function delaysOf(stats: unknown): LatencyHistogram {
   const { process } = (stats ?? {}) as { readonly process?: { readonly eventLoopDelaySeconds?: LatencyHistogram } }
   const delays = process?.eventLoopDelaySeconds
-  if (delays === undefined) throw new Error('/v1/stats does not say how late the event loop was')
+  if (delays === undefined) throw new Error('/v1/stats has no process.eventLoopDelaySeconds')
   return delays
 }

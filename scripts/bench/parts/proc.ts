@@ -1,4 +1,4 @@
-// What the system says of a process from outside: resident memory and CPU time, and when it has come to rest. Reads /proc only.
+// Reads a process's resident memory and CPU time from /proc, and waits for the process to become idle.
 
 import { readFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -8,7 +8,7 @@ import { median } from './metrics.ts'
 export interface Resident {
   /** VmRSS. */
   readonly rss: number
-  /** Pages shared with others count by their share. */
+  /** The proportional set size, which divides shared pages among the processes that use them. */
   readonly pss: number
   readonly anonymous: number
 }
@@ -23,28 +23,28 @@ export function residentOf(pid: number): Resident {
   }
 }
 
-/** `Name:   123 kB` */
+/** Parses a line of the form `Name:   123 kB`. */
 export function kibibytes(text: string, name: string): number {
   const found = new RegExp(`^${name}:\\s+(\\d+) kB$`, 'm').exec(text)
-  if (found === null) throw new Error(`/proc does not say ${name}`)
+  if (found === null) throw new Error(`/proc has no ${name} field`)
   return Number(found[1])
 }
 
 export interface Rest extends Resident {
-  /** False: it had not come to rest when the time was over. */
+  /** False if the process did not become idle in time. */
   readonly isQuiet: boolean
   readonly waitedSeconds: number
 }
 
-/** Longer than what a node does every ten seconds. */
+/** The sampling window, which must be longer than the ten-second interval of a node's background tasks. */
 const QUIET_SECONDS = 12
-/** A node that has been quiet for a quarter of a minute gives its garbage back; the window begins after that. */
+/** The minimum wait. A node collects garbage after 15 idle seconds, and the sampling window must start after that. */
 const SETTLED_SECONDS = 30
 const CPU_SHARE_MAX = 0.1
 const RSS_CHANGE_MAX = 0.005
 const RSS_CHANGE_BYTES = 1 << 20
 
-/** Samples once a second until twelve in a row used little CPU and the same memory; gives the medians of those. */
+/** Samples once a second until a whole window shows low CPU use and stable memory. Returns the window's medians. */
 export async function atRest(
   pid: number,
   withinSeconds: number,

@@ -1,4 +1,4 @@
-// How all benchmarks speak: which machine, tables, verdicts, sizes. Decides no figure.
+// Output formatting shared by the benchmarks.
 
 import { cpus, release, totalmem } from 'node:os'
 import Table from 'cli-table3'
@@ -27,7 +27,7 @@ export function megabytes(bytes: number): string {
   return (bytes / 1e6).toFixed(1)
 }
 
-/** Progress goes beside the result, which alone stands on standard output. */
+/** Prints progress to stderr, so that stdout holds only the results. */
 export function printStatus(line: string): void {
   process.stderr.write(`${line}\n`)
 }

@@ -1,5 +1,5 @@
-// The processes that are measured: one Quorate node, alone in its cluster, and Redis. Decides how they are started and stopped, and what
-// is asked of them besides keys. Invariant: the session ends them; none outlives it.
+// Starts, queries and stops the servers under test: a single-node Quorate cluster and Redis. Each server registers with
+// the session, which stops it when the benchmark ends.
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -23,7 +23,7 @@ export interface Server {
   readonly pid: number
   readonly port: number
   readonly pace: Pace
-  /** Keys that it holds, by its own account, those included that nobody can read any more. */
+  /** The number of keys that the server reports, including deleted and expired ones that it has not purged yet. */
   keys(): Promise<number>
   stop(): Promise<void>
 }
@@ -32,16 +32,16 @@ const STOP_MS = 30_000
 const READY_MS = 300_000
 
 export interface NodeSettings {
-  /** Null: in memory. */
+  /** Where to create the data directory, or null to run in memory. */
   readonly place: string | null
   readonly conflict?: 'siblings' | 'lww'
-  /** More options of `quorate start`. */
+  /** Extra `quorate start` arguments. */
   readonly args?: readonly string[]
 }
 
 export class QuorateServer implements Server {
   readonly name = 'Quorate'
-  /** Its data; nothing is in it without a disk. */
+  /** The data directory, which is unused when the node runs in memory. */
   readonly dataDir: string
   readonly port: number
   readonly #node: NodeProcess
@@ -81,8 +81,8 @@ export class QuorateServer implements Server {
   }
 
   /**
-   * At which it takes most. What is under way on one connection it serves one by one: writes that wait for a disk want connections, others
-   * cost least when many arrive at once.
+   * The pace that gives the highest throughput. A node serves a connection's requests in order, so durable writes need
+   * many connections. In-memory requests are cheapest when deeply pipelined.
    */
   get pace(): Pace {
     return this.#isDurable ? { connections: 128, depth: 2 } : { connections: 4, depth: 64 }
@@ -92,7 +92,7 @@ export class QuorateServer implements Server {
     return new QuorateDialect(this.port, BUCKET, replacing)
   }
 
-  /** Resolves with the milliseconds until it said that it is ready and /readyz agreed. */
+  /** Starts the node and returns the milliseconds until it printed its ready line and `/readyz` succeeded. */
   async start(): Promise<number> {
     const from = performance.now()
     this.#node.start()
@@ -101,7 +101,7 @@ export class QuorateServer implements Server {
     return performance.now() - from
   }
 
-  /** Figures of /v1/stats by their path; NaN for what it does not say. */
+  /** Fetches `/v1/stats` and returns a lookup by dotted path, which gives NaN for a missing field. */
   async stats(): Promise<(path: string) => number> {
     const stats = await this.#ask('GET', '/v1/stats')
     return (path) => {
@@ -116,7 +116,7 @@ export class QuorateServer implements Server {
     return this.#node.running
   }
 
-  /** How late its event loop was, since it began. */
+  /** The node's event-loop delay histogram since it started. */
   async delays(): Promise<LatencyHistogram> {
     return delaysOf(await this.#ask('GET', '/v1/stats'))
   }
@@ -129,13 +129,13 @@ export class QuorateServer implements Server {
     await this.#node.kill()
   }
 
-  /** Orderly, and not by force unless it takes too long, which is an error. */
+  /** Stops the node with SIGTERM. If it takes too long, kills it and throws. */
   async stop(): Promise<void> {
     this.#node.signal('SIGTERM')
     const { signal } = await Promise.race([this.#node.exited, delay(STOP_MS, { signal: 'late' }, { ref: false })])
     if (signal !== 'late') return
     await this.#node.kill()
-    throw new Error(`the node did not end within ${STOP_MS} ms; its log ends:\n${this.#node.logTail()}`)
+    throw new Error(`the node did not exit within ${STOP_MS} ms; its log ends:\n${this.#node.logTail()}`)
   }
 
   async #ask(method: string, path: string, body?: object): Promise<unknown> {
@@ -158,13 +158,13 @@ export class RedisServer implements Server {
     this.port = port
   }
 
-  /** Its version line; null: it is not installed. */
+  /** The Redis version line, or null if Redis is not installed. */
   static version(): string | null {
     const { stdout, status } = spawnSync('redis-server', ['--version'], { encoding: 'utf8' })
     return status === 0 ? stdout.trim() : null
   }
 
-  /** Nothing is changed of what it ships with but what would write to disk. */
+  /** Starts Redis with its default settings, except that persistence is off. */
   static async start(session: Session): Promise<RedisServer> {
     const [ports] = await freePorts(1)
     if (ports === undefined) throw new Error('no ports')
@@ -172,7 +172,7 @@ export class RedisServer implements Server {
     const settings = ['--port', String(ports.client), '--bind', '127.0.0.1', '--save', '', '--appendonly', 'no']
     const child = spawn('redis-server', [...settings, '--dir', dir, '--daemonize', 'no'], { stdio: 'ignore' })
     const server = new RedisServer(child, ports.client)
-    // Redis knows nothing of parents.
+    // Unlike a Quorate node, Redis does not exit with its parent.
     const onExit = (): void => void child.kill('SIGKILL')
     process.once('exit', onExit)
     child.once('exit', () => process.off('exit', onExit))
@@ -216,17 +216,17 @@ export class RedisServer implements Server {
   }
 }
 
-/** The first line of the answer to an inline command. */
+/** Sends an inline command and returns the first line of the reply. */
 function redisReports(port: number, command: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host: '127.0.0.1', port }, () => socket.write(`${command}\r\n`))
-    let heard = ''
+    let received = ''
     socket.on('data', (chunk) => {
-      heard += chunk.toString('latin1')
-      const end = heard.indexOf('\r\n')
+      received += chunk.toString('latin1')
+      const end = received.indexOf('\r\n')
       if (end < 0) return
       socket.destroy()
-      resolve(heard.slice(0, end))
+      resolve(received.slice(0, end))
     })
     socket.on('error', reject)
   })

@@ -1,17 +1,17 @@
-// The frame of one benchmark: what it starts is stopped when it ends, fails, or is interrupted; its exit status says how it went.
-// Decides nothing of what is measured. Invariant: when the process ends nothing that was started or made is left.
+// Runs a benchmark with cleanup: its processes are stopped and its directories removed when it finishes, fails or is
+// interrupted.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 
 export interface Session {
-  /** Called when the benchmark ends, the newest first; what was released already must bear it. */
+  /** Registers a cleanup, which must tolerate an already released resource. Cleanups run in reverse order. */
   onEnd(stop: () => Promise<unknown> | void): void
-  /** A new directory in `place`, removed at the end. */
+  /** Creates a directory in `place` that is removed when the benchmark ends. */
   folder(place: string): string
 }
 
-/** `main` says whether all was as it must be; a missed target is no failure. */
+/** Runs `main` and sets the exit status to 1 if it throws. A missed target is not a failure. */
 export async function inSession(main: (session: Session) => Promise<void>): Promise<void> {
   const stops: (() => Promise<unknown> | void)[] = []
   let ending: Promise<void> | null = null
@@ -44,12 +44,12 @@ export async function inSession(main: (session: Session) => Promise<void>): Prom
 }
 
 async function endAll(stops: (() => Promise<unknown> | void)[]): Promise<void> {
-  // What begins while others end is ended too.
+  // Pop one at a time, so that cleanups registered in the meantime run too.
   for (let stop = stops.pop(); stop !== undefined; stop = stops.pop()) {
     try {
       await stop()
     } catch (error) {
-      process.stderr.write(`at the end: ${error instanceof Error ? error.message : String(error)}\n`)
+      process.stderr.write(`cleanup failed: ${error instanceof Error ? error.message : String(error)}\n`)
     }
   }
 }

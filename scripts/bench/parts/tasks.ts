@@ -1,18 +1,18 @@
-// The tasks of a benchmark, one after the other: every key once, some keys again, a mix at random. Pure but for chance.
-// Invariant: what is expected of a read follows from what was written before it.
+// Task generators for the benchmarks: loading keys, visiting each key, spot checks and churn. A generator returns null
+// when it is done.
 
 import { ABSENT, type Task } from './dialects.ts'
 import { mix32, scattered } from './key-space.ts'
 
 type Next = () => Task | null
 
-/** Keys `from` to `to`, none of which is there. */
+/** Creates the keys from `from` up to, but not including, `to`. */
 export function loading(from: number, to: number, ttlSeconds: number | null): Next {
   let index = from
   return () => (index < to ? { kind: 'put', index: index++, version: 1, ttlSeconds, creates: true } : null)
 }
 
-/** Each key once, in scattered order, by what `taskOf` makes of it; null leaves it out. */
+/** Visits each key once in scattered order. Keys for which `taskOf` returns null are skipped. */
 export function each(count: number, taskOf: (index: number) => Task | null): Next {
   let i = 0
   return () => {
@@ -28,7 +28,7 @@ export function reading(index: number, version: number): Task {
   return { kind: 'get', index, version, ttlSeconds: null, creates: false }
 }
 
-/** `times` reads of keys at random; `versionOf` says what must be found. */
+/** Reads `times` random keys. `versionOf` gives the version that each must have. */
 export function spotChecks(times: number, count: number, versionOf: (index: number) => number): Next {
   let done = 0
   return () => {
@@ -38,7 +38,7 @@ export function spotChecks(times: number, count: number, versionOf: (index: numb
   }
 }
 
-/** What churn does to a key: of a hundred keys 30 are overwritten, 10 deleted, 10 expire, 50 stay. */
+/** What churn does to a key: 30 % are overwritten, 10 % deleted, 10 % expire, and 50 % are kept. */
 export type Fate = 'overwritten' | 'deleted' | 'expired' | 'kept'
 
 export function fateOf(index: number): Fate {

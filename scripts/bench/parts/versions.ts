@@ -1,5 +1,5 @@
-// Which version each key has, and with which keys a task is under way. Decides which key is next, by chance. Invariant: a key has at
-// most one task under way, so each read has one right answer and no two writes are concurrent.
+// Tracks each key's current version and picks random keys for tasks. A key has at most one task in flight, so each read
+// has exactly one correct result and writes are never concurrent.
 
 import type { Task } from './dialects.ts'
 
@@ -7,7 +7,7 @@ export class Versions {
   readonly #versions: Uint16Array
   readonly #busy: Uint8Array
 
-  /** Of keys that were loaded, which have version 1. */
+  /** The keys must already be loaded with version 1. */
   constructor(keys: number) {
     this.#versions = new Uint16Array(keys).fill(1)
     this.#busy = new Uint8Array(keys)
@@ -17,7 +17,7 @@ export class Versions {
     return this.#versions[index] as number
   }
 
-  /** A read or an overwrite of one of the first `keys` keys with which nothing is under way. */
+  /** Creates a read or an overwrite of a random idle key among the first `keys`. */
   take(keys: number, kind: 'get' | 'put'): Task {
     let index = Math.floor(Math.random() * keys)
     while (this.#busy[index] === 1) index = (index + 1) % keys

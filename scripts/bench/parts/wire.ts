@@ -1,11 +1,14 @@
-// Answers on one connection, cut out of the bytes as they come: HTTP/1.1 with Content-Length, and RESP2 as Redis speaks it. Knows
-// nothing of requests. Invariant: each whole answer is given once, in order; what is incomplete waits for more bytes.
+// Incremental parsers for pipelined responses: HTTP/1.1 with Content-Length, and Redis's RESP2. Each complete response
+// is delivered once and in order; an incomplete one is buffered until more bytes arrive.
 
-/** A body lies in `bytes` from `from` to `to`, and only until the call ends. */
+/**
+ * Receives one response. It starts at `headAt`, and its body is at `from` to `to`. `bytes` is valid only during the
+ * call.
+ */
 export type OnAnswer = (status: number, bytes: Buffer, from: number, to: number, headAt: number) => void
 
 export interface AnswerReader {
-  /** Throws an Error for bytes that are no answer. */
+  /** Parses the next chunk. Throws if the bytes are not a valid response. */
   take(chunk: Buffer): void
 }
 
@@ -23,11 +26,11 @@ abstract class Reader implements AnswerReader {
       if (next < 0) break
       at = next
     }
-    // A copy: a small rest must not keep the whole chunk.
+    // Copy the remainder, because a slice would keep the whole chunk alive.
     this.#kept = at === all.length ? null : Buffer.from(all.subarray(at))
   }
 
-  /** Where the answer at `at` ends, after it was given; −1: it is not complete. */
+  /** Delivers the response at `at` and returns its end offset, or returns -1 if it is incomplete. */
   protected abstract next(all: Buffer, at: number): number
 }
 
@@ -43,12 +46,13 @@ export class HttpReader extends Reader {
     const end = all.indexOf(HEAD_END, at, 'latin1')
     if (end < 0) return -1
     const status = digits(all, at + 9, at + 12)
-    if (all[at] !== 0x48 || Number.isNaN(status)) throw new Error(`no answer: ${all.toString('latin1', at, end)}`)
+    if (all[at] !== 0x48 || Number.isNaN(status))
+      throw new Error(`not an HTTP response: ${all.toString('latin1', at, end)}`)
     const from = end + HEAD_END.length
     let to = from
     if (status !== 204 && status !== 304) {
       const length = Number(LENGTH.exec(all.toString('latin1', at, end))?.[1] ?? Number.NaN)
-      if (Number.isNaN(length)) throw new Error(`an answer without Content-Length: ${all.toString('latin1', at, end)}`)
+      if (Number.isNaN(length)) throw new Error(`a response without Content-Length: ${all.toString('latin1', at, end)}`)
       to = from + length
     }
     if (to > all.length) return -1
@@ -57,7 +61,7 @@ export class HttpReader extends Reader {
   }
 }
 
-/** What a RESP answer was, in place of a status. */
+/** RESP reply types, which take the place of an HTTP status. */
 export const RESP = { ok: 1, error: 2, integer: 3, bulk: 4, nil: 5 } as const
 
 export class RespReader extends Reader {
@@ -84,7 +88,7 @@ export class RespReader extends Reader {
     } else if (type === '+') this.#onAnswer(RESP.ok, all, at + 1, end, at)
     else if (type === '-') this.#onAnswer(RESP.error, all, at + 1, end, at)
     else if (type === ':') this.#onAnswer(RESP.integer, all, at + 1, end, at)
-    else throw new Error(`no RESP answer: ${all.toString('latin1', at, Math.min(end, at + 80))}`)
+    else throw new Error(`not a RESP reply: ${all.toString('latin1', at, Math.min(end, at + 80))}`)
     return lineEnd
   }
 }

@@ -1,20 +1,21 @@
-// A flow of the greatest amount and of these the least cost (successive shortest paths, many at a time; Ahuja, Magnanti, Orlin: Network
-// Flows, chapter 9). Slow and plain: it judges placement, and shares no code with it.
+// Minimum-cost maximum flow by successive shortest paths, augmenting along many paths per round (Ahuja, Magnanti and
+// Orlin, Network Flows, chapter 9). It is a test oracle for placement, so it favors simplicity over speed and shares no
+// code with placement.
 
 interface Edge {
   readonly to: number
   capacity: number
   readonly cost: number
-  /** The edge that takes back what went over this one. */
+  /** The index of the reverse edge in the residual graph. */
   readonly back: number
 }
 
-/** One round of pushing along shortest ways. */
+/** The state of one round of augmentation along shortest paths. */
 interface Search {
   readonly distances: Float64Array
-  /** By node: how many of its edges lead nowhere any more. */
+  /** For each node, how many of its edges are known to be dead ends in this round. */
   readonly tried: Uint32Array
-  readonly onWay: Uint8Array
+  readonly onPath: Uint8Array
   readonly sink: number
 }
 
@@ -41,9 +42,9 @@ export class FlowNetwork {
       const distance = distances[sink] as number
       if (distance === Infinity) return { amount, cost }
       const tried = new Uint32Array(this.#from.length)
-      const onWay = new Uint8Array(this.#from.length)
+      const onPath = new Uint8Array(this.#from.length)
       for (let pushed = 1; pushed > 0; amount += pushed, cost += pushed * distance)
-        pushed = this.#push({ distances, tried, onWay, sink }, source, Infinity)
+        pushed = this.#push({ distances, tried, onPath, sink }, source, Infinity)
     }
   }
 
@@ -68,22 +69,22 @@ export class FlowNetwork {
   }
 
   #push(search: Search, node: number, max: number): number {
-    const { distances, tried, onWay, sink } = search
+    const { distances, tried, onPath, sink } = search
     if (node === sink) return max
-    onWay[node] = 1
+    onPath[node] = 1
     const edges = this.#from[node] ?? []
     for (; (tried[node] as number) < edges.length; tried[node]!++) {
       const edge = this.#edges[edges[tried[node] as number] as number] as Edge
-      if (edge.capacity === 0 || onWay[edge.to] === 1) continue
+      if (edge.capacity === 0 || onPath[edge.to] === 1) continue
       if ((distances[edge.to] as number) !== (distances[node] as number) + edge.cost) continue
       const pushed = this.#push(search, edge.to, Math.min(max, edge.capacity))
       if (pushed === 0) continue
       edge.capacity -= pushed
       ;(this.#edges[edge.back] as Edge).capacity += pushed
-      onWay[node] = 0
+      onPath[node] = 0
       return pushed
     }
-    onWay[node] = 0
+    onPath[node] = 0
     return 0
   }
 }

@@ -1,5 +1,5 @@
-// What no placement can better: the largest share that is attainable, and the fewest homes that have to move. By flows, with no
-// knowledge of how placement goes about it.
+// The optimum that any placement could reach: the best balance, and the fewest replicas that must move. Both are
+// computed as network flows, independently of the placement algorithm.
 
 import { type RingMember, zoneBounds } from '../../../src/core/ring/shares.ts'
 import { FlowNetwork } from './flow.ts'
@@ -9,12 +9,12 @@ interface Loads {
   readonly max: number
 }
 
-/** More than all moves together. */
+/** The reward for meeting a lower bound. It exceeds the cost of all moves together, so lower bounds take priority. */
 const WANTED = 1e6
 
 /**
- * The fewest new homes with which every partition has n, spread over the zones, and every holder a load within his bounds; null where
- * that cannot be. `before`: by partition, names.
+ * The fewest new replicas needed so that every partition has `n` primaries spread over the zones and every member's
+ * load is within its bounds. Returns null if that is impossible. `before` has the current primaries of each partition.
  */
 export function leastMoves(
   ringMembers: readonly RingMember[],
@@ -46,12 +46,12 @@ export function leastMoves(
   return amount === n * before.length && moves < WANTED ? moves : null
 }
 
-/** The least L for which no holder needs more than L partitions for each unit of his weight. */
+/** The smallest L such that some placement gives no member more than L partitions per unit of weight. */
 export function attainableShare(ringMembers: readonly RingMember[], partitions: number, n: number): number {
-  const nobody = Array.from({ length: partitions }, () => new Set<string>())
+  const noPrimaries = Array.from({ length: partitions }, () => new Set<string>())
   const isEnough = (share: number): boolean => {
     const loads = ringMembers.map(({ weight }) => ({ min: 0, max: Math.min(partitions, Math.floor(share * weight)) }))
-    return leastMoves(ringMembers, n, loads, nobody) !== null
+    return leastMoves(ringMembers, n, loads, noPrimaries) !== null
   }
   const candidates = [
     ...new Set(

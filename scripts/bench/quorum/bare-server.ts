@@ -1,12 +1,12 @@
-// The yardstick: a fastify server that does nothing but answer. It reads a PUT's body, gives a GET as many bytes as it was told, and puts
-// the headers that it was told on every answer, so that it can answer the very bytes that a node does.
+// The baseline: a fastify server that only responds. It reads a PUT's body and returns a fixed value for a GET. The
+// value's size and the response headers come from its arguments, so that its responses match a node's.
 
 import { fastify } from 'fastify'
 import type { BareAnswers } from './load-plan.ts'
 
 const [bytes = '100', reported = '{"get":{},"put":{}}'] = process.argv.slice(2)
 const value = Buffer.alloc(Number(bytes), 'v')
-// From our own process.
+// The argument comes from the benchmark itself, so it needs no validation.
 const headers = JSON.parse(reported) as BareAnswers
 const app = fastify({ logger: false })
 app.addContentTypeParser('application/octet-stream', { parseAs: 'buffer' }, (_request, body, done) => done(null, body))

@@ -1,7 +1,7 @@
-// What the shape alone costs: a quorum store of public fastify routes, a Map, an append-only file and raw frames between three
-// processes, with nothing in it. It asks whom Quorate asks, waits for W=2 of 3 and R=2, and groups its syncs likewise; there are no
-// versions, contexts, receipts, limits, checksums, failures, nor any way to read the file again. No store of this shape in Node gets nearer
-// to a bare server than this one does, so it says what a target may ask. As a process of its own: `processes.ts`.
+// A minimal quorum store, which shows what Quorate's architecture costs by itself and so what a target can reasonably
+// demand. It has fastify routes, a Map, an append-only file with group commit, and raw frames between processes. It
+// sends the same pattern of messages as Quorate for N=3 and R=W=2, but has no versions, contexts, receipts, limits,
+// checksums, failure handling or recovery. `processes.ts` starts one process of it per node.
 
 import { closeSync, constants, openSync, write } from 'node:fs'
 import { connect, createServer, type Socket } from 'node:net'
@@ -10,15 +10,15 @@ import { fastify } from 'fastify'
 import type { BareAnswers } from './load-plan.ts'
 
 const [folder = '', reported = '{"get":{},"put":{}}'] = process.argv.slice(2)
-// From our own process.
+// The argument comes from the benchmark itself, so it needs no validation.
 const headers = JSON.parse(reported) as BareAnswers
 const values = new Map<string, Buffer>()
 
 const SPACE_AHEAD = Buffer.alloc(256 << 10)
-/** As in src/storage/group-commit.ts. */
-const GATHER = { least: 4, withinMs: 3 }
+/** The group commit thresholds, as in src/storage/group-commit.ts. */
+const GROUP_COMMIT = { least: 4, withinMs: 3 }
 
-/** Appends in groups; `done` is called when the entry is durable. */
+/** An append-only file with group commit. `done` is called when the entry is durable. */
 class AppendOnly {
   readonly #file: number
   #at = 0
@@ -75,9 +75,9 @@ class AppendOnly {
   }
 
   #next(): void {
-    const leftMs = this.#begun + GATHER.withinMs - performance.now()
+    const leftMs = this.#begun + GROUP_COMMIT.withinMs - performance.now()
     if (this.#waiting.length === 0) this.#running = false
-    else if (this.#last < GATHER.least || this.#waiting.length >= this.#last || leftMs <= 0) this.#write()
+    else if (this.#last < GROUP_COMMIT.least || this.#waiting.length >= this.#last || leftMs <= 0) this.#write()
     else this.#timer = setTimeout(this.#write, leftMs)
   }
 }
@@ -91,7 +91,7 @@ function store(key: string, value: Buffer, done: () => void): void {
 }
 
 const TYPE = { write: 0, read: 1, answer: 2 }
-/** length u32 | type u8 | number u32 | key length u16 | key | value */
+/** The frame format: length u32 | type u8 | request number u32 | key length u16 | key | value */
 const HEAD_BYTES = 11
 const NOTHING = Buffer.alloc(0)
 const calls = new Map<number, () => void>()
@@ -107,7 +107,7 @@ function frameOf(type: number, number: number, key: string, value: Buffer): Buff
   return frame
 }
 
-/** One connection; what is sent in one turn of the loop goes out in one write. */
+/** A peer connection. All frames sent in one event-loop turn go out in a single write. */
 class Link {
   readonly #socket: Socket
   #frames: Buffer[] = []

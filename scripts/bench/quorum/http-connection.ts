@@ -1,14 +1,14 @@
-// One keep-alive HTTP/1.1 connection with one request under way: as little client as can be, so that the load's own cost stays small.
-// Understands answers with Content-Length, and those without a body. Knows nothing of load. Invariant: each `send` ends in one call.
+// A minimal keep-alive HTTP/1.1 client with one request in flight, written to keep the load generator's CPU cost low.
+// It supports only responses with a Content-Length or without a body. Each `send` calls its callback exactly once.
 
 import { connect, type Socket } from 'node:net'
 
 export interface Answer {
   readonly status: number
-  /** Status line and headers, header names as they came. */
+  /** The status line and the headers, exactly as received. */
   readonly head: string
   readonly bodyBytes: number
-  /** Good until the answer has been judged. */
+  /** A view of the receive buffer, not a copy. */
   readonly body: Buffer
 }
 
@@ -67,9 +67,9 @@ export class HttpConnection {
       const head = all.toString('latin1', 0, end)
       const status = Number(head.slice(9, 12))
       const bodyBytes = status === 204 || status === 304 ? 0 : Number(LENGTH.exec(head)?.[1] ?? Number.NaN)
-      if (Number.isNaN(bodyBytes)) return this.#fail(new Error(`an answer without Content-Length: ${head}`))
+      if (Number.isNaN(bodyBytes)) return this.#fail(new Error(`a response without Content-Length: ${head}`))
       const whole = end + HEAD_END.length + bodyBytes
-      if (all.length > whole) return this.#fail(new Error('more bytes than the answer has'))
+      if (all.length > whole) return this.#fail(new Error('received extra bytes after the response'))
       if (all.length === whole) {
         this.#received = null
         const done = this.#done

@@ -1,4 +1,4 @@
-// What the orchestrator asks of a load process, and what comes back. Plain data over IPC.
+// The IPC messages between a benchmark and its load process.
 
 export interface LoadPlan {
   readonly operation: 'get' | 'put'
@@ -9,30 +9,34 @@ export interface LoadPlan {
   readonly keys: number
   readonly valueBytes: number
   readonly headers: Readonly<Record<string, string>>
-  /** What ends the run: a time, a number of operations on keys at random, or every key once, in order. */
+  /**
+   * When the run ends: after a time, after a number of operations on random keys, or after visiting each key in order.
+   */
   readonly until: { readonly seconds: number } | { readonly operations: number } | 'each-key-once'
-  /** Open loop: requests are due at a constant rate, and latency counts from when each was due. Null: closed loop. */
+  /**
+   * The rate of an open-loop run, in which latency counts from each request's scheduled time. Null for a closed loop.
+   */
   readonly ratePerSecond: number | null
-  /** Writes carry the context that the last answer on the key gave, as a client does that overwrites what it knows. */
+  /** Whether each write sends the context from the previous write to its key. */
   readonly contexts: boolean
-  /** Every receipt must say so. */
+  /** Whether every receipt must report a strict guarantee. */
   readonly strict: boolean
 }
 
-/** Headers that a bare server puts on its answers. */
+/** The response headers that a bare server sends for each operation. */
 export type BareAnswers = Readonly<Record<LoadPlan['operation'], Readonly<Record<string, string>>>>
 
 export interface LoadResult {
   readonly operations: number
-  /** Not 2xx, a body of another length, or a connection that broke. */
+  /** The number of non-2xx responses, bodies of the wrong length and broken connections. */
   readonly errors: number
-  /** Receipts that did not say strict though they had to. */
+  /** The number of receipts that should have been strict but were not. */
   readonly notStrict: number
   readonly seconds: number
   readonly p50Ms: number
   readonly p99Ms: number
   readonly p999Ms: number
   readonly maxMs: number
-  /** What the first few errors said. */
+  /** The first few errors. */
   readonly samples: readonly string[]
 }

@@ -1,5 +1,5 @@
-// The load process: takes plans over IPC, one at a time, and tells what came of each. Its own CPU time is not measured.
-// Invariant: a key has at most one write under way, so its contexts form a chain and no siblings arise.
+// The load generator process. It receives one plan at a time over IPC, runs it and sends back the result. Its own CPU
+// time is not measured. A key has at most one write in flight, so its contexts form a chain and no siblings arise.
 
 import { createHistogram, performance } from 'node:perf_hooks'
 import { type Answer, HttpConnection } from './http-connection.ts'
@@ -10,7 +10,7 @@ const STRICT = 'guarantee="strict"'
 const SAMPLES_MAX = 3
 
 const connections = new Map<number, HttpConnection[]>()
-/** By the servers' first port and the bucket, then by key. */
+/** The last contexts, by target (first port and bucket) and then by key. */
 const contexts = new Map<string, Map<number, string>>()
 
 async function connectionsFor(plan: LoadPlan): Promise<HttpConnection[]> {
@@ -62,7 +62,7 @@ class LoadRun {
     }
   }
 
-  /** Every connection sends its next request when the last one was answered. */
+  /** Each connection sends its next request as soon as it has a response. */
   #closedLoop(open: readonly HttpConnection[]): Promise<void> {
     const { until, keys } = this.#plan
     const sentMax = until === 'each-key-once' ? keys : 'operations' in until ? until.operations : Infinity
@@ -83,7 +83,7 @@ class LoadRun {
     return Promise.all(perConnection).then(() => {})
   }
 
-  /** Requests are due at a constant rate whatever becomes of those before (Tene's "coordinated omission" avoided). */
+  /** Schedules requests at a constant rate regardless of responses, which avoids coordinated omission (Tene). */
   #openLoop(open: readonly HttpConnection[], ratePerSecond: number): Promise<void> {
     const from = performance.now()
     const { until } = this.#plan
@@ -94,7 +94,7 @@ class LoadRun {
       const dueAt = (): number => from + (sent * 1000) / ratePerSecond
       const sendDue = (): void => {
         while (sent < total && dueAt() <= performance.now()) {
-          // First in, first out: the load goes round all nodes.
+          // Reuse connections in FIFO order, so that the load rotates over all nodes.
           const connection = idle.shift()
           if (connection === undefined) return
           const due = dueAt()

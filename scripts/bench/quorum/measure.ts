@@ -1,5 +1,5 @@
-// The two measurements: operations per CPU-second beside the bare server, and latency at half of the greatest throughput.
-// Decides the order of rounds and what counts as failed; prints nothing. Invariant: a figure whose run had errors is never returned.
+// The two measurements of the quorum benchmark: operations per CPU-second relative to the bare server, and latency at
+// half of the maximum throughput. A run with too many errors throws instead of returning a result.
 
 import type { BareAnswers, LoadPlan, LoadResult } from './load-plan.ts'
 import { cpuSeconds, type Load, type Servers } from './processes.ts'
@@ -7,7 +7,7 @@ import { cpuSeconds, type Load, type Servers } from './processes.ts'
 export const KEYS = 10_000
 export const CONNECTIONS = 64
 export const VALUE_BYTES = 100
-/** More failed requests than this, and the run counts for nothing. */
+/** A run with a larger share of failed requests is invalid. */
 const ERRORS_SHARE_MAX = 0.001
 
 export type Operation = LoadPlan['operation']
@@ -19,23 +19,26 @@ export interface Rate {
 
 export interface Comparison {
   readonly operation: Operation
-  /** Medians over the rounds. */
+  /** The median over the rounds, like `quorate`. */
   readonly bare: Rate
   readonly quorate: Rate
-  /** Median of the rounds' own ratios to one process of the bare server. */
+  /** The median of the per-round ratios to the single-process bare server. */
   readonly ratio: number
   readonly ratios: readonly number[]
-  /** To as many processes of it as the cluster has, over which the connections are spread likewise. */
+  /** The ratio to the bare server with one process per node. */
   readonly ratioToMany: number
-  /** That of the empty store to one process of the bare server; null: it was not measured. */
+  /** The empty store's ratio to the single-process bare server, or null if it was not measured. */
   readonly ratioOfEmpty: number | null
 }
 
-/** The yardstick in one process, which has a core's caches for itself, and in as many as the cluster has, which share the cores as it does. */
+/**
+ * The baselines. `one` is a single bare server, which has a core's caches to itself. `many` has one process per node,
+ * so its processes compete for cores and caches as the nodes do.
+ */
 export interface Bare {
   readonly one: Servers
   readonly many: Servers
-  /** A store of the same shape with nothing in it: `empty-store.ts`. */
+  /** The minimal store of `empty-store.ts`, if it is measured. */
   readonly empty: Servers | null
 }
 
@@ -47,7 +50,7 @@ export interface Latency {
   readonly result: LoadResult
 }
 
-/** What a load run is besides its operation and its target. */
+/** The defaults for a load plan. */
 const PLAN = {
   bucket: 'bench',
   connections: CONNECTIONS,
@@ -65,14 +68,14 @@ export async function fill(load: Load, servers: Servers): Promise<void> {
   checked(plan, await load.run(plan))
 }
 
-/** What headers a node puts on the answers to a GET and a PUT; Date and those of the connection are everybody's own. */
+/** Captures a node's response headers for a GET and a PUT, except those that every HTTP server sets itself. */
 export async function answersOf(cluster: Servers): Promise<BareAnswers> {
   const url = `http://127.0.0.1:${cluster.ports[0]}/v1/kv/bench/some-key`
   const head = async (request: RequestInit): Promise<Record<string, string>> => {
     const answer = await fetch(url, request)
     await answer.bytes()
     if (!answer.ok) throw new Error(`${request.method} ${url}: ${answer.status}`)
-    return Object.fromEntries([...answer.headers].filter(([name]) => !EVERYBODYS_OWN.has(name)))
+    return Object.fromEntries([...answer.headers].filter(([name]) => !TRANSPORT_HEADERS.has(name)))
   }
   const octets = { 'content-type': 'application/octet-stream' }
   const body = Buffer.alloc(VALUE_BYTES, 'v')
@@ -82,9 +85,12 @@ export async function answersOf(cluster: Servers): Promise<BareAnswers> {
   return { get, put: await head({ method: 'PUT', headers, body }) }
 }
 
-const EVERYBODYS_OWN: ReadonlySet<string> = new Set(['date', 'connection', 'keep-alive', 'content-length'])
+const TRANSPORT_HEADERS: ReadonlySet<string> = new Set(['date', 'connection', 'keep-alive', 'content-length'])
 
-/** Both bare servers and quorate in turn, `rounds` times, after a warm-up of `warmUp` operations for each process: compilers run until then. */
+/**
+ * Measures the baselines and the cluster in turn, `rounds` times. Each process first serves `warmUp` operations, so
+ * that JIT compilation is finished.
+ */
 export async function compare(
   load: Load,
   bare: Bare,
@@ -94,7 +100,7 @@ export async function compare(
   onRound: (operation: Operation, bare: Rate, quorate: Rate) => void,
 ): Promise<Comparison[]> {
   const { rounds, seconds, warmUp } = params
-  // The same requests for all: a bare server that answers with a context gets it back.
+  // All targets get the same requests, so even a bare server is sent the contexts that it returned.
   const plan = (operation: Operation, servers: Servers, until: LoadPlan['until']): LoadPlan => ({
     ...{ ...PLAN, operation, ports: servers.ports, until },
     ...{ contexts: true, strict: true },
@@ -139,7 +145,7 @@ function ratiosOf(rates: readonly Rate[], yardstick: readonly Rate[]): number[] 
   return rates.map((rate, round) => rate.perCpuSecond / (yardstick[round] as Rate).perCpuSecond)
 }
 
-/** First the greatest throughput in a closed loop, then half of it at a constant rate, after a second that does not count. */
+/** Measures the maximum throughput in a closed loop, and then the latency at a constant half of that rate. */
 export async function latencyAtHalfLoad(
   load: Load,
   cluster: Servers,
@@ -148,7 +154,7 @@ export async function latencyAtHalfLoad(
   seconds: number,
 ): Promise<Latency> {
   const headers = { [operation === 'get' ? 'Quorate-R' : 'Quorate-W']: level }
-  // One replica is too few to overlap with the bucket's other quorum: such receipts say so.
+  // With level `one`, read and write quorums do not overlap, so the receipts are not strict.
   const strict = level !== 'one'
   const plan: LoadPlan = {
     ...PLAN,
@@ -163,7 +169,7 @@ export async function latencyAtHalfLoad(
   const greatestPerSecond = greatest.operations / greatest.seconds
   const ratePerSecond = Math.floor(greatestPerSecond / 2)
   const half: LoadPlan = { ...plan, ratePerSecond }
-  // Another path through the load than the closed loop: compilers run until it has been gone for a while.
+  // Warm up for a second, because the open loop runs code in the load generator that has not been compiled yet.
   await load.run({ ...half, until: { seconds: 1 } })
   return { operation, level, greatestPerSecond, ratePerSecond, result: checked(half, await load.run(half)) }
 }

@@ -1,5 +1,5 @@
-// The processes of one measurement: a cluster of real nodes, the bare server, the load; and the CPU time that they took.
-// Invariant: all end with this process (their channel closes), and `stop` leaves neither process nor directory.
+// Starts and stops the processes of the quorum benchmark (nodes, baselines and the load generator) and reads their CPU
+// time. All of them exit when this process does, because their IPC channels close.
 
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import { ChildNode } from '../../../src/cli/child-node.ts'
 import type { BareAnswers, LoadPlan, LoadResult } from './load-plan.ts'
 
-/** What was started and can be measured. */
+/** A running group of server processes that is measured as one target. */
 export interface Servers {
   readonly ports: readonly number[]
   readonly pids: readonly number[]
@@ -19,14 +19,14 @@ export interface Servers {
 
 const HOST = '127.0.0.1'
 const STOP_WITHIN_MS = 15_000
-/** USER_HZ of every Linux that runs Node. */
+/** USER_HZ, which is 100 on every Linux platform that Node.js supports. */
 const TICKS_PER_SECOND = 100
 
-/** Seconds of user and system time of all threads of these processes since they began. */
+/** The total user and system CPU time of these processes, over all their threads. */
 export function cpuSeconds(pids: readonly number[]): number {
   let ticks = 0
   for (const pid of pids) {
-    // The command's name may hold blanks and brackets: fields are counted from behind it (proc(5): utime is the 14th).
+    // The command name may contain spaces and parentheses, so count fields from its end. utime is field 14 in proc(5).
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
     ticks += Number(fields[11]) + Number(fields[12])
@@ -66,7 +66,7 @@ export async function startCluster(options: {
   } catch (error) {
     const logs = nodes.map((node) => node.logTail()).join('\n')
     await stop()
-    throw new Error(`the cluster did not come up:\n${logs}`, { cause: error })
+    throw new Error(`the cluster did not start:\n${logs}`, { cause: error })
   }
   return { ports: nodes.map((node) => node.plan.port), pids: nodes.map((node) => node.pid ?? 0), stop }
 }
@@ -75,12 +75,12 @@ export async function startBare(valueBytes: number, headers: BareAnswers): Promi
   const child = fork(join(import.meta.dirname, 'bare-server.ts'), [String(valueBytes), JSON.stringify(headers)])
   const port = await new Promise<number>((resolve, reject) => {
     child.once('message', (message) => resolve(Number(message)))
-    child.once('exit', () => reject(new Error('the bare server did not come up')))
+    child.once('exit', () => reject(new Error('the bare server did not start')))
   })
   return { ports: [port], pids: [child.pid ?? 0], stop: () => ended(child) }
 }
 
-/** As many processes of the empty store as the cluster has; `durable`: they append to files. */
+/** Starts one process of the empty store per node. If `durable` is set, they append their writes to files. */
 export async function startEmpty(nodes: number, durable: boolean, headers: BareAnswers): Promise<Servers> {
   const folder = durable ? mkdtempSync(join(tmpdir(), 'quorate-bench-')) : ''
   const script = join(import.meta.dirname, 'empty-store.ts')
@@ -88,9 +88,9 @@ export async function startEmpty(nodes: number, durable: boolean, headers: BareA
   const reported = (child: ChildProcess): Promise<unknown> =>
     new Promise((resolve, reject) => {
       child.once('message', resolve)
-      child.once('exit', () => reject(new Error('the empty store did not come up')))
+      child.once('exit', () => reject(new Error('the empty store did not start')))
     })
-  // From our own processes.
+  // The messages come from the benchmark's own child processes, so they need no validation.
   const ports = (await Promise.all(children.map(reported))) as (readonly [http: number, peer: number])[]
   const ready = Promise.all(children.map(reported))
   children.forEach((child, own) => child.send(ports.filter((_, other) => other !== own).map(([, peer]) => peer)))
@@ -105,7 +105,7 @@ export async function startEmpty(nodes: number, durable: boolean, headers: BareA
   }
 }
 
-/** Several processes as one target. */
+/** Combines several groups of servers into one target. */
 export function together(servers: readonly Servers[]): Servers {
   return {
     ports: servers.flatMap(({ ports }) => ports),
@@ -116,17 +116,17 @@ export function together(servers: readonly Servers[]): Servers {
   }
 }
 
-/** The process that makes the load. */
+/** A handle to the load generator process, `load.ts`. */
 export class Load {
   readonly #child: ChildProcess = fork(join(import.meta.dirname, 'load.ts'), { serialization: 'advanced' })
 
   run(plan: LoadPlan): Promise<LoadResult> {
     return new Promise((resolve, reject) => {
-      const onExit = (): void => reject(new Error('the load process ended'))
+      const onExit = (): void => reject(new Error('the load process exited'))
       this.#child.once('exit', onExit)
       this.#child.once('message', (result) => {
         this.#child.off('exit', onExit)
-        // Our own process on our own channel.
+        // The message comes from the benchmark's own child process, so it needs no validation.
         resolve(result as LoadResult)
       })
       this.#child.send(plan)
@@ -145,7 +145,7 @@ async function ended(child: ChildProcess): Promise<void> {
   await exit
 }
 
-/** Free now, and not the same ones twice: all are held until the last is known. */
+/** Finds free ports. All are held open until the last is assigned, so that they are distinct. */
 async function freePorts(count: number): Promise<number[]> {
   const servers = Array.from({ length: count }, () => createServer().listen(0, HOST))
   await Promise.all(servers.map((server) => once(server, 'listening')))

@@ -1,15 +1,15 @@
-// From totals to costs: what was measured of records of two sizes, as so much for each record and so much for each byte. Pure.
+// Derives a fixed cost per record and a cost per byte from totals measured with two record sizes.
 
 import type { Cost, RequestCost } from '../../../src/capacity/measured.ts'
 
-/** So many records with so many bytes of keys and values together came to this. */
+/** The measured `total` cost of `records` records whose keys and values add up to `bytes`. */
 export interface Total {
   readonly records: number
   readonly bytes: number
   readonly total: number
 }
 
-/** The only cost with which both totals agree. */
+/** Solves `total = each * records + perByte * bytes` for the two measurements. */
 export function costOf(a: Total, b: Total): Cost {
   const determinant = a.records * b.bytes - b.records * a.bytes
   return {
@@ -18,14 +18,16 @@ export function costOf(a: Total, b: Total): Cost {
   }
 }
 
-/** One request on a record of so many bytes that so many copies took part in. */
+/** The measured `total` cost of one request for a record of size `bytes` that involves `copies` replicas. */
 export interface Request {
   readonly bytes: number
   readonly copies: number
   readonly total: number
 }
 
-/** Of two sizes, each with few copies and then with more. */
+/**
+ * Splits a request's cost into a fixed and a per-replica part. Each list has two measurements, fewer replicas first.
+ */
 export function requestCostOf(small: readonly Request[], large: readonly Request[]): RequestCost {
   const [ofSmall, ofLarge] = [splitOf(small), splitOf(large)]
   const lineOf = (part: 'copy' | 'once'): Cost =>
@@ -43,7 +45,8 @@ interface Split {
 }
 
 function splitOf([few, more]: readonly Request[]): Split {
-  if (few === undefined || more === undefined) throw new Error('it takes two to tell one copy from the rest')
+  if (few === undefined || more === undefined)
+    throw new Error('two measurements are needed to find the cost per replica')
   const copy = (more.total - few.total) / (more.copies - few.copies)
   return { bytes: few.bytes, copy, once: few.total - few.copies * copy }
 }

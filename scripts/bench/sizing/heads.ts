@@ -1,4 +1,4 @@
-// Bytes of HTTP that come and go beside a value, for a client that says what is needed and no more. Counts them on a connection of its own.
+// Measures the HTTP overhead of a read and a write: the bytes of request and response headers for a minimal client.
 
 import type { CostModel } from '../../../src/capacity/measured.ts'
 import { HttpConnection } from '../quorum/http-connection.ts'

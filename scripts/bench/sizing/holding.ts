@@ -1,5 +1,5 @@
-// What records cost the node that holds them: memory, disk, what is written to it, and the time to read all back. A storage in this process,
-// without requests, so that it needs seconds and a busy machine changes little. Decides the steps; prints nothing.
+// Measures what stored records cost a node: memory, disk space, disk writes and recovery time. It drives a storage
+// engine in this process without HTTP, so it takes seconds and is little affected by a busy machine.
 
 import { readFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -18,21 +18,21 @@ import { SILENT_LOGGER } from '../../../src/telemetry/log.ts'
 import { diskUsage } from '../parts/disk.ts'
 import type { Total } from './costs.ts'
 
-/** Writes that share a sync. */
+/** The number of writes per fsync. */
 const TOGETHER = 64
 const PAUSE_MS_MIN = 2
 const PARTITIONS = 1024
 const ACTOR = '0123456789abcdef'
 
 export interface Kept {
-  /** Most that was in use, and what the system wrote, as multiples of the keys and values held, and written. */
+  /** Peak disk use as a multiple of the live data. `diskWriteFactor` is the write amplification. */
   readonly diskFactor: number
   readonly diskWriteFactor: number
-  /** CPU seconds. */
+  /** The CPU seconds taken to reopen the storage. */
   readonly restart: Total
 }
 
-/** From half of the keys to all of them, so that what any storage takes does not count. */
+/** Measures the memory growth from half of the keys to all of them, which excludes the engine's fixed overhead. */
 export async function memoryOf(keys: number, valueBytes: number): Promise<Total> {
   const storage = await open(null)
   const records = new Records(storage, keys, valueBytes)
@@ -48,7 +48,7 @@ export async function memoryOf(keys: number, valueBytes: number): Promise<Total>
   return { records: keys / 2, bytes: records.bytes - halfBytes, total }
 }
 
-/** Overwritten at random until that goes on as it would for ever, and then as much again. */
+/** Loads the keys, overwrites them at random to reach a steady state, and measures a further round of overwrites. */
 export async function keptOf(folder: string, keys: number, valueBytes: number): Promise<Kept> {
   const disk = await FileDisk.open(folder)
   const storage = await open(disk)
@@ -60,7 +60,7 @@ export async function keptOf(folder: string, keys: number, valueBytes: number): 
       for (let j = i; j < Math.min(keys, i + TOGETHER); j++) last = records.put(indexOf(j))
       const from = performance.now()
       await storage.synced(last)
-      // Requests would take as long as the disk does, and more: without them checkpoints would not keep up.
+      // Pause for as long as the fsync took. Real requests add at least that much, and checkpoints need it to keep up.
       await delay(Math.max(PAUSE_MS_MIN, performance.now() - from))
       diskBytes = Math.max(diskBytes, diskUsage(folder))
     }
@@ -76,16 +76,17 @@ export async function keptOf(folder: string, keys: number, valueBytes: number): 
   const cpu = process.cpuUsage()
   const again = await open(disk)
   const { user, system } = process.cpuUsage(cpu)
-  if (again.memtable.totalKeys !== keys) throw new Error(`${again.memtable.totalKeys} of ${keys} keys came back`)
+  if (again.memtable.totalKeys !== keys)
+    throw new Error(`only ${again.memtable.totalKeys} of ${keys} keys were recovered`)
   await again.close()
   await disk.close()
   const restart = { records: keys, bytes: records.bytes, total: (user + system) / 1e6 }
   return { diskFactor: diskBytes / records.bytes, diskWriteFactor, restart }
 }
 
-/** Values of any size from half of `valueBytes` to one and a half: what gives way to another size leaves a gap. */
+/** Writes values of 0.5 to 1.5 times `valueBytes`, so that overwrites change record sizes and cause fragmentation. */
 class Records {
-  /** Of keys and values that are held, and that were ever written. */
+  /** The size of the live keys and values. `written` is the size of all that were ever written. */
   bytes = 0
   written = 0
   readonly #storage: Storage
@@ -123,7 +124,7 @@ function open(disk: Disk | null): Promise<Storage> {
   return Storage.open({ ...world, ...DEFAULT_LIMITS })
 }
 
-/** By this process to disks, as the system counts it (proc(5), `io`). */
+/** The bytes that this process has written to disk, from `/proc/self/io`. */
 function writtenBytes(): number {
   return Number(/^write_bytes: (\d+)$/m.exec(readFileSync('/proc/self/io', 'utf8'))?.[1])
 }

@@ -1,5 +1,5 @@
-// What a node that comes back empty takes to have everything again: its CPU time for each record, and how long it is while clients write, beside
-// what planning says of it. Decides the order; prints nothing.
+// Measures the rebuild of a wiped node: its CPU time per record, and its duration under client writes, for comparison
+// with the capacity planner's estimate.
 
 import { totalmem } from 'node:os'
 import { lossOfOne, type Span } from '../../../src/capacity/loss.ts'
@@ -21,17 +21,17 @@ export interface Records {
 }
 
 export interface Rebuild {
-  /** CPU seconds, by size. */
+  /** The rebuild's CPU seconds for each value size. */
   readonly totals: readonly Total[]
-  /** Of all records together, while so many writes a second came. */
+  /** The size of all records, which were rebuilt in `seconds` under `writesPerSecond`. */
   readonly bytes: number
   readonly seconds: number
   readonly writesPerSecond: number
 }
 
-/** Each has a copy of everything. */
+/** With three nodes, each holds a replica of every key. */
 const NODES = 3
-/** To compare partitions takes as long whatever is in them: a few records in each show how long. */
+/** A baseline with a few records per partition, to subtract the fixed cost of comparing partitions. */
 const FEW: Records = { keys: 5000, valueBytes: 1 }
 const WRITES_PER_SECOND = 100
 const FULL_WITHIN_MS = 1_800_000
@@ -82,11 +82,11 @@ async function rebuilt(
     const { filling: bootstrapping, keysRepaired } = await cluster.repair(node)
     return bootstrapping === 0 && keysRepaired > 0
   }
-  await until(`${node.name} has everything again`, isFull, FULL_WITHIN_MS, POLL_MS)
+  await until(`${node.name} is rebuilt`, isFull, FULL_WITHIN_MS, POLL_MS)
   return { cpu: cpuSeconds(pids) - cpu, seconds: (performance.now() - from) / 1000 }
 }
 
-/** What planning says of the same node. */
+/** The capacity planner's estimate for the same rebuild. */
 export function reckonedFor({ totals, bytes, writesPerSecond }: Rebuild, costModel: CostModel): Span {
   const items = totals.reduce((sum, { records }) => sum + records, 0)
   const query: CapacityQuery = {
@@ -94,7 +94,7 @@ export function reckonedFor({ totals, bytes, writesPerSecond }: Rebuild, costMod
       ...{ items, keyBytes: 0, valueBytes: bytes / items, writesPerSecond, readsPerSecond: 0, createsPerSecond: 0 },
       ...{ peakFactor: 1, lifetimeSeconds: null, monthlyGrowth: 0 },
     },
-    // Between processes of one machine there is no network to wait for.
+    // All processes run on one machine, so the network is not a bottleneck.
     machine: { memoryBytes: totalmem(), diskBytes: null, networkBytesPerSecond: Infinity },
     ...{ months: 0, zones: 1, copies: NODES, nodes: NODES, isDurable: true, awaySeconds: 0, costModel },
     safety: { loseNodes: 1, loseZones: 0, r: 'quorum', w: 'quorum' },

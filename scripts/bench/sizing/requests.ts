@@ -1,5 +1,5 @@
-// What a request costs a cluster: CPU time and bytes between nodes, for values of two sizes and for one copy and three. Decides the order of
-// runs, in turns, so that a slow moment of the machine meets all; prints nothing.
+// Measures the CPU time and peer traffic per request, for two value sizes and for one and three replicas. The runs are
+// interleaved, so that a slow period of the machine affects all of them alike.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { readTraffic, writeTraffic } from '../../../src/capacity/traffic.ts'
@@ -10,43 +10,43 @@ import { checked, type Operation } from '../quorum/measure.ts'
 import { cpuSeconds, type Load } from '../quorum/processes.ts'
 import type { Request } from './costs.ts'
 
-/** Medians of one kind of request on values of one size. */
+/** The medians for one operation, value size and replica count. */
 export interface Measured extends Request {
   readonly operation: Operation
   readonly valueBytes: number
-  /** Between nodes, for each copy on another one, beside key and value. */
+  /** The peer traffic per remote replica, excluding the key and value. */
   readonly frameBytes: number
 }
 
 export interface FleetParams {
   readonly keys: number
-  /** Of each run. */
+  /** The number of operations per run. */
   readonly operations: number
   readonly rounds: number
-  /** Operations before each of them counts: compilers run until then. */
+  /** The number of unmeasured operations before each kind of run, for JIT compilation. */
   readonly warmUp: number
 }
 
-/** On a busy machine nodes are late, not away: nobody is to stand in for them. */
+/** A long failure timeout, so that nodes that are slow on a busy machine are not replaced by fallbacks. */
 export const PATIENT: readonly string[] = ['--failure-timeout-ms', '60000', '--log-level', 'warn']
 const COPIES = [1, 3] as const
 const IDLE_MS = 10_000
 const OPERATIONS: readonly Operation[] = ['put', 'get']
-/** Frames that carry requests of clients. */
+/** The peer frame types that carry client requests. */
 const FRAMES = ['request.write', 'reply.write', 'request.read', 'reply.read']
 
 interface Run {
   readonly operation: Operation
   readonly plan: LoadPlan
   readonly bytes: number
-  /** Of each item, and those that a request asks. */
+  /** The bucket's replication factor. `copies` is the number of replicas that a request contacts. */
   readonly n: number
   readonly copies: number
   readonly cpu: number[]
   readonly traffic: number[]
 }
 
-/** By size, then by copies, then by operation. `total` is CPU seconds. */
+/** Returns the results ordered by size, then replica count, then operation. `total` is in CPU seconds. */
 export async function requestsOf(
   cluster: Cluster,
   load: Load,
@@ -63,10 +63,10 @@ export async function requestsOf(
         ...{ bucket, ports, connections: 64, keys: params.keys, valueBytes, headers: {} },
         ...{ ratePerSecond: null, contexts: true, strict: true },
       }
-      const bootstrapping: LoadPlan = { ...plan, operation: 'put', until: 'each-key-once' }
-      checked(bootstrapping, await load.run(bootstrapping))
+      const loading: LoadPlan = { ...plan, operation: 'put', until: 'each-key-once' }
+      checked(loading, await load.run(loading))
       for (const operation of OPERATIONS) {
-        // A read asks R copies, a write all.
+        // A read contacts R replicas, and a write all of them.
         const asked = operation === 'put' ? copies : Math.floor(copies / 2) + 1
         const keyBytes = `key-${params.keys - 1}`.length
         const measured = { ...plan, operation, until: { operations: params.operations } }
@@ -102,7 +102,7 @@ export async function requestsOf(
   }))
 }
 
-/** Traffic grows with it in a line. */
+/** Solves for the frame overhead that gives the measured traffic, which is linear in it. */
 function frameBytesOf(measured: number, trafficWith: (frameBytes: number) => number): number {
   const none = trafficWith(0)
   return (measured - none) / (trafficWith(1) - none)
@@ -113,10 +113,10 @@ export async function setCopies(cluster: Cluster, bucket: string, copies: number
     headers: { 'content-type': 'application/json' },
     body: JSON.stringify({ n: copies, sloppy: false }),
   })
-  if (status >= 300) throw new Error(`the bucket ${bucket}: ${status} ${body.toString()}`)
+  if (status >= 300) throw new Error(`cannot configure bucket ${bucket}: ${status} ${body.toString()}`)
 }
 
-/** What nodes do without any requests: where a disk is slow it would be most of what is counted. */
+/** The cores that idle nodes use. This is subtracted, because on a slow disk it would dominate the cost per request. */
 async function idleCores(pids: readonly number[]): Promise<number> {
   await delay(IDLE_MS)
   const [before, from] = [cpuSeconds(pids), performance.now()]
@@ -124,7 +124,7 @@ async function idleCores(pids: readonly number[]): Promise<number> {
   return (cpuSeconds(pids) - before) / ((performance.now() - from) / 1000)
 }
 
-/** Resident memory that is not data, of the node that has most of it. */
+/** The largest process overhead (resident memory that is not data) of any node. */
 export async function processBytesOf(cluster: Cluster): Promise<number> {
   const all = cluster.nodes.map(async (node) => {
     const { storage } = await cluster.json<{

@@ -39,7 +39,7 @@ const SAMPLES: Readonly<Record<string, string | true>> = {
   logLevel: 'debug',
   dev: true,
 }
-/** Their defaults depend on the machine. */
+/** The settings whose defaults depend on the machine. */
 const LOCAL_DEFAULTS = new Set(['name', 'data', 'memoryBytesMax'])
 
 const COMMANDS = [
@@ -73,7 +73,7 @@ async function observeHelp(facts: Facts, main: string, words: readonly string[])
   }
   const listed = stdout.split(/^Commands:\n/m)[1]?.split('\n\n')[0] ?? ''
   for (const [, name = ''] of listed.matchAll(/^ {2}([\w-]+)/gm)) {
-    // `simulate` hands `--help` on to a script that exists only in a clone.
+    // `simulate` passes `--help` to a script that exists only in a clone.
     if (name === 'simulate') facts.add('commands', 'quorate simulate exists')
     else if (name !== 'help') await observeHelp(facts, main, [...words, name])
   }

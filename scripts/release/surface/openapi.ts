@@ -20,7 +20,7 @@ export function addOpenApi(facts: Facts, document: unknown): void {
     return resolved(steps.reduce((at, step) => object(at)[step], document))
   }
 
-  /** What a request may leave out must stay optional; what a response always has must stay required. */
+  /** Optional request fields must stay optional, and required response fields must stay required. */
   const addSchema = (subject: string, value: unknown, side: 'request' | 'response', depth = 0): void => {
     if (depth > SCHEMA_DEPTH_MAX) return
     const schema = resolved(value)

@@ -1,4 +1,4 @@
-// Uses a build from outside, over HTTP and through its command line, and notes the shape of each answer as facts.
+// Probes a build over HTTP and through its command line, and records the shape of each response as facts.
 
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
@@ -8,7 +8,7 @@ import { PROJECT_ROOT } from '../checkout.ts'
 import type { Facts } from './facts.ts'
 
 const COMMAND_WITHIN_MS = 120_000
-/** Some sixty commands run, and each would strip the types of the same sources again. */
+/** About sixty commands run, and without a cache each would strip the types from the same sources again. */
 const COMPILE_CACHE = join(PROJECT_ROOT, 'node_modules/.cache/quorate')
 /** Transport details, which clients do not depend on. */
 const IGNORED_HEADERS = new Set(['connection', 'keep-alive', 'content-length', 'transfer-encoding', 'date'])

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import type { NodeProbe, Request } from './probe.ts'
 
 const KEY = '/v1/kv/probe/key'
-/** Without fallbacks, which a slow machine would bring in now and then. */
+/** Sloppy quorums are off, because a slow machine would occasionally use a fallback and change the response. */
 const ALL = { 'quorate-w': 'all', 'quorate-sloppy': '?0' }
 
 export async function probeKeys(probe: NodeProbe): Promise<void> {
