@@ -137,7 +137,7 @@ describe('quorate dev', { timeout: 180_000 }, () => {
       expect(metrics).toMatch(new RegExp(`^quorate_storage_memory_bytes_max\\S* ${384 * 2 ** 20}$`, 'm'))
     }
     process.kill(cluster.nodes[1]?.pid ?? Number.NaN, 'SIGKILL')
-    await until('it prints the command', () => /comes back by: .*\n/.test(cluster.stderr()), 10_000)
+    await until('it prints the command', () => /to restart it: .*\n/.test(cluster.stderr()), 10_000)
     expect(cluster.stderr()).toContain("--memory-shared-by 2 --secret '********'")
     cluster.process.kill('SIGTERM')
     await cluster.exited
@@ -148,9 +148,9 @@ describe('quorate dev', { timeout: 180_000 }, () => {
     const cluster = await dev(3, await freeBasePort(3), '--memory')
     expect(cluster.nodes).toHaveLength(3)
     process.kill(cluster.nodes[2]?.pid ?? 0, 'SIGKILL')
-    await until('it prints the restart command', () => /comes back by: .*\n/.test(cluster.stderr()), 10_000)
+    await until('it prints the restart command', () => /to restart it: .*\n/.test(cluster.stderr()), 10_000)
     expect(cluster.stderr()).toContain('node-2 (pid')
-    expect(cluster.stderr()).toMatch(/comes back by: npm run -s quorate -- start --name node-2 .*--join/)
+    expect(cluster.stderr()).toMatch(/to restart it: npm run -s quorate -- start --name node-2 .*--join/)
     expect((await fetch(`${cluster.nodes[0]?.url}/healthz`)).status).toBe(200)
     expect(cluster.nodes.map(({ pid }) => alive(pid))).toEqual([true, true, false])
     cluster.process.kill('SIGKILL')

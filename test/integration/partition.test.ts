@@ -13,6 +13,6 @@ test(
     const why = whyNoNamespaces()
     if (why !== null) ctx.skip(why)
     const verdict = await shortScenario(partition, 0, 3)
-    atLeast(verdict, { 'acknowledged writes': 50, 'strict reads': 50, 'cuts and mends of flapping links': 4 })
+    atLeast(verdict, { 'acknowledged writes': 50, 'strict reads': 50, 'link flaps': 4 })
   },
 )

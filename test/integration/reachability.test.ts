@@ -10,6 +10,6 @@ test(
   async (ctx) => {
     if (process.platform === 'win32') ctx.skip('this needs signals that stop a process')
     const verdict = await shortScenario(reachability, 0, 2)
-    atLeast(verdict, { 'looks for false alarms': 10, 'writes at all homes under loss': 10 })
+    atLeast(verdict, { 'checks for false alarms': 10, 'writes with W=all under packet loss': 10 })
   },
 )

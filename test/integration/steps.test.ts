@@ -9,6 +9,6 @@ test(
   { timeout: SCENARIO_WITHIN_MS },
   async () => {
     const verdict = await shortScenario(steps, 0, 2)
-    atLeast(verdict, { 'places to be killed at': 20, 'places killed at': 1, 'acknowledged writes': 100 })
+    atLeast(verdict, { 'crash points found': 20, 'crash points hit': 1, 'acknowledged writes': 100 })
   },
 )

@@ -10,7 +10,7 @@ test(
   async () => {
     const verdict = await shortScenario(wipe, 4)
     atLeast(verdict, {
-      'reads while an empty home could have made a quorum': 5,
+      'reads that must not count a bootstrapping replica': 5,
       'strict reads': 100,
       'reads through node-4': 1,
       'acknowledged writes': 400,

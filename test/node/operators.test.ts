@@ -109,7 +109,7 @@ test('a full disk is logged as such, and the node waits for space', async () => 
   expect([a.fatal, storage.isFull, storage.isSynced(lsn)]).toEqual([null, true, false])
   const reported = (): unknown[] => lines.get(a.name)!.filter(({ message }) => message.includes('the storage'))
   expect(reported()).toMatchObject([
-    { level: 'warn', fields: { why: expect.stringContaining('no room for the log') as unknown } },
+    { level: 'warn', fields: { why: expect.stringContaining('no space for the WAL') as unknown } },
   ])
   a.disk.faults = NO_DISK_FAULTS
   await cluster.time.runToCompletion(storage.synced(lsn))

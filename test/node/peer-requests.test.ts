@@ -13,7 +13,7 @@ import { registerReplicaHandlers } from '../../src/replica/peer-handlers.ts'
 import type { ReplicaService } from '../../src/replica/replica-service.ts'
 import { A, version, write } from '../replica/memory-primary.ts'
 
-const FAILED = new QuorateError('storage-failed', 'the log can not be written')
+const FAILED = new QuorateError('storage-failed', 'cannot write the WAL')
 const FROM = { name: 'x', storage: 'storage of x', version: PROTOCOL_VERSION }
 const CONTEXT = { budgetMs: 100, time: 1, trace: null }
 

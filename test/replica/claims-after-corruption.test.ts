@@ -217,7 +217,7 @@ async function rebuiltWithoutSpace(image: Image): Promise<CrashDisk> {
   disk.fault = (operation, name) => {
     if (operation === 'append' && name.startsWith('checkpoint')) throw systemError('ENOSPC', name)
   }
-  await expect(replicaOn(storage).rebuildAfterCorruption('epoch')).rejects.toThrow('no room for a checkpoint')
+  await expect(replicaOn(storage).rebuildAfterCorruption('epoch')).rejects.toThrow('no disk space for a checkpoint')
   return disk
 }
 

@@ -41,7 +41,7 @@ test('a rebuild without enough space leaves nothing behind, and succeeds at the 
   const { used, capacity } = disk
   for (let start = 0; start < 4; start++) {
     const storage = await openStorage(disk, LIMITS)
-    await expect(replicaOn(storage).rebuildAfterCorruption('epoch')).rejects.toThrow('no room for a checkpoint')
+    await expect(replicaOn(storage).rebuildAfterCorruption('epoch')).rejects.toThrow('no disk space for a checkpoint')
     expect(disk.used).toBeLessThan(used + 10_000)
   }
   disk.capacity = 2 * capacity

@@ -38,7 +38,9 @@ test('a problem is no longer shown once it is over', async () => {
   cluster.network.setName('late', [late.name])
   cluster.start(late)
   await cluster.time.runFor(5000)
-  expect(early.node?.lifecycle.whyNotServing()).toBe('founding: 1 more members are expected (known: node-3, node-4)')
+  expect(early.node?.lifecycle.whyNotServing()).toBe(
+    'forming the cluster: 1 more members are expected (known: node-3, node-4)',
+  )
 })
 
 test('the cluster name of another node reaches messages without control characters', async () => {

@@ -42,7 +42,7 @@ test('reports a bootstrapping node', async () =>
     await differs(
       (scene) => void (scene.components('node-1').bootstrap = { isActive: true, isBootstrapping: () => false }),
     ),
-  ).toBe('node-1 is filling'))
+  ).toBe('node-1 is bootstrapping'))
 test('reports a missing link', async () =>
   expect(
     await differs((scene) => void (scene.components('node-1').links.reachable = (member) => member !== 'node-2')),
@@ -64,7 +64,7 @@ test('reports data on a node that is not a primary replica', async () =>
         scene.world.cluster.hosts.filter((host) => !primaries.includes(host)),
       )
     }),
-  ).toMatch(/^node-\d holds data of partition \d+, of which it is no home$/))
+  ).toMatch(/^node-\d holds data of partition \d+, of which it is not a primary$/))
 
 test('reports a version that one replica lacks', async () => {
   const lacking: Stage = (scene, _reported, [first, second]) => scene.store(scene.write('b'), [first, second])
@@ -128,7 +128,9 @@ test('reports a superseded dot in a record that no partition clock covers', asyn
   const lost = scene.write('a')
   await scene.store(scene.write('b', { on: [lost] }), scene.primaries)
   expect(whatDiffers(scene.world, true)).toBeNull()
-  expect(whatStays(scene.world)).toMatch(/^node-\d keeps in the past of b\/k what no home has received: \{aaaa:1\}$/)
+  expect(whatStays(scene.world)).toMatch(
+    /^node-\d keeps in the past of b\/k dots that no primary has received: \{aaaa:1\}$/,
+  )
   await scene.store(lost, scene.primaries)
   expect(whatStays(scene.world)).toBeNull()
 })

@@ -81,7 +81,7 @@ describe('a dot in a partition clock', () => {
     forget(scene, primaries[0])
     primaries[0].starts++
     copies.tick(true)
-    expect(scene.found.map(({ what }) => what)).toEqual([expect.stringContaining(`${primaries[0].name} counts`)])
+    expect(scene.found.map(({ what }) => what)).toEqual([expect.stringContaining(`${primaries[0].name} has `)])
   })
 
   test('passes if the replica holds only a successor', async () => {

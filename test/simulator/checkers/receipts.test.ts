@@ -113,11 +113,11 @@ describe('the receipt of a read', () => {
     expect(runChecker(scene, two)).toEqual([])
     for (const answer of ['filling', 'failed', 'late', 'unreachable', 'refused:not-a-home'])
       expect(runChecker(scene, { ...two, explain: [entry(first, 'same'), entry(third, answer)] })).toEqual([
-        G7('counts more homes than answered'),
+        G7('counts more primaries than answered'),
       ])
     // Two replies from one replica count once.
     expect(runChecker(scene, { ...two, explain: [entry(first, 'same'), entry(first, 'same')] })).toEqual([
-      G7('counts more homes than answered'),
+      G7('counts more primaries than answered'),
     ])
   })
 
@@ -128,7 +128,7 @@ describe('the receipt of a read', () => {
       scene.components(name).bootstrap = { isActive: true, isBootstrapping: () => true }
     const both = new Set([first.name, second.name])
     expect(runChecker(scene, { shows: [a], bootstrappingAtStart: both })).toEqual([
-      G7('counts more homes than were complete'),
+      G7('counts more primaries than were complete'),
     ])
     // A replica that was bootstrapping only at the start or only at the end may have counted.
     expect(runChecker(scene, { shows: [a], bootstrappingAtStart: new Set([first.name]) })).toEqual([])
@@ -137,7 +137,7 @@ describe('the receipt of a read', () => {
     first.node = null
     second.node = null
     expect(runChecker(scene, { shows: [a], guarantee: 'eventual' })).toEqual([
-      G7('counts more homes than were complete'),
+      G7('counts more primaries than were complete'),
     ])
   })
 
@@ -167,7 +167,7 @@ describe('the receipt of a write', () => {
   test('G7: is strict although too few replicas hold the write', async () => {
     const { scene, a } = await heldBy(1)
     expect(runChecker(scene, a)).toEqual([G7('is known only to node-')])
-    expect(runChecker(scene, scene.write('b'))).toEqual([G7('is known only to nobody')])
+    expect(runChecker(scene, scene.write('b'))).toEqual([G7('is known only to none')])
     for (const guarantee of ['eventual', 'sloppy'] as const) expect(runChecker(scene, a, { guarantee })).toEqual([])
   })
 
