@@ -1,8 +1,8 @@
-// The closed list of coded errors: operating failures that cross rooms. Expected outcomes are returned unions, not these;
-// broken invariants are assertions. `http` maps each code to a status in one place.
+// The closed list of error codes for operational failures that cross module boundaries. Expected outcomes are returned
+// as unions instead, and broken invariants are assertions. `http` maps each code to a status in one place.
 
 export type ErrorCode =
-  | 'closed' // the node, link or log is shutting down
+  | 'closed' // the node, link or WAL is shutting down
   | 'unreachable' // no usable link to the peer
   | 'timeout' // the deadline passed; the peer may or may not have acted
   | 'refused' // the peer refused explicitly
@@ -12,7 +12,7 @@ export type ErrorCode =
   | 'storage-damaged' // bytes on disk fail their checksum
   | 'storage-full' // no space, or the configured budget is used up
   | 'config' // settings that cannot be used
-  | 'left' // this node has handed over what it held, and is not needed any more
+  | 'left' // this node has handed off its data and left the cluster
   | 'cluster' // this node may not be (or is not yet) part of the cluster
 
 export class QuorateError extends Error {
@@ -24,7 +24,7 @@ export class QuorateError extends Error {
   }
 }
 
-/** Stops the process (through the caller) when an invariant is broken: a bug, never an input. */
+/** Throws if an invariant is broken, which stops the process. Use it to catch bugs, never to validate input. */
 export function invariant(condition: boolean, message: string): asserts condition {
   if (!condition) throw new Error(`invariant broken: ${message}`)
 }

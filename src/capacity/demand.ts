@@ -1,32 +1,31 @@
-// What a use case asks of a store: how many items are held and how many requests come, today and after months of growth. Knows nothing of
-// nodes. Invariant: more of anything that is put in never gives less of anything that comes out.
+// Turns a use case into demand: the number of stored items and the request rates, today or after months of growth.
+// Invariant: increasing an input never decreases an output.
 
 export interface UseCase {
-  /** Held today; null: as many as live at a time, by the rate at which they are made and the time after which they expire. */
+  /** Items stored today. If null, the count is derived from the creation rate and the lifetime. */
   readonly items: number | null
   readonly keyBytes: number
   readonly valueBytes: number
-  /** Today, on average. */
+  /** Today's average rate. */
   readonly writesPerSecond: number
   readonly readsPerSecond: number
-  /** Writes that make a new item; null: all of them. */
+  /** Rate of the writes that create a new item; null if every write does. */
   readonly createsPerSecond: number | null
-  /** Requests at the busiest time, as a multiple of the average. */
+  /** Peak request rate as a multiple of the average. */
   readonly peakFactor: number
-  /** After the last write; null: items stay. */
+  /** Time from an item's last write to its expiry; null if items never expire. */
   readonly lifetimeSeconds: number | null
-  /** 0.05: a twentieth more each month, of items and of requests. */
+  /** Monthly growth of both items and requests, as a fraction: 0.05 is 5 %. */
   readonly monthlyGrowth: number
 }
 
 export interface Demand {
   readonly items: number
-  /** Key and value of one. */
+  /** Size of one item's key and value. */
   readonly itemBytes: number
-  /** At the busiest time. */
+  /** Rate at peak load. */
   readonly writesPerSecond: number
   readonly readsPerSecond: number
-  /** Items whose time ends. */
   readonly expiriesPerSecond: number
 }
 
@@ -46,7 +45,7 @@ export function demandIn(useCase: UseCase, months: number): Demand {
   }
 }
 
-/** No longer than a lifetime at the peak, and no more in a day than the average comes to. */
+/** Items alive at once: one lifetime of creations at the peak rate, capped by the average rate over a day or more. */
 function heldAtOnce(perSecond: number, peakFactor: number, lifetimeSeconds: number): number {
   return perSecond * Math.min(peakFactor * lifetimeSeconds, Math.max(lifetimeSeconds, DAY_SECONDS))
 }

@@ -1,10 +1,10 @@
-// What the busiest node of a cluster comes to under a demand, at the worst of the losses that it is to bear. Decides what each resource is
-// needed for; knows no limits. Invariant: with more demand no resource is needed less.
+// Estimates the load on the busiest node of a cluster, in the worst of the failures that the cluster must tolerate. The
+// limits are in `machine.ts`. Invariant: more demand never lowers the load on any resource.
 //
-//            holds            answers
-//   whole    its share        its part of all requests
-//   away     its share        that of the absent as well; what expires waits for them
-//   removed  the share of the removed as well
+//   Failed nodes   The busiest node stores                     and serves
+//   none           its share                                   its share of the requests
+//   down           its share, plus unpurged expired items      part of the failed nodes' requests too
+//   removed        part of the removed nodes' share too
 
 import { effectiveQuorum } from '../core/quorum/level.ts'
 import { fairShares, type RingMember } from '../core/ring/shares.ts'
@@ -22,27 +22,30 @@ export interface Fleet {
 
 export interface FleetParams {
   readonly safety: Safety
-  /** False: a bucket that is kept in memory alone. */
+  /** False for a memory-only bucket. */
   readonly isDurable: boolean
-  /** How long who is lost may be away before he is back, replaced or removed. */
+  /** How long a failed node may be down before it returns, is replaced or is removed. */
   readonly awaySeconds: number
   readonly costModel: CostModel
 }
 
-/** Q, as long as nobody wants another. */
+/** The default number of partitions (Q). */
 export const PARTITIONS = 1024
 
 export function costFor(cost: Cost, bytes: number): number {
   return cost.each + cost.perByte * bytes
 }
 
-/** The part of all items that the node with most of them holds. */
+/** The fraction of all items that the fullest node stores. */
 export function largestShare(ringMembers: readonly RingMember[], copies: number): number {
   const shares = fairShares(ringMembers, PARTITIONS, Math.min(copies, ringMembers.length))
   return Math.max(...shares.map(({ max }) => max)) / PARTITIONS
 }
 
-/** The same after any so many nodes were removed, and their copies have gone to others: in the same zones, as far as zones are left. */
+/**
+ * The largest share after up to `lost` nodes are removed and their replicas have moved to the remaining nodes. Replicas
+ * stay spread across the zones that remain.
+ */
 export function largestShareWithout(fleet: Fleet, lost: number): number {
   const sizes = Array.from({ length: fleet.zones }, (_, zone) => Math.ceil((fleet.nodes - zone) / fleet.zones))
   let largest = 0
@@ -55,7 +58,7 @@ export function largestShareWithout(fleet: Fleet, lost: number): number {
   return largest
 }
 
-/** What may be left of zones of these sizes without up to so many nodes; zones are alike but for their size. */
+/** Every combination of zone sizes that can remain after losing up to `lost` nodes. Zones differ only in size. */
 function remainders(sizes: readonly number[], lost: number): readonly (readonly number[])[] {
   let found = new Map([[String(sizes), sizes]])
   const all = new Map(found)
@@ -69,21 +72,21 @@ function remainders(sizes: readonly number[], lost: number): readonly (readonly 
   return [...all.values()]
 }
 
-/** By demand; who holds how much is worked out once. */
+/** Returns the load as a function of demand, so that the shares are computed only once. */
 export function loadOf(fleet: Fleet, params: FleetParams): (demand: Demand) => NodeLoad {
   const { safety, costModel, isDurable } = params
   const share = largestShare(ringMembersOf(fleet.nodes, fleet.zones), fleet.copies)
   const shareAfter = largestShareWithout(fleet, safety.loseNodes)
   const zoneNodes = Math.ceil(fleet.nodes / fleet.zones)
   const serving = Math.max(1, fleet.nodes - Math.max(safety.loseNodes, safety.loseZones * zoneNodes))
-  // Whoever holds more than others has more to do.
+  // A node's part of the requests is proportional to its share of the data.
   const part = (share * fleet.nodes) / Math.min(fleet.copies, fleet.nodes) / serving
   return (demand) => {
     const { itemBytes } = demand
     const items = Math.max(share * (demand.items + waitingItems(fleet, demand, params)), shareAfter * demand.items)
     return {
       memoryBytes: items * costFor(costModel.memory, itemBytes),
-      // Damaged files are kept while all that is live is written anew.
+      // Recovery from corruption keeps the corrupt files while it rewrites all live data, which takes one more copy.
       diskBytes: isDurable ? items * itemBytes * (costModel.diskFactor + 1) : 0,
       diskWritesPerSecond: isDurable
         ? part * demand.writesPerSecond * fleet.copies * itemBytes * costModel.diskWriteFactor
@@ -93,7 +96,9 @@ export function loadOf(fleet: Fleet, params: FleetParams): (demand: Demand) => N
   }
 }
 
-/** Nothing that has expired leaves before every home has seen it, those included that are away. */
+/**
+ * Expired items that pile up while nodes are down: an item is purged only after all its primary replicas have seen it.
+ */
 export function waitingItems(fleet: Fleet, demand: Demand, { safety, awaySeconds }: FleetParams): number {
   const shared = safety.loseZones > 0 ? 1 : (safety.loseNodes * (fleet.copies - 1)) / Math.max(1, fleet.nodes - 1)
   return demand.expiriesPerSecond * awaySeconds * Math.min(1, shared)
@@ -117,7 +122,7 @@ function requestLoad(
       part *
       (writesPerSecond * requestCost(writeCpu, copies, itemBytes) +
         readsPerSecond * requestCost(readCpu, r, itemBytes)),
-    // Values of writes come and those of reads go; between nodes whatever goes comes.
+    // Per direction: written values come in and read values go out, while peer traffic is symmetric.
     networkBytesPerSecond: part * (Math.max(writesPerSecond, readsPerSecond) * itemBytes + heads + between),
   }
 }

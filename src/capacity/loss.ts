@@ -1,5 +1,5 @@
-// What follows when one node of a planned cluster is gone: how long the others can keep what it misses, how long it takes to come back in each
-// of the three ways, and what the others take over. Estimates, at the busiest time; decides nothing.
+// Estimates the effects of losing one node of a planned cluster at peak load: how long the other nodes can keep hints
+// for it, how long a restart, a rebuild or a removal takes, and how much data the other nodes take over.
 
 import { effectiveQuorum } from '../core/quorum/level.ts'
 import { costFor, largestShare, largestShareWithout, PARTITIONS, waitingItems } from './fleet.ts'
@@ -7,35 +7,44 @@ import { HINT_BYTES_MAX } from './machine.ts'
 import type { Plan, CapacityQuery } from './plan.ts'
 import { ringMembersOf } from './safety.ts'
 
-/** Seconds: at least, and at most where machines are so busy that healing gives way all the time. */
+/** A range in seconds, from an idle machine to one so busy that repair is always throttled to the limit. */
 export interface Span {
   readonly calm: number
   readonly busy: number
 }
 
 export interface Loss {
-  /** Until the others have no room for more hints; then it gets the rest by comparison. Null: they have room for all that it holds. */
+  /**
+   * Time until the other nodes run out of space for hints, after which anti-entropy delivers the rest. Null if they
+   * have space for all of the node's data.
+   */
   readonly hintSeconds: number | null
-  /** It comes back with its disk. Null: nothing is on it. */
+  /** Time to restart from the node's own disk; null for a memory-only bucket. */
   readonly restartSeconds: number | null
-  /** It comes back empty, or another in its place. */
+  /** Data to transfer if the node returns with an empty disk or is replaced. */
   readonly rebuildBytes: number
   readonly rebuildSeconds: Span
-  /** So many others may be lost before that is over, and every item keeps its quorums; below 0: some have none as it is. */
+  /**
+   * Further nodes that may fail during the rebuild while every item keeps its quorums. Negative if some items have
+   * already lost theirs.
+   */
   readonly spareNodes: number
-  /** It is removed: what the busiest of the others holds then, as a part of what it may; and how long it takes to get there. */
+  /** Memory use of the busiest remaining node after the node is removed, as a fraction of its limit. */
   readonly removedShare: number
   readonly removedSeconds: Span
-  /** Until the others are full of items that have expired, and cannot go before it has its data again. Null: nothing expires, or never. */
+  /**
+   * Time until the other nodes fill up with expired items, which cannot be purged until the node has its data again.
+   * Null if no such items pile up.
+   */
   readonly expiredSeconds: number | null
 }
 
-/** What `/v1/hints` counts for one beside key and value. */
+/** The overhead that `/v1/hints` counts per hint, in addition to key and value. */
 const HINT_HEAD_BYTES = 100
 /**
- * How healing gives way while clients ask for anything: behind one page of records, or a few at once, it rests three times as long as they
- * took. On a busy machine it rests longer, and only this is a bound: so many pages cost no more seconds of rest. The figures are those of
- * `repair/throttle.ts`, which core may not know; a test compares them.
+ * The repair throttle. While clients are active, repair pauses after each batch of pages for `restShare` times as long
+ * as the batch took. On a busy machine it pauses longer, but at most `restSecondsMax` per batch. These values mirror
+ * `repair/throttle.ts`, which this module may not import; a test keeps them equal.
  */
 export const REPAIR_RATES = { pageBytes: 262_144, pagesAtOnce: 3, restShare: 3, restSecondsMax: 0.3 }
 
@@ -49,12 +58,12 @@ export function lossOfOne({ fleet, demand, load, limits }: Plan, query: Capacity
   const copies = Math.min(fleet.copies, fleet.nodes)
   const fillSeconds = (part: number): Span => {
     const items = part * demand.items
-    // In its own time, too, healing shares processor and network with requests.
+    // Even between its pauses, repair shares the CPU and the network with client requests.
     const work = Math.max(
       (items * costFor(costModel.rebuild, itemBytes)) / Math.max(0.1, 1 - load.cores),
       (items * itemBytes) / limits.networkBytesPerSecond,
     )
-    // Every other home is asked about every partition; one of them sends what is in it.
+    // The node queries every other primary replica of each partition, but only one of them sends the data.
     const pages = (items * itemBytes) / REPAIR_RATES.pageBytes + part * PARTITIONS * (copies - 1)
     const restMost = (pages / REPAIR_RATES.pagesAtOnce) * REPAIR_RATES.restSecondsMax
     return { calm: work + Math.min(REPAIR_RATES.restShare * work, restMost), busy: work + restMost }

@@ -1,16 +1,19 @@
-// What a node on a given machine can bear: which part of its memory, disk, processor and network is there for the load. The limits are the
-// store's own, and margins that are named here. Knows nothing of use cases.
+// Computes how much of a machine's memory, disk, CPU and network a node can spend on its load. The limits come from the
+// store itself and from the safety margins below.
 
 import type { CostModel } from './measured.ts'
 
 export interface Machine {
   readonly memoryBytes: number
-  /** Null: as large as it needs to be. */
+  /** Null if the disk is as large as needed. */
   readonly diskBytes: number | null
   readonly networkBytesPerSecond: number
 }
 
-/** What the busiest node comes to, or may come to. Bytes, also a second; network: each way. */
+/**
+ * The resource use of the busiest node, or the limits on it. Disk writes are in bytes; network traffic is per
+ * direction.
+ */
 export interface NodeLoad {
   readonly memoryBytes: number
   readonly diskBytes: number
@@ -20,22 +23,27 @@ export interface NodeLoad {
 }
 
 const GIB = 2 ** 30
-/** For the system, and its cache of files. */
+/** Memory reserved for the operating system and its page cache. */
 const SYSTEM = { bytes: GIB, shareMax: 1 / 4 }
-/** Kept free by `storage/memory-budget.ts` for what requests need in the next seconds. */
+/** Headroom that `storage/memory-budget.ts` keeps free for requests in progress. */
 const SLACK = { bytes: 20 * 2 ** 20, share: 0.05 }
-/** What others missed is kept in memory besides the data: `--hint-bytes-max`. */
+/** Memory for hints, in addition to the data (`--hint-bytes-max`). */
 export const HINT_BYTES_MAX: number = 256 * 2 ** 20
-/** References to records are 32 bits (`storage/arena.ts`); values from here on lie outside. */
+/**
+ * Record references have 32 bits (`storage/arena.ts`). Values of `valueBytesMax` or more are stored outside the arena.
+ */
 const ADDRESSABLE = { bytes: 16 * GIB, valueBytesMax: 64 * 1024 }
 /** Kept free by `storage/disk-budget.ts`. */
 const DISK_RESERVE_BYTES = 48 * 2 ** 20
-/** A node is one event loop. Nearer to a whole core answers wait for each other. */
+/** A node runs one event loop. Closer to a full core, requests start to queue. */
 const CORES_MAX = 0.7
-/** The other half is for nodes that are being filled. */
+/** The other half of the bandwidth is reserved for bootstrapping nodes. */
 const NETWORK_SHARE_MAX = 0.5
 
-/** To be given as `--memory-bytes-max`: without it a node takes 4 GiB, whatever the machine has. */
+/**
+ * The value to pass as `--memory-bytes-max`. The default is 4 GiB whatever the machine has; in a container it is 75 %
+ * of the container's limit, at most 4 GiB.
+ */
 export function processBudget(machine: Machine): number {
   return machine.memoryBytes - Math.min(SYSTEM.bytes, machine.memoryBytes * SYSTEM.shareMax)
 }
@@ -47,7 +55,7 @@ export function limitsOf(machine: Machine, valueBytes: number, costModel: CostMo
   return {
     memoryBytes: Math.max(0, valueBytes < ADDRESSABLE.valueBytesMax ? Math.min(forData, ADDRESSABLE.bytes) : forData),
     diskBytes: machine.diskBytes === null ? Infinity : Math.max(0, machine.diskBytes - DISK_RESERVE_BYTES),
-    // Disks differ by a factor of a hundred: it is told, and judged by whoever knows his.
+    // Disk throughput varies a hundredfold, so the plan reports the write rate and leaves the judgment to the operator.
     diskWritesPerSecond: Infinity,
     cores: CORES_MAX,
     networkBytesPerSecond: machine.networkBytesPerSecond * NETWORK_SHARE_MAX,

@@ -1,43 +1,44 @@
-// What a record and a request cost a node. Decides nothing. Invariant: no figure here is guessed; `npm run bench -- sizing` measures them
-// again and prints them beside these.
+// The measured cost of a record and of a request. No value here is a guess: `npm run bench -- sizing` measures them
+// again and prints both sets side by side.
 
-/** For one record: so much each, and so much for every byte of its key and value. */
+/** A linear cost: a fixed amount per record, plus an amount per byte of key and value. */
 export interface Cost {
   readonly each: number
   readonly perByte: number
 }
 
-/** Of a request: once, whoever coordinates it, and for each copy that is written or read. */
+/** The cost of a request: once on the coordinator, plus once for each replica that is written or read. */
 export interface RequestCost {
   readonly once: Cost
   readonly copy: Cost
 }
 
 export interface CostModel {
-  /** Bytes in memory that a copy takes, with the index and with what was overwritten and is not cleared away yet. */
+  /** Memory per stored copy in bytes, including the index and overwritten data that is not compacted yet. */
   readonly memory: Cost
-  /** The data directory at its largest, and what is written to it, as multiples of the keys and values that are held, and written. */
+  /** Peak size of the data directory as a multiple of the stored keys and values; below, the write amplification. */
   readonly diskFactor: number
   readonly diskWriteFactor: number
-  /** CPU seconds of all nodes together, for a durable write and for a read. */
+  /** CPU seconds summed over all nodes, for a durable write and for a read. */
   readonly writeCpu: RequestCost
   readonly readCpu: RequestCost
-  /** Bytes between nodes for each copy on another one, beside key and value. */
+  /** Peer traffic in bytes per remote replica, excluding key and value. */
   readonly frameBytes: { readonly write: number; readonly read: number }
-  /** Bytes of HTTP that come and go beside the value. */
+  /** HTTP bytes of request and response, excluding the value. */
   readonly clientBytes: { readonly write: number; readonly read: number }
-  /** CPU seconds in which a node that starts reads one copy back from its own disk. */
+  /** CPU seconds to load one record from the local disk at startup. */
   readonly restart: Cost
-  /** CPU seconds in which a node that came back empty takes one copy in. */
+  /** CPU seconds to receive one record during a rebuild. */
   readonly rebuild: Cost
-  /** Resident memory of a busy process that is not data. */
+  /** Resident memory of a busy process, excluding the data. */
   readonly processBytes: number
 }
 
 /**
- * AMD EPYC, 2 cores, Node 24. Memory, disk, bytes and refilling: `npm run bench -- sizing`. CPU time with three copies and 100 bytes:
- * `npm run bench -- quorum`, by which a strict read costs 2.7 and a durable write 6 times the answer of a bare fastify server, and that 22 to 25
- * µs; which part of it each copy has, and each byte, `sizing` again.
+ * Measured on an AMD EPYC with 2 cores and Node 24. Memory, disk, traffic and rebuild costs come from `npm run bench --
+ * sizing`. CPU time for three replicas and 100-byte values comes from `npm run bench -- quorum`: a strict read costs
+ * 2.7 times and a durable write 6 times as much as a response from a bare fastify server (22 to 25 µs). The split per
+ * replica and per byte comes from `sizing`.
  */
 export const MEASURED: CostModel = {
   memory: { each: 32, perByte: 1.1 },

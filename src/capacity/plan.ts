@@ -1,5 +1,6 @@
-// The question of whoever orders machines, and its answer: the fewest nodes that bear the load for so many months and a loss besides; or,
-// for nodes that are there, whether they do, and until when. Invariant: what is recommended bears what was asked for, by the same sums.
+// Finds the fewest nodes that carry a load for a given number of months and tolerate the given failures. For an
+// existing cluster, it reports whether the nodes suffice and for how long.
+// Invariant: a recommended cluster passes the same check that is applied to an existing one.
 
 import { type Demand, demandIn, type UseCase } from './demand.ts'
 import { type Fleet, loadOf, type FleetParams } from './fleet.ts'
@@ -9,12 +10,12 @@ import { copiesFor, ringMembersOf, keepsQuorums } from './safety.ts'
 export interface CapacityQuery extends FleetParams {
   readonly useCase: UseCase
   readonly machine: Machine
-  /** For which it must last. */
+  /** How many months the cluster must last. */
   readonly months: number
   readonly zones: number
-  /** A bucket's n; null: as many as the losses take. */
+  /** The bucket's N; null to choose the smallest N that tolerates the failures. */
   readonly copies: number | null
-  /** Null: as few as do. */
+  /** Null to find the smallest sufficient number. */
   readonly nodes: number | null
 }
 
@@ -22,21 +23,24 @@ export type Resource = keyof NodeLoad
 
 export interface Plan {
   readonly fleet: Fleet
-  /** At the end of the months, at the busiest time, in the worst of the losses. */
+  /** Peak demand after `months`. The load is for the worst of the tolerated failures. */
   readonly demand: Demand
   readonly load: NodeLoad
   readonly limits: NodeLoad
-  /** What is nearest to its limit, or farthest beyond it. */
+  /** The resource with the highest use relative to its limit. */
   readonly tightest: Resource
-  /** Nothing is beyond its limit. */
+  /** Whether every resource is within its limit. */
   readonly fits: boolean
-  /** Reads and writes reach their quorums whichever of the losses comes. */
+  /** Whether reads and writes reach their quorums in every tolerated failure. */
   readonly keepsQuorums: boolean
-  /** Until something is beyond its limit; 0: it is now; null: not within ten years. */
+  /** Months until a resource exceeds its limit: 0 if one already does, null if none does within ten years. */
   readonly monthsLeft: number | null
 }
 
-/** `no-copies`: no number of copies on so many zones keeps a quorum through the losses. `no-nodes`: not with as many as a cluster may have. */
+/**
+ * `no-copies`: no replication factor keeps a quorum through the failures with this many zones. `no-nodes`: even
+ * `NODES_MAX` nodes are too few.
+ */
 export type Answer = { readonly type: 'plan'; readonly plan: Plan } | { readonly type: 'no-copies' | 'no-nodes' }
 
 export const RESOURCES: readonly Resource[] = [
@@ -46,7 +50,7 @@ export const RESOURCES: readonly Resource[] = [
   'cores',
   'networkBytesPerSecond',
 ]
-/** Every node has a link to every other one: a larger cluster has never been tried. */
+/** Every node has a link to every other node, and no larger cluster has been tested. */
 export const NODES_MAX = 300
 const MONTHS_MAX = 120
 
@@ -55,19 +59,19 @@ export function planFor(query: CapacityQuery): Answer {
   const copies = query.copies ?? copiesFor(zones, safety)
   if (copies === null) return { type: 'no-copies' }
   if (nodes !== null) return { type: 'plan', plan: checked(query, { nodes, zones: Math.min(zones, nodes), copies }) }
-  // Zones of equal size: what one has beyond the others would hold next to nothing.
+  // Zones are of equal size, because the extra nodes of a larger zone would add almost no capacity.
   const fleetOf = (inZone: number): Fleet => ({ nodes: inZone * zones, zones, copies })
   const planOf = (inZone: number): Answer => ({ type: 'plan', plan: checked(query, fleetOf(inZone)) })
   const does = (inZone: number): boolean => {
     const fleet = fleetOf(inZone)
-    // Copies that were asked for may be too few for any cluster; then the plan says so.
+    // A replication factor that the caller chose may be too small for any cluster. The plan then reports that.
     const isSafe = query.copies !== null || keepsQuorums(ringMembersOf(fleet.nodes, zones), copies, safety)
     return isSafe && supports(query, fleet)(query.months)
   }
   let enough = Math.ceil(copies / zones)
-  // Where most nodes have a copy of everything values travel little, and with a node more each may have more to send: one by one.
+  // While most nodes hold a copy of every item, adding a node can increase each node's traffic, so search linearly.
   for (; enough * zones < 2 * copies; enough++) if (does(enough)) return planOf(enough)
-  // From there on each has less to do the more there are: by doubling, and then by halving.
+  // From here on the load per node falls with every added node, so double the size and then bisect.
   const most = Math.floor(NODES_MAX / zones)
   let tooFew = enough - 1
   while (!does(enough)) {
@@ -95,7 +99,7 @@ function checked(query: CapacityQuery, fleet: Fleet): Plan {
   }
 }
 
-/** Whether nothing is beyond its limit after so many months. */
+/** Returns a test of whether every resource is within its limit after a given number of months. */
 function supports(query: CapacityQuery, fleet: Fleet): (months: number) => boolean {
   const load = loadOf(fleet, query)
   const limits = limitsFor(query)
@@ -106,7 +110,7 @@ function limitsFor({ machine, useCase, costModel }: CapacityQuery): NodeLoad {
   return limitsOf(machine, useCase.valueBytes, costModel)
 }
 
-/** How much of a resource is taken; of nothing, nothing or everything is. */
+/** Use of a resource as a fraction of its limit. With a limit of 0, the result is 0 or infinite. */
 export function shareOf(load: NodeLoad, limits: NodeLoad, resource: Resource): number {
   return load[resource] === 0 ? 0 : load[resource] / limits[resource]
 }
@@ -116,7 +120,7 @@ function usage(load: NodeLoad, limits: NodeLoad): { readonly tightest: Resource;
   return { tightest, share: shareOf(load, limits, tightest) }
 }
 
-/** To a tenth, downwards. */
+/** Rounded down to a tenth of a month. */
 function monthsLeft(lasts: (months: number) => boolean): number | null {
   if (lasts(MONTHS_MAX)) return null
   let [from, to] = [0, MONTHS_MAX * 10]

@@ -1,5 +1,5 @@
-// How many copies it takes to bear a loss: reads and writes still reach their quorum whichever nodes, or zones, are gone. Decides by the
-// same zones and quorums as the ring. Knows nothing of sizes.
+// Computes how many replicas are needed for reads and writes to reach their quorums whichever nodes or zones fail. It
+// uses the same zone and quorum rules as the ring.
 
 import type { Level } from '../core/membership/bucket-settings.ts'
 import { effectiveQuorum } from '../core/quorum/level.ts'
@@ -7,15 +7,15 @@ import { REPLICAS_MAX } from '../core/ring/partition.ts'
 import { type RingMember, zoneBounds } from '../core/ring/shares.ts'
 
 export interface Safety {
-  /** Any so many nodes may be gone at once. */
+  /** Number of nodes that may be down at once. */
   readonly loseNodes: number
-  /** Or any so many whole zones. */
+  /** Number of whole zones that may be down at once, as an alternative to `loseNodes`. */
   readonly loseZones: number
   readonly r: Level
   readonly w: Level
 }
 
-/** Equal nodes, spread over the zones as evenly as can be. */
+/** Members of equal weight, spread across the zones as evenly as possible. */
 export function ringMembersOf(nodes: number, zones: number): readonly RingMember[] {
   return Array.from({ length: nodes }, (_, index) => ({
     name: `node-${index}`,
@@ -24,7 +24,7 @@ export function ringMembersOf(nodes: number, zones: number): readonly RingMember
   }))
 }
 
-/** Of the copies of an item those that are left at least, whichever nodes are gone, or whichever zones. */
+/** The fewest copies of an item that survive, whichever nodes or zones fail. */
 export function copiesLeft(ringMembers: readonly RingMember[], copies: number, safety: Safety): number {
   const { loseNodes, loseZones } = safety
   const effective = Math.min(copies, ringMembers.length)
@@ -40,7 +40,7 @@ export function keepsQuorums(ringMembers: readonly RingMember[], copies: number,
   return copiesLeft(ringMembers, copies, safety) >= wanted
 }
 
-/** The fewest copies that bear the loss on so many zones, with as many nodes as one likes; null: none do. */
+/** The fewest copies that tolerate the failures with this many zones and unlimited nodes; null if no number does. */
 export function copiesFor(zones: number, safety: Safety): number | null {
   const asked = [safety.r, safety.w].filter((level) => typeof level === 'number')
   for (let copies = Math.max(1, ...asked); copies <= REPLICAS_MAX; copies++) {

@@ -1,24 +1,25 @@
-// Bytes that travel between nodes for one request. Decides how often a value is sent: to every home that is not the node that was asked, and
-// from every home that a read asks, unless the node has a copy itself and can tell by digests that theirs are equal.
+// Estimates the peer traffic of one request. A write sends the value to every primary replica other than the
+// coordinator. A read fetches the value from every replica that it asks, unless the coordinator has a copy and can
+// compare digests instead.
 
-/** A request of any item through any node. */
+/** A request for a random item through a random node. */
 export interface Path {
   readonly nodes: number
   readonly copies: number
-  /** Key and value. */
+  /** Size of key and value. */
   readonly itemBytes: number
-  /** Of a frame there and one back, beside the item. */
+  /** Size of one request frame and its reply, excluding the item. */
   readonly frameBytes: number
 }
 
-/** The part of reads that ask all homes, to heal what differs: `readAllRate` of a node. */
+/** The fraction of reads that ask all primary replicas for read repair (a node's `readAllRate`). */
 export const READ_ALL_RATE = 0.1
 
 export function writeTraffic({ nodes, copies, itemBytes, frameBytes }: Path): number {
   return (copies - localCopyProbability(nodes, copies)) * (frameBytes + itemBytes)
 }
 
-/** `r`: copies that must answer. */
+/** `r` is the number of replicas that must answer. */
 export function readTraffic({ nodes, copies, itemBytes, frameBytes }: Path, r: number): number {
   const own = localCopyProbability(nodes, copies)
   const asked = r + READ_ALL_RATE * (copies - r)

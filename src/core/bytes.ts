@@ -1,5 +1,6 @@
-// Bounded binary reading and writing for the formats of core: unsigned varints (LEB128), little-endian, length-prefixed bytes.
-// Knows nothing of what is written. Invariant: reading never trusts a length: every read checks what is left, or throws `MalformedBytes`.
+// Binary reader and writer for the formats in `core`: unsigned varints (LEB128), little-endian integers and
+// length-prefixed bytes. The reader never trusts a length: every read checks the remaining input and throws
+// `MalformedBytes` if it is too short.
 
 import { digitAt, actorAt, wordsOfActor } from './hex.ts'
 
@@ -12,8 +13,9 @@ export class MalformedBytes extends Error {
 }
 
 /**
- * Bytes whose end lies elsewhere, as they are wherever a large value is: copying it would take longer than all else, and what is new
- * in memory is paid for page by page. Whoever has one may keep it: the tail never changes.
+ * A byte string in two parts: a small head, and a tail that refers to a large value in place. This avoids copying the
+ * value, which would dominate the cost of encoding and fault in new pages. The tail is immutable, so a `Split` may be
+ * retained.
  */
 export class Split {
   readonly head: Buffer
@@ -29,47 +31,48 @@ export class Split {
   }
 }
 
-/** From this size on what a format ends with may stay where it is. */
+/** From this size on, the last field of an encoding may be referenced in place instead of copied. */
 export const TAIL_BYTES_MIN: number = 64 << 10
 
-/** In one place, by a copy where they are not. */
+/** Returns contiguous bytes, copying only if given a `Split`. */
 export function whole(bytes: Buffer | Split): Buffer
 export function whole(bytes: Uint8Array | Split): Uint8Array
 export function whole(bytes: Uint8Array | Split): Uint8Array {
   return bytes instanceof Split ? Buffer.concat([bytes.head, bytes.tail]) : bytes
 }
 
-/** Of what may change, or is among much else, as it is now; a tail is neither. */
+/** Copies bytes that may be overwritten or may pin a larger buffer. A tail does neither, so it is shared. */
 export function kept(bytes: Buffer | Split): Buffer | Split {
   return bytes instanceof Split ? new Split(Buffer.from(bytes.head), bytes.tail) : Buffer.from(bytes)
 }
 
-/** Whether both are the same and lie alike. */
+/** Whether both have the same content and are split at the same position. */
 export function areAlike(a: Buffer | Split, b: Buffer | Split): boolean {
   if (a instanceof Split) return b instanceof Split && a.head.equals(b.head) && Buffer.compare(a.tail, b.tail) === 0
   return !(b instanceof Split) && a.equals(b)
 }
 
 const SLAB_BYTES = 16 << 10
-/** Less than this is left over rather than begun in. */
+/** A slab with fewer free bytes than this is replaced when the next encoding begins. */
 const SLAB_RESERVE = 128
-/** So many characters are copied sooner than the engine is left for it; their number is one byte. */
+/** Up to this length, a JavaScript loop copies text faster than a native call, and the length prefix is one byte. */
 const SHORT_TEXT_MAX = 48
 
 /**
- * Grows as needed; `finish` hands out the bytes written so far, without a copy. With `begin` and `take` one writer serves again and
- * again: small results share a slab, as `Buffer.allocUnsafe`'s do, in their exact size and at half the price.
+ * A growable writer; `finish` returns the bytes written so far without copying. With `begin` and `take` one writer can
+ * be reused: small results then share a slab, like those of `Buffer.allocUnsafe`, but have their exact size and cost
+ * half as much.
  */
 export class ByteWriter {
   #buffer: Buffer
-  /** Where what is being written begins. */
+  /** Offset at which the current encoding starts. */
   #start = 0
   #length = 0
   #slab: Buffer | null = null
   #slabUsed = 0
-  /** Where writing must not go on without another look: the end of the buffer, or nowhere at all while there is a tail. */
+  /** Writing past this offset calls `#grow`. It is the end of the buffer, or −1 while a tail is pending. */
   #limit: number
-  /** Large, and not written yet: it may be the end. */
+  /** A large value that is not copied yet, because it may be the last field. */
   #tail: Uint8Array | null = null
 
   constructor(capacity = 256) {
@@ -88,7 +91,7 @@ export class ByteWriter {
   #grow(bytes: number): void {
     const tail = this.#tail
     if (tail !== null) {
-      // It was not the end.
+      // More data follows the tail, so the tail has to be copied after all.
       this.#tail = null
       this.#limit = this.#buffer.length
       this.#ensureCapacity(tail.length + bytes)
@@ -99,7 +102,7 @@ export class ByteWriter {
     const written = this.#length - this.#start
     const needed = written + bytes
     const isSmall = this.#buffer === this.#slab && needed <= SLAB_BYTES / 8
-    // What is large gets a buffer for itself, of little more than its size, and the slab goes on afterwards.
+    // A large encoding gets its own buffer, and the next encoding continues in the slab.
     const larger = isSmall ? Buffer.allocUnsafeSlow(SLAB_BYTES) : Buffer.allocUnsafe(Math.max(needed, written * 2))
     if (isSmall) {
       this.#slab = larger
@@ -112,7 +115,7 @@ export class ByteWriter {
     this.#length = written
   }
 
-  /** Starts anew behind what was taken; what was not is abandoned. */
+  /** Starts a new encoding after the last one that was taken. Bytes that were not taken are discarded. */
   begin(): void {
     if (this.#slab === null || this.#slab.length - this.#slabUsed < SLAB_RESERVE) {
       this.#slab = Buffer.allocUnsafeSlow(SLAB_BYTES)
@@ -125,13 +128,13 @@ export class ByteWriter {
     this.#length = this.#start
   }
 
-  /** What was written since `begin`. */
+  /** Returns the bytes written since `begin`. */
   take(): Buffer {
     if (this.#tail !== null) this.#grow(0)
     return this.#takeHead()
   }
 
-  /** The same; where it ends with something large, that stays where it is. */
+  /** Like `take`, but a large last field is referenced instead of copied. */
   takeSplit(): Buffer | Split {
     const tail = this.#tail
     if (tail === null) return this.#takeHead()
@@ -154,10 +157,11 @@ export class ByteWriter {
 
   /** An unsigned integer up to 2^53 − 1, 1 to 8 bytes. */
   varint(value: number): void {
-    if (!(value >= 0 && value <= Number.MAX_SAFE_INTEGER)) throw new RangeError(`not a counting number: ${value}`)
+    if (!(value >= 0 && value <= Number.MAX_SAFE_INTEGER))
+      throw new RangeError(`not a non-negative safe integer: ${value}`)
     if (this.#length + 8 > this.#limit) this.#grow(8)
     let rest = value
-    // Stamps are beyond 32 bits, where a remainder is a call into the C library; below, shifts do.
+    // Timestamps exceed 32 bits, where `%` calls into the C library. Smaller values can use shifts.
     while (rest > 0x7fffffff) {
       const high = Math.floor(rest / 0x80)
       this.#buffer[this.#length++] = (rest - high * 0x80) | 0x80
@@ -170,9 +174,12 @@ export class ByteWriter {
     this.#buffer[this.#length++] = rest
   }
 
-  /** An unsigned integer up to 2^53 − 1 in so many bytes, little-endian. Throws `RangeError` where it does not fit. */
+  /**
+   * Writes an unsigned integer up to 2^53 − 1 in `length` bytes, little-endian. Throws `RangeError` if it does not fit.
+   */
   fixed(value: number, length: number): void {
-    if (!(value >= 0 && value <= Number.MAX_SAFE_INTEGER)) throw new RangeError(`not a counting number: ${value}`)
+    if (!(value >= 0 && value <= Number.MAX_SAFE_INTEGER))
+      throw new RangeError(`not a non-negative safe integer: ${value}`)
     this.#ensureCapacity(length)
     let rest = value
     for (let i = 0; i < length; i++) {
@@ -183,7 +190,7 @@ export class ByteWriter {
     if (rest > 0) throw new RangeError(`${value} does not fit in ${length} bytes`)
   }
 
-  /** What is large must not change before it was taken. */
+  /** A large `bytes` is not copied at once, so it must not change before the result is taken. */
   raw(bytes: Uint8Array): void {
     if (bytes.length >= TAIL_BYTES_MIN) {
       if (this.#tail !== null) this.#grow(0)
@@ -210,7 +217,7 @@ export class ByteWriter {
     this.#length += length
   }
 
-  /** False where it is not: then nothing was written. */
+  /** Writes ASCII text. Returns false and writes nothing if the text is not ASCII. */
   #ascii(text: string): boolean {
     this.#ensureCapacity(1 + text.length)
     const buffer = this.#buffer
@@ -234,7 +241,7 @@ export class ByteWriter {
     }
   }
 
-  /** The same 8 bytes as `hex` would write, at less cost for what comes again and again. */
+  /** Writes the same 8 bytes as `hex`, but faster, because the conversions of actors are cached. */
   actor(actor: string): void {
     const { high, low } = wordsOfActor(actor)
     this.#ensureCapacity(8)
@@ -251,7 +258,7 @@ export class ByteWriter {
     this.#length = at + 8
   }
 
-  /** Starts over in the same memory: whoever has what was handed out must be done with it. */
+  /** Restarts in the same buffer, which invalidates earlier results. */
   clear(): void {
     this.#start = 0
     this.#length = 0
@@ -267,7 +274,7 @@ export class ByteWriter {
 
 export class ByteReader {
   readonly #buffer: Buffer
-  /** Comes behind the buffer, as a whole and at the end. */
+  /** The last field of a `Split`. It follows the buffer and can only be read whole. */
   #tail: Uint8Array | null = null
   #position = 0
 
@@ -288,7 +295,7 @@ export class ByteReader {
     return this.#buffer.length - this.#position + (this.#tail?.length ?? 0)
   }
 
-  /** Of what lies in one place. */
+  /** Bytes left in the buffer, excluding the tail. */
   get #left(): number {
     return this.#buffer.length - this.#position
   }
@@ -302,18 +309,18 @@ export class ByteReader {
   varint(): number {
     const buffer = this.#buffer
     let at = this.#position
-    // Past the end a read is undefined, which is below nothing: then the general way tells what is wrong.
+    // Past the end `first` is undefined, every comparison fails, and `#longVarint` reports the error.
     const first = buffer[at] as number
     if (first < 0x80) {
       this.#position = at + 1
       return first
     }
-    // Up to 28 bits without a multiplication.
+    // Up to 28 bits are decoded without multiplication.
     let value = first & 0x7f
     for (let shift = 7; shift < 28; shift += 7) {
       const byte = buffer[++at] as number
       if (byte < 0x80) {
-        // A zero ends the number as any other does, and is one group too many.
+        // A final zero group is not canonical; `#longVarint` reports the error.
         if (byte === 0) break
         this.#position = at + 1
         return value | (byte << shift)
@@ -339,7 +346,7 @@ export class ByteReader {
     throw new MalformedBytes('varint too long')
   }
 
-  /** What `ByteWriter.fixed` wrote. */
+  /** Reads an integer written by `ByteWriter.fixed`. */
   fixed(length: number): number {
     if (this.#left < length) throw new MalformedBytes('truncated')
     let value = 0
@@ -349,7 +356,7 @@ export class ByteReader {
     return value
   }
 
-  /** A varint that counts things of at least `unitBytes` each: never more than what is left could hold. */
+  /** Reads a count of items of at least `unitBytes` each, and rejects it if the remaining input cannot hold them. */
   count(unitBytes: number): number {
     const count = this.varint()
     if (count * unitBytes > this.remaining) throw new MalformedBytes('count exceeds the input')
@@ -371,7 +378,7 @@ export class ByteReader {
     return this.raw(this.varint())
   }
 
-  /** Goes past these very bytes, if they come next. */
+  /** Skips `bytes` if the input continues with them, and returns whether it did. */
   skips(bytes: Buffer): boolean {
     const end = this.#position + bytes.length
     const isNext = end <= this.#buffer.length && bytes.compare(this.#buffer, this.#position, end) === 0
@@ -379,16 +386,16 @@ export class ByteReader {
     return isNext
   }
 
-  /** Refuses what is not UTF-8: a replacement character in a key would silently make it another key. */
+  /** Rejects invalid UTF-8: a replacement character would silently turn a key into a different key. */
   text(): string {
     const bytes = this.bytes()
     const text = bytes.toString('utf8')
-    // Only where a replacement character came out can something have been replaced.
+    // Invalid input always decodes to a replacement character, so only such text needs the round trip.
     if (text.includes('\ufffd') && !Buffer.from(text, 'utf8').equals(bytes)) throw new MalformedBytes('not UTF-8')
     return text
   }
 
-  /** Lower case. */
+  /** Reads `length` bytes as lower-case hex. */
   hex(length: number): string {
     if (length > this.#left) throw new MalformedBytes('truncated')
     const start = this.#position
@@ -396,7 +403,7 @@ export class ByteReader {
     return this.#buffer.toString('hex', start, start + length)
   }
 
-  /** The same as `hex(8)`, at less cost for what comes again and again. */
+  /** Like `hex(8)`, but faster, because actors are interned. */
   actor(): string {
     if (this.#left < 8) throw new MalformedBytes('truncated')
     const start = this.#position
@@ -404,7 +411,7 @@ export class ByteReader {
     return actorAt(this.#buffer, start)
   }
 
-  /** The format ends here: anything left over is an error. */
+  /** Throws if any input is left. */
   end(): void {
     if (this.remaining !== 0) throw new MalformedBytes('trailing bytes')
   }

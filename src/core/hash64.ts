@@ -1,6 +1,6 @@
-// The one non-cryptographic hash of the project: XXH64 over UTF-8 text, as two unsigned 32-bit halves. Knows nothing of
-// what is hashed. Invariant: the same text and seed give the same hash on every node and for ever, since placement,
-// listings and digests between nodes stand on it. It resists accidents, not adversaries.
+// The project's only non-cryptographic hash: XXH64, returned as two unsigned 32-bit halves. Its output must never
+// change between nodes or releases, because placement, listing order and peer digests depend on it. It protects against
+// accidents, not adversaries.
 
 import xxhash from 'xxhash-wasm'
 
@@ -15,7 +15,7 @@ const { h64, h64Raw } = await xxhash()
 
 const halves = new DataView(new ArrayBuffer(8))
 
-/** XXH64(text, seed) as a BigInt: only to seed another hash. */
+/** XXH64(text, seed) as a BigInt, for use as the seed of another hash. */
 export function seedOf(text: string, seed = 0n): bigint {
   return h64(text, seed)
 }
@@ -31,10 +31,10 @@ export function hash64OfBytes(bytes: Uint8Array, seed = 0n): Hash64 {
   return { hi: halves.getUint32(0), lo: halves.getUint32(4) }
 }
 
-/** What the library hashes it copies first, to memory that never shrinks again. */
+/** The library copies its input into WebAssembly memory, which never shrinks, so long input is hashed in slices. */
 const SLICE_BYTES = 64 << 10
 
-/** A hash of bytes however many they are: of slices, each with the hash of those before it as the seed. XXH64 itself of one slice. */
+/** Hashes bytes of any length by seeding each slice with the hash so far. Equals XXH64 for a single slice. */
 export function hashOfLongBytes(bytes: Uint8Array, seed = 0n): Hash64 {
   let chained = seed
   let at = 0
@@ -47,8 +47,8 @@ export function hashOfLongBytes(bytes: Uint8Array, seed = 0n): Hash64 {
 }
 
 /**
- * A hash of a list of texts in which every boundary counts: each text is hashed with the hash of those before it as
- * the seed, so ('ab', 'c') and ('a', 'bc') differ without an escape or a separator.
+ * Hashes a list of strings, seeding each with the hash so far. ('ab', 'c') and ('a', 'bc') therefore differ without
+ * escaping or separators.
  */
 export function hashOfFields(fields: readonly string[], seed = 0n): Hash64 {
   let chained = seed
@@ -57,9 +57,9 @@ export function hashOfFields(fields: readonly string[], seed = 0n): Hash64 {
   return { hi: halves.getUint32(0), lo: halves.getUint32(4) }
 }
 
-/** 16 lower-case hex digits; their order as text is the order of the numbers. */
+/** Returns 16 lower-case hex digits, which sort like the numbers. */
 export function hexOf({ hi, lo }: Hash64): string {
-  // Number.toString(16) leaves compiled code, and padding copies: together twenty times this.
+  // `Number.toString(16)` calls into the runtime and padding copies the string; together they are 20 times slower.
   return String.fromCharCode(
     digit(hi >>> 28),
     digit(hi >>> 24),
@@ -80,7 +80,7 @@ export function hexOf({ hi, lo }: Hash64): string {
   )
 }
 
-/** The code of the hex digit for the lowest four bits. */
+/** The character code of the hex digit for the lowest four bits. */
 function digit(bits: number): number {
   const value = bits & 0xf
   return value < 10 ? 0x30 + value : 0x57 + value
@@ -92,7 +92,7 @@ export function hash64FromHex(hex: string): Hash64 | null {
   return { hi: Number.parseInt(hex.slice(0, 8), 16), lo: Number.parseInt(hex.slice(8), 16) }
 }
 
-/** Negative, zero or positive, as unsigned numbers. */
+/** Compares as unsigned 64-bit numbers. */
 export function compareHash64(a: Hash64, b: Hash64): number {
   return a.hi - b.hi || a.lo - b.lo
 }

@@ -1,10 +1,10 @@
-// Bytes told as hex digits: lives and tags, several in every record, where native conversions cost more than all else there.
-// Knows nothing of what they name. Invariant: its tables remember what was converted before and decide nothing; they are bounded.
+// Fast hex conversion for actors and idempotency tokens. Every record has several, and native conversions would
+// dominate the cost of encoding it. The caches are bounded and never affect a result.
 
 const DIGIT_OF = new Uint8Array(128).fill(0xff)
 for (let digit = 0; digit < 16; digit++) DIGIT_OF[digit.toString(16).charCodeAt(0)] = digit
 
-/** Throws `RangeError` where there is no lower-case digit. */
+/** Throws `RangeError` unless the character is a lower-case hex digit. */
 export function digitAt(hex: string, at: number): number {
   const code = hex.charCodeAt(at)
   const digit = code < 128 ? (DIGIT_OF[code] as number) : 0xff
@@ -15,13 +15,13 @@ export function digitAt(hex: string, at: number): number {
 const WORDS_CACHED_MAX = 1024
 const words = new Map<string, HexWords>()
 
-/** 8 bytes as two numbers: the first four bytes, and the last. */
+/** Eight bytes as two 32-bit words. */
 export interface HexWords {
   readonly high: number
   readonly low: number
 }
 
-/** Of 16 lower-case hex digits that come again and again, as lives do. Throws `RangeError`. */
+/** Parses 16 lower-case hex digits and caches the result. Throws `RangeError` for other input. */
 export function wordsOfActor(hex: string): HexWords {
   const known = words.get(hex)
   if (known !== undefined) return known
@@ -38,14 +38,14 @@ export function wordsOfActor(hex: string): HexWords {
   return made
 }
 
-// A few lives name nearly all dots. A direct-mapped table hands out the same string for the same bytes, so that comparing it and
-// looking it up in a Map is a pointer's work. Bounded; a collision only costs a conversion.
+// A few actors account for nearly all dots. This direct-mapped table interns their strings, so comparisons and Map
+// lookups work by pointer. A collision only costs a conversion.
 const INTERNED = 1024
 const internedHigh = new Int32Array(INTERNED)
 const internedLow = new Int32Array(INTERNED)
 const internedHex: string[] = new Array<string>(INTERNED).fill('')
 
-/** The life in the 8 bytes from `at` on, which must be there. */
+/** The actor in the 8 bytes at offset `at`. The caller checks the bounds. */
 export function actorAt(buffer: Buffer, at: number): string {
   const high = wordAt(buffer, at)
   const low = wordAt(buffer, at + 4)
@@ -68,7 +68,7 @@ function wordAt(buffer: Buffer, at: number): number {
   )
 }
 
-/** The engine's one copy, which is what property names are: two of them are equal only if they are the same object. */
+/** Makes V8 internalize the string by using it as a property name. Internalized strings compare by pointer. */
 function uniqueString(text: string): string {
   return Object.keys({ [text]: 0 })[0] as string
 }

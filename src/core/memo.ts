@@ -1,7 +1,6 @@
-// Pure functions that remember their results. Knows nothing of what is computed. Invariant: nobody can tell but by the time that it takes,
-// so arguments and results must never change; what throws is not remembered.
+// Memoization for pure functions. Arguments and results must be immutable. A call that throws is not cached.
 
-/** For as long as the object lives. */
+/** Caches a result for as long as its argument is reachable. */
 export function memoByIdentity<A extends object, R extends object | string>(compute: (of: A) => R): (of: A) => R {
   const results = new WeakMap<A, R>()
   return (of) => {
@@ -11,7 +10,7 @@ export function memoByIdentity<A extends object, R extends object | string>(comp
   }
 }
 
-/** Of the last `countMax` different texts. */
+/** Caches the results for the last `countMax` distinct strings. */
 export function memoByText<R extends object | string>(
   countMax: number,
   compute: (text: string) => R,
@@ -27,8 +26,8 @@ export function memoByText<R extends object | string>(
 }
 
 /**
- * Of the last `countMax` different byte strings, which should be few: all are looked through. The caller may use its bytes again.
- * Only what `isSmall` is kept.
+ * Caches the results for the last `countMax` distinct byte strings, if they satisfy `isSmall`. Lookup is linear, so
+ * `countMax` should be small. The bytes are copied, so the caller may reuse them.
  */
 export function memoByBytes<R>(
   countMax: number,

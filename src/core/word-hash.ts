@@ -1,6 +1,6 @@
-// XXH64 of a list of numbers, for digests that two nodes compare: they are laid out as bytes in one place that is used again and again,
-// so that no text has to be made for it. Knows nothing of what is hashed. Invariant: the same numbers in the same order give the same
-// hash on every node. It resists accidents, not adversaries.
+// XXH64 of a list of numbers, for digests that nodes compare. The numbers are written into one reused buffer, which
+// avoids building a string. The same numbers in the same order hash equally on every node. It protects against
+// accidents, not adversaries.
 
 import { type Hash64, hash64OfBytes } from './hash64.ts'
 import { wordsOfActor } from './hex.ts'
@@ -8,18 +8,18 @@ import { wordsOfActor } from './hex.ts'
 const PLACE_BYTES = 1024
 
 const place = new DataView(new ArrayBuffer(PLACE_BYTES))
-// A view for each length, since making one costs as much as hashing it.
+// Views are cached by length, because creating one costs as much as hashing it.
 const views: (Uint8Array | undefined)[] = []
 
 function firstBytes(length: number): Uint8Array {
   return (views[length >> 3] ??= new Uint8Array(place.buffer, 0, length))
 }
 
-/** One at a time: from its construction to `finish` nobody else may use one. */
+/** All instances share one buffer, so no other instance may be used between construction and `finish`. */
 export class WordHash {
   #length = 0
 
-  /** Two words of 32 bits. */
+  /** Adds two 32-bit words. */
   add(first: number, second: number): void {
     if (this.#length === PLACE_BYTES) this.#fold()
     place.setInt32(this.#length, first, true)
@@ -27,9 +27,9 @@ export class WordHash {
     this.#length += 8
   }
 
-  /** Two counting numbers up to 2^53 − 1. */
+  /** Adds two unsigned integers up to 2^53 − 1. */
   addNumbers(first: number, second: number): void {
-    // Most are below 2^31. Where they are not, a pair of upper halves comes first, marked by what no such number is.
+    // Most numbers are below 2^31. Larger ones are preceded by the marker −1 and their upper halves.
     if (first > 0x7fffffff || second > 0x7fffffff) {
       this.add(-1, 0)
       this.add(Math.floor(first / 0x1_0000_0000), Math.floor(second / 0x1_0000_0000))
@@ -37,7 +37,7 @@ export class WordHash {
     this.add(first, second)
   }
 
-  /** 8 bytes as 16 hex digits that come again and again. */
+  /** Adds an actor or a token id (16 hex digits). */
   addActor(actor: string): void {
     const { high, low } = wordsOfActor(actor)
     this.add(high, low)
@@ -47,7 +47,7 @@ export class WordHash {
     return hash64OfBytes(firstBytes(this.#length))
   }
 
-  /** What filled the place is remembered by its hash. */
+  /** Replaces the contents of the full buffer with their hash. */
   #fold(): void {
     const { hi, lo } = hash64OfBytes(firstBytes(this.#length))
     this.#length = 0

@@ -1,22 +1,22 @@
-// Lists of lives in order, as sets of dots and spans have them. In a cluster a few lists are those of nearly all sets, so equal lists
-// are made one object where that is cheap: then most comparisons are of two references, and thousands of clocks share one list.
-// Invariant: lists are never changed in place.
+// Sorted lists of actors, as used by dot sets and spans. Nearly all sets in a cluster have one of a few lists, so equal
+// lists are interned when that is cheap. Most comparisons are then by reference, and thousands of clocks share one
+// list. Lists are never modified in place.
 
 import type { Actor } from './dot.ts'
 
-/** Ascending, each once. */
+/** Sorted in ascending order, without duplicates. */
 export type ActorList = readonly Actor[]
 
 export const NO_ACTORS: ActorList = []
 
-/** Up to so many lives looking at one after the other is faster than halving. */
+/** Up to this length, a linear scan is faster than a binary search. */
 const FEW = 8
 
-/** Of each length the list that was last asked for. */
+/** The most recently requested list of each length. */
 const recent: ActorList[] = [NO_ACTORS]
 const RECENT_MAX = 64
 
-/** A list of the first `count` of these, which may go on to change. */
+/** Returns an immutable, possibly shared list of the first `count` actors. The caller may keep modifying its array. */
 export function sharedActors(actors: ActorList, count: number): ActorList {
   if (count > RECENT_MAX) return actors.slice(0, count)
   const known = recent[count]
@@ -36,7 +36,7 @@ export function sameActors(a: ActorList, b: ActorList): boolean {
   return a === b || (a.length === b.length && isPrefix(a, b))
 }
 
-/** Where the life is; where it is not, the complement of where it would be inserted. */
+/** The index of `actor`, or the bitwise complement of its insertion point if it is absent. */
 export function placeOf(actors: ActorList, actor: Actor): number {
   if (actors.length <= FEW) {
     for (let i = 0; i < actors.length; i++) if (actors[i] === actor) return i
@@ -51,7 +51,7 @@ export function placeOf(actors: ActorList, actor: Actor): number {
   return actors[low] === actor ? low : ~low
 }
 
-/** Where the life is at `from` or behind; negative: nowhere there. For walks along two lists in order. */
+/** The index of `actor`, expected at or after `from`; negative if absent. Used to walk two sorted lists together. */
 export function placeFrom(actors: ActorList, from: number, actor: Actor): number {
   if (actors[from] === actor) return from
   if (actors.length > FEW) return placeOf(actors, actor)

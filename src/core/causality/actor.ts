@@ -1,23 +1,25 @@
-// How lives are named: the era in which a life began, then chance. Lives of later eras come later in order, so that one word, "all up to
-// here", names every life of all eras that are over. Knows nothing of how eras end (core/membership/actor-epochs.ts).
-// Invariant: of two lives that ever began none has the name of another, whatever became of the disks; chance alone sees to it.
+// An actor's name is the epoch in which it was created, followed by random bits. Actors of later epochs sort later, so
+// a single upper bound names every actor of all retired epochs. `core/membership/actor-epochs.ts` describes how epochs
+// end.
+//
+// Actor names must never repeat. Uniqueness relies only on the random bits, so it survives lost or restored disks.
 
 import { ACTOR_BYTES, type Actor } from './dot.ts'
 
-/** A count, from 1 on. */
+/** Epochs are numbered from 1. */
 export type ActorEpoch = number
 
 const ACTOR_DIGITS = 2 * ACTOR_BYTES
-/** 20 bits: a million eras. */
+/** Five hex digits (20 bits) allow about a million epochs. */
 const EPOCH_DIGITS = 5
 
-/** There is none after it: from then on no life is closed any more. */
+/** The last epoch. Once it is reached, no more actors are retired. */
 export const EPOCH_MAX: ActorEpoch = 16 ** EPOCH_DIGITS - 1
 
-/** Before every life: the last closed one where none is. */
+/** Sorts before every actor; the retirement bound when no actor is retired. */
 export const NONE_RETIRED: Actor = ''
 
-/** `random`: `ACTOR_BYTES` of them, of which the first two and a half make way. */
+/** `random` has `ACTOR_BYTES` bytes. The epoch replaces its first 20 bits. */
 export function actorOf(epoch: ActorEpoch, random: Uint8Array): Actor {
   return digitsOf(epoch) + Buffer.from(random).toString('hex').slice(EPOCH_DIGITS, ACTOR_DIGITS)
 }
@@ -26,7 +28,7 @@ export function epochOf(actor: Actor): ActorEpoch {
   return Number.parseInt(actor.slice(0, EPOCH_DIGITS), 16)
 }
 
-/** No life of this era, or of one before, is later in order; `NONE_RETIRED` before the first era. */
+/** The greatest possible actor of `epoch`, or `NONE_RETIRED` for an epoch before the first. */
 export function lastActorOf(epoch: ActorEpoch): Actor {
   return epoch < 1 ? NONE_RETIRED : digitsOf(epoch).padEnd(ACTOR_DIGITS, 'f')
 }

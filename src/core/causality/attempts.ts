@@ -1,6 +1,9 @@
-// Attempts: versions that carry the tag of an idempotent write, and what is left of them when they go. A client that retries on another
-// node makes another version; the tag says that both are one write, to homes that merge them and to whom they are shown.
-// Invariant: dead tags are in order of id, then dot. To forget one lets an attempt live that could go, never one go that should live.
+// An attempt is a version that carries the token of an idempotent write. A client that retries through another node
+// creates a second version, and the shared token tells replicas and readers that both are one write. An attempt that is
+// removed leaves a token tombstone behind.
+//
+// Invariants: token tombstones are sorted by id, then dot. Forgetting one may keep a duplicate attempt alive, but never
+// removes a version that should survive.
 
 import { type ByteReader, type ByteWriter, MalformedBytes } from '../bytes.ts'
 import { compareDots, type Dot } from './dot.ts'
@@ -8,20 +11,21 @@ import { hybridFromMs, type HybridTime } from './hybrid-clock.ts'
 import { type ActorList, placeOf } from './actor-list.ts'
 import { isLive, type IdempotencyToken, type Version } from './version.ts'
 
-/** What is left of an attempt of an idempotent write that is no more: a client that retries is told of it. */
+/** What remains of a removed attempt. It is used to answer retries and to remove duplicate attempts. */
 export interface TokenTombstone extends IdempotencyToken {
-  /** The attempt, its stamp, and what its tag said. */
+  /** The attempt's dot, followed by its timestamp and the `replaces` flag of its token. */
   readonly dot: Dot
   readonly timestamp: HybridTime
   readonly replaces: boolean
   /**
-   * It was superseded under a context that had seen it, or collected: then the others of the write go too. False: it went with one of
-   * them, or was found superseded by somebody who cannot tell.
+   * Whether the other attempts of the write are removed too. True if a write whose context had seen this attempt
+   * superseded it, or if it was purged. False if it was itself removed as a duplicate, or a merge only found it
+   * superseded.
    */
   readonly supersedesDuplicates: boolean
 }
 
-/** What is left of those of the versions that are attempts when they go. */
+/** Creates a token tombstone for each of the versions that has a token. */
 export function tokenTombstonesOf(
   versions: readonly Version[],
   supersedesDuplicates: boolean,
@@ -44,19 +48,21 @@ export function tokenTombstonesOf(
 /** How long a client may retry an idempotent write. After that the same key names another write. */
 export const IDEMPOTENCY_WINDOW_MS: number = 24 * 3600 * 1000
 
-/** So many attempts of one key are remembered, the latest ones: a key that is written without end must not grow without end. */
+/**
+ * The most token tombstones kept per key, latest first, so that the record of a frequently written key stays bounded.
+ */
 export const TOKEN_TOMBSTONES_MAX = 1024
 
 const WINDOW: HybridTime = hybridFromMs(IDEMPOTENCY_WINDOW_MS)
 
 const NO_TOKEN_TOMBSTONES: readonly TokenTombstone[] = []
 
-/** A mark, and when it was used: an attempt, living or dead. */
+/** An idempotency token and the time of its use: either an attempt or a token tombstone. */
 interface TokenUse extends IdempotencyToken {
   readonly timestamp: HybridTime
 }
 
-/** Whether a client that uses the key at both times means one write; if the bodies differ, by mistake. */
+/** Whether both use the same idempotency key within the window. If their bodies differ, the client made a mistake. */
 export function isSameKey(a: TokenUse, b: TokenUse): boolean {
   return a.id === b.id && Math.abs(a.timestamp - b.timestamp) <= WINDOW
 }
@@ -71,12 +77,12 @@ function isSameWrite(a: TokenUse, b: TokenUse): boolean {
   return isSameKey(a, b) && a.fingerprint === b.fingerprint
 }
 
-/** Until when the key names the same write as at that use. */
+/** The time until which the idempotency key names the same write. */
 export function tokenExpiry({ timestamp }: TokenUse): HybridTime {
   return timestamp + WINDOW
 }
 
-/** The mark of a version with its time; null without one. */
+/** The version's token and timestamp, or null if it has no token. */
 export function tokenUseOf({ token, timestamp }: Version): TokenUse | null {
   return token && { id: token.id, fingerprint: token.fingerprint, timestamp }
 }
@@ -88,9 +94,14 @@ export function areDuplicateAttempts(a: Version, b: Version): boolean {
 }
 
 /**
- * Not an attempt whose context may have seen the dead one, or what came after it: what it superseded would be lost with it. (Its client
- * repeats a write that it has seen replaced, where nobody knows better; that is a new one.) Nothing is lost so: whatever a doomed attempt
- * superseded is older than the dead one, whose successor's context is not; so it goes on from stamp to greater stamp until something lives.
+ * Whether a token tombstone removes this version as a duplicate attempt.
+ *
+ * An attempt is exempt if its context may have seen the removed attempt or anything later, because the versions that it
+ * superseded would be lost with it. Such an attempt repeats a write that its client has seen replaced, so it counts as
+ * a new write.
+ *
+ * No data is lost: everything that an obsolete attempt superseded is older than the removed attempt, and the context of
+ * that attempt's successor is not. Timestamps grow along this chain, so it ends at a surviving version.
  */
 export function isObsoleteAttempt(version: Version, tokenTombstones: readonly TokenTombstone[]): boolean {
   const used = tokenUseOf(version)
@@ -104,7 +115,9 @@ function haveTokens(versions: readonly Version[]): boolean {
   return false
 }
 
-/** The union; one that kills in either kills. Beyond `TOKEN_TOMBSTONES_MAX` the earliest are forgotten. */
+/**
+ * Returns the union, keeping the latest `TOKEN_TOMBSTONES_MAX`. `supersedesDuplicates` is set if either side sets it.
+ */
 export function uniteTokenTombstones(
   a: readonly TokenTombstone[],
   b: readonly TokenTombstone[],
@@ -116,11 +129,11 @@ export function uniteTokenTombstones(
     if (last === undefined || compareTokenTombstones(last, token) !== 0) each.push(token)
     else if (token.supersedesDuplicates && !last.supersedesDuplicates) each[each.length - 1] = token
   }
-  // The greatest of a union are among the greatest of its parts: it does not matter who meets whom first.
+  // The latest entries of a union are among the latest of its parts, so the order of merges does not matter.
   return latestTombstones(each, TOKEN_TOMBSTONES_MAX)
 }
 
-/** Some `max` with the greatest stamps. */
+/** Keeps the `max` token tombstones with the greatest timestamps. */
 export function latestTombstones(tokenTombstones: readonly TokenTombstone[], max: number): readonly TokenTombstone[] {
   if (tokenTombstones.length <= max) return tokenTombstones
   const kept = tokenTombstones
@@ -142,21 +155,24 @@ function compareTokenTombstones(a: TokenTombstone, b: TokenTombstone): number {
   return a.id < b.id ? -1 : a.id > b.id ? 1 : compareDots(a.dot, b.dot)
 }
 
-/** Whether both say the same of the same attempts. */
+/** Whether both lists name the same attempts with the same `supersedesDuplicates` flags. */
 export function sameTokenTombstones(a: readonly TokenTombstone[], b: readonly TokenTombstone[]): boolean {
   const isSame = (token: TokenTombstone, other: TokenTombstone): boolean =>
     compareTokenTombstones(token, other) === 0 && token.supersedesDuplicates === other.supersedesDuplicates
   return a.length === b.length && a.every((token, i) => isSame(token, b[i] as TokenTombstone))
 }
 
-/** What its attempts are to a client. */
+/** The attempts of one write, which a client sees as a single version. */
 interface OneWrite {
-  /** With the least dot, and the first deadline: else what has expired would live again by a retry which a partition kept away. */
+  /**
+   * The attempt with the smallest dot, given the earliest expiry of all attempts. Otherwise a retry delayed by a
+   * network partition could revive an expired value.
+   */
   readonly write: Version
   readonly attempts: readonly Version[]
 }
 
-/** Versions that are attempts of one idempotent write together, any other by itself. */
+/** Groups the attempts of each idempotent write. Every other version forms its own group. */
 export function writesOf(versions: readonly Version[]): readonly OneWrite[] {
   const writes: { write: Version; readonly attempts: Version[] }[] = []
   const placesOf = new Map<string, number[]>()
@@ -180,21 +196,24 @@ function isBefore(expiresAtMs: number | null, other: number | null): boolean {
   return expiresAtMs !== null && (other === null || expiresAtMs < other)
 }
 
-/** Each write once. */
+/** Returns one version per write. */
 export function withoutDuplicateAttempts(versions: readonly Version[]): readonly Version[] {
   if (versions.length < 2 || !haveTokens(versions)) return versions
   return writesOf(versions).map(({ write }) => write)
 }
 
-/** What a client sees of them at `nowMs`: neither deletions nor what has expired, and each write once. */
+/** The versions that a client sees at `nowMs`: one per write, without tombstones and expired versions. */
 export function liveOf(versions: readonly Version[], nowMs: number): readonly Version[] {
   const writes = withoutDuplicateAttempts(versions)
   return writes.every((version) => isLive(version, nowMs)) ? writes : writes.filter((version) => isLive(version, nowMs))
 }
 
-// ── bytes ────────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+// ── Encoding ──
 
-/** `actors` is the table of the enclosing format, which names nearly all of theirs; places beyond it are those of tags that do not kill. */
+/**
+ * `actors` is the enclosing format's actor table, which holds nearly all the actors needed here. An index shifted past
+ * the end of the table marks a token tombstone without `supersedesDuplicates`.
+ */
 export function encodeTokenTombstones(
   writer: ByteWriter,
   tokenTombstones: readonly TokenTombstone[],
@@ -212,7 +231,7 @@ export function encodeTokenTombstones(
   }
 }
 
-/** Id, fingerprint, and three numbers. */
+/** An id, a fingerprint and three varints. */
 const TOKEN_TOMBSTONE_BYTES_MIN = 8 + 4 + 3
 
 export function decodeTokenTombstones(reader: ByteReader, actors: ActorList): readonly TokenTombstone[] {
@@ -226,13 +245,14 @@ export function decodeTokenTombstones(reader: ByteReader, actors: ActorList): re
     const supersedesDuplicates = Math.floor(packed / 2) <= actors.length
     const place = Math.floor(packed / 2) - (supersedesDuplicates ? 0 : actors.length + 1)
     const actor = place === 0 ? reader.actor() : actors[place - 1]
-    if (actor === undefined) throw new MalformedBytes('life out of table')
-    if (place === 0 && placeOf(actors, actor) >= 0) throw new MalformedBytes('a life beside its table')
+    if (actor === undefined) throw new MalformedBytes('actor index out of range')
+    if (place === 0 && placeOf(actors, actor) >= 0)
+      throw new MalformedBytes('inline actor is already in the actor table')
     const dot = { actor, counter: reader.varint() }
     if (dot.counter === 0) throw new MalformedBytes('counter 0')
     const token = { id, fingerprint, dot, timestamp: reader.varint(), replaces: packed % 2 === 1, supersedesDuplicates }
     if (i > 0 && compareTokenTombstones(tokenTombstones[i - 1] as TokenTombstone, token) >= 0)
-      throw new MalformedBytes('dead tags out of order')
+      throw new MalformedBytes('token tombstones out of order')
     tokenTombstones.push(token)
   }
   return tokenTombstones

@@ -1,5 +1,5 @@
-// The causal context as a client holds it: opaque, canonical base64url, sealed to one cluster and key. Decides what a well-formed
-// token is; the seal itself (a keyed hash) is handed in. Invariant: `open(seal(x)) = x`, and any other text is refused.
+// The causal context in the form that a client holds: an opaque, canonical base64url token, sealed to one cluster and
+// key. The caller supplies the keyed hash for the seal. Invariant: `open(seal(x)) = x`, and any other text is rejected.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import { DotSet } from './dot-set.ts'
@@ -15,25 +15,29 @@ import {
 } from './attempts.ts'
 
 export interface CausalContext {
-  /** Every dot that the holder has seen of this key. */
+  /** Every dot of this key that the client has seen. */
   readonly seen: DotSet
-  /** The greatest stamp among what was seen; a write under this context gets a later one. */
+  /** The greatest timestamp seen. A write with this context gets a later one. */
   readonly timestamp: HybridTime
   /**
-   * Tags of the versions that were seen, and of those which these had superseded: they are dead wherever a write under this context comes.
-   * A home that a partition keeps from hearing of the one would take another attempt of the other for a sibling.
+   * Token tombstones for the versions seen and for the versions that those superseded. A write with this context
+   * delivers them to every replica. Without them, a replica that missed one attempt during a network partition would
+   * keep a duplicate attempt as a sibling.
    */
   readonly tokenTombstones: readonly TokenTombstone[]
 }
 
 export const EMPTY_CONTEXT: CausalContext = { seen: DotSet.empty(), timestamp: 0, tokenTombstones: [] }
 
-/** Beside the tags of the versions seen, those of superseded writes go along until there are so many in all; some 30 characters each. */
+/**
+ * A context carries the tokens of the versions seen, and adds those of superseded writes up to this total. Each takes
+ * about 30 characters.
+ */
 export const CONTEXT_TOMBSTONES_MAX = 32
 
 const WINDOW: HybridTime = hybridFromMs(IDEMPOTENCY_WINDOW_MS)
 
-/** Of these tags, all of superseded writes, those that a context with this stamp carries: the latest, and as long as a client may retry. */
+/** Selects the token tombstones that a context with `timestamp` carries: the latest `max` in the idempotency window. */
 export function tombstonesToCarry(
   tokenTombstones: readonly TokenTombstone[],
   timestamp: HybridTime,
@@ -45,7 +49,7 @@ export function tombstonesToCarry(
 /** Longest token in characters. */
 export const CONTEXT_TOKEN_MAX = 4096
 
-/** A multiple of four: payload and seal are groups of four characters each, so a token is canonical base64url without any check. */
+/** A multiple of four, like the payload's length, so a token is canonical base64url by construction. */
 export const SEAL_CHARS = 12
 
 /** A keyed hash, as `SEAL_CHARS` base64url characters, over the cluster, bucket, key and payload (as text). */
@@ -57,8 +61,9 @@ export interface Sealer {
 const FORMAT = 3
 
 /**
- * Returns null when the token would be longer than `CONTEXT_TOKEN_MAX`: what was seen is never truncated. The earlier tags are left out
- * where they do not fit: who writes then may be told less of a retry, but supersedes nothing else.
+ * Returns null if the token would exceed `CONTEXT_TOKEN_MAX`, because the seen dots are never truncated. The oldest
+ * token tombstones are dropped if they do not fit: retries may then be recognized less often, but a write supersedes
+ * nothing extra.
  */
 export function sealContext(context: CausalContext, bucket: string, key: string, sealer: Sealer): string | null {
   const bytes = encodeToFit(context)
@@ -76,20 +81,20 @@ function encodeToFit(context: CausalContext): ByteWriter {
   return bytes
 }
 
-/** The bytes are groups of three, and each is four characters. */
+/** The payload is padded to a multiple of three bytes, and three bytes take four characters. */
 function charsOf(bytes: ByteWriter): number {
   return (bytes.length / 3) * 4 + SEAL_CHARS
 }
 
-/** Null: malformed, altered, not canonical, or sealed for another cluster or key. */
+/** Returns null if the token is malformed, altered, not canonical, or sealed for another cluster or key. */
 export function openContext(token: string, bucket: string, key: string, sealer: Sealer): CausalContext | null {
   const end = token.length - SEAL_CHARS
   if (end < 4 || end % 4 !== 0 || token.length > CONTEXT_TOKEN_MAX) return null
   const payload = token.slice(0, end)
-  // The seal covers the payload's text, not its bytes: no other spelling of the same bytes passes.
+  // The seal covers the payload's text, not its bytes, so a different encoding of the same bytes is rejected.
   if (!sealer.verify(bucket, key, payload, token.slice(end))) return null
   const bytes = Buffer.from(payload, 'base64url')
-  // What is not in the alphabet is skipped by the decoder.
+  // The decoder skips characters outside the alphabet, which shortens its output.
   if (bytes.length * 4 !== end * 3) return null
   try {
     return decode(new ByteReader(bytes))
@@ -99,7 +104,7 @@ export function openContext(token: string, bucket: string, key: string, sealer: 
   }
 }
 
-/** Zeros follow until the bytes are groups of three, which are four characters each. */
+/** Pads with zeros to a multiple of three bytes, so that the base64url text needs no padding. */
 function encode(context: CausalContext): ByteWriter {
   const writer = new ByteWriter(64)
   writer.u8(FORMAT)
@@ -113,7 +118,7 @@ function encode(context: CausalContext): ByteWriter {
 function decode(reader: ByteReader): CausalContext | null {
   if (reader.u8() !== FORMAT) return null
   const timestamp = reader.varint()
-  // What is written under it gets a later stamp, which must be a number still.
+  // A write with this context gets a later timestamp, which must still be a safe integer.
   if (!Number.isSafeInteger(timestampAfter(timestamp))) return null
   const seen = DotSet.decode(reader)
   const tokenTombstones = decodeTokenTombstones(reader, seen.actors())
@@ -122,7 +127,7 @@ function decode(reader: ByteReader): CausalContext | null {
   return { seen, timestamp, tokenTombstones }
 }
 
-/** What a client knows that got both. */
+/** The context of a client that has received both `a` and `b`. */
 export function uniteContexts(a: CausalContext, b: CausalContext): CausalContext {
   return {
     seen: a.seen.union(b.seen),
@@ -131,7 +136,7 @@ export function uniteContexts(a: CausalContext, b: CausalContext): CausalContext
   }
 }
 
-/** Characters that `sealContext` would need; lets a coordinator refuse before it writes. */
+/** The length that `sealContext` would produce, so that a coordinator can reject a write before sending it. */
 export function contextTokenLength(context: CausalContext): number {
   return charsOf(encodeToFit(context))
 }

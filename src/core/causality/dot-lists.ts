@@ -1,5 +1,5 @@
-// The flat lists that a set of dots is made of: where they are built, what sets share of them, their bytes and their hash. For each life
-// its intervals end, in one list of bounds for all lives, where `ends` says. Knows nothing of what sets do with each other.
+// The flat arrays behind `DotSet`: scratch space, sharing, encoding and hashing. The intervals of all actors are in one
+// `bounds` array, and `ends[i]` is the offset at which the intervals of actor `i` end.
 
 import { type ByteReader, type ByteWriter, MalformedBytes } from '../bytes.ts'
 import type { WordHash } from '../word-hash.ts'
@@ -8,8 +8,8 @@ import { NONE_RETIRED } from './actor.ts'
 import type { ActorList } from './actor-list.ts'
 
 /**
- * Where results are built before their size is known: what is cut from it has its exact size, where an array that grows has room for
- * seventeen numbers and costs twice as much.
+ * Scratch space for results of unknown size. A slice of it has its exact size, whereas a growing array reserves space
+ * for seventeen numbers and costs twice as much.
  */
 export const built: { retired: Actor; readonly actors: Actor[]; readonly ends: number[]; readonly bounds: number[] } = {
   retired: NONE_RETIRED,
@@ -20,11 +20,11 @@ export const built: { retired: Actor; readonly actors: Actor[]; readonly ends: n
 
 export const NO_ENDS: readonly number[] = []
 
-/** With one interval for each life the ends are 2, 4, 6, … in all sets of so many lives: then one list is enough. */
+/** With one interval per actor, `ends` is always 2, 4, 6, …, so all such sets of one length share an array. */
 const evenEnds: (readonly number[])[] = []
 const EVEN_ENDS_MAX = 64
 
-/** The first `count` of these, which may go on to change; the last of them is the number of bounds. */
+/** Returns an immutable, possibly shared copy of the first `count` ends. `bounds` is the number of bounds. */
 export function sharedEnds(ends: readonly number[], count: number, bounds: number): readonly number[] {
   if (bounds !== 2 * count || count > EVEN_ENDS_MAX) return ends.slice(0, count)
   for (let size = evenEnds.length; size <= count; size++)
@@ -39,7 +39,7 @@ export function sameNumbers(a: readonly number[], b: readonly number[]): boolean
   return true
 }
 
-/** What is closed is told as a first life without intervals. */
+/** The retirement bound is encoded as a first actor with no intervals. */
 export function encodeLists(
   writer: ByteWriter,
   retired: Actor,
@@ -70,7 +70,7 @@ export function encodeLists(
   }
 }
 
-/** Into `built`; returns how many lives. */
+/** Decodes into `built` and returns the number of actors. */
 export function decodeLists(reader: ByteReader): number {
   const entries = reader.count(ACTOR_BYTES + 1)
   built.retired = NONE_RETIRED
@@ -79,11 +79,11 @@ export function decodeLists(reader: ByteReader): number {
   let last = 0
   for (let i = 0; i < entries; i++) {
     const actor = reader.actor()
-    if (actor <= previous) throw new MalformedBytes('lives out of order')
+    if (actor <= previous) throw new MalformedBytes('actors out of order')
     previous = actor
     const intervals = reader.count(2)
     if (intervals === 0) {
-      if (i > 0) throw new MalformedBytes('empty life')
+      if (i > 0) throw new MalformedBytes('actor without intervals')
       built.retired = actor
       continue
     }
@@ -117,14 +117,14 @@ export function hashLists(
   ends: readonly number[],
   bounds: readonly number[],
 ): void {
-  // No set has fewer than no lives.
+  // No set has a negative number of actors, so −1 is an unambiguous marker.
   if (retired !== NONE_RETIRED) {
     hash.add(-1, -1)
     hash.addActor(retired)
   }
   hash.add(actors.length, bounds.length)
   for (const actor of actors) hash.addActor(actor)
-  // With one interval each it is clear where those of a life end.
+  // With one interval per actor, the ends are implied.
   if (bounds.length !== 2 * actors.length) for (const end of ends) hash.add(end, 0)
   for (let i = 0; i < bounds.length; i += 2) hash.addNumbers(bounds[i] as number, bounds[i + 1] as number)
 }

@@ -1,5 +1,4 @@
-// A set of dots as bytes of its own: what requests and replies between nodes carry. Knows nothing of who sends them.
-// Invariant: decoding gives back an equal set, or throws.
+// Standalone encoding of a dot set, as carried by peer requests and replies.
 
 import { ByteReader, ByteWriter } from '../bytes.ts'
 import { DotSet } from './dot-set.ts'

@@ -1,7 +1,10 @@
-// A set of dots: partition clocks, contexts and pasts are all of this kind. For each life a list of intervals, so that a clock
-// without gaps costs one interval a life however many writes it covers (Gonçalves et al., DAIS 2015, "bitmapped version vectors").
-// Lives that are closed (core/membership/actor-epochs.ts) are one word for all of them: `retired`, up to which every life is covered whole.
-// Invariant: lives ascend, all are beyond `retired`, and none has an empty list, so equal sets are equal structures and equal bytes.
+// A set of dots, used for partition clocks, contexts and the past of a record. Each actor has a list of intervals, so a
+// clock without gaps costs one interval per actor however many writes it covers (Gonçalves et al., DAIS 2015,
+// "bitmapped version vectors"). Retired actors (`core/membership/actor-epochs.ts`) are represented by a single bound,
+// `retired`.
+//
+// Invariant: actors are sorted, greater than `retired`, and have at least one interval each. Equal sets therefore have
+// equal structure and equal encodings.
 
 import type { ByteReader, ByteWriter } from '../bytes.ts'
 import type { WordHash } from '../word-hash.ts'
@@ -12,21 +15,21 @@ import { NONE_RETIRED } from './actor.ts'
 import { type ActorList, NO_ACTORS, placeFrom, placeOf, sameActors, sharedActors } from './actor-list.ts'
 import { Span } from './span.ts'
 
-/** Bounds, from which on moving them in place is cheaper than a copy. */
+/** Above this number of bounds, inserting in place is cheaper than copying. */
 const MANY = 64
 
 /**
- * A few lives are the rule, and many sets live for one request: flat arrays cost a set three allocations where maps and lists of
- * their own cost a dozen, and a clone shares them until one of the two changes.
+ * Most sets have few actors and last for one request. Flat arrays need three allocations per set, where a map of lists
+ * would need a dozen. Clones share the arrays and copy on write.
  */
 export class DotSet {
   #actors: ActorList
-  /** Where the intervals of the life at the same place end in `#bounds`; they begin where those before end. Never changed in place. */
+  /** For each actor, the offset in `#bounds` at which its intervals end and the next actor's start. Never mutated. */
   #ends: readonly number[]
   #bounds: number[]
   /** See `retired`. */
   #retired: Actor
-  /** Whether `#bounds` is shared with no other set. */
+  /** Whether `#bounds` is unshared and may be modified in place. */
   #isOwn: boolean
 
   private constructor(actors: ActorList, ends: readonly number[], bounds: number[], retired: Actor, isOwn: boolean) {
@@ -41,7 +44,7 @@ export class DotSet {
     return new DotSet(NO_ACTORS, NO_ENDS, [], NONE_RETIRED, true)
   }
 
-  /** Every dot of every life up to this one. */
+  /** The set of all dots of all actors up to and including `last`. */
   static retiredUpTo(last: Actor): DotSet {
     return new DotSet(NO_ACTORS, NO_ENDS, [], last, true)
   }
@@ -56,23 +59,23 @@ export class DotSet {
     return this.#actors.length === 0 && this.#retired === NONE_RETIRED
   }
 
-  /** Every life up to this one, in order, is in the set with all its dots; '' where that is said of none. */
+  /** The set contains every dot of every actor up to this bound; '' if no actor is retired. */
   get retired(): Actor {
     return this.#retired
   }
 
-  /** Without the lives that are closed. */
+  /** A copy without the retired actors. */
   open(): DotSet {
     if (this.#retired === NONE_RETIRED) return this
     return new DotSet(this.#actors, this.#ends, this.#bounds.slice(), NONE_RETIRED, true)
   }
 
-  /** Number of lives (not of dots), without those that are closed. */
+  /** Number of actors, excluding retired ones. */
   get actorCount(): number {
     return this.#actors.length
   }
 
-  /** Number of intervals over all lives; what a clock costs. */
+  /** Number of intervals across all actors, which determines the size of a clock. */
   get intervalCount(): number {
     return this.#bounds.length / 2
   }
@@ -120,7 +123,7 @@ export class DotSet {
     return true
   }
 
-  /** An interval of one dot. */
+  /** Inserts an interval that contains a single dot. */
   #insert(at: number, where: number, counter: number): void {
     const bounds = this.#bounds
     if (this.#isOwn && bounds.length > MANY) {
@@ -148,7 +151,7 @@ export class DotSet {
     this.#isOwn = true
   }
 
-  /** Takes the place of this set; nobody else uses it. */
+  /** Takes over the contents of `other`, which must not be used elsewhere. */
   #become(other: DotSet): void {
     this.#actors = other.#actors
     this.#ends = other.#ends
@@ -164,7 +167,7 @@ export class DotSet {
     return true
   }
 
-  /** Takes one dot out in place, unless its life is closed; returns whether it was there. */
+  /** Removes a dot in place, unless its actor is retired. Returns whether the set contained it. */
   remove(dot: Dot): boolean {
     if (!this.has(dot)) return false
     this.#become(this.subtract(DotSet.of(dot)))
@@ -204,15 +207,15 @@ export class DotSet {
     return DotSet.#built(count, last, retired)
   }
 
-  /** What stands in `built`. */
+  /** Creates a set from the scratch space `built`. */
   static #built(count: number, last: number, retired: Actor): DotSet {
     const actors = sharedActors(built.actors, count)
     return new DotSet(actors, sharedEnds(built.ends, count, last), built.bounds.slice(0, last), retired, true)
   }
 
   /**
-   * this ∖ other. Of closed lives nobody knows the dots: where this set has more of them closed than `other`, all of them stay, also
-   * those that `other` has closed or names.
+   * Returns this ∖ other. The individual dots of retired actors are unknown, so if this set has the higher retirement
+   * bound, the result keeps the whole bound, including dots that `other` contains.
    */
   subtract(other: DotSet): DotSet {
     let count = 0
@@ -249,7 +252,7 @@ export class DotSet {
   }
 
   intersect(other: DotSet): DotSet {
-    // Exact this way round: what is taken away has no closed lives.
+    // This operand order gives an exact result, because the inner difference has no retired actors.
     const [less, more] = this.#retired <= other.#retired ? [this, other] : [other, this]
     return less.subtract(less.subtract(more))
   }
@@ -270,7 +273,7 @@ export class DotSet {
     return true
   }
 
-  /** Whether it is within `other` and the one dot: the same as asking a copy of `other` with the dot added, without the copy. */
+  /** Whether this set is a subset of `other` ∪ {dot}, without copying `other`. */
   isSubsetWith(other: DotSet, dot: Dot): boolean {
     const { counter } = dot
     if (this.#retired > other.#retired) return false
@@ -306,7 +309,7 @@ export class DotSet {
     )
   }
 
-  /** {(l, c) in this : c ≤ span[l], or l closed}: a partition clock seen through the lives that wrote one key. */
+  /** {(a, c) in this : c ≤ span[a], or a is retired}: a partition clock restricted to the actors that wrote one key. */
   clip(span: Span): DotSet {
     let count = 0
     let last = 0
@@ -327,25 +330,25 @@ export class DotSet {
     return DotSet.#built(count, last, this.#retired)
   }
 
-  /** The highest counter of each life that is not closed. */
+  /** The highest counter of each actor that is not retired. */
   tops(): Span {
     const tops = this.#ends.slice()
     for (let i = 0; i < tops.length; i++) tops[i] = this.#bounds[(tops[i] as number) - 1] as number
     return new Span(this.#actors, tops)
   }
 
-  /** In order, without those that are closed. */
+  /** The actors in ascending order, excluding retired ones. */
   actors(): ActorList {
     return this.#actors
   }
 
-  /** The intervals of one life, flat; empty when the life is not in the set. */
+  /** The intervals of one actor as a flat list; empty if the actor is not in the set. */
   of(actor: Actor): readonly number[] {
     const at = placeOf(this.#actors, actor)
     return at < 0 ? [] : this.#bounds.slice(this.#start(at), this.#ends[at])
   }
 
-  /** Every dot, in order, but for those of closed lives. For tests and small sets only. */
+  /** Every dot in order, excluding those of retired actors. For tests and small sets only. */
   dots(): Dot[] {
     const dots: Dot[] = []
     for (const actor of this.#actors) {
@@ -358,7 +361,7 @@ export class DotSet {
     return dots
   }
 
-  /** Canonical: lives ascending; intervals as (gap before, length − 1) so that a base costs two small varints. */
+  /** Canonical: actors ascend, and an interval is (gap before, length − 1), so a gapless actor costs two varints. */
   encode(writer: ByteWriter): void {
     encodeLists(writer, this.#retired, this.#actors, this.#ends, this.#bounds)
   }
@@ -368,12 +371,12 @@ export class DotSet {
     return DotSet.#built(count, count === 0 ? 0 : (built.ends[count - 1] as number), built.retired)
   }
 
-  /** Equal sets, and but for collisions only those, leave equal hashes. */
+  /** Equal sets hash equally; different sets hash differently, barring collisions. */
   hashInto(hash: WordHash): void {
     hashLists(hash, this.#retired, this.#actors, this.#ends, this.#bounds)
   }
 
-  /** For traces and messages: `≤00012:all a1b2:1-7,9`. Of a life its end: all of an era begin alike. */
+  /** For traces and messages: `≤00012:all a1b2:1-7,9`. Shows an actor's last digits, since the first are its epoch. */
   toString(): string {
     const parts: string[] = this.#retired === NONE_RETIRED ? [] : [`≤${this.#retired.slice(0, 5)}:all`]
     for (const actor of this.#actors) {
@@ -391,7 +394,7 @@ function laterOf(a: Actor, b: Actor): Actor {
   return a > b ? a : b
 }
 
-/** Where the lives begin that are later than this one. */
+/** The index of the first actor greater than `retired`. */
 function beyond(actors: ActorList, retired: Actor): number {
   if (retired === NONE_RETIRED) return 0
   const at = placeOf(actors, retired)

@@ -1,5 +1,5 @@
-// The name of one write: (life, counter). A life is one run of one node's process; its counters count that node's writes to one
-// (partition, n). Knows nothing of values. Invariant: a dot names one (key, value) for ever, because lives are never resumed.
+// A dot identifies one write as (actor, counter). An actor belongs to one run of one node, and its counter numbers that
+// node's writes to one (partition, n). Actors are never resumed, so a dot always names the same key and value.
 
 /** 8 bytes as 16 lower-case hex digits; new at every start of a node (actor.ts). */
 export type Actor = string
@@ -16,7 +16,7 @@ export function sameDot(a: Dot, b: Dot): boolean {
   return a.counter === b.counter && a.actor === b.actor
 }
 
-/** A total order without causal meaning: (life, counter). It makes every replica list siblings alike. */
+/** A total order by (actor, counter). It has no causal meaning, but makes all replicas list siblings alike. */
 export function compareDots(a: Dot, b: Dot): number {
   return a.actor < b.actor ? -1 : a.actor > b.actor ? 1 : a.counter - b.counter
 }

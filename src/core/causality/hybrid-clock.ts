@@ -1,12 +1,13 @@
-// Hybrid logical time (Kulkarni et al., OPODIS 2014) in one integer: never before the wall clock, never before any time heard of,
-// and strictly increasing at each event. It decides last-writer-wins order and expiry. `now` is an argument; nothing here reads a clock.
+// A hybrid logical clock (HLC; Kulkarni et al., OPODIS 2014) in one integer. It is never behind the wall clock or any
+// timestamp that it has accepted, and it increases with every event. It decides last-writer-wins order and expiry.
+// Callers pass in the wall time.
 
 /** Units of 1/1024 ms since the epoch: the fraction is the logical part. A safe integer until the year 2248. */
 export type HybridTime = number
 
 const UNITS_PER_MS = 1024
 
-/** How far apart the clocks of a cluster may be, unless its settings say otherwise. */
+/** The default bound on clock skew within a cluster. */
 export const CLOCK_BOUND_MS = 500
 
 export function hybridFromMs(ms: number): HybridTime {
@@ -18,7 +19,7 @@ export function msFromHybrid(time: HybridTime): number {
   return Math.floor(time / UNITS_PER_MS)
 }
 
-/** The earliest timestamp of a write that follows `time`. It leaves room for `expiryTimestampOf`. */
+/** The earliest timestamp of a write that follows `time`. It leaves a gap for `expiryTimestampOf`. */
 export function timestampAfter(time: HybridTime): HybridTime {
   return time + 2
 }
@@ -42,8 +43,9 @@ export class HybridClock {
   }
 
   /**
-   * The time of a new event: later than all before it, and than `after`, a time that a client's context names. One that is more than
-   * `boundMs` ahead of the wall clock orders this event alone: a client must not drag the clock along.
+   * Returns the timestamp of a new event: later than all earlier events and than `after`, the timestamp of a client's
+   * context. A result more than `boundMs` ahead of the wall clock applies to this event only, so a client cannot drag
+   * the clock forward.
    */
   tick(wallMs: number, after: HybridTime = 0, boundMs: number = CLOCK_BOUND_MS): HybridTime {
     this.#followStep(wallMs)
@@ -53,7 +55,7 @@ export class HybridClock {
     return time
   }
 
-  /** The time now, without an event. */
+  /** Returns the current time without recording an event. */
   read(wallMs: number): HybridTime {
     this.#followStep(wallMs)
     this.#last = Math.max(hybridFromMs(wallMs), this.#last)
@@ -61,8 +63,8 @@ export class HybridClock {
   }
 
   /**
-   * Takes over a time heard from a peer. One that is more than `boundMs` ahead of the own wall clock is not taken
-   * (a runaway clock must not drag the cluster along); returns whether it was.
+   * Advances to a timestamp received from a peer, and returns whether it was accepted. A timestamp more than `boundMs`
+   * ahead of the local wall clock is rejected, so a runaway clock cannot drag the cluster forward.
    */
   observe(time: HybridTime, wallMs: number, boundMs: number): boolean {
     if (time > hybridFromMs(wallMs + boundMs)) return false

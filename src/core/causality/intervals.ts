@@ -1,11 +1,12 @@
-// Sets of positive integers as flat lists of closed intervals [lo0, hi0, lo1, hi1, …]: sorted, disjoint, never adjacent. A list is a
-// range of an array, told by where it starts and ends, since a set of dots keeps those of all its lives in one. The first interval of a
-// healthy clock starts at 1 (the "base"); what is missing before the last hi are its exceptions. Pure: results are written
-// into `into` from `at` on, and where they end is returned; nothing is read or kept behind that.
+// Sets of positive integers as flat lists of closed intervals [lo0, hi0, lo1, hi1, …] that are sorted, disjoint and
+// never adjacent. A list is passed as an array with start and end offsets, because a dot set keeps the intervals of all
+// its actors in one array.
+//
+// The `append` functions write their result into `into` from offset `at`, and return the offset at which it ends.
 
 export type Bounds = readonly number[]
 
-/** Where the first interval lies whose hi is ≥ `value`; `end` when there is none. */
+/** The offset of the first interval with hi ≥ `value`, or `end` if there is none. */
 export function locate(list: Bounds, start: number, end: number, value: number): number {
   let low = 0
   let high = (end - start) >> 1
@@ -22,7 +23,7 @@ export function contains(list: Bounds, start: number, end: number, value: number
   return at < end && (list[at] as number) <= value
 }
 
-/** Whether every value from `lo` to `hi` is in the list; nothing is where lo > hi. */
+/** Whether the list contains every value from `lo` to `hi`; true for an empty range. */
 export function covers(list: Bounds, start: number, end: number, lo: number, hi: number): boolean {
   if (lo > hi) return true
   const at = locate(list, start, end, lo)

@@ -1,5 +1,5 @@
-// A short name for a view, so that replicas that agree need not send it. Two views are equal in digest iff (but for hash collisions)
-// they hold the same dots and dead tags and have seen the same.
+// A digest of a key state, so that replicas that agree need not send the state. Barring hash collisions, two digests
+// are equal iff the states have the same versions, token tombstones and seen dots.
 
 import { hash64, hexOf } from '../hash64.ts'
 import { WordHash } from '../word-hash.ts'
@@ -10,7 +10,7 @@ import type { KeyState } from './key-state.ts'
 
 export const NOTHING_DIGEST = 'none'
 
-/** 16 hex digits, or `NOTHING_DIGEST` where nothing is known of the key. */
+/** Returns 16 hex digits, or `NOTHING_DIGEST` if the key is unknown. */
 export function keyStateDigest(keyState: KeyState | null): string {
   if (keyState === null) return NOTHING_DIGEST
   const hash = new WordHash()
@@ -28,15 +28,17 @@ export function keyStateDigest(keyState: KeyState | null): string {
   return hexOf(hash.finish())
 }
 
-/** The entity tag of a set of live versions, equal on all nodes: the name of one, the hash (16 hex digits) of several names. */
+/** The ETag of a set of live versions, equal on all nodes: the dot of a single version, or a hash of several dots. */
 export function entityTag(versions: readonly Version[]): string {
   const [first] = versions
-  // No hash is shorter than the name of one, and the README's walk shows it.
+  // A single dot is short enough as it is, and the documentation shows it in this form.
   if (first !== undefined && versions.length === 1) return formatDot(first.dot)
   return hexOf(hash64(versions.map((version) => formatDot(version.dot)).join()))
 }
 
-/** Whether two views hold the same versions and dead tags; what they have seen may differ by gaps that do not matter to a client. */
+/**
+ * Whether two key states have the same versions and token tombstones. Ignores `seen`, whose gaps may differ harmlessly.
+ */
 export function sameVersions(a: KeyState, b: KeyState): boolean {
   return (
     a.versions.length === b.versions.length &&

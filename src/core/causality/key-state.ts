@@ -1,7 +1,9 @@
-// A view is what somebody knows of one key: the versions it holds and every dot it has seen, themselves included. It is the only
-// thing that travels between replicas, always whole: one sibling sent with the whole `seen` would make the receiver drop the others.
-// Invariant: `seen`, restricted to the key's own dots, is causally closed and contains the dots of `versions`, which are its maxima.
-// The union of such sets keeps the invariant; every rule of merging below is that union.
+// A key state is what a node knows about one key: the versions that it holds and every dot that it has seen, including
+// the dots of those versions. Replicas always exchange it whole, because one sibling sent with the full `seen` would
+// make the receiver drop the other siblings.
+//
+// Invariant: `seen`, restricted to the key's own dots, is causally closed, and the dots of `versions` are its maxima.
+// The union of two such sets preserves this, and every merge rule below is that union.
 
 import { ByteReader, ByteWriter, MalformedBytes, type Split } from '../bytes.ts'
 import {
@@ -16,14 +18,14 @@ import { compareDots, type Actor, sameDot } from './dot.ts'
 import { DotSet } from './dot-set.ts'
 import { compareByTimestamp, decodeVersion, encodeVersion, type Version } from './version.ts'
 
-/** How concurrent versions meet: kept side by side, or the greatest (stamp, dot) wins. Fixed for each bucket. */
+/** A bucket's conflict resolution: keep concurrent versions as siblings, or let the greatest (timestamp, dot) win. */
 export type Conflict = 'siblings' | 'lww'
 
 export interface KeyState {
   /** In dot order. */
   readonly versions: readonly Version[]
   readonly seen: DotSet
-  /** In order of id, then dot. */
+  /** Sorted by id, then dot. */
   readonly tokenTombstones: readonly TokenTombstone[]
 }
 
@@ -34,19 +36,20 @@ export interface Knowledge {
 
 export const EMPTY_KEY_STATE: KeyState = { versions: [], seen: DotSet.empty(), tokenTombstones: [] }
 
-/** What is left of two sets of versions when each side's knowledge is applied to the other. */
+/** The result of applying each side's seen dots to the other side's versions. */
 export interface MergeResult {
   /** Survivors, in dot order. */
   readonly versions: readonly Version[]
-  /** Those of `mine` and of `theirs` that did not survive because they are superseded. */
+  /** The versions of either side that were superseded. */
   readonly superseded: readonly Version[]
   readonly tokenTombstones: readonly TokenTombstone[]
 }
 
 /**
- * The one merge rule. A version survives when both sides hold it or the other side has not seen it.
- * `siblings`: versions whose tag is dead leave too. `lww`: of the two sides' versions the greatest (stamp, dot) survives where both
- * hold one; stamps extend causality (a new stamp is later than any that its context saw), so this never contradicts it.
+ * The merge rule: a version survives if both sides hold it or the other side has not seen it.
+ * - `siblings`: duplicate attempts that a token tombstone makes obsolete are removed too.
+ * - `lww`: if both sides hold a version, the greatest (timestamp, dot) survives. This never contradicts causality,
+ *   because a new timestamp is later than any in the write's context.
  */
 export function mergeVersions(
   mine: readonly Version[],
@@ -81,10 +84,10 @@ export function mergeVersions(
 
 const NONE: readonly Version[] = []
 
-/** Up to so many, looking at one after the other is faster than halving. */
+/** Up to this length, a linear scan is faster than a binary search. */
 const FEW = 16
 
-/** `versions` are in dot order. */
+/** `versions` must be in dot order. */
 export function holds(versions: readonly Version[], dot: Version['dot']): boolean {
   if (versions.length <= FEW) {
     for (const version of versions) if (sameDot(version.dot, dot)) return true
@@ -115,12 +118,12 @@ function mergeLastWriterWins(
   else if (mine.length > 0) versions = mine.filter((v) => !theirsKnow.has(v.dot))
   else versions = theirs.filter((v) => !mineKnows.has(v.dot))
   const superseded = all.filter((v) => !holds(versions, v.dot))
-  // They tell a retry what became of its write. Nothing dies of them: with the greatest stamp as the other rule there would be a cycle.
+  // Here token tombstones only answer retries. Letting them remove versions could form a cycle with timestamp order.
   const dead = uniteTokenTombstones(tokenTombstones.mine, tokenTombstones.theirs)
   return { versions, superseded, tokenTombstones: uniteTokenTombstones(dead, tokenTombstonesOf(superseded, false)) }
 }
 
-/** The union of two views. Commutative, associative, idempotent. */
+/** The union of two key states. Commutative, associative and idempotent. */
 export function mergeKeyStates(a: KeyState, b: KeyState, conflict: Conflict): KeyState {
   const { versions, tokenTombstones } = mergeVersions(
     a.versions,
@@ -133,7 +136,7 @@ export function mergeKeyStates(a: KeyState, b: KeyState, conflict: Conflict): Ke
   return { versions, seen: a.seen.union(b.seen), tokenTombstones }
 }
 
-/** What a client's write says: this version, and that it supersedes all that its context saw. */
+/** The key state of a client's write: the new version, which supersedes everything in its context. */
 export function writeKeyState(
   version: Version,
   context: DotSet,
@@ -144,17 +147,17 @@ export function writeKeyState(
   return { versions: [version], seen, tokenTombstones: supersededTokens }
 }
 
-// ── bytes: seen | dead tags | versions; a version's life is an index into the lives of `seen`, if it is not closed ────────────────────────────────────
+// ── Encoding: seen | token tombstones | versions. Versions index into the actors of `seen`, unless retired. ──
 
 const scratch = new ByteWriter()
 
-/** In one piece. */
+/** Encodes into one contiguous buffer. */
 export function encodeKeyState(keyState: KeyState): Buffer {
   write(keyState)
   return scratch.take()
 }
 
-/** The same; a large value that it ends with stays where it is, and must not change any more. */
+/** Like `encodeKeyState`, but a large final value is referenced instead of copied and must not change afterwards. */
 export function splitKeyState(keyState: KeyState): Buffer | Split {
   write(keyState)
   return scratch.takeSplit()
@@ -175,7 +178,7 @@ export function decodeKeyState(bytes: Uint8Array | Split): KeyState {
   const tokenTombstones = decodeTokenTombstones(reader, seen.actors())
   const versions = decodeVersions(reader, seen.actors(), seen.retired)
   reader.end()
-  for (const { dot } of versions) if (!seen.has(dot)) throw new MalformedBytes('a version outside what was seen')
+  for (const { dot } of versions) if (!seen.has(dot)) throw new MalformedBytes('version is not among the seen dots')
   return { versions, seen, tokenTombstones }
 }
 

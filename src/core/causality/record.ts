@@ -1,7 +1,11 @@
-// One key at one home replica, beside the partition clock K. A record keeps only what K does not say: the versions S, the part of the
-// past that K lacks, and the span (life → highest counter of this key's history) that clips K to this key's context.
-// Knows nothing of disks or peers. Invariant, at a home: dots(S) ⊆ K; past ∩ K = ∅ (kept lazily: K only grows, so what it came to
-// cover is taken out whenever the record is touched); what the key knows is H = K ∪ past ∪ dots(S).
+// A record is one key as a primary replica stores it, next to the partition clock K. It keeps only what K does not
+// already say:
+// - S, the versions;
+// - the past, the dots of the key's history that K lacks;
+// - the span (actor → highest counter in the key's history), which clips K to this key's context.
+//
+// Invariants: dots(S) ⊆ K, and past ∩ K = ∅. The second is restored lazily, whenever the record is touched, since K
+// only grows. The dots known for the key are H = K ∪ past ∪ dots(S).
 
 import { ByteReader, ByteWriter, MalformedBytes, Split } from '../bytes.ts'
 import { sameDot, type Dot, type Actor, ACTOR_BYTES } from './dot.ts'
@@ -28,19 +32,19 @@ export interface KeyRecord {
   /** In dot order. */
   readonly versions: readonly Version[]
   readonly past: DotSet
-  /** Null when stripped: then the span is that of the versions' own dots. */
+  /** Null if the record is stripped. The span is then that of the versions' own dots. */
   readonly span: Span | null
   readonly tokenTombstones: readonly TokenTombstone[]
 }
 
-// Shared, since records are never changed.
+// Records are immutable, so they can share these.
 const NO_DOTS: DotSet = DotSet.empty()
 const NO_TOKEN_TOMBSTONES: readonly TokenTombstone[] = []
 const NO_VERSIONS: readonly Version[] = []
 
 export const EMPTY_RECORD: KeyRecord = { versions: [], past: NO_DOTS, span: null, tokenTombstones: NO_TOKEN_TOMBSTONES }
 
-/** A stripped record with nothing in it: no reason to keep it. */
+/** Whether the record holds nothing and can be deleted. */
 export function isEmptyRecord(record: KeyRecord): boolean {
   return record.versions.length === 0 && record.past.isEmpty && record.tokenTombstones.length === 0
 }
@@ -55,12 +59,12 @@ function versionSpan(versions: readonly Version[]): Span {
   return new Span([first.dot.actor], [first.dot.counter])
 }
 
-/** The part of its context that a record leaves to the clock to say. */
+/** The part of a record's context that comes from the partition clock. */
 export function leftToClock(record: KeyRecord, clock: DotSet): DotSet {
   return clock.clip(spanOf(record))
 }
 
-/** ctx(key) = {(l, c) ∈ K ∪ past : c ≤ span[l]} ∪ past ∪ dots(S). */
+/** ctx(key) = {(a, c) ∈ K ∪ past : c ≤ span[a]} ∪ past ∪ dots(S). */
 export function contextOf(record: KeyRecord, clock: DotSet): DotSet {
   const context = leftToClock(record, clock)
   if (!record.past.isEmpty) context.addAll(record.past)
@@ -72,7 +76,7 @@ export function keyStateOf(record: KeyRecord, clock: DotSet): KeyState {
   return { versions: record.versions, seen: contextOf(record, clock), tokenTombstones: record.tokenTombstones }
 }
 
-/** Whether the replica knows the dot for this key: it holds it, or what superseded it, or it was collected on proof. */
+/** Whether the replica has seen the dot for this key: the version is held, superseded or purged. */
 export function knows(record: KeyRecord, clock: DotSet, dot: Dot): boolean {
   return clock.has(dot) || record.past.has(dot) || holds(record.versions, dot)
 }
@@ -80,18 +84,19 @@ export function knows(record: KeyRecord, clock: DotSet, dot: Dot): boolean {
 export interface Merged {
   /** Null when nothing is left to keep. */
   readonly record: KeyRecord | null
-  /** Dots for the clock, to be persisted with the record: those of the arriving versions, and never the whole `seen` of the view. */
+  /** Dots to add to the clock and persist with the record: those of the arriving versions, never the whole `seen`. */
   readonly received: readonly Dot[]
-  /** Of the arriving versions: something new was taken in. False: every one was known before. */
+  /** Whether any arriving version was new to this replica. */
   readonly stored: boolean
-  /** Arriving versions that are not in the result: superseded here before they came. */
+  /** Arriving versions that are not in the result because they were already superseded here. */
   readonly refused: readonly Dot[]
   readonly changed: boolean
 }
 
 /**
- * Merges a view into a home's record. `clock` is K before the merge and is not changed: the caller adds `received` in the same log entry.
- * `alsoSuperseded` is the sender's partition clock in a full exchange: what it covers and the view does not hold was superseded there.
+ * Merges a key state into a replica's record. `clock` is K before the merge and is not modified: the caller adds
+ * `received` to it in the same WAL entry. In a full anti-entropy sync, `alsoSuperseded` is the sender's partition
+ * clock: a version that it covers and that the key state does not hold was superseded at the sender.
  */
 export function mergeIntoRecord(
   record: KeyRecord | undefined,
@@ -106,9 +111,12 @@ export function mergeIntoRecord(
 }
 
 /**
- * The steady state, in which one new version supersedes the one that is held (or comes first), and no tags are about; null for anything
- * else. Equal to `mergeAny`: the arriving version is not known here, so it survives (in `lww` as the greater one); the held one is seen
- * there, so it does not; no tag can die; a version remains and a dot was received, so the record is kept and changed.
+ * Fast path for the common case: one new version creates the key or supersedes its only version, and no idempotency
+ * tokens are involved. Returns null in every other case.
+ *
+ * The result equals that of `mergeAny`. The arriving version is unknown here, so it survives (in `lww`, as the greater
+ * one). The sender has seen the held version, so that one does not. No token tombstone arises. A version remains and a
+ * dot was received, so the record is kept and has changed.
  */
 export function mergeOverwrite(mine: KeyRecord, clock: DotSet, keyState: KeyState, conflict: Conflict): Merged | null {
   const [version] = keyState.versions
@@ -129,7 +137,7 @@ export function mergeOverwrite(mine: KeyRecord, clock: DotSet, keyState: KeyStat
 
 const NO_REFUSED: readonly Dot[] = []
 
-/** The rule itself. */
+/** The general merge, which handles every case. */
 export function mergeAny(
   record: KeyRecord | undefined,
   clock: DotSet,
@@ -143,8 +151,9 @@ export function mergeAny(
     ? { has: (dot: Dot): boolean => keyState.seen.has(dot) || alsoSuperseded.has(dot) }
     : keyState.seen
   const tombstones = { mine: mine.tokenTombstones, theirs: keyState.tokenTombstones }
-  // What was superseded here within a tag's window has left its dead tag in the record. Where there is none, what the clock covers is old,
-  // or the record was lost: the clock's word is taken for this copy, but no dead tag and no stub may carry it to the others.
+  // A version superseded here within the idempotency window has left a token tombstone in the record. Without a record,
+  // a version that the clock covers is either old or its record was lost. Trust the clock for this replica, but create
+  // no token tombstone or stub record that would spread the decision to other replicas.
   const isOld = ({ dot }: Version): boolean => mineKnows.has(dot) && !holds(mine.versions, dot)
   if (record === undefined && keyState.versions.length > 0 && keyState.versions.every(isOld))
     return refusedAll(keyState)
@@ -152,8 +161,9 @@ export function mergeAny(
   let surviving = mine.versions
   if (record === undefined || conflict === 'lww') arriving = arriving.filter((version) => !isOld(version))
   const isStale = conflict === 'lww' && arriving.length === 0 && keyState.versions.length > 0
-  // In `lww` the timestamp decides only among versions that neither side has dropped: a dropped one lost to a greater one, which may
-  // have been purged since. If each side has dropped what the other holds, both keep theirs until `Replica.settle` picks one.
+  // In `lww` the timestamp decides only among versions that neither side has dropped: a dropped one lost to a greater
+  // one, which may have been purged since. If each side has dropped what the other holds, both keep theirs until
+  // `Replica.reconcile` picks one.
   if (alsoSuperseded && conflict === 'lww' && !isStale)
     surviving = surviving.filter(({ dot }) => !alsoSuperseded.has(dot) || holds(keyState.versions, dot))
   const { versions, tokenTombstones } = isStale
@@ -185,10 +195,10 @@ function refusedAll({ versions }: KeyState): Merged {
   return { record: null, received: [], stored: false, refused: versions.map(({ dot }) => dot), changed: false }
 }
 
-/** (past ∪ seen) ∖ K, where K has what is received with this merge. */
+/** (past ∪ seen) ∖ K, where K includes the dots received in this merge. */
 function pastAfter(past: DotSet, seen: DotSet, clock: DotSet, received: readonly Dot[]): DotSet {
   const [dot] = received
-  // What a context names has nearly always come here before.
+  // The dots of a context have nearly always reached this replica already.
   if (past.isEmpty && dot !== undefined && seen.isSubsetWith(clock, dot)) return NO_DOTS
   const rest = seen.subtract(clock)
   if (!past.isEmpty) rest.addAll(past.subtract(clock))
@@ -196,7 +206,7 @@ function pastAfter(past: DotSet, seen: DotSet, clock: DotSet, received: readonly
   return rest
 }
 
-/** Null where the span says no more than the versions themselves, as it is for a key that one life overwrites again and again. */
+/** Returns null if the versions' own dots imply the span, as when one actor overwrites a key repeatedly. */
 function spanAfter(mine: KeyRecord, seen: DotSet, versions: readonly Version[], clock: DotSet): Span | null {
   const span = spanOf(mine).raised(seen.tops()).beyond(clock.retired)
   for (let i = 0; i < span.actors.length; i++) {
@@ -222,11 +232,15 @@ function sameRecord(a: KeyRecord | undefined, b: KeyRecord | null): boolean {
 }
 
 /**
- * Shrinks a record to what is still needed: the span to the versions' own dots once every home's reported clock (`stable`, their
- * intersection) has the whole context, and the past to what the own clock lacks. Returns the same object when nothing shrinks, null
- * when nothing is left. `forgetTokensBeforeMs`: earlier dead tags, in a record that is stable, are forgotten.
- * That every home has the versions alone is not enough: what a version with a dead tag, or the loser of last-writer-wins, had
- * superseded is in the context, and in the past of no version that is still held.
+ * Drops causal metadata that is no longer needed. Returns the same object if nothing changes, and null if nothing is
+ * left.
+ * - The past shrinks to the dots that the local clock lacks.
+ * - The span is dropped once `stable`, the intersection of the clocks that all primary replicas reported, covers the
+ *   whole context.
+ * - A stable record also drops token tombstones older than `forgetTokensBeforeMs`.
+ *
+ * It is not enough that every replica has the versions. The dots that a duplicate attempt or a last-writer-wins loser
+ * superseded are in the context, but not in the history of any remaining version.
  */
 export function strip(
   record: KeyRecord,
@@ -248,7 +262,9 @@ export function strip(
   return isEmptyRecord(next) ? null : next
 }
 
-/** Undoes stripping before a clock is given up after damage: the record again says by itself all that it had seen. */
+/**
+ * Undoes `strip` before the clock is discarded after corruption, so that the record alone lists all that it has seen.
+ */
 export function unstrip(record: KeyRecord, clock: DotSet): KeyRecord {
   const context = contextOf(record, clock)
   const past = context.subtract(DotSet.of(...record.versions.map((v) => v.dot)))
@@ -256,10 +272,12 @@ export function unstrip(record: KeyRecord, clock: DotSet): KeyRecord {
 }
 
 /**
- * Takes out versions that `isSpent` names (deletions; expired ones whose time is past) when every home has reported a clock that
- * covers the record's whole context (`stable`): then no copy of what they superseded can arrive as news anywhere. Another attempt of an
- * idempotent write can: its tag stays behind, dead.
- * Returns the same object when there is nothing to collect.
+ * Tombstone GC. Removes the versions that `isSpent` selects (tombstones and long-expired versions) once `stable`, the
+ * intersection of the primary replicas' clocks, covers the record's whole context. From then on no replica can mistake
+ * a superseded version for a new one. A duplicate attempt has its own dot and can still arrive, so a token tombstone
+ * stays behind.
+ *
+ * Returns the same object if there is nothing to purge.
  */
 export function purge(
   record: KeyRecord,
@@ -267,7 +285,7 @@ export function purge(
   stable: DotSet,
   isSpent: (version: Version) => boolean,
 ): KeyRecord | null {
-  // Attempts of one write go together: the tag of the first to go would kill the others before their time.
+  // Purge the attempts of one write together; otherwise the first token tombstone would remove the others too early.
   const spent = writesOf(record.versions).flatMap(({ write, attempts }) => (isSpent(write) ? attempts : NO_VERSIONS))
   if (spent.length === 0) return record
   if (!record.past.subtract(clock).isEmpty) return record
@@ -282,7 +300,7 @@ export function purge(
   return isEmptyRecord(next) ? null : next
 }
 
-// ── bytes: of a steady record as steady-record.ts says; of any other: flags | lives | [span] | [past] | [dead tags] | versions ───────────────────────────────────────────────────────────────
+// ── Encoding: flags | actors | [span] | [past] | [token tombstones] | versions. See also steady-record.ts. ──
 
 const SPAN = 1
 const PAST = 2
@@ -290,13 +308,13 @@ const TOKEN_TOMBSTONES = 4
 
 const scratch = new ByteWriter()
 
-/** The form on disk, in one piece. */
+/** Encodes the on-disk form into one contiguous buffer. */
 export function encodeRecord(record: KeyRecord): Buffer {
   write(record)
   return scratch.take()
 }
 
-/** The same; a large value that it ends with stays where it is, and must not change any more. */
+/** Like `encodeRecord`, but a large final value is referenced instead of copied and must not change afterwards. */
 export function splitRecord(record: KeyRecord): Buffer | Split {
   write(record)
   return scratch.takeSplit()
@@ -322,7 +340,7 @@ function write(record: KeyRecord): void {
   encodeVersions(writer, versions, actors, NONE_RETIRED)
 }
 
-/** The table that versions and span refer to: every life of the versions and of the span, in order. */
+/** The record's actor table: every actor of the versions and the span, sorted. */
 function actorsOf({ versions, span }: KeyRecord): ActorList {
   const [first] = versions
   if (first && versions.length === 1 && span === null) return [first.dot.actor]
@@ -347,7 +365,7 @@ export function decodeRecord(bytes: Uint8Array | Split): KeyRecord {
   const count = reader.count(ACTOR_BYTES)
   for (let i = 0; i < count; i++) {
     const actor = reader.actor()
-    if (i > 0 && actor <= (decodedActors[i - 1] as Actor)) throw new MalformedBytes('lives out of order')
+    if (i > 0 && actor <= (decodedActors[i - 1] as Actor)) throw new MalformedBytes('actors out of order')
     decodedActors[i] = actor
   }
   const actors = sharedActors(decodedActors, count)
@@ -359,7 +377,7 @@ export function decodeRecord(bytes: Uint8Array | Split): KeyRecord {
   return { versions, past, span, tokenTombstones }
 }
 
-/** The dot of the one version of a steady record; null where the bytes have another form, or none. */
+/** The dot of a steady record's only version; null if the bytes are not a steady record. */
 export function ownDotOf(bytes: Uint8Array | Split): Dot | null {
   if (!looksSteady(bytes instanceof Split ? bytes.head : bytes)) return null
   const reader = new ByteReader(bytes)
@@ -367,7 +385,7 @@ export function ownDotOf(bytes: Uint8Array | Split): Dot | null {
   return decodeDot(reader)
 }
 
-/** A counter for each life of the table; 0 where the life is in the table for a version only. */
+/** Reads one counter per actor in the table. 0 marks an actor that only a version refers to. */
 function decodeSpan(reader: ByteReader, actors: ActorList): Span {
   const tops: number[] = []
   for (let i = 0; i < actors.length; i++) tops.push(reader.varint())

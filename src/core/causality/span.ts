@@ -1,21 +1,21 @@
-// The highest counter of each life that wrote a key: what clips a partition clock to the key's own dots. Knows nothing of what lies below
-// them. Invariant: immutable; lives ascend, each once; counters are at least 1.
+// The highest counter of each actor that wrote a key. A span clips a partition clock to that key's context.
+// Invariants: a span is immutable, its actors are sorted and distinct, and its counters are at least 1.
 
 import type { Dot, Actor } from './dot.ts'
 import { type ActorList, sameActors } from './actor-list.ts'
 
 export class Span {
   readonly actors: ActorList
-  /** Of the life at the same place. */
+  /** The highest counter of the actor at the same index. */
   readonly tops: readonly number[]
 
-  /** Both arrays belong to it from now on. */
+  /** Takes ownership of both arrays. */
   constructor(actors: ActorList, tops: readonly number[]) {
     this.actors = actors
     this.tops = tops
   }
 
-  /** Of what these dots say by themselves. */
+  /** The smallest span that covers `dots`. */
   static of(dots: readonly Dot[]): Span {
     const tops = new Map<Actor, number>()
     for (const { actor, counter } of dots) if (counter > (tops.get(actor) ?? 0)) tops.set(actor, counter)
@@ -30,12 +30,12 @@ export class Span {
     return this.actors.length
   }
 
-  /** 0: the life is not in it. */
+  /** Returns 0 if the actor is not in the span. */
   top(actor: Actor): number {
     return this.tops[this.actors.indexOf(actor)] ?? 0
   }
 
-  /** For each life the higher of both. */
+  /** The per-actor maximum of both spans. */
   raised(other: Span): Span {
     const mine = this.actors
     const theirs = other.actors
@@ -62,7 +62,7 @@ export class Span {
     return new Span(actors, tops)
   }
 
-  /** Without lives up to this one: of those that are closed no clock needs it. */
+  /** Drops the actors up to `retired`, since clocks cover retired actors completely. */
   beyond(retired: Actor): Span {
     if (this.actors.length === 0 || (this.actors[0] as Actor) > retired) return this
     const from = this.actors.findIndex((actor) => actor > retired)

@@ -1,30 +1,31 @@
-// The bytes of the record that nearly all keys have: one version, all of whose history the partition clock tells. A bare dot, a stamp,
-// perhaps a deadline, and the value to the end: 18 bytes beside the value. Knows nothing of merging.
-// Invariant: a record has this form exactly if it can; its first byte tells it from the general form.
+// The compact encoding of a steady record, which nearly all keys have: a single version whose whole history is covered
+// by the partition clock. It stores a dot, a timestamp, an optional expiry and the value, with about 18 bytes of
+// overhead. A record uses this form whenever it can, and the first byte distinguishes it from the general form.
 //
-//   flags u8 | life 8 bytes | counter varint | stamp 7 bytes LE | [deadline: ms after the stamp, varint] | [content type u8 | value]
+//   flags u8 | actor 8 bytes | counter varint | timestamp 7 bytes LE
+//   | [expiry in ms after the timestamp, varint] | [content type u8 | value]
 
 import { type ByteReader, type ByteWriter, MalformedBytes } from '../bytes.ts'
 import { type Dot, ACTOR_BYTES } from './dot.ts'
 import { msFromHybrid } from './hybrid-clock.ts'
 import { codeOfContentType, contentTypeOf, NO_META, type Version } from './version.ts'
 
-/** In the first byte of a record: it has this form. */
+/** The flag in a record's first byte that marks this form. */
 export const STEADY = 8
 const TOMBSTONE = 16
 const EXPIRES = 32
 
-/** 2^56 units of the hybrid clock: far beyond what a counting number holds. */
+/** Seven bytes hold 2^56, which is more than any safe integer. */
 const TIMESTAMP_BYTES = 7
 
-/** Whether a version that stands alone has the form. */
+/** Whether a record with only this version can use the steady form. */
 export function isSteady(version: Version): boolean {
   const { content, token, expiresAtMs } = version
   if (token !== null || (expiresAtMs !== null && expiresAtMs < msFromHybrid(version.timestamp))) return false
   return content === null || (content.meta.length === 0 && codeOfContentType(content.contentType) >= 0)
 }
 
-/** Whether bytes that may be anything begin with what `decodeDot` takes, behind the first one. */
+/** Whether arbitrary bytes start with steady flags, followed by a dot that `decodeDot` accepts. */
 export function looksSteady(bytes: Uint8Array): boolean {
   const flags = bytes[0] ?? 0
   if (flags < STEADY || flags > (STEADY | TOMBSTONE | EXPIRES)) return false
@@ -33,10 +34,10 @@ export function looksSteady(bytes: Uint8Array): boolean {
   return end < LONGEST_DOT && (bytes[end] ?? 0) > 0
 }
 
-/** A flag, a life, and a counter of seven bytes: more than are ever counted. */
+/** The flags, an actor and a seven-byte counter, which is more than any counter reaches. */
 const LONGEST_DOT = 1 + ACTOR_BYTES + 7
 
-/** Only what `isSteady`. */
+/** The version must satisfy `isSteady`. */
 export function encodeSteady(writer: ByteWriter, { dot, timestamp, expiresAtMs, content }: Version): void {
   writer.u8(STEADY | (content === null ? TOMBSTONE : 0) | (expiresAtMs === null ? 0 : EXPIRES))
   writer.actor(dot.actor)
@@ -48,13 +49,13 @@ export function encodeSteady(writer: ByteWriter, { dot, timestamp, expiresAtMs, 
   writer.raw(content.bytes)
 }
 
-/** Behind the first byte. Throws `MalformedBytes`; the value is a view on the input. */
+/** Decodes what follows the flags byte. Throws `MalformedBytes`. The value is a view on the input. */
 export function decodeSteady(flags: number, reader: ByteReader): Version {
   if (flags > (STEADY | TOMBSTONE | EXPIRES)) throw new MalformedBytes('unknown record flags')
   const dot = decodeDot(reader)
   const timestamp = reader.fixed(TIMESTAMP_BYTES)
   const expiresAtMs = flags & EXPIRES ? msFromHybrid(timestamp) + reader.varint() : null
-  if (expiresAtMs !== null && !Number.isSafeInteger(expiresAtMs)) throw new MalformedBytes('deadline too large')
+  if (expiresAtMs !== null && !Number.isSafeInteger(expiresAtMs)) throw new MalformedBytes('expiry too large')
   let content: Version['content'] = null
   if (!(flags & TOMBSTONE)) {
     const contentType = contentTypeOf(reader.u8())
@@ -65,8 +66,8 @@ export function decodeSteady(flags: number, reader: ByteReader): Version {
 }
 
 /**
- * Of an encoded record, without making objects: when its value expires, `Infinity` where it never does; −1 where it is a deletion, or has
- * the general form, and must be looked at as a whole.
+ * Reads the expiry time of an encoded record without allocating. Returns `Infinity` if the value never expires, and −1
+ * for a tombstone or a record in the general form, which the caller must decode fully.
  */
 export function expiryOf(buffer: Uint8Array, at: number): number {
   const flags = buffer[at] as number

@@ -1,5 +1,5 @@
-// One version of a key's value: what a single write produced. Knows its dot and stamps, nothing of other versions.
-// Invariant: immutable; two versions with the same dot are the same version.
+// A version is the result of a single write to a key. Versions are immutable, and two versions with the same dot are
+// the same version.
 
 import { type ByteReader, type ByteWriter, MalformedBytes } from '../bytes.ts'
 import { compareDots, type Dot, type Actor } from './dot.ts'
@@ -7,19 +7,19 @@ import type { HybridTime } from './hybrid-clock.ts'
 import { NONE_RETIRED } from './actor.ts'
 import { type ActorList, placeOf } from './actor-list.ts'
 
-/** The mark that every attempt of one idempotent write shares. */
+/** The token that all attempts of one idempotent write share. */
 export interface IdempotencyToken {
   /** Hash of (bucket, key, idempotency key): 16 hex digits. */
   readonly id: string
-  /** Hash of the body and what belongs to it, 8 hex digits: another body under the same id is a client's mistake. */
+  /** Hash of the body and its metadata, 8 hex digits. A different body with the same id is a client error. */
   readonly fingerprint: string
 }
 
-/** The mark as one attempt carries it. */
+/** The token together with the details of one attempt. */
 export interface AttemptToken extends IdempotencyToken {
-  /** The greatest stamp in the attempt's context: what is later it has not seen. */
+  /** The greatest timestamp in the attempt's context. The attempt has seen nothing later. */
   readonly basis: HybridTime
-  /** Where it was coordinated a live value was found; decides the status that a retry is answered with. */
+  /** Whether the coordinator found a live value. Determines the status code of a retry. */
   readonly replaces: boolean
 }
 
@@ -33,19 +33,19 @@ export interface Content {
 export interface Version {
   readonly dot: Dot
   readonly timestamp: HybridTime
-  /** Absolute expiry in milliseconds since the epoch, or null. From then on the version is its own deletion. */
+  /** Absolute expiry in milliseconds since the epoch, or null. An expired version acts as its own tombstone. */
   readonly expiresAtMs: number | null
   readonly token: AttemptToken | null
-  /** Null: a deletion. */
+  /** Null for a tombstone. */
   readonly content: Content | null
 }
 
-/** A client sees it: neither a deletion nor expired at `nowMs`. */
+/** Whether clients can see the version: it is neither a tombstone nor expired at `nowMs`. */
 export function isLive(version: Version, nowMs: number): boolean {
   return version.content !== null && (version.expiresAtMs === null || version.expiresAtMs > nowMs)
 }
 
-/** The order of last-writer-wins: (stamp, dot). */
+/** The last-writer-wins order: (timestamp, dot). */
 export function compareByTimestamp(a: Version, b: Version): number {
   return a.timestamp - b.timestamp || compareDots(a.dot, b.dot)
 }
@@ -57,7 +57,7 @@ export function greatestTimestamp(versions: readonly Version[]): HybridTime {
   return greatest
 }
 
-// One byte instead of a string for what most values are. Only ever appended to: the codes are on disks.
+// Common content types are stored as one byte. The indexes are on disk, so only append to this list.
 const COMMON_CONTENT_TYPES = [
   'application/octet-stream',
   'application/json',
@@ -71,14 +71,14 @@ const COMMON_CONTENT_TYPES = [
   'image/jpeg',
 ] as const
 
-/** −1: it is not a common one. */
+/** Returns −1 if the type has no code. */
 export function codeOfContentType(contentType: string): number {
   for (let code = 0; code < COMMON_CONTENT_TYPES.length; code++)
     if (COMMON_CONTENT_TYPES[code] === contentType) return code
   return -1
 }
 
-/** Undefined where no type has this code. */
+/** Returns undefined for an unknown code. */
 export function contentTypeOf(code: number): string | undefined {
   return COMMON_CONTENT_TYPES[code]
 }
@@ -93,8 +93,9 @@ const REPLACES = 16
 const KNOWN_FLAGS = TOMBSTONE | EXPIRES | HAS_TOKEN | META | REPLACES
 
 /**
- * `actors` is the table of the enclosing format; a dot costs an index and a counter. Lives up to `retired` need not be in it, and then are
- * told behind an index beyond the last. Throws `RangeError` where any other is not.
+ * `actors` is the enclosing format's actor table, so a dot costs an index and a counter. An actor up to `retired` may
+ * be missing from the table and is then written inline, after the index `actors.length`. Throws `RangeError` if any
+ * other actor is missing.
  */
 export function encodeVersion(writer: ByteWriter, version: Version, actors: ActorList, retired: Actor): void {
   const { content } = version
@@ -138,13 +139,14 @@ export function decodeVersion(reader: ByteReader, actors: readonly Actor[], reti
   if ((flags & ~KNOWN_FLAGS) !== 0) throw new MalformedBytes('unknown version flags')
   const place = reader.varint()
   const actor = place === actors.length && retired !== NONE_RETIRED ? reader.actor() : actors[place]
-  if (actor === undefined || (place === actors.length && actor > retired)) throw new MalformedBytes('life out of table')
+  if (actor === undefined || (place === actors.length && actor > retired))
+    throw new MalformedBytes('actor index out of range')
   const counter = reader.varint()
   if (counter === 0) throw new MalformedBytes('counter 0')
   const timestamp = reader.varint()
   const expiresAtMs = flags & EXPIRES ? reader.varint() : null
   const replaces = (flags & REPLACES) !== 0
-  if (replaces && !(flags & HAS_TOKEN)) throw new MalformedBytes('a flag without its tag')
+  if (replaces && !(flags & HAS_TOKEN)) throw new MalformedBytes('replaces flag without an idempotency token')
   const token =
     flags & HAS_TOKEN ? { id: reader.hex(8), fingerprint: reader.hex(4), basis: reader.varint(), replaces } : null
   let content: Content | null = null

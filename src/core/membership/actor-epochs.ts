@@ -1,29 +1,33 @@
-// How all members come to forget the lives that are over, with no leader: a value that they merge. Time is told in eras; a life belongs to the
-// one that it began in, and who hears of a new era begins another life. An era ends when every member has said that it has done for the older
-// ones what their age asks. Pure; whether the word is true is `repair/actor-retirement.ts`'s business. Invariant: no member is ever more than
-// one era behind another, for without its word the next one does not begin.
+// A mergeable value with which the members retire old actors without a leader. An actor belongs to the epoch in which
+// it was created, and a node switches to a new actor when it learns of a new epoch. An epoch ends when every member has
+// acknowledged that it has done the work below for the older epochs. `repair/actor-retirement.ts` checks that work.
 //
-// What was written in an era, as that grows older:
-//   1  may still be under way, through members who had not heard of the next era. Each says when nothing of its own is.
-//   2  may still lie with somebody as a hint. Each says when it holds none. What a client sends is a frame that was lost on its way: refused.
-//   3  comes to a home by exchange alone: all else that is news to it is refused. Each says when it has exchanged with all others.
-//   4  is known to every home, or to nobody: all of it counts as seen, and one word names it.
+// Invariant: no member is more than one epoch behind another, because the next epoch needs its acknowledgement.
+//
+// A write, by the age of its epoch:
+//   1  It may still be in progress on a member that was late to learn of the next epoch.
+//      Each member acknowledges when it has no such write in progress.
+//   2  It may still be held as a hint. If it arrives as a client write, it is a delayed frame and is refused.
+//      Each member acknowledges when it holds no such hint.
+//   3  A replica that lacks it accepts it only through anti-entropy.
+//      Each member acknowledges when it has synced with all the others.
+//   4  Either every primary replica has it or none does. All dots of the epoch count as seen, and one bound names them.
 
 import { type ByteReader, type ByteWriter, MalformedBytes } from '../bytes.ts'
 import type { Actor } from '../causality/dot.ts'
 import { type ActorEpoch, EPOCH_MAX, lastActorOf } from '../causality/actor.ts'
 import { compareText } from './identity.ts'
 
-/** What an era means for the lives of earlier ones; each is the last life that it holds for. */
+/** What the current epoch implies for older actors. Each bound is the last actor to which its statement applies. */
 export interface EpochBounds {
   readonly epoch: ActorEpoch
-  /** Nothing begins any more that is written under these. */
+  /** No new write starts under these actors. */
   readonly ended: Actor
-  /** No client's write of these is under way any more. */
+  /** No client write under these actors is still in progress. */
   readonly written: Actor
-  /** Nothing of these comes as news but by exchange. */
+  /** Unseen writes of these actors arrive only through anti-entropy. */
   readonly delivered: Actor
-  /** Every home has exchanged: all of these count as seen. */
+  /** All primary replicas have synced, so every dot of these actors counts as seen. */
   readonly retired: Actor
 }
 
@@ -37,16 +41,16 @@ export function epochBoundsIn(epoch: ActorEpoch): EpochBounds {
   }
 }
 
-/** Which lives a member may take for closed that said its word of this era last: it had exchanged by then. */
+/** The retirement bound that a member may use once it has acknowledged `epoch`, since it had synced by then. */
 export function retiredBy(epoch: ActorEpoch): Actor {
   return lastActorOf(epoch - 3)
 }
 
-/** Of the current era: others are forgotten with it. */
+/** An acknowledgement of the current epoch. Those of earlier epochs are discarded. */
 interface Acknowledgement {
-  /** What it was said of: the members, and what stands behind their names. */
+  /** The digest of the members and their storage identities for which it was given. */
   readonly of: string
-  /** One more for each that this member said before it. */
+  /** Incremented with each acknowledgement by this member. */
   readonly revision: number
 }
 
@@ -61,7 +65,7 @@ export class ActorEpochs {
 
   static readonly FIRST: ActorEpochs = new ActorEpochs(1, new Map())
 
-  /** `name` has done what this era asks, among the members that `of` stands for. */
+  /** Records that `name` has finished this epoch's work, for the membership with digest `of`. */
   acknowledge(name: string, of: string): ActorEpochs {
     if (this.hasAcknowledged(name, of)) return this
     const revision = (this.#acks.get(name)?.revision ?? 0) + 1
@@ -72,7 +76,7 @@ export class ActorEpochs {
     return this.#acks.get(name)?.of === of
   }
 
-  /** Somebody wants the next era. */
+  /** Whether any member has acknowledged this epoch, which asks the others to end it. */
   get isEnding(): boolean {
     return this.#acks.size > 0
   }
@@ -87,20 +91,20 @@ export class ActorEpochs {
     return acks === null ? this : new ActorEpochs(this.current, acks)
   }
 
-  /** Without the words of those who are no members. */
+  /** Drops the acknowledgements of nodes that are not members. */
   among(names: ReadonlySet<string>): ActorEpochs {
     const isMember = ([name]: readonly [string, Acknowledgement]): boolean => names.has(name)
     const acks = [...this.#acks]
     return acks.every(isMember) ? this : new ActorEpochs(this.current, new Map(acks.filter(isMember)))
   }
 
-  /** The next era where all have said their word of the same members; else this one. */
+  /** Advances to the next epoch if all members have acknowledged the same membership digest. */
   concluded(names: readonly string[], of: string): ActorEpochs {
     const isOver = this.current < EPOCH_MAX && names.every((name) => this.hasAcknowledged(name, of))
     return isOver ? new ActorEpochs(this.current + 1, new Map()) : this
   }
 
-  /** Nothing, where the first era has only begun. */
+  /** Writes nothing for the first epoch without acknowledgements. */
   write(writer: ByteWriter): void {
     if (this.current === 1 && this.#acks.size === 0) return
     writer.varint(this.current)
@@ -121,11 +125,11 @@ export class ActorEpochs {
     let previous = ''
     for (let i = 0; i < count; i++) {
       const name = reader.text()
-      if (name <= previous) throw new MalformedBytes('words out of order')
+      if (name <= previous) throw new MalformedBytes('acknowledgements out of order')
       previous = name
       acks.set(name, { of: reader.text(), revision: reader.varint() })
     }
-    if (epoch < 1 || epoch > EPOCH_MAX || (epoch === 1 && count === 0)) throw new MalformedBytes('no era')
+    if (epoch < 1 || epoch > EPOCH_MAX || (epoch === 1 && count === 0)) throw new MalformedBytes('invalid actor epoch')
     return new ActorEpochs(epoch, acks)
   }
 }

@@ -1,23 +1,23 @@
-// What a bucket promises its keys. Pure: the settings, their defaults, which of them are fixed, and how two members' tables merge.
-// Invariant: merging is commutative, associative and idempotent; a higher revision wins, ties by the greater encoding.
+// Bucket settings: their defaults, which of them are fixed, and how the tables of two members merge. The higher
+// revision wins, and the greater encoding breaks ties, so merging is commutative, associative and idempotent.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import type { Conflict } from '../causality/key-state.ts'
 
-/** A replica count: a number, or relative to the N in force. */
+/** A replica count: a number, or a name that is resolved against the effective N. */
 export type Level = number | 'one' | 'quorum' | 'all'
 
 export interface BucketSettings {
-  /** Replicas wanted, 1..15; in force is the smaller of this and the number of members. */
+  /** Replication factor, 1..15. The effective N is the smaller of this and the number of members. */
   readonly n: number
   readonly r: Level
   readonly w: Level
   readonly sloppy: boolean
   readonly conflict: Conflict
   readonly durability: 'durable' | 'memory'
-  /** Expiry of a put without Quorate-TTL, in seconds; null: none. */
+  /** Expiry in seconds of a PUT without Quorate-TTL; null for none. */
   readonly ttlSeconds: number | null
-  /** 0..1: every expiry is shortened by a random part of up to this fraction, so that keys put together do not die together. */
+  /** Every TTL is shortened by a random fraction up to this (0..1), so keys written together do not expire together. */
   readonly ttlJitter: number
 }
 
@@ -32,13 +32,13 @@ export const DEFAULT_BUCKET: BucketSettings = {
   ttlJitter: 0,
 }
 
-/** Settled when the bucket is configured or holds keys: another value would change where or how what is stored was stored. */
+/** Fixed once the bucket is configured or holds keys, because they determine where and how existing data is stored. */
 export const FIXED_SETTINGS = ['n', 'conflict', 'durability'] as const
 export const FREE_SETTINGS = ['r', 'w', 'sloppy', 'ttlSeconds', 'ttlJitter'] as const
 
 export interface ConfiguredBucket {
   readonly settings: BucketSettings
-  /** 1 at the first configuration, one more at each change. */
+  /** Starts at 1 and is incremented with each change. */
   readonly revision: number
 }
 
@@ -107,7 +107,7 @@ function parseSettings(text: string): BucketSettings {
   const seconds = (value: unknown): value is number => typeof value === 'number' && value >= 0
   const read = <T>(name: keyof BucketSettings, ok: (value: unknown) => value is T): T => {
     const value = given.get(name)
-    if (!ok(value)) throw new MalformedBytes(`bucket setting ${name}`)
+    if (!ok(value)) throw new MalformedBytes(`invalid bucket setting ${name}`)
     return value
   }
   const boolean = (value: unknown): value is boolean => typeof value === 'boolean'

@@ -1,5 +1,5 @@
-// What can happen to the members who hold data, and the roster that comes of it. Pure. Invariant: the same changes give the same roster,
-// in whatever order they were heard of.
+// Membership changes and the ring layout that results from them. The same changes give the same layout in whatever
+// order they were received.
 
 import type { RingLayout } from '../ring/placement.ts'
 import type { RingMember } from '../ring/shares.ts'
@@ -10,17 +10,18 @@ import { compareText, isMemberName, isWeight, isZone } from './identity.ts'
 export type Change =
   | { readonly type: 'join'; readonly name: string; readonly weight: number; readonly zone: string }
   | { readonly type: 'set'; readonly name: string; readonly weight: number; readonly zone: string }
-  /** Hands over what it has first. */
+  /** The member hands off its data before it goes. */
   | { readonly type: 'leave'; readonly name: string; readonly replacement?: string }
   /**
-   * Is gone, with all it had: nobody waits for its word. Where half of the members or more would be gone, two halves that hear nothing of
-   * each other could each remove the other: then only with `isForced`, by somebody who knows that they are dead.
+   * The member and its data are gone, so its acknowledgement is not awaited. Removing half or more of the members
+   * requires `isForced` from an operator who knows that they are dead; otherwise the two sides of a network partition
+   * could remove each other.
    */
   | { readonly type: 'remove'; readonly name: string; readonly isForced: boolean; readonly replacement?: string }
 
 /**
- * Who goes may have an heir. It goes only once the heir is here, and if both happen in one transition the heir takes over its partitions, so
- * that nobody else's move.
+ * A departing member may name a replacement, and then departs only once the replacement has joined. If both happen in
+ * one transition, the replacement takes over its partitions and no other data moves.
  */
 export function replacementOf(change: Change): string | null {
   return (change.type === 'leave' || change.type === 'remove') && change.replacement !== undefined
@@ -28,19 +29,19 @@ export function replacementOf(change: Change): string | null {
     : null
 }
 
-/** Later ones have the last word about a member: who is to leave leaves, whatever else was to become of him. */
+/** Changes are applied in this order, so a `leave` overrides any other change to the same member. */
 const ORDER: readonly Change['type'][] = ['join', 'set', 'remove', 'leave']
 
-/** What a change is, as text: changes with equal texts are one. */
+/** The canonical text of a change. Changes with equal text are the same change. */
 export const textOf: (change: Change) => string = memoByIdentity((change: Change) => {
-  // This order is on disk and on the wire.
+  // This field order is part of the disk and wire formats.
   const { type, name } = change
   if (change.type === 'join' || change.type === 'set') return JSON.stringify([type, name, change.weight, change.zone])
   const replacement = change.replacement === undefined ? [] : [change.replacement]
   return JSON.stringify([type, name, ...replacement, ...(change.type === 'remove' ? [change.isForced] : [])])
 })
 
-/** The same changes in the same order. */
+/** Whether both lists have the same changes in the same order. */
 export function areSame(these: readonly Change[], those: readonly Change[]): boolean {
   return (
     these.length === those.length &&
@@ -48,7 +49,7 @@ export function areSame(these: readonly Change[], those: readonly Change[]): boo
   )
 }
 
-/** Every table that comes tells all changes that there ever were. */
+/** Every received member table repeats the whole history of changes, so parsed changes are cached. */
 const CHANGES_REMEMBERED = 4096
 
 /** Throws `MalformedBytes`. */
@@ -57,7 +58,7 @@ export const changeOf: (text: string) => Change = memoByText(CHANGES_REMEMBERED,
   try {
     fields = JSON.parse(text)
   } catch {
-    throw new MalformedBytes('a change is not JSON')
+    throw new MalformedBytes('membership change is not JSON')
   }
   const [type, name, ...values] = Array.isArray(fields) ? (fields as readonly unknown[]) : []
   const [last] = values.slice(-1)
@@ -69,11 +70,11 @@ export const changeOf: (text: string) => Change = memoByText(CHANGES_REMEMBERED,
         ? { type, name, ...replacement, isForced: last }
         : { type: type === 'set' ? type : 'join', name, weight: values[0], zone: last }
   if (!isMemberName(name) || !isValid(change as Change) || textOf(change as Change) !== text)
-    throw new MalformedBytes('not a change of members')
+    throw new MalformedBytes('invalid membership change')
   return change as Change
 })
 
-/** Whether others can read it: one that they cannot would keep them from reading anything of the member table. */
+/** Whether peers can decode the change. One invalid change would make the whole member table unreadable. */
 export function isChange(change: Change): boolean {
   return isMemberName(change.name) && isValid(change)
 }
@@ -87,8 +88,9 @@ function isValid(change: Change): boolean {
 }
 
 /**
- * Without those that wait for an heir who neither holds data yet nor comes with one of these very changes. Who is dead waits no longer than
- * nothing else is to change: the others would wait for his word.
+ * Filters out changes whose replacement is neither a ring member nor joining with these changes. A removal stops
+ * waiting as soon as any other change is ready, because that transition would wait for the dead member's
+ * acknowledgement.
  */
 export function readyChanges(changes: readonly Change[], { ringMembers }: RingLayout): readonly Change[] {
   const here = new Set([...ringMembers, ...changes.filter(({ type }) => type === 'join')].map(({ name }) => name))
@@ -96,7 +98,10 @@ export function readyChanges(changes: readonly Change[], { ringMembers }: RingLa
   return changes.some(isReady) ? changes.filter((change) => isReady(change) || change.type === 'remove') : []
 }
 
-/** Who is removed. Of those who hold data somebody is always left. What needs no force counts first: a later removal by force undoes none before it. */
+/**
+ * The members that `changes` remove. At least one ring member always remains. Unforced removals are counted first, so a
+ * later forced removal cannot undo them.
+ */
 export function removedBy(changes: readonly Change[], { ringMembers }: RingLayout): ReadonlySet<string> {
   const removed = new Set<string>()
   let left = ringMembers.length
@@ -111,7 +116,7 @@ export function removedBy(changes: readonly Change[], { ringMembers }: RingLayou
   return removed
 }
 
-/** Each once, in the order in which they are carried out. */
+/** Removes duplicates and sorts the changes into the order in which they are applied. */
 export function inOrder(changes: readonly Change[]): readonly Change[] {
   if (changes.length <= 1) return changes
   const distinct = new Map(changes.map((change) => [textOf(change), change]))
@@ -120,7 +125,7 @@ export function inOrder(changes: readonly Change[]): readonly Change[] {
     .map(([, change]) => change)
 }
 
-/** Changes that cannot be are passed over: of members who are not there, or that would leave nobody. */
+/** Applies the changes, skipping those that name an unknown member or would leave the ring empty. */
 export function layoutAfter({ ringMembers }: RingLayout, changes: readonly Change[]): RingLayout {
   const removed = removedBy(changes, { ringMembers })
   const before = new Set(ringMembers.map(({ name }) => name))

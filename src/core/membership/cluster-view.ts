@@ -1,11 +1,11 @@
-// What a node knows of its cluster, as the rooms that serve keys ask it. No more than the words: cluster/ keeps it, node/ hands it around.
-// Invariant: answers change only between turns of the event loop, never while a caller computes with them.
+// A node's view of its cluster, as needed by the modules that serve keys. `cluster` implements it and `node` passes it
+// around. Invariant: its answers change only between turns of the event loop, never during a caller's computation.
 
 import type { Ring } from '../ring/ring.ts'
 import type { BucketSettings } from './bucket-settings.ts'
 import type { EpochBounds } from './actor-epochs.ts'
 
-/** The version of a bucket's settings while they are being settled: nothing is asked or answered on such a basis. */
+/** The version of a bucket's settings while they are being finalized. No request is sent or served with it. */
 export const NOT_FINALIZED = -1
 
 export interface ClusterView {
@@ -13,16 +13,16 @@ export interface ClusterView {
   readonly self: string
   readonly clusterId: string
   readonly ring: Ring
-  /** Digest of all (member, storage) pairs; equal on two nodes iff they agree on which storage stands behind each name. */
+  /** Digest of all (member, storage) pairs. Equal on two nodes iff they agree on every member's storage identity. */
   readonly membersDigest: string
-  /** Equal only where the era is the same, too. */
+  /** Like `membersDigest`, but also covers the actor epoch. */
   readonly syncDigest: string
   readonly epochBounds: EpochBounds
-  /** Members come or go, and this node has not said yet that it has all that it is to hold then. */
+  /** A membership change is in progress, and this node has not yet acknowledged that it has all of its new data. */
   readonly isStreaming: boolean
-  /** All members but those who are gone for good. */
+  /** All members except those that are being removed. */
   readonly participants: readonly string[]
   storageOf(member: string): string | undefined
-  /** The settings in force for a bucket, with a version that is equal on two nodes iff the settings are, or `NOT_FINALIZED`. */
+  /** The bucket's current settings. The version is equal on two nodes iff the settings are, or is `NOT_FINALIZED`. */
   settingsOf(bucket: string): { readonly settings: BucketSettings; readonly version: number }
 }

@@ -1,34 +1,35 @@
-// What the members say together of who can be reached: SWIM's suspicion with incarnations (Das, Gupta, Motivala 2002, section 4.2), with the
-// time to refute it from Lifeguard (Dadgar, Phillips, Currey 2017, section IV.C). As when somebody is late for dinner: one guest who says
-// that he must have had an accident is heard, but it is waited for a while; the more say so on their own, the shorter; and who walks in
-// puts an end to it. Knows nothing of links: whoever looks for a member in vain says so here. `now` is an argument.
-// Invariants: nobody but a member itself ends a suspicion of it; being unreachable takes nothing away from a member.
+// The cluster's shared view of which members are reachable: SWIM's suspicion mechanism with incarnations (Das, Gupta,
+// Motivala 2002, section 4.2) and Lifeguard's dynamic suspicion timeout (Dadgar, Phillips, Currey 2017, section IV.C).
+// A suspected member has time to refute the suspicion, and each independent confirmation shortens that time. The caller
+// probes members, reports failures and passes in the time.
+//
+// Invariants: only a member itself can refute a suspicion of it, and being unreachable does not affect membership.
 
-/** Ever worse for the same incarnation. */
+/** Within one incarnation, a later state overrides an earlier one. */
 const LIVENESS_STATES = ['alive', 'suspected', 'unreachable'] as const
 export type Liveness = (typeof LIVENESS_STATES)[number]
 
-/** What is said of a member. The greater one of two is the later: by incarnation, then by standing, then by how many say so. */
+/** A claim about a member's liveness. Rumors are ordered by incarnation, then liveness, then number of confirmers. */
 export interface Rumor {
   readonly member: string
   readonly liveness: Liveness
-  /** Only the member itself counts it up, to refute what is said of it. */
+  /** Only the member itself increments this, to refute a suspicion. */
   readonly incarnation: number
-  /** Who suspects it, each on his own; ascending. Empty otherwise. */
+  /** The members that independently suspect it, sorted. Empty unless the state is `suspected`. */
   readonly confirmers: readonly string[]
 }
 
-/** So many accusers beyond the first make the wait as short as it gets. */
+/** This many confirmations after the first suspicion reduce the timeout to its minimum. */
 const CONFIRMATIONS = 3
 
 export interface SuspicionParams {
   readonly minMs: number
-  /** While there is one accuser, though there could be more. */
+  /** The timeout while only one member suspects it and others could still confirm. */
   readonly maxMs: number
 }
 
 interface Known extends Rumor {
-  /** When it came to be suspected, as this node knows it. */
+  /** When this node first learned of the suspicion. */
   readonly since: number
 }
 
@@ -37,7 +38,7 @@ export class FailureDetector {
   readonly #params: SuspicionParams
   #members: ReadonlySet<string> = new Set()
   readonly #known = new Map<string, Known>()
-  /** Told by `news` the next time. */
+  /** Rumors for the next call of `news`. */
   #news: Rumor[] = []
   #incarnation = 0
 
@@ -46,7 +47,7 @@ export class FailureDetector {
     this.#params = params
   }
 
-  /** All members, this node among them: what is said of others is not listened to. */
+  /** Sets all members, including this node. Rumors about other names are ignored. */
   setMembers(names: readonly string[]): void {
     this.#members = new Set(names)
     for (const name of this.#known.keys()) if (!this.#members.has(name)) this.#known.delete(name)
@@ -56,13 +57,13 @@ export class FailureDetector {
     return this.#known.get(member)?.liveness ?? 'alive'
   }
 
-  /** What is to be told to the member itself, so that it can refute it; null: nothing bad. */
+  /** The rumor to send to the member so that it can refute it; null if the member is considered alive. */
   suspicionOf(member: string): Rumor | null {
     const known = this.#known.get(member)
     return known === undefined || known.liveness === 'alive' ? null : rumorOf(known)
   }
 
-  /** This node looked for the member and found nobody who reaches it. */
+  /** Records that neither this node nor any peer that it asked could reach the member. */
   suspect(member: string, now: number): void {
     const known = this.#known.get(member)
     if (known?.liveness === 'unreachable') return
@@ -80,7 +81,7 @@ export class FailureDetector {
     this.#news.push(rumorOf(heard))
   }
 
-  /** Whoever has not refuted in time what is said of him is unreachable. */
+  /** Marks as unreachable the members that did not refute a suspicion in time. */
   expire(now: number): void {
     for (const known of [...this.#known.values()]) {
       if (known.liveness === 'suspected' && now - known.since >= this.#waitMs(known.confirmers.length))
@@ -88,26 +89,26 @@ export class FailureDetector {
     }
   }
 
-  /** What came to be known here since the last time, and others may not have heard. */
+  /** Returns the rumors learned since the last call, for gossiping. */
   news(): readonly Rumor[] {
     const news = this.#news
     this.#news = []
     return news
   }
 
-  /** I am here. */
+  /** Handles a rumor about this node, refuting it unless it says `alive`. */
   #answer({ liveness, incarnation }: Rumor): void {
-    // It may be of an earlier life of this process, which counted further.
+    // The rumor may be about an earlier run of this node, which had reached a higher incarnation.
     const beyond = liveness === 'alive' ? incarnation : incarnation + 1
     this.#incarnation = Math.max(this.#incarnation, beyond)
     if (liveness === 'alive') return
-    // Also to what was refuted before: whoever still says so has not heard of it.
+    // Refute even an old rumor: its sender has not received the earlier refutation.
     this.#news.push({ member: this.#self, liveness: 'alive', incarnation: this.#incarnation, confirmers: [] })
   }
 
   #waitMs(confirmers: number): number {
     const { minMs, maxMs } = this.#params
-    // All but the accused and the first accuser.
+    // Every member can confirm, except the suspect and the member that first suspected it.
     const possible = Math.min(CONFIRMATIONS, this.#members.size - 2)
     if (possible <= 0) return minMs
     const share = Math.log(confirmers) / Math.log(possible + 1)
@@ -115,7 +116,7 @@ export class FailureDetector {
   }
 }
 
-/** `known` itself where the rumour adds nothing. */
+/** Returns `known` itself if the rumor adds nothing. */
 function merged<T extends Rumor>(known: T, rumor: Rumor): T | Rumor {
   const later =
     rumor.incarnation - known.incarnation ||

@@ -1,6 +1,5 @@
-// What a candidate for founding says: the terms it was started with and the candidates it has gathered. Value, digest,
-// bytes. Knows nothing of how views come together. Invariant: the digest covers the terms and all of the candidates but
-// their addresses.
+// What a candidate publishes during cluster formation: the parameters that it was started with and the candidates that
+// it has chosen. The digest covers all of this except the candidates' addresses.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import { hashOfFields, hexOf } from '../hash64.ts'
@@ -10,15 +9,15 @@ import { readParams } from './member-table.ts'
 import type { ClusterParams } from './member-table.ts'
 
 export interface FormationView extends ClusterParams {
-  /** How many founders the candidate waits for. */
+  /** The number of initial members that the candidate waits for. */
   readonly expect: number
-  /** By name, ascending, itself included; at most `expect`. */
+  /** Sorted by name and including the sender; at most `expect`. */
   readonly candidates: readonly Identity[]
 }
 
 const FORMAT = 2
 
-/** Equal iff two candidates mean the same founders and the same terms. 32 hex digits. */
+/** 32 hex digits, equal iff two views have the same initial members and parameters. */
 export function formationDigest(view: FormationView): string {
   const fields = [view.clusterName, String(view.partitions), view.defaults, String(view.expect)]
   const attributes = view.candidates.flatMap(({ name, weight, zone }) => [name, String(weight), zone])
@@ -40,7 +39,7 @@ export function encodeFormationView(view: FormationView): Buffer {
 /** Throws `MalformedBytes`. */
 export function decodeFormationView(bytes: Uint8Array): FormationView {
   const reader = new ByteReader(bytes)
-  if (reader.u8() !== FORMAT) throw new MalformedBytes('unknown format of a founding view')
+  if (reader.u8() !== FORMAT) throw new MalformedBytes('unknown formation view format')
   const params = readParams(reader)
   const expect = reader.varint()
   const count = reader.count(21)

@@ -1,13 +1,15 @@
-// How the first members of a cluster agree on who they are, without a leader: each gathers candidates until it has the
-// expected number, freezes a view of so many for good, and is settled once every member of its view has published the
-// very same view. Where more have come than are expected, the first by name found it and the others join them. Knows
-// nothing of links, or of when to freeze. Invariant: two nodes never settle on different views with a member in common:
-// that member froze once.
+// Leaderless cluster formation. Each node collects candidates until it has the expected number, and then freezes its
+// view of the initial members permanently. The cluster is formed once every member of that view has published the same
+// view. If more candidates appear than expected, the first by name form the cluster and the rest join it. The caller
+// decides when to freeze.
 //
-// Settling needs all, not most, of the founders, so any two settled views share nobody or are equal; with fewer
-// candidates than twice the expected number they always share somebody. The price is that one absent founder holds it
-// up, and so do two who froze different views, which is reported. What is frozen must be durable before it is published,
-// or the storage's identity must be lost along with it.
+// Invariant: two nodes never form clusters from different views that share a member, because that member froze only
+// once.
+//
+// Formation needs all initial members, not a majority, so two formed views are either equal or disjoint. With fewer
+// than twice the expected number of candidates they cannot be disjoint. The price is that one absent member blocks
+// formation, as do two members that froze different views; the status reports both. A frozen view must be durable
+// before it is published, unless a crash also loses the storage identity.
 
 import { QuorateError, invariant } from '../../errors.ts'
 import { hashOfFields, hexOf } from '../hash64.ts'
@@ -19,11 +21,11 @@ import { MemberTable, sameParams } from './member-table.ts'
 import type { ClusterParams } from './member-table.ts'
 
 export interface FormationParams extends ClusterParams {
-  /** How many founders there are. */
+  /** The number of initial members. */
   readonly expect: number
 }
 
-/** Reads aloud in a log line: what is still missing, and who is in the way. */
+/** The progress of formation, for log lines: what is missing and which nodes are blocking it. */
 export type FormationStatus =
   | {
       readonly state: 'discovering'
@@ -33,17 +35,17 @@ export type FormationStatus =
     }
   | {
       readonly state: 'frozen'
-      /** Founders of my view that have not published a full view yet. */
+      /** Members of this node's view that have not published a full view yet. */
       readonly silent: readonly string[]
-      /** Founders of my view that froze another one. Only another storage in its place resolves it. */
+      /** Members of this node's view that froze a different one. Only starting over with new storage resolves this. */
       readonly disagreeing: readonly string[]
-      /** Founders of my view whose name came back with another storage. So does this. */
+      /** Members of this node's view that returned with different storage. This too is resolved only by new storage. */
       readonly replaced: readonly string[]
       readonly refused: readonly Refused[]
     }
   | { readonly state: 'formed'; readonly table: MemberTable }
 
-/** A candidate that cannot found this cluster, and why. */
+/** A candidate that cannot be an initial member of this cluster, and why. */
 export interface Refused {
   readonly name: string
   readonly reason: 'cluster-name' | 'partitions' | 'defaults' | 'expect' | 'name-taken'
@@ -54,20 +56,20 @@ const VIEWS_MAX = 1000
 export class ClusterFormation {
   readonly #self: Identity
   readonly #params: FormationParams
-  /** By name, mine among them: all that have come, and once frozen, the founders. */
+  /** Candidates by name, including this node: all that were seen, or only the initial members once frozen. */
   #candidates: ReadonlyMap<string, Identity> = new Map()
   #frozen: boolean
-  /** What each founder published last, by name. */
+  /** The view that each candidate published last, by name. */
   readonly #published = new Map<string, { readonly storage: string; readonly digest: string; readonly full: boolean }>()
   readonly #refused = new Map<string, Refused>()
   #formed: MemberTable | null = null
 
   /**
-   * `kept`: the view that this storage froze before a restart, to be held on to. Throws `config` where settings
-   * changed since.
+   * `kept` is the view that this storage froze before a restart; it stays in force. Throws a `config` error if the
+   * settings have changed since.
    */
   constructor(self: Identity, params: FormationParams, kept: FormationView | null = null) {
-    invariant(params.expect >= 1, 'a cluster has a founder')
+    invariant(params.expect >= 1, 'a cluster has at least one initial member')
     this.#self = self
     this.#params = params
     if (kept !== null) this.#holdOnTo(kept)
@@ -76,12 +78,12 @@ export class ClusterFormation {
     this.#finalize()
   }
 
-  /** By name, ascending, this node among them. */
+  /** Sorted by name, including this node. */
   get candidates(): readonly Identity[] {
     return [...this.#candidates.values()].sort((a, b) => compareText(a.name, b.name))
   }
 
-  /** What to tell everybody: this node itself, and then the view that never changes but for addresses. */
+  /** The view to publish: only this node until it freezes, then the frozen view, in which only addresses can change. */
   get view(): FormationView {
     return { ...this.#params, candidates: this.#frozen ? this.candidates : [this.#self] }
   }
@@ -116,8 +118,8 @@ export class ClusterFormation {
   }
 
   /**
-   * A candidate, proven by the handshake, says which view it has. Candidates that others only tell of are not taken
-   * up.
+   * Handles the view of a candidate that the handshake has authenticated. Candidates that are only mentioned in another
+   * node's view are not added, unless this node adopts that view.
    */
   receive(from: Identity, view: FormationView): void {
     if (this.#formed !== null) return
@@ -128,7 +130,7 @@ export class ClusterFormation {
     }
     this.#refused.delete(from.name)
     const full = view.candidates.length === this.#params.expect
-    // Taking up a frozen view that names me, while I am free, keeps surplus candidates from splitting the founders.
+    // Adopt a frozen view that includes this node, so that surplus candidates cannot split the initial members.
     if (!this.#frozen && full && this.#names(view)) {
       this.#candidates = byName(view)
       this.#candidates = this.#with(this.#self)
@@ -142,7 +144,7 @@ export class ClusterFormation {
     this.#finalize()
   }
 
-  /** How many have frozen a view without this node: soon they may have founded the cluster. */
+  /** The number of candidates that froze a view without this node, and so may be about to form the cluster. */
   get passedOverBy(): number {
     if (this.#frozen) return 0
     let count = 0
@@ -151,13 +153,13 @@ export class ClusterFormation {
   }
 
   /**
-   * For good, if there are enough. The first by name of those who are here: whoever has gathered the same candidates freezes the same
-   * view. Who is not among them waits to be taken in.
+   * Freezes the view permanently if enough candidates are present. It takes the first by name, so nodes with the same
+   * candidates freeze the same view. A node that is not among them stays unfrozen and waits to join.
    */
   freeze(isHere: (name: string) => boolean): void {
     if (this.#frozen) return
     const me = this.#self.name
-    // Who has frozen another view founds without this node.
+    // A candidate that froze another view is forming a cluster without this node.
     const isFree = (name: string): boolean => this.#published.get(name)?.full !== true && isHere(name)
     const initialMembers = this.candidates
       .filter(({ name }) => name === me || isFree(name))
@@ -170,7 +172,7 @@ export class ClusterFormation {
 
   #holdOnTo(kept: FormationView): void {
     if (!sameParams(kept, this.#params) || kept.expect !== this.#params.expect || !this.#names(kept)) {
-      throw new QuorateError('config', 'this node began to found its cluster under other settings')
+      throw new QuorateError('config', 'this node began forming its cluster with different settings')
     }
     this.#candidates = byName(kept)
   }
@@ -194,7 +196,7 @@ export class ClusterFormation {
   #finalize(): void {
     if (!this.#frozen) return
     const mine = formationDigest(this.view)
-    // An equal digest is a full view, and of this very storage: every view names its own.
+    // An equal digest implies a full view from the expected storage, because every view includes its sender.
     for (const name of this.#candidates.keys()) {
       if (name !== this.#self.name && this.#published.get(name)?.digest !== mine) return
     }
@@ -209,8 +211,8 @@ function byName(view: FormationView): ReadonlyMap<string, Identity> {
 }
 
 /**
- * The same for all founders without another round: a custom UUID (RFC 9562, version 8) made from what they agreed
- * on.
+ * Derives the cluster id from the agreed view as a custom UUID (RFC 9562, version 8), so all initial members get the
+ * same id without another round of messages.
  */
 export function clusterIdOf(view: FormationView): string {
   const digest = formationDigest(view)

@@ -1,5 +1,5 @@
-// A member as others know it: its name, the storage behind the name, and where it is. How that is written in bytes.
-// Knows nothing of clusters. Invariant: what is read here is well-formed (names, UUIDs, addresses), whoever sent it.
+// A member's identity (name, storage identity, addresses and attributes) and its encoding. Decoding validates names,
+// UUIDs and addresses, whatever the source.
 
 import { MalformedBytes } from '../bytes.ts'
 import type { ByteReader, ByteWriter } from '../bytes.ts'
@@ -8,18 +8,18 @@ import { hashOfFields } from '../hash64.ts'
 
 export interface Identity {
   readonly name: string
-  /** A UUID, lower case: which storage stands behind the name. */
+  /** The storage identity: a lower-case UUID for the member's current data directory. */
   readonly storage: string
-  /** `host:port`: hints, they may change at every restart. */
+  /** `host:port`. Addresses may change at every restart. */
   readonly peerAddress: string
   readonly clientAddress: string
-  /** How much data it is to hold, relative to the others. */
+  /** The member's share of the data, relative to the other members. */
   readonly weight: number
-  /** What fails together with it; '' where nobody said. */
+  /** The member's failure domain; '' if not set. */
   readonly zone: string
 }
 
-/** More members than this are not read: a bound on memory, far above what one cluster is made for. */
+/** Decoding rejects more members than this. It bounds memory and is far above any intended cluster size. */
 export const MEMBERS_MAX = 1000
 
 const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/
@@ -48,7 +48,7 @@ export function isZone(value: unknown): value is string {
   return typeof value === 'string' && value.length <= ZONE_LENGTH_MAX
 }
 
-/** Throws `RangeError` for what could not be read again: a bug of the caller's. */
+/** Throws `RangeError` for an identity that could not be decoded again, which is a bug in the caller. */
 export function writeIdentity(writer: ByteWriter, identity: Identity): void {
   if (!isMemberName(identity.name)) throw new RangeError(`not a member name: ${identity.name}`)
   writer.text(identity.name)
@@ -57,7 +57,7 @@ export function writeIdentity(writer: ByteWriter, identity: Identity): void {
     if (!ADDRESS.test(address)) throw new RangeError(`not host:port: ${address}`)
     writer.text(address)
   }
-  if (!isWeight(identity.weight) || !isZone(identity.zone)) throw new RangeError('not a weight and a zone')
+  if (!isWeight(identity.weight) || !isZone(identity.zone)) throw new RangeError('invalid weight or zone')
   writer.varint(Math.round(identity.weight * WEIGHT_UNITS))
   writer.text(identity.zone)
 }
@@ -70,7 +70,7 @@ export function readIdentity(reader: ByteReader): Identity {
   const clientAddress = readAddress(reader)
   const weight = reader.varint() / WEIGHT_UNITS
   const zone = reader.text()
-  if (!isWeight(weight) || !isZone(zone)) throw new MalformedBytes('not a weight and a zone')
+  if (!isWeight(weight) || !isZone(zone)) throw new MalformedBytes('invalid weight or zone')
   return { name, storage, peerAddress, clientAddress, weight, zone }
 }
 
@@ -89,28 +89,28 @@ export function readUuid(reader: ByteReader): string {
   return uuidOf(reader.hex(16))
 }
 
-/** The usual dashes in 32 hex digits. */
+/** Formats 32 hex digits as a UUID with dashes. */
 export function uuidOf(hex: string): string {
   return [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20), hex.slice(20)].join('-')
 }
 
-/** Text of bounded length in well-formed UTF-8. */
+/** Reads valid UTF-8 text of at most `bytesMax` bytes. */
 export function readText(reader: ByteReader, bytesMax: number): string {
   const bytes = reader.bytes()
   const text = bytes.toString('utf8')
   if (bytes.length > bytesMax || Buffer.byteLength(text) !== bytes.length || text.includes('\ufffd')) {
-    throw new MalformedBytes('not a text')
+    throw new MalformedBytes('text is too long or not UTF-8')
   }
   return text
 }
 
-/** Equal where the same storages stand behind the same names; addresses do not matter. */
+/** Hashes the (name, storage identity) pairs, ignoring order and addresses. */
 export function pairsHash(pairs: readonly Pick<Identity, 'name' | 'storage'>[]): Hash64 {
   const sorted = pairs.toSorted((a, b) => compareText(a.name, b.name) || compareText(a.storage, b.storage))
   return hashOfFields(sorted.flatMap(({ name, storage }) => [name, storage]))
 }
 
-/** By code units: the same on every node, whatever its locale. */
+/** Compares by code unit, so the order does not depend on the locale. */
 export function compareText(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0
 }

@@ -1,5 +1,6 @@
-// What has come of the founders by the transitions that are settled. Every member table holds all of that history, and tables are made at every
-// word that anybody says: so each step is worked out once, and shared. Invariant: equal histories give equal rosters and digests.
+// The chain of ring layouts, from the initial members through each committed transition. Every member table contains
+// the whole history, and every acknowledgement creates a new table, so each step is computed once and shared.
+// Invariant: equal histories give equal layouts and digests.
 
 import { hashOfFields, hexOf, seedOf } from '../hash64.ts'
 import { memoByIdentity, memoByText } from '../memo.ts'
@@ -8,11 +9,11 @@ import { areSame, type Change, layoutAfter, textOf } from './changes.ts'
 
 export class LayoutHistory {
   readonly layout: RingLayout
-  /** By which it came of the one before. */
+  /** The changes that produced this layout from the previous one. */
   readonly #changes: readonly Change[]
   /** The hash of all changes so far. */
   readonly #seed: bigint
-  /** The one that was last asked for: for ever the same, once that is settled. */
+  /** The most recently requested successor. It no longer changes once that transition is committed. */
   #next: LayoutHistory | null = null
 
   private constructor(layout: RingLayout, changes: readonly Change[], seed: bigint) {
@@ -21,7 +22,7 @@ export class LayoutHistory {
     this.#seed = seed
   }
 
-  /** A node is of one cluster. */
+  /** One cache entry is enough, because a node belongs to one cluster. */
   static readonly #formed = memoByText(
     1,
     (text) => new LayoutHistory({ ringMembers: JSON.parse(text) as RingLayout['ringMembers'] }, [], 0n),
@@ -32,14 +33,14 @@ export class LayoutHistory {
     return LayoutHistory.#formed(LayoutHistory.#textOf(initialMembers))
   }
 
-  /** Once these are settled. */
+  /** The history after `changes` are committed. */
   after(changes: readonly Change[]): LayoutHistory {
     if (this.#next !== null && areSame(this.#next.#changes, changes)) return this.#next
     const seed = ['settled', ...changes.map(textOf)].reduce((before, field) => seedOf(field, before), this.#seed)
     return (this.#next = new LayoutHistory(layoutAfter(this.layout, changes), changes, seed))
   }
 
-  /** 16 hex digits for this history, and these changes at this step behind it. */
+  /** A digest (16 hex digits) of this history, followed by a transition with `changes` at `step`. */
   digestWith(step: string, changes: readonly Change[]): string {
     return hexOf(hashOfFields([step, ...changes.map(textOf)], this.#seed))
   }

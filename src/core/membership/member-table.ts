@@ -1,6 +1,10 @@
-// Who the members are, which storage stands behind each name, where they are, and how they come and go: a value that all nodes bring
-// together. Knows nothing of who is reachable. Invariants: `merge` is commutative, associative and idempotent, since every entry is the
-// greatest in a total order; tables of different clusters never merge; who has a row is what the transitions say.
+// The member table: a mergeable value with the members, their storage identities and addresses, the membership
+// transitions and the actor epochs. Reachability is tracked elsewhere.
+//
+// Invariants:
+// - `merge` is commutative, associative and idempotent, because each entry is the maximum in a total order.
+// - Tables of different clusters never merge.
+// - The transitions determine which members have a row.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import { hashOfFields, hashOfLongBytes, hexOf } from '../hash64.ts'
@@ -21,21 +25,21 @@ import type { Change } from './changes.ts'
 import { ActorEpochs } from './actor-epochs.ts'
 import { Transitions } from './transitions.ts'
 
-/** What the founders settled; no node changes it alone. */
+/** Parameters agreed at cluster formation. No node can change them on its own. */
 export interface ClusterParams {
   readonly clusterName: string
-  /** Q */
+  /** The number of partitions (Q). */
   readonly partitions: number
-  /** Settings of a bucket that nobody configured, as canonical text; this room does not read it. */
+  /** The settings of unconfigured buckets as canonical text, which this module does not interpret. */
   readonly defaults: string
 }
 
 export interface Member extends Identity {
-  /** The transition that this name joined by; 0 for founders. Who comes back under a name is another member. */
+  /** The transition in which the member joined; 0 for initial members. A node that reuses a name is a new member. */
   readonly since: number
-  /** One more for each storage that took this name: the higher one is the current. */
+  /** Incremented whenever new storage takes over this name. The highest generation is current. */
   readonly generation: number
-  /** One more for each move of this storage, or other change of what it says of itself. */
+  /** Incremented whenever this storage announces new addresses or attributes. */
   readonly addressVersion: number
 }
 
@@ -46,7 +50,7 @@ const DEFAULTS_BYTES_MAX = 16_384
 export class MemberTable {
   readonly clusterId: string
   readonly params: ClusterParams
-  /** By name, ascending. */
+  /** Sorted by name. */
   readonly members: readonly Member[]
   readonly transitions: Transitions
   readonly epochs: ActorEpochs
@@ -56,7 +60,7 @@ export class MemberTable {
   #revision: string | null = null
   #bytes: Buffer | null = null
 
-  /** `members` in any order, each name once; those that the transitions do not know are left out. */
+  /** `members` may be in any order but must have distinct names. Members unknown to the transitions are dropped. */
   constructor(
     clusterId: string,
     params: ClusterParams,
@@ -74,17 +78,17 @@ export class MemberTable {
     if (this.#byName.size !== this.members.length) throw new RangeError('a member name occurs twice')
   }
 
-  /** 16 hex digits; equal on two nodes iff they agree on which storage stands behind each name, and on where keys are. */
+  /** 16 hex digits, equal on two nodes iff they agree on every member's storage identity and on key placement. */
   get digest(): string {
     return (this.#digest ??= hexOf(hashOfFields([hexOf(pairsHash(this.members)), this.transitions.digest])))
   }
 
-  /** Like `digest`, and equal only within one era: what comparisons of replicas are built on. */
+  /** Like `digest`, but also covers the actor epoch. Anti-entropy syncs require it to match. */
   get syncDigest(): string {
     return (this.#syncDigest ??= hexOf(hashOfFields([this.digest, String(this.epochs.current)])))
   }
 
-  /** 16 hex digits; equal iff two tables are, to the last word in them: what gossip compares. */
+  /** A digest (16 hex digits) of the entire table, including acknowledgements. Gossip compares it. */
   get revision(): string {
     return (this.#revision ??= hexOf(hashOfLongBytes(this.encode())))
   }
@@ -105,7 +109,7 @@ export class MemberTable {
     )
   }
 
-  /** Ascending. */
+  /** Sorted in ascending order. */
   get names(): readonly string[] {
     return this.members.map(({ name }) => name)
   }
@@ -118,14 +122,14 @@ export class MemberTable {
     return this.#byName.get(name)?.storage
   }
 
-  /** The member that this storage stands behind. */
+  /** The name of the member with this storage identity. */
   ownerOf(storage: string): string | undefined {
     return this.members.find((member) => member.storage === storage)?.name
   }
 
   /**
-   * Both tables' knowledge; this very table where the other adds nothing. `foreign-cluster` where the other is not of
-   * this cluster: another id, or other terms or names under the same id.
+   * Merges two tables, returning this one if the other adds nothing. Returns `foreign-cluster` if the other has a
+   * different cluster id, or the same id with different parameters or history.
    */
   merge(other: MemberTable): MemberTable | 'foreign-cluster' {
     if (!this.#sameCluster(other)) return 'foreign-cluster'
@@ -142,7 +146,7 @@ export class MemberTable {
     return merged.revision === this.revision ? this : merged
   }
 
-  /** As small a table as brings an older one, by `merge`, up to this: what changed travels alone. */
+  /** A delta: a small table that brings `older` up to this one when merged into it. */
   since(older: MemberTable): MemberTable {
     const changed = this.members.filter((member) => older.member(member.name) !== member)
     // A table has at least one member.
@@ -150,13 +154,13 @@ export class MemberTable {
     return new MemberTable(this.clusterId, this.params, some, this.transitions.since(older.transitions), this.epochs)
   }
 
-  /** With these transitions in place of its own, which they go on from. */
+  /** A copy with `transitions`, which must be derived from this table's own. */
   moved(transitions: Transitions): MemberTable {
     if (transitions === this.transitions) return this
     return new MemberTable(this.clusterId, this.params, this.members, transitions, this.epochs)
   }
 
-  /** `name` has done what the current era asks of it: see `actor-epochs.ts`. */
+  /** Records that `name` has finished the current epoch's work; see `actor-epochs.ts`. */
   endEpoch(name: string): MemberTable {
     const epochs = this.epochs.acknowledge(name, this.syncDigest)
     if (epochs === this.epochs) return this
@@ -170,13 +174,13 @@ export class MemberTable {
     return table
   }
 
-  /** No era ends while members come or go: who holds what must be clear to all. */
+  /** No epoch ends during a membership change, because all members must agree on where the data is. */
   #concluded(): MemberTable {
     if (!this.epochs.isEnding || this.transitions.step !== 'settled') return this
     return this.#in(this.epochs.concluded(this.names, this.syncDigest))
   }
 
-  /** `by`, who holds data, takes somebody in: from the next transition on he holds some, too. */
+  /** Ring member `by` admits a joining node, which holds data from the next transition on. */
   invite(by: string, joiningNode: Identity, change: Change & { readonly type: 'join' }): MemberTable {
     const { transitions } = this
     const since = transitions.layouts.length
@@ -187,8 +191,8 @@ export class MemberTable {
   }
 
   /**
-   * The table in which this storage stands behind its name, at these addresses: a new storage is a new generation, a
-   * known one that moved a new address. Whether the newcomer may take the name is cluster's decision.
+   * Records a member's current identity. New storage starts a new generation; known storage with new addresses or
+   * attributes gets a new address version. The `cluster` module decides whether the node may take the name.
    */
   announce(identity: Identity): MemberTable | 'unknown-member' {
     const { name, storage, peerAddress, clientAddress, weight, zone } = identity
@@ -209,7 +213,7 @@ export class MemberTable {
     )
   }
 
-  /** Asked for with every link, and always the same: nobody may change them. */
+  /** The result is cached because every new link needs it. Callers must not modify it. */
   encode(): Buffer {
     return (this.#bytes ??= this.#encode())
   }
@@ -228,14 +232,14 @@ export class MemberTable {
     return writer.finish()
   }
 
-  /** Throws `MalformedBytes`. Equal tables have equal bytes, and only those bytes. */
+  /** Throws `MalformedBytes`. Accepts only the canonical encoding, so equal tables have equal bytes. */
   static decode(bytes: Uint8Array): MemberTable {
     const reader = new ByteReader(bytes)
     if (reader.u8() !== FORMAT) throw new MalformedBytes('unknown format of a member table')
     const clusterId = readUuid(reader)
     const params = readParams(reader)
     const count = reader.count(24)
-    if (count < 1 || count > MEMBERS_MAX) throw new MalformedBytes('not a number of members')
+    if (count < 1 || count > MEMBERS_MAX) throw new MalformedBytes('invalid number of members')
     const members: Member[] = []
     for (let i = 0; i < count; i++) {
       const identity = readIdentity(reader)
@@ -248,7 +252,7 @@ export class MemberTable {
     const epochs = ActorEpochs.read(reader)
     reader.end()
     const table = new MemberTable(clusterId, params, members, transitions, epochs)
-    if (!table.encode().equals(bytes)) throw new MalformedBytes('a member table in another spelling')
+    if (!table.encode().equals(bytes)) throw new MalformedBytes('member table is not canonical')
     return table
   }
 
@@ -261,7 +265,7 @@ export class MemberTable {
   }
 }
 
-/** A member's bytes: the same in table after table. */
+/** A member's encoding, cached because successive tables share most of their rows. */
 const rowOf = memoByIdentity((member: Member) => {
   const writer = new ByteWriter(96)
   writeIdentity(writer, member)
@@ -271,7 +275,7 @@ const rowOf = memoByIdentity((member: Member) => {
   return writer.finish()
 })
 
-/** No more than that: what comes from elsewhere may have further properties. */
+/** Copies only the identity fields, since the argument may have additional properties. */
 function identityOf({ name, storage, peerAddress, clientAddress, weight, zone }: Identity): Identity {
   return { name, storage, peerAddress, clientAddress, weight, zone }
 }
@@ -280,17 +284,17 @@ export function sameParams(a: ClusterParams, b: ClusterParams): boolean {
   return a.clusterName === b.clusterName && a.partitions === b.partitions && a.defaults === b.defaults
 }
 
-/** The cluster's name, Q and defaults, as they stand in tables and founding views. Throws `MalformedBytes`. */
+/** Reads the cluster parameters of a member table or formation view. Throws `MalformedBytes`. */
 export function readParams(reader: ByteReader): ClusterParams {
   const clusterName = readText(reader, CLUSTER_NAME_BYTES_MAX)
   const partitions = reader.varint()
-  if (!isPartitionCount(partitions)) throw new MalformedBytes('not a number of partitions')
+  if (!isPartitionCount(partitions)) throw new MalformedBytes('invalid number of partitions')
   return { clusterName, partitions, defaults: readText(reader, DEFAULTS_BYTES_MAX) }
 }
 
 /**
- * A total order: the current storage first of all, then where it is. Addresses break ties so that merging stays
- * symmetric.
+ * A total order in which the most recent storage wins, then its most recent announcement. Addresses and attributes
+ * break ties so that merging is commutative.
  */
 function compareMembers(a: Member, b: Member): number {
   return (

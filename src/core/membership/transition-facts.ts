@@ -1,5 +1,5 @@
-// What members tell each other of transitions, and its bytes. What follows from it is `transitions.ts`'s. Invariant: equal facts have equal
-// bytes; what is read is well-formed, whoever sent it.
+// The facts about transitions that members gossip, and their encoding. `transitions.ts` derives everything else from
+// them. Equal facts have equal bytes, and decoding validates its input.
 
 import { type ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import type { RingLayout } from '../ring/placement.ts'
@@ -7,18 +7,18 @@ import { type Change, changeOf, textOf } from './changes.ts'
 import { compareText } from './identity.ts'
 
 export interface Proposal {
-  /** Which transition it is part of, from 1. */
+  /** The number of the transition that it belongs to, starting at 1. */
   readonly transition: number
   readonly change: Change
 }
 
-/** What a member says of the transition under way. Only it changes its word, and never takes a step back. */
+/** A member's acknowledgement in the current transition. Only that member advances it, and never to an earlier step. */
 export interface Acknowledgement {
   readonly transition: number
   readonly step: 'has-all-data' | 'saw-cutover'
-  /** Of `has-all`: the digest of the changes that it had then. */
+  /** For `has-all-data`, the digest of the changes that were acknowledged. */
   readonly of: string
-  /** One more for each time that it had all again, after further changes. */
+  /** Incremented each time the member acknowledges again, for example after more changes were added. */
   readonly revision: number
 }
 
@@ -26,9 +26,9 @@ export interface Facts {
   readonly initialMembers: RingLayout
   /** The changes of each transition that was agreed on, in order. */
   readonly agreed: readonly (readonly Change[])[]
-  /** How many of them are settled: all, or all but the last. */
+  /** How many of the agreed transitions are committed: all, or all but the last. */
   readonly committed: number
-  /** For transitions that are not agreed yet. */
+  /** Changes for transitions that are not agreed yet. */
   readonly proposals: readonly Proposal[]
   readonly acks: ReadonlyMap<string, Acknowledgement>
 }
@@ -64,7 +64,7 @@ export function readFacts(reader: ByteReader): Facts {
   const list = <T>(one: () => T): T[] => Array.from({ length: reader.count(1) }, one)
   const ringMembers = list(() => {
     const initialMember = changeOf(reader.text())
-    if (initialMember.type !== 'set') throw new MalformedBytes('not a founder')
+    if (initialMember.type !== 'set') throw new MalformedBytes('invalid initial member')
     const { name, weight, zone } = initialMember
     return { name, weight, zone }
   })
@@ -81,6 +81,6 @@ export function readFacts(reader: ByteReader): Facts {
     },
   ])
   if (ringMembers.length === 0 || committed > agreed.length || agreed.length > committed + 1)
-    throw new MalformedBytes('no history of members')
+    throw new MalformedBytes('invalid membership history')
   return { initialMembers: { ringMembers }, agreed, committed, proposals, acks: new Map(acks) }
 }

@@ -1,16 +1,21 @@
-// How all members come to place data anew together, with no leader: a value that they merge. One transition after the other; each is a
-// set of changes and takes three steps, and with each step everybody goes along before anybody takes the next.
+// A mergeable value with which the members change data placement without a leader. Transitions run one at a time. Each
+// is a set of changes and has three steps, and all members complete a step before any starts the next.
 //
-//   gathering   changes may still be added. Writes go to the old homes and to the new ones, reads to the old ones. Each member says that
-//               it has all that these changes make it hold: the new homes have exchanged with the old ones.
-//   switching   all have said so of one and the same set: it is agreed. Reads go to the new homes, writes still to both, since some may
-//               not have heard of it. Each member says that it has.
-//   settled     all have: the old homes are asked no more, and what they alone held may go.
+//   streaming  ('gathering')  Changes may still be added. Writes go to the old and new primary replicas, reads to the
+//                             old ones. Each member acknowledges once it has all the data that the changes assign to
+//                             it, which means that the new replicas have synced with the old ones.
+//   cutover    ('switching')  All members have acknowledged the same set, so it is agreed. Reads go to the new
+//                             replicas. Writes still go to both, since some members may not know of the cutover.
+//                             Each member acknowledges that it has seen it.
+//   committed  ('settled')    The old replicas get no more requests and may drop their copies.
 //
-// Who says that it has all will add no change to this transition, but to the next: so nothing can come to a set that all have agreed on. Only that
-// somebody is gone who had not said his word is still added, or data would be given to nobody; and only where all others are in reach: one who is
-// not may have heard that word, and agreed. If he had said it, the removal is for the next transition, and nobody waits for him.
-// Knows nothing of keys, links or disks. Invariants: `merge` is commutative, associative and idempotent; what was agreed never changes.
+// A member that has acknowledged proposes further changes only for the next transition, so an agreed set cannot grow.
+// The exception is the removal of a member that has not acknowledged, since otherwise data would be assigned to a dead
+// node. It is added only if all other members are reachable: an unreachable one may have received the missing
+// acknowledgement and agreed on the set. If the member had acknowledged, its removal goes into the next transition and
+// it is no longer awaited.
+//
+// Invariants: `merge` is commutative, associative and idempotent, and an agreed set never changes.
 
 import { invariant } from '../../errors.ts'
 import type { ByteReader, ByteWriter } from '../bytes.ts'
@@ -32,7 +37,7 @@ import { encodeFacts, type Facts, type Proposal, readFacts, type Acknowledgement
 
 export type Step = 'settled' | 'gathering' | 'switching'
 
-/** Most news are of addresses and eras, and tell the same transitions as those before. */
+/** A decoding cache: most table updates concern addresses or epochs and repeat the same transitions. */
 let lastRead: Transitions | null = null
 
 export class Transitions {
@@ -40,21 +45,21 @@ export class Transitions {
   readonly #layoutHistory: LayoutHistory
   #names: ReadonlySet<string> | null = null
   #bytes: Buffer | null = null
-  /** With the transition under way. */
+  /** The members that join in the current transition. */
   readonly #joining: readonly string[]
-  /** After each settled transition; the first are the founders. */
+  /** The initial layout, followed by the layout after each committed transition. */
   readonly layouts: readonly RingLayout[]
   readonly step: Step
-  /** Of the transition under way. */
+  /** The changes of the current transition. */
   readonly changes: readonly Change[]
-  /** What will be once it is settled; the last roster where nothing is under way. */
+  /** The layout after the current transition, or the current layout if none is in progress. */
   readonly next: RingLayout
   /**
-   * Whose word is waited for in each step: who holds data and who will, but not who is gone. Once they have all everything, nobody waits for
-   * those whom the next transition removes.
+   * The members whose acknowledgement each step needs: current and future ring members, except removed ones. A member
+   * that the next transition removes is no longer awaited once it has acknowledged its data.
    */
   readonly participants: readonly string[]
-  /** Equal iff two members ask, answer and store alike. */
+  /** Equal on two members iff they route, serve and store keys in the same way. */
   readonly digest: string
 
   constructor(facts: Facts) {
@@ -70,7 +75,8 @@ export class Transitions {
     this.step = agreed.length > committed ? 'switching' : this.changes.length > 0 ? 'gathering' : 'settled'
     this.layouts = layouts
     this.next = layoutAfter(now, this.changes)
-    // Who comes and leaves with the same set never holds data, but may stand in for those who do: he goes when he has handed that on.
+    // A node that joins and leaves in one transition never owns data, but it may hold hints, which it must hand off
+    // first.
     this.#joining = this.changes.flatMap(({ type, name }) => (type === 'join' ? [name] : []))
     const holding = [...now.ringMembers, ...this.next.ringMembers].map(({ name }) => name)
     const names = [...new Set([...holding, ...(this.step === 'switching' ? this.#joining : [])])]
@@ -88,32 +94,36 @@ export class Transitions {
   }
 
   /**
-   * With this change, for the transition under way, or for the next where `by` has said its word already. `by` must hold data now: who only
-   * comes, or has left, has no word to give, and could add to a set that the others have agreed on. `areInReach`: all others whose word counts.
+   * Proposes a change for the current transition, or for the next one if `by` has already acknowledged. `by` must be a
+   * current ring member (see `mayPropose`). `areInReach` says whether all other participants are reachable.
    */
   propose(by: string, change: Change, areInReach: boolean = true): Transitions {
     const { proposals, committed } = this.#facts
-    invariant(this.mayPropose(by), `${by} holds no data`)
+    invariant(this.mayPropose(by), `${by} is not a ring member`)
     const isAdded = change.type === 'remove' && areInReach && !this.hasAllData(change.name)
     const isLate = this.step === 'switching' || (!isAdded && this.#ackOf(by) !== null)
     const least = committed + (isLate ? 2 : 1)
     const joins = proposals.flatMap((other) =>
       other.change.type === 'join' && other.change.name === change.name ? [other.transition] : [],
     )
-    // Who is gone comes in no transition, though several may have let him in; nobody is to wait for his word.
+    // Several members may have admitted the removed node. Cancel every such join, so that no transition waits for it.
     if (change.type === 'remove') {
       const transitions = new Set([least, ...joins.filter((transition) => transition > least)])
       return this.#with({
         proposals: [...proposals, ...[...transitions].map((transition) => ({ transition, change }))],
       })
     }
-    // What is to become of a newcomer is for when he has come; and of two traits in one set neither would be the later one.
+    // A change to a joining node must not precede its join. Two attribute changes for one member go into separate
+    // transitions, because a set does not record which came later.
     const replaced = proposals.flatMap((other) => (isReplacedBy(other.change, change) ? [other.transition + 1] : []))
     const transition = Math.max(least, ...replaced, joins.length > 0 ? Math.min(...joins) : 0)
     return this.#with({ proposals: [...proposals, { transition, change }] })
   }
 
-  /** Removals that wait, though this transition waits for who is gone: to be proposed again. */
+  /**
+   * Removals deferred to a later transition although this one waits for the removed member. They must be proposed
+   * again.
+   */
   get overdueRemovals(): readonly Change[] {
     const isOverdue = ({ transition, change: { type, name } }: Proposal): boolean =>
       type === 'remove' && transition > this.#facts.committed + 1 && this.waitingFor.includes(name)
@@ -121,50 +131,52 @@ export class Transitions {
     return this.#facts.proposals.filter(isOverdue).map(({ change }) => change)
   }
 
-  /** Who is to be removed, by changes that are under way or wait for their turn. */
+  /** The members that current or pending changes remove. */
   get removed(): ReadonlySet<string> {
     return new Set(this.#coming.flatMap(({ type, name }) => (type === 'remove' ? [name] : [])))
   }
 
-  /** The others gather for a set that does without him. */
+  /** Whether the transition now streaming removes `name` and does not wait for it. */
   isTakenOut(name: string): boolean {
     const isRemoved = this.changes.some((change) => change.type === 'remove' && change.name === name)
     return this.step === 'gathering' && isRemoved && !this.participants.includes(name)
   }
 
-  /** What `name` had is lost with its storage: it is to say anew that it has all. */
+  /** Retracts the acknowledgement of a member that lost its storage, so that it has to acknowledge again. */
   retract(name: string): Transitions {
     const ack = this.#ackOf(name)
     if (ack === null || this.step !== 'gathering') return this
     return this.#with({ acks: new Map(this.#facts.acks).set(name, { ...ack, of: '', revision: ack.revision + 1 }) })
   }
 
-  /** Whether all are gathering for a transition of which the older ones knew nothing; not for one more change in it. */
+  /**
+   * Whether a new transition has started streaming since `older`. A change added to the same transition does not count.
+   */
   isBegunSince(older: Transitions): boolean {
     return this.step === 'gathering' && (older.step === 'settled' || older.layouts.length < this.layouts.length)
   }
 
-  /** Whose word is missing for this step. */
+  /** The participants that have not acknowledged the current step. */
   get waitingFor(): readonly string[] {
     const isAcknowledged = (name: string): boolean =>
       this.step === 'gathering' ? this.hasAllData(name) : this.#ackOf(name)?.step === 'saw-cutover'
     return this.step === 'settled' ? [] : this.participants.filter((name) => !isAcknowledged(name))
   }
 
-  /** By changes that are under way or wait for their turn. */
+  /** The members that leave or are removed by current or pending changes. */
   get leaving(): readonly string[] {
     const going = readyChanges(this.#coming, this.next).filter(({ type }) => type === 'leave' || type === 'remove')
     return [...new Set(going.map(({ name }) => name))]
   }
 
-  /** Who goes once somebody is here who takes his place, and who that is. */
+  /** Maps each member whose departure waits for a replacement to the name of that replacement. */
   get awaitedReplacements(): ReadonlyMap<string, string> {
     const ready = new Set(readyChanges(this.#coming, this.next))
     const waiting = this.#coming.filter((change) => !ready.has(change))
     return new Map(waiting.map((change) => [change.name, replacementOf(change) ?? '']))
   }
 
-  /** Of those who hold data, by changes that wait for their turn, the last ones last. */
+  /** Pending weight and zone changes of ring members, in transition order. */
   get awaitedAttributes(): readonly RingMember[] {
     const inTurn = this.#facts.proposals.toSorted((a, b) => a.transition - b.transition)
     return inTurn.flatMap(({ change }) => (change.type === 'set' ? [change] : []))
@@ -174,7 +186,7 @@ export class Transitions {
     return inOrder([...this.changes, ...this.#facts.proposals.map(({ change }) => change)])
   }
 
-  /** Whether it has everything that these changes make it hold, by its own word. */
+  /** Whether the member has acknowledged that it has all the data that the current changes assign to it. */
   hasAllData(name: string): boolean {
     const ack = this.#ackOf(name)
     return ack !== null && (ack.step === 'saw-cutover' || ack.of === this.#digestIn('gathering'))
@@ -184,13 +196,18 @@ export class Transitions {
     return this.#layoutHistory.digestWith(step, this.changes)
   }
 
-  /** It has nothing to hold any more once this transition is settled. Who is to hold something with the next one has nothing yet. */
+  /**
+   * Whether the member is out of the ring once this cutover commits. False for a node that joins in a later transition.
+   */
   isLeaving(name: string): boolean {
     const isRingMember = this.next.ringMembers.some((ringMember) => ringMember.name === name)
     return this.step === 'switching' && (this.#holdsNow(name) || this.#joining.includes(name)) && !isRingMember
   }
 
-  /** Who only comes, or has left, could add to a set of changes that the others have agreed on. */
+  /**
+   * Only current ring members may propose. A joining or departed node could add to a set that the others have agreed
+   * on.
+   */
   mayPropose(name: string): boolean {
     return this.#holdsNow(name)
   }
@@ -204,7 +221,7 @@ export class Transitions {
     return ack !== undefined && ack.transition === this.#facts.committed + 1 ? ack : null
   }
 
-  /** `name` has all that the changes make it hold, in gathering, or has heard that everybody has, in switching. */
+  /** Records that `name` has all its data (during streaming) or has seen the cutover. */
   acknowledge(name: string): Transitions {
     const { acks, committed } = this.#facts
     const before = this.#ackOf(name)
@@ -214,12 +231,12 @@ export class Transitions {
     return this.#with({ acks: new Map(acks).set(name, ack) })
   }
 
-  /** Whether both speak of one history. Two halves that each removed the other by force do not. */
+  /** Whether both share one history. The two halves of a cluster that forcibly removed each other do not. */
   hasSameOrigin(other: Transitions): boolean {
     if (this.#hasChangesOf(other)) return true
     const [mine, theirs] = [this.#facts, other.#facts]
     const common = Math.min(mine.agreed.length, theirs.agreed.length)
-    // Who has settled a transition went on from it as it was.
+    // A side that has committed a transition has built on it, so its set can no longer gain removals.
     const isCommon = mine.agreed.slice(0, common).every((changes, i) => {
       const more = withMoreGone(changes, theirs.agreed[i])
       const isKept = (of: Facts): boolean => i >= of.committed || of.agreed[i]?.length === more?.length
@@ -230,7 +247,7 @@ export class Transitions {
     )
   }
 
-  /** Whether both differ in their words at most, as nearly all do that meet. */
+  /** Whether both differ at most in their acknowledgements, which is the common case. */
   #hasChangesOf(other: Transitions): boolean {
     const [mine, theirs] = [this.#facts.proposals, other.#facts.proposals]
     const isTheirs = ({ transition, change }: Proposal, i: number): boolean =>
@@ -239,7 +256,7 @@ export class Transitions {
     return isAsFar && mine.length === theirs.length && mine.every(isTheirs)
   }
 
-  /** Both must be one. */
+  /** Both sides must satisfy `hasSameOrigin`. */
   merge(other: Transitions): Transitions {
     const [mine, theirs] = [this.#facts, other.#facts]
     const later = [...theirs.acks].filter(([name, ack]) => {
@@ -252,7 +269,7 @@ export class Transitions {
       (changes, i) => withMoreGone(mine.agreed[i] ?? changes, theirs.agreed[i]) ?? changes,
     )
     const committed = Math.max(mine.committed, theirs.committed)
-    // What was to become of who has gone by then must not meet who has come back under his name.
+    // Drop pending changes for members that have left, so they do not apply to a new node that reuses the name.
     const openOf = ({ proposals, ...facts }: Facts): readonly Proposal[] =>
       facts.committed === committed || proposals.length === 0
         ? proposals
@@ -260,14 +277,14 @@ export class Transitions {
     return this.#with({ agreed, committed, proposals: [...openOf(mine), ...openOf(theirs)], acks })
   }
 
-  /** These without the words that an older one has: by `merge` it becomes what these are. */
+  /** A delta without the acknowledgements that `older` already has. Merging it into `older` yields this value. */
   since(older: Transitions): Transitions {
     const known = older.#facts.acks
     const acks = new Map([...this.#facts.acks].filter(([name, ack]) => known.get(name) !== ack))
     return acks.size === this.#facts.acks.size ? this : new Transitions({ ...this.#facts, acks })
   }
 
-  /** Everybody who is or will be a member, also by changes that wait for their turn. */
+  /** All current and future members, including those whose join is pending. */
   get names(): ReadonlySet<string> {
     if (this.#names !== null) return this.#names
     const joining = this.#facts.proposals.flatMap(({ change }) => (change.type === 'join' ? [change.name] : []))
@@ -291,7 +308,7 @@ export class Transitions {
     return (lastRead = Transitions.#following(readFacts(reader)))
   }
 
-  /** The same facts and these, and all that follows from them. */
+  /** Applies `changed` to the facts and takes every step that follows from them. */
   #with(changed: Partial<Facts>): Transitions {
     return Transitions.#following({ ...this.#facts, ...changed })
   }
@@ -300,7 +317,9 @@ export class Transitions {
     return new Transitions(normal(facts)).#withoutMootChanges().#concluded()
   }
 
-  /** What was to become of who has gone meanwhile: nobody is to wait for it, and it is not meant for who comes back under his name. */
+  /**
+   * Drops pending changes for members that have left, so they neither block a transition nor apply to a reused name.
+   */
   #withoutMootChanges(): Transitions {
     const { names } = this
     const isMoot = ({ change }: Proposal): boolean => !names.has(change.name)
@@ -324,12 +343,12 @@ export class Transitions {
   }
 }
 
-/** Whether both say what traits one member is to have, and not the same. */
+/** Whether both changes set different attributes for the same member. */
 function isReplacedBy(one: Change, other: Change): boolean {
   return one.type === 'set' && other.type === 'set' && one.name === other.name && textOf(one) !== textOf(other)
 }
 
-/** Without what is over, each proposal once and in one order. What came too late for its transition is for the next. */
+/** Drops completed proposals, moves late ones to the next transition, and deduplicates and sorts the rest. */
 function normal(facts: Facts): Facts {
   const { agreed } = facts
   const textsOf = memoByIdentity((changes: readonly Change[]) => new Set(changes.map(textOf)))
@@ -343,9 +362,10 @@ function normal(facts: Facts): Facts {
 }
 
 /**
- * Of two sets that were agreed on in one transition, the one by which more are gone. They differ where somebody said his word and was removed
- * before any of those who stay had heard it: what he had concluded may have come to others who do not hold data yet, or no more. Who holds
- * data has acted on one of them alone. Null: they are of two histories.
+ * Of two sets agreed for the same transition, returns the one with more removals, or null if they belong to different
+ * histories. The sets can differ if a member acknowledged and was removed before any remaining member received the
+ * acknowledgement. The set that it concluded may have reached nodes that hold no data yet, or no longer do. Ring
+ * members have acted on only one of the two.
  */
 function withMoreGone(one: readonly Change[], other: readonly Change[] = one): readonly Change[] | null {
   if (areSame(one, other)) return one

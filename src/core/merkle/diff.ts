@@ -1,26 +1,26 @@
-// Walking two trees down to the leaves that differ, one question a level: pure steps, the caller carries them over the
-// wire. Knows nothing of links. Invariant: without change in between, the walk ends with exactly the leaves whose
-// digests differ; what comes from the other side is checked, never believed.
+// Finds the leaves in which two Merkle trees differ, with one round trip per level. The steps are pure, and the caller
+// sends the messages. Input from the peer is validated. If neither tree changes meanwhile, the result is exactly the
+// leaves whose digests differ.
 
 import { MalformedBytes } from '../bytes.ts'
 import { hexOf } from '../hash64.ts'
 import { isNode } from './merkle-tree.ts'
 import type { MerkleTree } from './merkle-tree.ts'
 
-/** What to ask next (`childDigests` of these nodes, on the other side), or the result. */
+/** Either the nodes whose `childDigests` to request from the peer next, or the result. */
 export type DiffStep =
   | { readonly type: 'ask'; readonly level: number; readonly nodes: readonly number[] }
   | { readonly type: 'done'; readonly leaves: readonly number[] }
 
-/** The first step, from the other side's root. */
+/** The first step, given the peer's root digest. */
 export function beginDiff(mine: MerkleTree, theirRoot: string): DiffStep {
   if (mine.rootHex === theirRoot) return { type: 'done', leaves: [] }
   return mine.shape.depth === 0 ? { type: 'done', leaves: [0] } : { type: 'ask', level: 0, nodes: [0] }
 }
 
 /**
- * The answer to a question: all children of these nodes, node by node. Throws `MalformedBytes` for nodes that do not
- * exist.
+ * Answers a request with the digests of all children of `nodes`, in order. Throws `MalformedBytes` for nodes that do
+ * not exist.
  */
 export function childDigests(tree: MerkleTree, level: number, nodes: readonly number[]): readonly string[] {
   const { fanOut, depth } = tree.shape
@@ -33,7 +33,9 @@ export function childDigests(tree: MerkleTree, level: number, nodes: readonly nu
   return digests
 }
 
-/** The step after `theirs` answered `asked`. Throws `MalformedBytes` where the answer does not fit the question. */
+/**
+ * The next step, given the peer's reply to `asked`. Throws `MalformedBytes` if the reply does not match the request.
+ */
 export function continueDiff(
   mine: MerkleTree,
   asked: Extract<DiffStep, { type: 'ask' }>,
@@ -41,7 +43,7 @@ export function continueDiff(
 ): DiffStep {
   const { fanOut, depth } = mine.shape
   const own = childDigests(mine, asked.level, asked.nodes)
-  if (theirs.length !== own.length) throw new MalformedBytes('tree digests do not fit the question')
+  if (theirs.length !== own.length) throw new MalformedBytes('tree digests do not match the request')
   const differing: number[] = []
   for (const [i, node] of asked.nodes.entries()) {
     for (let child = 0; child < fanOut; child++) {

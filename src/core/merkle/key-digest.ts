@@ -1,5 +1,5 @@
-// What a tree says of one key: 64 bits that differ when the dots of its versions, or its dead tags, differ. Knows nothing of values: equal
-// dots name equal versions. Invariant: the same on all homes that hold the same versions.
+// A key's contribution to the Merkle tree: a 64-bit hash of the dots of its versions and of its token tombstones.
+// Values are not hashed, because equal dots imply equal versions.
 
 import type { Hash64 } from '../hash64.ts'
 import type { KeyHash } from '../ring/key-hash.ts'
@@ -11,7 +11,7 @@ interface DigestedTombstone {
   readonly supersedesDuplicates: boolean
 }
 
-/** `dots`: of the versions, in one order on all nodes. Ids of tags and lives are 16 hex digits. */
+/** `versions` must be in the same order on all nodes. Token ids and actors are 16 hex digits. */
 export function keyDigest(
   hash: KeyHash,
   versions: readonly { readonly dot: DigestedTombstone['dot'] }[],

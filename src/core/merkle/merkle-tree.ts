@@ -1,21 +1,21 @@
-// The hash tree of one (partition, n): tells two homes which leaves (stretches of the hash range) they hold
-// differently. Knows nothing of keys, only of their leaf and digest. Invariant: a node's digest is the sum of the
-// digests of all keys below it, in two 32-bit lanes, whatever the order in which they came and went.
+// The Merkle tree of one (partition, n). It shows two replicas in which leaves (subranges of the hash space) they
+// differ. Invariant: a node's digest is the sum, in two 32-bit lanes, of the digests of all keys below it, whatever the
+// order of insertions and removals.
 //
 //   level 0                [ root ]
 //   level 1      [ 0 ] [ 1 ]  …   [ 15 ]            16 children each
 //   level 2   [0]…[15] [16]…[31] … [240]…[255]      leaves
 //
-// Sums instead of hashes of hashes make a removal the inverse of an insertion. (A sum, not exclusive or: a key counted
-// twice must not look like a key that is absent.) And they need not all be kept: a write changes its leaf and the root,
-// and the nodes between are added up when a comparison asks for them. That is sound between replicas that trust each
-// other, which is all that anti-entropy needs; it resists accidents, not forgery.
+// Using sums instead of hashes of hashes makes a removal the inverse of an insertion. XOR would not do, because a key
+// counted twice would look absent. Inner nodes are not stored: a write updates its leaf and the root, and the levels
+// between are summed when a sync asks for them. This protects against accidents but not forgery, which is enough
+// between replicas that trust each other.
 
 import { invariant } from '../../errors.ts'
 import type { Hash64 } from '../hash64.ts'
 import { hexOf } from '../hash64.ts'
 
-/** Both ends of a comparison must agree on it: part of the protocol. */
+/** Part of the protocol: both sides of a sync must use the same shape. */
 export interface TreeShape {
   /** Children of an inner node, a power of two. */
   readonly fanOut: number
@@ -29,7 +29,7 @@ function leavesOf(shape: TreeShape): number {
   return shape.fanOut ** shape.depth
 }
 
-/** The leaves of the default shape: what `leafOfHash` takes. */
+/** The number of leaves in the default shape, as passed to `leafOfHash`. */
 export const LEAVES: number = leavesOf(TREE_SHAPE)
 
 const ZERO: Hash64 = { hi: 0, lo: 0 }
@@ -41,7 +41,7 @@ export class MerkleTree {
   /** The root's digest, as two signed words. */
   #high = 0
   #low = 0
-  /** Two words a leaf; null as long as the tree is empty. */
+  /** Two words per leaf; null while the tree is empty. */
   #lanes: Uint32Array | null = null
 
   constructor(shape: TreeShape = TREE_SHAPE) {
@@ -49,25 +49,25 @@ export class MerkleTree {
     this.leaves = leavesOf(shape)
   }
 
-  /** How many keys it counts. */
+  /** The number of keys in the tree. */
   get keys(): number {
     return this.#keys
   }
 
-  /** A key of this leaf changed: from `before` (null: it was not there) to `after` (null: it is gone). */
+  /** Replaces a key's digest in `leaf`. `before` is null for an insertion, and `after` is null for a removal. */
   update(leaf: number, before: Hash64 | null, after: Hash64 | null): void {
     if (!(leaf >= 0 && leaf < this.leaves)) invariant(false, `leaf ${leaf} of ${this.leaves}`)
     const lanes = (this.#lanes ??= new Uint32Array(2 * this.leaves))
     const high = ((after?.hi ?? 0) - (before?.hi ?? 0)) | 0
     const low = ((after?.lo ?? 0) - (before?.lo ?? 0)) | 0
-    // All wrap at 2^32.
+    // All sums wrap at 2^32.
     lanes[2 * leaf] = (lanes[2 * leaf] as number) + high
     lanes[2 * leaf + 1] = (lanes[2 * leaf + 1] as number) + low
     this.#high = (this.#high + high) | 0
     this.#low = (this.#low + low) | 0
     this.#keys += (after === null ? 0 : 1) - (before === null ? 0 : 1)
     if (this.#keys > 0) return
-    // A wrong `before` would otherwise stay in the sums for ever and repair would never end.
+    // A wrong `before` would otherwise stay in the sums forever, and anti-entropy would never converge.
     invariant(this.#keys === 0 && this.#high === 0 && this.#low === 0, 'a tree without keys sums to zero')
     this.#lanes = null
   }
@@ -97,7 +97,7 @@ export class MerkleTree {
     return { hi, lo }
   }
 
-  /** What a tree shows where it holds nothing at all. */
+  /** Resets the tree to empty. */
   clear(): void {
     this.#keys = 0
     this.#high = 0

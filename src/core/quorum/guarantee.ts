@@ -1,23 +1,25 @@
-// What a receipt may claim: strict, sloppy or eventual. Decides from numbers alone, after the tally. Invariant: any two
-// operations on a key that both said strict have a home in common that the later one hears and that held the earlier
-// one's result, so the later includes it (guarantees: freshness).
+// Decides from the final counts which guarantee a receipt may claim: strict, sloppy or eventual.
 //
-// Why R + W > N is not enough: requests choose their own R and W. A strict read relies on W(bucket), since it knows
-// nothing of the writer's request, so whatever claims strict must be on W(bucket) homes; and a write relies on
-// R(bucket) likewise.
-//   strict write or read result held by   h ≥ max(N − R + 1, W(bucket)) homes     (R: the bucket's, or the read's own)
-//   strict read counts                    R(request) > N − W(bucket) homes
-//   h + R(request) > N: they meet.
+// Invariant: of two strict operations on a key, the later one gets a reply from a primary replica that holds the
+// earlier one's result, and so includes it.
+//
+// R + W > N is not enough, because each request chooses its own R and W. A strict read cannot know the writer's W and
+// relies on the bucket's, so every strict result must be on W(bucket) primary replicas. A write relies on R(bucket) in
+// the same way.
+//
+//   a strict result is held by   h ≥ max(N − R + 1, W(bucket)) replicas   (R: the bucket's, or the read's own)
+//   a strict read counts         R(request) > N − W(bucket) replicas
+//   so h + R(request) > N, and the two sets overlap.
 
 export type Guarantee = 'strict' | 'sloppy' | 'eventual'
 
 export interface WriteFacts {
-  /** N in force. */
+  /** The effective N. */
   readonly n: number
   readonly requestW: number
   readonly bucketR: number
   readonly bucketW: number
-  /** Homes that acknowledged. */
+  /** Primary replicas that acknowledged. */
   readonly primariesHolding: number
   /** Hints that were counted toward W. */
   readonly fallbackCount: number
@@ -27,17 +29,17 @@ export interface ReadFacts {
   readonly n: number
   readonly requestR: number
   readonly bucketW: number
-  /** Complete homes whose replies were counted. */
+  /** Primary replicas whose replies were counted; bootstrapping ones never are. */
   readonly primariesCounted: number
   /** Fallbacks that were counted toward R. */
   readonly fallbackCount: number
-  /** Homes known to hold all that is returned: they agreed, or acknowledged a write-back. */
+  /** Primary replicas known to hold the whole result, because they returned it or acknowledged a read repair. */
   readonly primariesHolding: number
 }
 
 /**
- * On how many homes a result must be before it may be called strict; `r` is the bucket's for a write, the request's
- * for a read.
+ * The number of primary replicas that must hold a result for it to be strict. `r` is the bucket's R for a write, and
+ * the request's R for a read.
  */
 export function strictPrimariesNeeded(n: number, r: number, bucketW: number): number {
   return Math.max(n - r + 1, bucketW)

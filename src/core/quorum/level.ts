@@ -1,9 +1,8 @@
-// How many replicas a request or a bucket asks for, and what that is for the N in force.
-// Knows nothing of replies. Invariant: a resolved quorum is an integer from 1 to N.
+// Resolves a consistency level against the effective N. A resolved quorum is an integer from 1 to N.
 
 import type { Level } from '../membership/bucket-settings.ts'
 
-/** What a request asks for. More than N is an error of the request's, never silently less. */
+/** Resolves a request's level. A level above N is an error and is never silently lowered. */
 export function resolveQuorum(level: Level, n: number): number | 'bad-quorum' {
   switch (level) {
     case 'one':
@@ -17,7 +16,7 @@ export function resolveQuorum(level: Level, n: number): number | 'bad-quorum' {
   }
 }
 
-/** What a bucket's setting means now: a cluster with fewer members than its n can give no more than all of them. */
+/** Resolves a bucket's level, capped at N because the cluster may have fewer members than the bucket's n. */
 export function effectiveQuorum(level: Level, n: number): number {
   const resolved = resolveQuorum(level, n)
   return resolved === 'bad-quorum' ? n : resolved

@@ -1,12 +1,16 @@
-// Whether a read has met R: a reducer over what each replica answered (after riak_kv's get_core and etcd's quorum).
-// Knows nothing of time, values or causality: the caller merges replies and says whether anything live came of it.
-// Invariants: one replica counts once; a filling home counts in no R; "not found" is said only on the word of complete
-// homes, so a fallback counts only toward a live value, which it need not itself have.
+// Decides whether a read has met R, as a reducer over the replicas' replies (after riak_kv's get_core and etcd's
+// quorum). The caller merges the replies and says whether the result has a live value.
+//
+// Invariants:
+// - Each replica counts once.
+// - A bootstrapping replica never counts toward R. A primary replica that is not bootstrapping is called complete.
+// - Only complete replicas can establish "not found". A fallback counts only toward a live value, which it need not
+//   hold itself.
 
 export interface ReadParams {
-  /** The N homes. */
+  /** The N primary replicas. */
   readonly primaries: readonly string[]
-  /** Who may stand in, in order; only consulted when `sloppy`. */
+  /** The fallbacks in order of preference; used only if `sloppy`. */
   readonly fallbacks: readonly string[]
   /** R, 1..N. */
   readonly required: number
@@ -15,15 +19,15 @@ export interface ReadParams {
 
 export type ReadEvent<Reason extends string = string> =
   | { readonly type: 'sent'; readonly replica: string }
-  /** A home's answer. */
+  /** A primary replica's answer. */
   | { readonly type: 'answered'; readonly replica: string; readonly bootstrapping: boolean }
   /** A fallback's answer from its hints, empty or not. */
   | { readonly type: 'stood-in'; readonly replica: string }
   | { readonly type: 'refused'; readonly replica: string; readonly reason: Reason }
-  /** Time-out, broken connection, or a read error there: an error is never "not found". */
+  /** A timeout, a broken connection or a read error on the replica. An error never counts as "not found". */
   | { readonly type: 'failed'; readonly replica: string }
   | { readonly type: 'unreachable'; readonly replica: string }
-  /** No more is awaited. */
+  /** The coordinator stops waiting. */
   | { readonly type: 'deadline' }
 
 type ReadState =
@@ -31,9 +35,9 @@ type ReadState =
   | 'unreachable'
   | 'refused'
   | 'failed'
-  | 'filling' // a home that is not complete
+  | 'filling' // the answer of a bootstrapping primary replica
   | 'stood-in' // a fallback's answer
-  | 'complete' // a complete home's answer
+  | 'complete' // the answer of a complete primary replica
 
 interface ReadEntry<Reason> {
   readonly replica: string
@@ -48,25 +52,25 @@ export interface ReadTally<Reason extends string = string> {
 }
 
 export interface ReadCounts {
-  /** Who counts toward R: complete homes first, then fallbacks in order of their answers, never more than N in all. */
+  /** The replicas that count toward R: complete primary replicas first, then fallbacks, at most N in total. */
   readonly counted: readonly string[]
   readonly primaries: number
   readonly fallbackCount: number
-  /** For the receipt: all answers, also those that count in no R. */
+  /** For the receipt: all answers, including those that do not count toward R. */
   readonly replied: number
 }
 
 export type ReadVerdict<Reason extends string = string> =
   | { readonly state: 'pending'; readonly counts: ReadCounts }
   | { readonly state: 'met'; readonly counts: ReadCounts }
-  /** `reason`: where all that were asked refused for one reason. */
+  /** `reason` is set if all replicas that were asked refused for the same reason. */
   | { readonly state: 'lost'; readonly counts: ReadCounts; readonly reason: Reason | null }
 
 export function beginRead<Reason extends string = string>(params: ReadParams): ReadTally<Reason> {
   return { params, closed: false, replicas: [] }
 }
 
-/** Events of strangers are ignored, and so is all that follows a replica's answer. */
+/** Ignores events from nodes outside the read's parameters, and events that follow a replica's answer. */
 export function tallyRead<Reason extends string>(
   tally: ReadTally<Reason>,
   event: ReadEvent<Reason>,
@@ -84,7 +88,7 @@ export function tallyRead<Reason extends string>(
   const state = stateAfter(event)
   const index = indexOf(tally, event.replica)
   const before = tally.replicas[index]
-  // A second answer counts where it can do what the first could not: the home has become complete.
+  // A second answer counts if the replica has finished bootstrapping since the first.
   const completes = state === 'complete' && before?.state === 'filling'
   if (before !== undefined && isAnswer(before.state) && !completes) return tally
   const replicas = tally.replicas.slice()
@@ -101,7 +105,7 @@ function indexOf({ replicas }: ReadTally, name: string): number {
   return -1
 }
 
-/** `live`: whether the merge of all answers so far leaves a live value; without one, fallbacks count for nothing. */
+/** `live` says whether the answers so far merge to a live value. Fallbacks count only if they do. */
 export function readVerdict<Reason extends string>(tally: ReadTally<Reason>, live: boolean): ReadVerdict<Reason> {
   const counts = readCounts(tally, live)
   if (counts.counted.length >= tally.params.required) return { state: 'met', counts }
@@ -131,7 +135,7 @@ export function readCounts(tally: ReadTally, live: boolean): ReadCounts {
   return { counted, primaries, fallbackCount: counted.length - primaries, replied }
 }
 
-/** How many more replies the read needs: what `readVerdict` compares, without the names. */
+/** The number of replies that the read still needs. Counts like `readVerdict`, without listing the replicas. */
 export function repliesMissing(tally: ReadTally, live: boolean): number {
   let complete = 0
   let fallbackCount = 0
@@ -147,8 +151,8 @@ export function repliesMissing(tally: ReadTally, live: boolean): number {
 }
 
 /**
- * Homes that fallbacks may stand in for: those that did not answer. A filling home is there, so nobody stands in for
- * it.
+ * The number of primary replicas that have not answered, for which fallbacks may count. A bootstrapping replica has
+ * answered, so no fallback counts for it.
  */
 function placesOfAbsent(tally: ReadTally): number {
   let places = tally.params.primaries.length
@@ -173,7 +177,7 @@ function mostPossible(tally: ReadTally, live: boolean): number {
     if (isOpen(state)) openFallbacks++
     else if (state === 'stood-in') fallbackAnswers++
   }
-  // An answer still to come may bring the live value that lets fallbacks count.
+  // An outstanding answer may still bring the live value that lets fallbacks count.
   if (!live && openPrimaries + openFallbacks === 0) return complete
   return complete + openPrimaries + Math.min(placesOfAbsent(tally) - openPrimaries, fallbackAnswers + openFallbacks)
 }

@@ -1,49 +1,51 @@
-// Whether a write has met W: a reducer over what happened at each replica (after riak_kv's put_core and etcd's quorum).
-// Knows nothing of time, sockets or values. Invariants: one replica counts once, whatever it repeats; a verdict of met
-// or a `not-applied` is never claimed on less than was heard; a met verdict stays met under further events.
+// Decides whether a write has met W, as a reducer over the events of each replica (after riak_kv's put_core and etcd's
+// quorum).
 //
-// Each home is one slot. Its own acknowledgement fills it, or, when sloppy, one hint held for it by a node that fills
-// no other: a hint is removed once delivered, so a home and the hint for it are one copy in the end, never two.
+// Each primary replica is one slot. Its own acknowledgement fills the slot, or, in a sloppy write, a hint held for it
+// by a fallback that fills no other slot. A hint is deleted on delivery, so a replica and its hint count as one copy.
+//
+// Invariants: each replica counts once however often it replies; `met` and `not-applied` are reported only if the
+// events prove them; and a verdict of `met` is final.
 
 export interface WriteParams {
-  /** Everybody who should hold it: the N homes; where homes move, the old and the new ones. */
+  /** The N primary replicas, or both the old and the new ones during a membership change. */
   readonly primaries: readonly string[]
-  /** Where homes move: W is to be met among the old ones and among the new ones (joint consensus, Ongaro 2014, section 4.3). */
+  /** During a membership change, W must be met among both sets (joint consensus, Ongaro 2014, section 4.3). */
   readonly moving?: PendingPrimaries
-  /** Who may hold hints, in order; only consulted when `sloppy`. */
+  /** The fallbacks that may hold hints, in order of preference; used only if `sloppy`. */
   readonly fallbacks: readonly string[]
   /** W, 1..N. */
   readonly required: number
   readonly sloppy: boolean
-  /** Then an acknowledgement counts only if its bytes were synced. */
+  /** If set, an acknowledgement counts only if the write was fsynced. */
   readonly durable: boolean
 }
 
 export interface PendingPrimaries {
-  /** Those who answer reads; the first W is for them, and counts are of them. */
+  /** The replicas that serve reads. `required` and the reported counts refer to them. */
   readonly readers: readonly string[]
   readonly others: readonly string[]
-  /** The W of these. */
+  /** The W to meet among `others`. */
   readonly othersRequired: number
 }
 
 export type WriteEvent<Reason extends string = string> =
-  /** A request is on its way to this replica; again for a second attempt. */
+  /** A request was sent to this replica. Repeated for a retry. */
   | { readonly type: 'sent'; readonly replica: string }
-  /** A home merged it (a filling home too). */
+  /** A primary replica, possibly a bootstrapping one, merged the write. */
   | { readonly type: 'acknowledged'; readonly replica: string; readonly durable: boolean }
-  /** A fallback holds it for an absent home. */
+  /** A fallback stored a hint for an absent primary replica. */
   | { readonly type: 'hinted'; readonly replica: string; readonly hintFor: string; readonly durable: boolean }
   /**
-   * It said no, and holds nothing of this attempt. `absent`: it is as good as away (not serving, full), so that a
-   * hint may stand in for it; otherwise (too many siblings, say) its word is final.
+   * The replica refused and stored nothing from this attempt. If `absent` (it is not serving, or is full), a hint may
+   * take its place. Otherwise, as with too many siblings, the refusal is final.
    */
   | { readonly type: 'refused'; readonly replica: string; readonly reason: Reason; readonly absent: boolean }
-  /** Time-out or broken connection: it may hold the write. */
+  /** A timeout or a broken connection. The replica may have applied the write. */
   | { readonly type: 'failed'; readonly replica: string }
-  /** Nothing was sent to it. */
+  /** Nothing was sent to the replica. */
   | { readonly type: 'unreachable'; readonly replica: string }
-  /** No more is sent and no more awaited. */
+  /** The coordinator stops sending and waiting. */
   | { readonly type: 'deadline' }
 
 type ReplicaState<Reason> =
@@ -54,29 +56,29 @@ type ReplicaState<Reason> =
 
 type ReplicaEntry<Reason> = ReplicaState<Reason> & {
   readonly replica: string
-  /** An attempt failed: whatever comes later, an earlier request may have been received. */
+  /** An attempt failed, so the replica may hold the write whatever it replies later. */
   readonly mayHold: boolean
 }
 
 export interface WriteTally<Reason extends string = string> {
   readonly params: WriteParams
   readonly closed: boolean
-  /** In order of first mention; replicas that nothing is known of are absent. */
+  /** In order of first event. Replicas without an event are not listed. */
   readonly replicas: readonly ReplicaEntry<Reason>[]
 }
 
 export interface WriteCounts {
-  /** Slots filled: what is compared with W. */
+  /** The number of filled slots, which is compared with W. */
   readonly acknowledged: number
-  /** Homes among the replies that count. */
+  /** Slots filled by the primary replica itself. */
   readonly primaries: number
   /** Slots that only a hint fills. */
   readonly fallbackCount: number
-  /** For the receipt: acknowledgements of any kind, hints among them, and synced ones. */
+  /** For the receipt: all acknowledgements, then how many of them were hints and how many were fsynced. */
   readonly replied: number
   readonly hinted: number
   readonly durable: number
-  /** Of homes alone. */
+  /** Fsynced acknowledgements from primary replicas only. */
   readonly durablePrimaries: number
 }
 
@@ -88,9 +90,9 @@ export type WriteVerdict<Reason extends string = string> =
       readonly counts: WriteCounts
       /** `not-applied`: nothing was sent, or every attempted replica refused. */
       readonly outcome: 'unknown' | 'not-applied'
-      /** Why, where all attempted replicas refused for one reason. */
+      /** Set if all attempted replicas refused for the same reason. */
       readonly reason: Reason | null
-      /** Every reason given, each once. */
+      /** All distinct reasons for refusal. */
       readonly reasons: readonly Reason[]
     }
 
@@ -98,7 +100,7 @@ export function beginWrite<Reason extends string = string>(params: WriteParams):
   return { params, closed: false, replicas: [] }
 }
 
-/** Events of strangers are ignored: only homes acknowledge, only fallbacks hint, and only for homes. */
+/** Ignores events that do not fit a node's role: only primaries acknowledge, and only fallbacks hold hints for them. */
 export function tallyWrite<Reason extends string>(
   tally: WriteTally<Reason>,
   event: WriteEvent<Reason>,
@@ -129,7 +131,7 @@ export function writeVerdict<Reason extends string>(tally: WriteTally<Reason>): 
   return lost(tally, own.counts)
 }
 
-/** As if these were all the homes. */
+/** Restricts the tally to the given primary replicas. */
 function among<Reason extends string>(
   { params, closed, replicas }: WriteTally<Reason>,
   primaries: readonly string[],
@@ -166,7 +168,10 @@ function lost<Reason extends string>(tally: WriteTally<Reason>, counts: WriteCou
   }
 }
 
-/** Lost, and yet worth waiting: all that answered so far refused, and whether nothing was applied hangs on those under way. */
+/**
+ * Whether a failed write is worth waiting for: all replies so far are refusals, so the outstanding ones decide whether
+ * the outcome is `not-applied`.
+ */
 export function mayProveNotApplied(tally: WriteTally): boolean {
   const states = tally.replicas.filter(({ state, mayHold }) => mayHold || state !== 'unreachable')
   return (
@@ -204,7 +209,7 @@ export function writeCounts(tally: WriteTally): WriteCounts {
   }
 }
 
-/** Slots that only hints fill: a home's own word takes its slot before a hint does. */
+/** Counts the slots that only hints fill. A primary replica's own acknowledgement takes precedence over a hint. */
 function slotsOfHints({ params, replicas }: WriteTally): number {
   const counts = ({ durable }: { readonly durable: boolean }): boolean => durable || !params.durable
   const slots = new Set(replicas.map((entry) => (entry.state === 'hinted' && counts(entry) ? entry.hintFor : null)))
@@ -227,7 +232,7 @@ function belongs<Reason extends string>(
   }
 }
 
-/** What is known of a replica only ever gets stronger, so late, repeated and reordered replies do no harm. */
+/** An acknowledgement or a possible write is never forgotten, so late, repeated and reordered replies are harmless. */
 function next<Reason extends string>(
   before: ReplicaEntry<Reason> | undefined,
   event: Exclude<WriteEvent<Reason>, { type: 'deadline' }>,
@@ -249,7 +254,7 @@ function next<Reason extends string>(
     case 'failed':
       return { replica, mayHold: true, state: 'failed' }
     case 'refused':
-      // An earlier attempt may have arrived: this refusal does not take it back.
+      // An earlier attempt may have been applied, and this refusal does not undo it.
       if (mayHold) return { replica, mayHold, state: 'failed' }
       return { replica, mayHold, state: 'refused', reason: event.reason, absent: event.absent }
     case 'unreachable':
@@ -258,7 +263,7 @@ function next<Reason extends string>(
   }
 }
 
-/** How many more slots could be filled by replicas that have not concluded. */
+/** The number of further slots that replicas without a final reply could still fill. */
 function stillPossible(tally: WriteTally): number {
   const { primaries, fallbacks, sloppy } = tally.params
   let byThemselves = 0
@@ -270,9 +275,9 @@ function stillPossible(tally: WriteTally): number {
     else if (entry.state !== 'refused' || entry.absent) absent++
   }
   if (!sloppy || absent === 0) return byThemselves
-  let ringMembers = 0
-  for (const fallback of fallbacks) if (isOpen(entryOf(tally, fallback))) ringMembers++
-  return byThemselves + Math.min(absent, ringMembers)
+  let openFallbacks = 0
+  for (const fallback of fallbacks) if (isOpen(entryOf(tally, fallback))) openFallbacks++
+  return byThemselves + Math.min(absent, openFallbacks)
 }
 
 function entryOf(tally: WriteTally, name: string): ReplicaEntry<string> | undefined {

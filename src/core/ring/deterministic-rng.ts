@@ -1,5 +1,5 @@
-// Choice without chance: a fixed stream of integers for a seed (Marsaglia, Xorshift RNGs, 2003), the same on every node and in every
-// version, since placement rests on it.
+// A seeded pseudorandom generator (Marsaglia, Xorshift RNGs, 2003). Placement depends on it, so its output must be the
+// same on every node and in every release.
 
 export class DeterministicRng {
   #state: number
@@ -18,12 +18,12 @@ export class DeterministicRng {
     return x >>> 0
   }
 
-  /** 0..limit−1 */
+  /** An integer in 0..limit−1. */
   below(limit: number): number {
     return this.#next() % limit
   }
 
-  /** 0..length−1 in some order (Fisher and Yates). */
+  /** A permutation of 0..length−1 (Fisher–Yates shuffle). */
   shuffled(length: number): number[] {
     const list = Array.from({ length }, (_, i) => i)
     for (let i = length - 1; i > 0; i--) {

@@ -1,6 +1,6 @@
-// Where a key falls: a 64-bit hash of (bucket, key) whose top bits name the partition and whose next bits name the tree
-// leaf. Knows nothing of members. Invariant: the value is XXH64(key, seed = XXH64(bucket)) for ever; listings are
-// ordered by it, so partitions, and leaves within them, are consecutive stretches of every listing.
+// The 64-bit hash of (bucket, key). Its top bits select the partition, and the next bits select the Merkle leaf. The
+// formula XXH64(key, seed = XXH64(bucket)) must never change. Listings are ordered by this hash, so each partition and
+// each leaf is a contiguous range of a listing.
 
 import { hash64, hash64OfBytes, seedOf } from '../hash64.ts'
 import type { Hash64 } from '../hash64.ts'
@@ -8,10 +8,10 @@ import type { Hash64 } from '../hash64.ts'
 /** The hash of a (bucket, key), unsigned; `hexOf` gives the 16 digits that cursors and `/v1/ring` show. */
 export type KeyHash = Hash64
 
-/** Q may not exceed this: 16 bits of the hash, and a table of placement that stays small. */
+/** The upper limit for Q. It uses 16 bits of the hash and keeps the placement table small. */
 const PARTITIONS_MAX = 65_536
 
-// The bucket as the seed, not as a prefix: boundaries need no separator, and a bucket is hashed once, not once a key.
+// Using the bucket as the seed rather than as a prefix needs no separator, and hashes each bucket only once.
 const bucketSeeds = new Map<string, bigint>()
 const BUCKET_SEEDS_MAX = 4096
 
@@ -24,7 +24,6 @@ function bucketSeed(bucket: string): bigint {
   return seed
 }
 
-/** About 5 million a second for short keys. */
 export function keyHash(bucket: string, key: string): KeyHash {
   return hash64(key, bucketSeed(bucket))
 }
@@ -34,7 +33,7 @@ export function keyHashOfBytes(bucket: string, key: Uint8Array): KeyHash {
   return hash64OfBytes(key, bucketSeed(bucket))
 }
 
-/** XXH64 of (bucket, key, text), for digests that name a key together with something of it. */
+/** XXH64 of (bucket, key, text), for digests that are specific to one key. */
 export function keyedHash(bucket: string, key: string, text: string): Hash64 {
   return hash64(text, seedOf(key, bucketSeed(bucket)))
 }
@@ -54,13 +53,13 @@ export function leafOfHash(hash: KeyHash, partitions: number, leaves: number): n
   return topBits((hash.hi << log2(partitions)) >>> 0, log2(leaves))
 }
 
-/** A stretch of the hash range by the upper words of its hashes, both ends included. */
+/** An inclusive range of hashes, given by their upper 32 bits. */
 export interface HashRange {
   readonly from: number
   readonly to: number
 }
 
-/** The hashes of one leaf of a partition: those for which `partitionOfHash` and `leafOfHash` say so. */
+/** The range of hashes that `partitionOfHash` and `leafOfHash` map to this partition and leaf. */
 export function rangeOfLeaf(partition: number, leaf: number, partitions: number, leaves: number): HashRange {
   const width = 2 ** (32 - log2(partitions) - log2(leaves))
   const from = (partition * leaves + leaf) * width
@@ -75,7 +74,7 @@ function log2(powerOfTwo: number): number {
   return 31 - Math.clz32(powerOfTwo)
 }
 
-// `x >>> 32` is `x >>> 0` in JavaScript, so taking no bits is a case of its own.
+// In JavaScript `x >>> 32` equals `x >>> 0`, so zero bits is a special case.
 function topBits(word: number, bits: number): number {
   return bits === 0 ? 0 : word >>> (32 - bits)
 }

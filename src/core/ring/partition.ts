@@ -1,5 +1,5 @@
-// The unit of clock, Merkle tree, repair and accounting: one of Q equal parts of the hash space, for one replication factor n.
-// Pure arithmetic; who owns a partition is placement's business.
+// A partition id names one of the Q equal ranges of the hash space, for one replication factor n. Clocks, Merkle trees,
+// repair and accounting are all per partition id.
 
 /** (partition, n) packed into one integer: partition · 16 + n. */
 export type PartitionId = number

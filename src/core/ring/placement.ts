@@ -1,12 +1,12 @@
-// Placement: which members are the homes of each partition, for one replication factor n. The fold over the rosters that the cluster has
-// had: from each to the next hardly more homes move than must (`rebalance.ts`). Knows nothing of addresses, health or keys. Invariant: equal
-// histories give equal placements on every node.
+// Computes the primary replicas of each partition for one replication factor n. Placement is a fold over the cluster's
+// history of ring layouts, and each step moves close to the minimum number of replicas (`rebalance.ts`).
+// Invariant: equal histories give equal placements on every node.
 //
-//   partition p, n = 3, members a b c d :  [ c a d ]
-//   e joins, c has most of all for its weight  :  [ e a d ]      one newcomer in, one out, and nobody else moves
+//   partition p, n = 3, members a b c d           :  [ c a d ]
+//   e joins; c is the most loaded for its weight  :  [ e a d ]     e replaces c, and nothing else moves
 //
-// Each n has homes of its own. One order of all members for every n at once would be less to keep, but then what evens the loads of one n
-// moves data of another.
+// Each n is placed independently. One member order for all n would take less memory, but balancing one n would then
+// move the data of another.
 
 import { invariant } from '../../errors.ts'
 import { MalformedBytes } from '../bytes.ts'
@@ -15,16 +15,16 @@ import { DeterministicRng } from './deterministic-rng.ts'
 import { GONE, type Primaries, Rebalance } from './rebalance.ts'
 import type { RingMember } from './shares.ts'
 
-/** Who holds data, from one membership change on. */
+/** The members that hold data between two membership changes. */
 export interface RingLayout {
   readonly ringMembers: readonly RingMember[]
-  /** Of holders that take the place of another, who left at this change: by their names, whose place it is. */
+  /** Maps each replacement to the member whose place it takes in this change. */
   readonly successors?: ReadonlyMap<string, string>
 }
 
 /**
- * One replication factor of 1024 partitions takes some ten milliseconds for each change, in which a node answers nobody. So what was computed
- * lately is remembered: the next change goes on from there, however many there have been.
+ * Each change blocks the event loop for about ten milliseconds per replication factor at 1024 partitions. Recent
+ * results are therefore cached, so a new change costs one step however long the history is.
  */
 export function placementOf(history: readonly RingLayout[], partitions: number, n: number): Primaries {
   const names = namesOf(history, partitions, n)
@@ -44,9 +44,9 @@ export function placementOf(history: readonly RingLayout[], partitions: number, 
 }
 
 const remembered = new Map<string, Primaries>()
-/** Replication factors in use, times the two or three placements of a transition. */
+/** Enough for the replication factors in use, times the two or three placements of a transition. */
 const REMEMBERED_MAX = 64
-/** Of a long history; the others would only push out what is in use. */
+/** Only the last steps of a history are cached; earlier ones would evict entries that are in use. */
 const LAST_REMEMBERED = 3
 
 function remember(name: string, primaries: Primaries): void {
@@ -55,7 +55,7 @@ function remember(name: string, primaries: Primaries): void {
   if (remembered.size > REMEMBERED_MAX && oldest !== undefined) remembered.delete(oldest)
 }
 
-/** What comes of this history, for another process to go on from: `rememberPlacement`. */
+/** Encodes the placement for this history, so that another process can load it with `rememberPlacement`. */
 export function placementBytes(history: readonly RingLayout[], partitions: number, n: number): Buffer {
   const name = namesOf(history, partitions, n).at(-1) ?? ''
   const numbers = placementOf(history, partitions, n).flat()
@@ -67,11 +67,11 @@ export function placementBytes(history: readonly RingLayout[], partitions: numbe
 
 const NAME_BYTES = 8
 
-/** By the word of a member, or of this node's own past. Throws `MalformedBytes`. */
+/** Caches a placement from a peer or an earlier run of this node, without recomputing it. Throws `MalformedBytes`. */
 export function rememberPlacement(bytes: Uint8Array, partitions: number): void {
   const kept = Buffer.from(bytes)
   const n = (kept.length - NAME_BYTES) / 2 / partitions
-  if (!Number.isInteger(n) || n < 1) throw new MalformedBytes('not where keys lie')
+  if (!Number.isInteger(n) || n < 1) throw new MalformedBytes('invalid placement length')
   const primary = (partition: number, i: number): number => kept.readUInt16LE(NAME_BYTES + 2 * (partition * n + i))
   remember(
     kept.toString('hex', 0, NAME_BYTES),
@@ -79,10 +79,10 @@ export function rememberPlacement(bytes: Uint8Array, partitions: number): void {
   )
 }
 
-/** To be counted up with anything that places data otherwise: what was kept before would be another version's. */
+/** Increment this with any change that alters placement, so that placements cached by other versions are not used. */
 const VERSION = 1
 
-/** After each change a name for all that has come to this. */
+/** The cache key for each prefix of the history. */
 function namesOf(history: readonly RingLayout[], partitions: number, n: number): readonly string[] {
   let name = `${VERSION}/${partitions}/${n}`
   return history.map(({ ringMembers, successors = [] }) => {
@@ -103,7 +103,7 @@ function placementAfter(
   n: number,
 ): Primaries {
   const names = new Map(layout.ringMembers.map(({ name }, index) => [layout.successors?.get(name) ?? name, index]))
-  invariant(names.size === layout.ringMembers.length, 'a holder twice')
+  invariant(names.size === layout.ringMembers.length, 'no ring member is listed twice')
   const moved = ringMembers.map(({ name }) => names.get(name) ?? GONE)
   const rebalance = new Rebalance(
     layout.ringMembers,

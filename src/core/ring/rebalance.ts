@@ -1,27 +1,29 @@
-// From one roster to the next: moves homes to bring everybody to his fair share (`shares.ts`), along shortest augmenting paths. Knows
-// members by their indexes, and nothing of earlier changes. Invariant: homes of a partition are distinct, and spread over the zones.
-// Whatever changes an outcome here is a change of format: see `VERSION` in `placement.ts`.
+// Computes one step of placement: it moves replicas along shortest augmenting paths until every member has its fair
+// share (`shares.ts`). Members are identified by index.
+//
+// Invariant: the primary replicas of a partition are distinct and spread across the zones. Any change to the results of
+// this file is a format change; see `VERSION` in `placement.ts`.
 
 import { invariant } from '../../errors.ts'
 import type { DeterministicRng } from './deterministic-rng.ts'
 import { type Bounds, fairShares, type RingMember, zoneBounds } from './shares.ts'
 
-/** For each partition its homes: indexes into the holders. As many as n, or as there are holders. */
+/** The primary replicas of each partition, as indexes into the ring members: n of them, or all members if fewer. */
 export type Primaries = readonly (readonly number[])[]
 
-/** In the place of a home that is no holder any more. */
+/** Marks a replica whose member is no longer in the ring. */
 export const GONE = -1
-/** Partitions that a member may be off his share where evening that out would move more than one. */
+/** How many partitions a member may be off its share if correcting that would take more than one move. */
 const SLACK = 1
 
 /**
- * Good for one use. It runs once in a while, so nearly always as code that the engine has not made fast yet: what is done for each partition
- * makes few objects, and asks no more than it must.
+ * An instance is used once. The code runs rarely and so mostly before the JIT has optimized it, which is why the
+ * per-partition work avoids allocations and redundant checks.
  */
 export class Rebalance {
-  /** 0, 1, … */
+  /** The member indexes 0, 1, … */
   readonly #members: readonly number[]
-  /** By member, as an index into the bounds. */
+  /** Each member's zone, as an index into `#zoneBounds`. */
   readonly #zones: readonly number[]
   readonly #zoneBounds: readonly Bounds[]
   readonly #shares: readonly Bounds[]
@@ -29,12 +31,12 @@ export class Rebalance {
   readonly #rng: DeterministicRng
   readonly #before: (readonly number[])[] = []
   readonly #primaries: number[][] = []
-  /** By member: its partitions, in no order. */
+  /** Each member's partitions, unordered. */
   readonly #held: number[][]
-  /** By partition: how many of its homes came with this very change. */
+  /** For each partition, the number of replicas assigned in this change. */
   readonly #joiningNodes: number[] = []
   #joiningNodesInAll = 0
-  /** What `#freely` found, as long as it holds. */
+  /** Cached results of `#freely`, cleared when the placement changes. */
   readonly #reachable = new Map<number, ReadonlySet<number>>()
 
   constructor(ringMembers: readonly RingMember[], partitions: number, n: number, rng: DeterministicRng) {
@@ -49,7 +51,7 @@ export class Rebalance {
     this.#held = ringMembers.map(() => [])
   }
 
-  /** `before`: the homes so far, as members of now or `GONE`. */
+  /** `before` is the previous placement, in terms of the current member indexes or `GONE`. */
   from(before: Primaries): Primaries {
     for (const [partition, primaries] of before.entries()) {
       this.#before.push(primaries)
@@ -59,7 +61,7 @@ export class Rebalance {
     }
     for (let partition = 0; partition < before.length; partition++) this.#dropSurplus(partition)
     for (const partition of this.#rng.shuffled(before.length)) this.#fill(partition)
-    // What can be had for nothing comes first; then most of what is left takes one move each.
+    // Balance without extra moves first, then with one move per partition, and only then with longer paths.
     while (this.#even(0, 0));
     while (this.#even(0, 1));
     while (this.#even(SLACK, Infinity));
@@ -75,12 +77,12 @@ export class Rebalance {
     return this.#shares[member] as Bounds
   }
 
-  /** How many partitions it has above its fair share; below 0 it lacks some. */
+  /** Partitions held above the member's maximum share; negative if it can take more. */
   #surplus(member: number): number {
     return this.#heldBy(member).length - this.#share(member).max
   }
 
-  /** How many partitions it has above its least share. */
+  /** Partitions held above the member's minimum share. */
   #spare(member: number): number {
     return this.#heldBy(member).length - this.#share(member).min
   }
@@ -96,7 +98,7 @@ export class Rebalance {
     return count
   }
 
-  /** Whether every place is taken, or is for a zone that must have some. */
+  /** Whether `primaries`, plus the slots reserved for zones below their minimum, need more than `places` slots. */
   #isFull(primaries: readonly number[], places: number): boolean {
     let left = places - primaries.length
     for (const [zone, { min }] of this.#zoneBounds.entries()) {
@@ -107,7 +109,7 @@ export class Rebalance {
     return left < 0
   }
 
-  /** Homes that are too many for their zone, or for n, or in the way of another zone's least. */
+  /** Drops replicas that exceed their zone's maximum or n, or that take a slot needed for another zone's minimum. */
   #dropSurplus(partition: number): void {
     const primaries = this.#primaries[partition] as number[]
     for (;;) {
@@ -122,7 +124,10 @@ export class Rebalance {
     }
   }
 
-  /** Takes in whom the partition lacks, by chance among those who lack partitions, so that no two members share more than others do. */
+  /**
+   * Fills the partition's empty slots. It picks at random among underloaded members, so that no pair of members shares
+   * more partitions than other pairs.
+   */
   #fill(partition: number): void {
     const primaries = this.#primaries[partition] as number[]
     while (primaries.length < this.#n) {
@@ -135,15 +140,15 @@ export class Rebalance {
         this.#oneOf(fitting, (member) => -this.#spare(member)) ??
         this.#oneOf(fitting, (member) => -this.#surplus(member)) ??
         this.#oneOf(fitting, (member) => SLACK - this.#surplus(member)) ??
-        // Whoever comes has too many then: evened out later.
+        // Every candidate would be overloaded; `#even` corrects that later.
         this.#oneOf(fitting, () => 1)
-      invariant(chosen !== null, 'there are as many who may be homes as homes are wanted')
+      invariant(chosen !== null, 'an eligible member exists for every replica slot')
       primaries.push(chosen)
       this.#give(chosen, partition)
     }
   }
 
-  /** By chance, as likely as it lacks partitions; null where nobody lacks any. */
+  /** Picks a member with probability proportional to its deficit; null if no member has one. */
   #oneOf(members: readonly number[], lackOf: (member: number) => number): number | null {
     const misses = members.map((member) => Math.max(0, lackOf(member)))
     const sum = misses.reduce((all, one) => all + one, 0)
@@ -160,8 +165,9 @@ export class Rebalance {
   }
 
   /**
-   * Takes one partition from somebody who has too many, or gives one to somebody who lacks one, perhaps over others (a shortest
-   * augmenting path), so that `movesMax` homes move at most. False: nobody is off his share by more than the slack, or nothing helps.
+   * Moves one partition from an overloaded member or to an underloaded one, along a shortest augmenting path with at
+   * most `movesMax` extra replica moves. Returns false if every member is within `slack` of its share or no path
+   * exists.
    */
   #even(slack: number, movesMax: number): boolean {
     const over: number[] = []
@@ -188,7 +194,7 @@ export class Rebalance {
     return this.#members.filter((member) => this.#surplus(member) < 0)
   }
 
-  /** A home that need not have gone comes back for a newcomer, if loads can be evened out again without moving anything else. */
+  /** Undoes an unnecessary move by restoring a previous replica, if the load can be rebalanced without extra moves. */
   #takeBack(partition: number): void {
     if (this.#joiningNodes[partition] === 0) return
     const primaries = this.#primaries[partition] as readonly number[]
@@ -214,7 +220,7 @@ export class Rebalance {
     }
   }
 
-  /** Whom partitions of this member can come to, perhaps over others, without moving more than moves anyhow. */
+  /** The members to which `from` can pass a partition, directly or through others, without extra moves. */
   #freely(from: number): ReadonlySet<number> {
     const known = this.#reachable.get(from)
     if (known) return known
@@ -226,7 +232,7 @@ export class Rebalance {
     return all
   }
 
-  /** Backwards, so that on the way nobody is a home of one partition twice. */
+  /** Applies the hops in reverse, so that no member is ever listed twice for one partition. */
   #walk(path: readonly Hop[]): void {
     for (const { partition, from, to } of path.toReversed()) this.#replace(partition, from, to)
   }
@@ -242,7 +248,7 @@ export class Rebalance {
     const reached = new Map<number, Hop | null>(givers.map((giver) => [giver, null]))
     for (let moves = 0; moves <= movesMax && from.length > 0; moves++) {
       const further: number[] = []
-      // First those by which nothing more moves.
+      // Try the hops that need no extra move first.
       for (const [isMove, to] of [
         [false, from],
         [true, further],
@@ -261,7 +267,7 @@ export class Rebalance {
     return null
   }
 
-  /** By far the most moves, found at once. Where one could have been had for nothing, `#takeBack` sees it. */
+  /** Fast path for a single hop, which covers most moves. `#takeBack` later undoes those that were avoidable. */
   #direct(givers: readonly number[], takers: readonly number[]): Hop | null {
     for (const from of givers) {
       const held = this.#heldBy(from)
@@ -275,12 +281,12 @@ export class Rebalance {
     return null
   }
 
-  /** To members that were not reached yet. `isMove`: those by which one more home moves than without them. */
+  /** Yields hops to members not yet reached: those that cost an extra move if `isMove`, and otherwise the free ones. */
   *#hopsFrom(from: number, isMove: boolean, reached: ReadonlyMap<number, Hop | null>): IterableIterator<Hop> {
     const held = this.#heldBy(from)
     const first = this.#rng.below(Math.max(1, held.length))
     if (!isMove && this.#joiningNodesInAll === 0) return
-    // Two at once in one partition could crowd a zone.
+    // Two hops in the same partition could overfill a zone.
     const onTheWay = pathTo(reached.get(from) ?? null, reached).map((hop) => hop.partition)
     for (let i = 0; i < held.length && reached.size < this.#members.length; i++) {
       const partition = held[(first + i) % held.length] as number
@@ -296,7 +302,7 @@ export class Rebalance {
     }
   }
 
-  /** In the same place, which is as good as any other. */
+  /** Puts `member` in the slot of `primary`, or removes the slot if `member` is null. */
   #replace(partition: number, primary: number, member: number | null): void {
     const primaries = this.#primaries[partition] as number[]
     const at = primaries.indexOf(primary)

@@ -1,6 +1,6 @@
-// The ring as the rooms above ask it: names instead of indexes, and the replication factor in force. While members come and go a
-// partition may have old homes and new ones: both take writes, and one of the two answers reads. Knows nothing of who is reachable.
-// Invariant: immutable; two rings of equal histories and Q answer alike on every node.
+// The ring as other modules use it, with member names instead of indexes and the effective replication factor. During a
+// membership change a partition may have old and new primary replicas: both sets take writes, and one serves reads. A
+// ring is immutable, and rings with the same history and Q give the same answers on every node.
 
 import { invariant } from '../../errors.ts'
 import { compareHash64, hash64 } from '../hash64.ts'
@@ -9,37 +9,37 @@ import { partitionId, partitionOf, replicationOf, REPLICAS_MAX } from './partiti
 import type { PartitionId } from './partition.ts'
 import { placementBytes, placementOf, type RingLayout } from './placement.ts'
 
-/** Where the ring is going. */
+/** The layout that the ring is changing to. */
 export interface PendingLayout {
   readonly layout: RingLayout
-  /** Whether its homes have everything already, and answer reads. */
+  /** Whether its replicas have all their data and serve reads (the cutover step). */
   readonly isRead: boolean
 }
 
-/** Whom an operation on one partition asks. */
+/** The replicas that an operation on one partition uses. */
 export interface Primaries {
-  /** Who answers reads: as many as n, or as there are members. */
+  /** The replicas that serve reads: n of them, or all members if fewer. */
   readonly readers: readonly string[]
-  /** Where homes move: all others-to-be (or that were), among whom a write must meet its quorum as well. Null: nothing moves. */
+  /** The future or former replicas of a moving partition, among which a write must also meet W; null if not moving. */
   readonly others: readonly string[] | null
 }
 
 export class Ring {
-  /** Q */
+  /** The number of partitions (Q). */
   readonly partitions: number
   /** Sorted. */
   readonly members: readonly string[]
-  /** Null: nothing changes. */
+  /** Null if no membership change is in progress. */
   readonly pending: PendingLayout | null
   readonly #history: readonly RingLayout[]
-  // Made on first use: most n of the 15, and of those in use most fallbacks, are never asked for.
+  // These are computed on first use, since most replication factors and most fallback lists are never needed.
   /** By n, then by partition. */
   readonly #primaries: (readonly PlacedPartition[] | undefined)[] = []
   readonly #fallbacks = new Map<PartitionId, readonly string[]>()
   /** By n, then by member: partition numbers. */
   readonly #owned = new Map<number, ReadonlyMap<string, readonly number[]>>()
 
-  /** `history`: who held data, from the founding on; the last one is in force. */
+  /** `history` has every layout since cluster formation. The last one is current. */
   constructor(history: readonly RingLayout[], partitions: number, pending: PendingLayout | null = null) {
     invariant(isPartitionCount(partitions), `Q must be a power of two, got ${partitions}`)
     this.partitions = partitions
@@ -49,43 +49,43 @@ export class Ring {
     this.pending = pending
   }
 
-  /** The ring of a cluster founded by these members. */
+  /** The ring of a new cluster with these initial members. */
   static ofInitialLayout(names: readonly string[], partitions: number): Ring {
     return new Ring([{ ringMembers: names.toSorted().map((name) => ({ name, weight: 1, zone: '' })) }], partitions)
   }
 
-  /** How many rosters have been in force; what receipts show as `ring`. */
+  /** The number of layouts so far, shown as `ring` in receipts. */
   get version(): number {
     return this.#history.length
   }
 
-  /** Somebody is to hold data who holds none yet. */
+  /** Whether the pending layout adds a member. */
   get hasJoiningNodes(): boolean {
     return this.members.length > (this.#history.at(-1)?.ringMembers.length ?? 0)
   }
 
-  /** Where keys of this replication factor lie by the roster in force: see `placementBytes`. */
+  /** The encoded placement of the current layout for replication factor n; see `placementBytes`. */
   placement(n: number): Buffer {
     return placementBytes(this.#history, this.partitions, n)
   }
 
-  /** The smaller of n and the number of those who answer reads. */
+  /** The smaller of n and the number of members that serve reads. */
   effectiveN(n: number): number {
     const layout = this.pending?.isRead ? this.pending.layout : this.#history.at(-1)
     return Math.min(n, layout?.ringMembers.length ?? 0)
   }
 
-  /** Where a key of a bucket with replication factor n lives. */
+  /** The partition of a key in a bucket with replication factor n. */
   partitionIdOf(bucket: string, key: string, n: number): PartitionId {
     return partitionId(partitionOfHash(keyHash(bucket, key), this.partitions), n)
   }
 
-  /** Everybody who holds the partition: those who answer reads first. */
+  /** The preference list: all primary replicas of the partition, with those that serve reads first. */
   primaries(id: PartitionId): readonly string[] {
     return this.#placed(id).all
   }
 
-  /** The same, by what is asked of them. */
+  /** The primary replicas, grouped into the sets in which quorums must be met. */
   quorumsOf(id: PartitionId): Primaries {
     return this.#placed(id)
   }
@@ -116,14 +116,14 @@ export class Ring {
   }
 
   /**
-   * Everybody else, in the order in which they stand in for homes: another one for each partition (Thaler, Ravishankar: A Name-Based
-   * Mapping Scheme for Rendezvous, 1996), so that all share what a missing home leaves.
+   * The other members, in the order in which they act as fallbacks. The order differs per partition (Thaler,
+   * Ravishankar: A Name-Based Mapping Scheme for Rendezvous, 1996), which spreads the load of a failed replica.
    */
   fallbacks(id: PartitionId): readonly string[] {
     const known = this.#fallbacks.get(id)
     if (known) return known
     const primaries = this.primaries(id)
-    // Who leaves would have to hand over what it keeps for others as well.
+    // Skip leaving members, which would have to hand off their hints as well.
     const staying = this.pending === null ? this.members : this.pending.layout.ringMembers.map(({ name }) => name)
     const ranked = staying
       .filter((member) => !primaries.includes(member))
@@ -138,24 +138,24 @@ export class Ring {
     return this.primaries(id).includes(member)
   }
 
-  /** Whether it is to be a home, and others still have what it needs. */
+  /** Whether the member is a future primary replica that is still receiving the partition's data. */
   isArriving(id: PartitionId, member: string): boolean {
     const { readers, others } = this.#placed(id)
     return this.pending?.isRead === false && others?.includes(member) === true && !readers.includes(member)
   }
 
-  /** Whether it is a home still when everybody has come to his place. */
+  /** Whether the member is a primary replica of the partition once any pending change is committed. */
   isStaying(id: PartitionId, member: string): boolean {
     const { readers, others } = this.#placed(id)
     return (this.pending?.isRead === false ? (others ?? readers) : readers).includes(member)
   }
 
-  /** Whether it holds nothing any more when everybody has come to his place. */
+  /** Whether the member is out of the ring once the pending change is committed. */
   isGoing(member: string): boolean {
     return this.pending !== null && !this.pending.layout.ringMembers.some(({ name }) => name === member)
   }
 
-  /** The numbers (0..Q−1) of the partitions of which `member` is a home for replication factor n, ascending. */
+  /** The sorted numbers (0..Q−1) of the partitions for which `member` is a primary replica at replication factor n. */
   ownedPartitions(member: string, n: number): readonly number[] {
     let owned = this.#owned.get(n)
     if (owned === undefined) this.#owned.set(n, (owned = this.#ownedFor(n)))

@@ -1,27 +1,27 @@
-// What would be fair: how many partitions each member should hold by its weight, and how many homes of one partition each zone may have.
-// Pure arithmetic on a roster. Invariant: whole numbers between `min` and `max` always exist that add up and can be placed, since the
-// exact shares between them can (integrality of flows).
+// Computes fair shares: how many partitions each member should hold for its weight, and how many replicas of one
+// partition each zone may have. A placement with whole numbers between `min` and `max` always exists, because one with
+// the exact fractional shares does (integrality of flows).
 
 import { invariant } from '../../errors.ts'
 
-/** Somebody who holds data. */
+/** A member that holds data. */
 export interface RingMember {
   readonly name: string
   /** Relative to the others: twice the weight, twice the data. Above 0. */
   readonly weight: number
-  /** What fails together; '' where nobody said. */
+  /** The member's failure domain; '' if not set. */
   readonly zone: string
 }
 
-/** Both ends included. */
+/** An inclusive range. */
 export interface Bounds {
   readonly min: number
   readonly max: number
 }
 
 /**
- * By zone: how many of the n homes of each partition may lie in it. As evenly as the zones' sizes allow, so n homes lie in as many
- * zones as there are, and the loss of one takes as few copies as possible. `n` is at most the number of holders.
+ * How many of a partition's n replicas each zone may hold. Replicas are spread as evenly as the zone sizes allow, so
+ * losing a zone loses as few copies as possible. `n` must not exceed the number of members.
  */
 export function zoneBounds(ringMembers: readonly RingMember[], n: number): ReadonlyMap<string, Bounds> {
   const sizes = new Map<string, number>()
@@ -39,11 +39,11 @@ export function zoneBounds(ringMembers: readonly RingMember[], n: number): Reado
 }
 
 /**
- * By holder: how many of the Q partitions it should be a home of. By weight, but nobody holds a partition twice, and no zone more or
- * less than its bounds; what one cannot take is shared by the others.
+ * For each member, how many of the Q partitions it should hold. Shares follow the weights, except that no member holds
+ * a partition twice and every zone stays within its bounds. The other members share any excess.
  */
 export function fairShares(ringMembers: readonly RingMember[], partitions: number, n: number): readonly Bounds[] {
-  invariant(n <= ringMembers.length, `${n} homes of ${ringMembers.length} holders`)
+  invariant(n <= ringMembers.length, `${n} replicas on ${ringMembers.length} ring members`)
   const zones = zoneBounds(ringMembers, n)
   const members = Map.groupBy(ringMembers, ({ zone }) => zone)
   const shareAt = (weight: number, level: number): number => Math.min(partitions, weight * level)
@@ -68,11 +68,11 @@ export function fairShares(ringMembers: readonly RingMember[], partitions: numbe
   })
 }
 
-/** Sums of doubles are this exact at least, at 65,536 partitions. */
+/** An upper bound on the floating-point error of these sums, for up to 65,536 partitions. */
 const ROUNDING = 1e-4
 const HALVINGS = 100
 
-/** Where `sumAt`, which grows with the level, reaches the sum. The same steps on every machine: doubles are exact about that. */
+/** Bisects for the level at which the increasing `sumAt` reaches `sum`. IEEE arithmetic makes this deterministic. */
 function levelOf(partitions: number, sum: number, sumAt: (level: number) => number): number {
   let below = 0
   let above = partitions
