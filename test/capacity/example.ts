@@ -1,4 +1,4 @@
-// A question whose answer can be worked out by hand: round figures, and one resource at a time.
+// A capacity query that can be checked by hand: it has round numbers and uses one resource at a time.
 
 import type { Cost, CostModel } from '../../src/capacity/measured.ts'
 import type { CapacityQuery } from '../../src/capacity/plan.ts'
@@ -6,7 +6,7 @@ import type { CapacityQuery } from '../../src/capacity/plan.ts'
 export const GIB: number = 2 ** 30
 const FREE: Cost = { each: 0, perByte: 0 }
 
-/** Nothing costs anything but memory: a copy takes key, value and 100 bytes. */
+/** Only memory has a cost: key, value and 100 bytes per copy. */
 export const COST_MODEL: CostModel = {
   memory: { each: 100, perByte: 1 },
   diskFactor: 0,
@@ -20,7 +20,7 @@ export const COST_MODEL: CostModel = {
   processBytes: 0,
 }
 
-/** Ten million items of 900 bytes, 1000 in memory with what a copy costs. */
+/** Ten million items of 900 bytes, each of which takes 1000 bytes in memory. */
 export const QUESTION: CapacityQuery = {
   useCase: {
     ...{ items: 10e6, keyBytes: 100, valueBytes: 800, writesPerSecond: 0, readsPerSecond: 0, createsPerSecond: null },

@@ -1,4 +1,4 @@
-// The limits that planning goes by are those that a node keeps.
+// Checks that the planner's limits match those that a node enforces.
 
 import { describe, expect, it } from 'vitest'
 import { HINT_BYTES_MAX, limitsOf, processBudget } from '../../src/capacity/machine.ts'
@@ -10,7 +10,7 @@ import { COST_MODEL, GIB, QUESTION } from './example.ts'
 const machineOf = (memoryBytes: number) => ({ ...QUESTION.machine, memoryBytes })
 
 describe('memory for data', () => {
-  it.each([4, 8, 16])('on a machine with %i GiB ends where the node refuses writes', (gibibytes) => {
+  it.each([4, 8, 16])('ends where a node with %i GiB starts to refuse writes', (gibibytes) => {
     const machine = machineOf(gibibytes * GIB)
     const costModel = { ...COST_MODEL, processBytes: 300e6 }
     const rest = costModel.processBytes + HINT_BYTES_MAX
@@ -26,17 +26,17 @@ describe('memory for data', () => {
     expect(isFullWith(memoryBytes * 1.001)).toBe(true)
   })
 
-  it('is what records can be addressed in, however much there is, but for large values', () => {
+  it('is capped at the addressable 16 GiB, except for large values', () => {
     expect(limitsOf(machineOf(64 * GIB), 800, COST_MODEL).memoryBytes).toBe(16 * GIB)
     expect(limitsOf(machineOf(64 * GIB), 2 ** 20, COST_MODEL).memoryBytes).toBeGreaterThan(50 * GIB)
   })
 
-  it('leaves room for as many hints as a node keeps', () => {
+  it("reserves the node's default hint limit", () => {
     expect(HINT_BYTES_MAX).toBe(DEFAULT_LIMITS.hintBytesMax)
     expect(limitsOf(machineOf(GIB / 4), 800, COST_MODEL).memoryBytes).toBe(0)
   })
 })
 
-it('counts reads that ask all homes as often as a node makes them', () => {
+it("assumes the node's default rate of reads that ask all primary replicas", () => {
   expect(READ_ALL_RATE).toBe(DEFAULT_REPAIR_OPTIONS.readAllRate)
 })

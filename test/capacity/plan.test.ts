@@ -10,44 +10,44 @@ function planOf(query: CapacityQuery): Plan {
   return answer.plan
 }
 
-describe('worked by hand', () => {
+describe('examples that can be checked by hand', () => {
   it('memory: 30 GB in three copies', () => {
     const plan = planOf(QUESTION)
-    // 8 GiB less 1 for the system, a twentieth of the rest, and 256 MiB for hints: 6.4 GiB for data. Five nodes have 6 GB each, but 7.5 GB
-    // when one of them is removed; six have 6 GB then.
+    // 8 GiB, less 1 GiB for the system, 5 % of the rest and 256 MiB for hints, leaves 6.4 GiB for data. Five nodes hold
+    // 6 GB each, but 7.5 GB after one is removed. Six nodes hold 6 GB each after one is removed.
     expect(plan.limits.memoryBytes / GIB).toBeCloseTo(6.4, 5)
     expect(plan.fleet).toEqual({ nodes: 6, zones: 1, copies: 3 })
     expect(plan.load.memoryBytes / 6e9).toBeCloseTo(1, 2)
     expect(plan).toMatchObject({ tightest: 'memoryBytes', fits: true, keepsQuorums: true, monthsLeft: null })
   })
 
-  it('in zones of two, who is left alone takes all that the other had', () => {
+  it("zones: the survivor in a zone of two takes all of the other node's data", () => {
     const inZones = { ...QUESTION, zones: 3 }
-    // Each zone has one copy of everything, 10 GB: three nodes in each, or two would have to bear 10 GB alone.
+    // Each zone holds a full copy (10 GB) and needs three nodes: with two, the survivor would have to hold all of it.
     expect(planOf(inZones).fleet.nodes).toBe(9)
     expect(planOf({ ...inZones, safety: { ...QUESTION.safety, loseNodes: 0, loseZones: 1 } }).fleet.nodes).toBe(6)
   })
 
-  it('processor: at the peak the others answer for who is lost', () => {
+  it("CPU: the remaining nodes serve a failed node's requests at peak load", () => {
     const writeCpu = { once: { each: 100e-6, perByte: 0 }, copy: { each: 100e-6, perByte: 0 } }
     const useCase = { ...QUESTION.useCase, items: 1000, writesPerSecond: 2500, peakFactor: 2 }
-    // 5000 writes of 400 µs: two cores. Three nodes bear 2.1, and one is lost.
+    // 5000 writes of 400 µs need two cores. Three nodes provide 2.1, and a fourth covers the failure.
     const plan = planOf({ ...QUESTION, useCase, costModel: { ...COST_MODEL, writeCpu } })
     expect(plan.fleet.nodes).toBe(4)
     expect(plan.load.cores).toBeCloseTo(2 / 3, 2)
     expect(plan.tightest).toBe('cores')
   })
 
-  it('network: values that are read go out, and travel between nodes where none has a copy', () => {
+  it('network: reads send values to clients, and between nodes if the coordinator has no copy', () => {
     const useCase = { ...QUESTION.useCase, items: 1000, readsPerSecond: 150_000 }
-    // 135 MB/s to clients. Of five nodes two have no copy of an item; they ask two others, and in one read of ten the third: 0.4 x 2.1 x 135
-    // more. Four nodes, when one is lost, share 248 MB/s.
+    // 135 MB/s go to clients. Two of five nodes have no copy of an item. They ask two replicas, and the third in one
+    // read out of ten, which adds 0.4 × 2.1 × 135 MB/s. With one node down, four nodes share 248 MB/s.
     const plan = planOf({ ...QUESTION, useCase })
     expect(plan.fleet.nodes).toBe(5)
     expect(plan.load.networkBytesPerSecond / 62.1e6).toBeCloseTo(1, 2)
   })
 
-  it('disk: live data once more than it takes, for the day that files are damaged', () => {
+  it('disk: reserves one more copy of the live data for recovery from corruption', () => {
     const costModel = { ...COST_MODEL, diskFactor: 2 }
     const nodes = { ...QUESTION, nodes: 3, costModel }
     expect(planOf(nodes).load.diskBytes).toBe(10e6 * 900 * 3)
@@ -56,32 +56,32 @@ describe('worked by hand', () => {
     expect(planOf({ ...nodes, machine: small })).toMatchObject({ fits: false, tightest: 'diskBytes', monthsLeft: 0 })
   })
 
-  it('says until when nodes that are there do', () => {
+  it('reports how long an existing cluster lasts', () => {
     const useCase = { ...QUESTION.useCase, monthlyGrowth: 0.01 }
-    // 615 of 1024 partitions, 6.006 GB, may grow to 6.4 GiB, by a factor of 1.144: 13.5 months at one percent.
+    // 615 of 1024 partitions (6.006 GB) may grow to 6.4 GiB, a factor of 1.144. At 1 % a month that takes 13.5 months.
     expect(planOf({ ...QUESTION, useCase, nodes: 6 })).toMatchObject({ fits: true, monthsLeft: 13.5 })
     expect(planOf({ ...QUESTION, useCase, nodes: 6, months: 14 })).toMatchObject({ fits: false, monthsLeft: 13.5 })
     expect(planOf({ ...QUESTION, useCase, nodes: 5 })).toMatchObject({ fits: false, monthsLeft: 0 })
   })
 
-  it('keeps what expires while somebody is away', () => {
+  it('counts expired items that cannot be purged while a node is down', () => {
     const useCase = { ...QUESTION.useCase, items: null, writesPerSecond: 10_000, lifetimeSeconds: 600 }
     const [hour, none] = [3600, 0].map((awaySeconds) => planOf({ ...QUESTION, useCase, nodes: 3, awaySeconds }))
-    // Three nodes have everything, ten minutes of it; and an hour more while one is away.
+    // Each of three nodes holds all ten minutes of items, plus another hour's worth while one node is down.
     expect(none?.load.memoryBytes).toBe(6e6 * 1000)
     expect(hour?.load.memoryBytes).toBe(42e6 * 1000)
   })
 
-  it('tells what cannot be had', () => {
+  it('reports requirements that cannot be met', () => {
     const two = { ...QUESTION, zones: 2, safety: { ...QUESTION.safety, loseZones: 1 } }
     expect(planFor(two)).toEqual({ type: 'no-copies' })
     expect(planFor({ ...QUESTION, useCase: { ...QUESTION.useCase, items: 1e12 } })).toEqual({ type: 'no-nodes' })
-    // Who wants fewer copies than it takes is told.
+    // The plan reports it if the requested number of copies is too small.
     expect(planOf({ ...QUESTION, copies: 2 })).toMatchObject({ fleet: { copies: 2 }, keepsQuorums: false })
   })
 })
 
-describe('laws', () => {
+describe('properties', () => {
   const questions = fc
     .record({
       items: fc.option(fc.integer({ min: 1, max: 30_000_000 }), { nil: null }),
@@ -113,7 +113,7 @@ describe('laws', () => {
     return answer.type === 'plan' ? answer.plan.fleet.nodes : Infinity
   }
 
-  it('what is recommended stands its own check, and no fewer do', () => {
+  it('the recommended cluster passes the check, and a smaller one does not', () => {
     fc.assert(
       fc.property(questions, (query) => {
         const answer = planFor(query)
@@ -134,7 +134,7 @@ describe('laws', () => {
     )
   })
 
-  it('more of anything never takes fewer nodes', () => {
+  it('higher requirements never need fewer nodes', () => {
     const more: ((query: CapacityQuery) => CapacityQuery)[] = [
       (query) => ({ ...query, months: query.months + 6 }),
       (query) => ({ ...query, awaySeconds: query.awaySeconds * 10 }),
@@ -144,7 +144,7 @@ describe('laws', () => {
         (name) => (query: CapacityQuery) => {
           const { useCase } = query
           const value = useCase[name]
-          // As many items that live longer are fewer that expire.
+          // With a fixed number of items, a longer lifetime means fewer expiries.
           const isOther = value === null || (name === 'lifetimeSeconds' && useCase.items !== null)
           return isOther ? query : { ...query, useCase: { ...useCase, [name]: value * 2 } }
         },

@@ -1,4 +1,4 @@
-// The time that planning gives healing is what healing takes for itself.
+// Checks that the planner's `REPAIR_RATES` match the real repair throttle.
 
 import { expect, it } from 'vitest'
 import { REPAIR_RATES } from '../../src/capacity/loss.ts'
@@ -8,7 +8,7 @@ import { REST_SHARE, RepairThrottle } from '../../src/repair/throttle.ts'
 import { syncingPrimaries } from '../repair/syncing-primaries.ts'
 import { A, keyIn, version, write } from '../replica/memory-primary.ts'
 
-it('rests as long as planned, on a calm machine and at most', async () => {
+it('the throttle has the pause ratio and maximum pause that the planner assumes', async () => {
   expect(REPAIR_RATES.restShare).toBe(REST_SHARE)
   let nowMs = 0
   const clock: Clock = {
@@ -39,7 +39,7 @@ it('rests as long as planned, on a calm machine and at most', async () => {
   expect(await restAfterOwnWork()).toBe((REPAIR_RATES.restSecondsMax * 1000) / REPAIR_RATES.pagesAtOnce)
 })
 
-it('asks for as many pages at once, and as large ones', async () => {
+it('anti-entropy uses the page size and concurrency that the planner assumes', async () => {
   expect(REPAIR_RATES.pageBytes).toBe(DEFAULT_LIMITS.syncBytesMax)
   const [x, y] = await syncingPrimaries(['x', 'y'])
   for (let i = 0; i < 50; i++) {

@@ -12,7 +12,7 @@ describe('copies', () => {
     expect([0, 1, 2, 3, 7].map((nodes) => copiesFor(1, safe(nodes, 0)))).toEqual([1, 3, 5, 7, 15])
   })
 
-  it('bear the loss of a zone where there are three, and never where there are two', () => {
+  it('tolerate the loss of one zone out of three, but never out of two', () => {
     expect(copiesFor(3, safe(0, 1))).toBe(3)
     expect(copiesFor(3, safe(2, 1))).toBe(5)
     expect(copiesFor(5, safe(0, 2))).toBe(5)
@@ -21,27 +21,27 @@ describe('copies', () => {
     expect(copiesFor(4, safe(0, 2))).toBeNull()
   })
 
-  it('are fewer where one answer is enough, also on two zones', () => {
+  it('are fewer if one reply is enough, even with two zones', () => {
     const one = { r: 'one', w: 'one' } as const
     expect(copiesFor(1, safe(1, 0, one))).toBe(2)
     expect(copiesFor(2, safe(1, 1, one))).toBe(2)
   })
 
-  it('are at least as many as are asked for by number', () => {
+  it('cover a numeric quorum', () => {
     expect(copiesFor(1, safe(0, 0, { w: 3 }))).toBe(3)
     expect(copiesFor(1, safe(1, 0, { w: 3 }))).toBe(4)
   })
 })
 
 describe('a loss', () => {
-  // By the placement that a cluster has: every item, every choice of what is lost.
+  // Checked against a real placement, for every partition and every choice of failed nodes or zones.
   it.each([
     [6, 3, 3],
     [6, 3, 5],
     [7, 3, 5],
     [5, 2, 3],
     [9, 4, 5],
-  ])('leaves as many copies as it says: %i nodes, %i zones, n=%i', (nodes, zones, copies) => {
+  ])('leaves the predicted number of copies: %i nodes, %i zones, n=%i', (nodes, zones, copies) => {
     const ringMembers = ringMembersOf(nodes, zones)
     const primaries = placementOf([{ ringMembers }], 256, copies)
     const leastLeft = (isLost: (member: number) => boolean): number =>
@@ -55,7 +55,7 @@ describe('a loss', () => {
     expect(copiesLeft(ringMembers, copies, safe(2, 0))).toBe(Math.min(...ofPairs))
   })
 
-  it('of all that there is leaves nothing', () => {
+  it('of all nodes or zones leaves no copy', () => {
     expect(copiesLeft(ringMembersOf(3, 3), 3, safe(5, 0))).toBe(0)
     expect(copiesLeft(ringMembersOf(3, 3), 3, safe(0, 3))).toBe(0)
     expect(keepsQuorums(ringMembersOf(3, 3), 3, safe(0, 3))).toBe(false)

@@ -1,4 +1,4 @@
-// A writer whose output may end in something large that stays where it is, beside one plain buffer.
+// Compares a writer that references a large last field in place (a tail) with plain concatenation.
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -19,7 +19,7 @@ function write(writer: ByteWriter, [kind, size]: Item): void {
 }
 
 describe('tails', () => {
-  it('change nothing of what is written, and are referred to where they are the end', () => {
+  it('do not change the output, and are referenced in place only as the last field', () => {
     const writer = new ByteWriter()
     fc.assert(
       fc.property(fc.array(ITEM, { maxLength: 12 }), fc.boolean(), (items, split) => {
@@ -45,7 +45,7 @@ describe('tails', () => {
     )
   })
 
-  it('are read as what they were written as, and as nothing else', () => {
+  it('can be read only whole, and only once', () => {
     const tail = Buffer.alloc(TAIL_BYTES_MIN, 1)
     const reader = new ByteReader(new Split(Buffer.from([5, 6]), tail))
     expect([reader.remaining, reader.u8(), reader.u8()]).toEqual([2 + tail.length, 5, 6])
@@ -59,7 +59,7 @@ describe('tails', () => {
 })
 
 describe('numbers', () => {
-  it('have one spelling: a zero ends them, and is refused where it is one group too many', () => {
+  it('have one encoding: a trailing zero group is rejected', () => {
     for (const bytes of [
       [0x80, 0],
       [0x80, 0, 1],

@@ -1,9 +1,7 @@
-// The hash of bytes that may be very long.
-
 import { expect, it } from 'vitest'
 import { hash64OfBytes, hashOfLongBytes, hexOf } from '../../src/core/hash64.ts'
 
-it('is XXH64 of what is short, and tells what is long apart by every byte and its place', () => {
+it('hashOfLongBytes equals XXH64 for short input, and depends on every byte and its position in long input', () => {
   for (const size of [0, 1, 100, 64 << 10]) {
     const bytes = Buffer.alloc(size, 7)
     expect(hashOfLongBytes(bytes)).toEqual(hash64OfBytes(bytes))

@@ -9,7 +9,7 @@ const hashOf = (pairs: readonly (readonly [number, number])[]): string => {
   return hexOf(hash.finish())
 }
 
-test('is fixed: nodes of two versions compare what it says', () => {
+test('the hash never changes, since nodes of different versions compare it', () => {
   expect(hashOf([])).toBe('ef46db3751d8e999')
   expect(hashOf([[1, 2]])).toBe('cd3d4c871ee4183a')
   const hash = new WordHash()
@@ -17,7 +17,7 @@ test('is fixed: nodes of two versions compare what it says', () => {
   expect(hexOf(hash.finish())).toBe('41741abec2c9c869')
 })
 
-test('goes on where its place is full', () => {
+test('the hash covers input that is larger than its buffer', () => {
   const pairs = Array.from({ length: 400 }, (_, i) => [i, i + 1] as const)
   const seen = new Set<string>()
   for (let length = 0; length <= 400; length++) seen.add(hashOf(pairs.slice(0, length)))
@@ -25,7 +25,7 @@ test('goes on where its place is full', () => {
   expect(seen.size).toBe(801)
 })
 
-test('tells lists of numbers apart, small and large, by their order and their number', () => {
+test('the hash distinguishes lists of small and large numbers by value, order and length', () => {
   const number = fc.oneof(
     fc.nat(3),
     fc.maxSafeNat(),
@@ -40,7 +40,7 @@ test('tells lists of numbers apart, small and large, by their order and their nu
   )
 })
 
-test('one bit of the input moves half of the bits of the result, wherever it stands', () => {
+test('flipping any input bit flips about half of the output bits', () => {
   for (let bit = 0; bit < 31; bit++) {
     for (const place of [0, 1]) {
       let moved = 0

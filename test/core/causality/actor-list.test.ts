@@ -5,7 +5,7 @@ import { placeFrom, placeOf, sameActors, sharedActors } from '../../../src/core/
 const actor = fc.integer({ min: 1, max: 90 }).map((n) => n.toString(16).padStart(16, '0'))
 const anyActors = fc.uniqueArray(actor, { maxLength: 80 }).map((actors) => actors.sort())
 
-test('a shared list is equal to what was asked for, whatever was asked for before', () => {
+test('a shared list equals the requested one, regardless of earlier requests', () => {
   fc.assert(
     fc.property(fc.array(anyActors, { maxLength: 8 }), fc.nat(80), (lists, cut) => {
       const shared = lists.map((actors) => [sharedActors(actors, Math.min(cut, actors.length)), actors] as const)
@@ -18,7 +18,7 @@ test('a shared list is equal to what was asked for, whatever was asked for befor
   expect(sharedActors(actors, 2)).toBe(sharedActors([...actors], 2))
 })
 
-test('a life is found where it is, and placed where it belongs', () => {
+test('placeOf and placeFrom find an actor or its insertion point', () => {
   fc.assert(
     fc.property(anyActors, actor, fc.nat(80), (actors, wanted, from) => {
       const at = actors.indexOf(wanted)
@@ -30,7 +30,7 @@ test('a life is found where it is, and placed where it belongs', () => {
   )
 })
 
-test('lists are the same when their lives are', () => {
+test('two lists are the same iff they have the same actors', () => {
   fc.assert(
     fc.property(anyActors, anyActors, (a, b) => {
       expect(sameActors(a, b)).toBe(a.join() === b.join())

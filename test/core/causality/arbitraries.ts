@@ -1,4 +1,4 @@
-// Random material of the causal core: dots, sets, versions, and views that some history could have left behind.
+// fast-check generators for dots, dot sets, versions, and key states that a real history could produce.
 
 import fc from 'fast-check'
 import {
@@ -20,7 +20,7 @@ import {
   writeKeyState,
 } from '../../../src/core/causality/key-state.ts'
 
-/** From a plain object; 0 is none. */
+/** Builds a span from a plain object; a counter of 0 omits the actor. */
 export function spanFrom(tops: Readonly<Record<string, number>>): Span {
   return Span.of(Object.entries(tops).map(([actor, counter]) => ({ actor, counter })))
 }
@@ -79,7 +79,7 @@ export const anyTokenTombstones: fc.Arbitrary<TokenTombstone[]> = fc
     tokenTombstones.sort((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : compareDots(a.dot, b.dot))),
   )
 
-/** Well-formed, though no history need have led to it: for codecs. */
+/** For codec tests: well-formed, but not necessarily reachable by any history. */
 export const anyKeyState: fc.Arbitrary<KeyState> = fc
   .record({ versions: anyVersions, more: anyDotSet, tokenTombstones: anyTokenTombstones })
   .map(({ versions, more, tokenTombstones }) => ({
@@ -94,27 +94,27 @@ interface Move {
   readonly kind: 'write' | 'merge'
   readonly blind: boolean
   readonly token: AttemptToken | null
-  /** Its context names no dead tags: they had found no room. */
+  /** The write's context carries no token tombstones, as if they had not fit. */
   readonly isTerse: boolean
-  /** Milliseconds. */
+  /** The writer's wall time in milliseconds. */
   readonly late: number
 }
 
-/** A write, and what its client had seen. */
+/** A write and its context. */
 export interface Written {
   readonly version: Version
   readonly context: DotSet
 }
 
 /**
- * The views of three clients after a random history of writes and merges. `later`: what a stamp adds to the greatest that the
- * context saw; the rule is 1.
+ * The key states of three clients after a random history of writes and merges. `later` is added to the greatest
+ * timestamp in a write's context; the correct value is 1.
  */
 export function keyStatesOfHistory(conflict: Conflict, later = 1): fc.Arbitrary<[KeyState, KeyState, KeyState]> {
   return histories(conflict, later).map(({ keyStates }) => keyStates)
 }
 
-/** With all that was written. */
+/** Like `keyStatesOfHistory`, but also returns all writes. */
 export function histories(
   conflict: Conflict,
   later = 1,
@@ -126,7 +126,7 @@ export function histories(
     blind: fc.boolean(),
     token: fc.option(anyToken, { freq: 2 }),
     isTerse: fc.boolean(),
-    // Also so that a tag is used for another write a day later, and by attempts of which only neighbours are of one write.
+    // The spacing lets a token be reused after its window, and makes chains in which only adjacent attempts match.
     late: fc.nat(5).map((i) => (conflict === 'lww' ? i : i * 0.6 * IDEMPOTENCY_WINDOW_MS)),
   })
   return fc.array(move, { maxLength: 14 }).map((moves) => {
@@ -142,7 +142,7 @@ export function histories(
       counter++
       const seen = blind ? EMPTY_KEY_STATE : source
       const greatest = Math.max(0, ...seen.versions.map((v) => v.timestamp))
-      // Slow and fast clocks: a blind stamp may be anywhere.
+      // Clocks may be slow or fast, so a write without a context can have any timestamp.
       const timestamp = Math.max(hybridFromMs(late), greatest + later)
       const content = { contentType: 'text/plain', meta: [], bytes: Buffer.of(counter) }
       const reported = token && { ...token, basis: greatest }

@@ -1,4 +1,5 @@
-// Versions, records and views as bytes: what comes back, and what damage and hostility can do (nothing but MalformedBytes).
+// The encodings of versions, records and key states: they round-trip, and corrupt or hostile input can cause nothing
+// worse than `MalformedBytes`.
 
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -18,7 +19,7 @@ const anyRecord: fc.Arbitrary<KeyRecord> = fc
   })
   .map((record) => ({ ...record, span: record.span && spanFrom(record.span) }))
 
-/** Every truncation, and every byte in turn with another value. */
+/** Yields every truncation, one extension, and several bit flips of each byte. */
 function* corruptions(bytes: Buffer): Generator<Buffer> {
   for (let length = 0; length < bytes.length; length++) yield bytes.subarray(0, length)
   yield Buffer.concat([bytes, Buffer.of(0)])
@@ -31,7 +32,7 @@ function* corruptions(bytes: Buffer): Generator<Buffer> {
   }
 }
 
-/** Decodes to a value that encodes again, or throws MalformedBytes: never anything else. */
+/** Expects the bytes either to decode to a value that encodes again, or to throw `MalformedBytes`. */
 function expectHarmless<T>(bytes: Buffer, decode: (bytes: Buffer) => T, encode: (value: T) => Buffer): void {
   let value: T
   try {
@@ -44,8 +45,8 @@ function expectHarmless<T>(bytes: Buffer, decode: (bytes: Buffer) => T, encode: 
   expect(encode(decode(again)).equals(again)).toBe(true)
 }
 
-describe('records and views as bytes', () => {
-  test('a record comes back', () => {
+describe('the encoding of records and key states', () => {
+  test('a record round-trips', () => {
     fc.assert(
       fc.property(anyRecord, (record) => {
         const back = decodeRecord(encodeRecord(record))
@@ -58,7 +59,7 @@ describe('records and views as bytes', () => {
     )
   })
 
-  test('what is read from a record without decoding it is what decoding says', () => {
+  test('the dot and expiry read from raw bytes match the decoded record', () => {
     fc.assert(
       fc.property(anyRecord, fc.nat(9), (record, offset) => {
         const bytes = encodeRecord(record)
@@ -76,7 +77,7 @@ describe('records and views as bytes', () => {
     )
   })
 
-  test('a view comes back, and equal views are equal bytes and digests', () => {
+  test('a key state round-trips, and equal key states have equal bytes and digests', () => {
     fc.assert(
       fc.property(anyKeyState, (keyState) => {
         const bytes = encodeKeyState(keyState)
@@ -92,7 +93,7 @@ describe('records and views as bytes', () => {
     )
   })
 
-  test('digests tell views apart by what they hold, what is dead and what was seen', () => {
+  test('digests distinguish key states by versions, token tombstones and seen dots', () => {
     fc.assert(
       fc.property(anyKeyState, anyKeyState, (a, b) => {
         const isSame = sameVersions(a, b) && a.seen.equals(b.seen)
@@ -111,7 +112,7 @@ describe('records and views as bytes', () => {
     expect(keyStateDigest(null)).toBe(NOTHING_DIGEST)
   })
 
-  test('any truncation or altered byte is MalformedBytes or another well-formed value', () => {
+  test('truncated or altered bytes throw MalformedBytes or decode to a well-formed value', () => {
     fc.assert(
       fc.property(anyRecord, anyKeyState, (record, keyState) => {
         for (const bytes of corruptions(encodeRecord(record))) expectHarmless(bytes, decodeRecord, encodeRecord)
@@ -121,14 +122,14 @@ describe('records and views as bytes', () => {
     )
   })
 
-  test('a record whose lives are out of order or twice in the table is refused', () => {
+  test('a record with unsorted or duplicate actors is rejected', () => {
     const table = (...actors: string[]): Buffer => Buffer.from(`000${actors.length}${actors.join('')}00`, 'hex')
     expect(decodeRecord(table(ACTORS[0], ACTORS[1])).versions).toEqual([])
     expect(() => decodeRecord(table(ACTORS[1], ACTORS[0]))).toThrow(MalformedBytes)
     expect(() => decodeRecord(table(ACTORS[0], ACTORS[0]))).toThrow(MalformedBytes)
   })
 
-  test('noise is MalformedBytes or well-formed too', () => {
+  test('random bytes throw MalformedBytes or decode to a well-formed value', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (noise) => {
         expectHarmless(Buffer.from(noise), decodeRecord, encodeRecord)
@@ -138,7 +139,7 @@ describe('records and views as bytes', () => {
     )
   })
 
-  test('a view that holds a version which it has not seen is refused', () => {
+  test('a key state with a version outside its seen dots is rejected', () => {
     fc.assert(
       fc.property(anyKeyState, (keyState) => {
         const last = keyState.versions.at(-1)
@@ -152,8 +153,8 @@ describe('records and views as bytes', () => {
   })
 })
 
-describe('the bytes beneath', () => {
-  test('one writer serves again and again, and what was taken stays as it was', () => {
+describe('ByteWriter and ByteReader', () => {
+  test('reusing a writer does not change earlier results', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(20_000), fc.boolean()), { maxLength: 30 }), (pieces) => {
         const writer = new ByteWriter(1)
@@ -171,7 +172,7 @@ describe('the bytes beneath', () => {
     )
   })
 
-  test('small results share memory, and large ones between them keep none of it', () => {
+  test('small results share a slab, and large results between them do not waste it', () => {
     const writer = new ByteWriter()
     const buffers = new Set<ArrayBufferLike>()
     let bytes = 0
@@ -185,7 +186,7 @@ describe('the bytes beneath', () => {
     expect([...buffers].reduce((sum, buffer) => sum + buffer.byteLength, 0)).toBeLessThan(bytes * 1.2)
   })
 
-  test('numbers of every length come back, and their bytes are the shortest', () => {
+  test('varints of every length round-trip in their shortest form', () => {
     for (let bits = 0; bits <= 53; bits++) {
       for (const number of [2 ** bits - 1, 2 ** bits, 2 ** bits + 1].filter(Number.isSafeInteger)) {
         const bytes = write((writer) => writer.varint(number))
@@ -201,7 +202,7 @@ describe('the bytes beneath', () => {
       expect(() => new ByteReader(Buffer.from(hex, 'hex')).varint()).toThrow(MalformedBytes)
   })
 
-  test('a life is written as its hex is', () => {
+  test('an actor is written as the bytes of its hex digits', () => {
     fc.assert(
       fc.property(fc.uint8Array({ minLength: 8, maxLength: 8 }), (bytes) => {
         expect(write((writer) => writer.actor(Buffer.from(bytes).toString('hex')))).toEqual(Buffer.from(bytes))
@@ -217,7 +218,7 @@ describe('the bytes beneath', () => {
     return writer.finish()
   }
 
-  test('numbers, texts, hex and byte strings come back in order', () => {
+  test('numbers, text, hex and byte strings round-trip in order', () => {
     const texts = fc.string({ unit: 'grapheme' }).filter((text) => text.isWellFormed())
     const hexes = fc.uint8Array({ minLength: 8, maxLength: 8 }).map((bytes) => Buffer.from(bytes).toString('hex'))
     fc.assert(
@@ -237,7 +238,7 @@ describe('the bytes beneath', () => {
     )
   })
 
-  test('a text that is not UTF-8 is refused, never replaced: a key must not become another key', () => {
+  test('invalid UTF-8 is rejected, not replaced, so a key cannot turn into another key', () => {
     for (const bytes of [
       [0xff],
       [0xc3],
@@ -253,7 +254,7 @@ describe('the bytes beneath', () => {
     }
   })
 
-  test('what is no counting number is not written', () => {
+  test('invalid numbers and invalid hex cannot be written', () => {
     for (const value of [-1, Number.NaN, 2 ** 53, Infinity])
       expect(() => write((writer) => writer.varint(value))).toThrow(RangeError)
     for (const hex of ['00', 'zz00000000000000', 'A000000000000000'])

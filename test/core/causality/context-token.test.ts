@@ -39,7 +39,7 @@ const anyContext: fc.Arbitrary<CausalContext> = fc.record({
 const ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
 
 describe('a context token', () => {
-  test('opens to what was sealed, and is as long as was foretold', () => {
+  test('opens to the sealed context and has the predicted length', () => {
     fc.assert(
       fc.property(anyContext, fc.string(), fc.string(), (context, bucket, key) => {
         const token = sealContext(context, bucket, key, sealer)!
@@ -54,7 +54,7 @@ describe('a context token', () => {
     )
   })
 
-  test('altered anywhere, cut anywhere, or not canonical, it is refused', () => {
+  test('is rejected if altered, truncated or not canonical', () => {
     fc.assert(
       fc.property(anyContext, fc.nat(62), (context, shift) => {
         const token = sealContext(context, 'b', 'k', sealer)!
@@ -71,7 +71,7 @@ describe('a context token', () => {
     )
   })
 
-  test('well sealed nonsense is refused too: another format, leftover bytes, a stamp that nothing can follow', () => {
+  test('is rejected despite a valid seal if it has another format, trailing bytes or too large a timestamp', () => {
     const sealed = (write: (writer: ByteWriter) => void): string => {
       const writer = new ByteWriter()
       write(writer)
@@ -84,7 +84,7 @@ describe('a context token', () => {
         writer.varint(timestamp)
         writer.raw(Uint8Array.from([0, 0, ...rest]))
       })
-    // A format, a stamp of one byte, two counts: two zeros make it two groups of three.
+    // The format, a one-byte timestamp and two counts take four bytes; two zeros pad them to six.
     expect(openContext(token(3, 7, [0, 0]), 'b', 'k', sealer)).toEqual({ ...EMPTY_CONTEXT, timestamp: 7 })
     expect(openContext(token(4, 7, [0, 0]), 'b', 'k', sealer)).toBeNull()
     for (const rest of [[], [0], [0, 1], [1, 0], [0, 0, 0, 0, 0]])
@@ -93,7 +93,7 @@ describe('a context token', () => {
     expect(openContext(token(3, Number.MAX_SAFE_INTEGER - 1, [0]), 'b', 'k', sealer)).toBeNull()
   })
 
-  test('as many siblings as a bucket allows fit, each with the tag of its idempotent write', () => {
+  test('fits the maximum number of siblings, each with an idempotency token', () => {
     const actors = ['1', '2', '3', '4', '5'].map((digit) => digit.repeat(16))
     const tokenTombstones = Array.from({ length: 100 }, (_, i) => ({
       ...{
@@ -102,14 +102,14 @@ describe('a context token', () => {
         replaces: i % 2 === 0,
         supersedesDuplicates: i % 3 > 0,
       },
-      // Other keys of the partition took the counters between.
+      // Other keys of the partition used the counters in between.
       ...{ dot: { actor: actors[i % 5] as string, counter: 1 + i * 300 }, timestamp: 2 ** 52 - i },
     }))
     const context = { seen: DotSet.of(...tokenTombstones.map(({ dot }) => dot)), timestamp: 2 ** 52, tokenTombstones }
     expect(sealContext(context, 'b', 'k', sealer)).not.toBeNull()
   })
 
-  test('noise is refused', () => {
+  test('is rejected if it is random text', () => {
     fc.assert(
       fc.property(fc.oneof(fc.string(), fc.base64String()), (noise) => {
         expect(openContext(noise, 'b', 'k', sealer)).toBeNull()
@@ -118,7 +118,7 @@ describe('a context token', () => {
     expect(openContext('A'.repeat(CONTEXT_TOKEN_MAX + 1), 'b', 'k', sealer)).toBeNull()
   })
 
-  test('the earliest tags are left out where they do not fit, so that what is stored can be read', () => {
+  test('drops the oldest token tombstones that do not fit, so the key stays readable', () => {
     const tokenTombstones = Array.from({ length: 300 }, (_, i) => ({
       ...{
         id: String(i).padStart(16, '0'),
@@ -136,7 +136,7 @@ describe('a context token', () => {
     expect(contextTokenLength(context)).toBeLessThanOrEqual(CONTEXT_TOKEN_MAX)
   })
 
-  test('of superseded writes the latest tags are carried, and none that nobody may retry any more', () => {
+  test('carries only the latest token tombstones within the idempotency window', () => {
     const now = hybridFromMs(1_700_000_000_000)
     const day = hybridFromMs(IDEMPOTENCY_WINDOW_MS)
     const tokenTombstones = Array.from({ length: 40 }, (_, i) => ({
@@ -154,7 +154,7 @@ describe('a context token', () => {
     )
   })
 
-  test('what would not fit is not truncated', () => {
+  test('is not issued if the seen dots do not fit', () => {
     const seen = DotSet.empty()
     for (let i = 1; i <= 400; i++) seen.add({ actor: i.toString(16).padStart(16, '0'), counter: i })
     expect(sealContext({ ...EMPTY_CONTEXT, seen }, 'b', 'k', sealer)).toBeNull()

@@ -1,5 +1,5 @@
-// What a peer may send within one frame: a view of thousands of lives, siblings, and dead tags whose lives are none of these. Times are of
-// this thread alone, the least of several.
+// Guards against quadratic work on the largest key states that fit in one frame: thousands of actors, siblings, or
+// token tombstones with actors outside the table. Times are the thread's CPU time, as the minimum of several runs.
 
 import { expect, it } from 'vitest'
 import { ByteWriter } from '../../../src/core/bytes.ts'
@@ -12,7 +12,7 @@ const ACTORS = 6000
 const TOKENS = 4000
 const SIBLINGS = 10_000
 
-it('is read in time that grows with its size', () => {
+it('a large key state is decoded in near-linear time', () => {
   const writer = new ByteWriter()
   writer.varint(ACTORS)
   for (let i = 1; i <= ACTORS; i++) {
@@ -30,11 +30,11 @@ it('is read in time that grows with its size', () => {
   writer.varint(0)
   const bytes = writer.finish()
   const ms = leastCpuMs(() => expect(decodeKeyState(bytes).tokenTombstones.length).toBe(TOKENS))
-  // As it is now: 3 ms.
+  // Typically 3 ms.
   expect(ms).toBeLessThan(20)
 })
 
-it('is merged and shown in time that grows with its size', () => {
+it('a large key state is merged and filtered in near-linear time', () => {
   const [odd, even] = [1, 0].map((rest) => keyStateOf(siblings().filter((_, i) => i % 2 === rest))) as [
     KeyState,
     KeyState,
@@ -45,7 +45,7 @@ it('is merged and shown in time that grows with its size', () => {
     expect(mergeKeyStates(odd, keyStateOf(versions), 'siblings').versions.length).toBe(SIBLINGS)
     expect(liveOf(versions, 0).length).toBe(SIBLINGS)
   })
-  // As it is now: 9 ms; some 1000 where each is sought along the others.
+  // Typically 9 ms. With a linear search per version it would take about 1000 ms.
   expect(ms).toBeLessThan(100)
 })
 

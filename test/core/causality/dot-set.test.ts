@@ -22,7 +22,7 @@ function decoded(bytes: Uint8Array): DotSet {
   return set
 }
 
-/** Sorted, disjoint, never adjacent, no empty life. */
+/** Expects every actor to have intervals that are sorted, disjoint and not adjacent. */
 function expectNormal(set: DotSet): void {
   for (const actor of set.actors()) {
     const list = set.of(actor)
@@ -34,8 +34,8 @@ function expectNormal(set: DotSet): void {
   }
 }
 
-describe('a set of dots is a set', () => {
-  test('union, difference, intersection, subset, equality are those of sets of names', () => {
+describe('a dot set', () => {
+  test('matches a plain Set in union, difference, intersection, subset and equality', () => {
     fc.assert(
       fc.property(anyDots, anyDots, (a, b) => {
         const [x, y] = [DotSet.of(...a), DotSet.of(...b)]
@@ -56,12 +56,12 @@ describe('a set of dots is a set', () => {
         const joined = x.clone()
         expect(joined.addAll(y)).toBe(!n.isSubsetOf(m))
         expect(joined.equals(y.union(x))).toBe(true)
-        expect(names(x)).toEqual(m) // the operands stay as they were
+        expect(names(x)).toEqual(m) // the operands are unchanged
       }),
     )
   })
 
-  test('add, remove and has are those of sets', () => {
+  test('matches a plain Set in add, remove and has', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(fc.boolean(), anyDot), { maxLength: 60 }), (moves) => {
         const set = DotSet.empty()
@@ -101,7 +101,7 @@ describe('a set of dots is a set', () => {
     )
   })
 
-  test('being within another set and one dot is being within their union', () => {
+  test('isSubsetWith equals isSubsetOf the union with the dot', () => {
     fc.assert(
       fc.property(anyDots, anyDots, anyDot, (a, b, dot) => {
         const [x, y] = [DotSet.of(...a), DotSet.of(...b)]
@@ -113,7 +113,7 @@ describe('a set of dots is a set', () => {
     )
   })
 
-  test('copies share nothing that can be seen', () => {
+  test('is not affected by changes to its copies', () => {
     const move = fc.tuple(fc.nat(2), fc.constantFrom('add', 'remove', 'clone', 'join', 'union'), anyDot, fc.nat(2))
     fc.assert(
       fc.property(fc.array(move, { maxLength: 40 }), (moves) => {
@@ -140,7 +140,7 @@ describe('a set of dots is a set', () => {
     )
   })
 
-  test('with many lives is the same as with few', () => {
+  test('behaves the same with many actors as with few', () => {
     const many = fc.record({
       actor: fc.integer({ min: 1, max: 40 }).map((n) => n.toString(16).padStart(16, '0')),
       counter: fc.integer({ min: 1, max: 6 }),
@@ -164,7 +164,7 @@ describe('a set of dots is a set', () => {
     )
   })
 
-  test('a clock without gaps costs one interval a life, in whatever order dots came', () => {
+  test('needs one interval per actor if it has no gaps, in whatever order the dots arrived', () => {
     fc.assert(
       fc.property(fc.shuffledSubarray([1, 2, 3, 4, 5, 6, 7, 8, 9], { minLength: 9 }), (order) => {
         const set = DotSet.of(...order.map((counter) => ({ actor: ACTORS[0], counter })))
@@ -177,18 +177,18 @@ describe('a set of dots is a set', () => {
   })
 })
 
-describe('closed lives', () => {
+describe('retired actors', () => {
   const [first, middle] = ACTORS
   const anySet = fc.record({ retired: fc.constantFrom('', first, middle), dots: anyDots }).map(({ retired, dots }) => {
     const set = DotSet.retiredUpTo(retired)
     for (const dot of dots) set.add(dot)
     return set
   })
-  // With one counter that is never named, so that a closed life is more than all that can be named of it.
+  // Includes a counter that is never generated, so a retired actor covers more than any explicit list of dots.
   const universe = ACTORS.flatMap((actor) => Array.from({ length: 25 }, (_, i) => ({ actor, counter: i + 1 })))
   const all = (holds: (dot: (typeof universe)[number]) => boolean): boolean => universe.every(holds)
 
-  test('are in a set with all their dots, whatever becomes of it', () => {
+  test('keep all their dots through every set operation', () => {
     fc.assert(
       fc.property(anySet, anySet, anyDot, (a, b, dot) => {
         expect(all((d) => a.union(b).has(d) === (a.has(d) || b.has(d)))).toBe(true)
@@ -214,15 +214,15 @@ describe('closed lives', () => {
     )
   })
 
-  test('cost a set no more than one', () => {
+  test('are encoded as a single entry', () => {
     const many = DotSet.of(...universe)
     expect(encoded(many.union(DotSet.retiredUpTo(middle))).length).toBeLessThan(encoded(many).length)
     expect(encoded(DotSet.retiredUpTo(middle))).toEqual(Buffer.from(`01${middle}00`, 'hex'))
   })
 })
 
-describe('a set of dots as bytes', () => {
-  test('comes back, and equal sets are equal bytes', () => {
+describe('the encoding of a dot set', () => {
+  test('round-trips, and equal sets have equal bytes', () => {
     fc.assert(
       fc.property(anyDots, (dots) => {
         const set = DotSet.of(...dots)
@@ -233,7 +233,7 @@ describe('a set of dots as bytes', () => {
     )
   })
 
-  test('is canonical: whatever is read is written the same, and all else is MalformedBytes', () => {
+  test('is canonical: input either re-encodes identically or throws MalformedBytes', () => {
     fc.assert(
       fc.property(fc.oneof(fc.uint8Array({ maxLength: 40 }), corrupted()), (bytes) => {
         let set: DotSet
@@ -250,7 +250,7 @@ describe('a set of dots as bytes', () => {
     )
   })
 
-  test('refuses lives out of order, adjacent intervals, empty lives, counters beyond 2^53', () => {
+  test('rejects unsorted actors, adjacent intervals, actors without intervals and counters above 2^53', () => {
     const actor = (n: number): string => n.toString(16).padStart(16, '0')
     for (const hex of [
       `02${actor(2)}010000${actor(1)}010000`,
@@ -276,7 +276,7 @@ function corrupted(): fc.Arbitrary<Uint8Array> {
   })
 }
 
-test('the public form of a dot is exact', () => {
+test('the public form of a dot round-trips, and no other spelling parses', () => {
   fc.assert(
     fc.property(anyDot, (dot) => {
       expect(parseDot(formatDot(dot))).toEqual(dot)

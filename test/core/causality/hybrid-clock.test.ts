@@ -11,7 +11,7 @@ const event = fc.oneof(
 )
 
 describe('hybrid time', () => {
-  test('never runs back, is never before the wall clock, and never beyond the bound ahead of the greatest wall time', () => {
+  test('never goes back, never trails the wall clock, and leads the greatest wall time by at most the bound', () => {
     fc.assert(
       fc.property(fc.array(event, { maxLength: 60 }), (events) => {
         const clock = new HybridClock()
@@ -30,7 +30,7 @@ describe('hybrid time', () => {
           }
           const now = clock.read(wallMs)
           expect(now).toBeGreaterThanOrEqual(Math.max(last, hybridFromMs(wallMs)))
-          // A tick may count on past the bound, two units an event.
+          // Ticks may exceed the bound by two units per event.
           expect(now).toBeLessThanOrEqual(hybridFromMs(greatestWall + BOUND_MS) + 2 * events.length)
           last = now
         }
@@ -46,7 +46,7 @@ describe('hybrid time', () => {
     expect(msFromHybrid(clock.read(900))).toBe(1000)
   })
 
-  test('a stamp is later than the context it supersedes, but a runaway context does not take the clock along', () => {
+  test('issues a timestamp later than the context, but does not follow a context that is far ahead', () => {
     const clock = new HybridClock()
     const runaway = hybridFromMs(9e9)
     expect(clock.tick(1000, runaway)).toBe(timestampAfter(runaway))

@@ -1,4 +1,4 @@
-// Merging views is the union of causally closed sets: order and repetition do not matter, in `siblings` and in `lww` buckets.
+// Merging key states is a union of causally closed sets, so order and repetition do not matter in either conflict mode.
 
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -62,7 +62,7 @@ describe.each(['siblings', 'lww'] as const)('merging %s', (conflict) => {
     )
   })
 
-  test('into a record is the same as merging views, and keeps what a home promises', () => {
+  test('into a record equals merging key states, and preserves the record invariants', () => {
     fc.assert(
       fc.property(keyStatesOfHistory(conflict), fc.array(fc.nat(2), { maxLength: 6 }), (keyStates, order) => {
         let record: KeyRecord | undefined
@@ -93,7 +93,7 @@ describe.each(['siblings', 'lww'] as const)('merging %s', (conflict) => {
     )
   })
 
-  test('an overwrite is merged by the short way as by the rule', () => {
+  test('gives the same result on the overwrite fast path as on the general path', () => {
     let taken = 0
     fc.assert(
       fc.property(
@@ -102,7 +102,7 @@ describe.each(['siblings', 'lww'] as const)('merging %s', (conflict) => {
         anyDots,
         (keyStates, steps, others) => {
           let record: KeyRecord | undefined
-          // Other keys of the partition have dots of the same lives.
+          // Other keys of the partition have dots of the same actors.
           const clock = DotSet.of(...others.map((dot) => ({ ...dot, counter: dot.counter + 3 })))
           let counter = 100
           for (const [from, kind, isKnown] of steps) {
@@ -114,7 +114,7 @@ describe.each(['siblings', 'lww'] as const)('merging %s', (conflict) => {
               const dot = { actor: ACTORS[from]!, counter: ++counter }
               keyState = writeKeyState({ dot, timestamp, expiresAtMs: null, token: null, content: null }, context, [])
             }
-            // A context may name what this home lacks, or has long had.
+            // A context may name dots that this replica lacks, or that it already has.
             if (isKnown) clock.addAll(keyState.seen.subtract(DotSet.of(...keyState.versions.map((v) => v.dot))))
             const short = mergeOverwrite(record ?? EMPTY_RECORD, clock, keyState, conflict)
             const merged = mergeAny(record, clock, keyState, conflict, undefined)
@@ -132,7 +132,7 @@ describe.each(['siblings', 'lww'] as const)('merging %s', (conflict) => {
     expect(taken).toBeGreaterThan(500)
   })
 
-  test('after damage a record says by itself what it had seen; stripped, it says no less than its versions', () => {
+  test('unstrip preserves the context without a clock, and strip preserves the versions', () => {
     fc.assert(
       fc.property(keyStatesOfHistory(conflict), ([keyState]) => {
         const clock = DotSet.empty()
@@ -152,14 +152,14 @@ describe.each(['siblings', 'lww'] as const)('merging %s', (conflict) => {
   })
 })
 
-test('siblings: the versions of a view are never ordered by what either saw, and twins show as one', () => {
+test('siblings: duplicate attempts appear as one version with the earliest expiry, and none is obsolete', () => {
   fc.assert(
     fc.property(keyStatesOfHistory('siblings'), (keyStates) => {
       for (const keyState of keyStates) {
         const shown = withoutDuplicateAttempts(keyState.versions)
         for (const a of shown) for (const b of shown) expect(a !== b && areDuplicateAttempts(a, b)).toBe(false)
         for (const one of shown) {
-          // Attempts of more than the window may reach two writes: they count for the first.
+          // An attempt may be within the window of two different writes. It then belongs to the first.
           const attempts = keyState.versions.filter((other) =>
             other.token ? shown.find((write) => areDuplicateAttempts(write, other)) === one : other === one,
           )
@@ -175,7 +175,7 @@ test('siblings: the versions of a view are never ordered by what either saw, and
   )
 })
 
-test('siblings: whatever is gone is followed by what lives: by who had seen it, or by who replaced its write', () => {
+test('siblings: every removed version leads to a survivor, through writes that saw it or replaced a duplicate of it', () => {
   fc.assert(
     fc.property(histories('siblings'), ({ keyStates, writes }) => {
       const all = keyStates.reduce((union, keyState) => mergeKeyStates(union, keyState, 'siblings'))
@@ -188,12 +188,12 @@ test('siblings: whatever is gone is followed by what lives: by who had seen it, 
           return wasSeen && areDuplicateAttempts(version, other) && (token?.basis ?? 0) < other.timestamp
         })
       }
-      const actors = new Set<Written>(
+      const survivors = new Set<Written>(
         heard.filter(({ version }) => all.versions.some((v) => sameDot(v.dot, version.dot))),
       )
       const reached = new Set<Written>()
       const reaches = (one: Written): boolean => {
-        if (actors.has(one)) return true
+        if (survivors.has(one)) return true
         if (reached.has(one)) return false
         reached.add(one)
         return followersOf(one).some(reaches)
@@ -207,11 +207,11 @@ test('siblings: whatever is gone is followed by what lives: by who had seen it, 
   )
 })
 
-test('lww: without the "+1" a version beats its own successor (T15)', () => {
+test('lww: if timestamps do not exceed their context, a version can beat its own successor (T15)', () => {
   const supersedes = (later: number): boolean => {
     const result = fc.check(
       fc.property(keyStatesOfHistory('lww', later), ([a, b]) => {
-        // What is left after merging is nothing that the other side had seen and dropped.
+        // No survivor may be a version that one side had seen and dropped.
         const both = mergeKeyStates(a, b, 'lww')
         for (const { dot } of both.versions) {
           const [heldByA, heldByB] = [a, b].map((keyState) => keyState.versions.some((v) => sameDot(v.dot, dot)))

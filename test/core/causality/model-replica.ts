@@ -1,6 +1,6 @@
-// A home replica of one (partition, n) in memory: the production rules of src/core/causality around a clock and some records, with
-// filling, exchange and collection as small as they can be. Every rule that a scenario breaks is a replaceable function.
-// Knows nothing of disks, links or time.
+// An in-memory model of a primary replica of one (partition, n). It applies the production rules of
+// `src/core/causality` to a clock and some records, with minimal versions of bootstrapping, anti-entropy and tombstone
+// GC. Every rule that a scenario breaks is a replaceable function.
 
 import { tokenTombstonesOf } from '../../../src/core/causality/attempts.ts'
 import { type Dot, sameDot } from '../../../src/core/causality/dot.ts'
@@ -16,30 +16,30 @@ import {
   writeKeyState,
 } from '../../../src/core/causality/key-state.ts'
 
-/** The rules of causality.md that scenarios replace one at a time. */
+/** The rules in `src/core/causality/README.md`, which scenarios replace one at a time. */
 export interface Rules {
   readonly contextOf: (record: KeyRecord, clock: DotSet) => DotSet
   readonly merge: typeof rules.mergeIntoRecord
   /** The clock after a merge. */
   readonly advance: (clock: DotSet, keyState: KeyState, merged: Merged) => DotSet
-  /** What a put's answer claims, from the request's context and an acknowledging home. */
+  /** The context in a put's response, given the request's context and a replica that acknowledged. */
   readonly answer: (asked: DotSet, version: Version, primary: ModelReplica, key: string) => DotSet
-  /** In how many pieces a view is sent to repair a home. */
+  /** Splits a key state into the messages that repair a replica. */
   readonly pieces: (keyState: KeyState) => readonly KeyState[]
-  /** What counts as proof that all homes have a dot; null when there is none yet. */
+  /** The dots that all primary replicas are proven to have; null if there is no proof yet. */
   readonly stable: (primary: ModelReplica, reports: readonly Report[]) => DotSet | null
   readonly purge: typeof rules.purge
   readonly strip: typeof rules.strip
-  /** What travels in an exchange to a home with this clock. */
+  /** Whether a sync sends the record to a replica with clock `theirs`. */
   readonly travels: (record: KeyRecord, clock: DotSet, theirs: DotSet) => boolean
-  /** A snapshot of some records counts only for the storage whose clock chose them. */
+  /** A partial snapshot is valid only for the storage whose clock selected its records. */
   readonly partOnlyForAsker: boolean
   readonly refusesForReplacedStorage: boolean
-  /** From how many complete homes, asked since the fill began, a filling storage must have taken a snapshot; null: from all. */
+  /** How many complete replicas a bootstrapping replica must take a snapshot from; null for all. */
   readonly bootstrapFrom: number | null
   readonly snapshotOfBootstrapOnly: boolean
   readonly bootstrappingIsRead: boolean
-  /** What is left of clock and records after damage. */
+  /** The clock and records that remain after corruption. */
   readonly afterCorruption: (
     kept: ReadonlyMap<string, KeyRecord>,
     clock: DotSet,
@@ -55,17 +55,17 @@ export interface Report {
 export interface Snapshot {
   readonly from: string
   readonly bootstrapping: boolean
-  /** The epoch of the fill that asked for it; '' when the asker was complete. */
+  /** The id of the bootstrap that requested the snapshot; '' if the requester was not bootstrapping. */
   readonly syncId: string
   readonly clock: DotSet
   readonly keyStates: ReadonlyMap<string, KeyState>
-  /** Every record is in it, not only those that the asker's clock seems to lack. */
+  /** Whether it has every record, not only those that the requester's clock lacks. */
   readonly whole: boolean
-  /** Whose clock chose the records. */
+  /** The storage whose clock selected the records. */
   readonly askedBy: number
 }
 
-/** The storages behind the names, as the sender of a write or a home knows them. */
+/** The storage identity of each member, as known to a coordinator or a replica. */
 export type Table = ReadonlyMap<string, number>
 
 export interface Ack {
@@ -138,7 +138,7 @@ export class ModelReplica {
     return this.#bootstrapping?.syncId ?? ''
   }
 
-  /** Null: refused, for the sender's table names a storage that was replaced. */
+  /** Returns null if the write is refused because the sender's table names storage that was replaced. */
   receive(key: string, keyState: KeyState, table?: Table): Ack | null {
     if (table && this.rules.refusesForReplacedStorage) {
       for (const [name, storage] of this.table) if (table.get(name) !== storage) return null
@@ -147,7 +147,7 @@ export class ModelReplica {
     return { storage: this.storage, refused: merged.refused, merged }
   }
 
-  /** A coordinator repairs this home with what a read has found. Returns the dots that are superseded here. */
+  /** Applies a read repair and returns the dots that are already superseded here. */
   repair(key: string, keyState: KeyState): readonly Dot[] {
     return this.rules.pieces(keyState).flatMap((piece) => this.#merge(key, piece).refused)
   }
@@ -160,7 +160,7 @@ export class ModelReplica {
     return merged
   }
 
-  /** Null: this home may not answer. */
+  /** Reads a key. Returns null if this replica may not serve reads. */
   check(key: string): KeyState | null {
     if (this.isBootstrapping && !this.rules.bootstrappingIsRead) return null
     const record = this.records.get(key)
@@ -195,15 +195,15 @@ export class ModelReplica {
     }
   }
 
-  /** The full exchange. Returns whether it counted: nobody merges from a filling home. */
+  /** A full anti-entropy sync. Returns whether it was applied; a snapshot from a bootstrapping replica is not. */
   takeSnapshot(snapshot: Snapshot): boolean {
     if (snapshot.bootstrapping) return false
-    // What was left out, for the asker had it, may be what was lost since.
+    // Records that were left out because the requester had them may have been lost since.
     if (!snapshot.whole && this.rules.partOnlyForAsker && snapshot.askedBy !== this.storage) return false
     const keys = new Set([...snapshot.keyStates.keys(), ...this.records.keys()])
     for (const key of keys) {
       const keyState = snapshot.keyStates.get(key)
-      // A record that the sender lacks: all that its clock covers was superseded and collected there.
+      // If the sender lacks a record, everything that its clock covers was superseded and purged there.
       if (keyState || snapshot.whole) this.#merge(key, keyState ?? EMPTY_KEY_STATE, snapshot.clock)
     }
     this.clock = this.clock.union(snapshot.clock)
@@ -220,7 +220,7 @@ export class ModelReplica {
     return this.isBootstrapping ? null : { primary: this.name, storage: this.storage, clock: this.clock.clone() }
   }
 
-  /** Collects what is spent (deletions) and strips, as far as the reports prove. Returns the dots collected. */
+  /** Purges tombstones and strips the record as far as the reports allow. Returns the purged dots. */
   prune(
     key: string,
     reports: readonly Report[],
@@ -269,7 +269,7 @@ export function primariesNamed(
   return primaries
 }
 
-/** A read of these homes with write-back; filling ones give no answer. */
+/** Reads from these replicas with read repair. Bootstrapping replicas do not answer. */
 export function readFrom(primaries: readonly ModelReplica[], key: string): KeyState {
   const answers = primaries
     .map((primary) => [primary, primary.check(key)] as const)
@@ -283,7 +283,7 @@ export function readFrom(primaries: readonly ModelReplica[], key: string): KeySt
   return result
 }
 
-/** A stamp of 0: these scenarios are of `siblings` buckets unless they say otherwise. */
+/** The timestamp defaults to a constant, because most scenarios use `siblings` buckets. */
 export function version(actor: string, counter: number, text: string | null, rest: Partial<Version> = {}): Version {
   const content = text === null ? null : { contentType: 'text/plain', meta: [], bytes: Buffer.from(text) }
   return { dot: { actor, counter }, timestamp: 1, expiresAtMs: null, token: null, content, ...rest }
@@ -293,7 +293,7 @@ export function put(value: Version, context: DotSet = DotSet.empty()): KeyState 
   return writeKeyState(value, context, [])
 }
 
-/** By a client that has seen these: their tags go along. */
+/** A write by a client that has seen the given versions, so it carries their token tombstones. */
 export function putOver(value: Version, ...seen: readonly Version[]): KeyState {
   return writeKeyState(value, DotSet.of(...seen.map(({ dot }) => dot)), tokenTombstonesOf(seen, true))
 }

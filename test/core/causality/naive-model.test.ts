@@ -1,5 +1,5 @@
-// The production rules beside whole histories, over random schedules. A longer search: CAUSALITY_RUNS=200000; a replay:
-// CAUSALITY_SEED and CAUSALITY_PATH as a failure prints them.
+// Compares the production rules with a full-history model on random schedules. Set CAUSALITY_RUNS=200000 for a longer
+// search. To replay a failure, set CAUSALITY_SEED and CAUSALITY_PATH to the values that it prints.
 
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -14,9 +14,9 @@ const replay = {
   ...(process.env.CAUSALITY_PATH && { path: process.env.CAUSALITY_PATH }),
 }
 
-describe('homes beside whole histories', () => {
+describe('replicas compared with the full-history model', () => {
   test(
-    'siblings: every home shows the maximal events of what it has heard, and all agree in the end',
+    'siblings: every replica shows the maximal events that it has received, and all converge',
     { timeout: 3_600_000 },
     () => {
       fc.assert(
@@ -26,14 +26,18 @@ describe('homes beside whole histories', () => {
     },
   )
 
-  test('siblings, where only records travel that the asker lacks', { timeout: 3_600_000 }, () => {
-    fc.assert(
-      fc.property(steps(EVERYTHING), (schedule) => new World(travelsByContext).run(schedule)),
-      { numRuns: Math.ceil(runs / 3), ...replay },
-    )
-  })
+  test(
+    'siblings: the same holds if a sync sends only the records that the requester lacks',
+    { timeout: 3_600_000 },
+    () => {
+      fc.assert(
+        fc.property(steps(EVERYTHING), (schedule) => new World(travelsByContext).run(schedule)),
+        { numRuns: Math.ceil(runs / 3), ...replay },
+      )
+    },
+  )
 
-  test('lww: every home shows the greatest event of what it has heard', { timeout: 3_600_000 }, () => {
+  test('lww: every replica shows the greatest event that it has received', { timeout: 3_600_000 }, () => {
     fc.assert(
       fc.property(steps({ ...EVERYTHING, purge: 0, delete: 1 }), (schedule) => new World(RULES, 'lww').run(schedule)),
       { numRuns: Math.ceil(runs / 4), ...replay },
@@ -41,7 +45,7 @@ describe('homes beside whole histories', () => {
   })
 })
 
-describe('the model notices', () => {
+describe('the model detects', () => {
   test.each(VARIANTS)('%s', (name, rules) => {
     const weights = /T7|T8/.test(name) ? TOMBSTONES : /T12|T13|T19/.test(name) ? LOST_DISKS : EVERYTHING
     const result = fc.check(

@@ -1,6 +1,8 @@
-// What causality means, without clocks: every event keeps the whole set of events before it, every home the whole set of events it has
-// heard of, and nothing is ever forgotten. `World` drives it beside real homes, step by step, and throws where they differ.
-// Invariant: a home's set of heard events is causally closed for each key; visible are its maximal elements.
+// A reference model of causality without clocks. Every event keeps the set of all events before it, every replica keeps
+// the set of all events that it has received, and nothing is forgotten. `World` runs the model in step with replicas
+// that use the production rules, and throws if they differ.
+//
+// Invariant: a replica's events are causally closed for each key, and the maximal ones are visible.
 
 import { compareDots, type Dot, formatDot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
@@ -26,7 +28,7 @@ interface Event {
   readonly past: ReadonlySet<string>
 }
 
-/** What a client holds for a key, in both worlds. */
+/** A client's context for a key, in both the real and the model representation. */
 interface Session {
   readonly seen: DotSet
   readonly timestamp: number
@@ -62,10 +64,10 @@ export class World {
   readonly primaries: ModelReplica[]
   readonly #conflict: Conflict
   readonly #events = new Map<string, Event>()
-  /** For each home, what it has heard of. */
+  /** For each replica, the events that it has received. */
   #known: Set<string>[]
   readonly #acknowledged = new Set<string>()
-  /** Events that a deletion, collected somewhere on proof, had covered; a context may name them though its holder saw them not. */
+  /** Events covered by a tombstone that some replica has purged. A context may name them without having seen them. */
   readonly #purged = new Set<string>()
   readonly #sessions = new Map<string, Session[]>(KEYS.map((key) => [key, []]))
   readonly #messages: Message[] = []
@@ -88,7 +90,7 @@ export class World {
       this.#step(step)
       this.#compare()
     }
-    this.#heal()
+    this.#converge()
   }
 
   #step(step: Step): void {
@@ -148,7 +150,7 @@ export class World {
     }
   }
 
-  /** W − 1 lost disks between two completed repairs. */
+  /** At most W − 1 disks may be lost between two completed repairs. */
   #mayLose(): boolean {
     if (this.primaries.some((primary) => primary.isBootstrapping)) return false
     return [...this.#acknowledged].every((id) => this.#known.filter((known) => known.has(id)).length >= 2)
@@ -165,7 +167,7 @@ export class World {
     const counter = (this.#counters.get(actor) ?? 0) + 1
     this.#counters.set(actor, counter)
     this.#tick += 1
-    // Clocks of coordinators differ: blind writes may carry stamps out of order.
+    // Coordinators have different clocks, so writes without a context may have timestamps out of order.
     const timestamp = Math.max(this.#tick + step.actor * 7, (session?.timestamp ?? 0) + 1)
     const isTombstone = step.op === 'delete'
     const value = version(actor, counter, isTombstone ? null : `${actor[0]}${counter}`, { timestamp })
@@ -188,13 +190,13 @@ export class World {
     sessions.push({ seen, timestamp, known })
   }
 
-  /** Returns whether the home took it. */
+  /** Returns whether the replica accepted the write. */
   #deliver(message: Message): boolean {
     const { event, keyState, target, acks } = message
     const primary = this.primaries[target]!
     const ack = primary.receive(event.key, keyState, message.table)
     if (ack === null) {
-      // The coordinator learns of the new storage: what the old one had acknowledged is void.
+      // The coordinator learns of the new storage and discards the old storage's acknowledgement.
       message.table = new Map(primary.table)
       for (const [name, storage] of acks) if (primary.table.get(name) !== storage) acks.delete(name)
       return false
@@ -237,7 +239,7 @@ export class World {
         return dots
       })
       if (refused.length === 0) break
-      if (round > 3) throw new Error('a read does not come to an end')
+      if (round > 3) throw new Error('a read did not finish')
       const without = {
         ...read.keyState,
         versions: read.keyState.versions.filter((v) => !refused.some((dot) => compareDots(dot, v.dot) === 0)),
@@ -253,7 +255,7 @@ export class World {
     this.#sessions.get(read.key)!.push({ seen: read.keyState.seen, timestamp, known: new Set(read.known) })
   }
 
-  // ── healing ──────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── repair ──
 
   #ask(from: number, to: number): void {
     const snapshot = this.primaries[from]!.snapshotFor(this.primaries[to]!)
@@ -292,8 +294,8 @@ export class World {
     }
   }
 
-  /** Faults are over: full exchanges until nothing changes; then all agree, and nothing acknowledged is missing. */
-  #heal(): void {
+  /** Ends all faults and syncs fully, then checks that the replicas agree and have every acknowledged write. */
+  #converge(): void {
     this.#syncAll()
     for (const message of this.#messages) while (!this.#deliver(message));
     this.#compare()
@@ -305,17 +307,18 @@ export class World {
     }
     const [first, ...others] = this.primaries
     for (const primary of this.primaries)
-      if (primary.isBootstrapping) throw new Error(`${primary.name} is still filling`)
+      if (primary.isBootstrapping) throw new Error(`${primary.name} is still bootstrapping`)
     for (const other of others) {
       if (!other.clock.equals(first!.clock)) throw new Error(`clocks differ: ${first!.clock} and ${other.clock}`)
       for (const key of KEYS) {
         const [a, b] = [first!.check(key)!, other.check(key)!]
         const dots = (keyState: KeyState): string => keyState.versions.map((v) => formatDot(v.dot)).join()
         if (dots(a) !== dots(b)) throw new Error(`${key} differs: ${dots(a)} and ${dots(b)}`)
-        // What only a lost disk held, and a client had seen, blocks collection until its life is closed: clumsy, and safe.
+        // A dot that a client saw and only a lost disk held blocks purging until its actor is retired. That is slow but
+        // safe.
         const isProvable = a.seen.isSubsetOf(first!.clock)
         if (isProvable && a.versions.some((v) => v.content === null))
-          throw new Error(`a deletion of ${key} stays for ever`)
+          throw new Error(`a tombstone of ${key} is never purged`)
       }
     }
     for (const id of this.#acknowledged) {
@@ -323,7 +326,7 @@ export class World {
     }
   }
 
-  // ── judging ──────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ── checks ──
 
   #event(id: string): Event {
     return this.#events.get(id)!
@@ -349,7 +352,7 @@ export class World {
     })
   }
 
-  /** Live versions are the live maximal events; deletions may have been collected, but none is held that is superseded. */
+  /** Checks that the live versions are exactly the live maximal events, and that no superseded tombstone is held. */
   #same(who: string, keyState: KeyState, known: ReadonlySet<string>): void {
     const superseded = new Set<string>()
     for (const id of known) for (const before of this.#event(id).past) superseded.add(before)
@@ -368,17 +371,18 @@ export class World {
       .map((v) => formatDot(v.dot))
       .sort()
       .join()
-    if (expected !== actual) throw new Error(`${who} shows {${actual}}, and {${expected}} is right`)
+    if (expected !== actual) throw new Error(`${who} shows {${actual}}, expected {${expected}}`)
     for (const { dot, content } of keyState.versions) {
-      // A deletion that another home collected on proof is in no context from there: it may stand beside a later one for a while.
+      // A tombstone that another replica purged is missing from that replica's contexts, so it may outlast a later
+      // write.
       if (content === null && this.#purged.has(formatDot(dot))) continue
       if (!maximal.includes(formatDot(dot))) throw new Error(`${who} holds ${formatDot(dot)}, which is superseded`)
     }
   }
 
-  /** A context names nothing of its key that its holder has not seen, directly or through what superseded it. */
+  /** Checks that a context names only events that its holder has seen, directly or through a superseding event. */
   #claimsOnly(key: string, seen: DotSet, known: ReadonlySet<string>, who: string): void {
-    // Under last-writer-wins a loser may be named: it gave way to a version with a greater stamp, whoever saw it.
+    // With last-writer-wins a context may name an unseen version, because that version lost on its timestamp.
     if (this.#conflict === 'lww') return
     for (const event of this.#events.values()) {
       if (event.key !== key || known.has(event.id) || this.#purged.has(event.id)) continue
@@ -389,5 +393,5 @@ export class World {
   }
 }
 
-/** Stands for a home that did not acknowledge. */
+/** A placeholder for when no replica has acknowledged. */
 const NOBODY = new ModelReplica('nobody', [])

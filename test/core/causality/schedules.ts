@@ -1,5 +1,5 @@
-// Random schedules for the naive model: what may happen to three homes, their clients and the messages between them, in any order.
-// A step that makes no sense when it comes does nothing, so that schedules shrink freely.
+// Random schedules for the naive model: the events of three replicas, their clients and their messages, in any order. A
+// step that does not apply when its turn comes is a no-op, so schedules can shrink freely.
 
 import fc from 'fast-check'
 
@@ -17,7 +17,7 @@ export type Step =
   | { readonly op: 'end-read'; readonly at: number; readonly primary: number }
   | { readonly op: 'ask-snapshot'; readonly from: number; readonly to: number }
   | { readonly op: 'take-snapshot'; readonly at: number; readonly again: boolean }
-  /** No such home: all of them. */
+  /** An index past the last replica means all replicas. */
   | { readonly op: 'report'; readonly primary: number }
   | { readonly op: 'wipe'; readonly primary: number }
   | { readonly op: 'prune'; readonly primary: number; readonly key: number }
@@ -26,7 +26,7 @@ export type Step =
 const primary = fc.nat(2)
 const at = fc.nat(30)
 
-/** How often what happens, beside writes and deliveries. */
+/** Relative frequencies of the steps other than puts and deliveries. */
 export interface Weights {
   readonly delete: number
   readonly purge: number

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { expiryOf } from '../../../src/core/causality/steady-record.ts'
 
-it('a deadline that is cut off ends where its bytes do', () => {
+it('expiryOf stops at the end of the buffer if the expiry is truncated', () => {
   const bytes = Buffer.alloc(18)
   bytes[0] = 8 | 32
   bytes[9] = 1

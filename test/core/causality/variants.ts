@@ -1,4 +1,5 @@
-// The naive rules that look right and are not, one function each. Scenarios show what each does; the random model must notice them all.
+// Plausible but wrong causality rules, numbered as in `src/core/causality/README.md`. The scenarios show how each one
+// fails, and the random model must detect those in `VARIANTS`.
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { contextOf, mergeIntoRecord } from '../../../src/core/causality/record.ts'
 import { RULES, type Rules } from './model-replica.ts'
@@ -6,10 +7,10 @@ import { RULES, type Rules } from './model-replica.ts'
 const dotsOf = (versions: readonly { readonly dot: { readonly actor: string; readonly counter: number } }[]): DotSet =>
   DotSet.of(...versions.map((v) => v.dot))
 
-/** T1 */
+/** T1: a context has only the dots of the visible versions. */
 export const visibleDotsOnly: Rules = { ...RULES, contextOf: (record) => dotsOf(record.versions) }
 
-/** T2 */
+/** T2: records keep no past. */
 export const pastForgotten: Rules = {
   ...RULES,
   merge: (...args) => {
@@ -30,20 +31,20 @@ export const plainVectors: Rules = {
   },
 }
 
-/** T4 */
+/** T4: the dots of a context are added to the partition clock. */
 export const contextIntoClock: Rules = {
   ...RULES,
   advance: (clock, keyState, merged) => RULES.advance(clock, keyState, merged).union(keyState.seen),
 }
 
-/** T5 */
+/** T5: read repair sends each sibling separately, with the context of all. */
 export const siblingAlone: Rules = {
   ...RULES,
   pieces: (keyState) =>
     keyState.versions.length < 2 ? [keyState] : keyState.versions.map((one) => ({ ...keyState, versions: [one] })),
 }
 
-/** T6 */
+/** T6: a put's response always includes the replica's whole context. */
 export const wholeContextInAnswer: Rules = {
   ...RULES,
   answer: (asked, version, primary, key) => {
@@ -54,7 +55,7 @@ export const wholeContextInAnswer: Rules = {
   },
 }
 
-/** T7 */
+/** T7: a tombstone is purged once all replicas have its own dot. */
 export const purgedOnTheDot: Rules = {
   ...RULES,
   purge: (record, clock, stable, isSpent) => {
@@ -65,18 +66,18 @@ export const purgedOnTheDot: Rules = {
   },
 }
 
-/** T8 */
+/** T8: a tombstone is purged based on the local clock alone. */
 export const purgedOnOwnClock: Rules = { ...RULES, stable: (primary) => primary.clock }
 
-/** T10 */
+/** T10: acknowledgements from a replaced disk still count. */
 export const acknowledgedByDeadDisk: Rules = { ...RULES, refusesForReplacedStorage: false }
 
-/** T12 */
+/** T12: a replica bootstraps from one peer, bootstraps from an old snapshot, or serves reads while bootstrapping. */
 export const bootstrappedFromOne: Rules = { ...RULES, bootstrapFrom: 1 }
 export const bootstrappedFromOldSnapshot: Rules = { ...RULES, snapshotOfBootstrapOnly: false }
 export const readWhileBootstrapping: Rules = { ...RULES, bootstrappingIsRead: true }
 
-/** T13 */
+/** T13: after corruption, the clock is kept or the records are not unstripped. */
 export const corruptedClockKept: Rules = {
   ...RULES,
   afterCorruption: (kept, clock) => ({ clock, records: new Map(kept) }),
@@ -89,7 +90,7 @@ export const corruptedWithoutUnstrip: Rules = {
   }),
 }
 
-/** T20: an expired attempt is collected like any version. */
+/** T20: an expired attempt is purged without leaving a token tombstone. */
 export const purgedWithItsToken: Rules = {
   ...RULES,
   purge: (record, ...rest) => {
@@ -98,7 +99,7 @@ export const purgedWithItsToken: Rules = {
   },
 }
 
-/** T21: a tag that has died once is dead for ever. */
+/** T21: a token tombstone never expires. */
 export const deadForEver: Rules = {
   ...RULES,
   merge: (record, clock, keyState, conflict, alsoSuperseded) => {
@@ -111,7 +112,7 @@ export const deadForEver: Rules = {
   },
 }
 
-/** T18: stripped as soon as every home has the versions, though not all that they are known to have superseded. */
+/** T18: a record is stripped once every replica has its versions, even if some lack the rest of its context. */
 export const strippedOnTheDots: Rules = {
   ...RULES,
   strip: (record, clock, stable) => {
@@ -121,7 +122,7 @@ export const strippedOnTheDots: Rules = {
   },
 }
 
-/** T19: only what the asker's clock says that it lacks travels. */
+/** T19: a sync sends only the records with a version that the requester's clock lacks. */
 const bySiblings: Rules['travels'] = (record, _clock, theirs) => record.versions.some((v) => !theirs.has(v.dot))
 export const travelsByVersions: Rules = { ...RULES, travels: bySiblings }
 export const travelsByContext: Rules = {
@@ -130,20 +131,22 @@ export const travelsByContext: Rules = {
 }
 export const partForAnybody: Rules = { ...travelsByContext, partOnlyForAsker: false }
 
-/** Those that random schedules find by themselves; T10, T16, T18, T20 and T21 need a longer chain of accidents, and have their stories. */
+/**
+ * The variants that random schedules find. T10, T16, T18, T20 and T21 need longer sequences and have only scenarios.
+ */
 export const VARIANTS: readonly [string, Rules][] = [
   ['T1 a context of visible dots only', visibleDotsOnly],
-  ['T2 a past that is forgotten', pastForgotten],
+  ['T2 a record without its past', pastForgotten],
   ['T3 plain version vectors', plainVectors],
   ['T4 a context that enters the clock', contextIntoClock],
   ['T5 one sibling repaired with the context of all', siblingAlone],
-  ["T6 the replica's whole context in the put's answer", wholeContextInAnswer],
-  ['T7 a deletion collected on its dot alone', purgedOnTheDot],
-  ['T8 a deletion collected on the own clock', purgedOnOwnClock],
-  ['T12 a storage filled from one peer', bootstrappedFromOne],
-  ['T12 a storage filled from a snapshot taken before the wipe', bootstrappedFromOldSnapshot],
-  ['T12 a storage that is read while it fills', readWhileBootstrapping],
-  ['T13 damage with the clock kept', corruptedClockKept],
-  ['T13 damage without unstripping', corruptedWithoutUnstrip],
-  ['T19 a part of the records taken by a storage that did not ask for it', partForAnybody],
+  ["T6 the replica's whole context in a put's response", wholeContextInAnswer],
+  ['T7 a tombstone purged on its own dot alone', purgedOnTheDot],
+  ['T8 a tombstone purged on the local clock alone', purgedOnOwnClock],
+  ['T12 a replica bootstrapped from one peer', bootstrappedFromOne],
+  ['T12 a replica bootstrapped from a snapshot taken before the wipe', bootstrappedFromOldSnapshot],
+  ['T12 a replica that serves reads while bootstrapping', readWhileBootstrapping],
+  ['T13 a clock kept after corruption', corruptedClockKept],
+  ['T13 records not unstripped after corruption', corruptedWithoutUnstrip],
+  ['T19 a partial snapshot applied by storage that did not request it', partForAnybody],
 ]

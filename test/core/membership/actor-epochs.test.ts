@@ -1,4 +1,4 @@
-// An era ends with the last word, of all members and of the same ones; what was concluded anywhere comes to everybody.
+// An epoch ends when all members have acknowledged it for the same membership, and the result spreads by merging.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -21,20 +21,20 @@ const formed = MemberTable.formed(
 
 function merged(a: MemberTable, b: MemberTable): MemberTable {
   const table = a.merge(b)
-  if (table === 'foreign-cluster') throw new Error('one cluster')
+  if (table === 'foreign-cluster') throw new Error('expected tables of the same cluster')
   return table
 }
 
 const epochOf = ({ epochs }: MemberTable): number => epochs.current
 
-test('the last word ends it, wherever that is heard', () => {
+test('an epoch ends on whichever node receives the last acknowledgement', () => {
   const [a, b, c] = NAMES.map((name) => formed.endEpoch(name)) as [MemberTable, MemberTable, MemberTable]
   expect([a, merged(a, b)].map(epochOf)).toEqual([1, 1])
   expect([merged(merged(a, b), c), merged(c, merged(b, a))].map(epochOf)).toEqual([2, 2])
   expect(merged(merged(a, b), c).epochs.isEnding).toBe(false)
 })
 
-test('a word holds for the storages that it was said of', () => {
+test('an acknowledgement is valid only for the storage identities that it was given for', () => {
   const replaced = formed.endEpoch('a').announce(identityOf('b', 9))
   if (replaced === 'unknown-member') throw new Error('b is a member')
   const others = replaced.endEpoch('b').endEpoch('c')
@@ -42,7 +42,7 @@ test('a word holds for the storages that it was said of', () => {
   expect(epochOf(others.endEpoch('a'))).toBe(2)
 })
 
-test('none ends while members come or go, nor without a newcomer', () => {
+test("no epoch ends during a membership change, or without the new member's acknowledgement", () => {
   const { transitions } = formed
   const joining = formed.invite('a', identityOf('d', 4), {
     type: 'join',
@@ -60,7 +60,7 @@ test('none ends while members come or go, nor without a newcomer', () => {
   expect([without, without.endEpoch('d')].map(epochOf)).toEqual([1, 2])
 })
 
-test('whoever talks to whom, all come to one table, and no era is skipped', () => {
+test('tables converge in any gossip order, and members stay within one epoch of each other', () => {
   const talk = fc.tuple(fc.nat(2), fc.nat(2), fc.boolean())
   fc.assert(
     fc.property(fc.array(talk, { maxLength: 60 }), (talks) => {

@@ -1,21 +1,21 @@
-// A cluster reduced to what the end of lives is about: one partition, held by all members, and writes that never replace each other. So no
-// home may ever let go of one: where a clock counts as seen what its home never had, the next exchange takes it from all others, and that is
-// what the model looks for. Messages are never lost from sight: any may come late, and again.
+// A minimal cluster for testing actor retirement: one partition on all members, with writes that never supersede each
+// other. No replica may therefore drop a write. If a clock counts as seen a write that its replica never had, the next
+// sync deletes that write from the others, and the model detects this. Any message may be delayed or duplicated.
 
 import type { Actor } from '../../../src/core/causality/dot.ts'
 import { actorOf, NONE_RETIRED } from '../../../src/core/causality/actor.ts'
 import { type EpochBounds, epochBoundsIn, retiredBy, ActorEpochs } from '../../../src/core/membership/actor-epochs.ts'
 
-/** Ways to break the rules, each of which must be found. */
+/** Deliberate violations of the rules. */
 export type Mutant =
-  | 'a word is said while writes are under way'
-  | 'a word is said while hints are kept'
-  | 'a word is said on older exchanges'
-  | 'late writes of clients are taken'
-  | 'late news is taken while all exchange'
-  | 'members of different eras exchange'
-  | 'lives are closed an era earlier'
-  | 'an older disk takes lives for closed'
+  | 'a member acknowledges with writes in progress'
+  | 'a member acknowledges while it holds hints'
+  | 'a member acknowledges based on older syncs'
+  | 'late client writes are accepted'
+  | 'late writes are accepted during the final syncs'
+  | 'members in different epochs sync'
+  | 'actors are retired one epoch early'
+  | 'a restored disk retires actors without a sync'
 
 type Intent = 'client' | 'handoff' | 'repair'
 
@@ -24,7 +24,7 @@ interface Write {
   readonly actor: Actor
 }
 
-/** What a disk keeps. */
+/** The durable state of a node. */
 interface Disk {
   readonly held: ReadonlyMap<number, Write>
   readonly clock: ReadonlySet<number>
@@ -43,9 +43,9 @@ interface Node extends Disk {
   epochs: ActorEpochs
   syncedIn: number
   storage: number
-  /** By name, on what was agreed at the last exchange with it. */
+  /** For each peer, the storage identities and epoch at the last sync with it. */
   synced: Map<string, string>
-  /** Complete homes that a new storage has still to take from; null: it is complete. */
+  /** The peers that a bootstrapping node has yet to sync from; null if it is not bootstrapping. */
   missing: Set<string> | null
   backup: Disk | null
 }
@@ -61,7 +61,7 @@ interface Message {
   readonly write: Write
   readonly to: Node
   readonly storages: string
-  /** To be held for that home, instead of being merged. */
+  /** If set, the receiver keeps the write as a hint for this replica instead of merging it. */
   readonly hintFor: Node | null
   readonly onTaken: () => void
 }
@@ -72,9 +72,9 @@ const MESSAGES_MAX = 60
 export class EpochModel {
   readonly #random: (below: number) => number
   readonly #mutant: Mutant | null
-  /** Of each kind of event: what is frequent in one history is rare in another. */
+  /** The weight of each kind of event. The weights differ between histories. */
   readonly #weights: readonly number[]
-  /** Of 20 events that bring an era to its end, so many are exchanges. */
+  /** How many of 20 background events are syncs. */
   readonly #syncing: number
   readonly #nodes: Node[] = []
   #rounds: Round[] = []
@@ -82,16 +82,16 @@ export class EpochModel {
   readonly #acknowledged = new Map<number, Write>()
   #writes = 0
   #actors = 0
-  /** A disk was lost, and not all that was on it is on others yet. */
+  /** False from the loss of a disk until every acknowledged write is on all replicas again. */
   #isWhole = true
   readonly done = { writes: 0, epochs: 0, losses: 0, late: 0 }
 
   constructor(random: (below: number) => number, mutant: Mutant | null) {
     this.#random = random
     this.#mutant = mutant
-    const logLimiter = [0, 1, 10]
+    const rare = [0, 1, 10]
     const often = [3, 20, 100]
-    const each = [often, often, often, often, often, often, often, often, often, logLimiter, logLimiter, logLimiter]
+    const each = [often, often, often, often, often, often, often, often, often, rare, rare, rare]
     this.#weights = each.map((weights) => this.#one(weights))
     this.#syncing = 1 + random(10)
     const empty = { held: new Map(), clock: new Set<number>(), retired: NONE_RETIRED, hints: [], syncedIn: 0 }
@@ -115,7 +115,7 @@ export class EpochModel {
     return this.#nodes.filter((other) => other !== node)
   }
 
-  /** Throws where a write is lost that was held. */
+  /** Throws if a stored write is lost. */
   step(): void {
     const node = this.#one(this.#nodes)
     const other = this.#one(this.#others(node))
@@ -128,7 +128,7 @@ export class EpochModel {
       () => this.#sync(node, other),
       () => this.#receive(node, other),
       () => this.#prune(node),
-      () => this.#heal(),
+      () => this.#runRepair(),
       () => void (this.#rounds = this.#rounds.filter(({ at }) => at !== node)),
       () => void (node.backup = diskOf(node)),
       () => this.#loseDisk(node),
@@ -137,7 +137,7 @@ export class EpochModel {
     events[this.#weights.findIndex((weight) => (rng -= weight) < 0)]?.()
   }
 
-  /** Until everything has come together: then all homes hold the same, and all that was acknowledged. */
+  /** Runs until the cluster converges, then checks that every replica has every acknowledged write. */
   commit(): void {
     for (let round = 0; round < 40; round++) {
       while (this.#rounds.length > 0) this.#giveUp()
@@ -146,19 +146,19 @@ export class EpochModel {
           this.#sendHint(node)
           this.#deliver(this.#messages.length - 1)
         }
-      this.#heal()
+      this.#runRepair()
     }
     for (const node of this.#nodes) {
-      if (node.missing) throw new Error(`${node.name} is never complete`)
-      if (node.hints.length > 0) throw new Error(`${node.name} keeps its hints`)
+      if (node.missing) throw new Error(`${node.name} never finished bootstrapping`)
+      if (node.hints.length > 0) throw new Error(`${node.name} never delivered its hints`)
       for (const { id, actor } of this.#acknowledged.values())
         if (!node.held.has(id))
           throw new Error(`${node.name} lost ${id} of ${actor.slice(0, 5)}, which was acknowledged`)
     }
   }
 
-  /** Much of what brings eras to their end, in any order. */
-  #heal(): void {
+  /** Runs a random batch of the background work that ends epochs: syncs, gossip and acknowledgements. */
+  #runRepair(): void {
     for (let i = 0; i < 40; i++) {
       const node = this.#one(this.#nodes)
       const other = this.#one(this.#others(node))
@@ -177,9 +177,9 @@ export class EpochModel {
     number.writeUInt32BE(++this.#actors, 4)
     const write = { id: ++this.#writes, actor: actorOf(at.epochs.current, number) }
     const round: Round = { at, write, acknowledged: new Set() }
-    // Some processes end before they hear of any.
+    // Some coordinators crash before any reply arrives.
     if (this.#random(3) > 0) this.#rounds.push(round)
-    // Not all are sent: that is a message lost.
+    // Some messages are lost.
     for (const to of this.#nodes.filter(() => this.#random(3) > 0))
       this.#send({ intent: 'client', write, to, hintFor: null }, () => {
         round.acknowledged.add(to)
@@ -193,7 +193,10 @@ export class EpochModel {
     this.done.writes++
   }
 
-  /** Who has not answered gets the write as a hint, from here or from somebody else; with that it is acknowledged, too. */
+  /**
+   * Ends the oldest write: stores a hint, here or on a fallback, for each replica that has not replied, and
+   * acknowledges.
+   */
   #giveUp(): void {
     const round = this.#rounds[0]
     if (!round) return
@@ -218,7 +221,7 @@ export class EpochModel {
     this.#send({ intent: 'handoff', write: hint.write, to: hint.target, hintFor: null }, onTaken)
   }
 
-  /** Somebody has read there, and writes back elsewhere. */
+  /** A read repair: copies a write from `from` to a replica that lacks it. */
   #repair(from: Node): void {
     if (from.missing) return
     const to = this.#one(this.#nodes)
@@ -239,10 +242,10 @@ export class EpochModel {
   #deliver(at: number): void {
     const message = this.#messages[at]
     if (!message) return
-    // Some come again.
+    // Some messages stay queued and are delivered again.
     if (this.#random(3) > 0) this.#messages.splice(at, 1)
     const { intent, to, write, hintFor, onTaken, storages } = message
-    // Who has read before a disk was replaced may write back after it.
+    // A read from before a disk replacement may still send its repair afterwards.
     if (storages !== this.#storages && intent !== 'repair') return
     if (this.#isTooLate(message)) return void this.done.late++
     if (hintFor) to.hints.push({ target: hintFor, write })
@@ -252,8 +255,8 @@ export class EpochModel {
 
   #isTooLate({ intent, to, write: { id, actor } }: Message): boolean {
     const epochBounds = this.#epochBoundsAt(to)
-    if (intent === 'client') return actor <= epochBounds.written && this.#mutant !== 'late writes of clients are taken'
-    if (this.#mutant === 'late news is taken while all exchange') return false
+    if (intent === 'client') return actor <= epochBounds.written && this.#mutant !== 'late client writes are accepted'
+    if (this.#mutant === 'late writes are accepted during the final syncs') return false
     return actor <= epochBounds.delivered && actor > epochBounds.retired && !to.clock.has(id)
   }
 
@@ -261,7 +264,7 @@ export class EpochModel {
 
   #epochBoundsAt({ epochs }: Node): EpochBounds {
     const epochBounds = epochBoundsIn(epochs.current)
-    return this.#mutant === 'lives are closed an era earlier'
+    return this.#mutant === 'actors are retired one epoch early'
       ? { ...epochBounds, retired: epochBounds.delivered }
       : epochBounds
   }
@@ -270,7 +273,7 @@ export class EpochModel {
     return this.#nodes.map(({ storage }) => storage).join()
   }
 
-  #mindOf({ epochs }: Node): string {
+  #digestOf({ epochs }: Node): string {
     return `${this.#storages}/${epochs.current}`
   }
 
@@ -285,23 +288,23 @@ export class EpochModel {
 
   #receive(node: Node, other: Node): void {
     const before = node.epochs.current
-    node.epochs = node.epochs.merge(other.epochs).concluded(['a', 'b', 'c'], this.#mindOf(node))
+    node.epochs = node.epochs.merge(other.epochs).concluded(['a', 'b', 'c'], this.#digestOf(node))
     this.done.epochs += node.epochs.current - before
   }
 
-  /** `node` takes what `other` has. */
+  /** `node` fetches what `other` has. */
   #sync(node: Node, other: Node): void {
-    if (node.epochs.current !== other.epochs.current && this.#mutant !== 'members of different eras exchange') return
+    if (node.epochs.current !== other.epochs.current && this.#mutant !== 'members in different epochs sync') return
     if (other.missing) return
     for (const write of other.held.values()) if (!this.#knows(node, write)) this.#take(node, write)
     for (const write of node.held.values())
       if (this.#knows(other, write) && !other.held.has(write.id))
         throw new Error(
-          `${node.name} gives up ${write.id} of ${write.actor.slice(0, 5)}, since ${other.name} says that it is over`,
+          `${node.name} gives up ${write.id} of ${write.actor.slice(0, 5)}, because ${other.name} counts it as superseded`,
         )
     for (const id of other.clock) node.clock.add(id)
     if (other.retired > node.retired) node.retired = other.retired
-    if (!node.missing) node.synced.set(other.name, this.#mindOf(node))
+    if (!node.missing) node.synced.set(other.name, this.#digestOf(node))
     node.missing?.delete(other.name)
     if (node.missing?.size === 0) node.missing = null
     this.#isWhole ||= this.#nodes.every(
@@ -312,23 +315,27 @@ export class EpochModel {
   #prune(node: Node): void {
     if (node.missing) return
     const epochBounds = this.#epochBoundsAt(node)
-    const own = this.#mutant === 'an older disk takes lives for closed' ? epochBounds.retired : retiredBy(node.syncedIn)
-    const early = this.#mutant === 'lives are closed an era earlier' ? epochBounds.retired : own
+    const own =
+      this.#mutant === 'a restored disk retires actors without a sync' ? epochBounds.retired : retiredBy(node.syncedIn)
+    const early = this.#mutant === 'actors are retired one epoch early' ? epochBounds.retired : own
     const retired = early < epochBounds.retired ? early : epochBounds.retired
     if (retired > node.retired) node.retired = retired
     const isWriting = this.#rounds.some(({ at, write }) => at === node && write.actor <= epochBounds.ended)
-    if (isWriting && this.#mutant !== 'a word is said while writes are under way') return
+    if (isWriting && this.#mutant !== 'a member acknowledges with writes in progress') return
     const isKeeping = node.hints.some(({ write }) => write.actor <= epochBounds.written)
-    if (isKeeping && this.#mutant !== 'a word is said while hints are kept') return
-    const mind = this.#mindOf(node)
-    const isOlder = this.#mutant === 'a word is said on older exchanges'
-    const hasSynced = ({ name }: Node): boolean => node.synced.get(name) === mind || (isOlder && node.synced.has(name))
+    if (isKeeping && this.#mutant !== 'a member acknowledges while it holds hints') return
+    const digest = this.#digestOf(node)
+    const isOlder = this.#mutant === 'a member acknowledges based on older syncs'
+    const hasSynced = ({ name }: Node): boolean =>
+      node.synced.get(name) === digest || (isOlder && node.synced.has(name))
     if (!this.#others(node).every(hasSynced)) return
     node.syncedIn = node.epochs.current
-    node.epochs = node.epochs.acknowledge(node.name, mind)
+    node.epochs = node.epochs.acknowledge(node.name, digest)
   }
 
-  /** One at a time, and only where all that was acknowledged is elsewhere: an empty disk takes its place, or one from before. */
+  /**
+   * Replaces a disk with an empty one or a backup. One at a time, and only if the others have all acknowledged writes.
+   */
   #loseDisk(node: Node): void {
     if (!this.#isWhole || this.#nodes.some(({ missing }) => missing)) return
     const isShared = [...this.#acknowledged.keys()].every((id) => this.#others(node).every(({ held }) => held.has(id)))
@@ -339,7 +346,7 @@ export class EpochModel {
     node.synced.clear()
     if (node.backup && this.#random(2) === 0) {
       Object.assign(node, diskOf(node.backup))
-      // It is linked before it serves.
+      // The node exchanges tables with its peers before it serves.
       for (const other of this.#others(node)) this.#receive(node, other)
       return
     }

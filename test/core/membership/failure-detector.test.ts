@@ -10,7 +10,7 @@ function detector(self: string, names: readonly string[] = NAMES): FailureDetect
   return made
 }
 
-/** Everybody hears everything, until nobody says anything new. Returns what was said. */
+/** Delivers every rumor to every detector until there are no new ones, and returns them all. */
 function talk(all: readonly FailureDetector[], now: number): readonly Rumor[] {
   const reported: Rumor[] = []
   for (;;) {
@@ -22,7 +22,7 @@ function talk(all: readonly FailureDetector[], now: number): readonly Rumor[] {
 }
 
 describe('the failure detector', () => {
-  test('one accuser is waited for long, several on their own not', () => {
+  test('waits longest for a single suspicion, and less once it is confirmed', () => {
     const [a, b] = [detector('a'), detector('b')]
     a.suspect('e', 0)
     expect(a.livenessOf('e')).toBe('suspected')
@@ -36,14 +36,14 @@ describe('the failure detector', () => {
     ])
     a.expire(1999)
     expect(a.livenessOf('e')).toBe('unreachable')
-    // Who heard of it late waits as long as anybody else.
+    // Each node's timeout starts when that node learns of the suspicion.
     b.expire(1999)
     expect(b.livenessOf('e')).toBe('suspected')
     talk([a, b], 1999)
     expect(b.livenessOf('e')).toBe('unreachable')
   })
 
-  test('with all who can accusing, the least wait is enough', () => {
+  test('uses the minimum timeout once all other members confirm', () => {
     const all = ['a', 'b', 'c', 'd'].map((name) => detector(name))
     for (const each of all) each.suspect('e', 0)
     talk(all, 0)
@@ -53,7 +53,7 @@ describe('the failure detector', () => {
     expect(all.map((each) => each.livenessOf('e'))).toEqual(Array(4).fill('unreachable'))
   })
 
-  test('whoever was stopped refutes what is said of him, and again when it is said anew', () => {
+  test('lets a paused member refute each new suspicion', () => {
     const [a, e] = [detector('a'), detector('e')]
     for (const incarnation of [1, 2, 3]) {
       a.suspect('e', 0)
@@ -65,7 +65,7 @@ describe('the failure detector', () => {
     }
   })
 
-  test('nobody else ends a suspicion, and what is old ends nothing', () => {
+  test('ignores rumors with an outdated incarnation', () => {
     const a = detector('a')
     const alive: Rumor = { member: 'e', liveness: 'alive', incarnation: 4, confirmers: [] }
     a.receive(alive, 0)
@@ -79,7 +79,7 @@ describe('the failure detector', () => {
     expect(a.livenessOf('e')).toBe('alive')
   })
 
-  test('who has not heard a refutation hears it again', () => {
+  test('repeats a refutation when the old suspicion arrives again', () => {
     const e = detector('e')
     const complaint: Rumor = { member: 'e', liveness: 'suspected', incarnation: 0, confirmers: ['a'] }
     const refutation = { member: 'e', liveness: 'alive', incarnation: 1, confirmers: [] }
@@ -89,7 +89,7 @@ describe('the failure detector', () => {
     expect(e.news()).toEqual([refutation])
   })
 
-  test('a process that was started anew counts on from where its name was', () => {
+  test('lets a restarted node refute with an incarnation above that of its previous run', () => {
     const [a, old] = [detector('a'), detector('e')]
     a.suspect('e', 0)
     talk([a, old], 0)
@@ -103,7 +103,7 @@ describe('the failure detector', () => {
     expect(a.livenessOf('e')).toBe('alive')
   })
 
-  test('what is said of strangers is not heard, and who has left is forgotten', () => {
+  test('ignores rumors about non-members and forgets members that left', () => {
     const a = detector('a')
     a.receive({ member: 'z', liveness: 'unreachable', incarnation: 1, confirmers: [] }, 0)
     expect([a.livenessOf('z'), a.news()]).toEqual(['alive', []])
@@ -113,7 +113,7 @@ describe('the failure detector', () => {
     expect(a.livenessOf('e')).toBe('alive')
   })
 
-  test('of two members one may say it alone', () => {
+  test('needs no confirmation in a cluster of two', () => {
     const a = detector('a', ['a', 'b'])
     a.suspect('b', 0)
     a.expire(500)

@@ -50,7 +50,7 @@ const committedOf = (all: readonly Candidate[]): string[][] =>
     status.state === 'formed' ? [status.table.members.map(({ name, storage }) => `${name}/${storage}`)] : [],
   )
 
-/** Who hears whom; itself: it freezes what it has gathered. */
+/** Pairs [a, b] in which a receives b's view. If a equals b, that candidate freezes its view. */
 const someMeetings = fc.array(fc.tuple(fc.nat({ max: 6 }), fc.nat({ max: 6 })), { maxLength: 160 })
 
 function meet(all: readonly Candidate[], meetings: readonly (readonly [number, number])[]): void {
@@ -61,8 +61,8 @@ function meet(all: readonly Candidate[], meetings: readonly (readonly [number, n
   }
 }
 
-describe('founders', () => {
-  test('all settle on one table, whatever the order in which they meet', () => {
+describe('initial members', () => {
+  test('all form the same table, in whatever order they meet', () => {
     fc.assert(
       fc.property(someMeetings, (meetings) => {
         const all = candidates(5)
@@ -76,7 +76,7 @@ describe('founders', () => {
     )
   })
 
-  test.each([6, 7])('never settle on different views when there are %i candidates for five places', (count) => {
+  test.each([6, 7])('never form different clusters from %i candidates for five places', (count) => {
     let committedRuns = 0
     fc.assert(
       fc.property(someMeetings, (meetings) => {
@@ -92,7 +92,7 @@ describe('founders', () => {
     expect(committedRuns).toBeGreaterThan(0)
   })
 
-  test('never settle on different views that share a storage, when candidates also lose theirs', () => {
+  test('never form different clusters that share a storage identity, even if candidates lose their storage', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat({ max: 6 }), fc.nat({ max: 7 })), { maxLength: 160 }), (steps) => {
         const all = candidates(7)
@@ -101,17 +101,17 @@ describe('founders', () => {
         for (const [a, b] of steps) {
           if (b === 7) all[a] = new Candidate(identity(a, ++actors))
           else meet(all, [[a, b]])
-          for (const keyState of committedOf(all)) committed.set(String(keyState), keyState)
+          for (const view of committedOf(all)) committed.set(String(view), view)
         }
-        const keyStates = [...committed.values()]
-        for (const x of keyStates)
-          for (const y of keyStates) if (x !== y) expect(x.some((pair) => y.includes(pair))).toBe(false)
+        const views = [...committed.values()]
+        for (const x of views)
+          for (const y of views) if (x !== y) expect(x.some((pair) => y.includes(pair))).toBe(false)
       }),
       { numRuns: 400 },
     )
   })
 
-  test('of more than are expected the first by name found it, wherever all have met', () => {
+  test('are the first by name if too many candidates have all met', () => {
     const all = candidates(7)
     for (const a of all) for (const b of all) if (a !== b) a.receive(b)
     meetAll(all)
@@ -121,12 +121,12 @@ describe('founders', () => {
     )
   })
 
-  test('one alone founds at once', () => {
+  test('form a cluster at once if only one is expected', () => {
     const { status } = new ClusterFormation(identity(1), { ...PARAMS, expect: 1 })
     expect(status.state).toBe('formed')
   })
 
-  test('wait for the last one, and say for whom', () => {
+  test('wait for the last member and report what is missing', () => {
     const all = candidates(5)
     meetAll(all.slice(0, 4))
     expect(all[0]!.formation.status).toEqual({
@@ -143,7 +143,7 @@ describe('founders', () => {
     })
   })
 
-  test('say why they do not settle: another storage behind a name of the frozen view', () => {
+  test('report a member of the frozen view that returned with different storage', () => {
     const all = candidates(5)
     for (const other of all.slice(1)) all[0]!.receive(other)
     all[0]!.freeze()
@@ -153,7 +153,7 @@ describe('founders', () => {
     expect(committedOf(all)).toEqual([])
   })
 
-  test('say why they do not settle: too many candidates froze different views', () => {
+  test('report a member that froze a different view', () => {
     const all = candidates(6)
     for (const i of [1, 2, 3, 4]) all[0]!.receive(all[i]!)
     for (const i of [1, 2, 3, 4]) all[5]!.receive(all[i]!)
@@ -185,7 +185,7 @@ describe('founders', () => {
     })
   })
 
-  test('take a frozen view up again after a restart, and nothing under other settings', () => {
+  test('restore a frozen view after a restart, unless the settings or the storage changed', () => {
     const all = candidates(6)
     for (const other of all.slice(1, 5)) all[0]!.receive(other)
     all[0]!.freeze()
@@ -195,26 +195,24 @@ describe('founders', () => {
     expect(again.frozen).toBe(true)
     expect(again.view.candidates.map(({ name }) => name)).toEqual(kept.candidates.map(({ name }) => name))
     expect(clusterIdOf(again.view)).toBe(clusterIdOf(kept))
-    expect(() => new ClusterFormation(identity(0), { ...PARAMS, expect: 3 }, kept)).toThrow('other settings')
-    expect(() => new ClusterFormation(identity(0, 1), PARAMS, kept)).toThrow('other settings')
+    expect(() => new ClusterFormation(identity(0), { ...PARAMS, expect: 3 }, kept)).toThrow('different settings')
+    expect(() => new ClusterFormation(identity(0, 1), PARAMS, kept)).toThrow('different settings')
   })
 })
 
 describe('the cluster’s id', () => {
-  test('is a UUID of version 8 that depends on names, storages and terms, not on addresses', () => {
-    const keyState = { ...PARAMS, candidates: [0, 1, 2, 3, 4].map((i) => identity(i)) }
-    const id = clusterIdOf(keyState)
+  test('is a version 8 UUID that depends on names, storage identities and parameters, but not on addresses', () => {
+    const view = { ...PARAMS, candidates: [0, 1, 2, 3, 4].map((i) => identity(i)) }
+    const id = clusterIdOf(view)
     expect(id).toMatch(/^[0-9a-f]{8}-[0-9a-f]{4}-8[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/)
-    expect(clusterIdOf({ ...keyState, candidates: keyState.candidates.map((c) => ({ ...c, peerAddress: '' })) })).toBe(
-      id,
-    )
-    expect(clusterIdOf({ ...keyState, clusterName: 'other' })).not.toBe(id)
-    expect(clusterIdOf({ ...keyState, partitions: 128 })).not.toBe(id)
-    expect(clusterIdOf({ ...keyState, candidates: keyState.candidates.with(4, identity(4, 1)) })).not.toBe(id)
+    expect(clusterIdOf({ ...view, candidates: view.candidates.map((c) => ({ ...c, peerAddress: '' })) })).toBe(id)
+    expect(clusterIdOf({ ...view, clusterName: 'other' })).not.toBe(id)
+    expect(clusterIdOf({ ...view, partitions: 128 })).not.toBe(id)
+    expect(clusterIdOf({ ...view, candidates: view.candidates.with(4, identity(4, 1)) })).not.toBe(id)
   })
 })
 
-test('bytes that are not a founding view are refused', () => {
+test('a malformed formation view is rejected', () => {
   const bytes = encodeFormationView({ ...PARAMS, candidates: [0, 1, 2].map((i) => identity(i)) })
   fc.assert(
     fc.property(fc.nat(), fc.integer({ min: 0, max: 255 }), (at, byte) => {

@@ -1,5 +1,5 @@
-// Member tables that nodes tell each other, late, repeated and out of order, against a model of one number for each name: how many of its
-// announcements somebody has heard of. What a table says of a name is the announcement of that number, and never one from before.
+// Gossips member tables with delays, duplicates and reordering, and compares them with a model that tracks the latest
+// announcement that each node has received for each name. A table must show exactly that announcement.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -21,20 +21,20 @@ const identity = (name: string, storage: number, address: number): Identity => (
 
 const index = fc.nat(NAMES.length - 1)
 const step = fc.oneof(
-  /** Somebody who has heard all of a name announces a storage or an address for it. */
+  /** A node that is up to date for a name announces new storage or a new address for it. */
   fc.record({ do: fc.constant('announce'), name: index, storage: fc.nat(3), address: fc.nat(2) }),
   fc.record({ do: fc.constant('tell'), from: index }),
-  /** One of the tables that were ever told arrives, perhaps again. */
+  /** Any table that was ever sent arrives, possibly not for the first time. */
   fc.record({ do: fc.constant('arrive'), at: index, which: fc.nat() }),
 )
 
 interface Known {
   table: MemberTable
-  /** For each name: the last announcement that was heard of. */
+  /** For each name, the index of the latest announcement received. */
   readonly heard: number[]
 }
 
-test('says of each name what was last heard, whatever comes late, twice or not at all', () => {
+test('a table shows the latest announcement received for each name, despite late, duplicate and lost messages', () => {
   let renewed = 0
   fc.assert(
     fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
@@ -44,7 +44,7 @@ test('says of each name what was last heard, whatever comes late, twice or not a
       const reported: { readonly bytes: Uint8Array; readonly heard: readonly number[] }[] = []
       const arrive = (node: Known, bytes: Uint8Array, heard: readonly number[]): void => {
         const merged = node.table.merge(MemberTable.decode(bytes))
-        if (merged === 'foreign-cluster') throw new Error('not one cluster')
+        if (merged === 'foreign-cluster') throw new Error('expected tables of the same cluster')
         node.table = merged
         for (const [i, last] of heard.entries()) node.heard[i] = Math.max(node.heard[i] ?? 0, last)
       }
@@ -71,7 +71,7 @@ test('says of each name what was last heard, whatever comes late, twice or not a
         }
         check()
       }
-      // Everybody hears of everything in the end, in whatever order.
+      // Finally every node receives every table.
       for (const from of nodes) for (const node of nodes) arrive(node, from.table.encode(), from.heard)
       for (const from of nodes.toReversed()) for (const node of nodes) arrive(node, from.table.encode(), from.heard)
       check()

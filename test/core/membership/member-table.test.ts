@@ -42,7 +42,7 @@ const someChange: fc.Arbitrary<Change> = fc.oneof(
   fc.record({ type: fc.constant('leave' as const), name: someName }),
   fc.record({ type: fc.constant('remove' as const), name: someName, isForced: fc.boolean() }),
 )
-/** Each founder proposes, says his word in a transition or on an era, one after the other: every state on the way. */
+/** The sequence of tables as initial members propose changes and acknowledge transitions or epochs. */
 const changingTables = fc
   .tuple(someTable, fc.array(fc.tuple(someName, fc.option(someChange), fc.boolean()), { maxLength: 8 }))
   .map(([table, steps]) => {
@@ -55,12 +55,12 @@ const changingTables = fc
     }
     return states
   })
-/** Somewhere in the middle of changes. */
+/** A table in the middle of membership changes. */
 const changingTable = changingTables.map((states) => states.at(-1) as MemberTable)
 
 function merged(a: MemberTable, b: MemberTable): MemberTable {
   const result = a.merge(b)
-  if (result === 'foreign-cluster') throw new Error('not one cluster')
+  if (result === 'foreign-cluster') throw new Error('expected tables of the same cluster')
   return result
 }
 
@@ -141,7 +141,7 @@ describe('merging tables', () => {
   })
 })
 
-test('news bring an older table up to the newer one', () => {
+test('a delta brings an older table up to the newer one', () => {
   fc.assert(
     fc.property(changingTables, fc.nat(), (states, at) => {
       const [older, newer] = [states[at % states.length]!, states.at(-1)!]
@@ -156,13 +156,13 @@ describe('announcing', () => {
     { name: 'a', storage: storage(1), peerAddress: 'h:1', clientAddress: 'h:2', weight: 1, zone: '' },
   ])
 
-  test('the same again changes nothing', () => {
+  test('an unchanged identity changes nothing', () => {
     expect(
       table.announce({ name: 'a', storage: storage(1), peerAddress: 'h:1', clientAddress: 'h:2', weight: 1, zone: '' }),
     ).toBe(table)
   })
 
-  test('a stranger is refused', () => {
+  test('an unknown name is refused', () => {
     expect(
       table.announce({ name: 'b', storage: storage(1), peerAddress: '', clientAddress: '', weight: 1, zone: '' }),
     ).toBe('unknown-member')
@@ -170,7 +170,7 @@ describe('announcing', () => {
 })
 
 describe('the digest', () => {
-  test('is equal exactly where the same storages stand behind the names', () => {
+  test('is equal iff every member has the same storage identity', () => {
     fc.assert(
       fc.property(someTable, someTable, (a, b) => {
         expect(a.digest).toMatch(/^[0-9a-f]{16}$/)
@@ -184,8 +184,8 @@ function withoutEpochs({ clusterId, params, members, transitions }: MemberTable)
   return new MemberTable(clusterId, params, members, transitions).encode()
 }
 
-describe('the bytes of a table', () => {
-  test('give it back', () => {
+describe('encoded tables', () => {
+  test('round-trip', () => {
     fc.assert(
       fc.property(changingTable, (table) => {
         expect(MemberTable.decode(table.encode())).toEqual(table)
@@ -193,12 +193,12 @@ describe('the bytes of a table', () => {
     )
   })
 
-  test('are refused when cut, extended or altered, and never crash the reader', () => {
+  test('are rejected if truncated, extended or malformed, and never crash the decoder', () => {
     fc.assert(
       fc.property(changingTable, fc.nat(), fc.integer({ min: 0, max: 255 }), (table, at, byte) => {
         const bytes = table.encode()
         const cut = bytes.subarray(0, at % bytes.length)
-        // Eras come last, and a table without any is whole.
+        // The epochs come last and are optional, so a table cut just before them is valid.
         if (!cut.equals(withoutEpochs(table))) expect(() => MemberTable.decode(cut)).toThrow(MalformedBytes)
         expect(() => MemberTable.decode(Buffer.concat([bytes, Buffer.from([byte])]))).toThrow(MalformedBytes)
         const altered = Buffer.from(bytes)

@@ -1,24 +1,24 @@
-// Histories of a model by chance, one a seed, until one ends badly.
+// Runs a model through one random history per seed until a history fails.
 
 import { DeterministicRng } from '../../../src/core/ring/deterministic-rng.ts'
 
 const STEPS = 400
 
-/** Both throw where a promise is broken. */
+/** Both methods throw if a guarantee is violated. */
 interface Model {
   step(): void
-  /** All that is under way comes to its end. */
+  /** Runs everything in progress to completion. */
   commit(): void
 }
 
 interface Histories<M> {
   readonly seeds: number
   readonly from?: number
-  /** Of each that went well. */
+  /** Called after each history that passes. */
   readonly onEnd?: (model: M) => void
 }
 
-/** `make` is given the model's only source of chance: a whole number below a limit. Null: all end well. */
+/** `make` receives the model's only source of randomness. Returns null if all histories pass. */
 export function firstFailure<M extends Model>(
   make: (below: (limit: number) => number) => M,
   { seeds, from = 1, onEnd }: Histories<M>,

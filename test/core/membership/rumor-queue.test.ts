@@ -6,22 +6,23 @@ function rumor(member: string, incarnation = 0): Rumor {
   return { member, liveness: 'alive', incarnation, confirmers: [] }
 }
 
-describe('the rumour mill', () => {
-  test('tells each rumour so often and no more, however many there are', () => {
-    const mill = new RumorQueue()
-    for (let i = 0; i < 20; i++) mill.put(rumor(`node-${i}`))
+describe('the rumor queue', () => {
+  test('sends each rumor exactly as often as the retransmit limit, however many are queued', () => {
+    const queue = new RumorQueue()
+    for (let i = 0; i < 20; i++) queue.put(rumor(`node-${i}`))
     const reported = new Map<string, number>()
-    while (!mill.isEmpty) for (const { member } of mill.next(100)) reported.set(member, (reported.get(member) ?? 0) + 1)
+    while (!queue.isEmpty)
+      for (const { member } of queue.next(100)) reported.set(member, (reported.get(member) ?? 0) + 1)
     expect([...reported.values()]).toEqual(Array(20).fill(retransmitLimit(100)))
-    expect(mill.next(100)).toEqual([])
+    expect(queue.next(100)).toEqual([])
   })
 
-  test('of what is said of one member only the latest is told, from the start', () => {
-    const mill = new RumorQueue()
-    mill.put(rumor('a', 1))
-    mill.next(2)
-    mill.put(rumor('a', 2))
-    const reported = Array.from({ length: 10 }, () => mill.next(2)).flat()
+  test('replaces a rumor with a later one about the same member, and restarts its count', () => {
+    const queue = new RumorQueue()
+    queue.put(rumor('a', 1))
+    queue.next(2)
+    queue.put(rumor('a', 2))
+    const reported = Array.from({ length: 10 }, () => queue.next(2)).flat()
     expect(reported).toEqual(Array(retransmitLimit(2)).fill(rumor('a', 2)))
   })
 })

@@ -1,39 +1,39 @@
-// A cluster reduced to what transitions are about: one partition, whose homes change. Nodes hold sets of writes; requests go where the
-// member's own transitions say, and are answered only by members of the same mind. Whatever order things happen in, who reads sees what was
-// acknowledged before.
+// A minimal cluster for testing transitions: one partition whose primary replicas change. Each node holds a set of
+// writes, routes requests by its own view of the transitions, and serves only requests with the same digest. In every
+// order of events, a read must see all writes that were acknowledged before it began.
 
 import type { Change } from '../../../src/core/membership/changes.ts'
 import { Transitions } from '../../../src/core/membership/transitions.ts'
 import { placementOf, type RingLayout } from '../../../src/core/ring/placement.ts'
 
-/** Ways to break the rules, each of which must be found. */
+/** Deliberate violations of the rules, each of which the model must detect. */
 export type Mutant =
-  | 'writes ignore new homes'
-  | 'filled before all old homes were asked'
-  | 'reads go to new homes that lack something'
-  | 'anybody answers anybody'
-  | 'what is read is not written back to new homes'
+  | 'writes ignore the new replicas'
+  | 'a new replica syncs with only one old replica'
+  | 'reads go to the new replicas before cutover'
+  | 'replicas serve requests with another digest'
+  | 'read repair skips the new replicas'
 
 interface Node {
   readonly name: string
   transitions: Transitions
   readonly held: Set<number>
-  /** Old homes that gave all they have, since these changes are known. */
+  /** The old replicas that this node has synced from since it learned of the current changes. */
   synced: Set<string>
   syncedFor: string
-  /** For good, and nothing of it is left. */
+  /** The node is permanently lost, with all its data. */
   isGone: boolean
 }
 
 interface Operation {
   readonly type: 'read' | 'write'
   readonly at: Node
-  /** A write's. */
+  /** The id of the write. */
   readonly id: number
-  /** What was to be seen when it began. */
+  /** The writes that a read must see, as of its start. */
   readonly required: ReadonlySet<number>
   plan: Plan
-  /** Homes that answered, and hold what is read or written. */
+  /** The replicas that answered a read and, below, those that hold the result. */
   readonly answered: Set<string>
   readonly holding: Set<string>
   readonly found: Set<number>
@@ -43,7 +43,7 @@ interface Plan {
   readonly digest: string
   readonly now: readonly string[]
   readonly next: readonly string[]
-  /** Of the two, where reads go. */
+  /** Either `now` or `next`, whichever serves reads. */
   readonly readers: readonly string[]
 }
 
@@ -59,13 +59,13 @@ export class TransitionModel {
   readonly #primaries = new Map<string, string[]>()
   #operations: Operation[] = []
   readonly #acknowledged = new Set<number>()
-  /** By a read that has ended; a disk that is lost may take with it what was not acknowledged. */
+  /** Writes that a completed read returned. Cleared when a disk is lost, since they may not have been acknowledged. */
   readonly #shown = new Set<number>()
   #writes = 0
   #named = 0
-  /** Heirs who are not there yet. */
+  /** Replacements that have not joined yet. */
   readonly #awaited: string[] = []
-  /** Since the last disk was lost everything was brought in order once. */
+  /** Whether the cluster has been stable at least once since the last disk was lost. */
   #isWhole = true
   readonly done = { reads: 0, writes: 0, transitions: 0, losses: 0 }
 
@@ -101,7 +101,7 @@ export class TransitionModel {
     return this.#nodes.find((node) => node.name === name) as Node
   }
 
-  /** Throws where somebody does not see what he must. */
+  /** Throws if a read misses a write that it must see. */
   step(): void {
     const rng = this.#random(100)
     if (rng < 3) this.#change()
@@ -111,7 +111,7 @@ export class TransitionModel {
     else this.#prune(this.#one(this.#alive))
   }
 
-  /** Until nothing is under way any more. */
+  /** Runs until no transition is in progress, and then checks a final read. */
   commit(): void {
     for (let rounds = 0; rounds < 300; rounds++) {
       const holding = this.#alive.filter((node) => this.#holds(node))
@@ -126,7 +126,7 @@ export class TransitionModel {
         return
       }
     }
-    throw new Error('no end of changing')
+    throw new Error('the transitions never finished')
   }
 
   #holds({ name, transitions }: Node): boolean {
@@ -141,7 +141,7 @@ export class TransitionModel {
 
   #change(): void {
     const holding = this.#alive.filter((node) => this.#holds(node))
-    // Who holds data may not have heard of it yet.
+    // The current ring members may not know yet that they are members.
     if (holding.length === 0) return
     const { name: by, transitions } = this.#one(holding)
     const { ringMembers } = transitions.next
@@ -167,7 +167,7 @@ export class TransitionModel {
     proposer.transitions = proposer.transitions.propose(proposer.name, change)
   }
 
-  /** Who comes knows the cluster from whom he asked. */
+  /** A joining node starts with the transitions of the member that admitted it. */
   #join(asked: Node): void {
     const isAwaited = this.#awaited.length > 0
     const name = this.#awaited.shift() ?? `n${this.#named++}`
@@ -178,7 +178,7 @@ export class TransitionModel {
     this.#add(name, asked.transitions)
   }
 
-  /** One disk at a time, also in the middle of a change, and only where each write is on another one. */
+  /** Disks are lost one at a time, possibly during a transition, and only if every write has another copy. */
   #mayLose(member: string): boolean {
     const [first] = this.#alive
     const isWhole = this.#alive.every(
@@ -204,7 +204,7 @@ export class TransitionModel {
     this.done.transitions += node.transitions.layouts.length - before
   }
 
-  // ── a member's own work ──────────────────────────────────────────────────────────────────────────────────────────
+  // ── background work ──
 
   #prune(node: Node): void {
     const { transitions, name } = node
@@ -216,7 +216,7 @@ export class TransitionModel {
     const isMoving = !(now.length === next.length && now.every((primary) => next.includes(primary)))
     const wanted = isMoving && next.includes(name) ? givers.filter((primary) => !node.synced.has(primary)) : []
     const [giver] = wanted
-    const isEnough = this.#mutant === 'filled before all old homes were asked' && node.synced.size > 0
+    const isEnough = this.#mutant === 'a new replica syncs with only one old replica' && node.synced.size > 0
     if (transitions.step === 'gathering' && giver !== undefined && !isEnough) {
       const other = this.#node(giver)
       if (other.isGone) return
@@ -248,9 +248,10 @@ export class TransitionModel {
     const now = primariesAfter(transitions.layouts)
     const next = transitions.step === 'settled' ? now : primariesAfter([...transitions.layouts, transitions.next])
     const { digest, step } = transitions
-    const isEarly = this.#mutant === 'reads go to new homes that lack something'
+    const isEarly = this.#mutant === 'reads go to the new replicas before cutover'
     const readers = step === 'switching' || (isEarly && step === 'gathering') ? next : now
-    if (this.#mutant === 'writes ignore new homes' && step === 'gathering') return { digest, now, next: now, readers }
+    if (this.#mutant === 'writes ignore the new replicas' && step === 'gathering')
+      return { digest, now, next: now, readers }
     return { digest, now, next, readers }
   }
 
@@ -266,18 +267,18 @@ export class TransitionModel {
     this.#operations.push({ type, at, id: this.#writes++, required, plan: this.#planOf(at), ...deps })
   }
 
-  /** One message of it, to one home and back; which of them is chance. */
+  /** Advances the operation by one round trip to a random replica. */
   #advance(operation: Operation): void {
     const { type, at, plan, answered, holding, found } = operation
     const target = this.#one([...new Set([...plan.now, ...plan.next])])
     const primary = this.#node(target)
     if (primary.isGone) {
-      // Nobody answers: perhaps the others are enough.
+      // There is no reply. The other replicas may suffice; occasionally the operation gives up.
       if (this.#random(20) === 0) this.#operations = this.#operations.filter((one) => one !== operation)
       return
     }
-    const isOfOneMind = primary.transitions.digest === plan.digest && at.transitions.digest === plan.digest
-    if (!isOfOneMind && this.#mutant !== 'anybody answers anybody') {
+    const isSameDigest = primary.transitions.digest === plan.digest && at.transitions.digest === plan.digest
+    if (!isSameDigest && this.#mutant !== 'replicas serve requests with another digest') {
       this.#meet(at, primary)
       operation.plan = this.#planOf(at)
       for (const set of [answered, holding, found]) set.clear()
@@ -298,11 +299,11 @@ export class TransitionModel {
       for (const write of primary.held) found.add(write)
       return
     }
-    // What is told must stay to be seen: so many homes must hold it that no later reader asks none of them.
+    // Read repair: enough replicas must hold the result that every later read quorum includes one of them.
     for (const write of found) primary.held.add(write)
     holding.add(target)
     const seenBy = (primaries: readonly string[]): number => Math.max(1, primaries.length - this.#r + 1)
-    const isKept = [plan.now, this.#mutant === 'what is read is not written back to new homes' ? plan.now : plan.next]
+    const isKept = [plan.now, this.#mutant === 'read repair skips the new replicas' ? plan.now : plan.next]
     if (
       !isKept.every((primaries) => this.#countIn(primaries, holding) >= Math.min(primaries.length, seenBy(primaries)))
     )

@@ -1,11 +1,11 @@
-// Random histories of the model: none shows less than was acknowledged, and with each rule broken one does.
-// To replay a seed: give `firstFailure` its number as `from`.
+// Runs the transition model on random histories. No read may miss an acknowledged write, and some read must when any
+// one rule is broken. To replay a seed, pass it to `firstFailure` as `from`.
 
 import { expect, test } from 'vitest'
 import { firstFailure } from './random-histories.ts'
 import { TransitionModel } from './transition-model.ts'
 
-test('who reads sees what was acknowledged, however members come and go, and die', () => {
+test('reads see every acknowledged write while members join, leave and die', () => {
   const least = { reads: 1000, writes: 1000, transitions: 2000, losses: 50 }
   const totals = { reads: 0, writes: 0, transitions: 0, losses: 0 }
   const names = ['reads', 'writes', 'transitions', 'losses'] as const
@@ -20,12 +20,12 @@ test('who reads sees what was acknowledged, however members come and go, and die
 })
 
 test.each([
-  ['writes ignore new homes', 1],
-  ['filled before all old homes were asked', 1],
-  ['reads go to new homes that lack something', 1],
-  ['anybody answers anybody', 1],
-  // One history in some five hundred shows it.
-  ['what is read is not written back to new homes', 480],
-] as const)('the model sees it where %s', (mutant, from) => {
+  ['writes ignore the new replicas', 1],
+  ['a new replica syncs with only one old replica', 1],
+  ['reads go to the new replicas before cutover', 1],
+  ['replicas serve requests with another digest', 1],
+  // Only about one history in 500 exposes this.
+  ['read repair skips the new replicas', 480],
+] as const)('the model detects a missed write if %s', (mutant, from) => {
   expect(firstFailure((below) => new TransitionModel(below, mutant), { seeds: 400, from })?.why).toContain('misses')
 })

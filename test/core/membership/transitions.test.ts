@@ -1,11 +1,11 @@
-// What a transition asks of one member, step by step; that nothing is lost whatever happens is the model's.
+// Tests individual transition steps. `transitions.model.test.ts` checks that no data is lost.
 
 import { expect, test } from 'vitest'
 import { ByteReader, ByteWriter } from '../../../src/core/bytes.ts'
 import type { Change } from '../../../src/core/membership/changes.ts'
 import { Transitions } from '../../../src/core/membership/transitions.ts'
 
-test('while one leaves, a newcomer whose turn is next does not', () => {
+test('a node that joins in the next transition does not count as leaving', () => {
   const ringMembers = ['a', 'b', 'c', 'd'].map((name) => ({ name, weight: 1, zone: '' }))
   let now = Transitions.formed({ ringMembers }).propose('a', { type: 'leave', name: 'd' })
   for (const name of now.participants) now = now.acknowledge(name)
@@ -27,8 +27,8 @@ function committed(from: Transitions): Transitions {
   return now
 }
 
-// Found by torture: every word worked out all rosters anew, and a change took the longer the more there had been.
-test('what is settled is worked out once, also where it comes in bytes', () => {
+// Otherwise every acknowledgement would recompute all layouts, and changes would slow down as the history grows.
+test('committed layouts are computed once, even for decoded transitions', () => {
   let before = formed('a', 'b', 'c')
   for (let weight = 2; weight < 20; weight++) before = committed(before.propose('a', set(weight)))
   const writer = new ByteWriter()
@@ -38,7 +38,7 @@ test('what is settled is worked out once, also where it comes in bytes', () => {
   expect(after.layouts.at(-1)).toBe(before.layouts.at(-1))
 })
 
-test('two histories from the same founders do not mix', () => {
+test('two histories with the same initial members stay separate', () => {
   const [light, heavy] = [2, 3].map((weight) => committed(formed('a', 'b', 'c').propose('a', set(weight)))) as [
     Transitions,
     Transitions,
@@ -48,8 +48,7 @@ test('two histories from the same founders do not mix', () => {
   expect(light.hasSameOrigin(heavy)).toBe(false)
 })
 
-// The following were found by a review.
-test('of traits that were asked for one after the other the last ones stay, also where one comes again', () => {
+test('the last of several attribute changes wins, even if it repeats an earlier one', () => {
   let now = formed('a', 'b', 'c').propose('a', join).acknowledge('a')
   for (const weight of [2, 1, 2]) now = now.propose('a', set(weight))
   expect(
@@ -59,7 +58,7 @@ test('of traits that were asked for one after the other the last ones stay, also
   ).toBe(2)
 })
 
-test('a newcomer whose turn is next can be removed', () => {
+test('a node that joins in the next transition can be removed', () => {
   const now = formed('a', 'b', 'c')
     .propose('a', join)
     .acknowledge('a')
@@ -72,15 +71,14 @@ test('a newcomer whose turn is next can be removed', () => {
   ).toEqual(['a', 'b', 'c', 'd'])
 })
 
-test('who has lost his disk is to say anew that he has all', () => {
+test('a member that lost its disk must acknowledge again', () => {
   let now = formed('a', 'b', 'c').propose('a', join).acknowledge('d').acknowledge('a').acknowledge('b')
   now = now.retract('d').acknowledge('c')
   expect([now.step, now.waitingFor]).toEqual(['gathering', ['d']])
   expect(now.merge(now.acknowledge('d')).step).toBe('switching')
 })
 
-// Found by the simulator (seed 561640), when a removal was only for the last of them.
-test('who was let into two transitions, and has died, holds up neither', () => {
+test('removing a dead node that was admitted to two transitions unblocks both', () => {
   const before = formed('a', 'b', 'c')
   const late = before.propose('a', set(2)).acknowledge('a').propose('a', join)
   const both = before.propose('b', join).merge(late)
@@ -92,8 +90,7 @@ test('who was let into two transitions, and has died, holds up neither', () => {
   ).toEqual(['a', 'b', 'c'])
 })
 
-// The following were found by a review, too.
-test('who is gone is waited for no more, also where he had said his word and others still gather', () => {
+test('a removed member is not awaited, even if it acknowledged while others are still streaming', () => {
   const removal: Change = { type: 'remove', name: 'b', isForced: false }
   const now = formed('a', 'b', 'c')
     .propose('a', join)
@@ -105,7 +102,7 @@ test('who is gone is waited for no more, also where he had said his word and oth
   expect(committed(now.acknowledge('d')).layouts.map(({ ringMembers }) => ringMembers.length)).toEqual([3, 4, 3])
 })
 
-test('a newcomer that dies before it has all is given nothing, whoever has said his word', () => {
+test('a joining node that dies during streaming gets no data, even if all others have acknowledged', () => {
   const removal: Change = { type: 'remove', name: 'd', isForced: true }
   const now = formed('a', 'b', 'c')
     .propose('a', join)
@@ -121,7 +118,7 @@ test('a newcomer that dies before it has all is given nothing, whoever has said 
   ).toEqual(['a', 'b', 'c'])
 })
 
-test('who was away, and knows of a leave that was asked for twice, sends nobody away who has come back', () => {
+test('a duplicate leave in a stale table does not evict a member that has rejoined', () => {
   const leave: Change = { type: 'leave', name: 'd' }
   let before = formed('a', 'b', 'c', 'd').propose('a', leave)
   for (const name of before.participants) before = before.acknowledge(name)
@@ -132,7 +129,7 @@ test('who was away, and knows of a leave that was asked for twice, sends nobody 
   expect(away.merge(back).digest).toBe(back.digest)
 })
 
-test('two halves that each gave up the other have two histories', () => {
+test('two halves that forcibly removed each other have different histories', () => {
   const remove = (name: string): Change => ({ type: 'remove', name, isForced: true })
   const before = formed('a', 'b', 'c', 'd').propose('a', set(2)).acknowledge('a').acknowledge('c').acknowledge('d')
   const left = committed(before.acknowledge('b').propose('a', remove('c')).propose('a', remove('d')))
@@ -141,13 +138,13 @@ test('two halves that each gave up the other have two histories', () => {
   expect([left.hasSameOrigin(before), before.hasSameOrigin(right)]).toEqual([true, true])
 })
 
-test('who dies before he has all is given nothing, once it is sure that nobody has heard otherwise', () => {
+test('a member that dies during streaming is removed in that transition only once all others are reachable', () => {
   const removal: Change = { type: 'remove', name: 'c', isForced: false }
   const leave: Change = { type: 'leave', name: 'd' }
   const before = formed('a', 'b', 'c', 'd', 'e').propose('a', leave).acknowledge('a').acknowledge('b').acknowledge('d')
   const waiting = before.propose('a', removal, false).acknowledge('e')
   expect([waiting.step, waiting.changes, waiting.waitingFor]).toEqual(['gathering', [leave], ['c']])
-  // Somebody had: then it stands.
+  // If an unreachable member had received its acknowledgement, the set stays as agreed.
   expect(waiting.merge(before.acknowledge('c').acknowledge('e')).step).toBe('switching')
   expect(waiting.overdueRemovals).toEqual([removal])
   const sure = waiting.propose('a', removal)
@@ -156,13 +153,13 @@ test('who dies before he has all is given nothing, once it is sure that nobody h
   expect(committed(sure).layouts.map(({ ringMembers }) => ringMembers.length)).toEqual([5, 3])
 })
 
-test('whose place waits for an heir is a party until the heir comes', () => {
+test('a removed member remains a participant until its replacement joins', () => {
   const now = formed('a', 'b', 'c').propose('a', { type: 'remove', name: 'b', isForced: false, replacement: 'f' })
   expect([now.step, now.participants]).toEqual(['settled', ['a', 'b', 'c']])
 })
 
-// Found by the simulator (seed 810695): he was gone before anybody asked, with what he had kept for homes that were away.
-test('who comes and leaves with one set is waited for until he is free', () => {
+// It may hold hints for replicas that were down.
+test('a node that joins and leaves in one transition is awaited at cutover', () => {
   let now = formed('a', 'b', 'c').propose('a', join).propose('a', { type: 'leave', name: 'd' })
   for (const name of now.participants) now = now.acknowledge(name)
   expect([now.step, now.isLeaving('d'), now.names.has('d')]).toEqual(['switching', true, true])

@@ -31,7 +31,7 @@ function allDigests(tree: MerkleTree): string[] {
   return digests
 }
 
-/** Walks; also counts the questions. */
+/** Runs the diff and counts the round trips. */
 function diff(mine: MerkleTree, theirs: MerkleTree): { leaves: readonly number[]; questions: number } {
   let step = beginDiff(mine, theirs.rootHex)
   let questions = 0
@@ -53,7 +53,7 @@ const someShape = fc.constantFrom<TreeShape>(
 )
 
 describe('a tree', () => {
-  test('changed step by step equals one built from what is there in the end', () => {
+  test('that is updated incrementally equals one built from the final data', () => {
     const change = fc.tuple(someKey, fc.option(someDots))
     fc.assert(
       fc.property(fc.array(change, { maxLength: 80 }), someShape, (changes, shape) => {
@@ -92,7 +92,7 @@ describe('a tree', () => {
     )
   })
 
-  test('tells a key that is counted twice from one that is absent', () => {
+  test('distinguishes a key that is counted twice from one that is absent', () => {
     const tree = new MerkleTree()
     const digest = keyDigest('b', 'k', 'a1')
     tree.update(7, null, digest)
@@ -107,14 +107,14 @@ describe('a tree', () => {
     expect(tree.keys).toBe(0)
   })
 
-  test('notices a removal of what was never there', () => {
+  test('detects the removal of a digest that it never had', () => {
     const tree = treeOf(new Map([['k', 'a1']]))
     expect(() => tree.update(leafOf('k', tree), keyDigest('b', 'k', 'a2'), null)).toThrow('invariant')
     expect(() => new MerkleTree().update(LEAVES, null, keyDigest('b', 'k', 'a1'))).toThrow('leaf')
   })
 })
 
-test('a key is told by its name, its dots and its dead tags, each in order', () => {
+test('a key digest depends on the key, its dots and its token tombstones, including their order', () => {
   const [a, b] = ['aaaaaaaaaaaaaaaa', 'bbbbbbbbbbbbbbbb']
   const dot = (actor: string, counter: number): { dot: { actor: string; counter: number } } => ({
     dot: { actor, counter },
@@ -163,7 +163,7 @@ test('digests of neighbouring names and counters spread over both halves', () =>
   }
 })
 
-describe('the walk', () => {
+describe('the tree diff', () => {
   test('finds exactly the leaves that differ', () => {
     fc.assert(
       fc.property(someData, someData, someShape, (a, b, shape) => {
@@ -177,14 +177,14 @@ describe('the walk', () => {
     )
   })
 
-  test('asks nothing of an equal tree and one question a level otherwise', () => {
+  test('needs no request for equal trees, and otherwise one per level', () => {
     const data = new Map(Array.from({ length: 500 }, (_, i) => [`key-${i}`, 'a1']))
     expect(diff(treeOf(data), treeOf(data))).toEqual({ leaves: [], questions: 0 })
     const other = new Map(data).set('key-3', 'a2')
     expect(diff(treeOf(data), treeOf(other)).questions).toBe(2)
   })
 
-  test('refuses questions and answers that do not fit', () => {
+  test('rejects invalid requests and replies', () => {
     const tree = treeOf(new Map([['k', 'a1']]))
     for (const [level, nodes] of [
       [2, [0]],

@@ -4,12 +4,11 @@ import { effectiveQuorum, resolveQuorum } from '../../../src/core/quorum/level.t
 
 const upTo = (limit: number): number[] => Array.from({ length: limit }, (_, i) => i + 1)
 
-describe('two operations that both say strict', () => {
-  // Two sets of sizes x and y among N homes are sure to meet if and only if x + y > N; so the smallest strict sizes
-  // decide.
+describe('two strict operations', () => {
+  // Subsets of sizes x and y of N replicas always overlap iff x + y > N, so it suffices to check the smallest sizes.
   const cases = upTo(9).flatMap((n) => upTo(n).flatMap((r) => upTo(n).map((w) => ({ n, r, w }))))
 
-  test('meet, for every N ≤ 9, every bucket and every request', () => {
+  test('overlap, for every N ≤ 9 and all bucket and request quorums', () => {
     for (const { n, r: bucketR, w: bucketW } of cases) {
       const writesOn: number[] = []
       const readsOn: number[] = []
@@ -38,14 +37,14 @@ describe('two operations that both say strict', () => {
       expect(Math.min(...readsOn) + fewestCounted, `read then read, n=${n} r=${bucketR} w=${bucketW}`).toBeGreaterThan(
         n,
       )
-      // Not by never saying it.
+      // The check is not vacuous: some operation is strict.
       expect(Math.min(...writesOn)).toBeLessThanOrEqual(n)
       expect(Math.min(...readsOn)).toBeLessThanOrEqual(n)
     }
   })
 })
 
-describe('what a receipt says', () => {
+describe('the guarantee', () => {
   const write = { n: 3, requestW: 2, bucketR: 2, bucketW: 2, primariesHolding: 2, fallbackCount: 0 }
   const read = { n: 3, requestR: 2, bucketW: 2, primariesCounted: 2, primariesHolding: 2, fallbackCount: 0 }
 
@@ -53,11 +52,11 @@ describe('what a receipt says', () => {
     expect(writeGuarantee(write)).toBe('strict')
     expect(writeGuarantee({ ...write, fallbackCount: 1, primariesHolding: 1 })).toBe('sloppy')
     expect(writeGuarantee({ ...write, requestW: 1, primariesHolding: 1 })).toBe('eventual')
-    // Heard by three homes, but W=1 promised no more than one.
+    // Three replicas acknowledged, but W=1 promised only one.
     expect(writeGuarantee({ ...write, requestW: 1, primariesHolding: 3 })).toBe('eventual')
     expect(writeGuarantee({ ...write, bucketR: 1 })).toBe('eventual')
     expect(writeGuarantee({ ...write, bucketR: 1, requestW: 3, primariesHolding: 3 })).toBe('strict')
-    // A read at R=1 may say strict where the bucket's W is all: W=2 does not satisfy it.
+    // If the bucket's W is all, a read with R=1 may be strict, and a write with W=2 would not overlap it.
     expect(writeGuarantee({ ...write, bucketW: 3 })).toBe('eventual')
   })
 
@@ -65,14 +64,14 @@ describe('what a receipt says', () => {
     expect(readGuarantee(read)).toBe('strict')
     expect(readGuarantee({ ...read, fallbackCount: 1 })).toBe('sloppy')
     expect(readGuarantee({ ...read, requestR: 1, primariesCounted: 1 })).toBe('eventual')
-    // Without the write-back, the newest version is on one home only.
+    // Without read repair, the newest version is on only one replica.
     expect(readGuarantee({ ...read, primariesHolding: 1 })).toBe('eventual')
     expect(readGuarantee({ ...read, requestR: 3, primariesCounted: 2 })).toBe('eventual')
-    // R=3 with W=1: N−R+1 = 1 home holds it, and every strict read asks all three.
+    // With R=3 and W=1, N−R+1 = 1 replica is enough, because every strict read asks all three.
     expect(readGuarantee({ ...read, requestR: 3, bucketW: 1, primariesCounted: 3, primariesHolding: 1 })).toBe('strict')
   })
 
-  test('on how many homes', () => {
+  test('strict needs max(N − R + 1, W) primary replicas', () => {
     expect(strictPrimariesNeeded(3, 2, 2)).toBe(2)
     expect(strictPrimariesNeeded(3, 1, 3)).toBe(3)
     expect(strictPrimariesNeeded(5, 5, 1)).toBe(1)
@@ -81,7 +80,7 @@ describe('what a receipt says', () => {
 })
 
 describe('levels', () => {
-  test('resolve against N in force', () => {
+  test('resolve against the effective N', () => {
     expect(upTo(6).map((n) => resolveQuorum('quorum', n))).toEqual([1, 2, 2, 3, 3, 4])
     expect(resolveQuorum('one', 3)).toBe(1)
     expect(resolveQuorum('all', 3)).toBe(3)
@@ -89,7 +88,7 @@ describe('levels', () => {
     for (const bad of [0, 4, -1, 1.5, Number.NaN]) expect(resolveQuorum(bad, 3)).toBe('bad-quorum')
   })
 
-  test('of a bucket shrink with a small cluster instead of failing', () => {
+  test('of a bucket are capped in a small cluster instead of failing', () => {
     expect(effectiveQuorum(2, 1)).toBe(1)
     expect(effectiveQuorum(2, 3)).toBe(2)
     expect(effectiveQuorum('quorum', 2)).toBe(2)

@@ -6,7 +6,8 @@ import type { ReadEvent, ReadTally, ReadParams } from '../../../src/core/quorum/
 const PARAMS: ReadParams = { primaries: ['a', 'b', 'c'], fallbacks: ['d', 'e'], required: 2, sloppy: true }
 const STRICT: ReadParams = { ...PARAMS, sloppy: false }
 
-// a+ answered, a~ answered while filling, d> stood in, a! refused, a? failed, a/ unreachable, a. sent, | deadline.
+// Transcript notation: a+ answered, a~ answered while bootstrapping, d> answered as a fallback, a! refused, a? failed,
+// a/ unreachable, a. sent, | deadline.
 function event(behaviour: string): ReadEvent {
   const replica = behaviour[0] ?? ''
   switch (behaviour[1] ?? '|') {
@@ -43,19 +44,19 @@ describe('a read', () => {
     ['a+', 'pending', 'pending'],
     ['a+ b+', 'met', 'met'],
     ['a+ a+', 'pending', 'pending'], // a duplicate reply counts once
-    ['a+ x+ d+', 'pending', 'pending'], // strangers; a fallback is no home
-    ['a+ b~ c.', 'pending', 'pending'], // filling counts in no R
-    ['a+ b~ c~', 'lost', 'lost'], // and nobody stands in for it
-    ['a+ b~ b+', 'met', 'met'], // complete by now
+    ['a+ x+ d+', 'pending', 'pending'], // x is unknown, and d is not a primary replica
+    ['a+ b~ c.', 'pending', 'pending'], // a bootstrapping replica does not count toward R
+    ['a+ b~ c~', 'lost', 'lost'], // and no fallback counts for it
+    ['a+ b~ b+', 'met', 'met'], // b has finished bootstrapping
     ['a+ b/ c/ d>', 'met', 'pending'], // a fallback counts for a value, never for "not found"; e is still open
     ['a+ b/ c/ d> e>', 'met', 'lost'],
     ['a+ b/ c/ d> e?', 'met', 'lost'],
     ['a/ b/ c/ d> e>', 'met', 'lost'],
-    ['a~ b~ c/ d> e>', 'lost', 'lost'], // one absent home, one stand-in
+    ['a~ b~ c/ d> e>', 'lost', 'lost'], // one absent replica allows only one fallback
     ['a? b? c? d? e?', 'lost', 'lost'],
     ['a+ |', 'lost', 'lost'],
     ['a? a+ b+', 'met', 'met'], // late answers
-    ['a+ a? b+', 'met', 'met'], // what was answered stays answered
+    ['a+ a? b+', 'met', 'met'], // a later failure does not undo an answer
   ])('sloppy %j is %s with a live value, %s without', (transcript, live, dead) => {
     expect(verdict(transcript, true)).toBe(live)
     expect(verdict(transcript, false)).toBe(dead)
@@ -71,7 +72,7 @@ describe('a read', () => {
     expect(verdict(transcript, false, STRICT)).toBe(expected)
   })
 
-  test('names the replicas that count, homes first', () => {
+  test('lists the replicas that count, primary replicas first', () => {
     expect(readCounts(played('a/ d> b+ c~'), true)).toEqual({
       counted: ['b', 'd'],
       primaries: 1,
@@ -81,7 +82,7 @@ describe('a read', () => {
     expect(readCounts(played('d> e> a+ b+ c+'), true).counted).toEqual(['a', 'b', 'c'])
   })
 
-  test('tells why when all refuse for one reason', () => {
+  test('reports the reason if all replicas refuse for the same one', () => {
     expect(readVerdict(played('a. b. c. a! b! c!', STRICT), false)).toMatchObject({
       state: 'lost',
       reason: 'not-serving',
@@ -104,8 +105,8 @@ const anyParams = fc.record({
   sloppy: fc.boolean(),
 })
 
-describe('whatever arrives, in whatever order', () => {
-  test('never counts a replica that did not answer, was filling, or twice; nor more than N', () => {
+describe('for any sequence of events', () => {
+  test('only distinct replicas that answered and are not bootstrapping count, and at most N', () => {
     fc.assert(
       fc.property(anyAnswers, anyParams, fc.boolean(), (answers, params, live) => {
         const { counted } = readCounts(played(answers.join(' '), params), live)
@@ -119,7 +120,7 @@ describe('whatever arrives, in whatever order', () => {
     )
   })
 
-  test('met stays met while a live value stays live, and lost means that nobody open could help', () => {
+  test('met is final, and lost means that no outstanding reply could help', () => {
     fc.assert(
       fc.property(anyAnswers, anyParams, (answers, params) => {
         let [tally, met] = [beginRead(params), false]

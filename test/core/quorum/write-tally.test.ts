@@ -18,8 +18,8 @@ const PARAMS: WriteParams = {
 }
 const STRICT: WriteParams = { ...PARAMS, sloppy: false }
 
-// Transcripts: one word an event. a+ acknowledged, a~ acknowledged unsynced, d>a hint for a, a! refused (full), a#x
-// refused for good with reason x, a? failed, a/ unreachable, a. sent, | deadline.
+// Transcript notation: a+ acknowledged, a~ acknowledged without fsync, d>a hint for a, a! refused (full), a#x refused
+// permanently with reason x, a? failed, a/ unreachable, a. sent, | deadline.
 function event(behaviour: string): WriteEvent {
   const replica = behaviour[0] ?? ''
   switch (behaviour[1] ?? '|') {
@@ -61,16 +61,16 @@ describe('a write', () => {
     ['a. b. c. a+', 'pending'],
     ['a. b. c. a+ b+', 'met'],
     ['a+ a+ a+', 'pending'], // a duplicate reply counts once
-    ['x+ y+', 'pending'], // strangers
+    ['x+ y+', 'pending'], // unknown nodes
     ['d+ e+', 'pending'], // a fallback does not acknowledge for itself
-    ['a. b. c. a+ b? c?', 'pending'], // fallbacks may still stand in
+    ['a. b. c. a+ b? c?', 'pending'], // fallbacks may still store hints
     ['a. b. c. a+ b? c? d>b', 'met'],
-    ['a? d>a e>a', 'pending'], // two hints for one home are one copy
-    ['a? d>a d>b', 'pending'], // one holder is one copy
-    ['a? d>a a+', 'pending'], // the home and the hint for it are one copy
+    ['a? d>a e>a', 'pending'], // two hints for one replica are one copy
+    ['a? d>a d>b', 'pending'], // one fallback is one copy
+    ['a? d>a a+', 'pending'], // a replica and its hint are one copy
     ['a? d>a a+ b+', 'met'],
     ['a/ b/ d>a e>b', 'met'],
-    ['a~ b~', 'lost unknown'], // unsynced does not count where synced is promised
+    ['a~ b~', 'lost unknown'], // a durable write needs fsynced acknowledgements
     ['a~ b~ a+ b+', 'met'],
     ['a? b? a+ b+', 'met'], // late acknowledgements
   ])('sloppy %j is %s', (transcript, expected) => expect(verdict(transcript)).toBe(expected))
@@ -88,14 +88,14 @@ describe('a write', () => {
     ['a. b. c. a#siblings b! c!', 'lost not-applied'],
     ['a. b. c. a#siblings b#siblings c/', 'lost not-applied siblings'],
     ['a. b. c. a? a. a! b! c!', 'lost unknown'], // the first attempt may have arrived
-    ['a. a! a. b! c! |', 'lost unknown'], // the second attempt is on its way
-    ['a. a! a. a+ b. b+', 'met'], // refused first, then taken
+    ['a. a! a. b! c! |', 'lost unknown'], // the second attempt is in flight
+    ['a. a! a. a+ b. b+', 'met'], // refused first, then accepted
     ['a. a+ |', 'lost unknown'],
     ['|', 'lost not-applied'],
     ['a. |', 'lost unknown'],
   ])('strict %j is %s', (transcript, expected) => expect(verdict(transcript, STRICT)).toBe(expected))
 
-  test('that its homes refuse for good is lost at once, although fallbacks stand by', () => {
+  test('fails at once if its primary replicas refuse permanently, even with fallbacks available', () => {
     expect(verdict('a. b. c. a#siblings b#siblings')).toBe('lost unknown')
     expect(verdict('a. b. c. a#siblings b#siblings c#siblings')).toBe('lost not-applied siblings')
     expect(verdict('a. b. c. a! b! c!')).toBe('pending')
@@ -107,7 +107,7 @@ describe('a write', () => {
     expect(result).toMatchObject({ reason: null, reasons: ['siblings', 'storage-full'] })
   })
 
-  test('counts for its receipt', () => {
+  test('counts the replies for its receipt', () => {
     expect(writeCounts(played('a+ b? d>b c~'))).toEqual({
       acknowledged: 2,
       primaries: 1,
@@ -142,7 +142,7 @@ const anyParams = fc.record({
   durable: fc.boolean(),
 })
 
-describe('whatever arrives, in whatever order', () => {
+describe('for any sequence of events', () => {
   test('repeating events changes nothing', () => {
     fc.assert(
       fc.property(anyAnswers, anyParams, (script, params) => {
@@ -156,7 +156,7 @@ describe('whatever arrives, in whatever order', () => {
   test('the order of acknowledgements and failures does not matter', () => {
     fc.assert(
       fc.property(anyAnswers, anyParams, fc.func(fc.integer()), (script, params, weigh) => {
-        // Each holder's first hint is the one that counts, so give each one home only.
+        // Only a fallback's first hint counts, so give each fallback a single primary replica.
         const answers = script.filter((w) => !w.endsWith('.') && (w[1] !== '>' || w[2] === (w[0] === 'd' ? 'a' : 'b')))
         const shuffled = answers.toSorted((x, y) => weigh(x) - weigh(y))
         expect(verdict([...answers, '|'].join(' '), params)).toBe(verdict([...shuffled, '|'].join(' '), params))
@@ -164,21 +164,21 @@ describe('whatever arrives, in whatever order', () => {
     )
   })
 
-  test('met stays met, is never claimed on fewer than W distinct nodes, and strict only on homes', () => {
+  test('met is final and needs W distinct nodes, which must be primary replicas unless sloppy', () => {
     fc.assert(
       fc.property(anyAnswers, anyParams, (script, params) => {
         let [tally, met] = [beginWrite(params), false]
-        const ringMembers = new Set<string>()
+        const holders = new Set<string>()
         for (const behaviour of script) {
           tally = tallyWrite(tally, event(behaviour))
           if (behaviour[1] === '+' || (behaviour[1] === '~' && !params.durable)) {
-            if (params.primaries.includes(behaviour[0]!)) ringMembers.add(behaviour[0]!)
+            if (params.primaries.includes(behaviour[0]!)) holders.add(behaviour[0]!)
           }
-          if (behaviour[1] === '>' && params.sloppy) ringMembers.add(behaviour[0]!)
+          if (behaviour[1] === '>' && params.sloppy) holders.add(behaviour[0]!)
           const now = writeVerdict(tally).state === 'met'
           if (met) expect(now).toBe(true)
           met = now
-          if (now) expect(ringMembers.size).toBeGreaterThanOrEqual(params.required)
+          if (now) expect(holders.size).toBeGreaterThanOrEqual(params.required)
         }
       }),
     )
@@ -188,7 +188,7 @@ describe('whatever arrives, in whatever order', () => {
     fc.assert(
       fc.property(anyAnswers, anyParams, (script, params) => {
         const result = writeVerdict(played([...script, '|'].join(' '), params))
-        // The last event of each replica that leaves it open or taken.
+        // Whether any replica accepted the write, failed, or still has a request in flight.
         const mayHold = script.some((behaviour, i) => {
           if (behaviour[1] === '+' || behaviour[1] === '~') return params.primaries.includes(behaviour[0]!)
           if (behaviour[1] === '>' || behaviour[1] === '?') return true
@@ -199,12 +199,12 @@ describe('whatever arrives, in whatever order', () => {
     )
   })
 
-  test('pending only as long as W can still be met', () => {
+  test('a write is pending only while W can still be met', () => {
     fc.assert(
       fc.property(anyAnswers, anyParams, (script, params) => {
         const tally = played(script.join(' '), params)
         if (writeVerdict(tally).state !== 'pending') return
-        // The best that can come: every replica that has not concluded says yes.
+        // The best case: every replica without a final reply accepts.
         const open = [...params.primaries, ...params.fallbacks].filter((name) => {
           const entry = tally.replicas.find(({ replica }) => replica === name)
           return entry === undefined || entry.state === 'in-flight'
@@ -227,15 +227,15 @@ describe('whatever arrives, in whatever order', () => {
   })
 })
 
-describe('a lost write is worth waiting for', () => {
+describe('whether a failed write is worth waiting for', () => {
   test.each([
     ['a. b. c. a#siblings b#siblings', true], // c may refuse as well: then nothing was applied
     ['a. b. c/ a#siblings', true],
     ['a. b. c. a#siblings b#siblings c#siblings', false],
-    ['a. b. c. a#siblings b?', false], // b may hold it, whatever c says
+    ['a. b. c. a#siblings b?', false], // b may hold the write, whatever c replies
     ['a. b. c. a#siblings b+', false],
     ['a. b. c. d. a! d>a b#siblings', false],
     ['a. b. c. a#siblings b#siblings |', false],
-    ['a/ b/ c.', false], // nobody has refused: c will not say "not applied"
+    ['a/ b/ c.', false], // no replica has refused, so a refusal from c is not expected
   ])('%j: %s', (transcript, expected) => expect(mayProveNotApplied(played(transcript, STRICT))).toBe(expected))
 })

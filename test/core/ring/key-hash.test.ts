@@ -13,20 +13,20 @@ import {
 const numberOf = (hash: { hi: number; lo: number }): bigint => (BigInt(hash.hi) << 32n) | BigInt(hash.lo)
 
 describe('the hash of a key', () => {
-  test('is fixed for ever: changing it would move every key of every cluster', () => {
-    expect(hexOf(hash64(''))).toBe('ef46db3751d8e999') // the reference implementation's
+  test('never changes, since that would move every key of every cluster', () => {
+    expect(hexOf(hash64(''))).toBe('ef46db3751d8e999') // the value from the reference implementation
     expect(hexOf(keyHash('sessions', 'user-1'))).toBe('3f966c6fe93e7958')
     expect(hexOf(keyHash('b', ''))).toBe('97cd85cabcbb7de3')
     expect(hexOf(keyHash('größe', 'schlüssel/ü'))).toBe('ec42305654d4a02f')
   })
 
-  test('tells apart where the bucket ends and the key begins', () => {
+  test('distinguishes where the bucket ends and the key begins', () => {
     expect(keyHash('a', 'bc')).not.toEqual(keyHash('ab', 'c'))
     expect(keyedHash('a', 'b', 'c')).not.toEqual(keyedHash('a', 'bc', ''))
     expect(keyedHash('a', 'b', 'c')).not.toEqual(keyHash('a', 'b'))
   })
 
-  test('stays the same when more buckets were seen than are remembered', () => {
+  test('stays the same after the bucket seed cache overflows', () => {
     const before = keyHash('first', 'k')
     for (let i = 0; i < 5000; i++) keyHash(`bucket-${i}`, 'k')
     expect(keyHash('first', 'k')).toEqual(before)
@@ -48,9 +48,9 @@ describe('the hash of a key', () => {
 
   test('names the partition by its top bits and the leaf by the next', () => {
     const power = fc.integer({ min: 0, max: 16 })
-    const ack = fc.integer({ min: 0, max: 0xffffffff })
+    const word = fc.integer({ min: 0, max: 0xffffffff })
     fc.assert(
-      fc.property(ack, ack, power, power, (hi, lo, q, l) => {
+      fc.property(word, word, power, power, (hi, lo, q, l) => {
         const number = numberOf({ hi, lo })
         expect(partitionOfHash({ hi, lo }, 2 ** q)).toBe(Number(number >> BigInt(64 - q)))
         const leaf = leafOfHash({ hi, lo }, 2 ** q, 2 ** l)

@@ -1,4 +1,4 @@
-// Clusters that change: rosters by chance, and what is to be known of a placement.
+// Random histories of ring layouts, and helpers that inspect a placement.
 
 import fc from 'fast-check'
 import type { RingLayout } from '../../../src/core/ring/placement.ts'
@@ -9,7 +9,7 @@ export const named = (count: number): RingLayout => ({
   ringMembers: Array.from({ length: count }, (_, i) => ({ name: `node-${i}`, weight: 1, zone: '' })),
 })
 
-/** Of each partition, by name. */
+/** The names of each partition's primary replicas. */
 export function namesOf(primaries: Primaries, { ringMembers }: RingLayout): ReadonlySet<string>[] {
   return primaries.map((members) => new Set(Array.from(members, (member) => (ringMembers[member] as RingMember).name)))
 }
@@ -26,7 +26,7 @@ type Change =
     }
   | { readonly type: 'leave'; readonly at: number }
 
-/** After the founding some batches of changes, each of one to three. `sizeMax`: of the founders. */
+/** An initial layout of up to `sizeMax` members, followed by batches of one to three changes. */
 export function histories(sizeMax: number): fc.Arbitrary<RingLayout[]> {
   const attributes = fc.record({ weight: fc.integer({ min: 1, max: 4 }), zone: fc.constantFrom('a', 'b', 'c', 'd') })
   const change: fc.Arbitrary<Change> = fc.oneof(
@@ -55,7 +55,7 @@ export function histories(sizeMax: number): fc.Arbitrary<RingLayout[]> {
           else if (one.type === 'leave') ringMembers.splice(at, ringMembers.length > 1 ? 1 : 0)
           else if (one.type === 'replace') {
             ringMembers[at] = { ...old, name: ringMember(one.to).name }
-            // Who came with this very batch leaves nothing behind.
+            // A member that joined in this batch has no partitions of its own to pass on.
             const place = successors.get(old.name) ?? old.name
             successors.delete(old.name)
             if ((history.at(-1) as RingLayout).ringMembers.some(({ name }) => name === place))

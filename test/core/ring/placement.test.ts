@@ -1,5 +1,5 @@
-// Placement, judged by flows that know nothing of how it goes about it: nobody has much more than he must, hardly anything moves that need
-// not, and the zones are as many as can be.
+// Checks placement against independent flow computations: loads and moves are close to the optimum, and replicas span
+// as many zones as possible.
 
 import fc from 'fast-check'
 import { describe, expect, test, vi } from 'vitest'
@@ -10,7 +10,7 @@ import { histories, loadOf, named, namesOf } from './layouts.ts'
 
 const Q = 64
 
-/** The seventh of these comes to another zone, where homes are too many then: it matters who of them goes. */
+/** The seventh member changes zone, which overfills that zone. The result depends on which replica is dropped. */
 const anotherZone = ['aaaabaabaaba', 'aaaabaaaaaba'].map((zones) => ({
   ringMembers: [3, 1, 1, 2, 2, 4, 1, 1, 2, 3, 1, 3].map((weight, i) => ({
     name: `node-${i}`,
@@ -19,10 +19,10 @@ const anotherZone = ['aaaabaabaaba', 'aaaabaaaaaba'].map((zones) => ({
   })),
 }))
 
-describe('whatever the members are, and however they change', () => {
+describe('for any members and any changes', () => {
   const cases = fc.tuple(histories(100), fc.integer({ min: 1, max: 5 }))
 
-  test('every partition has n homes, in as many zones as there are', () => {
+  test('every partition has n primary replicas, in as many zones as possible', () => {
     fc.assert(
       fc.property(cases, ([history, n]) => {
         const { ringMembers } = history.at(-1) as RingLayout
@@ -37,7 +37,7 @@ describe('whatever the members are, and however they change', () => {
     )
   })
 
-  test('the largest share is the attainable one, or one partition above it', () => {
+  test('the largest share is within 2 % or one partition of the optimum', () => {
     fc.assert(
       fc.property(cases, ([history, n]) => {
         const { ringMembers } = history.at(-1) as RingLayout
@@ -52,7 +52,7 @@ describe('whatever the members are, and however they change', () => {
     )
   })
 
-  test('a change moves a tenth more than the least at most, or one partition', () => {
+  test('a change moves at most 10 % or one partition more than the minimum', () => {
     fc.assert(
       fc.property(cases, ([history, n]) => {
         fc.pre(history.length > 1)
@@ -72,7 +72,7 @@ describe('whatever the members are, and however they change', () => {
   })
 })
 
-test('who takes the place of another takes his partitions, and nothing else moves', () => {
+test("a replacement takes over its predecessor's partitions, and nothing else moves", () => {
   const before = named(7)
   const ringMembers = before.ringMembers.map((ringMember) =>
     ringMember.name === 'node-3' ? { ...ringMember, name: 'new' } : ringMember,
@@ -81,7 +81,7 @@ test('who takes the place of another takes his partitions, and nothing else move
   expect(placementOf([before, after], 1024, 3)).toEqual(placementOf([before], 1024, 3))
 })
 
-test('a dead member’s partners are all the others, about as often', () => {
+test('each member shares about equally many partitions with every other member', () => {
   for (const size of [5, 8, 12]) {
     const primaries = placementOf([named(size)], 1024, 3)
     const mean = (3 * 1024 * 2) / size / (size - 1)
@@ -108,13 +108,13 @@ test('placement is part of the format: the same on every node and in every versi
   expect(hash).toBe(1_084_011_408)
 })
 
-test('a later process goes on from what an earlier one has computed', async () => {
+test('a new process continues from an encoded placement', async () => {
   const history = Array.from({ length: 30 }, (_, i) => named(5 + (i % 3)))
   const before = placementOf(history, Q, 3)
   const bytes = placementBytes(history, Q, 3)
   vi.resetModules()
   const later = await import('../../../src/core/ring/placement.ts')
-  // Nothing is computed again: it takes the word of the bytes, whatever they say.
+  // The placement is not recomputed: the bytes are trusted, whatever they contain.
   later.rememberPlacement(Buffer.from(bytes).fill(0, bytes.length - 6), Q)
   expect(later.placementOf(history, Q, 3).at(-1)).toEqual([0, 0, 0])
   later.rememberPlacement(bytes, Q)
@@ -123,22 +123,22 @@ test('a later process goes on from what an earlier one has computed', async () =
   expect(later.placementOf(next, Q, 3)).toEqual(placementOf(next, Q, 3))
 })
 
-// Found by seed 194, which gave two histories: a newcomer was taught only what the member's process happened to have computed lately.
-test('what is handed on does not depend on what was asked before', () => {
+// A joining node must receive the same bytes, whatever the admitting member has cached.
+test('the encoded placement does not depend on the cache', () => {
   const history = [named(4), named(7), named(6)]
   const unasked = placementBytes(history, Q, 2)
   placementOf(history, Q, 2)
   expect(placementBytes(history, Q, 2)).toEqual(unasked)
 })
 
-test('nobody holds data twice', () => {
+test('a layout with a duplicate member is rejected', () => {
   expect(() => placementOf([{ ringMembers: [...named(2).ringMembers, ...named(1).ringMembers] }], 16, 1)).toThrow(
     'twice',
   )
 })
 
-// Found by fuzzing: the way through a long history pushed out what was known of other replication factors, each time.
-test('placements of all replication factors are remembered side by side, however long the history', () => {
+// Computing a long history must not evict the placements of other replication factors.
+test('placements of all replication factors stay cached, however long the history', () => {
   const history = Array.from({ length: 80 }, (_, i) => ({ ringMembers: [{ name: 'alone', weight: 1 + i, zone: '' }] }))
   const first = placementOf(history, 8, 1)
   for (let n = 2; n <= 15; n++) placementOf(history, 8, n)

@@ -4,7 +4,7 @@ import { Ring } from '../../../src/core/ring/ring.ts'
 
 const ring = Ring.ofInitialLayout(['e', 'd', 'c', 'b', 'a'], 1024)
 
-test('the order in which founders are named does not matter', () => {
+test('the order of the initial members does not matter', () => {
   const other = Ring.ofInitialLayout(['a', 'c', 'b', 'e', 'd'], 1024)
   for (let partition = 0; partition < 1024; partition++) {
     const id = partitionId(partition, 3)
@@ -12,7 +12,7 @@ test('the order in which founders are named does not matter', () => {
   }
 })
 
-test('everybody is a home or a fallback', () => {
+test('every member is a primary replica or a fallback', () => {
   const id = ring.partitionIdOf('bucket', 'key', 3)
   expect(ring.primaries(id)).toHaveLength(3)
   expect([...ring.primaries(id), ...ring.fallbacks(id)].toSorted()).toEqual(['a', 'b', 'c', 'd', 'e'])
@@ -21,7 +21,7 @@ test('everybody is a home or a fallback', () => {
   expect(ring.version).toBe(1)
 })
 
-test('all share what a missing home leaves', () => {
+test('the fallback load of a failed member is spread across all others', () => {
   for (const dead of ring.members) {
     const left = ring.ownedPartitions(dead, 3).map((partition) => ring.fallbacks(partitionId(partition, 3))[0])
     for (const other of ring.members.filter((member) => member !== dead)) {
@@ -32,14 +32,14 @@ test('all share what a missing home leaves', () => {
   }
 })
 
-test('has no more homes than members', () => {
+test('a partition has no more primary replicas than the ring has members', () => {
   expect(ring.effectiveN(7)).toBe(5)
   expect(ring.effectiveN(3)).toBe(3)
   expect(ring.primaries(partitionId(0, 7))).toHaveLength(5)
   expect(ring.fallbacks(partitionId(0, 7))).toEqual([])
 })
 
-test('tells what a member owns', () => {
+test('ownedPartitions lists the partitions of a member', () => {
   const owned = ring.ownedPartitions('c', 3)
   expect(Math.abs(owned.length - (3 * 1024) / 5)).toBeLessThanOrEqual(1)
   for (let partition = 0; partition < 1024; partition++)
@@ -47,7 +47,7 @@ test('tells what a member owns', () => {
   expect(ring.ownedPartitions('nobody', 3)).toEqual([])
 })
 
-test('refuses a Q that is no power of two', () => {
+test('a Q that is not a power of two, or a partition beyond Q, is rejected', () => {
   expect(() => Ring.ofInitialLayout(['a'], 1000)).toThrow('power of two')
   expect(() => ring.primaries(partitionId(1024, 3))).toThrow('partition 1024')
 })
