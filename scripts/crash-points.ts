@@ -27,7 +27,7 @@ export interface CrashPointsOptions {
 }
 
 /** The number of points that a worker checks before it reports. */
-const AT_ONCE = 20
+const BATCH_POINTS = 20
 
 interface Judged {
   readonly count: number
@@ -98,7 +98,7 @@ async function judged(
   const { isTTY } = process.stderr
   let next = 0
   let done = 0
-  let reported = 0
+  let reportedAt = 0
   const take = (part: Judged): void => {
     done += part.count
     failures.push(...part.failures)
@@ -106,9 +106,10 @@ async function judged(
     // Details follow at the end. Print the replay command now, in case the run is interrupted.
     for (const { point } of part.failures) process.stdout.write(`FAILED ${replayOf(point, SIMULATE_THESE)}\n`)
     if (isTTY) process.stderr.write(`\r${workload} ${done}/${names.length} crashes `)
-    else if (done - reported >= 1000) process.stderr.write(`${workload} ${(reported = done)}/${names.length} crashes\n`)
+    else if (done - reportedAt >= 1000)
+      process.stderr.write(`${workload} ${(reportedAt = done)}/${names.length} crashes\n`)
   }
-  const more = (): readonly string[] => names.slice(next, (next += AT_ONCE))
+  const more = (): readonly string[] => names.slice(next, (next += BATCH_POINTS))
   await Promise.all(Array.from({ length: options.jobs }, () => worker(more, take)))
   if (isTTY && !options.json) process.stderr.write('\n')
   return failures

@@ -30,7 +30,7 @@ interface Task {
   readonly isUnwatched: boolean
 }
 
-interface Reported {
+interface SeedReport {
   readonly task: Task
   readonly result: SeedResult
   /** User and system CPU time across all threads of the worker. */
@@ -45,7 +45,7 @@ export function work(): void {
     const before = process.cpuUsage()
     void runSeed(task.seed, task).then((result) => {
       const { user, system } = process.cpuUsage(before)
-      const reported: Reported = { task, result, cpuMs: (user + system) / 1000 }
+      const reported: SeedReport = { task, result, cpuMs: (user + system) / 1000 }
       process.send?.(reported)
     })
   })
@@ -92,7 +92,7 @@ class SeedRuns {
     return { seed: this.#next++, isUnwatched: false }
   }
 
-  take({ task, result, cpuMs }: Reported): void {
+  take({ task, result, cpuMs }: SeedReport): void {
     this.#cpuMs += cpuMs
     this.#events += result.events
     if (this.#options.verify) this.#compare(result)
@@ -176,7 +176,7 @@ function worker(runs: SeedRuns): Promise<void> {
       if (task === undefined) child.disconnect()
       else child.send(task)
     }
-    child.on('message', (reported: Reported) => {
+    child.on('message', (reported: SeedReport) => {
       runs.take(reported)
       more()
     })

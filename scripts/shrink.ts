@@ -85,7 +85,7 @@ export async function drawSeed(seed: number, html: string): Promise<number> {
   return found.length > 0 ? 1 : 0
 }
 
-export interface Reported {
+export interface SeedReport {
   readonly result: SeedResult
   readonly done: Actions
   /** Nodes in the order of their first start, including joining nodes and clones. */
@@ -94,7 +94,7 @@ export interface Reported {
   readonly messages: readonly Message[]
 }
 
-export async function report(seed: number, options: RunOptions): Promise<Reported> {
+export async function report(seed: number, options: RunOptions): Promise<SeedReport> {
   const nodes: string[] = []
   const events: HistoryEvent[] = []
   const messages: Message[] = []
@@ -144,7 +144,7 @@ function lineOf({ at, text }: HistoryEvent): string {
   return line.length > WIDTH ? `${line.slice(0, WIDTH - 1)}…` : line
 }
 
-function draw(file: string, title: string, summary: readonly string[], { nodes, events, messages }: Reported): void {
+function draw(file: string, title: string, summary: readonly string[], { nodes, events, messages }: SeedReport): void {
   writeFileSync(file, drawPicture({ title, summary, nodes, events, messages }))
   process.stdout.write(`drawn: ${file}\n`)
 }

@@ -211,13 +211,13 @@ async function one(seed: number, trace: boolean, all: boolean): Promise<number> 
   const wiretap = new Wiretap(({ from, to, sentAt, cameAt, kind, text }) => {
     if (kind !== 'other') report(cameAt, `${from} → ${to} ${text} (sent ${(cameAt - sentAt).toFixed(1)} ms ago)`)
   })
-  const reported: RunOptions = {
+  const runOptions: RunOptions = {
     onEvent: (at, event) => {
       if (all || !isDetail(event)) report(at, event)
     },
     onWorld: ({ cluster }) => (cluster.network.onDelivered = (delivery) => wiretap.capture(delivery)),
   }
-  const result = await runSeed(seed, trace || all ? reported : {})
+  const result = await runSeed(seed, trace || all ? runOptions : {})
   process.stdout.write(new Report([result], SIMULATE_THESE).text)
   process.stdout.write(`seed ${seed}: ${result.hash}\n`)
   return result.violations.length > 0 ? 1 : 0

@@ -18,9 +18,9 @@ if (major < MAJOR_MIN) {
   const args = process.argv.slice(2)
   const { commandOf } = await import('./cli/catalogue.ts')
   if (commandOf(args) === 'start') {
-    const { becomeServer, keepCompiled } = await import('./cli/runtime.ts')
-    becomeServer(process.argv[1] ?? '', args)
-    keepCompiled()
+    const { reexecAsServer, useCompileCache } = await import('./cli/runtime.ts')
+    reexecAsServer(process.argv[1] ?? '', args)
+    useCompileCache()
   }
   const { run } = await import('./cli/program.ts')
   process.exitCode = await run(args)

@@ -134,9 +134,9 @@ async function memoryOf(node: QuorateServer): Promise<Memory> {
   let heapUsed = Number.POSITIVE_INFINITY
   let offHeap = Number.NaN
   const rest = await atRest(node.pid, REST_SECONDS_MAX, async () => {
-    const metric = await node.stats()
-    heapUsed = Math.min(heapUsed, metric('process.heapUsedBytes'))
-    offHeap = metric('process.externalBytes')
+    const stats = await node.stats()
+    heapUsed = Math.min(heapUsed, stats('process.heapUsedBytes'))
+    offHeap = stats('process.externalBytes')
   })
   return { rss: rest.rss, heapUsed, offHeap, isQuiet: rest.isQuiet }
 }

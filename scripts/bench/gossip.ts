@@ -60,13 +60,13 @@ async function measure(nodes: number): Promise<Metrics> {
   const others = hosts.filter((host) => host !== killed)
   for (let i = 0; i < changes; i++) spreadings.push(await spread(cluster, others[i % others.length] as Host, killed, i))
   printStatus(`${changes} changes have reached all nodes`)
-  const reported = spreadings.reduce((sum, { bytes }) => sum + bytes, 0) / nodes / changes
+  const bytesPerChange = spreadings.reduce((sum, { bytes }) => sum + bytes, 0) / nodes / changes
   cluster.crash(silent, 'silent', false)
   const silenceMissedMs = await detected(cluster, silent, ['unreachable'])
   return {
     nodes,
     bytesPerNodeAndSecond,
-    bytesPerNodeAndChange: reported - 5 * bytesPerNodeAndSecond,
+    bytesPerNodeAndChange: bytesPerChange - 5 * bytesPerNodeAndSecond,
     rounds: spreadings.map(({ rounds }) => rounds),
     knownMs: spreadings.map(({ ms }) => ms),
     killMissedMs,

@@ -6,7 +6,7 @@ import { writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { readArguments, refuse, wholeNumber } from '../command-line.ts'
-import type { Reported } from './overwrite/bare-sync.ts'
+import type { SyncReport } from './overwrite/bare-sync.ts'
 import { atEvenSpeed, type Second, spanOf, unevenness, WINDOW_SECONDS, windowsOf } from './overwrite/seconds.ts'
 import { KeptContexts } from './parts/contexts.ts'
 import { diskUsage } from './parts/disk.ts'
@@ -84,7 +84,7 @@ await inSession(async (session) => {
 /**
  * Starts the control loop. The returned function gives the slowest append since its last call, and the latest medians.
  */
-function bareSync(session: Session, folder: string): () => Reported {
+function bareSync(session: Session, folder: string): () => SyncReport {
   const child = fork(join(import.meta.dirname, 'overwrite', 'bare-sync.ts'), [join(folder, 'bare')])
   const ended = new Promise<void>((resolve) => child.once('exit', () => resolve()))
   session.onEnd(async () => {
@@ -94,7 +94,7 @@ function bareSync(session: Session, folder: string): () => Reported {
   let slowestMs = 0
   let last = { appendMs: Number.NaN, workMs: Number.NaN }
   // The message comes from this benchmark's own child process, so it needs no validation.
-  child.on('message', (reported: Reported) => {
+  child.on('message', (reported: SyncReport) => {
     slowestMs = Math.max(slowestMs, reported.slowestMs)
     last = reported
   })
@@ -106,7 +106,7 @@ function bareSync(session: Session, folder: string): () => Reported {
   }
 }
 
-function sampleEachSecond(driver: Driver, dataDir: string, bare: () => Reported, into: Second[]): NodeJS.Timeout {
+function sampleEachSecond(driver: Driver, dataDir: string, bare: () => SyncReport, into: Second[]): NodeJS.Timeout {
   let [before, at] = [driver.judged, performance.now()]
   driver.takeSlowestMs()
   bare()

@@ -56,9 +56,9 @@ await inSession(async (session) => {
       await (ending === 'killed' ? node.kill() : node.stop())
       const diskBytes = diskUsage(node.dataDir)
       const readySeconds = (await node.start()) / 1000
-      const metric = await node.stats()
-      const [found, reportedSeconds] = [metric('recovery.keys'), metric('recovery.elapsedMs') / 1000]
-      if (found !== keys || metric('storage.keys') !== keys)
+      const stats = await node.stats()
+      const [found, reportedSeconds] = [stats('recovery.keys'), stats('recovery.elapsedMs') / 1000]
+      if (found !== keys || stats('storage.keys') !== keys)
         throw new Error(`${ending}: the node found ${found} keys, not ${keys}`)
       checked(`reads after it was ${ending}`, await driver.run(spotChecks(SPOT_CHECKS, keys, () => 1)))
       printStatus(

@@ -13,8 +13,8 @@ import { Load } from './quorum/processes.ts'
 import { costOf, requestCostOf, type Total } from './sizing/costs.ts'
 import { headBytes } from './sizing/heads.ts'
 import { keptOf, memoryOf } from './sizing/holding.ts'
-import { reckonedFor, type Rebuild, rebuildOf } from './sizing/rebuild.ts'
-import { PATIENT, processBytesOf, requestsOf } from './sizing/requests.ts'
+import { estimatedRebuild, type Rebuild, rebuildOf } from './sizing/rebuild.ts'
+import { LONG_TIMEOUT_ARGS, processBytesOf, requestsOf } from './sizing/requests.ts'
 
 const PARTS = 'holding,requests,refill'
 const USAGE = `npm run bench -- sizing [--scale 1] [--rounds 3] [--only ${PARTS}] [--dir DIRECTORY] [--json]`
@@ -76,7 +76,7 @@ async function holding(
 type RequestMetrics = 'writeCpu' | 'readCpu' | 'frameBytes' | 'clientBytes' | 'processBytes'
 
 async function requests(session: Session, load: Load): Promise<Pick<CostModel, RequestMetrics>> {
-  const cluster = await Cluster.start({ nodes: NODES, args: PATIENT })
+  const cluster = await Cluster.start({ nodes: NODES, args: LONG_TIMEOUT_ARGS })
   session.onEnd(() => cluster.stop())
   const sizes = SIZES.map(({ valueBytes }) => valueBytes)
   const runs = await requestsOf(cluster, load, sizes, { ...REQUESTS, operations: REQUESTS.operations * scale, rounds })
@@ -101,8 +101,8 @@ function report(now: Partial<CostModel>, rebuild: Rebuild | null): void {
   }
   const before = flat(MEASURED)
   const rows = [...flat(now)].map(([name, value]) => {
-    const reported = before.get(name) ?? Number.NaN
-    return [name, reported.toPrecision(3), value.toPrecision(3), (value / reported).toFixed(2)]
+    const previous = before.get(name) ?? Number.NaN
+    return [name, previous.toPrecision(3), value.toPrecision(3), (value / previous).toFixed(2)]
   })
   const lines = [
     machineLine(),
@@ -115,7 +115,7 @@ function report(now: Partial<CostModel>, rebuild: Rebuild | null): void {
 
 function rebuildLines(rebuild: Rebuild): readonly string[] {
   const { bytes, seconds, writesPerSecond } = rebuild
-  const { calm, busy } = reckonedFor(rebuild, MEASURED)
+  const { calm, busy } = estimatedRebuild(rebuild, MEASURED)
   return [
     `A wiped node rebuilt ${megabytes(bytes)} MB in ${seconds.toFixed(0)} s, under ${writesPerSecond} writes per second.`,
     `The planner estimates ${calm.toFixed(0)} s, and up to ${busy.toFixed(0)} s on busy machines.`,

@@ -37,7 +37,7 @@ export async function fuzzInThreads(options: PoolOptions): Promise<WorkDone> {
         seed: seed + job,
         executions: Math.ceil(executions / FIRST_SHARE / jobs),
       }
-      return throughStalls(work, (count) => progress(job, count))
+      return runConfirmingHangs(work, (count) => progress(job, count))
     }),
   )
   return { tally: together(done.map(({ tally }) => tally)), coverage: done.flatMap((one) => one.coverage) }
@@ -51,7 +51,7 @@ const TRIES_MAX = 3
  * Runs the work in a thread and confirms an apparent hang by running that input alone, because a busy machine can
  * starve a thread. If the hang does not repeat, the work starts over, since the first thread's results are lost.
  */
-async function throughStalls(work: Task, progress: (executions: number) => void): Promise<WorkDone> {
+async function runConfirmingHangs(work: Task, progress: (executions: number) => void): Promise<WorkDone> {
   for (let tries = 1; ; tries++) {
     const done = await inThread(work, progress)
     const [failure] = done.tally.failures

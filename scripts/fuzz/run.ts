@@ -88,10 +88,10 @@ function printStatus(line: string): void {
 }
 
 function progressOf(name: string): (done: number) => void {
-  let reported = performance.now()
+  let reportedAt = performance.now()
   return (done) => {
-    if (performance.now() - reported < 30_000) return
-    reported = performance.now()
+    if (performance.now() - reportedAt < 30_000) return
+    reportedAt = performance.now()
     printStatus(`${name}: ${done} so far`)
   }
 }

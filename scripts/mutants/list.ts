@@ -147,8 +147,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'repair/hint-delivery.ts',
-        '    if (!(await send(hint, budgetMs))) return this.#passOver(hint)\n',
-        '    this.#deps.storage.hints.remove(hint)\n    if (!(await send(hint, budgetMs))) return this.#passOver(hint)\n',
+        '    if (!(await send(hint, budgetMs))) return this.#skip(hint)\n',
+        '    this.#deps.storage.hints.remove(hint)\n    if (!(await send(hint, budgetMs))) return this.#skip(hint)\n',
       ),
     ],
   },

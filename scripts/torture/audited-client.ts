@@ -31,7 +31,7 @@ export interface WriteOptions {
 }
 
 /** The fraction of sloppy puts that must be acknowledged while their coordinator can reach W nodes. */
-export const SLOPPY_LEAST = 0.999
+export const SLOPPY_SUCCESS_MIN = 0.999
 const TIMEOUT_MS = 20_000
 const FILLER = 'abcdefghijklmnopqrstuvwxyz012345'
 
@@ -46,7 +46,7 @@ export class AuditedClient {
    * Identifies the current period during which the node has been able to reach W nodes, or returns null while it
    * cannot. A sloppy put that starts and ends within one period is expected to succeed.
    */
-  reachOf: (node: NodeProcess) => string | null = (node) => (node.isWell ? node.incarnation : null)
+  reachOf: (node: NodeProcess) => string | null = (node) => (node.isHealthy ? node.incarnation : null)
   /** Returns the client-side timeout for the next request. */
   timeoutMs: () => number = () => TIMEOUT_MS
   /** Whether `anyNode` should skip this node. */
@@ -115,10 +115,10 @@ export class AuditedClient {
     else {
       this.verdict.count(`  sloppy puts while ${node.name} could reach W nodes: ${done.outcome}, ${done.why}`)
       const since = `${node.name} was started or signaled ${Math.round(node.incarnationMs)} ms ago`
-      const others = this.cluster.nodes.filter(({ isWell }) => !isWell).map(({ name }) => name)
-      const reported = `${done.outcome}, ${done.detail}; after ${Math.round(tookMs)} ms; ${since}; not serving: ${others.join()}`
+      const others = this.cluster.nodes.filter(({ isHealthy }) => !isHealthy).map(({ name }) => name)
+      const description = `${done.outcome}, ${done.detail}; after ${Math.round(tookMs)} ms; ${since}; not serving: ${others.join()}`
       if (sloppy.sent - sloppy.acknowledged <= 5)
-        this.verdict.metrics[`sloppy put that failed (${sloppy.sent - sloppy.acknowledged})`] = reported
+        this.verdict.metrics[`sloppy put that failed (${sloppy.sent - sloppy.acknowledged})`] = description
     }
   }
 
@@ -131,7 +131,7 @@ export class AuditedClient {
     verdict.writes.unknown += unknown
     const { sent, acknowledged } = verdict.sloppy
     verdict.hold(
-      acknowledged >= SLOPPY_LEAST * sent,
+      acknowledged >= SLOPPY_SUCCESS_MIN * sent,
       `${sent - acknowledged} of ${sent} sloppy puts failed on coordinators that could reach W nodes`,
     )
   }
@@ -142,8 +142,8 @@ export class AuditedClient {
    */
   #booked(write: Write, done: Done, strict: boolean, options: WriteOptions): Done {
     const before = write.outcome
-    const stable = before === 'acknowledged' || (before === 'unknown' && done.outcome === 'not-applied')
-    const outcome = options.idempotencyKey !== undefined && stable ? before : done.outcome
+    const keepsOutcome = before === 'acknowledged' || (before === 'unknown' && done.outcome === 'not-applied')
+    const outcome = options.idempotencyKey !== undefined && keepsOutcome ? before : done.outcome
     this.audit.end(write, outcome, strict)
     this.verdict.count(`${write.kind}s ${done.outcome}`)
     if (done.outcome !== 'acknowledged')

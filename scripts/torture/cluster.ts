@@ -19,8 +19,8 @@ export interface ClusterOptions {
   readonly network?: Network
   /** Returns extra Node.js flags for a node. `folder` is the cluster's folder, which exists until the cluster stops. */
   readonly runtimeFlags?: (name: string, folder: string) => readonly string[]
-  /** Whether nodes start at low CPU priority. See `NodePlan.startsAside`. */
-  readonly startsAside?: boolean
+  /** Whether nodes start at low CPU priority. See `NodePlan.startsAtLowPriority`. */
+  readonly startsAtLowPriority?: boolean
   /** The entry point that the nodes run; by default that of this working tree. */
   readonly main?: string
   /** A fixed address for each node, instead of free ports on 127.0.0.1. */
@@ -62,7 +62,7 @@ export class Cluster {
   readonly http: HttpClient = new HttpClient()
   readonly folder: string
   readonly #runtimeFlags: (name: string, folder: string) => readonly string[]
-  readonly #startsAside: boolean
+  readonly #startsAtLowPriority: boolean
   readonly #main: string
   #guests = 0
 
@@ -70,7 +70,7 @@ export class Cluster {
     this.folder = folder
     this.nodes = nodes
     this.#runtimeFlags = options.runtimeFlags ?? ((): readonly string[] => [])
-    this.#startsAside = options.startsAside === true
+    this.#startsAtLowPriority = options.startsAtLowPriority === true
     this.#main = options.main ?? MAIN
   }
 
@@ -111,7 +111,7 @@ export class Cluster {
         main,
         ...(network && { startedBy: network.startedBy(index) }),
         ...(options.runtimeFlags && { runtimeFlags: options.runtimeFlags(name, folder) }),
-        startsAside: options.startsAside === true,
+        startsAtLowPriority: options.startsAtLowPriority === true,
       })
     })
     return new Cluster(folder, nodes, options)
@@ -140,7 +140,7 @@ export class Cluster {
       args,
       logFile,
       runtimeFlags,
-      startsAside: this.#startsAside,
+      startsAtLowPriority: this.#startsAtLowPriority,
       main: this.#main,
     })
   }

@@ -31,7 +31,7 @@ interface Sample {
   /** The number of keys that anti-entropy and read repair have repaired so far. */
   readonly repaired: number
   /** The time (`performance.now()`) since which every node has synced with every other and found no difference. */
-  readonly alikeSince: number
+  readonly inSyncSince: number
 }
 
 /** Waits for convergence and records the time taken. Call it when the faults have ended and all nodes are running. */
@@ -74,7 +74,7 @@ async function repairsByItself(cluster: Cluster, withinMs: number): Promise<{ re
       last = await sampleCluster(cluster)
       const isRepairing = [before, last].some(({ hints, bootstrapping }) => hints + bootstrapping > 0)
       if (isRepairing || last.repaired !== before.repaired) repairedAt = performance.now()
-      return last.alikeSince > repairedAt
+      return last.inSyncSince > repairedAt
     },
     withinMs,
     POLL_MS,
@@ -93,6 +93,6 @@ async function sampleCluster(cluster: Cluster): Promise<Sample> {
     hints: hints.reduce((sum, each) => sum + each.hints, 0),
     bootstrapping: repairs.reduce((sum, each) => sum + each.filling, 0),
     repaired: repairs.reduce((sum, each) => sum + each.keysRepaired + each.readRepairs, 0),
-    alikeSince: rounds.length < nodes.length * (nodes.length - 1) ? -Infinity : askedAt - Math.max(...ages),
+    inSyncSince: rounds.length < nodes.length * (nodes.length - 1) ? -Infinity : askedAt - Math.max(...ages),
   }
 }

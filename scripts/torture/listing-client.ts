@@ -71,10 +71,10 @@ export async function importFile(cluster: Cluster, file: string, bucket: string,
   const child = spawn(process.execPath, ['--disable-warning=ExperimentalWarning', main, ...args], {
     stdio: ['ignore', 'pipe', 'pipe'],
   })
-  let reported = ''
-  child.stdout.on('data', (chunk: Buffer) => (reported += chunk.toString()))
-  child.stderr.on('data', (chunk: Buffer) => (reported += chunk.toString()))
+  let output = ''
+  child.stdout.on('data', (chunk: Buffer) => (output += chunk.toString()))
+  child.stderr.on('data', (chunk: Buffer) => (output += chunk.toString()))
   await once(child, 'close')
-  if (child.exitCode !== 0) throw new Error(`import exited with ${child.exitCode}: ${reported}`)
-  return reported.trim()
+  if (child.exitCode !== 0) throw new Error(`import exited with ${child.exitCode}: ${output}`)
+  return output.trim()
 }

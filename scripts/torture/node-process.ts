@@ -41,7 +41,7 @@ export interface NodePlan {
    * Runs the node at the lowest CPU priority until its client port opens. Its startup then takes no CPU time from the
    * running nodes, as if it had its own machine.
    */
-  readonly startsAside?: boolean
+  readonly startsAtLowPriority?: boolean
 }
 
 export interface Exit {
@@ -88,7 +88,7 @@ export class NodeProcess {
   }
 
   /** Whether the node should be serving: it is ready, and has not been paused, signaled or asked to leave. */
-  get isWell(): boolean {
+  get isHealthy(): boolean {
     return this.running && this.reportedReady && !this.#isPaused && !this.#isEnding
   }
 
@@ -155,11 +155,12 @@ export class NodeProcess {
       })
     })
     const run: Run = { child, exited, stdout: '', exit: null }
-    const isAside = this.plan.startsAside === true && setPriorityOf(child.pid, constants.priority.PRIORITY_LOW)
+    const isLowPriority =
+      this.plan.startsAtLowPriority === true && setPriorityOf(child.pid, constants.priority.PRIORITY_LOW)
     child.stdout?.on('data', (chunk: Buffer) => {
       run.stdout += chunk.toString()
     })
-    if (isAside) void this.#restorePriority(run)
+    if (isLowPriority) void this.#restorePriority(run)
     this.#run = run
     this.#newIncarnation()
     this.#isPaused = false

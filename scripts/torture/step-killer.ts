@@ -55,9 +55,9 @@ Storage.prototype.forgetClock = function (this: Storage, partition) {
 let opened: Storage | null = null
 const { open } = Storage
 Storage.open = async (options): Promise<Storage> => (opened = await open.call(Storage, options))
-const { handOn } = HintStore.prototype
-HintStore.prototype.handOn = function (this: HintStore, hint, targets) {
-  const change = (): boolean => handOn.call(this, hint, targets)
+const { readdress } = HintStore.prototype
+HintStore.prototype.readdress = function (this: HintStore, hint, targets) {
+  const change = (): boolean => readdress.call(this, hint, targets)
   return opened === null || targets.length === 0 ? change() : take('a hint is reassigned', change, opened)
 }
 

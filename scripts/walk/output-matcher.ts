@@ -87,8 +87,8 @@ export class OutputMatcher {
 
   #compareLine(wanted: string, actual: string, learned: [string, string, Kind][]): string | null {
     const [theirs, ours] = [inOrder(wanted), inOrder(actual)]
-    const reported = `the transcript has\n  ${wanted}\nand this run printed\n  ${actual}`
-    if (theirs.replaceAll(TOKEN, kindMark) !== ours.replaceAll(TOKEN, kindMark)) return reported
+    const mismatch = `the transcript has\n  ${wanted}\nand this run printed\n  ${actual}`
+    if (theirs.replaceAll(TOKEN, kindMark) !== ours.replaceAll(TOKEN, kindMark)) return mismatch
     const words = [...ours.matchAll(TOKEN)]
     for (const [index, match] of [...theirs.matchAll(TOKEN)].entries()) {
       const [word, other] = [match[0], words[index]?.[0] ?? '']
@@ -98,7 +98,7 @@ export class OutputMatcher {
         const known = this.#meaning.get(word) ?? learned.find(([theirWord]) => theirWord === word)?.[1]
         const knownBy = this.#namedBy.get(other) ?? learned.find(([, ourWord]) => ourWord === other)?.[0]
         if ((known ?? other) !== other || (knownBy ?? word) !== word)
-          return `${reported}\nbut ${word} was ${known ?? 'a different value'}`
+          return `${mismatch}\nbut ${word} was ${known ?? 'a different value'}`
       }
       learned.push([word, other, kind])
     }

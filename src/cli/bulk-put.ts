@@ -8,7 +8,7 @@ import type { ImportRecord } from './import-record.ts'
 import { textAt, jsonObject } from './json-object.ts'
 import { originOf } from './node-address.ts'
 import { headerMap, kvPath } from './node-client.ts'
-import { foreignAnswer, isFromNode, isLasting, noAnswer } from './wrong-endpoint.ts'
+import { foreignAnswer, isFromNode, isEndpointFailure, noAnswer } from './wrong-endpoint.ts'
 
 export interface BulkOptions {
   readonly urls: readonly string[]
@@ -124,7 +124,7 @@ export class BulkPut {
       return { type: 'transient', reason, afterMs: Number.isFinite(afterMs) ? afterMs : 0 }
     } catch (error) {
       const reason = noAnswer(origin, error)
-      return isLasting(error) ? this.#markUnusable(origin, reason) : { type: 'transient', reason, afterMs: 0 }
+      return isEndpointFailure(error) ? this.#markUnusable(origin, reason) : { type: 'transient', reason, afterMs: 0 }
     }
   }
 

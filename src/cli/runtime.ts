@@ -48,7 +48,7 @@ export function serverEnvironment(env: Environment): Record<string, string> {
  * cannot be re-executed: on Windows, on a Node without `process.execve`, or with an IPC channel, which would be lost
  * (the parent passes the flags then).
  */
-export function becomeServer(script: string, args: readonly string[]): void {
+export function reexecAsServer(script: string, args: readonly string[]): void {
   const { env, execPath, execArgv, platform } = process
   if (env[MARK] !== undefined || process.channel || platform === 'win32' || !process.execve) return
   try {
@@ -65,7 +65,7 @@ export function becomeServer(script: string, args: readonly string[]): void {
  * `node_modules`, because write access there already allows changing the code; Node's default, the temporary directory,
  * is less protected. `NODE_COMPILE_CACHE` takes precedence. Never throws.
  */
-export function keepCompiled(): void {
+export function useCompileCache(): void {
   if (import.meta.filename.endsWith('.ts'))
     enableCompileCache(join(import.meta.dirname, '../../node_modules/.cache/quorate'))
 }

@@ -20,12 +20,12 @@ export function noAnswer(origin: string, error: unknown): string {
   if (protocol === 'https:' && isNotTls(code))
     return `${origin} does not speak TLS; a node serves plain HTTP, so use ${origin.replace('https:', 'http:')}`
   const message = escapeText(error instanceof Error ? error.message : String(error))
-  const advice = isLasting(error) ? `; ${CHECK_URL}` : ''
+  const advice = isEndpointFailure(error) ? `; ${CHECK_URL}` : ''
   return `no answer from ${origin}: ${message}${code === '' ? '' : ` (${code})`}${advice}`
 }
 
 /** Whether the error says that the address is wrong or its node is down, as opposed to one request having failed. */
-export function isLasting(error: unknown): boolean {
+export function isEndpointFailure(error: unknown): boolean {
   const code = codeOf(error)
   const unreachable =
     /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|EADDRNOTAVAIL|UND_ERR_CONNECT_TIMEOUT)$|CERT/

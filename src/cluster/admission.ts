@@ -11,9 +11,9 @@ import { decodeTable, type Table } from './tables.ts'
 
 export interface PeerPresence {
   /** The storage identity at the other end of the member's link; null unless the link is up and responsive. */
-  readonly heard: (member: string) => string | null
+  readonly linkedStorageOf: (member: string) => string | null
   /** The storage identity that other members reach under this name although this node cannot; null if none is known. */
-  readonly heardElsewhere: (member: string) => string | null
+  readonly indirectStorageOf: (member: string) => string | null
 }
 
 export interface Known extends PeerPresence {
@@ -50,8 +50,8 @@ export function admission(hello: HelloFrame, known: Known): Admission {
  * stays.
  */
 function amongInitialMembers(hello: HelloFrame, theirs: Table, self: Identity): Admission {
-  const mustGo = theirs.type === 'formation' && hello.name === self.name && self.storage < hello.storage
-  return mustGo ? refused('name-taken', `another initial member is also named ${self.name}`) : ACCEPTED
+  const mustShutDown = theirs.type === 'formation' && hello.name === self.name && self.storage < hello.storage
+  return mustShutDown ? refused('name-taken', `another initial member is also named ${self.name}`) : ACCEPTED
 }
 
 /**
@@ -74,7 +74,7 @@ function ofNewStorage(
   theirs: Table,
   member: Identity,
   table: MemberTable,
-  { self, heard, heardElsewhere }: Known,
+  { self, linkedStorageOf, indirectStorageOf }: Known,
 ): Admission {
   const owner = table.ownerOf(hello.storage)
   if (owner !== undefined) return refused('name-taken', `storage ${hello.storage} belongs to ${owner}`)
@@ -87,8 +87,8 @@ function ofNewStorage(
       return refused('replaced', `${hello.name} has another storage now`)
   }
   // Refuse a replacement while the storage that it would replace is still reachable, or is this node itself.
-  const isHeard = heard(hello.name) === member.storage || heardElsewhere(hello.name) === member.storage
-  return hello.name === self.name || isHeard
+  const isReachable = linkedStorageOf(hello.name) === member.storage || indirectStorageOf(hello.name) === member.storage
+  return hello.name === self.name || isReachable
     ? refused('name-taken', `${hello.name} is alive with storage ${member.storage}`)
     : ACCEPTED
 }

@@ -18,7 +18,7 @@ export const HOLDS_KEYS = 3
  * Rejects a proposal because the bucket is already configured at the same or a later revision, or a decision because it
  * is stale.
  */
-export const OTHERWISE = 4
+export const CONFLICT = 4
 /** The proposal was abandoned, so the receiver may release its promise. */
 export const RELEASE = 5
 /** Another attempt to finalize the bucket is in progress; its outcome will be known soon. */
@@ -28,7 +28,7 @@ export const BEING_FINALIZED = 6
  * committed.
  */
 export const QUESTION = 7
-/** Every member has promised, so the receiver is to commit the proposal. The reply is the table or `OTHERWISE`. */
+/** Every member has promised, so the receiver is to commit the proposal. The reply is the table or `CONFLICT`. */
 export const DECISION = 8
 /**
  * Like `QUESTION`, but sent to the other members when the proposer is gone. The receiver rejects all later messages of
@@ -37,7 +37,7 @@ export const DECISION = 8
 export const STATUS_QUERY = 9
 
 /** A promise: the bucket is reserved for the member that is finalizing it. */
-export interface OpenFor extends Attempt {
+export interface Reservation extends Attempt {
   readonly by: string
   /** Set on the proposer's own promise once it may have sent the decision to another member. */
   isDecided: boolean
@@ -89,7 +89,7 @@ export function decodeProposal(bytes: Uint8Array): Proposal {
 export const NOTHING_PROPOSED: ConfiguredBucket = { settings: DEFAULT_BUCKET, revision: 0 }
 
 export interface Promises {
-  readonly open: Map<string, OpenFor>
+  readonly open: Map<string, Reservation>
   readonly givenUp: Map<string, number>
 }
 
@@ -112,7 +112,7 @@ export function encodePromises({ open, givenUp }: Promises): Buffer {
 /** Throws `MalformedBytes`. */
 export function decodePromises(bytes: Uint8Array): Promises {
   const reader = new ByteReader(bytes)
-  const open = new Map<string, OpenFor>()
+  const open = new Map<string, Reservation>()
   for (let left = reader.count(5); left > 0; left--) {
     const [bucket, by, storage] = [reader.text(), reader.text(), reader.text()]
     open.set(bucket, { by, storage, attempt: reader.varint(), isDecided: reader.u8() === 1 })

@@ -38,8 +38,8 @@ import {
   HOLDS_KEYS,
   STATUS_QUERY,
   NOTHING_PROPOSED,
-  type OpenFor,
-  OTHERWISE,
+  type Reservation,
+  CONFLICT,
   PROPOSAL,
   QUESTION,
   RELEASE,
@@ -90,7 +90,7 @@ export class BucketRegistry {
   #table: BucketTable
   #digest: string
   readonly #versions = new Map<string, { readonly settings: BucketSettings; readonly version: number }>()
-  readonly #promises: Map<string, OpenFor>
+  readonly #promises: Map<string, Reservation>
   /**
    * The last abandoned attempt of each proposer's storage. Messages of that attempt and of earlier ones are rejected.
    */
@@ -107,7 +107,7 @@ export class BucketRegistry {
     this.#digest = digestOf(this.#table)
     const promises = deps.storage.catalog(PROMISES)
     const kept = promises ? decodePromises(promises) : null
-    this.#promises = kept?.open ?? new Map<string, OpenFor>()
+    this.#promises = kept?.open ?? new Map<string, Reservation>()
     this.#givenUp = kept?.givenUp ?? new Map<string, number>()
     // This node's own proposals that were still undecided when it stopped cannot have been committed anywhere.
     for (const [bucket, { by, isDecided }] of this.#promises)
@@ -172,34 +172,34 @@ export class BucketRegistry {
   async answer(from: { readonly name: string } & Asker, bytes: Uint8Array): Promise<Buffer> {
     const { storage, self } = this.#deps
     // The peer acts on the reply, so the state behind it must be durable first.
-    const reported = async (answer: Buffer): Promise<Buffer> => {
+    const onceDurable = async (answer: Buffer): Promise<Buffer> => {
       await storage.synced(storage.lastLsn)
       return answer
     }
     const body = bytes.subarray(1)
     if (bytes[0] === TABLE) {
       this.#merge(decodeBucketTable(body))
-      return reported(this.encode())
+      return onceDurable(this.encode())
     }
     const { attempt, bucket, configured } = decodeProposal(body)
     const proposer = { storage: attempt.storage || from.storage, attempt: attempt.attempt }
     switch (bytes[0]) {
       case PROPOSAL:
-        return reported(Buffer.of(this.#consider({ by: from.name, ...proposer }, bucket, configured)))
+        return onceDurable(Buffer.of(this.#consider({ by: from.name, ...proposer }, bucket, configured)))
       case DECISION:
         if (this.#isGivenUp(proposer) || this.#promiseTo(from.name, bucket)?.attempt !== proposer.attempt)
-          return Buffer.of(OTHERWISE)
+          return Buffer.of(CONFLICT)
         this.#merge(new Map([[bucket, configured]]))
-        return reported(this.encode())
+        return onceDurable(this.encode())
       case STATUS_QUERY:
         if (this.#promiseTo(self, bucket)) return Buffer.of(BEING_FINALIZED)
         this.#giveUp(proposer)
-        return reported(this.encode())
+        return onceDurable(this.encode())
       case RELEASE:
         this.#release(bucket, this.#promiseTo(from.name, bucket))
         return Buffer.of(RELEASE)
       case QUESTION:
-        return this.#promiseTo(self, bucket) ? Buffer.of(BEING_FINALIZED) : reported(this.encode())
+        return this.#promiseTo(self, bucket) ? Buffer.of(BEING_FINALIZED) : onceDurable(this.encode())
       default:
         throw new MalformedBytes('unknown settings message')
     }
@@ -218,7 +218,7 @@ export class BucketRegistry {
    * Whether the outcome is known now. Asks the proposer; if that is gone or has a new storage, asks all other members,
    * because any one of them may have received the decision.
    */
-  async #isKnown(bucket: string, promise: OpenFor): Promise<boolean> {
+  async #isKnown(bucket: string, promise: Reservation): Promise<boolean> {
     const { members, peers, self } = this.#deps
     const { by, storage } = promise
     if (by !== self && members().includes(by) && peers.reachable(by)) {
@@ -365,7 +365,7 @@ export class BucketRegistry {
   #consider(proposer: Attempt & { readonly by: string }, bucket: string, proposed: ConfiguredBucket): number {
     const { storage } = this.#deps
     const configured = this.#table.get(bucket)
-    if (configured && configured.revision >= proposed.revision) return OTHERWISE
+    if (configured && configured.revision >= proposed.revision) return CONFLICT
     const promise = this.#promises.get(bucket)
     if ((promise && promise.by !== proposer.by) || this.#isGivenUp(proposer)) return BEING_FINALIZED
     if (storage.memtable.usageOf(bucket).keys > 0 || storage.hints.holdsBucket(bucket)) return HOLDS_KEYS
@@ -374,13 +374,13 @@ export class BucketRegistry {
     return GRANTED
   }
 
-  #promiseTo(member: string, bucket: string): OpenFor | undefined {
+  #promiseTo(member: string, bucket: string): Reservation | undefined {
     const promise = this.#promises.get(bucket)
     return promise?.by === member ? promise : undefined
   }
 
   /** Compares by identity, because the same member may have obtained a newer promise in the meantime. */
-  #release(bucket: string, promise: OpenFor | undefined): void {
+  #release(bucket: string, promise: Reservation | undefined): void {
     if (promise === undefined || this.#promises.get(bucket) !== promise) return
     this.#promises.delete(bucket)
     this.#keepPromises()

@@ -14,7 +14,7 @@ import type { PeerPresence } from './admission.ts'
 import { PersistentRefusal } from './persistent-refusal.ts'
 import type { Table } from './tables.ts'
 
-export interface ClusterEntryDeps extends Pick<PeerPresence, 'heard'> {
+export interface ClusterEntryDeps extends Pick<PeerPresence, 'linkedStorageOf'> {
   readonly storage: Storage
   readonly self: Identity
   readonly params: ClusterParams
@@ -33,7 +33,7 @@ export interface ClusterEntryDeps extends Pick<PeerPresence, 'heard'> {
    */
   readonly onNewStorage: () => Promise<void>
   /** Gives the storage a new identity, effective at the next start. Resolves once that is durable. */
-  readonly becomeAnother: () => Promise<void>
+  readonly resetIdentity: () => Promise<void>
 }
 
 /** The callbacks and state that `Membership` provides. */
@@ -60,7 +60,7 @@ export class ClusterEntry {
   /** Whether this node is asking the members to add it. */
   #isAsking = false
   #isOver = false
-  #isTakingPlace = false
+  #isReplacing = false
   /** Tracks refusals from peers that belong to another cluster. */
   readonly #foreignPeers: PersistentRefusal
   /** Tracks for how long this node's frozen view has been unable to form a cluster. */
@@ -170,9 +170,9 @@ export class ClusterEntry {
    * Unreachable members delay the request only briefly.
    */
   ask(): void {
-    const { monotonic, silenceMs, heard } = this.#deps
+    const { monotonic, silenceMs, linkedStorageOf } = this.#deps
     if (this.#isAsking || !this.#cluster) return
-    const areLinked = this.#cluster.names.every((name) => heard(name) !== null)
+    const areLinked = this.#cluster.names.every((name) => linkedStorageOf(name) !== null)
     if (!areLinked && monotonic() - this.#formedAt < silenceMs / 4) return
     this.#isAsking = true
     this.#hooks.onView()
@@ -186,24 +186,24 @@ export class ClusterEntry {
   async form(): Promise<void> {
     const formation = this.#formation
     if (!formation || this.#isOver) return
-    const { monotonic, debounceMs, silenceMs, heard, becomeAnother, onFatal } = this.#deps
+    const { monotonic, debounceMs, silenceMs, linkedStorageOf, resetIdentity, onFatal } = this.#deps
     const now = monotonic()
-    const { passedOverBy } = formation
-    const state = `${formation.candidates.length} ${passedOverBy}`
+    const { excludedByCount } = formation
+    const state = `${formation.candidates.length} ${excludedByCount}`
     if (state !== this.#lastProgress.state) this.#lastProgress = { state, at: now }
     // Nodes that froze a view without this node will soon either add it or start over, so wait longer.
-    const waitMs = passedOverBy > 0 ? silenceMs : debounceMs
+    const waitMs = excludedByCount > 0 ? silenceMs : debounceMs
     if (!formation.frozen && !this.#cluster && now - this.#lastProgress.at >= waitMs) {
-      formation.freeze((name) => heard(name) !== null)
+      formation.freeze((name) => linkedStorageOf(name) !== null)
       await this.#publish()
     }
     const { status } = formation
     if (status.state !== 'frozen') return
-    const isAtOdds = status.disagreeing.length + status.replaced.length > 0 || this.#cluster !== null
-    if (!isAtOdds) return this.#conflicts.accept()
+    const hasConflict = status.disagreeing.length + status.replaced.length > 0 || this.#cluster !== null
+    if (!hasConflict) return this.#conflicts.accept()
     if (!this.#conflicts.refuse(now)) return
     // A frozen view binds only this storage identity. No data is stored yet, so the identity can be discarded.
-    await becomeAnother()
+    await resetIdentity()
     onFatal(new QuorateError('cluster', 'the cluster was formed without this node; restart it and it will join'))
   }
 
@@ -211,18 +211,18 @@ export class ClusterEntry {
    * Replaces the old storage under this node's name, once every other member is linked or `isOverdue`. A member that
    * still reaches the old storage refuses the handshake, and the replacement waits for as long as that lasts.
    */
-  async takePlace(isOverdue: boolean): Promise<void> {
-    const { storage, self, heard, onNewStorage, monotonic } = this.#deps
+  async replaceOldStorage(isOverdue: boolean): Promise<void> {
+    const { storage, self, linkedStorageOf, onNewStorage, monotonic } = this.#deps
     const { nameTaken } = this.#hooks
     const cluster = this.#cluster
     const before = cluster?.member(self.name)
     // If the cluster does not know this name, the node joins through its announcement instead.
-    if (!cluster || !before || this.#isOver || this.#isTakingPlace) return
+    if (!cluster || !before || this.#isOver || this.#isReplacing) return
     const others = cluster.names.filter((name) => name !== self.name)
-    const linked = others.filter((name) => heard(name) !== null)
+    const linked = others.filter((name) => linkedStorageOf(name) !== null)
     const mayContinue = isOverdue && linked.length > 0 && !nameTaken.isRefused(monotonic())
     if (linked.length < others.length && !mayContinue) return
-    this.#isTakingPlace = true
+    this.#isReplacing = true
     nameTaken.accept()
     await onNewStorage()
     const announced = (this.#cluster ?? cluster).announce(self)

@@ -11,12 +11,12 @@ const INFORMED_MIN = 2
 
 export class Departure {
   readonly #self: string
-  readonly #heard: PeerPresence['heard']
-  readonly #knowing = new Set<string>()
+  readonly #linkedStorageOf: PeerPresence['linkedStorageOf']
+  readonly #informed = new Set<string>()
 
-  constructor(self: string, heard: PeerPresence['heard']) {
+  constructor(self: string, linkedStorageOf: PeerPresence['linkedStorageOf']) {
     this.#self = self
-    this.#heard = heard
+    this.#linkedStorageOf = linkedStorageOf
   }
 
   /** Once this is true, the others may commit the departure at any moment and then refuse this node's links. */
@@ -28,12 +28,12 @@ export class Departure {
   }
 
   /** Records that the member knows this node has left. Returns whether enough members know it. */
-  noteKnowing(member: string, table: MemberTable): boolean {
+  noteInformed(member: string, table: MemberTable): boolean {
     const isListed = table.member(this.#self) !== undefined
     const staying = table.names.filter((name) => !(isListed && table.transitions.isLeaving(name)))
-    this.#knowing.add(member)
-    const reported = staying.filter((name) => this.#knowing.has(name)).length
-    const isReportedOrAway = (name: string): boolean => this.#knowing.has(name) || this.#heard(name) === null
-    return reported >= Math.min(INFORMED_MIN, staying.length) && staying.every(isReportedOrAway)
+    this.#informed.add(member)
+    const informedCount = staying.filter((name) => this.#informed.has(name)).length
+    const isInformedOrDown = (name: string): boolean => this.#informed.has(name) || this.#linkedStorageOf(name) === null
+    return informedCount >= Math.min(INFORMED_MIN, staying.length) && staying.every(isInformedOrDown)
   }
 }

@@ -36,7 +36,7 @@ export interface GossipDeps {
 }
 
 /** Gossip should have reached every member after this many debounce intervals. */
-const SPREADS_IN = 10
+const SPREAD_INTERVALS = 10
 
 /**
  * The fan-out. With it, gossip alone reaches all n members nine times out of ten (ln n + c; Kermarrec, Massoulié and
@@ -85,8 +85,8 @@ export class Gossip {
     if (current === null) return null
     const suspicion = detector.suspicionOf(member)
     const rumors = [...(suspicion === null ? [] : [suspicion]), ...this.#rumorQueue.next(current.members.length)]
-    const isLacking = this.#revisions.get(member) !== current.revision
-    const news = isLacking && (isAnswer || this.#listeners.has(member)) ? this.#newsIn(current) : NOTHING
+    const isPeerOutdated = this.#revisions.get(member) !== current.revision
+    const news = isPeerOutdated && (isAnswer || this.#listeners.has(member)) ? this.#newsIn(current) : NOTHING
     return rumors.length + news.length === 0 ? null : encodeGossip(rumors, news)
   }
 
@@ -151,10 +151,10 @@ export class Gossip {
     this.#revisions.set(member, revision)
     const revisions = `${mine} ${revision}`
     const [known, now] = [this.#differing.get(member), clock.monotonic()]
-    const isLasting = known?.revisions === revisions && now - known.since > SPREADS_IN * debounceMs
-    if (revision === mine || isLasting) this.#differing.delete(member)
+    const isPersistent = known?.revisions === revisions && now - known.since > SPREAD_INTERVALS * debounceMs
+    if (revision === mine || isPersistent) this.#differing.delete(member)
     else if (known?.revisions !== revisions) this.#differing.set(member, { revisions, since: now })
-    if (isLasting) pushPull(member)
+    if (isPersistent) pushPull(member)
   }
 
   /**
@@ -186,8 +186,8 @@ export class Gossip {
     this.#timer ??= clock.after(debounceMs, () => {
       this.#timer = null
       const revision = table()?.revision
-      const isLacking = (member: string): boolean => this.#revisions.get(member) !== revision
-      const candidates = this.#hasRumors ? linked() : linked().filter(isLacking)
+      const isPeerOutdated = (member: string): boolean => this.#revisions.get(member) !== revision
+      const candidates = this.#hasRumors ? linked() : linked().filter(isPeerOutdated)
       this.#hasRumors = false
       this.#listeners = new Set(this.#probeOrder.next(new Set(candidates), fanOut(1 + linked().length)))
       for (const member of this.#listeners) beat(member)

@@ -66,7 +66,7 @@ export class Membership {
     this.#self = { ...deps.self, weight: Math.round(deps.self.weight * 100) / 100 }
     this.#deps = { ...deps, self: this.#self }
     this.#nameTaken = new PersistentRefusal(deps.silenceMs)
-    this.#departure = new Departure(this.#self.name, deps.heard)
+    this.#departure = new Departure(this.#self.name, deps.linkedStorageOf)
     this.#placements = new PlacementCache(deps.storage)
     this.#entry = new ClusterEntry(this.#deps, {
       nameTaken: this.#nameTaken,
@@ -128,11 +128,11 @@ export class Membership {
     const { name, storage: identity } = this.#self
     const bytes = storage.catalog(OWNER)
     const owner = bytes ? Buffer.from(bytes).toString() : table?.ownerOf(identity)
-    if (owner !== undefined && owner !== name) throw this.#notOurs(owner)
+    if (owner !== undefined && owner !== name) throw this.#foreignDataError(owner)
     if (!bytes) storage.setCatalog(OWNER, Buffer.from(name))
   }
 
-  #notOurs(owner: string): QuorateError {
+  #foreignDataError(owner: string): QuorateError {
     const { name } = this.#self
     const detail = `this storage belongs to ${owner}: start it under that name, or give ${name} a directory of its own`
     return new QuorateError('cluster', detail)
@@ -215,7 +215,7 @@ export class Membership {
     const { monotonic, onFatal } = this.#deps
     const table = this.#table
     if (reason === 'unknown-member' && peer !== null && table && this.#departure.hasSentFinalAck(table))
-      return this.#leaveKnownBy(peer, table)
+      return this.#noteDepartureKnown(peer, table)
     const refused = new QuorateError(
       'cluster',
       table && !this.belongs
@@ -227,7 +227,7 @@ export class Membership {
     if (reason === 'name-taken' && this.#nameTaken.refuse(monotonic(), peer)) onFatal(refused)
     if (
       reason === 'unknown-member' &&
-      (!table || this.belongs || peer === null || this.#departure.noteKnowing(peer, table))
+      (!table || this.belongs || peer === null || this.#departure.noteInformed(peer, table))
     )
       onFatal(refused)
     // If this node has found no other peer, `--join` may name the wrong cluster. Otherwise the refusing peer is the
@@ -246,7 +246,7 @@ export class Membership {
     if (!this.#table) return this.#entry?.find(theirs.table)
     // Ignore a removed member's table: it may hold agreements that the others have since moved past. The member learns
     // of its removal from them.
-    if (this.#table.transitions.isTakenOut(from)) return
+    if (this.#table.transitions.isBeingRemoved(from)) return
     const merged = this.#table.merge(theirs.table)
     if (merged === 'foreign-cluster') this.#deps.onForeignTable(from, theirs.table)
     else if (merged !== this.#table) this.#keep(merged)
@@ -254,9 +254,9 @@ export class Membership {
 
   #receiveView(author: Identity, view: FormationView): void {
     // A node with a frozen view may become a member of another cluster at any moment, so it must not be added.
-    const mayBeTakenIn = view.expect === 1 || view.candidates.length < view.expect
+    const mayBeAdded = view.expect === 1 || view.candidates.length < view.expect
     if (this.#entry) this.#entry.receiveView(author, view).catch((error: unknown) => this.#failedDisk(error))
-    else if (mayBeTakenIn) this.#takeIn(author)
+    else if (mayBeAdded) this.#proposeJoin(author)
   }
 
   /**
@@ -266,16 +266,16 @@ export class Membership {
   noteRevision(member: string, revision: string): void {
     const table = this.#table
     if (!table || this.belongs || revision !== table.revision) return
-    this.#leaveKnownBy(member, table)
+    this.#noteDepartureKnown(member, table)
   }
 
-  #leaveKnownBy(member: string, table: MemberTable): void {
-    if (this.#departure.noteKnowing(member, table))
+  #noteDepartureKnown(member: string, table: MemberTable): void {
+    if (this.#departure.noteInformed(member, table))
       this.#deps.onFatal(new QuorateError('left', `${this.#self.name} has left the cluster`))
   }
 
   /** Proposes to add a node that asks to join, or that tries to form a cluster although this one exists. */
-  #takeIn(joiningNode: Identity): void {
+  #proposeJoin(joiningNode: Identity): void {
     const { name, weight, zone } = joiningNode
     const change = { type: 'join', name, weight, zone } as const
     const me = this.#self.name
@@ -295,7 +295,7 @@ export class Membership {
     const me = this.#self.name
     const { participants, removed } = transitions
     const areInReach = participants.every(
-      (name) => name === me || name === change.name || removed.has(name) || this.#deps.heard(name) !== null,
+      (name) => name === me || name === change.name || removed.has(name) || this.#deps.linkedStorageOf(name) !== null,
     )
     return transitions.mayPropose(me) ? table.moved(transitions.propose(me, change, areInReach)) : table
   }
@@ -324,7 +324,7 @@ export class Membership {
    * time, each on the result of the previous one.
    */
   #publish(next: (table: MemberTable) => MemberTable): Promise<void> {
-    const reported = this.#publishing.then(async () => {
+    const published = this.#publishing.then(async () => {
       const { storage } = this.#deps
       const table = this.#table
       if (!table) return
@@ -336,8 +336,8 @@ export class Membership {
       const merged = (this.#table as MemberTable).merge(after)
       if (merged !== 'foreign-cluster' && merged !== this.#table) this.#keep(merged)
     })
-    this.#publishing = reported.catch((error: unknown) => this.#failedDisk(error))
-    return reported
+    this.#publishing = published.catch((error: unknown) => this.#failedDisk(error))
+    return published
   }
 
   /** Ignores the rejection, because `#publish` already reports a disk failure. */

@@ -49,8 +49,8 @@ export class PushPullSync {
     if (correction) this.#take(member, what, correction)
     if (what === 'settings' || correction === null) return this.#sync(member, what)
     const theirs = decodeTable(correction)
-    const missesNothing = theirs.type === 'formed' && theirs.table.revision === this.#deps.membership.revision
-    if (!missesNothing) this.#deps.background(this.#sync(member, what))
+    const isUpToDate = theirs.type === 'formed' && theirs.table.revision === this.#deps.membership.revision
+    if (!isUpToDate) this.#deps.background(this.#sync(member, what))
   }
 
   #sync(member: string, what: Kind): Promise<void> {

@@ -35,7 +35,7 @@ export interface ReachabilityDeps {
 /** How many members probe a target on this node's behalf (SWIM's k). */
 const WITNESSES = 3
 /** How many unreachable members are probed indirectly per heartbeat interval. */
-const SOUGHT_AT_ONCE = 3
+const INDIRECT_PROBES_PER_INTERVAL = 3
 /** The fraction of its time budget that a witness spends waiting for the target. */
 const BUDGET_PART = 0.5
 
@@ -43,9 +43,9 @@ export class Reachability {
   readonly #deps: ReachabilityDeps
   readonly #probeOrder: ProbeOrder
   readonly #witnesses: ProbeOrder
-  readonly #sought = new Set<string>()
+  readonly #probing = new Set<string>()
   /** The last successful indirect probe of each member: the storage that answered, and when. */
-  readonly #vouched = new Map<string, { readonly storage: string; readonly at: number }>()
+  readonly #indirectAcks = new Map<string, { readonly storage: string; readonly at: number }>()
   readonly #listeners: (() => void)[] = []
 
   constructor(deps: ReachabilityDeps) {
@@ -74,7 +74,7 @@ export class Reachability {
   /** The storage that an indirect probe recently reached under this name, or null. */
   storageElsewhere(member: string): string | null {
     const { clock, reportValidMs } = this.#deps
-    const ack = this.#vouched.get(member)
+    const ack = this.#indirectAcks.get(member)
     return ack !== undefined && clock.monotonic() - ack.at <= reportValidMs ? ack.storage : null
   }
 
@@ -89,7 +89,7 @@ export class Reachability {
 
   /** Probes the member indirectly, unless that is already in progress. */
   miss(member: string): void {
-    if (!this.#sought.has(member)) this.#deps.background(this.#seek(member))
+    if (!this.#probing.has(member)) this.#deps.background(this.#probeIndirectly(member))
   }
 
   /** Runs once per heartbeat interval: expires suspicions and repeats the indirect probes of members without a link. */
@@ -98,9 +98,9 @@ export class Reachability {
     const names = members()
     detector.expire(clock.monotonic())
     for (const listener of this.#listeners) listener()
-    for (const name of this.#vouched.keys()) if (!names.includes(name)) this.#vouched.delete(name)
+    for (const name of this.#indirectAcks.keys()) if (!names.includes(name)) this.#indirectAcks.delete(name)
     const away = names.filter((name) => this.from(name) !== 'here' && detector.livenessOf(name) !== 'unreachable')
-    for (const member of this.#probeOrder.next(new Set(away), SOUGHT_AT_ONCE)) this.miss(member)
+    for (const member of this.#probeOrder.next(new Set(away), INDIRECT_PROBES_PER_INTERVAL)) this.miss(member)
   }
 
   /** Answers a `probe` request: an indirect probe of another member, or a direct one of this node. */
@@ -109,28 +109,28 @@ export class Reachability {
     return member === self ? storage : ((await this.#ask(member, member, budgetMs * BUDGET_PART)) ?? null)
   }
 
-  async #seek(member: string): Promise<void> {
+  async #probeIndirectly(member: string): Promise<void> {
     const { self, peers, detector, clock, members, heartbeatMs } = this.#deps
     const since = clock.monotonic()
-    this.#sought.add(member)
+    this.#probing.add(member)
     const others = members().filter((name) => name !== self && name !== member)
     const within = new Set(others.filter((name) => peers.reachable(name)))
     let denials = 0
-    let isVouched = false
+    let hasIndirectAck = false
     const asked = this.#witnesses.next(within, WITNESSES).map(async (witness) => {
       const storage = await this.#ask(witness, member, 2 * heartbeatMs)
       if (storage === undefined) return
       if (storage === null) denials++
       else {
-        isVouched = true
-        this.#vouched.set(member, { storage, at: clock.monotonic() })
+        hasIndirectAck = true
+        this.#indirectAcks.set(member, { storage, at: clock.monotonic() })
       }
     })
     await Promise.all(asked)
-    this.#sought.delete(member)
-    const isHeard = isVouched || (peers.lastHeardAt(member) ?? -Infinity) > since
-    if (isHeard || (denials === 0 && others.length > 0) || !members().includes(member)) return
-    this.#vouched.delete(member)
+    this.#probing.delete(member)
+    const hasResponded = hasIndirectAck || (peers.lastHeardAt(member) ?? -Infinity) > since
+    if (hasResponded || (denials === 0 && others.length > 0) || !members().includes(member)) return
+    this.#indirectAcks.delete(member)
     detector.suspect(member, clock.monotonic())
     for (const listener of this.#listeners) listener()
   }

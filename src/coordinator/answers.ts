@@ -115,7 +115,7 @@ export function preconditionFails(
   return !precondition.etags.some((etag) => etag === shown || duplicates?.get(etag) === shown)
 }
 
-export function nothingDone(plan: Plan, required: number): { readonly receipt: Receipt } {
+export function emptyResult(plan: Plan, required: number): { readonly receipt: Receipt } {
   return { receipt: receiptOf(plan, required, { replied: 0, hinted: 0, durable: 0, guarantee: 'eventual' }) }
 }
 
@@ -138,9 +138,9 @@ export function writeReceipt(plan: Plan, { verdict, tally }: WriteRoundResult): 
     primariesHolding: counts.primaries,
     fallbackCount: counts.fallbackCount,
   }
-  const isStrictThere = isStrictAmong(plan.others, tally)
+  const isStrictInOtherLayout = isStrictAmong(plan.others, tally)
   const claimed = verdict.state === 'met' ? writeGuarantee(facts) : 'eventual'
-  const guarantee = claimed === 'strict' && !isStrictThere ? 'eventual' : claimed
+  const guarantee = claimed === 'strict' && !isStrictInOtherLayout ? 'eventual' : claimed
   // A strict receipt counts only primary replicas, even if a fallback also stored a hint.
   if (guarantee === 'strict')
     return receiptOf(plan, plan.w, {
@@ -167,22 +167,22 @@ function isStrictAmong(others: OtherPrimaries | null, { replicas }: WriteRoundRe
 }
 
 /** Whether the write failed only because primaries or fallbacks are full. The client sees both as `storage-full`. */
-function isForLackOfSpace({ replicas }: WriteRoundResult['tally'], reasons: readonly RefusalReason[]): boolean {
+function isOutOfSpaceFailure({ replicas }: WriteRoundResult['tally'], reasons: readonly RefusalReason[]): boolean {
   const isSpace = reasons.every((reason) => reason === 'storage-full' || reason === 'hints-full')
-  const isHeard = replicas.every(({ state }) => state !== 'failed' && state !== 'in-flight')
-  return isSpace && isHeard && reasons.includes('storage-full')
+  const allAnswered = replicas.every(({ state }) => state !== 'failed' && state !== 'in-flight')
+  return isSpace && allAnswered && reasons.includes('storage-full')
 }
 
-export function lost(plan: Plan, result: WriteRoundResult, reported: { readonly receipt: Receipt }): Failure {
+export function lost(plan: Plan, result: WriteRoundResult, diagnostics: { readonly receipt: Receipt }): Failure {
   const { verdict, tally, notAsked } = result
-  if (verdict.state === 'lost' && isForLackOfSpace(tally, verdict.reasons))
-    return { type: 'storage-full', outcome: verdict.outcome, ...reported }
+  if (verdict.state === 'lost' && isOutOfSpaceFailure(tally, verdict.reasons))
+    return { type: 'storage-full', outcome: verdict.outcome, ...diagnostics }
   if (verdict.state === 'lost' && verdict.outcome === 'not-applied') {
     switch (verdict.reason) {
       case 'too-many-siblings':
       case 'idempotency-mismatch':
       case 'clock-ahead':
-        return { type: verdict.reason, ...reported }
+        return { type: verdict.reason, ...diagnostics }
       default:
     }
   }
@@ -200,6 +200,6 @@ export function lost(plan: Plan, result: WriteRoundResult, reported: { readonly 
           : entry.state,
     })),
     outcome: verdict.state === 'lost' ? verdict.outcome : 'unknown',
-    ...reported,
+    ...diagnostics,
   }
 }

@@ -19,7 +19,7 @@ import {
   contextOf,
   fits,
   lost,
-  nothingDone,
+  emptyResult,
   preconditionFails,
   readReceipt,
   shown,
@@ -42,7 +42,7 @@ import type {
   PutOutcome,
   Receipt,
 } from './operations.ts'
-import { asBase, byPrimaries, type Plan, planFor } from './plan.ts'
+import { baseReadPlan, byPrimaries, type Plan, planFor } from './plan.ts'
 import { type Base, readBase } from './put-base.ts'
 import { QuorumReachability } from './quorum-reachability.ts'
 import { read, readUnderCurrentSettings } from './reading.ts'
@@ -104,11 +104,11 @@ export class KeyCoordinator {
         : idempotencyTokenOf(options.bucket, options.key, options.idempotencyKey, options.content)
     const base = this.#base(started, options.context, options.precondition, idempotencyToken)
     return base instanceof Promise
-      ? base.then((found) => this.#putOver(options, found, arrivedAt))
-      : this.#putOver(options, base, arrivedAt)
+      ? base.then((found) => this.#putWithBase(options, found, arrivedAt))
+      : this.#putWithBase(options, base, arrivedAt)
   }
 
-  async #putOver(options: PutOptions, base: Base | Failure, arrivedAt: HybridTime): Promise<PutOutcome> {
+  async #putWithBase(options: PutOptions, base: Base | Failure, arrivedAt: HybridTime): Promise<PutOutcome> {
     if ('type' in base) return base
     const { started, attempt, context, token } = base
     const { plan } = started
@@ -119,7 +119,7 @@ export class KeyCoordinator {
     const lifetimeMs = options.ttlMs === undefined ? this.#defaultLifetimeMs(plan) : options.ttlMs
     const draft = { content: options.content, context, token, arrivedAt, lifetimeMs, read: base.read }
     const written = await writeNewVersion(this.#deps, this.#reach, started, draft)
-    if (written === 'context-too-large') return { type: written, ...nothingDone(plan, plan.w) }
+    if (written === 'context-too-large') return { type: written, ...emptyResult(plan, plan.w) }
     return this.#stored(started, options, written)
   }
 
@@ -130,7 +130,7 @@ export class KeyCoordinator {
     const { explanation } = started
     const given =
       options.context === undefined || options.context === 'latest' || options.precondition ? null : options.context
-    const question = (plan: Plan): Plan => asBase(given ? plan : byPrimaries(plan), this.#deps.clock.monotonic())
+    const question = (plan: Plan): Plan => baseReadPlan(given ? plan : byPrimaries(plan), this.#deps.clock.monotonic())
     const { plan, found } = await readUnderCurrentSettings(
       this.#deps,
       this.#reach,
@@ -165,11 +165,11 @@ export class KeyCoordinator {
         const again: Attempt = { version: made, keyState: recorded.keyState, intent: 'repair' }
         const { result, judgedBy } = await write(this.#deps, this.#reach, { plan, explanation }, again)
         if (result.verdict.state === 'lost') {
-          const reported = {
+          const diagnostics = {
             receipt: writeReceipt(judgedBy, result),
             ...(explanation && { explain: explanation.entries }),
           }
-          return lost(judgedBy, { ...result, verdict: unknown(result.verdict) }, reported)
+          return lost(judgedBy, { ...result, verdict: unknown(result.verdict) }, diagnostics)
         }
       }
       const receipt = { ...readReceipt(plan, recorded), superseded: 0 }
@@ -183,7 +183,7 @@ export class KeyCoordinator {
     }
     const draft = { content: null, context, token: null, arrivedAt, lifetimeMs: null, read: found }
     const written = await writeNewVersion(this.#deps, this.#reach, { plan, explanation }, draft)
-    if (written === 'context-too-large') return { type: written, ...nothingDone(plan, plan.w) }
+    if (written === 'context-too-large') return { type: written, ...emptyResult(plan, plan.w) }
     const { result, judgedBy } = written
     const { version } = written.attempt
     const receipt = receiptOfVersion(written)
@@ -249,11 +249,11 @@ export class KeyCoordinator {
     const { attempt, context, result, judgedBy: plan, heldLive } = sent
     const { version } = attempt
     const receipt = receiptOfVersion(sent)
-    const reported = explanation ? { receipt, explain: explanation.entries } : { receipt }
+    const diagnostics = explanation ? { receipt, explain: explanation.entries } : { receipt }
     // If this is a retry, the first attempt is stored somewhere, so a failure must not be reported as "not applied".
     const isFirst = attempt.intent === 'client'
     if (result.verdict.state === 'lost')
-      return lost(plan, isFirst ? result : { ...result, verdict: unknown(result.verdict) }, reported)
+      return lost(plan, isFirst ? result : { ...result, verdict: unknown(result.verdict) }, diagnostics)
     const { written } = result
     const { clock, hybrid } = this.#deps
     // The version may not be visible: a retried write may have been superseded or have expired since its first attempt,
@@ -276,14 +276,14 @@ export class KeyCoordinator {
       etag: siblings === 1 ? entityTag([version]) : null,
       receipt,
     }
-    if (!options.returnRepresentation) return explanation ? { ...stored, ...reported } : stored
+    if (!options.returnRepresentation) return explanation ? { ...stored, ...diagnostics } : stored
     const now = await read(this.#deps, plan, DotSet.of(version.dot), explanation)
-    if (now.type !== 'read') return { ...stored, ...reported, representation: isShown ? [version] : [] }
+    if (now.type !== 'read') return { ...stored, ...diagnostics, representation: isShown ? [version] : [] }
     const versions = shown(now)
     const seen = contextOf(now.keyState, stored.context)
     return {
       ...stored,
-      ...reported,
+      ...diagnostics,
       context: seen,
       siblings: versions.length,
       etag: versions.length === 1 ? entityTag(versions) : null,

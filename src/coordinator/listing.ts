@@ -213,7 +213,7 @@ class Listing {
     while (replies.length < this.#required && askable.length > 0) {
       const batch = askable.splice(0, this.#required - replies.length)
       for (const reply of await Promise.all(batch.map((primary) => askPrimary(primary, ask, this.#deadlineAt)))) {
-        if (reply && !reply.bootstrapping && isOrderly(reply, after)) replies.push(reply)
+        if (reply && !reply.bootstrapping && isValidPage(reply, after)) replies.push(reply)
       }
     }
     if (replies.length < this.#required) return { type: 'lost', acknowledged: replies.length }
@@ -278,7 +278,7 @@ function comparePlaces(
 }
 
 /** Validates a replica's page: keys are in ascending order after `after`, and a truncated page has at least one key. */
-function isOrderly(reply: ListReply, after: { readonly hash: string; readonly key: string } | null): boolean {
+function isValidPage(reply: ListReply, after: { readonly hash: string; readonly key: string } | null): boolean {
   let previous = after
   for (const entry of reply.keys) {
     if (!hash64FromHex(entry.hash) || (previous && comparePlaces(previous, entry) >= 0)) return false

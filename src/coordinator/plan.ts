@@ -132,7 +132,7 @@ function otherPrimaries(primaries: readonly string[], { r, w }: KeyOptions, sett
  * The plan for the read before a write. Write-back gets half the time, so a stalled primary (a full disk, say) leaves
  * time to write.
  */
-export function asBase(plan: Plan, monotonicNow: number): Plan {
+export function baseReadPlan(plan: Plan, monotonicNow: number): Plan {
   return { ...plan, writeBackUntil: monotonicNow + Math.max(0, plan.deadlineAt - monotonicNow) / 2 }
 }
 

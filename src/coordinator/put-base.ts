@@ -14,7 +14,7 @@ import { contextOf, preconditionFails, readReceipt, shown } from './answers.ts'
 import type { ExpiryRecorder } from './expiry-recorder.ts'
 import type { Explanation } from './explanation.ts'
 import type { Failure, Precondition } from './operations.ts'
-import { asBase, byPrimaries, type Plan } from './plan.ts'
+import { baseReadPlan, byPrimaries, type Plan } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import { type ReadUnderSettings, readUnderCurrentSettings, type ReadingDeps, type ReadResult } from './reading.ts'
 import type { Attempt, Started } from './writing.ts'
@@ -30,7 +30,7 @@ export interface Base {
   readonly read: ReadResult | null
 }
 
-export interface AskedOf {
+export interface BaseRequest {
   readonly given: CausalContext | 'latest' | undefined
   readonly precondition: Precondition | undefined
   readonly idempotencyToken: IdempotencyToken | null
@@ -39,7 +39,7 @@ export interface AskedOf {
 export async function readBase(
   deps: ReadingDeps,
   { plan: first, explanation }: Started,
-  { given, precondition, idempotencyToken }: AskedOf,
+  { given, precondition, idempotencyToken }: BaseRequest,
   reach: QuorumReachability,
   expiries: Pick<ExpiryRecorder, 'record'>,
 ): Promise<Base | Failure> {
@@ -52,27 +52,27 @@ export async function readBase(
   // made.
   const isRetry = asked !== null && context.tokenTombstones.some((seen) => isRetryOf(asked, seen))
   const isNeeded = mustRead || isRetry
-  const question = (plan: Plan): Plan => asBase(mustRead ? byPrimaries(plan) : plan, deps.clock.monotonic())
+  const question = (plan: Plan): Plan => baseReadPlan(mustRead ? byPrimaries(plan) : plan, deps.clock.monotonic())
   const { plan, found } = isNeeded
     ? await readUnderCurrentSettings(deps, reach, first, question, mustInclude, explanation)
     : await readCurrent(deps, reach, first, mustInclude, explanation)
   const started = { plan, explanation }
   if (found.type !== 'read')
-    return isNeeded ? maybeApplied(found, asked) : baseOver(started, context, idempotencyToken, null)
+    return isNeeded ? maybeApplied(found, asked) : baseForNewAttempt(started, context, idempotencyToken, null)
   const { keyState } = found
-  const reported = (read: ReadResult): Pick<Failure, 'receipt' | 'explain'> => ({
+  const diagnostics = (read: ReadResult): Pick<Failure, 'receipt' | 'explain'> => ({
     receipt: readReceipt(plan, read),
     ...(explanation && { explain: explanation.entries }),
   })
   const made = asked && attemptOf(keyState, asked)
-  if (made === 'mismatch') return { type: 'idempotency-mismatch', ...reported(found) }
-  if (made) return baseBefore(started, keyState, made, context)
+  if (made === 'mismatch') return { type: 'idempotency-mismatch', ...diagnostics(found) }
+  if (made) return baseForRetry(started, keyState, made, context)
   const versions = shown(found)
   if (preconditionFails(precondition, versions, keyState.versions)) {
     const etag = versions.length ? entityTag(versions) : null
-    return { type: 'precondition-failed', etag, ...reported(await expiries.record(plan, found)) }
+    return { type: 'precondition-failed', etag, ...diagnostics(await expiries.record(plan, found)) }
   }
-  return baseOver(started, mustRead ? contextOf(keyState) : context, idempotencyToken, found)
+  return baseForNewAttempt(started, mustRead ? contextOf(keyState) : context, idempotencyToken, found)
 }
 
 /** An idempotent write may have an earlier attempt that the failed read could not find, so its outcome is `unknown`. */
@@ -93,29 +93,29 @@ export async function readCurrent(
 ): Promise<ReadUnderSettings & { readonly includesContext: boolean }> {
   // Wait for the links that the write needs anyway, but not for a read quorum.
   await reach.enoughToWrite(first)
-  const question = (plan: Plan): Plan => inHalfTheTime(plan, deps.clock.monotonic())
-  let reported = await readUnderCurrentSettings(deps, null, first, question, mustInclude, explanation)
-  if (reported.found.type === 'read') return { ...reported, includesContext: true }
-  if (reported.found.type === 'context-not-reached')
-    reported = await readUnderCurrentSettings(deps, null, reported.plan, question, null, explanation)
+  const question = (plan: Plan): Plan => withHalfTimeout(plan, deps.clock.monotonic())
+  let diagnostics = await readUnderCurrentSettings(deps, null, first, question, mustInclude, explanation)
+  if (diagnostics.found.type === 'read') return { ...diagnostics, includesContext: true }
+  if (diagnostics.found.type === 'context-not-reached')
+    diagnostics = await readUnderCurrentSettings(deps, null, diagnostics.plan, question, null, explanation)
   // Try all reachable replicas, then any single one. Each try may use half of the remaining time, so there are only
   // two.
-  const most = reach.count(byPrimaries(reported.plan), reported.plan.r - 1)
+  const most = reach.count(byPrimaries(diagnostics.plan), diagnostics.plan.r - 1)
   for (const r of new Set([Math.max(1, most), 1]))
-    if (reported.found.type !== 'read')
-      reported = await readUnderCurrentSettings(
+    if (diagnostics.found.type !== 'read')
+      diagnostics = await readUnderCurrentSettings(
         deps,
         null,
-        reported.plan,
+        diagnostics.plan,
         (plan) => ({ ...question(plan), r }),
         null,
         explanation,
       )
-  return { ...reported, includesContext: false }
+  return { ...diagnostics, includesContext: false }
 }
 
 /** The base for a new attempt. Its token records what the read found, however few replicas answered. */
-function baseOver(
+function baseForNewAttempt(
   started: Started,
   context: CausalContext,
   idempotencyToken: IdempotencyToken | null,
@@ -123,14 +123,14 @@ function baseOver(
 ): Base {
   const token = idempotencyToken && {
     ...idempotencyToken,
-    basis: Math.max(context.timestamp, endOfEarlier(read?.keyState ?? EMPTY_KEY_STATE, idempotencyToken)),
+    basis: Math.max(context.timestamp, earlierUseExpiry(read?.keyState ?? EMPTY_KEY_STATE, idempotencyToken)),
     replaces: read !== null && shown(read).length > 0,
   }
   return { started, context, attempt: null, token, read }
 }
 
 /** The base for a retry whose earlier attempt `made` was found. */
-function baseBefore(started: Started, keyState: KeyState, made: Version, context: CausalContext): Base {
+function baseForRetry(started: Started, keyState: KeyState, made: Version, context: CausalContext): Base {
   // The key state may not list the dot of a purged version, which remains only in the partition clocks.
   const seen = keyState.seen.clone()
   seen.add(made.dot)
@@ -143,8 +143,8 @@ interface Asked extends IdempotencyToken {
 }
 
 /** An advisory read gets half of the remaining time, leaving the rest to the write. */
-function inHalfTheTime(plan: Plan, now: number): Plan {
-  const { writeBackUntil } = asBase(plan, now)
+function withHalfTimeout(plan: Plan, now: number): Plan {
+  const { writeBackUntil } = baseReadPlan(plan, now)
   return { ...plan, deadlineAt: writeBackUntil, writeBackUntil, isBinding: false }
 }
 
@@ -165,19 +165,19 @@ function attemptOf(keyState: KeyState, asked: Asked): Version | 'mismatch' | nul
   if (duplicates.length + dead.length === 0) return null
   const duplicate = duplicates.find(({ token }) => token?.fingerprint === asked.fingerprint)
   const remains = dead.find(({ fingerprint }) => fingerprint === asked.fingerprint)
-  return duplicate ?? (remains ? remainsOf(remains) : 'mismatch')
+  return duplicate ?? (remains ? versionFromTombstone(remains) : 'mismatch')
 }
 
 /**
  * When the last earlier use of this idempotency key expires. A token with this basis is not confused with those writes'
  * attempts.
  */
-function endOfEarlier({ versions, tokenTombstones }: KeyState, { id }: IdempotencyToken): HybridTime {
+function earlierUseExpiry({ versions, tokenTombstones }: KeyState, { id }: IdempotencyToken): HybridTime {
   const earlier = [...versions.map(tokenUseOf), ...tokenTombstones].filter((used) => used?.id === id)
   return Math.max(0, ...earlier.map((used) => (used ? tokenExpiry(used) : 0)))
 }
 
 /** Reconstructs a version, without its content, from its token tombstone. */
-function remainsOf({ id, fingerprint, replaces, dot, timestamp }: TokenTombstone): Version {
+function versionFromTombstone({ id, fingerprint, replaces, dot, timestamp }: TokenTombstone): Version {
   return { dot, timestamp, expiresAtMs: null, token: { id, fingerprint, basis: 0, replaces }, content: null }
 }

@@ -188,7 +188,7 @@ function oneRound(
 function failureOf(plan: Plan, result: ReadRoundResult, explanation: Explanation | null): Failure | null {
   const { verdict } = result
   if (verdict.state === 'met' && result.contextReached) return null
-  const reported = {
+  const diagnostics = {
     receipt: receiptOf(plan, plan.r, {
       replied: verdict.counts.counted.length,
       hinted: verdict.counts.fallbackCount,
@@ -197,7 +197,7 @@ function failureOf(plan: Plan, result: ReadRoundResult, explanation: Explanation
     }),
     ...(explanation && { explain: explanation.entries }),
   } as const
-  if (verdict.state === 'met') return { type: 'context-not-reached', ...reported }
+  if (verdict.state === 'met') return { type: 'context-not-reached', ...diagnostics }
   return {
     type: 'quorum-not-met',
     operation: 'read',
@@ -208,7 +208,7 @@ function failureOf(plan: Plan, result: ReadRoundResult, explanation: Explanation
       answer: reason ? `refused:${reason}` : state,
     })),
     outcome: 'not-applied',
-    ...reported,
+    ...diagnostics,
   }
 }
 

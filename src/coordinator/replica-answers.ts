@@ -112,7 +112,7 @@ function dotsAmong(keyState: KeyState, named: DotSet): Dot[] {
   return keyState.versions.map(({ dot }) => dot).filter((dot) => named.has(dot))
 }
 
-export function writtenThere({ keyState }: OutgoingWrite, reply: WriteReply): WriteAnswer {
+export function remoteWriteAnswer({ keyState }: OutgoingWrite, reply: WriteReply): WriteAnswer {
   const { durable, heldLive, siblings } = reply
   if (reply.outcome === 'hinted') return { type: 'hinted', durable, heldLive, siblings }
   return {
@@ -127,7 +127,7 @@ export function writtenThere({ keyState }: OutgoingWrite, reply: WriteReply): Wr
   }
 }
 
-export function readThere(expect: ReplicaRead['expect'], reply: ReadReply, time: HybridTime): ReadAnswer {
+export function remoteReadAnswer(expect: ReplicaRead['expect'], reply: ReadReply, time: HybridTime): ReadAnswer {
   const same = expect !== null && reply.keyState === null && reply.digest === expect.digest
   return {
     type: 'answered',

@@ -21,10 +21,10 @@ import {
   type OutgoingWrite,
   type ReadAnswer,
   type ReplicaRead,
-  readThere,
+  remoteReadAnswer,
   type Refused,
   type WriteAnswer,
-  writtenThere,
+  remoteWriteAnswer,
 } from './replica-answers.ts'
 
 /** Synchronizes the member table or bucket settings with a peer. Implemented in `cluster`. */
@@ -81,12 +81,12 @@ export class Replicas {
     done: (answer: WriteAnswer) => void,
   ): void {
     this.#attempt(member, write.name.bucket, deadlineAt, done, (basis, budgetMs, take) => {
-      if (member === this.#clusterView().self) this.#writeHere(write, hintFor, basis, budgetMs, take)
-      else this.#writeThere(member, write, hintFor, basis, budgetMs, take)
+      if (member === this.#clusterView().self) this.#writeLocal(write, hintFor, basis, budgetMs, take)
+      else this.#writeRemote(member, write, hintFor, basis, budgetMs, take)
     })
   }
 
-  #writeHere(
+  #writeLocal(
     write: OutgoingWrite,
     hintFor: string | null,
     basis: Basis,
@@ -108,7 +108,7 @@ export class Replicas {
     else take(result)
   }
 
-  #writeThere(
+  #writeRemote(
     member: string,
     write: OutgoingWrite,
     hintFor: string | null,
@@ -126,7 +126,7 @@ export class Replicas {
         // Handle refusals before the storage check: a member with a new storage announces it in its refusal.
         if (reply.type === 'refused') return this.#correct(member, reply, budgetMs, take)
         if (storage !== this.#clusterView().storageOf(member)) return take({ type: 'failed' })
-        take(orLoss(() => writtenThere(write, reply)))
+        take(orLoss(() => remoteWriteAnswer(write, reply)))
       },
     )
   }
@@ -158,12 +158,12 @@ export class Replicas {
   /** Reads the key state from `member`. `done` runs once, possibly synchronously. */
   read(member: string, question: ReplicaRead, deadlineAt: number, done: (answer: ReadAnswer) => void): void {
     this.#attempt(member, question.name.bucket, deadlineAt, done, (basis, budgetMs, take) => {
-      if (member === this.#clusterView().self) this.#readHere(question, basis, budgetMs, take)
-      else this.#readThere(member, question, basis, budgetMs, take)
+      if (member === this.#clusterView().self) this.#readLocal(question, basis, budgetMs, take)
+      else this.#readRemote(member, question, basis, budgetMs, take)
     })
   }
 
-  #readHere(question: ReplicaRead, basis: Basis, budgetMs: number, take: (answer: ReadAnswer) => void): void {
+  #readLocal(question: ReplicaRead, basis: Basis, budgetMs: number, take: (answer: ReadAnswer) => void): void {
     const { name, fallback, mustInclude } = question
     const time = this.#hybridNow()
     const report = (localRead: LocalReadResult): void => {
@@ -178,7 +178,7 @@ export class Replicas {
     else report(localRead)
   }
 
-  #readThere(
+  #readRemote(
     member: string,
     question: ReplicaRead,
     basis: Basis,
@@ -202,7 +202,7 @@ export class Replicas {
       const { reply, storage, time } = answer
       if (reply.type === 'refused') return this.#correct(member, reply, budgetMs, take)
       if (storage !== this.#clusterView().storageOf(member)) return take({ type: 'failed' })
-      take(orLoss(() => readThere(expect, reply, time)))
+      take(orLoss(() => remoteReadAnswer(expect, reply, time)))
     })
   }
 

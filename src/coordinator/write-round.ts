@@ -160,7 +160,8 @@ class WriteRound {
     this.#inProgress++
     this.#note({ type: 'sent', replica: member })
     const startedAt = explanation === null ? 0 : clock.monotonic()
-    const timeout = hintFor === null ? null : clock.after(this.#hedgeDelayMs(), () => this.#hurry(member, hintFor))
+    const timeout =
+      hintFor === null ? null : clock.after(this.#hedgeDelayMs(), () => this.#replaceSlowFallback(member, hintFor))
     replicas.write(member, this.#write, hintFor, this.#params.deadlineAt, (answer) => {
       timeout?.cancel()
       // List the write's versions only for replicas that accepted it.
@@ -208,7 +209,7 @@ class WriteRound {
    * Replaces a slow fallback, but only while the client is waiting. Afterwards this node stores the hint if the
    * fallback fails.
    */
-  #hurry(fallback: string, primary: string): void {
+  #replaceSlowFallback(fallback: string, primary: string): void {
     if (this.#verdict) this.#replace(fallback, primary)
   }
 

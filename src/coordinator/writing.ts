@@ -36,7 +36,7 @@ export interface WritingDeps extends RoundDeps {
   readonly dotAllocator: DotAllocator
   readonly hedgeMs: number
   /** Called when the last primary acknowledges a write, with the time since the write's verdict. */
-  readonly onEverywhere: (elapsedMs: number) => void
+  readonly onFullyReplicated: (elapsedMs: number) => void
   /**
    * Counts a write as in progress, including its background work (stragglers, hints), until the returned function is
    * called.
@@ -58,7 +58,7 @@ export interface WriteResult {
 // Each extra round needs a storage replacement or a membership change during the previous one.
 const ROUNDS_MAX = 5
 /** The maximum number of retries after broken links. */
-const BREAKS_MAX = 2
+const LINK_RETRIES_MAX = 2
 
 export function write(
   deps: WritingDeps,
@@ -80,7 +80,7 @@ async function writeInRounds(
   attempt: Attempt,
 ): Promise<WriteResult> {
   let plan = first
-  const { inProgress, hedgeMs, clock, onEverywhere } = deps
+  const { inProgress, hedgeMs, clock, onFullyReplicated } = deps
   let outgoing: OutgoingWrite = {
     name: plan.name,
     keyState: attempt.keyState,
@@ -91,22 +91,31 @@ async function writeInRounds(
   const reached = reach.enoughToWrite(plan)
   if (reached) await reached
   // If too few replicas are reachable after the wait, fail without sending anything instead of leaving a partial write.
-  const hopeless = reached !== undefined && !reach.canWrite(plan)
+  const isQuorumUnreachable = reached !== undefined && !reach.canWrite(plan)
   let heldLive: boolean | null = null
   const newTo: string[] = []
   for (let round = 1; ; round++) {
     if (round > 1) await reach.enoughToWrite(plan)
     const { writeTargets: primaries, fallbacks, w: required, sloppy, deadlineAt, others } = plan
     const moving = others && { readers: plan.primaries, others: others.primaries, othersRequired: others.w }
-    const params = { primaries, fallbacks, required, sloppy, deadlineAt, hedgeMs, nothingToSend: hopeless, moving }
+    const params = {
+      primaries,
+      fallbacks,
+      required,
+      sloppy,
+      deadlineAt,
+      hedgeMs,
+      nothingToSend: isQuorumUnreachable,
+      moving,
+    }
     const digest = deps.clusterView()?.membersDigest
     let answeredAt: number | null = null
     const resumes = inProgress(attempt.version.dot)
-    const finalized = (everywhere: boolean): void => {
+    const onComplete = (everywhere: boolean): void => {
       resumes()
-      if (everywhere) onEverywhere(answeredAt === null ? 0 : clock.monotonic() - answeredAt)
+      if (everywhere) onFullyReplicated(answeredAt === null ? 0 : clock.monotonic() - answeredAt)
     }
-    const result = await writeRound(deps, outgoing, params, explanation, finalized)
+    const result = await writeRound(deps, outgoing, params, explanation, onComplete)
     answeredAt = clock.monotonic()
     for (const { member, stored } of result.written) if (stored) newTo.push(member)
     heldLive = heldLive === true || heldLiveIn(result, newTo)
@@ -117,9 +126,9 @@ async function writeInRounds(
     const isCurrent = digest === now?.membersDigest && again === plan && plan.ring === now?.ring
     const judgedBy = plan
     plan = again
-    if (round <= BREAKS_MAX && isBrokenOff(result) && (await isBack(deps, reach, plan))) continue
+    if (round <= LINK_RETRIES_MAX && isInterrupted(result) && (await isBack(deps, reach, plan))) continue
     if (round < ROUNDS_MAX && !isCurrent && isRefusedAs(MISDIRECTED, result)) continue
-    if (round < ROUNDS_MAX && isRefusedAs(TOO_LATE, result) && isKnownToAll(attempt, deps.clusterView())) {
+    if (round < ROUNDS_MAX && isRefusedAs(TOO_LATE, result) && isRetiredResend(attempt, deps.clusterView())) {
       // Every primary already knows the retried write, so the refusal concerns other versions in the key state.
       // Anti-entropy delivers those; send an empty state just to collect the acknowledgements.
       outgoing = { ...outgoing, keyState: EMPTY_KEY_STATE }
@@ -170,12 +179,12 @@ const MISDIRECTED: ReadonlySet<RefusalReason> = new Set(['not-home', 'stale-memb
 const TOO_LATE: ReadonlySet<RefusalReason> = new Set(['too-late'])
 
 /** Whether this resends a write of a retired actor. Every primary has seen all writes of such an actor. */
-function isKnownToAll({ intent, version }: Attempt, clusterView: ClusterView | null): boolean {
+function isRetiredResend({ intent, version }: Attempt, clusterView: ClusterView | null): boolean {
   return intent === 'repair' && clusterView !== null && version.dot.actor <= clusterView.epochBounds.retired
 }
 
 /** Whether the round failed through broken links or timeouts, without any refusal. */
-function isBrokenOff({ verdict, tally }: WriteRoundResult): boolean {
+function isInterrupted({ verdict, tally }: WriteRoundResult): boolean {
   if (verdict.state !== 'lost' || verdict.outcome !== 'unknown' || verdict.reasons.length > 0) return false
   return tally.replicas.some(({ state }) => state === 'failed')
 }

@@ -47,7 +47,7 @@ export function kept(bytes: Buffer | Split): Buffer | Split {
 }
 
 /** Whether both have the same content and are split at the same position. */
-export function areAlike(a: Buffer | Split, b: Buffer | Split): boolean {
+export function areIdentical(a: Buffer | Split, b: Buffer | Split): boolean {
   if (a instanceof Split) return b instanceof Split && a.head.equals(b.head) && Buffer.compare(a.tail, b.tail) === 0
   return !(b instanceof Split) && a.equals(b)
 }

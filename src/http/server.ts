@@ -15,7 +15,7 @@ import { HTTP_LIMITS, type HttpLimits } from './limits.ts'
 import { listen, resolveListenAddresses } from './listeners.ts'
 import { closeAfter } from './node-internals.ts'
 import { Refusal } from './problems.ts'
-import { mustWait, serveInTurn } from './turns.ts'
+import { mustWait, serveInOrder } from './pipelining.ts'
 import { quoted } from './wording.ts'
 
 export interface HttpServerOptions {
@@ -78,7 +78,7 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
       }
       // Node would discard an unread body inside the parser, where `IncomingRequest` cannot pace its chunks.
       if (request.headers['transfer-encoding'] !== undefined) response.prependListener('finish', () => request.resume())
-      if (mustWait(request, response)) serveInTurn(request, response, () => serve(request, response))
+      if (mustWait(request, response)) serveInOrder(request, response, () => serve(request, response))
       else serve(request, response)
     }
   const route: Serve = (request, response) => app.routing(request, response)

@@ -5,7 +5,7 @@ import { QuorateError } from '../errors.ts'
 import type { Reply, ReplyFrame, RequestFrame } from '../protocol/messages.ts'
 import type { RequestHandler } from './peers.ts'
 import { RequestDeduplicator } from './request-deduplicator.ts'
-import { type LinkEnvironment, overtakenMax } from './settings.ts'
+import { type LinkEnvironment, reorderWindow } from './settings.ts'
 
 export class InboundRequests {
   readonly #environment: LinkEnvironment
@@ -20,7 +20,7 @@ export class InboundRequests {
    */
   constructor(environment: LinkEnvironment, send: (frame: ReplyFrame) => boolean, onLateCompletion: () => void) {
     this.#environment = environment
-    this.#deduplicator = new RequestDeduplicator(overtakenMax(environment.settings))
+    this.#deduplicator = new RequestDeduplicator(reorderWindow(environment.settings))
     this.#send = send
     this.#onLateCompletion = onLateCompletion
   }

@@ -150,7 +150,7 @@ export class PeerLinks implements Peers {
     if (this.#closed) return listener.close()
     this.#listener = listener
     this.#dialing.start()
-    this.#askInTurn()
+    this.#probeNextMembers()
   }
 
   /** Probes a member now, outside the probe order. */
@@ -265,14 +265,14 @@ export class PeerLinks implements Peers {
     await this.#listener?.close()
   }
 
-  #askInTurn(): void {
+  #probeNextMembers(): void {
     const { clock, settings, pauseDetector } = this.#environment
     const present = new Set(this.#links.keys())
     const turn = pauseDetector.isOver(clock.monotonic())
       ? present
-      : this.#probeOrder.next(present, settings.askedAtOnce)
+      : this.#probeOrder.next(present, settings.probesPerInterval)
     for (const member of turn) this.probe(member)
-    this.#timer = clock.after(settings.heartbeatMs, () => this.#askInTurn())
+    this.#timer = clock.after(settings.heartbeatMs, () => this.#probeNextMembers())
   }
 
   #adaptiveTimeoutFor(member: string): AdaptiveTimeout {
@@ -317,7 +317,7 @@ export class PeerLinks implements Peers {
         const found = link.claimed?.name ?? null
         if (reason === 'self') resolve({ kind: 'self' })
         else if (link.isOpen && found !== null) resolve({ kind: 'open', found })
-        else if (opening === 'open' && reason === 'wrong-cluster' && this.#isToBeAuthenticated(link.claimed))
+        else if (opening === 'open' && reason === 'wrong-cluster' && this.#needsAuthentication(link.claimed))
           resolve(this.#dial(address, null, 'anonymous'))
         else resolve({ kind: 'failed', problem: handshakeProblem(reason, hooks.localHello(), link.claimed) })
       })
@@ -325,7 +325,7 @@ export class PeerLinks implements Peers {
   }
 
   /** Whether to call a peer of another cluster again, so that it proves the secret. */
-  #isToBeAuthenticated(hello: HelloFrame | null): boolean {
+  #needsAuthentication(hello: HelloFrame | null): boolean {
     const { foreignPeers, localHello } = this.#environment.hooks
     return !this.#closed && hello?.clusterName === localHello().clusterName && foreignPeers?.mustAuthenticate === true
   }

@@ -19,7 +19,7 @@ export interface LinkSettings {
   /**
    * How many members are probed per interval. It is constant, so the cost does not depend on the size of the cluster.
    */
-  readonly askedAtOnce: number
+  readonly probesPerInterval: number
   /**
    * A probed link that stays silent for this long is closed. The timeout is extended for peers that usually reply
    * slowly.
@@ -52,7 +52,7 @@ export interface LinkSettings {
 
 export const DEFAULT_LINK_SETTINGS: LinkSettings = {
   heartbeatMs: 500,
-  askedAtOnce: 4,
+  probesPerInterval: 4,
   failureTimeoutMs: 2000,
   connectTimeoutMs: 1000,
   greetingTimeoutMs: 2000,
@@ -110,7 +110,7 @@ const LOST_MAX = 1024
  * How many of a peer's requests can be missing while later ones have arrived. Only large frames are overtaken, and all
  * those that are waiting fit into the peer's send queue together.
  */
-export function overtakenMax(settings: LinkSettings): number {
+export function reorderWindow(settings: LinkSettings): number {
   const { frameBytesMax, oversizeFrameBytesMax, pendingBytesMax, partBytes } = settings
   const oversizeBytes = oversizeFrameBytesMax > frameBytesMax ? oversizeFrameBytesMax : 0
   const bytesMax = Math.max(frameBytesMax, pendingBytesMax) + oversizeBytes

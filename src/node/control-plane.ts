@@ -77,7 +77,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleHook
     background,
     giveUp: (member) => links.giveUp(member),
   })
-  const diskAges = new DiskWatermarks()
+  const diskWatermarks = new DiskWatermarks()
   const featureLevels = new FeatureLevels({ storage, self, ownLevel, table })
   const lostCluster = new LostCluster({
     storage,
@@ -105,15 +105,15 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleHook
     monotonic: () => clock.monotonic(),
     silenceMs: 2 * failureTimeoutMs,
     debounceMs: heartbeatMs / 2,
-    heard: (member) => (links.reachable(member) ? links.storageOf(member) : null),
-    heardElsewhere: (member) => reachability.storageElsewhere(member),
-    isOutdated: (hello) => diskAges.isOutdated(hello),
+    linkedStorageOf: (member) => (links.reachable(member) ? links.storageOf(member) : null),
+    indirectStorageOf: (member) => reachability.storageElsewhere(member),
+    isOutdated: (hello) => diskWatermarks.isOutdated(hello),
     isFree: () => lifecycle.inFlight() + writes.count + storage.hints.count === 0,
     onFatal,
     onFirstEntry: () => lostCluster.noteEntry(),
     onForeignTable: (peer, theirs) => lostCluster.consider(peer, theirs),
     onNewStorage: () => bootstrap.begin(rebuildIdOf(identity)),
-    becomeAnother: async () => void (await newIdentity(storage, random)),
+    resetIdentity: async () => void (await newIdentity(storage, random)),
   })
   const defaults = (): BucketSettings => bucketDefaults(membership)
   const buckets = new BucketRegistry({ storage, peers: links, clock, members, self, defaults, budgetMs })
@@ -156,7 +156,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleHook
     clock,
     logger,
     storage,
-    diskWatermarks: diskAges,
+    diskWatermarks,
     handler,
     serving,
   })

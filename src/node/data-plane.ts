@@ -69,7 +69,7 @@ export function buildDataPlane(
     keepHint: (write, target) => {
       if (options.repairOptions.handoff) keepHint(hintWrites, write, target)
     },
-    onEverywhere: (elapsedMs) => lifecycle.replicationLatency.observe(elapsedMs / 1000),
+    onFullyReplicated: (elapsedMs) => lifecycle.replicationLatency.observe(elapsedMs / 1000),
     inProgress: (dot) => {
       const end = lifecycle.background.begin()
       writes.begin(dot)

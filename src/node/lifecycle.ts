@@ -79,23 +79,23 @@ export class NodeLifecycle {
     await components.links.start()
     await components.membership.entry?.start()
     const { membership, storage, bootstrap } = components
-    let reported: string | null = null
-    for (let isTaught = false; !membership.belongs;) {
+    let lastLogged: string | null = null
+    for (let hasPlacements = false; !membership.belongs;) {
       this.#throwIfStopped()
-      isTaught ||= await this.#learnPlacements(components)
+      hasPlacements ||= await this.#learnPlacements(components)
       const waitingFor = this.#waitingFor
       // Log each new reason, so that the operator can see why the node does not become ready.
-      if (waitingFor !== null && waitingFor !== reported)
+      if (waitingFor !== null && waitingFor !== lastLogged)
         logger.info({ join: this.#options.join }, `waiting: ${waitingFor}`)
-      reported = waitingFor
+      lastLogged = waitingFor
       await sleep(clock, timings.heartbeatMs / 5)
       membership.entry?.ask()
       await membership.entry?.form()
-      await membership.entry?.takePlace(clock.monotonic() - startedAt > 2 * timings.failureTimeoutMs)
+      await membership.entry?.replaceOldStorage(clock.monotonic() - startedAt > 2 * timings.failureTimeoutMs)
     }
     await storage.synced(storage.lastLsn)
     if (storage.recovery.isNew || storage.recovery.corrupted.length > 0) await this.#fetchBuckets(components)
-    if (!storage.recovery.isNew) await this.#beAdmitted(components)
+    if (!storage.recovery.isNew) await this.#awaitAdmission(components)
     // Before the restart, this node may have reported a time that it adopted from a peer whose clock was ahead. Wait
     // until the local clock has passed that time, so that an expired value does not become live again.
     const stableAt = startedAt + TIME_AHEAD_BOUNDS * timings.clockBoundMs
@@ -122,11 +122,12 @@ export class NodeLifecycle {
    * peers all answer at about the same time, so the wait ends soon after the first handshake. If no peer answers, the
    * node serves alone.
    */
-  async #beAdmitted({ links, membership }: Components): Promise<void> {
+  async #awaitAdmission({ links, membership }: Components): Promise<void> {
     const { clock, timings, name } = this.#options
-    const isByAll = (): boolean => membership.peers.every((peer) => peer.name === name || links.reachable(peer.name))
+    const isAdmittedByAll = (): boolean =>
+      membership.peers.every((peer) => peer.name === name || links.reachable(peer.name))
     let until = clock.monotonic() + 2 * timings.failureTimeoutMs
-    while (!isByAll() && clock.monotonic() < until) {
+    while (!isAdmittedByAll() && clock.monotonic() < until) {
       if (links.members.length > 0) until = Math.min(until, clock.monotonic() + timings.heartbeatMs)
       await sleep(clock, timings.heartbeatMs / 20)
       this.#throwIfStopped()

@@ -76,7 +76,7 @@ function planOfFactor(
   const atRisk = partitions.filter((partition) =>
     effective.some((ring) => {
       const primaries = ring.primaries(partition)
-      return primaries.filter(isAway).length >= leastThatMatter(levels, primaries.length)
+      return primaries.filter(isAway).length >= riskThreshold(levels, primaries.length)
     }),
   )
   const isRemoval = changes.some(({ type }) => type === 'remove')
@@ -99,7 +99,7 @@ function planOfFactor(
 /**
  * The fewest missing primaries that put a partition at risk: enough to hold the only copies of a write, or a majority.
  */
-function leastThatMatter(levels: readonly Level[], primaries: number): number {
+function riskThreshold(levels: readonly Level[], primaries: number): number {
   return levels.reduce<number>(
     (least, w) => Math.min(least, effectiveQuorum(w, primaries)),
     Math.floor(primaries / 2) + 1,

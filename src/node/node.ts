@@ -110,9 +110,9 @@ export class QuorateNode implements NodeApi {
     if (name !== null) return { type: 'unknown-member', name }
     const odd = changes.find((change) => !isChange(change))
     if (odd) return { type: 'bad-change', name: odd.name }
-    const isThere = (member: string): boolean => ['here', 'others'].includes(reachability.from(member))
+    const isReachable = (member: string): boolean => ['here', 'others'].includes(reachability.from(member))
     const inUse = [...buckets.configured.values()].map(({ settings }) => settings)
-    const plan = await planOf(table, changes, [bucketDefaults(membership), ...inUse], isThere, this.#options.clock)
+    const plan = await planOf(table, changes, [bucketDefaults(membership), ...inUse], isReachable, this.#options.clock)
     if (!isMade) return { type: 'ok', plan }
     // The member table changed while the plan was being computed, so plan again.
     if (membership.table?.digest !== table.digest) return this.changeMembers(changes, isMade)

@@ -64,7 +64,7 @@ export function buildRepairLayer(
     concurrency: 16,
     now: () => clock.now(),
     onDelivered: (ageMs) => lifecycle.replicationLatency.observe(ageMs / 1000),
-    onPassedOver: ({ target, bucket, key }) => {
+    onSkipped: ({ target, bucket, key }) => {
       if (logLimiter.isDue(target))
         logger.warn({ target, bucket, key }, 'a replica did not accept a hint; it will be retried')
     },

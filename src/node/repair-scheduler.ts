@@ -112,9 +112,9 @@ export class RepairScheduler {
       let beatsWithJoiningNodes = 0
       background.every('bootstrap', timings.heartbeatMs, async () => {
         beatsWithJoiningNodes = clusterView().ring.hasJoiningNodes ? beatsWithJoiningNodes + 1 : 0
-        const mayMoreCome =
+        const mayMoreJoin =
           beatsWithJoiningNodes > 0 && beatsWithJoiningNodes <= JOINING_NODES_BEATS && !bootstrap.isOfStorage
-        if (bootstrap.isActive && !mayMoreCome) await this.#roundWithAll()
+        if (bootstrap.isActive && !mayMoreJoin) await this.#roundWithAll()
       })
       background.every('actor retirement', timings.heartbeatMs, async () => {
         // The epoch cannot end while a member is unreachable, so do not sync on every heartbeat until it is back.
@@ -149,13 +149,13 @@ export class RepairScheduler {
   }
 
   #roundWithAll(): Promise<readonly string[]> {
-    this.#round ??= this.#roundsInTurn().finally(() => {
+    this.#round ??= this.#sequentialRounds().finally(() => {
       this.#round = null
     })
     return this.#round
   }
 
-  async #roundsInTurn(): Promise<readonly string[]> {
+  async #sequentialRounds(): Promise<readonly string[]> {
     const { links, options, antiEntropy } = this.#deps
     const { ring, self, participants } = this.#deps.clusterView()
     const failed: string[] = []
@@ -163,7 +163,7 @@ export class RepairScheduler {
     const others = ring.members.filter((member) => member !== self)
     for (const peer of this.#peers.keys()) if (!others.includes(peer)) this.#peers.delete(peer)
     // Members that are being removed take no part in syncs.
-    if (!others.some((member) => participants.includes(member))) await antiEntropy.roundAlone()
+    if (!others.some((member) => participants.includes(member))) await antiEntropy.singleNodeRound()
     // Start at a random peer, so that the nodes do not all sync with the same one first.
     const from = Math.floor(options.random.next() * others.length)
     for (const peer of [...others.slice(from), ...others.slice(0, from)]) {

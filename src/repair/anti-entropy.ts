@@ -20,7 +20,7 @@ import type { KeyName } from '../replica/replica.ts'
 import { digestOf, entriesFor, packEntries, unpackPartitions } from './sync-digests.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
 import type { RebuildTracker } from './rebuild-tracker.ts'
-import { RepairThrottle, treeMade, TimeSlicer, WORK } from './throttle.ts'
+import { RepairThrottle, buildTree, TimeSlicer, WORK } from './throttle.ts'
 
 export interface AntiEntropyDeps extends SyncServiceDeps {
   readonly peers: Peers
@@ -75,7 +75,7 @@ export class AntiEntropy {
   }
 
   /** Replaces a round when there is no other member. The local data is then complete by definition. */
-  async roundAlone(): Promise<void> {
+  async singleNodeRound(): Promise<void> {
     this.#rebuildTracker.resetIfRestarted()
     await this.#rebuildTracker.complete()
   }
@@ -100,9 +100,9 @@ export class AntiEntropy {
     await storage.synced(storage.lastLsn)
     const theirStorage = clusterView.storageOf(peer) ?? ''
     // An equal digest proves that the peer has the same clock, which is as good as a report from a sync.
-    const noteEqual = (unlike: ReadonlySet<PartitionId>): void => {
+    const noteEqual = (mismatched: ReadonlySet<PartitionId>): void => {
       for (const [partition, clock] of clocks) {
-        if (unlike.has(partition) || replica.isBootstrapping(partition)) continue
+        if (mismatched.has(partition) || replica.isBootstrapping(partition)) continue
         reported.report(partition, peer, theirStorage, clock)
       }
     }
@@ -117,32 +117,32 @@ export class AntiEntropy {
     }
     const packed = packEntries(entries)
     const long = await this.#ask(peer, { type: 'compare', digest: digestOf(entries), entries: packed, syncDigest })
-    const unlike = new Set(long.differing ? unpackPartitions(long.differing) : [])
-    if (unlike.size > 0) this.#differed.add(peer)
+    const mismatched = new Set(long.differing ? unpackPartitions(long.differing) : [])
+    if (mismatched.size > 0) this.#differed.add(peer)
     else this.#differed.delete(peer)
     // With equal clocks and trees a sync would transfer nothing (causality README, rule 8). Only a complete peer
     // reports "equal".
     for (const partition of entries.keys())
-      if (replica.isBootstrapping(partition) && !unlike.has(partition))
+      if (replica.isBootstrapping(partition) && !mismatched.has(partition))
         this.#rebuildTracker.note(peer, partition, 'done')
     // Also sync partitions that only a third replica holds data for: the rebuild needs to know whether this peer is
     // complete.
     for (const partition of this.#rebuildTracker.partitions)
-      if (replica.isBootstrapping(partition) && !entries.has(partition)) unlike.add(partition)
-    noteEqual(unlike)
+      if (replica.isBootstrapping(partition) && !entries.has(partition)) mismatched.add(partition)
+    noteEqual(mismatched)
     // A peer that is still receiving a partition has nothing for a complete replica. Syncing hundreds of them would
     // cost a round trip each, and delay the acknowledgement that other members are waiting for.
-    for (const partition of unlike) {
+    for (const partition of mismatched) {
       if (replica.isBootstrapping(partition) || !clusterView.ring.isArriving(partition, peer)) continue
       reported.retract(partition, peer)
-      unlike.delete(partition)
+      mismatched.delete(partition)
     }
     const { leaving } = this.#deps.bootstrap
     const inReach = (member: string): boolean => this.#deps.peers.reachable(member)
-    return [...unlike]
+    return [...mismatched]
       .filter(
         (partition) =>
-          !replica.isBootstrapping(partition) || !this.#rebuildTracker.comesLater(partition, peer, inReach),
+          !replica.isBootstrapping(partition) || !this.#rebuildTracker.shouldPostpone(partition, peer, inReach),
       )
       .filter((partition) => !leaving.has(partition))
       .filter(
@@ -189,7 +189,7 @@ export class AntiEntropy {
   async #sync(peer: string, partition: PartitionId): Promise<number> {
     const { replica, storage, reported } = this.#deps
     const bootstrapping = replica.isBootstrapping(partition)
-    const stay = this.#deps.bootstrap.stayOf(partition)
+    const copyId = this.#deps.bootstrap.copyIdOf(partition)
     const mine = await replica.syncedClock(partition)
     const first = await this.#page(peer, partition, mine, null, null)
     if (first.bootstrapping || first.clock === null) {
@@ -198,28 +198,28 @@ export class AntiEntropy {
       if (!bootstrapping) return 0
       // Take the peer's records even if complete replicas exist, because it may hold the only copy of a write that it
       // accepted while bootstrapping. The peer counts as synced only after that.
-      const taken = await this.#takeKeyStates(peer, partition, stay, mine, first)
+      const taken = await this.#takeKeyStates(peer, partition, copyId, mine, first)
       this.#rebuildTracker.note(peer, partition, 'bootstrapping')
       if (this.#rebuildTracker.noReplicaIsComplete(partition)) this.#rebuildTracker.note(peer, partition, 'taken')
       return taken
     }
     const theirs = decodeDotSet(first.clock)
-    let merged = await this.#merge(partition, stay, first, theirs)
+    let merged = await this.#merge(partition, copyId, first, theirs)
     for (let page = first; page.next !== null;) {
       page = await this.#nextPage(peer, partition, mine, page.next, null)
-      merged += await this.#merge(partition, stay, page, theirs)
+      merged += await this.#merge(partition, copyId, page, theirs)
     }
-    this.#mustBeHere(partition, stay)
+    this.#assertStillOwned(partition, copyId)
     // Join the clocks before the tree walk. Versions that the peer has superseded are then refused, so none can arrive
     // behind the walk.
     const joined = replica.joinClock(partition, theirs)
     // Walk the trees if they differ despite equal clocks, or if this replica may have accepted obsolete versions while
     // bootstrapping.
-    await treeMade(this.#deps.indexes, partition, new TimeSlicer(this.#deps.clock))
-    this.#mustBeHere(partition, stay)
+    await buildTree(this.#deps.indexes, partition, new TimeSlicer(this.#deps.clock))
+    this.#assertStillOwned(partition, copyId)
     const sameClock = storage.clockOf(partition).equals(theirs)
     if (first.root !== this.#deps.indexes.tree(partition).rootHex && (bootstrapping || sameClock)) {
-      merged += await this.#walk(peer, partition, stay, first.root ?? '', bootstrapping)
+      merged += await this.#walk(peer, partition, copyId, first.root ?? '', bootstrapping)
     }
     await storage.synced(joined)
     reported.report(partition, peer, this.#clusterView().storageOf(peer) ?? '', theirs)
@@ -227,19 +227,19 @@ export class AntiEntropy {
     return merged
   }
 
-  async #merge(partition: PartitionId, stay: string, page: SyncReply, theirs: DotSet | undefined): Promise<number> {
+  async #merge(partition: PartitionId, copyId: string, page: SyncReply, theirs: DotSet | undefined): Promise<number> {
     const { clock } = this.#deps
     const from = clock.monotonic()
     const turns = new TimeSlicer(clock)
     const isBootstrapping = this.#deps.replica.isBootstrapping(partition)
     let merged = 0
-    this.#mustBeHere(partition, stay)
+    this.#assertStillOwned(partition, copyId)
     for (const { bucket, key, keyState } of page.records) {
       const name = { partition, bucket, key }
       if (isBootstrapping) this.#rebuildTracker.progress.noteRecord(key.length + keyState.length)
       if (turns.isOver(WORK.merged)) {
         await turns.next()
-        this.#mustBeHere(partition, stay)
+        this.#assertStillOwned(partition, copyId)
       }
       if (!this.#belongs(name)) continue
       if (this.#deps.replica.mergeSynced(name, decodeKeyState(keyState), theirs, this.#conflict(bucket)).changed)
@@ -253,10 +253,14 @@ export class AntiEntropy {
    * Aborts the sync if a membership change has taken the partition from this node. That includes a partition that was
    * dropped and has returned: the peer omitted records that this node had at the start and no longer has.
    */
-  #mustBeHere(partition: PartitionId, stay: string): void {
+  #assertStillOwned(partition: PartitionId, copyId: string): void {
     const { ring, self } = this.#clusterView()
     const { bootstrap } = this.#deps
-    if (!ring.isPrimary(partition, self) || bootstrap.leaving.has(partition) || bootstrap.stayOf(partition) !== stay)
+    if (
+      !ring.isPrimary(partition, self) ||
+      bootstrap.leaving.has(partition) ||
+      bootstrap.copyIdOf(partition) !== copyId
+    )
       throw new QuorateError('refused', `partition ${partition} was moved off this node during the sync`)
   }
 
@@ -271,7 +275,7 @@ export class AntiEntropy {
   async #walk(
     peer: string,
     partition: PartitionId,
-    stay: string,
+    copyId: string,
     theirRoot: string,
     bootstrapping: boolean,
   ): Promise<number> {
@@ -285,12 +289,12 @@ export class AntiEntropy {
     if (step.leaves.length === 0) return 0
     const mine = await replica.syncedClock(partition)
     let page = await this.#page(peer, partition, mine, null, step.leaves)
-    if (page.bootstrapping || page.clock === null) throw lostBy(peer)
+    if (page.bootstrapping || page.clock === null) throw peerLostError(peer)
     const theirs = decodeDotSet(page.clock)
     const sent = new Set<string>()
     let changed = 0
     for (;;) {
-      this.#mustBeHere(partition, stay)
+      this.#assertStillOwned(partition, copyId)
       for (const { bucket, key, keyState } of page.records) {
         sent.add(nameOf(bucket, key))
         const name = { partition, bucket, key }
@@ -305,7 +309,7 @@ export class AntiEntropy {
     for (const entry of storage.memtable.scan(partition, null)) {
       if (turns.isOver(WORK.record)) {
         await turns.next()
-        this.#mustBeHere(partition, stay)
+        this.#assertStillOwned(partition, copyId)
       }
       if (!leaves.has(indexes.leafOf(entry.hash)) || sent.has(nameOf(entry.bucket, entry.key))) continue
       const name = { partition, bucket: entry.bucket, key: entry.key }
@@ -318,14 +322,14 @@ export class AntiEntropy {
   async #takeKeyStates(
     peer: string,
     partition: PartitionId,
-    stay: string,
+    copyId: string,
     mine: DotSet,
     first: SyncReply,
   ): Promise<number> {
-    let merged = await this.#merge(partition, stay, first, undefined)
+    let merged = await this.#merge(partition, copyId, first, undefined)
     for (let page = first; page.next !== null;) {
       page = await this.#page(peer, partition, mine, page.next, null)
-      merged += await this.#merge(partition, stay, page, undefined)
+      merged += await this.#merge(partition, copyId, page, undefined)
     }
     return merged
   }
@@ -371,7 +375,7 @@ export class AntiEntropy {
     leaves: readonly number[] | null,
   ): Promise<SyncReply> {
     const page = await this.#page(peer, partition, clock, cursor, leaves)
-    if (page.bootstrapping) throw lostBy(peer)
+    if (page.bootstrapping) throw peerLostError(peer)
     return page
   }
 
@@ -402,6 +406,6 @@ function nameOf(bucket: string, key: string): string {
   return `${bucket.length}:${bucket}${key}`
 }
 
-function lostBy(peer: string): QuorateError {
+function peerLostError(peer: string): QuorateError {
   return new QuorateError('refused', `${peer} has lost its data during the sync and is bootstrapping`)
 }

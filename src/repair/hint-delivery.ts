@@ -24,7 +24,7 @@ export interface HintDeliveryDeps {
   /** The maximum number of hints in flight to one member. */
   readonly concurrency: number
   /** Called when a reachable target did not accept a hint. The hint is retried in the next pass. */
-  readonly onPassedOver?: (hint: Hint) => void
+  readonly onSkipped?: (hint: Hint) => void
 }
 
 /** One pass through a target's hint queue. Skipped hints are retried after the pass ends. */
@@ -63,7 +63,7 @@ export class HintDelivery {
   async deliver(target: string): Promise<boolean> {
     const { self, storage, peers, budgetMs } = this.#deps
     const pendingBytes = storage.hints.stats().perTarget.find((entry) => entry.target === target)?.bytes ?? 0
-    if (pendingBytes === 0 || !this.#isThere(target)) return false
+    if (pendingBytes === 0 || !this.#isReachable(target)) return false
     let granted: number
     try {
       if (target === self) granted = Math.min(pendingBytes, OWN_BYTES)
@@ -85,7 +85,7 @@ export class HintDelivery {
       if (!delivered.includes(false)) continue
       pass.passedOver = true
       // The target is unreachable, slow or refusing. Stop for now; the next call resumes after these hints.
-      if (!delivered.includes(true) || !this.#isThere(target)) return false
+      if (!delivered.includes(true) || !this.#isReachable(target)) return false
     }
     if (storage.hints.next(target, 1, pass.position).length > 0) return true
     this.#passes.delete(target)
@@ -95,22 +95,22 @@ export class HintDelivery {
 
   async #deliverOne(hint: Hint): Promise<boolean> {
     const { send, budgetMs, onDelivered, now } = this.#deps
-    if (!(await send(hint, budgetMs))) return this.#passOver(hint)
+    if (!(await send(hint, budgetMs))) return this.#skip(hint)
     if (!this.#remove(hint)) return false
     this.#delivered++
     onDelivered(Math.max(0, now() - hint.sinceMs))
     return true
   }
 
-  #passOver(hint: Hint): false {
-    if (this.#isThere(hint.target)) {
+  #skip(hint: Hint): false {
+    if (this.#isReachable(hint.target)) {
       this.#passedOver++
-      this.#deps.onPassedOver?.(hint)
+      this.#deps.onSkipped?.(hint)
     }
     return false
   }
 
-  #isThere(target: string): boolean {
+  #isReachable(target: string): boolean {
     const { self, peers } = this.#deps
     return target === self || peers.reachable(target)
   }

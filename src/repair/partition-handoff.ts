@@ -10,7 +10,7 @@ import type { BootstrapState } from '../replica/bootstrap-state.ts'
 import type { Hint } from '../storage/hint-store.ts'
 import type { Storage } from '../storage/storage.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
-import { REST_SHARE, RepairThrottle, TimeSlicer, WORK } from './throttle.ts'
+import { PAUSE_RATIO, RepairThrottle, TimeSlicer, WORK } from './throttle.ts'
 
 export interface PartitionHandoffDeps extends SyncServiceDeps {
   readonly bootstrap: BootstrapState
@@ -43,7 +43,7 @@ export class PartitionHandoff {
     const strays = new Set([...bootstrap.leaving, ...storage.partitions().filter(isStray)])
     this.left = strays.size
     // Cap the pauses: the drop consists of many small steps, and other partitions may be waiting for the memory.
-    const throttle = new RepairThrottle(this.#deps, { shareMax: REST_SHARE })
+    const throttle = new RepairThrottle(this.#deps, { shareMax: PAUSE_RATIO })
     for (const partition of strays) {
       if (isStray(partition)) await this.#drop(partition, turns, throttle, signal)
       if (signal.aborted) return
@@ -111,5 +111,5 @@ function forward({ hints }: Storage, { ring, participants }: ClusterView, hint: 
       (primary) =>
         primary !== target && participants.includes(primary) && (!isTaken || ring.isStaying(partition, primary)),
     )
-  return hints.handOn(hint, primaries)
+  return hints.readdress(hint, primaries)
 }

@@ -83,13 +83,13 @@ export class RebuildTracker {
    * the data, and its records would be sent again by an established primary, which alone knows what they supersede. So
    * an established primary goes first, as long as one is reachable.
    */
-  comesLater(partition: PartitionId, peer: string, inReach: (member: string) => boolean): boolean {
+  shouldPostpone(partition: PartitionId, peer: string, inReach: (member: string) => boolean): boolean {
     const { ring } = this.#deps.clusterView()
     if (!ring.isArriving(partition, peer)) return false
     // Track the partition, so that every primary is asked about it even if no other holds any of its data.
-    const heard = this.#of(partition)
+    const statuses = this.#of(partition)
     return this.#others(partition).some(
-      (primary) => !ring.isArriving(partition, primary) && !heard.has(primary) && inReach(primary),
+      (primary) => !ring.isArriving(partition, primary) && !statuses.has(primary) && inReach(primary),
     )
   }
 

@@ -13,7 +13,7 @@ import { WordHash } from '../core/word-hash.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { PartitionIndexes } from '../replica/partition-index.ts'
 import type { Storage } from '../storage/storage.ts'
-import { treeMade, TimeSlicer, WORK } from './throttle.ts'
+import { buildTree, TimeSlicer, WORK } from './throttle.ts'
 
 /** Partition → 16 hex digits, in partition order. */
 export type Entries = ReadonlyMap<PartitionId, string>
@@ -42,7 +42,7 @@ export async function entriesFor(
   const entries = new Map<PartitionId, string>()
   for (const partition of shared) {
     if (turns.isOver(WORK.partition)) await turns.next()
-    if (!indexes.prepare(partition, 0)) await treeMade(indexes, partition, turns)
+    if (!indexes.prepare(partition, 0)) await buildTree(indexes, partition, turns)
     const clock = storage.clockOf(partition)
     const { root } = indexes.tree(partition)
     if (clock.isEmpty && storage.memtable.count(partition) === 0) continue
@@ -82,14 +82,14 @@ export function unpackEntries(bytes: Uint8Array): Entries {
   for (let i = 0; i < count; i++) {
     const gap = reader.varint()
     if (i > 0 && gap === 0) throw new MalformedBytes('partitions out of order')
-    previous = placeBehind(previous, gap)
+    previous = partitionAfterGap(previous, gap)
     entries.set(previous, reader.hex(ENTRY_DIGEST_BYTES))
   }
   reader.end()
   return entries
 }
 
-function placeBehind(previous: PartitionId, gap: number): PartitionId {
+function partitionAfterGap(previous: PartitionId, gap: number): PartitionId {
   const partition = previous + gap
   if (!Number.isSafeInteger(partition)) throw new MalformedBytes('partition too large')
   return partition
@@ -111,7 +111,7 @@ export function unpackPartitions(bytes: Uint8Array): PartitionId[] {
   const count = reader.count(1)
   const partitions: PartitionId[] = []
   let previous = 0
-  for (let i = 0; i < count; i++) partitions.push((previous = placeBehind(previous, reader.varint())))
+  for (let i = 0; i < count; i++) partitions.push((previous = partitionAfterGap(previous, reader.varint())))
   reader.end()
   return partitions
 }

@@ -29,7 +29,7 @@ import type { ScanPosition } from '../storage/memtable.ts'
 import type { Storage } from '../storage/storage.ts'
 import { differing, digestOf, entriesFor, packPartitions, unpackEntries } from './sync-digests.ts'
 import type { ReportedClocks } from './reported-clocks.ts'
-import { treeMade, TimeSlicer, WORK } from './throttle.ts'
+import { buildTree, TimeSlicer, WORK } from './throttle.ts'
 
 export interface SyncServiceDeps {
   readonly clock: Clock
@@ -67,11 +67,11 @@ export class SyncService {
         differing: null,
       }
     }
-    const unlike = new Set([...differing(mine, unpackEntries(request.entries)), ...bootstrapping])
+    const mismatched = new Set([...differing(mine, unpackEntries(request.entries)), ...bootstrapping])
     return {
       type: 'compare',
-      equal: unlike.size === 0,
-      differing: packPartitions([...unlike].sort((a, b) => a - b)),
+      equal: mismatched.size === 0,
+      differing: packPartitions([...mismatched].sort((a, b) => a - b)),
     }
   }
 
@@ -83,7 +83,7 @@ export class SyncService {
     const { storage, replica, indexes, reported } = this.#deps
     const { partition } = request
     this.#checkShared(partition, from)
-    await treeMade(indexes, partition, new TimeSlicer(this.#deps.clock))
+    await buildTree(indexes, partition, new TimeSlicer(this.#deps.clock))
     this.#checkShared(partition, from)
     const theirs = decodeDotSet(request.clock)
     const bootstrapping = replica.isBootstrapping(partition)
@@ -96,8 +96,8 @@ export class SyncService {
     const root = indexes.tree(partition).rootHex
     const leaves = request.leaves && new Set(request.leaves)
     // Only a peer that is bootstrapping itself merges records from a bootstrapping replica.
-    const isUseless = bootstrapping && !request.bootstrapping
-    const page = isUseless
+    const skipsRecords = bootstrapping && !request.bootstrapping
+    const page = skipsRecords
       ? { records: [], next: null }
       : await this.#page(partition, request, (record, live, { hash }) =>
           leaves ? leaves.has(indexes.leafOf(hash)) : peerIsMissing(record, live, theirs, request.bootstrapping),

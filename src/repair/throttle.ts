@@ -13,7 +13,7 @@ export const WORK = { record: 1, passedOver: 0.05, pruned: 3, merged: 6, removed
 const TURN = 256
 
 /** Builds a partition's Merkle tree in time slices. It yields, so the caller must recheck its state afterwards. */
-export async function treeMade(indexes: PartitionIndexes, partition: PartitionId, turns: TimeSlicer): Promise<void> {
+export async function buildTree(indexes: PartitionIndexes, partition: PartitionId, turns: TimeSlicer): Promise<void> {
   while (!indexes.prepare(partition, TREE_STEP)) if (turns.isOver(WORK.record * TREE_STEP)) await turns.next()
 }
 
@@ -47,23 +47,23 @@ export class TimeSlicer {
  * The ratio of pause to work under client load, which gives repair a quarter of the time. Giving it half would slow
  * clients and hardly speed up repair. The ratio grows on a saturated machine, which shows as timers firing late.
  */
-export const REST_SHARE = 3
-const REST_SHARE_MAX = 24
+export const PAUSE_RATIO = 3
+const PAUSE_RATIO_MAX = 24
 /** Added to the ratio for each millisecond by which pauses overrun on average. */
-const REST_SHARE_LATE = 6
+const PAUSE_RATIO_LATE = 6
 /** The longest pause, per concurrent task. */
-const REST_MS_MAX = 100
+const PAUSE_MS_MAX = 100
 /**
  * The most concurrent syncs. Each waits for the network and for both disks, and holds one page of records in memory.
  */
-const AT_ONCE_MAX = 3
+const CONCURRENT_SYNCS_MAX = 3
 /**
  * Above this fraction of local work, concurrent syncs delay clients as much as one long task, so they run one at a
  * time.
  */
 export const OWN_SHARE_MAX = 0.1
 /** The node counts as idle after this long without a pause for clients. */
-const ALONE_MS = 1000
+const IDLE_AFTER_MS = 1000
 /** Timers are this late even on an idle machine. */
 const TIMER_MS = 1
 
@@ -83,14 +83,14 @@ export class RepairThrottle {
   /** The local work since the last pause, and a moving average of its share of the time between pauses. */
   #ownMs = 0
   #ownShare = 0
-  #restedAt = -Infinity
-  #granted = AT_ONCE_MAX
+  #pausedAt = -Infinity
+  #granted = CONCURRENT_SYNCS_MAX
   /** The current pause, shared by all concurrent tasks. */
   #rest: Promise<void> | null = null
 
   constructor(
     { clock, replica }: { readonly clock: Clock; readonly replica: Pick<Replica, 'served'> },
-    { shareMax = REST_SHARE_MAX, ownShareMax = OWN_SHARE_MAX }: { shareMax?: number; ownShareMax?: number } = {},
+    { shareMax = PAUSE_RATIO_MAX, ownShareMax = OWN_SHARE_MAX }: { shareMax?: number; ownShareMax?: number } = {},
   ) {
     this.#clock = clock
     this.#replica = replica
@@ -119,8 +119,8 @@ export class RepairThrottle {
    * waiting.
    */
   get atOnce(): number {
-    const isAlone = this.#replica.served === this.#served && this.#clock.monotonic() - this.#restedAt > ALONE_MS
-    return isAlone || this.#ownShare < this.#ownShareMax ? AT_ONCE_MAX : 1
+    const isAlone = this.#replica.served === this.#served && this.#clock.monotonic() - this.#pausedAt > IDLE_AFTER_MS
+    return isAlone || this.#ownShare < this.#ownShareMax ? CONCURRENT_SYNCS_MAX : 1
   }
 
   /**
@@ -141,11 +141,11 @@ export class RepairThrottle {
 
   async #take(signal?: AbortSignal): Promise<void> {
     const from = this.#clock.monotonic()
-    const share = Math.min(this.#shareMax, REST_SHARE + REST_SHARE_LATE * this.#lateMs)
+    const share = Math.min(this.#shareMax, PAUSE_RATIO + PAUSE_RATIO_LATE * this.#lateMs)
     const tookMs = from - this.#since
-    const wantedMs = Math.min(REST_MS_MAX * this.#granted, share * tookMs)
+    const wantedMs = Math.min(PAUSE_MS_MAX * this.#granted, share * tookMs)
     if (tookMs > 0) this.#ownShare += (Math.min(1, this.#ownMs / tookMs) - this.#ownShare) / 8
-    this.#restedAt = from
+    this.#pausedAt = from
     await sleep(this.#clock, wantedMs, signal)
     this.begin()
     this.#lateMs += (Math.max(0, this.#since - from - wantedMs - TIMER_MS) - this.#lateMs) / 8

@@ -100,7 +100,7 @@ export class TombstoneGc {
         return
       }
     }
-    due.heard(news)
+    due.completePass(news)
   }
 
   /**
@@ -119,11 +119,11 @@ export class TombstoneGc {
       passedOver++
       return false
     }
-    for (const entry of storage.memtable.sift(partition, indexes.rangeOf(partition, leaf), needsPruning)) {
+    for (const entry of storage.memtable.scanMatching(partition, indexes.rangeOf(partition, leaf), needsPruning)) {
       if (entry !== null) {
         const pruned = replica.prune(entry, partition, stable, spentBeforeMs, forgetTokensBeforeMs)
         this.#purged += pruned.purged
-        if (pruned.isWaiting) due.waits(leaf)
+        if (pruned.isWaiting) due.markWaiting(leaf)
         due.note(leaf, pruned.againAtMs)
       }
       yield (entry === null ? 0 : WORK.pruned) + passedOver * WORK.passedOver

@@ -70,7 +70,7 @@ export class BootstrapState {
   }
 
   /** An id that changes whenever the local copy of the partition is dropped or starts bootstrapping again. */
-  stayOf(partition: PartitionId): string {
+  copyIdOf(partition: PartitionId): string {
     return `${this.#syncId}/${this.#dropped.get(partition) ?? 0}`
   }
 

@@ -8,11 +8,11 @@
 
 import { LEAVES } from '../core/merkle/merkle-tree.ts'
 
-const AT_ONCE = -1
+const IMMEDIATELY = -1
 
 export class DueLeaves {
   /** When each leaf is due, in milliseconds of the hybrid clock. `Infinity` means never. */
-  readonly #atMs = new Float64Array(LEAVES).fill(AT_ONCE)
+  readonly #atMs = new Float64Array(LEAVES).fill(IMMEDIATELY)
   readonly #isWaiting = new Uint8Array(LEAVES)
   #lastSeen = ''
 
@@ -22,7 +22,7 @@ export class DueLeaves {
   }
 
   /** Notes that a record in the leaf cannot be pruned further until other primaries report newer clocks. */
-  waits(leaf: number): void {
+  markWaiting(leaf: number): void {
     this.#isWaiting[leaf] = 1
   }
 
@@ -43,7 +43,7 @@ export class DueLeaves {
   }
 
   /** Records that a pass has scanned all leaves that were due under `news`. */
-  heard(news: string): void {
+  completePass(news: string): void {
     this.#lastSeen = news
   }
 }

@@ -20,7 +20,7 @@ export function digestOf(hash: KeyHash, record: KeyRecord | null): Digest | null
   return keyDigest(hash, record.versions, record.tokenTombstones)
 }
 
-interface Making {
+interface TreeBuild {
   readonly tree: MerkleTree
   readonly entries: Iterator<MemtableEntry>
   /** All records up to this one are in the tree. */
@@ -32,7 +32,7 @@ export class PartitionIndexes {
   /** Returns the number of partitions in the ring. Valid once the node has joined a cluster. */
   readonly #partitions: () => number
   readonly #trees = new Map<PartitionId, MerkleTree>()
-  readonly #making = new Map<PartitionId, Making>()
+  readonly #builds = new Map<PartitionId, TreeBuild>()
   readonly #due = new Map<PartitionId, DueLeaves>()
 
   constructor(memtable: Memtable, partitions: () => number) {
@@ -52,7 +52,7 @@ export class PartitionIndexes {
 
   /** Updates the indexes, if they exist yet, after a record changed. `dueAtMs` is when the new record needs pruning. */
   update(partition: PartitionId, at: ScanPosition, before: KeyRecord, after: KeyRecord | null, dueAtMs: number): void {
-    const tree = this.#trees.get(partition) ?? this.#treeThatReached(partition, at)
+    const tree = this.#trees.get(partition) ?? this.#treeCovering(partition, at)
     if (tree) tree.update(this.leafOf(at.hash), digestOf(at.hash, before), digestOf(at.hash, after))
     this.#due.get(partition)?.note(this.leafOf(at.hash), dueAtMs)
   }
@@ -63,10 +63,10 @@ export class PartitionIndexes {
     return due
   }
 
-  #treeThatReached(partition: PartitionId, at: ScanPosition): MerkleTree | undefined {
-    if (this.#making.size === 0) return undefined
-    const making = this.#making.get(partition)
-    return making?.reached && comparePositions(at, making.reached) <= 0 ? making.tree : undefined
+  #treeCovering(partition: PartitionId, at: ScanPosition): MerkleTree | undefined {
+    if (this.#builds.size === 0) return undefined
+    const build = this.#builds.get(partition)
+    return build?.reached && comparePositions(at, build.reached) <= 0 ? build.tree : undefined
   }
 
   tree(partition: PartitionId): MerkleTree {
@@ -80,27 +80,27 @@ export class PartitionIndexes {
    */
   prepare(partition: PartitionId, records: number): boolean {
     if (this.#trees.has(partition)) return true
-    let making = this.#making.get(partition)
-    if (!making) {
-      making = { tree: new MerkleTree(), entries: this.#memtable.scan(partition, null), reached: null }
-      this.#making.set(partition, making)
+    let build = this.#builds.get(partition)
+    if (!build) {
+      build = { tree: new MerkleTree(), entries: this.#memtable.scan(partition, null), reached: null }
+      this.#builds.set(partition, build)
     }
     for (let left = records; ; left--) {
       if (left <= 0) return false
-      const next = making.entries.next()
+      const next = build.entries.next()
       if (next.done) break
       const { hash, bytes } = next.value
-      making.tree.update(this.leafOf(hash), null, digestOf(hash, decodeRecord(bytes)))
-      making.reached = next.value
+      build.tree.update(this.leafOf(hash), null, digestOf(hash, decodeRecord(bytes)))
+      build.reached = next.value
     }
-    this.#making.delete(partition)
-    this.#trees.set(partition, making.tree)
+    this.#builds.delete(partition)
+    this.#trees.set(partition, build.tree)
     return true
   }
 
   forget(partition: PartitionId): void {
     this.#trees.delete(partition)
-    this.#making.delete(partition)
+    this.#builds.delete(partition)
     this.#due.delete(partition)
   }
 }

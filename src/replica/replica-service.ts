@@ -110,7 +110,7 @@ export class ReplicaService {
     let found = NO_PRIOR_STATE
     if (intent === 'client') {
       const held = hints.get(name).find((hint) => hint.target === target)?.keyState ?? EMPTY_KEY_STATE
-      const beside = this.#replica.besideHeld(held, keyState, conflict)
+      const beside = this.#replica.checkAgainstHint(held, keyState, conflict)
       if (typeof beside === 'string') return { type: 'refused', reason: beside }
       found = beside
     }

@@ -16,7 +16,7 @@ import {
   splitRecord,
   isEmptyRecord,
   type KeyRecord,
-  leftToClock,
+  contextFromClock,
   type Merged,
   mergeIntoRecord,
   unstrip,
@@ -169,7 +169,7 @@ export class Replica {
    * Checks a client's write against the hint `held` for its key, with a primary's limits. Returns the refusal or the
    * prior state.
    */
-  besideHeld(held: KeyState, keyState: KeyState, conflict: Conflict): PriorState | RefusalReason {
+  checkAgainstHint(held: KeyState, keyState: KeyState, conflict: Conflict): PriorState | RefusalReason {
     const before: KeyRecord = { ...EMPTY_RECORD, versions: held.versions, tokenTombstones: held.tokenTombstones }
     const merged = mergeIntoRecord(before, held.seen, keyState, conflict)
     const wallMs = this.#clock.now()
@@ -359,17 +359,18 @@ export class Replica {
     const dueAtMs = bytes === null ? Infinity : expiryOf(bytes instanceof Split ? bytes.head : bytes, 0)
     const { partition, bucket, key } = name
     // A key's first record has no causal history that is implied by the clock.
-    const seen = entry && after && this.#storage.durable ? leftToClock(after, this.#storage.clockOf(partition)) : null
+    const seen =
+      entry && after && this.#storage.durable ? contextFromClock(after, this.#storage.clockOf(partition)) : null
     const lsn = this.#storage.putRecord(partition, bucket, key, bytes, received, seen)
     const at = entry ?? this.#entry(name)
     invariant(at !== undefined || after === null, 'a record that was just stored is in the memtable')
     if (at) this.#indexes.update(partition, at, before, after, dueAtMs)
-    this.#checkPrimary(partition, after)
+    this.#assertDotsInClock(partition, after)
     return lsn
   }
 
   /** Asserts that the partition clock contains the dot of every stored version. */
-  #checkPrimary(partition: PartitionId, record: KeyRecord | null): void {
+  #assertDotsInClock(partition: PartitionId, record: KeyRecord | null): void {
     if (!record) return
     const clock = this.#storage.clockOf(partition)
     for (const { dot } of record.versions) invariant(clock.has(dot), 'a held dot is in the partition clock')

@@ -69,7 +69,7 @@ export function priorStateOf({
   nowMs,
 }: Pick<Facts, 'before' | 'merged' | 'keyState' | 'nowMs'>): PriorState {
   return {
-    heldLive: before !== undefined && holdsLiveBeside(before, keyState, nowMs),
+    heldLive: before !== undefined && hasOtherLiveVersion(before, keyState, nowMs),
     siblings: liveOf(merged.record?.versions ?? NO_VERSIONS, nowMs).length,
   }
 }
@@ -84,7 +84,7 @@ function hasOtherTokenTombstones({ tokenTombstones }: KeyRecord, keyState: KeySt
 }
 
 /** Whether the record had a live version other than this write and its duplicate attempts. */
-function holdsLiveBeside(before: KeyRecord, keyState: KeyState, nowMs: number): boolean {
+function hasOtherLiveVersion(before: KeyRecord, keyState: KeyState, nowMs: number): boolean {
   for (const version of liveOf(before.versions, nowMs)) {
     if (!keyState.versions.some((other) => sameDot(version.dot, other.dot) || areDuplicateAttempts(version, other)))
       return true

@@ -3,7 +3,7 @@
 
 import type { GetOutcome } from '../coordinator/operations.ts'
 import { checkBounds } from './checkers/bounds.ts'
-import { whatDiffers, whatStays } from './checkers/convergence.ts'
+import { findDivergence, findUncoveredPast } from './checkers/convergence.ts'
 import { checkCorruptionReported } from './checkers/corruption.ts'
 import { checkFinalRead, checkStored } from './checkers/final-state.ts'
 import { describeError } from './describe.ts'
@@ -41,8 +41,8 @@ export class Ending {
       for (const host of cluster.hosts) this.#faults.operator.enlarge(host)
       checkBounds(this.#world)
       this.#observation.tick(this.#faults.losses.isWhole)
-      differs = whatDiffers(this.#world, whole)
-      if (isAllKnown) differs ??= whatStays(this.#world)
+      differs = findDivergence(this.#world, whole)
+      if (isAllKnown) differs ??= findUncoveredPast(this.#world)
       // Without anti-entropy, reads with R=all trigger read repair instead.
       if (differs !== null && !antiEntropy && round % 4 === 3) await this.#readAll('all', null)
     }

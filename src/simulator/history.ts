@@ -89,7 +89,7 @@ export class WriteRecord {
     return false
   }
 
-  /** Like `isIn`, but with retired actors expanded as in `KeyHistory.spellOut`. */
+  /** Like `isIn`, but with retired actors expanded as in `KeyHistory.expandRetired`. */
   isNamedIn(seen: DotSet): boolean {
     for (const { dot } of this.attempts.values()) if (this.names(seen, dot)) return true
     return false
@@ -169,8 +169,8 @@ export class KeyHistory {
   }
 
   /** Records a requested delete. It is added to `writes` only when its tombstone is sent. */
-  noteAsked(tombstone: WriteRecord): void {
-    this.#asked.set(tombstone.id, tombstone)
+  noteAsked(deletion: WriteRecord): void {
+    this.#asked.set(deletion.id, deletion)
   }
 
   /**
@@ -181,9 +181,9 @@ export class KeyHistory {
     const [version] = keyState.versions
     if (!version) return null
     let write = this.writeOf(version)
-    const tombstone = version.content === null && trace !== null ? this.#asked.get(trace) : undefined
-    if (!write && tombstone) {
-      write = tombstone
+    const deletion = version.content === null && trace !== null ? this.#asked.get(trace) : undefined
+    if (!write && deletion) {
+      write = deletion
       this.note(write)
     }
     if (!write) return null
@@ -236,7 +236,7 @@ export class KeyHistory {
    * Expands the retired actors of a dot set into explicit dots. The set covers every dot of theirs that reached a
    * replica, which may be fewer than were sent, so only dots that were named or acknowledged are included.
    */
-  spellOut(seen: DotSet): DotSet {
+  expandRetired(seen: DotSet): DotSet {
     if (seen.retired === NONE_RETIRED) return seen
     const closed = this.#named.union(this.acknowledged).intersect(DotSet.retiredUpTo(seen.retired))
     return closed.union(seen.open())
@@ -244,12 +244,12 @@ export class KeyHistory {
 
   /** The dots that a context covers, with retired actors expanded. */
   seenBy(context: CausalContext | null): DotSet {
-    return context ? this.spellOut(context.seen) : DotSet.empty()
+    return context ? this.expandRetired(context.seen) : DotSet.empty()
   }
 
   /** Adds the dots of a completed strict operation. */
   joinStrict(seen: DotSet): void {
-    this.strict.addAll(this.spellOut(seen))
+    this.strict.addAll(this.expandRetired(seen))
   }
 }
 

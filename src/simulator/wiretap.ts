@@ -68,8 +68,8 @@ export class Wiretap {
       if (all.length < end) break
       const body = all.subarray(at + LENGTH_BYTES, end)
       const whole = length < PART ? { bytes: body, sentAt: since } : this.#joined(route, body, since)
-      const reported = whole && this.#describe(whole.bytes, from, to)
-      if (reported) this.#report({ from, to, sentAt: whole.sentAt, cameAt, ...reported })
+      const description = whole && this.#describe(whole.bytes, from, to)
+      if (description) this.#report({ from, to, sentAt: whole.sentAt, cameAt, ...description })
       at = end
       since = sentAt
     }
@@ -106,10 +106,10 @@ export class Wiretap {
     }
     if (frame.type === 'request') {
       const { request, id } = frame
-      const reported = describeRequest(request)
+      const description = describeRequest(request)
       const about = 'key' in request ? `${request.bucket}/${request.key}` : request.type
-      this.#asked.set(`${from}>${to} ${id}`, { kind: reported.kind, about })
-      return reported
+      this.#asked.set(`${from}>${to} ${id}`, { kind: description.kind, about })
+      return description
     }
     if (frame.type === 'reply') {
       const asked = this.#asked.get(`${to}>${from} ${frame.id}`)

@@ -20,7 +20,7 @@ const SEGMENTS_RESERVED = 16
 /** Segment numbers reserved for deletes after other writes are refused. */
 const SEGMENTS_FOR_TOMBSTONES = 256
 /** A larger item gets a segment of its own, so at most this much is wasted at the end of a shared segment. */
-const ALONE_BYTES = SEGMENT_BYTES_MAX / 4
+const OWN_SEGMENT_BYTES = SEGMENT_BYTES_MAX / 4
 /** The fraction of used bytes that may be dead before compaction starts. */
 const DEAD_SHARE_MAX = 0.08
 /** The most bytes that compaction scans per byte freed, however little the segment reclaims. */
@@ -120,7 +120,7 @@ export class Arena {
   /** Allocates uninitialized space. `bytes` must be a multiple of `UNIT_BYTES`. */
   allocate(bytes: number): Ref {
     if (this.isExhausted) throw new RangeError('the arena has run out of segment numbers')
-    if (bytes > ALONE_BYTES) return this.#take(this.#newSegment(bytes), bytes)
+    if (bytes > OWN_SEGMENT_BYTES) return this.#take(this.#newSegment(bytes), bytes)
     if (this.#head === null || this.#head.buffer.length - this.#head.used < bytes) {
       const before = this.#head
       this.#head = this.#newSegment(bytes)
@@ -158,7 +158,7 @@ export class Arena {
 
   /** Segment size grows with the arena: many stores stay small, and an open segment is half empty on average. */
   #buffer(bytes: number): Buffer {
-    if (bytes > ALONE_BYTES) return this.#made(bytes)
+    if (bytes > OWN_SEGMENT_BYTES) return this.#made(bytes)
     const wanted = Math.min(
       SEGMENT_BYTES_MAX,
       Math.max(SEGMENT_BYTES_MIN, 2 ** Math.floor(Math.log2(this.#bytes / 8 + 1))),

@@ -195,7 +195,7 @@ function unitOfEntry(entry: Entry): Unit {
 }
 
 /** The target of WAL replay. Skips the changes that their unit's checkpoint already contains. */
-export class Uncontained implements EntryTarget {
+export class ReplayFilter implements EntryTarget {
   readonly #state: StorageState
   readonly #layers: readonly Layer<Coverage>[]
   /** The highest LSN of any checkpoint. No change is skipped from here on. */

@@ -24,7 +24,7 @@ const WAL_SHARE = 0.4
 /** The segment size as a fraction of the WAL's target size. WAL space is freed one segment at a time. */
 const SEGMENT_SHARE = 1 / 8
 /** A range's size as a fraction of the live data, with bounds. A range is on disk twice while it is replaced. */
-const RANGE = { share: 1 / 32, bytesLeast: 256 << 10, bytesMost: 16 << 20 }
+const RANGE = { share: 1 / 32, bytesMin: 256 << 10, bytesMost: 16 << 20 }
 /**
  * Checkpoints that exceed the live data by this factor are rewritten. The WAL's size would not trigger that, since a
  * few bytes of WAL can remove many bytes of data.
@@ -75,14 +75,14 @@ export class Checkpoints {
    * The size of the clocks and the catalog as of the last checkpoint. Cached, because computing it visits every
    * partition.
    */
-  #besideBytes: number
+  #metadataBytes: number
 
   constructor(options: CheckpointsOptions) {
     const { disk, wal, files, corruptedFiles: corrupted } = options
     this.#options = options
     this.#files = new CheckpointFiles({ disk, wal, files, corrupted })
     this.#pace = new CheckpointPace(wal)
-    this.#besideBytes = options.state.bytesBesideRecords
+    this.#metadataBytes = options.state.bytesBesideRecords
   }
 
   get published(): number {
@@ -114,7 +114,7 @@ export class Checkpoints {
 
   get #liveBytes(): number {
     const { memtable, hints } = this.#options.state
-    return memtable.totalBytes + memtable.totalKeys * ENTRY_BYTES + hints.bytes + this.#besideBytes
+    return memtable.totalBytes + memtable.totalKeys * ENTRY_BYTES + hints.bytes + this.#metadataBytes
   }
 
   /**
@@ -257,7 +257,7 @@ export class Checkpoints {
         : new NoSpaceError('the WAL needs the remaining disk space')
     this.#files.published(number, coverage, bytes)
     this.#published++
-    this.#besideBytes = this.#options.state.bytesBesideRecords
+    this.#metadataBytes = this.#options.state.bytesBesideRecords
     logger.debug({ number, bytes, ...coverage, keys: state.memtable.totalKeys }, 'wrote a checkpoint')
   }
 
@@ -267,8 +267,8 @@ export class Checkpoints {
 
   /** The target size of a range. A single large partition may exceed it. */
   get rangeBytes(): number {
-    const bytesLeast = Math.min(RANGE.bytesLeast, this.#options.checkpointBytesMin / 4)
-    return Math.min(RANGE.bytesMost, Math.max(bytesLeast, this.#liveBytes * RANGE.share))
+    const bytesMin = Math.min(RANGE.bytesMin, this.#options.checkpointBytesMin / 4)
+    return Math.min(RANGE.bytesMost, Math.max(bytesMin, this.#liveBytes * RANGE.share))
   }
 
   /**

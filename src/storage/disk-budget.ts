@@ -9,12 +9,12 @@ import type { MeteredDisk } from './metered-disk.ts'
 /** The interval between queries of the file system's free space. */
 const ASK_MS = 1000
 /** The reserve covers deletes, repair, the end of the WAL, and checkpoints that coexist with the files they replace. */
-const RESERVE = { bytesLeast: 32 << 20, ranges: 3, shareMost: 0.15 }
+const RESERVE = { bytesMin: 32 << 20, ranges: 3, shareMost: 0.15 }
 const HYSTERESIS = 0.5
 
 /** `bytes` is the budget or the size of the file system. `rangeBytes` is the size of one checkpoint. */
 export function reserveOf(bytes: number, rangeBytes: number): number {
-  return Math.min(bytes * RESERVE.shareMost, Math.max(RESERVE.bytesLeast, RESERVE.ranges * rangeBytes))
+  return Math.min(bytes * RESERVE.shareMost, Math.max(RESERVE.bytesMin, RESERVE.ranges * rangeBytes))
 }
 
 export interface DiskMetrics {

@@ -102,16 +102,16 @@ export class FrameBuilder implements EntrySink {
    * Like `seal`, but yields through `turn` while it checksums a large frame. Returns null for a small frame; use `seal`
    * then.
    */
-  sealInTurns(
+  sealInSlices(
     kind: FrameKind,
     saltCrc: number,
     sequence: number,
     turn: () => Promise<void>,
   ): Promise<Uint8Array[]> | null {
-    if (this.bytes <= 2 * CHECKED_AT_ONCE) return null
+    if (this.bytes <= 2 * CHECKSUM_SLICE_BYTES) return null
     const { header, body } = this.#finish()
     const place = this.#place(sequence)
-    return checksumInTurns(body, saltCrc, turn).then((checksum) => {
+    return checksumInSlices(body, saltCrc, turn).then((checksum) => {
       writeHeader(header, kind, saltCrc, place, checksum)
       return this.#chunks
     })
@@ -129,7 +129,7 @@ export class FrameBuilder implements EntrySink {
 }
 
 /** Bytes checksummed between yields, which takes about 300 microseconds. */
-const CHECKED_AT_ONCE = 1 << 20
+const CHECKSUM_SLICE_BYTES = 1 << 20
 
 interface Checksum {
   readonly bytes: number
@@ -146,14 +146,14 @@ function checksumOf(body: readonly Uint8Array[], saltCrc: number): Checksum {
   return { bytes, crc }
 }
 
-async function checksumInTurns(
+async function checksumInSlices(
   body: readonly Uint8Array[],
   saltCrc: number,
   turn: () => Promise<void>,
 ): Promise<Checksum> {
   let bytes = 0
   let crc = saltCrc
-  let left = CHECKED_AT_ONCE
+  let left = CHECKSUM_SLICE_BYTES
   for (const chunk of body) {
     bytes += chunk.length
     for (let at = 0; at < chunk.length;) {
@@ -162,7 +162,7 @@ async function checksumInTurns(
       at += piece.length
       left -= piece.length
       if (left > 0) continue
-      left = CHECKED_AT_ONCE
+      left = CHECKSUM_SLICE_BYTES
       await turn()
     }
   }

@@ -3,7 +3,7 @@
 // Invariants: a hint is removed only by `remove` of its current revision or by `dropTarget`. The store stays within its
 // byte budget, and merging never grows a hint beyond what a link frame can carry.
 
-import { areAlike, kept } from '../core/bytes.ts'
+import { areIdentical, kept } from '../core/bytes.ts'
 import type { Actor } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { NONE_RETIRED } from '../core/causality/actor.ts'
@@ -145,7 +145,7 @@ export class HintStore {
    * since it replaces the original. Returns false and keeps the hint if no copy could be stored, or if the hint has
    * changed since it was read.
    */
-  handOn(hint: Hint, targets: readonly string[]): boolean {
+  readdress(hint: Hint, targets: readonly string[]): boolean {
     const { conflict, keyState, mergedAway, bytes } = hint
     // A hint that has changed would not be removed below, so the copies would only add to it.
     if (this.#queues.get(hint.target)?.hints.get(addressKey(hint))?.revision !== hint.revision) return false
@@ -173,7 +173,7 @@ export class HintStore {
     const mergedHere = before ? this.#mergedAway(held, [before, keyState], after) : NO_DOTS
     const mergedAway = given.mergedAway?.isEmpty === false ? mergedHere.union(given.mergedAway) : mergedHere
     // The merge changed nothing. The revision is the LSN that wrote these same bytes, so the caller can wait for that.
-    if (held && held.conflict === conflict && areAlike(held.keyState, bytes) && held.mergedAway.equals(mergedAway))
+    if (held && held.conflict === conflict && areIdentical(held.keyState, bytes) && held.mergedAway.equals(mergedAway))
       return { held: true, lsn: held.revision }
     if (held && bytes.length > given.mergedBytesMax && bytes.length > held.keyState.length) return { held: false }
     const wal = this.#attached()

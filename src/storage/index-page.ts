@@ -10,7 +10,7 @@ const ENTRIES_MAX = 3072
 const LOAD = { max: 0.86, made: 0.62 }
 /** Extra hash range to allocate when entries arrive in ascending order, as they do while a checkpoint is loaded. */
 const AHEAD = 1.5
-const HOMES_MIN = 8
+const HOME_SLOTS_MIN = 8
 /** Overflow slots after the last home slot. */
 const SPILL = 8
 
@@ -29,11 +29,11 @@ export class IndexPage {
    */
   #low = 0
   #scale = 0
-  #homes = HOMES_MIN
+  #homeSlots = HOME_SLOTS_MIN
 
   constructor(from: number) {
     this.from = from
-    this.#slots = new Uint32Array(2 * (HOMES_MIN + SPILL))
+    this.#slots = new Uint32Array(2 * (HOME_SLOTS_MIN + SPILL))
   }
 
   get count(): number {
@@ -62,15 +62,15 @@ export class IndexPage {
     this.#slots[2 * slot + 1] = ref
   }
 
-  #home(hash: number): number {
+  #homeSlot(hash: number): number {
     const place = Math.floor((hash - this.#low) * this.#scale)
-    return place < 0 ? 0 : place < this.#homes ? place : this.#homes - 1
+    return place < 0 ? 0 : place < this.#homeSlots ? place : this.#homeSlots - 1
   }
 
   /** The slot of the first entry with this hash, or where such an entry would be inserted. */
   seek(hash: number): number {
     const slots = this.#slots
-    let slot = this.#home(hash)
+    let slot = this.#homeSlot(hash)
     while ((slots[2 * slot + 1] ?? 0) !== 0 && (slots[2 * slot] as number) < hash) slot++
     return slot
   }
@@ -89,7 +89,7 @@ export class IndexPage {
    */
   insert(slot: number, hash: number, ref: number): boolean {
     const { size } = this
-    if (this.#count >= LOAD.max * this.#homes) return false
+    if (this.#count >= LOAD.max * this.#homeSlots) return false
     let free = slot
     while (free < size && this.#slots[2 * free + 1] !== 0) free++
     if (free >= size) return false
@@ -105,7 +105,7 @@ export class IndexPage {
     const slots = this.#slots
     const { size } = this
     let end = slot + 1
-    while (end < size && slots[2 * end + 1] !== 0 && this.#home(slots[2 * end] as number) < end) end++
+    while (end < size && slots[2 * end + 1] !== 0 && this.#homeSlot(slots[2 * end] as number) < end) end++
     slots.copyWithin(2 * slot, 2 * (slot + 1), 2 * end)
     slots[2 * (end - 1)] = 0
     slots[2 * (end - 1) + 1] = 0
@@ -114,7 +114,7 @@ export class IndexPage {
 
   /** Whether so few entries are left that the page should be rebuilt smaller. */
   get isSparse(): boolean {
-    return this.#homes > HOMES_MIN && this.#count < LOAD.made * 0.5 * this.#homes
+    return this.#homeSlots > HOME_SLOTS_MIN && this.#count < LOAD.made * 0.5 * this.#homeSlots
   }
 
   /** Rebuilds the page with free slots for `hash` and more. Returns one page, or two if one would be too large. */
@@ -148,16 +148,16 @@ export class IndexPage {
     const count = entries.length / 2
     if (count === 0) return page
     const low = entries[0] as number
-    page.#homes = Math.max(HOMES_MIN, Math.ceil((ahead * count) / LOAD.made))
+    page.#homeSlots = Math.max(HOME_SLOTS_MIN, Math.ceil((ahead * count) / LOAD.made))
     page.#low = low
-    page.#scale = page.#homes / (ahead * ((entries[2 * count - 2] as number) - low + 1))
+    page.#scale = page.#homeSlots / (ahead * ((entries[2 * count - 2] as number) - low + 1))
     // Find the last slot needed. Clustered hashes displace each other, in the worst case far past the last home slot.
     let last = -1
-    for (let i = 0; i < count; i++) last = Math.max(last + 1, page.#home(entries[2 * i] as number))
-    const slots = new Uint32Array(2 * (Math.max(page.#homes, last + 1) + SPILL))
+    for (let i = 0; i < count; i++) last = Math.max(last + 1, page.#homeSlot(entries[2 * i] as number))
+    const slots = new Uint32Array(2 * (Math.max(page.#homeSlots, last + 1) + SPILL))
     last = -1
     for (let i = 0; i < count; i++) {
-      last = Math.max(last + 1, page.#home(entries[2 * i] as number))
+      last = Math.max(last + 1, page.#homeSlot(entries[2 * i] as number))
       slots[2 * last] = entries[2 * i] as number
       slots[2 * last + 1] = entries[2 * i + 1] as number
     }

@@ -59,13 +59,13 @@ export interface Memtable {
    * building an entry costs ten times as much. Yields null after every `SIFTED` skipped records, so that the caller can
    * yield to the event loop.
    */
-  sift(partition: PartitionId, range: HashRange, isWanted: RecordTest): IterableIterator<MemtableEntry | null>
+  scanMatching(partition: PartitionId, range: HashRange, isWanted: RecordTest): IterableIterator<MemtableEntry | null>
 }
 
 /** The record starts at offset `at` and is `bytes` long, not counting its tail. */
 export type RecordTest = (buffer: Buffer, at: number, bytes: number) => boolean
 
-/** How many records `sift` skips before it yields null. */
+/** How many records `scanMatching` skips before it yields null. */
 export const SIFTED = 512
 
 export class Entry implements MemtableEntry {

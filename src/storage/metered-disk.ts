@@ -7,7 +7,7 @@ import type { Disk, DiskFile, OpenMode, Space } from '../ports/disk.ts'
 interface Metered {
   /** Null until the file is first opened. */
   bytes: number | null
-  isThere: boolean
+  exists: boolean
 }
 
 export class MeteredDisk implements Disk {
@@ -47,14 +47,14 @@ export class MeteredDisk implements Disk {
 
   async list(): Promise<readonly string[]> {
     const names = await this.#disk.list()
-    for (const name of names) if (!this.#files.has(name)) this.#files.set(name, { bytes: null, isThere: true })
+    for (const name of names) if (!this.#files.has(name)) this.#files.set(name, { bytes: null, exists: true })
     return names
   }
 
   async open(name: string, mode: OpenMode): Promise<DiskFile> {
     const file = await this.#disk.open(name, mode)
     const known = this.#files.get(name)
-    const metered: Metered = known ?? { bytes: null, isThere: true }
+    const metered: Metered = known ?? { bytes: null, exists: true }
     if (!known) this.#files.set(name, metered)
     this.#set(metered, file.size)
     const measured = (): void => this.#set(metered, file.size)
@@ -102,12 +102,12 @@ export class MeteredDisk implements Disk {
     if (!file) return
     this.#removals++
     this.#set(file, 0)
-    file.isThere = false
+    file.exists = false
     this.#files.delete(name)
   }
 
   #set(file: Metered, bytes: number): void {
-    if (!file.isThere) return
+    if (!file.exists) return
     this.#usedBytes += bytes - (file.bytes ?? 0)
     file.bytes = bytes
   }

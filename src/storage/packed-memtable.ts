@@ -55,7 +55,7 @@ export class PackedMemtable implements Memtable {
   /**
    * Caches the last lookup, because one request looks up the same key several times: to test, read and overwrite it.
    */
-  #sought: { partition: PartitionId; bucket: string; key: KeyText; hash: KeyHash; at: number } = {
+  #lastLookup: { partition: PartitionId; bucket: string; key: KeyText; hash: KeyHash; at: number } = {
     partition: -1,
     bucket: '',
     key: '',
@@ -95,7 +95,7 @@ export class PackedMemtable implements Memtable {
 
   /** Returns the key's item, or `NO_REF`. Also sets `#sought`, `#ref`, `#page` and `#slot`. */
   #find(partition: PartitionId, bucket: string, key: KeyText): Ref {
-    const sought = this.#sought
+    const sought = this.#lastLookup
     const isSame =
       typeof key === 'string' && key === sought.key && partition === sought.partition && bucket === sought.bucket
     if (isSame && sought.at === this.#moves) return this.#ref
@@ -112,7 +112,7 @@ export class PackedMemtable implements Memtable {
   }
 
   #lookUp(table: PartitionTable, bucket: string, key: KeyText): Ref {
-    const { hi } = this.#sought.hash
+    const { hi } = this.#lastLookup.hash
     const page = table.pageOf(hi)
     this.#page = page
     for (let slot = page.seek(hi); ; slot++) {
@@ -150,7 +150,7 @@ export class PackedMemtable implements Memtable {
     const ref = this.#find(partition, bucket, key)
     if (ref === NO_REF) return undefined
     const buffer = this.#read(ref)
-    return new Entry(bucket, key, this.#sought.hash, this.#record(buffer), this.#lsnOf(ref, buffer))
+    return new Entry(bucket, key, this.#lastLookup.hash, this.#record(buffer), this.#lsnOf(ref, buffer))
   }
 
   /** The record of the item last decoded by `#read`. */
@@ -184,7 +184,7 @@ export class PackedMemtable implements Memtable {
     return this.#walk(partition, after, EVERYTHING, null) as IterableIterator<MemtableEntry>
   }
 
-  sift(partition: PartitionId, range: HashRange, isWanted: RecordTest): IterableIterator<MemtableEntry | null> {
+  scanMatching(partition: PartitionId, range: HashRange, isWanted: RecordTest): IterableIterator<MemtableEntry | null> {
     return this.#walk(partition, null, range, isWanted)
   }
 
@@ -330,7 +330,7 @@ export class PackedMemtable implements Memtable {
 
   /** Adds an index entry for the key that `#find` just missed. */
   #insert(ref: Ref): void {
-    const { partition, hash } = this.#sought
+    const { partition, hash } = this.#lastLookup
     let table = this.#tables.get(partition)
     if (table === undefined) this.#tables.set(partition, (table = new PartitionTable()))
     else this.#indexBytes -= table.indexBytes
@@ -341,7 +341,7 @@ export class PackedMemtable implements Memtable {
 
   /** The number of entries with the same hash that sort before this item. */
   #smallerOfHash(table: PartitionTable, ref: Ref): number {
-    const { hi } = this.#sought.hash
+    const { hi } = this.#lastLookup.hash
     const page = table.pageOf(hi)
     const first = page.seek(hi)
     let slot = first

@@ -8,7 +8,7 @@ import type { Clock } from '../ports/clock.ts'
 import type { Disk, DiskFile } from '../ports/disk.ts'
 import type { Random } from '../ports/random.ts'
 import type { Logger } from '../telemetry/log.ts'
-import { type Loaded, loadCheckpoints, Uncontained } from './checkpoint-loader.ts'
+import { type Loaded, loadCheckpoints, ReplayFilter } from './checkpoint-loader.ts'
 import { type FileHeader, HEADER_BYTES, MANIFEST, newKeys, segmentName, type StorageKeys } from './file-header.ts'
 import { saltChecksum, sealFrame } from './frames.ts'
 import {
@@ -23,14 +23,14 @@ import {
   type CorruptionListener,
 } from './inventory.ts'
 import type { Lsn } from './entries.ts'
-import { isUnbegun, WalReader } from './wal-reader.ts'
+import { isUnusedSegment, WalReader } from './wal-reader.ts'
 import { RecoveryProgress } from './recovery-progress.ts'
 import type { WalStart } from './segments.ts'
 import type { StorageState } from './storage-state.ts'
 import { firstNeeded } from './units.ts'
 
 /** How far LSNs skip ahead after corruption. */
-const LEAP = 1 << 20
+const LSN_SKIP = 1 << 20
 
 export interface Corruption {
   readonly file: string
@@ -46,7 +46,7 @@ export interface Recovered {
   readonly wasClean: boolean
   readonly corrupted: readonly Corruption[]
   /** If corruption was found, the files to quarantine: those found corrupt now or marked by an earlier recovery. */
-  readonly toSetAside: ReadonlySet<string>
+  readonly toQuarantine: ReadonlySet<string>
   readonly tornBytes: number
   readonly start: WalStart
   /** The last batch, to be written again (see `WalOptions.repeat`). */
@@ -103,11 +103,11 @@ class Recovery {
       return own.sort((a, b) => a.number - b.number)
     }
     this.#progress.bytesTotal = files.reduce((sum, { bytes }) => sum + bytes, 0)
-    const unbegun = await this.#findUnbegun(files, keys, manifest)
+    const unusedSegments = await this.#findUnusedSegments(files, keys, manifest)
     // The unused segment is about to be removed, so it must not make any other obsolete. If it counted as the first
     // needed segment, the one that the manifest names would be removed too.
     const places = placesOf(
-      files.filter((file) => file !== unbegun),
+      files.filter((file) => file !== unusedSegments),
       keys,
     )
     const loaded = await loadCheckpoints({
@@ -121,15 +121,15 @@ class Recovery {
     })
     const { state } = loaded
     const from = loaded.isWhole ? firstNeeded(places, loaded.batch) : 0
-    const wal = await this.#readWal(mine('segment', from), unbegun, loaded, keys, manifest)
+    const wal = await this.#readWal(mine('segment', from), unusedSegments, loaded, keys, manifest)
 
     const corrupted = this.#corrupted.length > 0
     const wasClean = wal.wasClosed && !corrupted && manifest?.batch === wal.expected - 1
-    const toSetAside = new Set(corrupted ? [...this.#corrupted.map(({ file }) => file), ...marked] : [])
-    if (corrupted) await markCorrupted(this.#disk, toSetAside)
+    const toQuarantine = new Set(corrupted ? [...this.#corrupted.map(({ file }) => file), ...marked] : [])
+    if (corrupted) await markCorrupted(this.#disk, toQuarantine)
     // Remove even an intact one: if its sync failed it exists only in the page cache, and would look corrupt after a
     // power loss.
-    const removed = unbegun && (unbegun.header === null || !corrupted) ? unbegun : null
+    const removed = unusedSegments && (unusedSegments.header === null || !corrupted) ? unusedSegments : null
     if (removed) await this.#removeTorn(removed)
     // Obsolete files remain if a crash came between publishing a checkpoint and removing what it replaced.
     const outdated = corrupted ? [] : files.filter((file) => isOutdated(file, from, loaded))
@@ -150,7 +150,7 @@ class Recovery {
       isNew: known === null,
       wasClean,
       corrupted: this.#corrupted,
-      toSetAside,
+      toQuarantine,
       tornBytes: this.#tornBytes,
       start: {
         segment: newest + 1,
@@ -159,7 +159,7 @@ class Recovery {
         batch: corrupted ? Math.max(wal.expected, loaded.reaches.batch) + 1 : wal.expected,
         // Skip LSNs too, so that a file that is unreadable now and readable later cannot appear to contain newer
         // changes.
-        lsn: corrupted ? Math.max(wal.lsn, loaded.reaches.lsn) + LEAP : wal.lsn,
+        lsn: corrupted ? Math.max(wal.lsn, loaded.reaches.lsn) + LSN_SKIP : wal.lsn,
       },
       repeat: repeat && Buffer.concat(repeat),
       files: files.filter((file) => file !== removed && !outdated.includes(file)),
@@ -170,7 +170,7 @@ class Recovery {
    * Finds an unused last segment: one that the manifest does not name, and that holds only its header and perhaps a
    * repeated batch.
    */
-  async #findUnbegun(
+  async #findUnusedSegments(
     files: readonly StoredFile[],
     keys: StorageKeys,
     manifest: FileHeader | null,
@@ -179,18 +179,18 @@ class Recovery {
     const last = own.sort((a, b) => a.number - b.number).at(-1)
     if (!last || (manifest ? manifest.number >= last.number : last.bytes > HEADER_BYTES)) return null
     // Check the contents too: a manifest that was rolled back may fail to name a segment that is in use.
-    return (await isUnbegun(this.#disk, saltChecksum(keys), last.name, last.header)) ? last : null
+    return (await isUnusedSegment(this.#disk, saltChecksum(keys), last.name, last.header)) ? last : null
   }
 
   async #readWal(
     files: readonly StoredFile[],
-    unbegun: StoredFile | null,
+    unusedSegments: StoredFile | null,
     loaded: Loaded,
     keys: StorageKeys,
     manifest: FileHeader | null,
   ): Promise<WalReader> {
     const { state, layers, batch, isWhole } = loaded
-    const segments = files.filter((file) => file !== unbegun)
+    const segments = files.filter((file) => file !== unusedSegments)
     // The first segment may start before the first needed batch. The WAL must be contiguous from the start of that
     // segment.
     const first = segments[0]?.header?.batch ?? (isWhole ? batch : 0)
@@ -200,14 +200,14 @@ class Recovery {
       // With a corrupt checkpoint, some records may come from an older checkpoint that the WAL does not reach back to.
       isLoose: !isWhole,
     }
-    const target = new Uncontained(state, layers)
+    const target = new ReplayFilter(state, layers)
     // Do not trust the clock of a partition whose checkpoint may extend into the gap. It would cover changes that are
     // missing from records that replay has since set back to an older state.
     const lost = (from: Lsn, to: Lsn): void =>
       state.noteLoss(to - 1, (partition) => loaded.throughOf(partition) < Math.max(from, loaded.lsnOf(partition)))
     const wal = new WalReader(this.#disk, saltChecksum(keys), start, target, this.#corruption, lost)
     const gap = await this.#readSegments(segments, wal, state)
-    if (unbegun) await this.#readUnbegun(unbegun, wal, state)
+    if (unusedSegments) await this.#readUnusedSegments(unusedSegments, wal, state)
     const corruptions = this.#corrupted.length
     await this.#judgeEnd(segments, wal, manifest, gap, loaded.reaches)
     if (this.#corrupted.length > corruptions || wal.isLoose) lost(wal.applied, Infinity)
@@ -235,7 +235,7 @@ class Recovery {
    * Replays the unused segment, whose repeated batch may be the only copy. That batch was not known to be durable, so
    * if both copies are lost it is a torn tail. Every other batch before the segment was synced and must be present.
    */
-  async #readUnbegun({ name, header, bytes }: StoredFile, wal: WalReader, state: StorageState): Promise<void> {
+  async #readUnusedSegments({ name, header, bytes }: StoredFile, wal: WalReader, state: StorageState): Promise<void> {
     await wal.read(name, header, header ? header.batch - Number(header.repeats) : 0)
     this.#progress.read(bytes, state)
   }

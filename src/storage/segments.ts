@@ -95,7 +95,7 @@ export class Segments {
    * Switches to a new segment and closes the old one in the background. That is safe because its batches are durable,
    * and closing only trims preallocated space. Rejects if the previous background close failed.
    */
-  async turnTo(start: WalStart, file: DiskFile): Promise<void> {
+  async switchTo(start: WalStart, file: DiskFile): Promise<void> {
     const before = this.#file
     const closed = this.#closed
     this.#closed = before.close()

@@ -204,7 +204,7 @@ export class Storage {
       logger,
       wal: storage.#wal,
       files: recovered.files,
-      corruptedFiles: recovered.toSetAside,
+      corruptedFiles: recovered.toQuarantine,
       segmentBytesMax: options.segmentBytesMax,
       checkpointBytesMin: Math.min(options.checkpointBytesMin, budget.size * WAL_SHARE_MAX),
       isShortOfSpace: () => budget.isFullAt(clock.monotonic()),

@@ -12,7 +12,7 @@ import { type Frame, FrameReader, type Gap } from './frame-reader.ts'
  * Whether a segment is unused: it holds only its header and perhaps a repeated batch. False if part of it is
  * unreadable.
  */
-export async function isUnbegun(
+export async function isUnusedSegment(
   disk: Disk,
   saltCrc: number,
   name: string,

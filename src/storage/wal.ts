@@ -287,7 +287,7 @@ export class WriteAheadLog {
     this.#inFlight = batch
     const { frame } = batch
     const number = this.#nextBatch++
-    const inTurns = frame.sealInTurns('batch', this.#saltCrc, number, () => sleep(this.#options.clock, 0))
+    const inTurns = frame.sealInSlices('batch', this.#saltCrc, number, () => sleep(this.#options.clock, 0))
     const chunks = inTurns === null ? frame.seal('batch', this.#saltCrc, number) : await inTurns
     if (this.#failed) throw this.#failed
     const { bytes } = frame
@@ -348,7 +348,7 @@ export class WriteAheadLog {
     // Entries may arrive while the segment is being created. It starts with the batches that are queued now.
     const start = { segment: this.#segments.current + 1, batch: this.#nextBatch, lsn: this.#syncedLsn + 1 }
     try {
-      await this.#segments.turnTo(start, await createSegment(disk, keys, start, null))
+      await this.#segments.switchTo(start, await createSegment(disk, keys, start, null))
       this.#grace = 0
       rotation?.resolve(start)
       if (this.#rotation === rotation) this.#rotation = null

@@ -4,12 +4,12 @@ import { expect, it } from 'vitest'
 import { REPAIR_RATES } from '../../src/capacity/loss.ts'
 import { DEFAULT_LIMITS } from '../../src/node/options.ts'
 import type { Clock } from '../../src/ports/clock.ts'
-import { REST_SHARE, RepairThrottle } from '../../src/repair/throttle.ts'
+import { PAUSE_RATIO, RepairThrottle } from '../../src/repair/throttle.ts'
 import { syncingPrimaries } from '../repair/syncing-primaries.ts'
 import { A, keyIn, version, write } from '../replica/memory-primary.ts'
 
 it('the throttle has the pause ratio and maximum pause that the planner assumes', async () => {
-  expect(REPAIR_RATES.restShare).toBe(REST_SHARE)
+  expect(REPAIR_RATES.restShare).toBe(PAUSE_RATIO)
   let nowMs = 0
   const clock: Clock = {
     now: () => nowMs,

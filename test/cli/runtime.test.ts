@@ -1,4 +1,4 @@
-// `becomeServer` re-executes the process with the server flags, unless that is disabled or impossible.
+// `reexecAsServer` re-executes the process with the server flags, unless that is disabled or impossible.
 
 import { spawnSync } from 'node:child_process'
 import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'

@@ -181,12 +181,12 @@ test('a decision that arrives after all members have abandoned the attempt is re
 
 test('members agree on the settings when a proposal arrives only after a status query has abandoned it', async () => {
   const members = await registries()
-  const [finalizer, heard, slow] = members as [Member, Member, Member]
+  const [finalizer, linkedStorageOf, slow] = members as [Member, Member, Member]
   slow.onAsked = () => {
     slow.onAsked = () => {}
     // This runs before the slow member reads the proposal.
     finalizer.reachable = false
-    return heard.registry.tick().then(() => (finalizer.reachable = true))
+    return linkedStorageOf.registry.tick().then(() => (finalizer.reachable = true))
   }
   expect(await finalizer.registry.change('b', { n: 2 })).toMatchObject({ type: 'ok' })
   for (const member of members) await member.registry.tick()

@@ -28,9 +28,11 @@ test('rumors and table deltas survive a round trip', () => {
   const news = moved.since(TABLE)
   fc.assert(
     fc.property(rumors, fc.boolean(), (reported, hasNews) => {
-      const heard = decodeGossip(encodeGossip(reported, hasNews ? packNews(news) : new Uint8Array(0)))
-      expect(heard.rumors).toEqual(reported)
-      expect(heard.news.length > 0 && unpackNews(heard.news).revision).toBe(hasNews && news.revision)
+      const linkedStorageOf = decodeGossip(encodeGossip(reported, hasNews ? packNews(news) : new Uint8Array(0)))
+      expect(linkedStorageOf.rumors).toEqual(reported)
+      expect(linkedStorageOf.news.length > 0 && unpackNews(linkedStorageOf.news).revision).toBe(
+        hasNews && news.revision,
+      )
     }),
   )
 })

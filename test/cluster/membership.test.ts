@@ -30,8 +30,8 @@ function membershipOf(self: Identity, storage: Storage, deps: Partial<Membership
   return new Membership({
     ...{ storage, self, params: PARAMS, logger: SILENT_LOGGER, expect: null, silenceMs: 4000, debounceMs: 0 },
     monotonic: () => 0,
-    heard: () => null,
-    heardElsewhere: () => null,
+    linkedStorageOf: () => null,
+    indirectStorageOf: () => null,
     isOutdated: () => false,
     isFree: () => true,
     onFirstEntry: () => {},
@@ -40,7 +40,7 @@ function membershipOf(self: Identity, storage: Storage, deps: Partial<Membership
       throw error
     },
     onNewStorage: () => Promise.resolve(),
-    becomeAnother: () => Promise.resolve(),
+    resetIdentity: () => Promise.resolve(),
     ...deps,
   })
 }
@@ -87,7 +87,7 @@ async function joiningNode(
   const fatal: string[] = []
   const membership = membershipOf(NEW_X, primary!.storage, {
     monotonic: () => time.ms,
-    heard: (member) => (linked.includes(member) ? 'some storage' : null),
+    linkedStorageOf: (member) => (linked.includes(member) ? 'some storage' : null),
     onFatal: (error) => fatal.push(error.message),
   })
   membership.receive('y', { type: 'formed', table: TABLE })
@@ -95,7 +95,7 @@ async function joiningNode(
 }
 
 async function takesPlace(membership: Membership, isOverdue: boolean): Promise<boolean> {
-  await membership.entry?.takePlace(isOverdue)
+  await membership.entry?.replaceOldStorage(isOverdue)
   return membership.belongs
 }
 
@@ -160,7 +160,7 @@ test('a name is contested until the refusing member admits the node or its refus
 test('a replacement is refused while another member reaches the old storage, even if this one does not', async () => {
   const [primary] = await memoryPrimaries(['y'])
   let elsewhere: string | null = X.storage
-  const y = membershipOf(Y, primary!.storage, { heardElsewhere: () => elsewhere })
+  const y = membershipOf(Y, primary!.storage, { indirectStorageOf: () => elsewhere })
   y.receive('z', { type: 'formed', table: TABLE })
   const hello = helloOf(NEW_X, encodeTable({ type: 'formed', table: TABLE }))
   expect(y.admit(hello)).toMatchObject({ accept: false, reason: 'name-taken' })
@@ -282,7 +282,7 @@ test('after a restore from an older disk, the node announces its addresses again
 test('the table of a forcibly removed member cannot revive a step that the others have moved past', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   primary!.storage.setCatalog('members', TABLE.encode())
-  const membership = membershipOf(X, primary!.storage, { heard: () => 'some storage' })
+  const membership = membershipOf(X, primary!.storage, { linkedStorageOf: () => 'some storage' })
   membership.load()
   const set = { type: 'set', name: 'x', weight: 2, zone: '' } as const
   await membership.propose(set)
@@ -305,7 +305,7 @@ test('a node that the initial members left out waits to be added, and freezes it
   let now = 0
   const membership = membershipOf(D, primary!.storage, {
     ...{ expect: 3, debounceMs: 100, monotonic: () => now },
-    heard: () => '',
+    linkedStorageOf: () => '',
   })
   membership.load()
   await membership.entry?.start()
@@ -326,7 +326,7 @@ test('a node that has left keeps running until a second member knows it, even if
   const fatal: string[] = []
   const membership = membershipOf(identity('w', '4'), primary!.storage, {
     onFatal: ({ code }) => void fatal.push(code),
-    heard: (name) => (name === 'y' ? Y.storage : null),
+    linkedStorageOf: (name) => (name === 'y' ? Y.storage : null),
   })
   membership.load()
   membership.noteRevision('y', membership.revision)
@@ -346,7 +346,7 @@ test('a node that has sent its final acknowledgement has left once two members r
   const fatal: string[] = []
   const membership = membershipOf(Y, primary!.storage, {
     onFatal: ({ code }) => void fatal.push(code),
-    heard: () => null,
+    linkedStorageOf: () => null,
   })
   membership.load()
   membership.onGoodbye('x', 'unknown-member', 'y is no member any more')

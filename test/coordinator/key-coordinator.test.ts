@@ -82,7 +82,7 @@ async function putWhile(
     readRepair: false,
     onReadRepair: () => {},
     keepHint: () => {},
-    onEverywhere: () => {},
+    onFullyReplicated: () => {},
     inProgress: () => () => {},
   })
   return coordinator.put({ ...PUT, ...options })
@@ -163,11 +163,11 @@ test('a retry whose context includes the first attempt does not supersede it', a
 // The key state also has a later write that only one primary holds, and which the others refuse as too late.
 test('a retry of a write that every primary has succeeds even if a sibling is refused as too late', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
-  const directory = { ...primary!.clusterView, epochBounds: epochBoundsIn(9) }
+  const laterView = { ...primary!.clusterView, epochBounds: epochBoundsIn(9) }
   const versionOf = (epoch: number): Version =>
     version({ actor: actorOf(epoch, Buffer.alloc(8, 1)), counter: 1 }, 'value')
   const retry = (first: Version) => {
-    const plan = planFor(directory, PUT, 0)
+    const plan = planFor(laterView, PUT, 0)
     invariant('w' in plan, 'the plan has a valid quorum')
     const replicas: Pick<Replicas, 'write' | 'reachable' | 'onChange'> = {
       reachable: () => true,
@@ -178,12 +178,12 @@ test('a retry of a write that every primary has succeeds even if a sibling is re
     const deps = {
       replicas: replicas as Replicas,
       clock: STILL_CLOCK,
-      clusterView: () => directory,
+      clusterView: () => laterView,
       notServing: () => null,
       dotAllocator: new DotAllocator(new SeededRandom(1), () => 9),
       hedgeMs: 100,
       keepHint: () => {},
-      onEverywhere: () => {},
+      onFullyReplicated: () => {},
       inProgress: () => () => {},
     }
     const keyState = mergeKeyStates(write(first), write(versionOf(6)), 'siblings')

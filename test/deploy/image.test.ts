@@ -44,25 +44,25 @@ describe.skipIf(why !== null)(`the image's file tree${why === null ? '' : ` (ski
       const [program = '', ...args] = image.command(image.entry)
       const node = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] })
       const exited = once(node, 'exit')
-      let reported = ''
+      let output = ''
       for (const stream of [node.stdout, node.stderr])
-        stream.on('data', (chunk: Buffer) => (reported += chunk.toString()))
+        stream.on('data', (chunk: Buffer) => (output += chunk.toString()))
       try {
         await until(
-          () => `healthy: ${reported}`,
+          () => `healthy: ${output}`,
           () => image.run(image.healthCheck).status === 0,
           30_000,
         )
         await until(
-          () => `ready: ${reported}`,
-          () => reported.includes('ready '),
+          () => `ready: ${output}`,
+          () => output.includes('ready '),
           10_000,
         )
         const quorate = image.entry.slice(0, 2)
         expect(image.run([...quorate, 'put', 'b', 'k', 'value']).status).toBe(0)
         expect(image.run([...quorate, 'get', 'b', 'k']).output).toContain('value')
         node.kill(image.stopSignal as NodeJS.Signals)
-        expect(await exited, reported).toEqual([0, null])
+        expect(await exited, output).toEqual([0, null])
       } finally {
         node.kill('SIGKILL')
       }

@@ -44,9 +44,9 @@ it(
         // The seed is fixed because a few seeds generate no valid request for some operation.
         const conversations = fc.sample(conversationsOf(askedOf(operation)), { numRuns: 12, seed: 3 })
         const reported = await Promise.all(conversations.map(({ bytes }) => conversation(node.port, [bytes])))
-        const heard = Buffer.concat(reported.map((one) => one.heard)).toString()
+        const received = Buffer.concat(reported.map((one) => one.received)).toString()
         // The only member cannot leave or be removed, so `quorum-at-risk` counts as reaching the handler.
-        if (!/HTTP\/1\.1 [23]\d\d |"code":"quorum-at-risk"/.test(heard))
+        if (!/HTTP\/1\.1 [23]\d\d |"code":"quorum-at-risk"/.test(received))
           undone.push(`${operation.method} ${operation.path}`)
       }
       expect(operations.length).toBeGreaterThan(20)

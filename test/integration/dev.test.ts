@@ -51,11 +51,11 @@ function quorate(...args: string[]): {
     stdio: ['ignore', 'pipe', 'pipe'],
   })
   started.push(child)
-  const reported = { stdout: '', stderr: '' }
-  child.stdout.on('data', (chunk: Buffer) => (reported.stdout += chunk.toString()))
-  child.stderr.on('data', (chunk: Buffer) => (reported.stderr += chunk.toString()))
+  const output = { stdout: '', stderr: '' }
+  child.stdout.on('data', (chunk: Buffer) => (output.stdout += chunk.toString()))
+  child.stderr.on('data', (chunk: Buffer) => (output.stderr += chunk.toString()))
   const exited = new Promise<number | null>((done) => child.once('exit', done))
-  return { child, stdout: () => reported.stdout, stderr: () => reported.stderr, exited }
+  return { child, stdout: () => output.stdout, stderr: () => output.stderr, exited }
 }
 
 async function dev(nodes: number, basePort: number, ...args: string[]): Promise<Cluster> {

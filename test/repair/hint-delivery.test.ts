@@ -27,7 +27,7 @@ async function turns(
     budgetMs: 1000,
     concurrency,
     onDelivered: () => {},
-    onPassedOver: (hint) => passedOver.push(hint.key),
+    onSkipped: (hint) => passedOver.push(hint.key),
     now: () => 0,
   })
   const after: [number, boolean][] = []

@@ -168,7 +168,7 @@ describe('tombstone GC', () => {
     const keys = 3000
     for (let i = 0; i < keys; i++) await x.put(i, 'first', { ttlMs: i < 10 ? 5000 : 3_600_000 })
     for (const peer of PEERS) x.report(peer)
-    const sift = vi.spyOn(x.primary.storage.memtable, 'sift')
+    const sift = vi.spyOn(x.primary.storage.memtable, 'scanMatching')
     const lookedThrough = async (): Promise<number> => {
       sift.mockClear()
       await x.pass()

@@ -79,11 +79,11 @@ test.each([
     const outcome = async (intent: 'client' | 'repair', isKnown: boolean): Promise<string> => {
       const [primary] = await memoryPrimaries(['x', 'y', 'z'])
       const { replica, storage } = primary!
-      const directory = { ...primary!.clusterView, epochBounds: epochBoundsIn(9) }
-      const service = new ReplicaService({ clusterView: () => directory, replica, storage, serving: () => true })
-      const key = keyIn(directory, 1)
+      const laterView = { ...primary!.clusterView, epochBounds: epochBoundsIn(9) }
+      const service = new ReplicaService({ clusterView: () => laterView, replica, storage, serving: () => true })
+      const key = keyIn(laterView, 1)
       if (isKnown) replica.joinClock(key.partition, DotSet.of(dot))
-      const basis = { membersDigest: directory.membersDigest, settingsVersion: 0 }
+      const basis = { membersDigest: laterView.membersDigest, settingsVersion: 0 }
       const options = { intent, durable: false }
       const result = await service.write('y', key, write(version(dot, 'late')), basis, options)
       if (intent === 'client') {

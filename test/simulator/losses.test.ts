@@ -3,58 +3,58 @@
 import { expect, test } from 'vitest'
 import { Losses } from '../../src/simulator/faults/losses.ts'
 import type { Host } from '../../src/simulator/simulated-cluster.ts'
-import { Scene, type Reported } from './checkers/scene.ts'
+import { Scene, type StagedWrite } from './checkers/scene.ts'
 
 interface Written {
   readonly scene: Scene
-  readonly reported: Reported
+  readonly staged: StagedWrite
   readonly losses: Losses
   readonly end: (host: Host) => void
 }
 
 async function written(required: number, durability: 'memory' | 'durable' = 'memory'): Promise<Written> {
   const scene = await Scene.open({ disks: true, bucket: { durability } })
-  const reported = scene.write('a', { required })
-  await scene.store(reported, scene.primaries)
+  const staged = scene.write('a', { required })
+  await scene.store(staged, scene.primaries)
   const losses = new Losses(scene.world)
   scene.world.cluster.onEnd.push((host) => losses.processEnded(host))
-  return { scene, reported, losses, end: (host) => scene.world.cluster.crash(host, 'reset', false) }
+  return { scene, staged, losses, end: (host) => scene.world.cluster.crash(host, 'reset', false) }
 }
 
 test('a W=1 acknowledgement is withdrawn when one process with an unsynced copy ends', async () => {
-  const { scene, reported, losses, end } = await written(1)
+  const { scene, staged, losses, end } = await written(1)
   end(scene.primaries[0] as Host)
-  expect(reported.write.fate).toBe('unknown')
+  expect(staged.write.fate).toBe('unknown')
   expect(scene.key.acknowledged.isEmpty).toBe(true)
   expect(scene.key.suspended).toBe(true)
   expect(losses.isWhole).toBe(false)
 })
 
 test('a W=2 acknowledgement holds until a second such process ends', async () => {
-  const { scene, reported, end } = await written(2)
+  const { scene, staged, end } = await written(2)
   const [first, second] = scene.primaries as [Host, Host]
   end(first)
-  expect(reported.write.fate).toBe('acknowledged')
+  expect(staged.write.fate).toBe('acknowledged')
   expect(scene.key.suspended).toBe(true)
   end(second)
-  expect(reported.write.fate).toBe('unknown')
+  expect(staged.write.fate).toBe('unknown')
 })
 
 test('an acknowledgement is withdrawn if its copies were lost while the write was in progress', async () => {
-  const { scene, reported, end } = await written(3)
-  reported.write.open = 1
+  const { scene, staged, end } = await written(3)
+  staged.write.open = 1
   end(scene.primaries[0] as Host)
-  scene.key.noteAcknowledged(reported.write, reported.version.dot, 1, 1)
-  expect(reported.write.fate).toBe('unknown')
+  scene.key.noteAcknowledged(staged.write, staged.version.dot, 1, 1)
+  expect(staged.write.fate).toBe('unknown')
 })
 
 test('a synced write or a write to a durable bucket is not counted as lost', async () => {
   for (const [durability, synced] of [['memory', true] as const, ['durable', false] as const]) {
-    const { scene, reported, losses, end } = await written(1, durability)
+    const { scene, staged, losses, end } = await written(1, durability)
     const { storage } = scene.components(scene.primaries[0]?.name ?? '')
     if (synced) await scene.world.cluster.time.runToCompletion(storage.synced(storage.lastLsn))
     end(scene.primaries[0] as Host)
-    expect(reported.write.fate).toBe('acknowledged')
+    expect(staged.write.fate).toBe('acknowledged')
     expect(scene.key.suspended).toBe(false)
     expect(losses.isWhole).toBe(true)
   }

@@ -153,9 +153,9 @@ class Play {
     const held = given && this.model.get(nameOf(of, given.key as Key))
     if (!held) return
     const other = TARGETS[1 - TARGETS.indexOf(of)] as Target
-    ok(hints.handOn(given, [other]))
+    ok(hints.readdress(given, [other]))
     // The hint is gone, so a second call must not copy it again.
-    equal(hints.handOn(given, [other]), false)
+    equal(hints.readdress(given, [other]), false)
     const name = nameOf(other, held.key)
     const there = this.model.get(name)
     const keyState = there ? mergeKeyStates(there.keyState, held.keyState, 'siblings') : held.keyState

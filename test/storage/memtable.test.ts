@@ -90,7 +90,7 @@ describe('memtable', () => {
         const table = new PackedMemtable()
         for (const change of changes) apply(table, new Map(), { ...change, size: change.size ?? 0 })
         const range = { from: Math.min(one, other), to: Math.max(one, other) }
-        const sifted = [...table.sift(1, range, (_buffer, _at, bytes) => bytes >= min)]
+        const sifted = [...table.scanMatching(1, range, (_buffer, _at, bytes) => bytes >= min)]
         const wanted = [...table.scan(1, null)].filter(
           ({ hash, bytes }) => hash.hi >= range.from && hash.hi <= range.to && bytes.length >= min,
         )

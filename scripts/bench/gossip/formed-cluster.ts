@@ -58,15 +58,15 @@ function keep(storage: Storage, self: Identity, table: MemberTable): void {
     onForeignTable: () => {},
     ...{ storage, self, params: table.params, logger: SILENT_LOGGER, expect: null, silenceMs: 0, debounceMs: 0 },
     monotonic: () => 0,
-    heard: none,
-    heardElsewhere: none,
+    linkedStorageOf: none,
+    indirectStorageOf: none,
     isOutdated: () => false,
     isFree: () => true,
     onFatal: (error) => {
       throw error
     },
     onNewStorage: () => Promise.resolve(),
-    becomeAnother: () => Promise.resolve(),
+    resetIdentity: () => Promise.resolve(),
   })
   membership.receive(self.name, { type: 'formed', table })
 }

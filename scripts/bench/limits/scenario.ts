@@ -79,7 +79,7 @@ export async function play(session: Session, scenario: Scenario): Promise<Outcom
   checked('deletions', await driver.run(() => (at < obsolete.length ? deleting(obsolete[at++] as number) : null)))
   const deletedAt = performance.now()
   printStatus(`${whole(obsolete.length)} deleted`)
-  const backSeconds = await takesAgain(driver, dialect, () => next++, deletedAt)
+  const backSeconds = await secondsUntilWritable(driver, dialect, () => next++, deletedAt)
   printStatus(backSeconds === null ? 'writes did not resume' : `writes resumed after ${backSeconds.toFixed(1)} s`)
   const before = dialect.stored
   const until = Math.min(next + Math.floor(obsolete.length / 4), 2 * keys - 1)
@@ -154,7 +154,7 @@ function* halfOf(fates: Uint8Array): IterableIterator<number> {
 }
 
 /** Tries one write at a time. Returns the seconds from `from` until one succeeds, or null on timeout. */
-async function takesAgain(
+async function secondsUntilWritable(
   driver: Driver,
   dialect: LimitsDialect,
   next: () => number,

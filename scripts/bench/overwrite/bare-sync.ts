@@ -20,12 +20,12 @@ const [path = ''] = process.argv.slice(2)
 const file = openSync(path, 'w')
 let written = 0
 let slowestMs = 0
-let reported = performance.now()
+let reportedAt = performance.now()
 let ticks = 0
 let workMs: number[] = []
 let appendMs: number[] = []
 
-export interface Reported {
+export interface SyncReport {
   readonly slowestMs: number
   /** The median duration of an append. */
   readonly appendMs: number
@@ -53,13 +53,13 @@ const tick = (): void => {
   slowestMs = Math.max(slowestMs, now - from)
   appendMs.push(now - from)
   if (ticks++ % WORK_EACH === 0) work()
-  if (now - reported >= REPORT_MS) {
-    const report: Reported = { slowestMs, appendMs: median(appendMs), workMs: median(workMs) }
+  if (now - reportedAt >= REPORT_MS) {
+    const report: SyncReport = { slowestMs, appendMs: median(appendMs), workMs: median(workMs) }
     process.send?.(report)
     slowestMs = 0
     workMs = []
     appendMs = []
-    reported = now
+    reportedAt = now
   }
   setTimeout(tick, PAUSE_MS)
 }

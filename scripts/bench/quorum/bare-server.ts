@@ -4,10 +4,10 @@
 import { fastify } from 'fastify'
 import type { BareAnswers } from './load-plan.ts'
 
-const [bytes = '100', reported = '{"get":{},"put":{}}'] = process.argv.slice(2)
+const [bytes = '100', answersJson = '{"get":{},"put":{}}'] = process.argv.slice(2)
 const value = Buffer.alloc(Number(bytes), 'v')
 // The argument comes from the benchmark itself, so it needs no validation.
-const headers = JSON.parse(reported) as BareAnswers
+const headers = JSON.parse(answersJson) as BareAnswers
 const app = fastify({ logger: false })
 app.addContentTypeParser('application/octet-stream', { parseAs: 'buffer' }, (_request, body, done) => done(null, body))
 app.get('/v1/kv/:bucket/:key', (_request, reply) =>

@@ -9,9 +9,9 @@ import { join } from 'node:path'
 import { fastify } from 'fastify'
 import type { BareAnswers } from './load-plan.ts'
 
-const [folder = '', reported = '{"get":{},"put":{}}'] = process.argv.slice(2)
+const [folder = '', answersJson = '{"get":{},"put":{}}'] = process.argv.slice(2)
 // The argument comes from the benchmark itself, so it needs no validation.
-const headers = JSON.parse(reported) as BareAnswers
+const headers = JSON.parse(answersJson) as BareAnswers
 const values = new Map<string, Buffer>()
 
 const SPACE_AHEAD = Buffer.alloc(256 << 10)

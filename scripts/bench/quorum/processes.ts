@@ -85,14 +85,14 @@ export async function startEmpty(nodes: number, durable: boolean, headers: BareA
   const folder = durable ? mkdtempSync(join(tmpdir(), 'quorate-bench-')) : ''
   const script = join(import.meta.dirname, 'empty-store.ts')
   const children = Array.from({ length: nodes }, () => fork(script, [folder, JSON.stringify(headers)]))
-  const reported = (child: ChildProcess): Promise<unknown> =>
+  const firstMessage = (child: ChildProcess): Promise<unknown> =>
     new Promise((resolve, reject) => {
       child.once('message', resolve)
       child.once('exit', () => reject(new Error('the empty store did not start')))
     })
   // The messages come from the benchmark's own child processes, so they need no validation.
-  const ports = (await Promise.all(children.map(reported))) as (readonly [http: number, peer: number])[]
-  const ready = Promise.all(children.map(reported))
+  const ports = (await Promise.all(children.map(firstMessage))) as (readonly [http: number, peer: number])[]
+  const ready = Promise.all(children.map(firstMessage))
   children.forEach((child, own) => child.send(ports.filter((_, other) => other !== own).map(([, peer]) => peer)))
   await ready
   return {

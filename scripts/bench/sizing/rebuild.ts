@@ -13,7 +13,7 @@ import type { LoadPlan } from '../quorum/load-plan.ts'
 import { checked } from '../quorum/measure.ts'
 import { cpuSeconds, type Load } from '../quorum/processes.ts'
 import type { Total } from './costs.ts'
-import { PATIENT, setCopies } from './requests.ts'
+import { LONG_TIMEOUT_ARGS, setCopies } from './requests.ts'
 
 export interface Records {
   readonly keys: number
@@ -38,7 +38,7 @@ const FULL_WITHIN_MS = 1_800_000
 const POLL_MS = 200
 
 export async function rebuildOf(session: Session, load: Load, sizes: readonly Records[]): Promise<Rebuild> {
-  const cluster = await Cluster.start({ nodes: NODES, args: PATIENT })
+  const cluster = await Cluster.start({ nodes: NODES, args: LONG_TIMEOUT_ARGS })
   session.onEnd(() => cluster.stop())
   const [emptied, ...others] = cluster.nodes as [NodeProcess, ...NodeProcess[]]
   const totals: Total[] = []
@@ -87,7 +87,7 @@ async function rebuilt(
 }
 
 /** The capacity planner's estimate for the same rebuild. */
-export function reckonedFor({ totals, bytes, writesPerSecond }: Rebuild, costModel: CostModel): Span {
+export function estimatedRebuild({ totals, bytes, writesPerSecond }: Rebuild, costModel: CostModel): Span {
   const items = totals.reduce((sum, { records }) => sum + records, 0)
   const query: CapacityQuery = {
     useCase: {

@@ -28,7 +28,7 @@ export interface FleetParams {
 }
 
 /** A long failure timeout, so that nodes that are slow on a busy machine are not replaced by fallbacks. */
-export const PATIENT: readonly string[] = ['--failure-timeout-ms', '60000', '--log-level', 'warn']
+export const LONG_TIMEOUT_ARGS: readonly string[] = ['--failure-timeout-ms', '60000', '--log-level', 'warn']
 const COPIES = [1, 3] as const
 const IDLE_MS = 10_000
 const OPERATIONS: readonly Operation[] = ['put', 'get']

@@ -124,24 +124,24 @@ export function writeVersions(builder: InputBuilder, { actors: table, versions }
   for (const { place, timestamp, flags, type, meta, value } of placed) {
     // Keep the flags valid: no unknown bits, no "replaces" flag without an idempotency token, and no metadata on a
     // tombstone.
-    let reported = flags & (flags & 4 ? 31 : 15)
-    if (reported & 1) reported &= ~8
-    builder.u8(reported)
+    let validFlags = flags & (flags & 4 ? 31 : 15)
+    if (validFlags & 1) validFlags &= ~8
+    builder.u8(validFlags)
     builder.varint(place)
     builder.varint(
       (table[place] as ActorDraft).intervals[0]?.[0] === undefined ? 1 : firstCounter(table[place] as ActorDraft),
     )
     builder.varint(timestamp)
-    if (reported & 2) builder.varint(timestamp + 5000 > Number.MAX_SAFE_INTEGER ? timestamp : timestamp + 5000)
-    if (reported & 4) {
+    if (validFlags & 2) builder.varint(timestamp + 5000 > Number.MAX_SAFE_INTEGER ? timestamp : timestamp + 5000)
+    if (validFlags & 4) {
       builder.hex('1111111111111111')
       builder.hex('aaaaaaaa')
       builder.varint(Math.floor(timestamp / 2))
     }
-    if (reported & 1) continue
+    if (validFlags & 1) continue
     builder.u8(type)
     if (type === 0) builder.text('text/x-unheard-of')
-    if (reported & 8) {
+    if (validFlags & 8) {
       builder.varint(meta.length)
       for (const [name, text] of meta) {
         builder.text(name)

@@ -228,21 +228,21 @@ interface Received {
 }
 
 function receive(reader: FrameReader, chunks: Iterable<Buffer>): Received {
-  const heard: string[] = []
+  const seen: string[] = []
   let end = 'waits'
   try {
     for (const chunk of chunks) {
       reader.push(chunk)
       while (reader.advance()) {
         const { frame, payload } = readFrame(reader.bytes, reader.from, reader.to)
-        heard.push(`${nameOf(frame)} ${payload} ${reader.to - reader.from}`)
+        seen.push(`${nameOf(frame)} ${payload} ${reader.to - reader.from}`)
       }
     }
   } catch (error) {
     if (!isProtocol(error)) throw error
     end = (error as QuorateError).message.replace(/\d+/g, '#')
   }
-  return { frames: heard, end, buffered: reader.bufferedBytes }
+  return { frames: seen, end, buffered: reader.bufferedBytes }
 }
 
 /** Splits the input into chunks whose sizes depend only on the input, so that a replay is exact. */
@@ -267,15 +267,15 @@ const streamHarness: Harness = harness<Received>({
   reservedBytes: STREAM_BYTES_MAX,
   isDeclared: isProtocol,
   read: (bytes) => receive(new FrameReader(STREAM_BYTES_MAX), [bytes]),
-  check: (heard, bytes) => {
+  check: (seen, bytes) => {
     const inPieces = receive(new FrameReader(STREAM_BYTES_MAX), chunksOf(bytes))
     assertProperty(
-      inPieces.end === heard.end && inPieces.frames.join() === heard.frames.join(),
+      inPieces.end === seen.end && inPieces.frames.join() === seen.frames.join(),
       'the decoded frames depend on how the stream was chunked',
     )
-    assertProperty(heard.buffered <= bytes.length, 'more bytes are buffered than were received')
+    assertProperty(seen.buffered <= bytes.length, 'more bytes are buffered than were received')
   },
-  kindOf: ({ frames: heard, end }) => `${heard.length} frames ${heard.at(-1)?.replace(/\d+/, '') ?? ''}, then ${end}`,
+  kindOf: ({ frames: seen, end }) => `${seen.length} frames ${seen.at(-1)?.replace(/\d+/, '') ?? ''}, then ${end}`,
 })
 
 const tableHarness: Harness = harness<ReturnType<typeof decodeTable>>({

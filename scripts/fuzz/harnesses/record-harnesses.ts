@@ -107,7 +107,7 @@ const recordHarness: Harness = harness<KeyRecord>({
     ),
 })
 
-interface Reported {
+interface DecodedBatch {
   readonly records: readonly {
     readonly partition: number
     readonly bucket: string
@@ -121,9 +121,9 @@ interface Reported {
 /** On disk the entry count is in the frame header. In these inputs it takes the two bytes before the body. */
 const COUNT_BYTES = 2
 
-function reported(bytes: Buffer): Reported {
+function decodeBatch(bytes: Buffer): DecodedBatch {
   if (bytes.length < COUNT_BYTES) throw new MalformedBytes('no count')
-  const records: Reported['records'][number][] = []
+  const records: DecodedBatch['records'][number][] = []
   const entries: Entry[] = []
   new EntryReader().read(bytes.subarray(COUNT_BYTES), bytes.readUInt16LE(0), 7, false, {
     record: (partition, bucket, key, record, received) =>
@@ -180,20 +180,20 @@ const recordEntry: fc.Arbitrary<Draft> = fc
   .tuple(fc.nat(RECORD.all), partition, bucket, fc.string({ unit: 'grapheme' }), recordGrammar, keyStateDraft)
   .map(([flags, where, name, key, record, { actors }], i = 0): Draft => (builder) => {
     // Keep the flags valid: a removed record has no dot of its own.
-    const reported = flags & RECORD.removed ? flags & ~RECORD.ownDot : flags
-    builder.u8(CODE.record | reported)
-    if (!(reported & RECORD.samePartition)) builder.varint(where)
-    if (!(reported & RECORD.sameBucket)) builder.text(name)
+    const decodeBatch = flags & RECORD.removed ? flags & ~RECORD.ownDot : flags
+    builder.u8(CODE.record | decodeBatch)
+    if (!(decodeBatch & RECORD.samePartition)) builder.varint(where)
+    if (!(decodeBatch & RECORD.sameBucket)) builder.text(name)
     builder.text(`${key}${i}`)
-    if (reported & RECORD.received) {
+    if (decodeBatch & RECORD.received) {
       builder.varint(actors.length)
       for (const { actor, intervals } of actors) {
         builder.hex(actor)
         builder.varint(intervals[0]?.[0] ?? 1)
       }
     }
-    if (!(reported & RECORD.removed)) builder.bytes(InputBuilder.render(record, []).bytes)
-    if (reported & RECORD.seen)
+    if (!(decodeBatch & RECORD.removed)) builder.bytes(InputBuilder.render(record, []).bytes)
+    if (decodeBatch & RECORD.seen)
       builder.bytes(encodeDotSet(DotSet.of(...actors.map(({ actor }) => ({ actor, counter: 1 })))))
   })
 
@@ -204,13 +204,13 @@ export const batchGrammar: fc.Arbitrary<Draft> = fc
     for (const draft of drafts) draft(builder)
   })
 
-const batchHarness: Harness = harness<Reported>({
+const batchHarness: Harness = harness<DecodedBatch>({
   name: 'batch',
   weight: 5,
   grammar: batchGrammar,
   samples: () => honest(batchGrammar, 60),
   isDeclared: isMalformed,
-  read: reported,
+  read: decodeBatch,
   check: ({ records, entries }) => {
     // Records that were decoded must survive a round trip.
     const frame = new FrameBuilder(7)
@@ -222,7 +222,7 @@ const batchHarness: Harness = harness<Reported>({
     const count = Buffer.alloc(COUNT_BYTES)
     count.writeUInt16LE(records.length)
     assertProperty(
-      JSON.stringify(reported(Buffer.concat([count, body])).records) === JSON.stringify(records),
+      JSON.stringify(decodeBatch(Buffer.concat([count, body])).records) === JSON.stringify(records),
       'records change in a round trip',
     )
     // The entries must also apply to a storage state, whose clocks must then be encodable.

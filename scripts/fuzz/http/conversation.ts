@@ -4,7 +4,7 @@
 import { connect } from 'node:net'
 
 export interface Transcript {
-  readonly heard: Buffer
+  readonly received: Buffer
   readonly end: 'closed' | 'reset' | 'refused' | 'silent'
 }
 
@@ -13,7 +13,7 @@ let connections = 0
 
 export function conversation(port: number, pieces: readonly Buffer[]): Promise<Transcript> {
   return new Promise((resolve) => {
-    const heard: Buffer[] = []
+    const received: Buffer[] = []
     // Rotate the source address, so that sockets in TIME_WAIT do not exhaust the ephemeral ports of one address.
     const localAddress = `127.0.0.${2 + (connections++ % 200)}`
     const socket = connect({ port, host: '127.0.0.1', localAddress, allowHalfOpen: true })
@@ -22,12 +22,12 @@ export function conversation(port: number, pieces: readonly Buffer[]): Promise<T
       end = 'silent'
       socket.destroy()
     }, SILENT_MS)
-    socket.on('data', (chunk: Buffer) => heard.push(chunk))
+    socket.on('data', (chunk: Buffer) => received.push(chunk))
     socket.on('error', (error) => (end = /ECONNREFUSED/.test(error.message) ? 'refused' : 'reset'))
     socket.on('end', () => socket.destroy())
     socket.on('close', () => {
       clearTimeout(timer)
-      resolve({ heard: Buffer.concat(heard), end })
+      resolve({ received: Buffer.concat(received), end })
     })
     socket.setNoDelay(true)
     for (const piece of pieces.slice(0, -1)) socket.write(piece)

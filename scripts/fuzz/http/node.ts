@@ -41,10 +41,10 @@ export class WatchedNode {
       child.once('exit', (code, signal) => resolve(`exit status ${code}, signal ${signal}`)),
     )
     return new Promise((resolve, reject) => {
-      let reported = ''
+      let output = ''
       child.stdout?.on('data', (chunk: Buffer) => {
-        reported += chunk.toString()
-        const port = /^ready \S+ http:\/\/[^:]+:(\d+)/m.exec(reported)?.[1]
+        output += chunk.toString()
+        const port = /^ready \S+ http:\/\/[^:]+:(\d+)/m.exec(output)?.[1]
         if (port !== undefined) resolve(new WatchedNode(child, Number(port), exited))
       })
       let complaints = ''

@@ -47,8 +47,8 @@ export async function operationsOf(port: number): Promise<readonly Operation[]> 
 
 /** Membership changes get a low weight, because each one is recorded permanently and makes the next more expensive. */
 export function nearlyRight(operations: readonly Operation[]): fc.Arbitrary<Asked> {
-  const isLasting = ({ method, path }: Operation): boolean => method !== 'GET' && path.includes('{member}')
-  return fc.oneof(...operations.map((one) => ({ weight: isLasting(one) ? 1 : 40, arbitrary: askedOf(one) })))
+  const changesMembership = ({ method, path }: Operation): boolean => method !== 'GET' && path.includes('{member}')
+  return fc.oneof(...operations.map((one) => ({ weight: changesMembership(one) ? 1 : 40, arbitrary: askedOf(one) })))
 }
 
 export function askedOf({ method, path, parameters = [], requestBody }: Operation): fc.Arbitrary<Asked> {

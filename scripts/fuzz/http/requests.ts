@@ -148,7 +148,7 @@ function chunked(content: Buffer, pieces: readonly number[]): Buffer[] {
 export function conversationsOf(asked: fc.Arbitrary<Asked>): fc.Arbitrary<Conversation> {
   return fc.array(written(asked), { minLength: 1, maxLength: 12 }).map((requests) => {
     const last = requests.findIndex(({ isLast }) => isLast)
-    const reported = last < 0 ? requests : requests.slice(0, last + 1)
-    return { bytes: Buffer.concat(reported.map(({ bytes }) => bytes)), methods: reported.map((one) => one.method) }
+    const sent = last < 0 ? requests : requests.slice(0, last + 1)
+    return { bytes: Buffer.concat(sent.map(({ bytes }) => bytes)), methods: sent.map((one) => one.method) }
   })
 }

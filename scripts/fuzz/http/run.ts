@@ -89,7 +89,7 @@ class HttpFuzz {
     await this.#pollForStalls()
     const probing = this.#probe()
     let warmedUp = false
-    let reported = began
+    let reportedAt = began
     while (this.#executions < executions && performance.now() - began < seconds * 1000 && node.exit === null) {
       await this.#batch(conversations)
       await this.#pollForStalls()
@@ -97,13 +97,13 @@ class HttpFuzz {
         warmedUp = true
         resident = node.residentMiB
       }
-      if (performance.now() - reported > 30_000) {
-        reported = performance.now()
+      if (performance.now() - reportedAt > 30_000) {
+        reportedAt = performance.now()
         printStatus(`http: ${this.#executions} of ${executions}`)
       }
     }
     await probing.end()
-    if (node.exit !== null) this.#fail('died', node.exit, await this.#deadly())
+    if (node.exit !== null) this.#fail('died', node.exit, await this.#findCrashingInput())
     else await this.#judgeProcess(resident, descriptors)
     this.#report((performance.now() - began) / 1000)
     return this.#failures.size
@@ -126,11 +126,11 @@ class HttpFuzz {
     await Promise.all(Array.from({ length: CONCURRENCY }, one))
   }
 
-  async #conversation(reported: Conversation): Promise<void> {
-    this.#recent.push(reported)
+  async #conversation(reportedAt: Conversation): Promise<void> {
+    this.#recent.push(reportedAt)
     this.#conversations++
-    const { kinds, wrong } = await this.#judge(reported)
-    this.#executions += reported.methods?.length ?? 1
+    const { kinds, wrong } = await this.#judge(reportedAt)
+    this.#executions += reportedAt.methods?.length ?? 1
     let isNew = false
     for (const kind of kinds) {
       const times = this.#statuses.get(kind) ?? 0
@@ -138,16 +138,16 @@ class HttpFuzz {
       isNew ||= times < 20
     }
     if (isNew || this.#rng.chance(0.01)) {
-      if (this.#pool.length < POOL_MAX) this.#pool.push(reported.bytes)
-      else this.#pool[this.#rng.below(POOL_MAX)] = reported.bytes
+      if (this.#pool.length < POOL_MAX) this.#pool.push(reportedAt.bytes)
+      else this.#pool[this.#rng.below(POOL_MAX)] = reportedAt.bytes
     }
     if (wrong === null || this.#failures.size >= FAILURES_MAX || this.#failures.has(shapeOf(wrong))) return
     // If the node has died, `run` reports that once instead of once per unanswered conversation.
     if ((await this.#node.watched()) === null) return
-    this.#fail(wrong, wrong, reported.bytes)
+    this.#fail(wrong, wrong, reportedAt.bytes)
     const again = async (bytes: Buffer): Promise<boolean> =>
       this.#node.exit === null && shapeOf((await this.#judge({ bytes, methods: null })).wrong ?? '') === shapeOf(wrong)
-    if (await again(reported.bytes)) this.#fail(wrong, wrong, await minimised(reported.bytes, again))
+    if (await again(reportedAt.bytes)) this.#fail(wrong, wrong, await minimised(reportedAt.bytes, again))
   }
 
   async #judge({
@@ -156,8 +156,8 @@ class HttpFuzz {
   }: Conversation): Promise<{ readonly kinds: readonly string[]; readonly wrong: string | null }> {
     const cut = this.#rng.below(bytes.length + 1)
     const pieces = this.#rng.chance(0.5) ? [bytes] : [bytes.subarray(0, cut), bytes.subarray(cut)]
-    const { heard, end } = await conversation(this.#node.port, pieces)
-    const { statuses, ends, wrong } = judgeAnswers(heard, methods)
+    const { received, end } = await conversation(this.#node.port, pieces)
+    const { statuses, ends, wrong } = judgeAnswers(received, methods)
     const kind = methods === null ? 'mutated' : 'grammar'
     const kinds = statuses.length === 0 ? [`${kind} ${end}`] : statuses.map((status) => `${kind} ${status}`)
     if (end === 'silent')
@@ -184,18 +184,18 @@ class HttpFuzz {
       return
     }
     // Replay the suspects one at a time. Only a stall that repeats on every try is a failure.
-    for (const reported of recent) {
+    for (const reportedAt of recent) {
       let least = Infinity
       for (let again = 0; again < STALL_TRIES && least > CPU_MS_MAX; again++) {
-        this.#recent = [reported]
-        await conversation(this.#node.port, [reported.bytes])
+        this.#recent = [reportedAt]
+        await conversation(this.#node.port, [reportedAt.bytes])
         const then = await this.#node.watched()
         if (then === null) return
         least = Math.min(least, then.worstMs)
       }
       this.#worstStallMs = Math.max(this.#worstStallMs, least === Infinity ? 0 : least)
       if (least > CPU_MS_MAX)
-        return this.#fail('stalls the event loop', `${least.toFixed(0)} ms of CPU time in one turn`, reported.bytes)
+        return this.#fail('stalls the event loop', `${least.toFixed(0)} ms of CPU time in one turn`, reportedAt.bytes)
     }
     this.#unconfirmed++
   }
@@ -204,7 +204,7 @@ class HttpFuzz {
    * Replays the recent conversations against a new node to find the one that kills it. Returns an empty buffer if none
    * does so alone.
    */
-  async #deadly(): Promise<Buffer> {
+  async #findCrashingInput(): Promise<Buffer> {
     const node = await WatchedNode.start()
     try {
       for (const { bytes } of this.#recent) {

@@ -7,9 +7,9 @@ import { median } from '../../bench/parts/metrics.ts'
 
 const WINDOW_MS = 2000
 /** A window with fewer requests has no meaningful p99. */
-const REQUESTS_LEAST = 100
-const TIMES_MAX = 2
-const MORE_MS_MAX = 10
+const REQUESTS_MIN = 100
+const SLOWDOWN_MAX = 2
+const EXTRA_MS_MAX = 10
 /**
  * A span has between this many and twice as many windows. In a longer span, a one-second outage would delay fewer than
  * 1 % of the requests and not show in the p99.
@@ -50,7 +50,7 @@ export class Latencies {
     const first = Math.ceil(from / WINDOW_MS)
     const last = Math.max(first, Math.floor(to / WINDOW_MS) - 1)
     const p99s = this.#of(first, last)
-      .filter(({ count }) => count >= REQUESTS_LEAST)
+      .filter(({ count }) => count >= REQUESTS_MIN)
       .map(p99Of)
     const touched = this.#of(Math.floor(from / WINDOW_MS), Math.floor(to / WINDOW_MS))
     return {
@@ -83,5 +83,5 @@ function p99Of(histogram: RecordableHistogram): number {
 }
 
 export function isUnnoticed(calmMs: number, duringMs: number): boolean {
-  return duringMs <= Math.max(TIMES_MAX * calmMs, calmMs + MORE_MS_MAX)
+  return duringMs <= Math.max(SLOWDOWN_MAX * calmMs, calmMs + EXTRA_MS_MAX)
 }

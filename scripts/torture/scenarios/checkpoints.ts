@@ -20,7 +20,7 @@ const UP_MS = [20, 1200] as const
 const CHECKPOINT_WITHIN_MS = 3000
 const POLL_MS = 1
 /** The minimum number of kills, even if a slow machine overruns the scenario's time. */
-const KILLS_LEAST = 4
+const KILLS_MIN = 4
 
 export async function checkpoints({ seconds, short, random, printStatus }: ScenarioOptions): Promise<Verdict> {
   const verdict = new Verdict()
@@ -32,7 +32,7 @@ export async function checkpoints({ seconds, short, random, printStatus }: Scena
   const endsAt = performance.now() + seconds * 1000
   const kills = random.fork('kills')
   workload.begin()
-  for (let done = 0; done < KILLS_LEAST || performance.now() < endsAt; done++) await killOnce(client, node, kills)
+  for (let done = 0; done < KILLS_MIN || performance.now() < endsAt; done++) await killOnce(client, node, kills)
   await workload.end()
   printStatus(`${verdict.metrics['kills']} kills done; checking all keys`)
   await cluster.quiet()

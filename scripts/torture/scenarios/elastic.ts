@@ -13,12 +13,12 @@ import { Ledger } from '../elastic/ledger.ts'
 import { SteadyLoad } from '../elastic/load.ts'
 import { MachineWatch } from '../elastic/machine.ts'
 import { Movement } from '../elastic/movement.ts'
-import { giveUp, welcome } from '../member-plays.ts'
+import { giveUp, awaitJoin } from '../membership-actions.ts'
 import type { NodeProcess } from '../node-process.ts'
 import { type ScenarioOptions, Verdict } from '../verdict.ts'
 
 const LOAD_SHARE = 0.4
-const AT_ONCE = 32
+const CONCURRENCY = 32
 /** A p99 above this means that requests are queueing and the cluster is not keeping up. */
 const KEEPING_UP_MS = 50
 const STEP_MS = 8000
@@ -49,7 +49,7 @@ export async function elastic(options: ScenarioOptions): Promise<Verdict> {
   const rate = scale.ratePerSecond ?? LOAD_SHARE * (await capacityOfSix(options, verdict, scale))
   verdict.metrics['requests per second'] = Math.round(rate)
   // Short runs may share the machine with other tests, where a low-priority node might never get to start.
-  await using cluster = await Cluster.start({ nodes: 3, args: NODE_ARGS, startsAside: !short })
+  await using cluster = await Cluster.start({ nodes: 3, args: NODE_ARGS, startsAtLowPriority: !short })
   printStatus(`three nodes are ready, ${Math.round(rate)} requests per second; data and logs in ${cluster.folder}`)
   using service = new Service(cluster, options, verdict, scale)
   await service.open(rate)
@@ -67,7 +67,7 @@ export async function elastic(options: ScenarioOptions): Promise<Verdict> {
     const joiningNode = await cluster.guest()
     await giveUp(cluster, dead, joiningNode, observer)
     joiningNode.start()
-    await welcome(cluster, joiningNode)
+    await awaitJoin(cluster, joiningNode)
   })
   const restarting = await service.change('all restart in turn', async () => {
     for (const node of cluster.nodes) {
@@ -111,9 +111,9 @@ async function capacityOfSix(
     random: random.fork('capacity'),
     valueBytes,
   })
-  await load.fill(AT_ONCE)
-  await load.fullSpeed(calmSeconds / 2, AT_ONCE)
-  const atMost = await load.fullSpeed(calmSeconds, AT_ONCE)
+  await load.fill(CONCURRENCY)
+  await load.fullSpeed(calmSeconds / 2, CONCURRENCY)
+  const atMost = await load.fullSpeed(calmSeconds, CONCURRENCY)
   let kept = 0
   const keepsUp = async (rate: number): Promise<boolean> => {
     const from = performance.now()
@@ -125,7 +125,7 @@ async function capacityOfSix(
   // Try each rate twice, because one failure may be noise from the machine.
   for (let rate = atMost / 4; rate < atMost && ((await keepsUp(rate)) || (await keepsUp(rate))); rate *= 1.15)
     kept = rate
-  const metrics = `${Math.round(kept)} requests per second sustained; ${Math.round(atMost)} with ${AT_ONCE} closed-loop clients`
+  const metrics = `${Math.round(kept)} requests per second sustained; ${Math.round(atMost)} with ${CONCURRENCY} closed-loop clients`
   verdict.metrics['capacity of six nodes'] = metrics
   verdict.hold(kept > 0, 'six nodes cannot sustain a quarter of their closed-loop throughput')
   printStatus(`capacity of six nodes: ${metrics}`)
@@ -159,7 +159,7 @@ class Service {
   }
 
   async open(ratePerSecond: number): Promise<void> {
-    await this.#load.fill(AT_ONCE)
+    await this.#load.fill(CONCURRENCY)
     this.#load.begin(ratePerSecond)
   }
 
@@ -172,7 +172,7 @@ class Service {
       `a request took ${maxMs.toFixed(0)} ms; the limit is ${LONGEST_MS_MAX} ms`,
     )
     await this.#cluster.quiet()
-    await this.#load.check(AT_ONCE)
+    await this.#load.check(CONCURRENCY)
     Object.assign(this.#verdict.writes, this.#ledger.tally)
   }
 

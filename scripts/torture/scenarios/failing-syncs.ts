@@ -15,7 +15,7 @@ import { Workload } from '../workload.ts'
 
 /** Small files make the node sync checkpoints, segments and manifests frequently. */
 const SETTINGS = ['--segment-bytes-max', '64KiB', '--checkpoint-bytes-min', '64KiB', '--log-level', 'warn']
-const WRITES_LEAST = 60
+const WRITES_MIN = 60
 const FAILS_WITHIN_MS = 30_000
 const ENDS_WITHIN_MS = 10_000
 /** How long to let the node run after a failure that it may survive (one outside the WAL). */
@@ -73,7 +73,7 @@ async function failUnderLoad(
   const known = new Set(audit.keys)
   const workload = new Workload(client, { clients: 2, paceMs: 2 })
   workload.begin()
-  const enough = audit.acknowledgedCount + WRITES_LEAST
+  const enough = audit.acknowledgedCount + WRITES_MIN
   await until('clients have written', () => audit.acknowledgedCount >= enough, 30_000)
   const injection = await new Injection(node.pid ?? 0, failure.calls, failure.what, log).attached()
   await until(`calls fail: ${failure.name}`, () => injection.count > 0 || !node.running, FAILS_WITHIN_MS, 5)

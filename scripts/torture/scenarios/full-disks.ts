@@ -19,7 +19,7 @@ import { Workload } from '../workload.ts'
 const NODES = 5
 const SIZE = '64m'
 const FULL_AT_ONCE = [1, 2, NODES] as const
-const WRITES_LEAST = 50
+const WRITES_MIN = 50
 const READS_OF_EACH = 20
 /**
  * These waits are long because the WAL preallocates space, and a full node checks for free space only once a second.
@@ -59,7 +59,7 @@ async function fillUnderLoad(
   const { audit, verdict } = client
   const workload = new Workload(client, { clients: 1, paceMs: 5 })
   workload.begin()
-  const enough = audit.acknowledgedCount + WRITES_LEAST
+  const enough = audit.acknowledgedCount + WRITES_MIN
   await until('clients have written', () => audit.acknowledgedCount >= enough, 30_000)
   const probes = new Map(await Promise.all(full.map(async (node) => [node, await keyOf(client, node)] as const)))
   const refusals = new Map<NodeProcess, string>()
@@ -114,7 +114,7 @@ async function fillUnderLoad(
     )
     verdict.count('nodes that took writes again')
   }
-  client.reachOf = (node) => (node.isWell ? node.incarnation : null)
+  client.reachOf = (node) => (node.isHealthy ? node.incarnation : null)
   await workload.end()
 }
 

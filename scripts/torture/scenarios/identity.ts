@@ -16,7 +16,7 @@ import { type ScenarioOptions, Verdict } from '../verdict.ts'
 import { until, within } from '../waiting.ts'
 import { Workload } from '../workload.ts'
 
-const WRITES_LEAST = 60
+const WRITES_MIN = 60
 const REFUSED_WITHIN_MS = 30_000
 
 export async function identity({ cycles, short, random, printStatus }: ScenarioOptions): Promise<Verdict> {
@@ -161,7 +161,7 @@ class Identities {
 
   async #written(): Promise<void> {
     const { audit } = this.#client
-    const enough = audit.acknowledgedCount + WRITES_LEAST
+    const enough = audit.acknowledgedCount + WRITES_MIN
     await until('clients have written', () => audit.acknowledgedCount >= enough, 60_000)
     await delay(this.#random.next() * (this.#short ? 200 : 2000))
   }

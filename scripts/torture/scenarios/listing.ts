@@ -50,7 +50,7 @@ export async function listing({ short, printStatus }: ScenarioOptions): Promise<
     const { filling: bootstrapping } = await cluster.repair(wiped)
     await checked.whole(`through a wiped node (${bootstrapping} partitions bootstrapping at the start)`, () => wiped)
     await until('the wiped node has bootstrapped', async () => (await cluster.repair(wiped)).filling === 0, 180_000)
-    await checked.whole('after the bootstrap, each page through a different node', inTurn(cluster))
+    await checked.whole('after the bootstrap, each page through a different node', roundRobin(cluster))
 
     const [a, b] = [cluster.node(0), cluster.node(4)]
     await Promise.all([a.kill(), b.kill()])
@@ -80,7 +80,7 @@ export async function listing({ short, printStatus }: ScenarioOptions): Promise<
     await writers.end()
   }
   await cluster.quiet(180_000)
-  await checked.whole('at the end', inTurn(cluster))
+  await checked.whole('at the end', roundRobin(cluster))
   return verdict
 }
 
@@ -184,7 +184,7 @@ class Checked {
   }
 }
 
-function inTurn(cluster: Cluster): () => NodeProcess {
+function roundRobin(cluster: Cluster): () => NodeProcess {
   let turn = 0
   return () => cluster.node(turn++ % cluster.nodes.length)
 }

@@ -11,7 +11,7 @@ import { type ScenarioOptions, Verdict } from '../verdict.ts'
 import { until } from '../waiting.ts'
 import { Workload } from '../workload.ts'
 
-const WRITES_LEAST = 100
+const WRITES_MIN = 100
 
 export async function members({ cycles, short, random, printStatus }: ScenarioOptions): Promise<Verdict> {
   const verdict = new Verdict()
@@ -22,11 +22,11 @@ export async function members({ cycles, short, random, printStatus }: ScenarioOp
   workload.begin()
   const written = async (): Promise<void> => {
     const before = client.audit.tally.acknowledged
-    await until('more writes are acknowledged', () => client.audit.tally.acknowledged >= before + WRITES_LEAST, 30_000)
+    await until('more writes are acknowledged', () => client.audit.tally.acknowledged >= before + WRITES_MIN, 30_000)
   }
   for (let round = 0; round < Math.max(1, cycles); round++) {
     await written()
-    await comeAndGo(cluster, verdict, random.fork(`round ${round}`), written)
+    await joinAndLeave(cluster, verdict, random.fork(`round ${round}`), written)
     printStatus(`${round + 1} rounds`)
   }
   await workload.end()
@@ -35,7 +35,7 @@ export async function members({ cycles, short, random, printStatus }: ScenarioOp
   return verdict
 }
 
-async function comeAndGo(
+async function joinAndLeave(
   cluster: Cluster,
   verdict: Verdict,
   random: SeededRandom,

@@ -17,13 +17,13 @@ const PAUSED_MAX = 2
 const PAUSE_MS = [1000, 30_000] as const
 const SHORT_PAUSE_MS = [800, 3500] as const
 const BETWEEN_MS = [200, 2000] as const
-/** Most requests use the short timeout. The fraction `PATIENT` waits long enough for a paused node to resume. */
+/** Most requests use the short timeout. The fraction `LONG_TIMEOUT_RATE` waits long enough for a paused node to resume. */
 const TIMEOUT_MS = [4000, 35_000] as const
-const PATIENT = 0.1
+const LONG_TIMEOUT_RATE = 0.1
 /**
  * The probability that a request may choose a paused node. If all could, clients would spend most of the run waiting.
  */
-const UNLUCKY = 0.1
+const PAUSED_NODE_RATE = 0.1
 
 export async function pause({ seconds, cycles, short, random, printStatus }: ScenarioOptions): Promise<Verdict> {
   const verdict = new Verdict()
@@ -31,9 +31,9 @@ export async function pause({ seconds, cycles, short, random, printStatus }: Sce
   await using cluster = await Cluster.start({ args: ['--log-level', 'warn'] })
   printStatus(`five nodes are ready; data and logs in ${cluster.folder}`)
   const client = new AuditedClient(cluster, new Audit(), verdict, 'torture', random)
-  const timeout = random.fork('patience')
-  client.timeoutMs = () => TIMEOUT_MS[!short && timeout.next() < PATIENT ? 1 : 0]
-  client.avoids = (node) => node.isPaused && timeout.next() > UNLUCKY
+  const timeoutRandom = random.fork('patience')
+  client.timeoutMs = () => TIMEOUT_MS[!short && timeoutRandom.next() < LONG_TIMEOUT_RATE ? 1 : 0]
+  client.avoids = (node) => node.isPaused && timeoutRandom.next() > PAUSED_NODE_RATE
   const workload = new Workload(client, { clients: short ? 1 : 2, paceMs: short ? 10 : 5 })
   workload.begin()
   const pauses = random.fork('pauses')

@@ -18,7 +18,7 @@ import { Workload } from '../workload.ts'
 import { mustBeCaught } from './without-fsync.ts'
 
 const NODES = 5
-const WRITES_LEAST = 60
+const WRITES_MIN = 60
 /** The first cut almost always catches the build without fsync. */
 const CONTROL_CYCLES_MAX = 5
 
@@ -78,7 +78,7 @@ async function cutUnderLoad(client: AuditedClient, disks: readonly PowerCutDisk[
   const known = new Set(audit.keys)
   const workload = new Workload(client, { clients: 2, paceMs: 2 })
   workload.begin()
-  const enough = audit.acknowledgedCount + WRITES_LEAST
+  const enough = audit.acknowledgedCount + WRITES_MIN
   await until('clients have written', () => audit.acknowledgedCount >= enough, 30_000)
   await delay(client.random.next() * 1000)
   client.reachOf = () => null
@@ -98,5 +98,5 @@ async function cutUnderLoad(client: AuditedClient, disks: readonly PowerCutDisk[
     audit.keys.filter((key) => !known.has(key)),
   )
   if (verdict.violated > before) verdict.count('power cuts after which something was wrong')
-  client.reachOf = (node) => (node.isWell ? node.incarnation : null)
+  client.reachOf = (node) => (node.isHealthy ? node.incarnation : null)
 }

@@ -19,7 +19,7 @@ const SLOW_MS = 600
 const JOINING_NODE_WITHIN_MS = 30_000
 const IN_FLIGHT = 20
 /** The number of acknowledged writes to wait for before killing all nodes. */
-const WRITES_LEAST = 60
+const WRITES_MIN = 60
 
 export async function restart({ seconds, short, random, printStatus }: ScenarioOptions): Promise<Verdict> {
   const verdict = new Verdict()
@@ -35,7 +35,7 @@ export async function restart({ seconds, short, random, printStatus }: ScenarioO
     const workload = new Workload(client, { clients: 1, paceMs: 5 })
     workload.begin()
     if (!short) await delay(4000)
-    const enough = client.audit.acknowledgedCount + WRITES_LEAST
+    const enough = client.audit.acknowledgedCount + WRITES_MIN
     await until('clients have written', () => client.audit.acknowledgedCount >= enough, 20_000)
     await Promise.all(cluster.nodes.map((node) => node.kill()))
     await workload.end()

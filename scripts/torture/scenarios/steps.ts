@@ -9,7 +9,7 @@ import { Cluster } from '../cluster.ts'
 import { converge } from '../convergence.ts'
 import { DurableSteps, type Point, watched } from '../durable-steps.ts'
 import { checkEverything } from '../final-check.ts'
-import { type Cast, type Play, PLAYS, type Role } from '../member-plays.ts'
+import { type Cast, type Play, PLAYS, type Role } from '../membership-actions.ts'
 import type { NodeProcess } from '../node-process.ts'
 import { type ScenarioOptions, Verdict } from '../verdict.ts'
 import { until } from '../waiting.ts'
@@ -18,13 +18,13 @@ import { Workload } from '../workload.ts'
 /** A step that occurs this often (once per partition or hint) is tested at its first occurrence and at a middle one. */
 const MANY = 8
 /** Caps the middle occurrence, because the number of hints differs between runs. */
-const MIDDLE_MOST = 16
+const MIDDLE_MAX = 16
 const POLL_MS = 20
 /** Enough writes that most partitions hold data before the membership changes. */
-const WRITES_LEAST = 500
+const WRITES_MIN = 500
 const WRITTEN_WITHIN_MS = 60_000
 /** The fraction of crash points that must be hit. It is below 1 because some steps occur only in certain races. */
-const KILLED_PART_LEAST = 0.9
+const KILLED_FRACTION_MIN = 0.9
 
 interface Scene extends Point {
   readonly play: Play
@@ -42,7 +42,7 @@ export async function steps({ cycles, short, random, printStatus }: ScenarioOpti
   workload.begin()
   await until(
     'the initial writes are acknowledged',
-    () => client.audit.acknowledgedCount >= WRITES_LEAST,
+    () => client.audit.acknowledgedCount >= WRITES_MIN,
     WRITTEN_WITHIN_MS,
   )
   const stage = new Stage(cluster, random.fork('roles'))
@@ -69,7 +69,7 @@ export async function steps({ cycles, short, random, printStatus }: ScenarioOpti
   }
   verdict.metrics['crash points hit'] = kills
   // A short run tries too few crash points for a fraction to be meaningful.
-  const least = short ? 1 : Math.ceil(KILLED_PART_LEAST * chosen.length)
+  const least = short ? 1 : Math.ceil(KILLED_FRACTION_MIN * chosen.length)
   verdict.hold(kills >= least, `only ${kills} of ${chosen.length} crash points were hit; at least ${least} must be`)
   await workload.end()
   await converge(cluster, verdict, { short })
@@ -93,7 +93,7 @@ class Stage {
   async rehearse(play: Play): Promise<Scene[]> {
     const cast = await this.#cast()
     const before = new Map(play.roles.map((role) => [role, this.#steps.takenBy(cast[role]).length]))
-    await play.carryOut(this.#cluster, cast)
+    await play.perform(this.#cluster, cast)
     return play.roles.flatMap((role) =>
       pointsOf(this.#steps.takenBy(cast[role]).slice(before.get(role))).map((point) => ({ play, role, ...point })),
     )
@@ -112,7 +112,7 @@ class Stage {
       victim.start()
     }, POLL_MS)
     try {
-      await play.carryOut(this.#cluster, cast)
+      await play.perform(this.#cluster, cast)
       this.#steps.order(victim, null)
       // The victim may still be about to die at the very last step, so wait again while it can be restarted.
       await this.#cluster.untilStable()
@@ -136,7 +136,7 @@ function pointsOf(taken: readonly string[]): Point[] {
   const counts = new Map<string, number>()
   for (const step of taken) counts.set(step, (counts.get(step) ?? 0) + 1)
   return [...counts].flatMap(([step, count]) =>
-    (count >= MANY ? [1, Math.min(count >> 1, MIDDLE_MOST)] : [1]).flatMap((at) =>
+    (count >= MANY ? [1, Math.min(count >> 1, MIDDLE_MAX)] : [1]).flatMap((at) =>
       (['before', 'after'] as const).map((moment): Point => ({ step, count: at, moment })),
     ),
   )

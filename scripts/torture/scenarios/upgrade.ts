@@ -47,9 +47,9 @@ export async function upgrade({ seconds, short, random, printStatus }: ScenarioO
   }
 
   const client = new AuditedClient(cluster, new Audit(), verdict, 'torture', random)
-  client.avoids = (node) => !node.isWell
+  client.avoids = (node) => !node.isHealthy
   client.onFailure = (node, what) => {
-    if (node.isWell) verdict.violate(`a request failed through ${node.name}, which was not restarting: ${what}`)
+    if (node.isHealthy) verdict.violate(`a request failed through ${node.name}, which was not restarting: ${what}`)
     else verdict.count('requests that failed in flight to a restarting node')
   }
   const steps: readonly (readonly [NodeProcess, string])[] = [

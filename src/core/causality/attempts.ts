@@ -163,7 +163,7 @@ export function sameTokenTombstones(a: readonly TokenTombstone[], b: readonly To
 }
 
 /** The attempts of one write, which a client sees as a single version. */
-interface OneWrite {
+interface AttemptGroup {
   /**
    * The attempt with the smallest dot, given the earliest expiry of all attempts. Otherwise a retry delayed by a
    * network partition could revive an expired value.
@@ -173,12 +173,12 @@ interface OneWrite {
 }
 
 /** Groups the attempts of each idempotent write. Every other version forms its own group. */
-export function writesOf(versions: readonly Version[]): readonly OneWrite[] {
+export function writesOf(versions: readonly Version[]): readonly AttemptGroup[] {
   const writes: { write: Version; readonly attempts: Version[] }[] = []
   const placesOf = new Map<string, number[]>()
   for (const version of versions) {
     const places = version.token ? (placesOf.get(version.token.id) ?? []) : []
-    const at = places.find((place) => areDuplicateAttempts((writes[place] as OneWrite).write, version))
+    const at = places.find((place) => areDuplicateAttempts((writes[place] as AttemptGroup).write, version))
     if (at === undefined) {
       if (version.token) placesOf.set(version.token.id, [...places, writes.length])
       writes.push({ write: version, attempts: [version] })

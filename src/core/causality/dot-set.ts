@@ -152,7 +152,7 @@ export class DotSet {
   }
 
   /** Takes over the contents of `other`, which must not be used elsewhere. */
-  #become(other: DotSet): void {
+  #moveFrom(other: DotSet): void {
     this.#actors = other.#actors
     this.#ends = other.#ends
     this.#bounds = other.#bounds
@@ -163,14 +163,14 @@ export class DotSet {
   /** Adds all of `other` in place; returns whether anything was new. */
   addAll(other: DotSet): boolean {
     if (other.isSubsetOf(this)) return false
-    this.#become(this.#united(other))
+    this.#moveFrom(this.#united(other))
     return true
   }
 
   /** Removes a dot in place, unless its actor is retired. Returns whether the set contained it. */
   remove(dot: Dot): boolean {
     if (!this.has(dot)) return false
-    this.#become(this.subtract(DotSet.of(dot)))
+    this.#moveFrom(this.subtract(DotSet.of(dot)))
     return true
   }
 

@@ -60,13 +60,13 @@ function versionSpan(versions: readonly Version[]): Span {
 }
 
 /** The part of a record's context that comes from the partition clock. */
-export function leftToClock(record: KeyRecord, clock: DotSet): DotSet {
+export function contextFromClock(record: KeyRecord, clock: DotSet): DotSet {
   return clock.clip(spanOf(record))
 }
 
 /** ctx(key) = {(a, c) ∈ K ∪ past : c ≤ span[a]} ∪ past ∪ dots(S). */
 export function contextOf(record: KeyRecord, clock: DotSet): DotSet {
-  const context = leftToClock(record, clock)
+  const context = contextFromClock(record, clock)
   if (!record.past.isEmpty) context.addAll(record.past)
   for (const { dot } of record.versions) context.add(dot)
   return context
@@ -250,12 +250,12 @@ export function strip(
 ): KeyRecord | null {
   if (record.span === null && record.past.isEmpty && record.tokenTombstones.length === 0) return record
   const past = record.past.subtract(clock)
-  const stableVersions = record.versions.every((v) => stable.has(v.dot)) && contextOf(record, clock).isSubsetOf(stable)
+  const isStable = record.versions.every((v) => stable.has(v.dot)) && contextOf(record, clock).isSubsetOf(stable)
   const tokenTombstones =
-    stableVersions && past.isEmpty
+    isStable && past.isEmpty
       ? tombstonesSince(record.tokenTombstones, hybridFromMs(forgetTokensBeforeMs))
       : record.tokenTombstones
-  const span = stableVersions ? null : record.span
+  const span = isStable ? null : record.span
   if (span === record.span && past.equals(record.past) && tokenTombstones.length === record.tokenTombstones.length)
     return record
   const next: KeyRecord = { versions: record.versions, past, span, tokenTombstones }

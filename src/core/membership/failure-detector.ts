@@ -74,11 +74,11 @@ export class FailureDetector {
     if (rumor.member === this.#self) return this.#answer(rumor)
     if (!this.#members.has(rumor.member)) return
     const known = this.#known.get(rumor.member)
-    const heard = known === undefined ? rumor : merged(known, rumor)
-    if (known !== undefined && heard === known) return
-    const isOngoing = known?.liveness === 'suspected' && known.incarnation === heard.incarnation
-    this.#known.set(rumor.member, { ...heard, since: isOngoing ? known.since : now })
-    this.#news.push(rumorOf(heard))
+    const updated = known === undefined ? rumor : merged(known, rumor)
+    if (known !== undefined && updated === known) return
+    const isOngoing = known?.liveness === 'suspected' && known.incarnation === updated.incarnation
+    this.#known.set(rumor.member, { ...updated, since: isOngoing ? known.since : now })
+    this.#news.push(rumorOf(updated))
   }
 
   /** Marks as unreachable the members that did not refute a suspicion in time. */

@@ -72,7 +72,7 @@ export class ClusterFormation {
     invariant(params.expect >= 1, 'a cluster has at least one initial member')
     this.#self = self
     this.#params = params
-    if (kept !== null) this.#holdOnTo(kept)
+    if (kept !== null) this.#restoreFrozen(kept)
     this.#candidates = this.#with(self)
     this.#frozen = this.#candidates.size === params.expect
     this.#finalize()
@@ -109,8 +109,8 @@ export class ClusterFormation {
       state: 'frozen',
       silent: namesOf(({ name }) => this.#published.get(name)?.full !== true),
       disagreeing: namesOf(({ name, storage }) => {
-        const reported = this.#published.get(name)
-        return reported !== undefined && reported.full && reported.storage === storage && reported.digest !== mine
+        const published = this.#published.get(name)
+        return published !== undefined && published.full && published.storage === storage && published.digest !== mine
       }),
       replaced: namesOf(({ name, storage }) => (this.#published.get(name)?.storage ?? storage) !== storage),
       refused,
@@ -145,7 +145,7 @@ export class ClusterFormation {
   }
 
   /** The number of candidates that froze a view without this node, and so may be about to form the cluster. */
-  get passedOverBy(): number {
+  get excludedByCount(): number {
     if (this.#frozen) return 0
     let count = 0
     for (const { full } of this.#published.values()) if (full) count++
@@ -170,7 +170,7 @@ export class ClusterFormation {
     this.#finalize()
   }
 
-  #holdOnTo(kept: FormationView): void {
+  #restoreFrozen(kept: FormationView): void {
     if (!sameParams(kept, this.#params) || kept.expect !== this.#params.expect || !this.#names(kept)) {
       throw new QuorateError('config', 'this node began forming its cluster with different settings')
     }

@@ -199,8 +199,8 @@ export class MemberTable {
     const known = this.member(name)
     if (known === undefined) return 'unknown-member'
     const same = known.storage === storage
-    const isThere = known.peerAddress === peerAddress && known.clientAddress === clientAddress
-    if (same && isThere && known.weight === weight && known.zone === zone) return this
+    const hasSameAddresses = known.peerAddress === peerAddress && known.clientAddress === clientAddress
+    if (same && hasSameAddresses && known.weight === weight && known.zone === zone) return this
     const generation = same ? known.generation : known.generation + 1
     const addressVersion = same ? known.addressVersion + 1 : 1
     const announced: Member = { ...identityOf(identity), since: known.since, generation, addressVersion }

@@ -133,11 +133,11 @@ export class Transitions {
 
   /** The members that current or pending changes remove. */
   get removed(): ReadonlySet<string> {
-    return new Set(this.#coming.flatMap(({ type, name }) => (type === 'remove' ? [name] : [])))
+    return new Set(this.#upcomingChanges.flatMap(({ type, name }) => (type === 'remove' ? [name] : [])))
   }
 
   /** Whether the transition now streaming removes `name` and does not wait for it. */
-  isTakenOut(name: string): boolean {
+  isBeingRemoved(name: string): boolean {
     const isRemoved = this.changes.some((change) => change.type === 'remove' && change.name === name)
     return this.step === 'gathering' && isRemoved && !this.participants.includes(name)
   }
@@ -165,24 +165,26 @@ export class Transitions {
 
   /** The members that leave or are removed by current or pending changes. */
   get leaving(): readonly string[] {
-    const going = readyChanges(this.#coming, this.next).filter(({ type }) => type === 'leave' || type === 'remove')
+    const going = readyChanges(this.#upcomingChanges, this.next).filter(
+      ({ type }) => type === 'leave' || type === 'remove',
+    )
     return [...new Set(going.map(({ name }) => name))]
   }
 
   /** Maps each member whose departure waits for a replacement to the name of that replacement. */
   get awaitedReplacements(): ReadonlyMap<string, string> {
-    const ready = new Set(readyChanges(this.#coming, this.next))
-    const waiting = this.#coming.filter((change) => !ready.has(change))
+    const ready = new Set(readyChanges(this.#upcomingChanges, this.next))
+    const waiting = this.#upcomingChanges.filter((change) => !ready.has(change))
     return new Map(waiting.map((change) => [change.name, replacementOf(change) ?? '']))
   }
 
   /** Pending weight and zone changes of ring members, in transition order. */
   get awaitedAttributes(): readonly RingMember[] {
-    const inTurn = this.#facts.proposals.toSorted((a, b) => a.transition - b.transition)
-    return inTurn.flatMap(({ change }) => (change.type === 'set' ? [change] : []))
+    const ordered = this.#facts.proposals.toSorted((a, b) => a.transition - b.transition)
+    return ordered.flatMap(({ change }) => (change.type === 'set' ? [change] : []))
   }
 
-  get #coming(): readonly Change[] {
+  get #upcomingChanges(): readonly Change[] {
     return inOrder([...this.changes, ...this.#facts.proposals.map(({ change }) => change)])
   }
 
@@ -201,7 +203,7 @@ export class Transitions {
    */
   isLeaving(name: string): boolean {
     const isRingMember = this.next.ringMembers.some((ringMember) => ringMember.name === name)
-    return this.step === 'switching' && (this.#holdsNow(name) || this.#joining.includes(name)) && !isRingMember
+    return this.step === 'switching' && (this.#isInCurrentLayout(name) || this.#joining.includes(name)) && !isRingMember
   }
 
   /**
@@ -209,10 +211,10 @@ export class Transitions {
    * on.
    */
   mayPropose(name: string): boolean {
-    return this.#holdsNow(name)
+    return this.#isInCurrentLayout(name)
   }
 
-  #holdsNow(name: string): boolean {
+  #isInCurrentLayout(name: string): boolean {
     return this.layouts.at(-1)?.ringMembers.some((ringMember) => ringMember.name === name) === true
   }
 
@@ -238,7 +240,7 @@ export class Transitions {
     const common = Math.min(mine.agreed.length, theirs.agreed.length)
     // A side that has committed a transition has built on it, so its set can no longer gain removals.
     const isCommon = mine.agreed.slice(0, common).every((changes, i) => {
-      const more = withMoreGone(changes, theirs.agreed[i])
+      const more = withMoreRemovals(changes, theirs.agreed[i])
       const isKept = (of: Facts): boolean => i >= of.committed || of.agreed[i]?.length === more?.length
       return more !== null && isKept(mine) && isKept(theirs)
     })
@@ -252,8 +254,8 @@ export class Transitions {
     const [mine, theirs] = [this.#facts.proposals, other.#facts.proposals]
     const isTheirs = ({ transition, change }: Proposal, i: number): boolean =>
       theirs[i]?.transition === transition && textOf(theirs[i].change) === textOf(change)
-    const isAsFar = this.#layoutHistory === other.#layoutHistory && this.digest === other.digest
-    return isAsFar && mine.length === theirs.length && mine.every(isTheirs)
+    const isAtSameStep = this.#layoutHistory === other.#layoutHistory && this.digest === other.digest
+    return isAtSameStep && mine.length === theirs.length && mine.every(isTheirs)
   }
 
   /** Both sides must satisfy `hasSameOrigin`. */
@@ -266,7 +268,7 @@ export class Transitions {
     if (later.length === 0 && this.#hasChangesOf(other)) return this
     const acks = new Map([...mine.acks, ...later])
     const agreed = (theirs.agreed.length > mine.agreed.length ? theirs : mine).agreed.map(
-      (changes, i) => withMoreGone(mine.agreed[i] ?? changes, theirs.agreed[i]) ?? changes,
+      (changes, i) => withMoreRemovals(mine.agreed[i] ?? changes, theirs.agreed[i]) ?? changes,
     )
     const committed = Math.max(mine.committed, theirs.committed)
     // Drop pending changes for members that have left, so they do not apply to a new node that reuses the name.
@@ -367,7 +369,7 @@ function normal(facts: Facts): Facts {
  * acknowledgement. The set that it concluded may have reached nodes that hold no data yet, or no longer do. Ring
  * members have acted on only one of the two.
  */
-function withMoreGone(one: readonly Change[], other: readonly Change[] = one): readonly Change[] | null {
+function withMoreRemovals(one: readonly Change[], other: readonly Change[] = one): readonly Change[] | null {
   if (areSame(one, other)) return one
   const onlyIn = (changes: readonly Change[], others: readonly Change[]): readonly Change[] => {
     const texts = new Set(others.map(textOf))

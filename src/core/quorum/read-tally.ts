@@ -127,7 +127,7 @@ export function readCounts(tally: ReadTally, live: boolean): ReadCounts {
   }
   const primaries = counted.length
   if (fallbackCount > 0 && tally.params.sloppy && live) {
-    const most = primaries + placesOfAbsent(tally)
+    const most = primaries + absentPrimaryCount(tally)
     for (const { replica, state } of tally.replicas) {
       if (state === 'stood-in' && counted.length < most) counted.push(replica)
     }
@@ -145,7 +145,7 @@ export function repliesMissing(tally: ReadTally, live: boolean): number {
   }
   const counted =
     fallbackCount > 0 && tally.params.sloppy && live
-      ? complete + Math.min(fallbackCount, placesOfAbsent(tally))
+      ? complete + Math.min(fallbackCount, absentPrimaryCount(tally))
       : complete
   return Math.max(0, tally.params.required - counted)
 }
@@ -154,7 +154,7 @@ export function repliesMissing(tally: ReadTally, live: boolean): number {
  * The number of primary replicas that have not answered, for which fallbacks may count. A bootstrapping replica has
  * answered, so no fallback counts for it.
  */
-function placesOfAbsent(tally: ReadTally): number {
+function absentPrimaryCount(tally: ReadTally): number {
   let places = tally.params.primaries.length
   for (const { state } of tally.replicas) if (state === 'complete' || state === 'filling') places--
   return places
@@ -179,7 +179,7 @@ function mostPossible(tally: ReadTally, live: boolean): number {
   }
   // An outstanding answer may still bring the live value that lets fallbacks count.
   if (!live && openPrimaries + openFallbacks === 0) return complete
-  return complete + openPrimaries + Math.min(placesOfAbsent(tally) - openPrimaries, fallbackAnswers + openFallbacks)
+  return complete + openPrimaries + Math.min(absentPrimaryCount(tally) - openPrimaries, fallbackAnswers + openFallbacks)
 }
 
 function stateOf(tally: ReadTally, name: string): ReadState | undefined {

@@ -36,7 +36,7 @@ export class Rebalance {
   /** For each partition, the number of replicas assigned in this change. */
   readonly #joiningNodes: number[] = []
   #joiningNodesInAll = 0
-  /** Cached results of `#freely`, cleared when the placement changes. */
+  /** Cached results of `#reachableWithoutMoves`, cleared when the placement changes. */
   readonly #reachable = new Map<number, ReadonlySet<number>>()
 
   constructor(ringMembers: readonly RingMember[], partitions: number, n: number, rng: DeterministicRng) {
@@ -62,9 +62,9 @@ export class Rebalance {
     for (let partition = 0; partition < before.length; partition++) this.#dropSurplus(partition)
     for (const partition of this.#rng.shuffled(before.length)) this.#fill(partition)
     // Balance without extra moves first, then with one move per partition, and only then with longer paths.
-    while (this.#even(0, 0));
-    while (this.#even(0, 1));
-    while (this.#even(SLACK, Infinity));
+    while (this.#balanceOne(0, 0));
+    while (this.#balanceOne(0, 1));
+    while (this.#balanceOne(SLACK, Infinity));
     for (const partition of before.keys()) this.#takeBack(partition)
     return this.#primaries
   }
@@ -140,7 +140,7 @@ export class Rebalance {
         this.#oneOf(fitting, (member) => -this.#spare(member)) ??
         this.#oneOf(fitting, (member) => -this.#surplus(member)) ??
         this.#oneOf(fitting, (member) => SLACK - this.#surplus(member)) ??
-        // Every candidate would be overloaded; `#even` corrects that later.
+        // Every candidate would be overloaded; `#balanceOne` corrects that later.
         this.#oneOf(fitting, () => 1)
       invariant(chosen !== null, 'an eligible member exists for every replica slot')
       primaries.push(chosen)
@@ -149,12 +149,12 @@ export class Rebalance {
   }
 
   /** Picks a member with probability proportional to its deficit; null if no member has one. */
-  #oneOf(members: readonly number[], lackOf: (member: number) => number): number | null {
-    const misses = members.map((member) => Math.max(0, lackOf(member)))
-    const sum = misses.reduce((all, one) => all + one, 0)
+  #oneOf(members: readonly number[], deficitOf: (member: number) => number): number | null {
+    const deficits = members.map((member) => Math.max(0, deficitOf(member)))
+    const sum = deficits.reduce((all, one) => all + one, 0)
     if (sum === 0) return null
     let left = this.#rng.below(sum)
-    return members[misses.findIndex((lack) => (left -= lack) < 0)] as number
+    return members[deficits.findIndex((lack) => (left -= lack) < 0)] as number
   }
 
   #mayReplace(primaries: readonly number[], primary: number, member: number): boolean {
@@ -169,7 +169,7 @@ export class Rebalance {
    * most `movesMax` extra replica moves. Returns false if every member is within `slack` of its share or no path
    * exists.
    */
-  #even(slack: number, movesMax: number): boolean {
+  #balanceOne(slack: number, movesMax: number): boolean {
     const over: number[] = []
     const under: number[] = []
     for (const member of this.#members) {
@@ -179,18 +179,18 @@ export class Rebalance {
     if (over.length === 0 && under.length === 0) return false
     const path =
       this.#path(over, under, movesMax) ??
-      this.#path(over, this.#whoMayTake(), movesMax) ??
-      this.#path(this.#whoMayGive(), under, movesMax) ??
+      this.#path(over, this.#recipients(), movesMax) ??
+      this.#path(this.#donors(), under, movesMax) ??
       []
     this.#walk(path)
     return path.length > 0
   }
 
-  #whoMayGive(): readonly number[] {
+  #donors(): readonly number[] {
     return this.#members.filter((member) => this.#spare(member) > 0)
   }
 
-  #whoMayTake(): readonly number[] {
+  #recipients(): readonly number[] {
     return this.#members.filter((member) => this.#surplus(member) < 0)
   }
 
@@ -205,12 +205,12 @@ export class Rebalance {
       )
       if (joiningNode === undefined) continue
       const [isFull, isShort] = [this.#surplus(old) >= 0, this.#spare(joiningNode) <= 0]
-      if (isFull && isShort && !this.#freely(old).has(joiningNode)) continue
+      if (isFull && isShort && !this.#reachableWithoutMoves(old).has(joiningNode)) continue
       const givers = isFull ? [old] : this.#members.filter((member) => member === old || this.#spare(member) > 0)
       const takers = isShort
         ? [joiningNode]
         : this.#members.filter((member) => member === joiningNode || this.#surplus(member) < 0)
-      if (!givers.some((giver) => takers.some((taker) => this.#freely(giver).has(taker)))) continue
+      if (!givers.some((giver) => takers.some((taker) => this.#reachableWithoutMoves(giver).has(taker)))) continue
       this.#replace(partition, joiningNode, old)
       const path = givers.some((giver) => takers.includes(giver)) ? [] : this.#path(givers, takers, 0)
       if (path) {
@@ -221,7 +221,7 @@ export class Rebalance {
   }
 
   /** The members to which `from` can pass a partition, directly or through others, without extra moves. */
-  #freely(from: number): ReadonlySet<number> {
+  #reachableWithoutMoves(from: number): ReadonlySet<number> {
     const known = this.#reachable.get(from)
     if (known) return known
     const reached = new Map<number, Hop | null>([[from, null]])

@@ -16,7 +16,7 @@ import type { World } from '../world.ts'
  * Describes the first difference, or returns null if the cluster has converged. With `whole`, it also compares clocks
  * and trees.
  */
-export function whatDiffers(world: World, whole: boolean): string | null {
+export function findDivergence(world: World, whole: boolean): string | null {
   const { cluster } = world
   const away = cluster.hosts.find((host) => !host.serving)
   if (away)
@@ -70,7 +70,7 @@ export function whatDiffers(world: World, whole: boolean): string | null {
  * would never be pruned. The check is valid only if the clocks are equal and no write that a client saw was lost with a
  * disk.
  */
-export function whatStays(world: World): string | null {
+export function findUncoveredPast(world: World): string | null {
   for (const { name } of world.cluster.hosts) {
     const storage = storageAt(world, name)
     for (const partition of storage.partitions()) {

@@ -106,7 +106,7 @@ export class Copies {
     const now = this.#world.cluster.time.now
     const answer = {
       versions: record?.versions ?? [],
-      seen: key.spellOut(record ? clock.union(record.past) : clock),
+      seen: key.expandRetired(record ? clock.union(record.past) : clock),
       startedAt: now,
       endedAt: now,
     }

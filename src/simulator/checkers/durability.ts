@@ -26,7 +26,7 @@ interface Sample {
 const SAMPLES_MAX = 16
 const SAMPLE_RATE = 0.04
 /** The sample rate while a holder's disk has fsync failures. */
-const AILING_RATE = 0.3
+const FAILING_DISK_RATE = 0.3
 
 export class Durability {
   readonly #world: World
@@ -77,12 +77,12 @@ export class Durability {
       return
     }
     if (isDestroyed || plan.memory || key.settings.durability === 'memory') return
-    const isAiling = holders.some((name) => cluster.host(name).disk.faults.syncError > 0)
+    const hasFailingDisk = holders.some((name) => cluster.host(name).disk.faults.syncError > 0)
     const doubtful = sure < outcome.receipt.required
     if (
       doubtful
         ? this.#doubts++ < 2 * SAMPLES_MAX
-        : this.#samples.length < SAMPLES_MAX && this.#random.chance(isAiling ? AILING_RATE : SAMPLE_RATE)
+        : this.#samples.length < SAMPLES_MAX && this.#random.chance(hasFailingDisk ? FAILING_DISK_RATE : SAMPLE_RATE)
     ) {
       // For a host that crashed during the write, only what is on its disk now counts.
       const images = new Map(holders.map((name) => [name, cluster.host(name).disk.syncedImage()] as const))

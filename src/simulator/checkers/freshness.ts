@@ -13,7 +13,7 @@ export function checkFreshness(world: World, read: ObservedRead): void {
   const { key, outcome } = read
   if (outcome.receipt.guarantee !== 'strict') return
   const seen = outcome.context ? key.seenBy(outcome.context) : null
-  const isTrusted = isOwedFreshness(world, read)
+  const isTrusted = mustBeFresh(world, read)
   if (isTrusted) {
     const versions = outcome.type === 'found' ? outcome.versions : []
     const answer = { versions, seen, startedAt: read.startedAt, endedAt: read.endedAt }
@@ -38,25 +38,25 @@ export function checkFreshness(world: World, read: ObservedRead): void {
     }
   }
   if (seen && isTrusted && !read.options.context) {
-    noteWhatCameLate(key, seen)
+    noteLateVersions(key, seen)
     key.joinStrict(seen)
   }
 }
 
 /** A DELETE without a context that writes no tombstone reports, like a read, that the key is absent. */
-export function checkNothingToDelete(world: World, tombstone: ObservedWrite): void {
-  const { key, outcome, options, host, startedAt, endedAt } = tombstone
+export function checkNothingToDelete(world: World, deletion: ObservedWrite): void {
+  const { key, outcome, options, host, startedAt, endedAt } = deletion
   if (typeof options.context === 'object' || outcome.receipt.guarantee !== 'strict') return
-  if (!isOwedFreshness(world, tombstone)) return
+  if (!mustBeFresh(world, deletion)) return
   const answer = { versions: [], seen: key.seenBy(outcome.context), startedAt, endedAt }
-  for (const write of judge(key, tombstone.strictAtStart, answer, expirySlackMs(world)).missing)
+  for (const write of judge(key, deletion.strictAtStart, answer, expirySlackMs(world)).missing)
     world.violations.add(
       'G9',
       `a strict delete of ${key.name} through ${host} found nothing and missed ${describe(write)}`,
     )
 }
 
-function isOwedFreshness(world: World, { key, startedAt }: Observed): boolean {
+function mustBeFresh(world: World, { key, startedAt }: Observed): boolean {
   return world.disksTrusted && !key.suspended && key.suspendedAt < startedAt
 }
 
@@ -64,7 +64,7 @@ function isOwedFreshness(world: World, { key, startedAt }: Observed): boolean {
  * Records `lww` versions that may have arrived late. One primary may have compared such a version with a newer one,
  * while another received it only after purging the newer one and so keeps it.
  */
-function noteWhatCameLate(key: KeyHistory, seen: DotSet): void {
+function noteLateVersions(key: KeyHistory, seen: DotSet): void {
   if (key.conflict !== 'lww') return
   for (const write of key.writes)
     for (const attempt of write.attempts.values())

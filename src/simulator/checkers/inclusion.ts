@@ -111,7 +111,7 @@ export function comesLate(key: KeyHistory, { dot, timestamp }: Pick<Version, 'do
   )
 }
 
-interface Grounds {
+interface Evidence {
   readonly join: DotSet
   readonly reported: DotSet | null
   /** Whether the write, or one that superseded it, is a tombstone or has expired, and so may have been purged. */
@@ -132,7 +132,7 @@ function supersedes(
   other: WriteRecord,
   write: WriteRecord,
   version: Version,
-  { join, reported, isGone }: Grounds,
+  { join, reported, isGone }: Evidence,
 ): boolean {
   if (other === write) return false
   for (const attempt of other.attempts.values()) {

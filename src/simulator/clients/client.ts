@@ -28,7 +28,7 @@ export class Client {
   readonly #requests: Requests
   /** Puts with idempotency keys, which may be retried. */
   readonly #repeatable: PutRequest[] = []
-  #primary: Host
+  #preferredCoordinator: Host
   #sequence = 0
 
   constructor(world: World, observation: Observation, index: number, strategy: ContextStrategy) {
@@ -39,7 +39,7 @@ export class Client {
     this.#random = world.cluster.random.fork(`client ${index}`)
     this.#memory = new Memory(strategy)
     this.#requests = new Requests(this.name, world, observation, this.#memory)
-    this.#primary = this.#random.pick(world.cluster.hosts)
+    this.#preferredCoordinator = this.#random.pick(world.cluster.hosts)
   }
 
   get operations(): number {
@@ -107,8 +107,9 @@ export class Client {
   /** Usually keeps the same coordinator, and switches if that node is not serving. */
   #coordinator(): Host | null {
     const { cluster } = this.#world
-    if (!this.#primary.serving || this.#random.chance(0.25)) this.#primary = this.#random.pick(cluster.hosts)
-    return this.#primary.serving ? this.#primary : (cluster.serving[0] ?? null)
+    if (!this.#preferredCoordinator.serving || this.#random.chance(0.25))
+      this.#preferredCoordinator = this.#random.pick(cluster.hosts)
+    return this.#preferredCoordinator.serving ? this.#preferredCoordinator : (cluster.serving[0] ?? null)
   }
 
   // ── operations ───────────────────────────────────────────────────────────────────────────────────────────────────

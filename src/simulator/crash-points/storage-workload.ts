@@ -112,7 +112,7 @@ export class StorageWorkload implements Workload {
     }
     if (stage.promised < 0 && found !== '') return `a storage that was never open holds ${differenceOf(found, '')}`
     if (stage.identity !== null && storage.identity !== stage.identity) return 'the storage identity changed'
-    const wrong = wrongWith(stage, storage)
+    const wrong = recoveryProblem(stage, storage)
     if (wrong !== null) return wrong
     await time.runToCompletion(work(storage), TIMEOUT_MS)
     const expected = contentOf(storage)
@@ -122,13 +122,13 @@ export class StorageWorkload implements Workload {
     if (!again.recovery.wasClean) return 'the start after a clean close reports an unclean shutdown'
     const after = contentOf(again)
     if (after !== expected) return `after more writes and a restart: ${differenceOf(after, expected)}`
-    const late = wrongWith(stage, again)
+    const late = recoveryProblem(stage, again)
     stage.crash('nothing')
     return late && `after more writes and a restart: ${late}`
   }
 }
 
-function wrongWith({ disk }: ScriptStage, { recovery }: Storage): string | null {
+function recoveryProblem({ disk }: ScriptStage, { recovery }: Storage): string | null {
   const [corruption] = recovery.corrupted
   if (corruption) return `corruption is reported: ${corruption.file} at ${corruption.offset}: ${corruption.what}`
   const odd = [...disk.snapshot().keys()].filter((name) => name.endsWith('.tmp') || name.startsWith('quarantine-'))

@@ -83,8 +83,8 @@ export function tableOf(results: readonly WorkloadResult[], command: string = SI
     cells.map((cell, i) => (i === 0 ? cell.padEnd(widths[i] ?? 0) : cell.padStart(widths[i] ?? 0))).join('  '),
   )
   for (const { workload, metrics } of results) {
-    const reported = Object.entries(metrics).map(([metric, count]) => `${count} ${metric}`)
-    lines.push(`${workload}: ${reported.join(', ')}`)
+    const metricTexts = Object.entries(metrics).map(([metric, count]) => `${count} ${metric}`)
+    lines.push(`${workload}: ${metricTexts.join(', ')}`)
   }
   for (const { failures } of results) {
     for (const { point, operation, what } of failures.slice(0, SHOWN_MAX))

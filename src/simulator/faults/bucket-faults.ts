@@ -21,11 +21,11 @@ export class BucketFaultKinds {
     this.#context.note('settings', `${bucket} through ${through.name}`)
     const changes = isUsed ? {} : ({ n: random.pick([1, 2, 5]), conflict: 'lww' } as const)
     const { trace } = world
-    const reported = (outcome: BucketOutcome): void => trace(`${bucket} is ${outcome.type}`)
+    const traceOutcome = (outcome: BucketOutcome): void => trace(`${bucket} is ${outcome.type}`)
     // Not awaited, because the node may crash before it answers.
     void through.node
       .putBucket(bucket, changes)
-      .then(reported, (error: unknown) => trace(`${bucket}: ${String(error)}`))
+      .then(traceOutcome, (error: unknown) => trace(`${bucket}: ${String(error)}`))
     await Promise.resolve()
   }
 }

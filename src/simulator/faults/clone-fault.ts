@@ -27,24 +27,24 @@ export class CloneFaultKind {
     const host = this.#context.victim()
     const startedAt = time.now
     // If peers could not reach the original, they would accept the clone in its place.
-    if (!host || !this.#isHeardSince(host, startedAt)) return
+    if (!host || !this.#isSeenSince(host, startedAt)) return
     const { node } = host
     // A route whose fault has just ended may have no link yet, or a link that the other end has closed.
     const wasLinked = cluster.hosts.some((other) => hears(other, host) && hears(host, other))
     const clone = cluster.cloneOf(host)
     this.#context.note('clone', `${clone.name} runs as ${host.name}`)
     cluster.start(clone)
-    const isHeard = (): boolean => this.#isHeardSince(host, startedAt)
-    while (clone.fatal === null && !clone.serving && isHeard() && time.now - startedAt < TIMEOUT_MS)
+    const isSeen = (): boolean => this.#isSeenSince(host, startedAt)
+    while (clone.fatal === null && !clone.serving && isSeen() && time.now - startedAt < TIMEOUT_MS)
       await wait(time, POLL_MS)
-    if (wasLinked && isHeard() && clone.fatal === null) violations.add('G3', `${clone.name} runs beside ${host.name}`)
+    if (wasLinked && isSeen() && clone.fatal === null) violations.add('G3', `${clone.name} runs beside ${host.name}`)
     if (host.node !== node && host.fatal?.includes('name-taken'))
       violations.add('G11', `${host.name} ended because of its clone: ${host.fatal}`)
     cluster.crash(clone, 'reset', false)
   }
 
   /** Whether the host, all other hosts and the routes to them have been free of faults since then. */
-  #isHeardSince(host: Host, since: number): boolean {
+  #isSeenSince(host: Host, since: number): boolean {
     const { world, stability } = this.#context
     return world.cluster.hosts.every(({ name }) => stability.isRouteClearSince(host.name, name, since))
   }

@@ -17,11 +17,11 @@ export class DiskFaultKinds {
 
   async slow(durationMs: number): Promise<void> {
     const meanMs = 1 + this.#context.random.exponential(8)
-    await this.#degrade(this.#soundIn('meanMs'), 'slow-disk', ['meanMs', meanMs], durationMs)
+    await this.#degrade(this.#hostWithoutFault('meanMs'), 'slow-disk', ['meanMs', meanMs], durationMs)
   }
 
   async fill(durationMs: number): Promise<void> {
-    const host = this.#soundIn('capacityBytes')
+    const host = this.#hostWithoutFault('capacityBytes')
     if (!host) return
     const space = this.#context.random.integer(0, 6000)
     await this.#degrade(host, 'full-disk', ['capacityBytes', host.disk.usedBytes + space], durationMs)
@@ -29,7 +29,7 @@ export class DiskFaultKinds {
 
   /** Pages dropped by a failed fsync are lost at the next power cut, so this fault often ends with one. */
   async failSync(durationMs: number): Promise<void> {
-    const host = this.#soundIn('syncError')
+    const host = this.#hostWithoutFault('syncError')
     if (!host) return
     const { random, operator } = this.#context
     const isPlugPulled = random.chance(0.5)
@@ -69,23 +69,23 @@ export class DiskFaultKinds {
     return !hasVolatile || losses.mayLose(name)
   }
 
-  #soundIn(respect: keyof DiskFaults): Host | null {
-    return this.#context.victim(({ serving, disk }) => serving && disk.faults[respect] === NO_DISK_FAULTS[respect])
+  #hostWithoutFault(fault: keyof DiskFaults): Host | null {
+    return this.#context.victim(({ serving, disk }) => serving && disk.faults[fault] === NO_DISK_FAULTS[fault])
   }
 
   async #degrade(
     host: Host | null,
     kind: FaultKind,
-    [respect, value]: readonly [keyof DiskFaults, number],
+    [fault, value]: readonly [keyof DiskFaults, number],
     durationMs: number,
   ): Promise<void> {
     if (!host) return
     const { time, stability, random, operator } = this.#context
     this.#context.note(kind, `${host.name} for ${durationMs.toFixed(0)}`)
     stability.begin(host.name)
-    host.disk.faults = { ...host.disk.faults, [respect]: value }
+    host.disk.faults = { ...host.disk.faults, [fault]: value }
     await wait(time, durationMs)
-    host.disk.faults = { ...host.disk.faults, [respect]: NO_DISK_FAULTS[respect] }
+    host.disk.faults = { ...host.disk.faults, [fault]: NO_DISK_FAULTS[fault] }
     stability.end(host.name)
     await wait(time, random.exponential(300))
     operator.bringBack(host)

@@ -32,7 +32,7 @@ const LONG_MS = 6000
  * Almost any concurrent fault prevents or excuses what these kinds test. So the first of each in a seed runs alone:
  * earlier faults get some time to end, and no new ones start.
  */
-const FIRST_ALONE: ReadonlySet<FaultKind> = new Set(['long-split', 'clone'])
+const FIRST_RUN_EXCLUSIVE: ReadonlySet<FaultKind> = new Set(['long-split', 'clone'])
 const CALMING_MS_MAX = 2000
 
 export class FaultInjector {
@@ -70,7 +70,7 @@ export class FaultInjector {
   async run(until: () => boolean): Promise<void> {
     const { world, time } = this.#context
     const when = world.cluster.random.fork('times of faults')
-    const notYetAlone = new Set(FIRST_ALONE)
+    const notYetAlone = new Set(FIRST_RUN_EXCLUSIVE)
     const running = new Set<Promise<void>>()
     for (let number = 0; !until(); number++) {
       await wait(time, when.exponential(world.plan.meanFaultIntervalMs))
@@ -126,7 +126,7 @@ function faultsWith(context: FaultContext): Readonly<Record<FaultKind, Fault>> {
 
     isolate: (ms) => network.cut('isolate', isolate, ms),
     split: (ms) => network.cut('split', split, ms),
-    'long-split': () => network.partFromPrimaries(LONG_MS),
+    'long-split': () => network.isolatePrimaries(LONG_MS),
     ring: (ms) => network.cut('ring', ring, ms),
     bridge: (ms) => network.cut('bridge', bridge, ms),
     'one-way': (ms) => network.cut('one-way', oneWay, ms),

@@ -20,8 +20,8 @@ const POLL_MS = 100
 const TIMEOUT_MS = 15_000
 const POLLS_MAX = 10
 /** A step of a change reaches all nodes within a few of these intervals. */
-const GLANCE_MS = 1
-const GLANCES_MAX = 5000
+const STEP_POLL_MS = 1
+const STEP_POLLS_MAX = 5000
 const KEYS_TRIED = 300
 const KEY_MS = 30
 
@@ -131,18 +131,18 @@ export class MemberFaultKinds {
   }
 
   async #cutBetweenStages(wanted: number, durationMs: number): Promise<void> {
-    for (let glances = 0; glances < GLANCES_MAX; glances++) {
+    for (let stepPolls = 0; stepPolls < STEP_POLLS_MAX; stepPolls++) {
       const stages = this.#stages
       const names = [...stages.keys()]
       const behind = names.filter((name) => (stages.get(name) as number) < wanted)
       if (behind.length > 0 && behind.length < names.length) {
-        const { never, keys } = this.#unknowing(behind)
+        const { never, keys } = this.#chooseUninformed(behind)
         const others = names.filter((name) => !never.includes(name))
         const cut = (): Promise<void> => this.#network.cut('split-minds', () => between(others, never), durationMs)
         return this.#whileUsed(keys, [never, others], cut)
       }
       if (behind.length === 0) return
-      await wait(this.#context.time, GLANCE_MS)
+      await wait(this.#context.time, STEP_POLL_MS)
     }
   }
 
@@ -172,7 +172,10 @@ export class MemberFaultKinds {
    * Chooses the nodes to cut off (`never`), so that they are a quorum of some key's old primaries while the other nodes
    * are a quorum of its new ones. `keys` lists unused keys with that property.
    */
-  #unknowing(behind: readonly string[]): { readonly never: readonly string[]; readonly keys: readonly HotKey[] } {
+  #chooseUninformed(behind: readonly string[]): {
+    readonly never: readonly string[]
+    readonly keys: readonly HotKey[]
+  } {
     const { random, world } = this.#context
     const [first] = random.shuffle(behind) as [string]
     const ring = world.cluster.host(first).node?.components?.membership.ring
@@ -249,10 +252,10 @@ export class MemberFaultKinds {
     const node = through?.node
     if (!through || !node?.components) return
     if (kind) this.#context.note(kind, `${JSON.stringify(change)} through ${through.name}`)
-    let isReported = false
-    const reported = (): void => void (isReported = true)
-    void node.components.membership.propose(change).then(reported, reported)
-    while (!isReported && through.node === node) await wait(this.#context.time, GLANCE_MS)
+    let isProposed = false
+    const onProposed = (): void => void (isProposed = true)
+    void node.components.membership.propose(change).then(onProposed, onProposed)
+    while (!isProposed && through.node === node) await wait(this.#context.time, STEP_POLL_MS)
   }
 
   /** Marks the membership as changing, from before the change begins until all nodes know that it is complete. */

@@ -39,7 +39,7 @@ export class NetworkFaultKinds {
    * Separates the primaries of the most written key from at least two other hosts, on whose side fallbacks take all its
    * writes.
    */
-  partFromPrimaries(durationMs: number): Promise<void> {
+  isolatePrimaries(durationMs: number): Promise<void> {
     const { cluster, history } = this.#context.world
     const keys = [...history.keys.values()].filter(({ conflict }) => conflict === 'siblings')
     const [key] = keys.sort((a, b) => b.writes.length - a.writes.length)

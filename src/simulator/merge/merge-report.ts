@@ -109,7 +109,7 @@ function describeLaw(law: Law, { tried, broken, smallest }: LawVerdict): string[
   return [
     `  NO   ${LAW_TEXT[law]}: broken ${broken} times of ${tried}; the smallest case has these siblings`,
     ...siblings.map((sibling, i) => `         #${i + 1} ${show(sibling)}`),
-    ...ways.map((route, i) => `       ${route}: ${show(values[i] as Json)}`),
+    ...ways.map((way, i) => `       ${way}: ${show(values[i] as Json)}`),
   ]
 }
 

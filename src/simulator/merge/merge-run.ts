@@ -103,11 +103,11 @@ class MergeRun {
     const different = new Map<string, Json>()
     let final: Json | null = null
     for (let round = 0; round < CALM_ROUNDS; round++) {
-      const stable = this.#clients.map((client, i) => {
+      const reconciled = this.#clients.map((client, i) => {
         const host = cluster.serving[(i + round) % cluster.serving.length]
         return host ? client.reconcile(key, host) : Promise.resolve(null)
       })
-      for (const value of await cluster.time.runToCompletion(Promise.all(stable))) {
+      for (const value of await cluster.time.runToCompletion(Promise.all(reconciled))) {
         if (value === null) continue
         final = value
         different.set(canonical(value), value)

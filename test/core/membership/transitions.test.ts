@@ -149,7 +149,7 @@ test('a member that dies during streaming is removed in that transition only onc
   expect(waiting.overdueRemovals).toEqual([removal])
   const sure = waiting.propose('a', removal)
   expect([sure.changes, sure.overdueRemovals]).toEqual([[removal, leave], []])
-  expect(['c', 'd'].map((name) => sure.isTakenOut(name))).toEqual([true, false])
+  expect(['c', 'd'].map((name) => sure.isBeingRemoved(name))).toEqual([true, false])
   expect(committed(sure).layouts.map(({ ringMembers }) => ringMembers.length)).toEqual([5, 3])
 })
 

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest'
 import type { Failure } from '../../../src/coordinator/operations.ts'
 import { checkAvailability } from '../../../src/simulator/checkers/availability.ts'
 import { clockOf, Stability, routeOf } from '../../../src/simulator/stability.ts'
-import { failureOf, type FailureReported, quorumNotMet, receiptOf } from './outcomes.ts'
+import { failureOf, type FailureSpec, quorumNotMet, receiptOf } from './outcomes.ts'
 import { Scene, type SceneOptions } from './scene.ts'
 
 const AT = 10_000
@@ -17,7 +17,7 @@ interface Stage {
 }
 
 async function runChecker(
-  reported: FailureReported,
+  spec: FailureSpec,
   trouble: (stage: Stage) => void = () => {},
   options: SceneOptions = {},
 ): Promise<string[]> {
@@ -30,7 +30,7 @@ async function runChecker(
   for (const name of [...primaries, ...others]) stability.disturb(name)
   now = AT
   trouble({ scene, stability, names: [...primaries, ...others] })
-  checkAvailability(scene.world, stability, failureOf(scene, { startedAt: AT, host: primaries[0] ?? '', ...reported }))
+  checkAvailability(scene.world, stability, failureOf(scene, { startedAt: AT, host: primaries[0] ?? '', ...spec }))
   return scene.guarantees
 }
 

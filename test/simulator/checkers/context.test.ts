@@ -10,13 +10,13 @@ import {
   checkSent,
   checkShownContext,
 } from '../../../src/simulator/checkers/context.ts'
-import { type ReadReported, readOf, type WriteAnswerReported, writeOf } from './outcomes.ts'
-import { Scene, seenOf, type Reported } from './scene.ts'
+import { type ReadSpec, readOf, type WriteAnswerSpec, writeOf } from './outcomes.ts'
+import { Scene, seenOf, type StagedWrite } from './scene.ts'
 
 describe('G8: a read with a context', () => {
-  function runChecker(scene: Scene, reported: ReadReported): string[] {
+  function runChecker(scene: Scene, spec: ReadSpec): string[] {
     const before = scene.found.length
-    checkContextReached(scene.world, readOf(scene, { guarantee: 'eventual', ...reported }))
+    checkContextReached(scene.world, readOf(scene, { guarantee: 'eventual', ...spec }))
     return scene.guarantees.slice(before)
   }
 
@@ -80,9 +80,9 @@ describe('G8: a read with a context', () => {
 })
 
 describe('the context that a read returns', () => {
-  function runChecker(scene: Scene, reported: ReadReported): string[] {
+  function runChecker(scene: Scene, spec: ReadSpec): string[] {
     const before = scene.found.length
-    checkShownContext(scene.world, readOf(scene, { guarantee: 'eventual', ...reported }))
+    checkShownContext(scene.world, readOf(scene, { guarantee: 'eventual', ...spec }))
     return scene.guarantees.slice(before)
   }
 
@@ -129,7 +129,7 @@ describe('the context that a read returns', () => {
 })
 
 describe('G2: the write that is sent to the replicas', () => {
-  function runChecker(scene: Scene, { write, version }: Reported, supersedes: DotSet): string[] {
+  function runChecker(scene: Scene, { write, version }: StagedWrite, supersedes: DotSet): string[] {
     checkSent(scene.world, scene.key, write, writeKeyState(version, supersedes, []))
     return scene.guarantees
   }
@@ -167,9 +167,9 @@ describe('G2: the write that is sent to the replicas', () => {
 })
 
 describe('the context that a PUT returns', () => {
-  function runChecker(scene: Scene, of: Reported, reported: WriteAnswerReported = {}): string[] {
+  function runChecker(scene: Scene, of: StagedWrite, spec: WriteAnswerSpec = {}): string[] {
     const before = scene.found.length
-    checkAnsweredContext(scene.world, writeOf(scene, of, reported))
+    checkAnsweredContext(scene.world, writeOf(scene, of, spec))
     return scene.guarantees.slice(before)
   }
 

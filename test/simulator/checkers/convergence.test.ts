@@ -3,27 +3,27 @@
 import { expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { hybridFromMs } from '../../../src/core/causality/hybrid-clock.ts'
-import { whatDiffers, whatStays } from '../../../src/simulator/checkers/convergence.ts'
+import { findDivergence, findUncoveredPast } from '../../../src/simulator/checkers/convergence.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { WALL_EPOCH_MS } from '../../../src/simulator/simulated-process.ts'
-import { OTHER_ACTOR, Scene, type SceneOptions, type Reported } from './scene.ts'
+import { OTHER_ACTOR, Scene, type SceneOptions, type StagedWrite } from './scene.ts'
 
-type Stage = (scene: Scene, reported: Reported, primaries: readonly [Host, Host, Host]) => void | Promise<void>
+type Stage = (scene: Scene, staged: StagedWrite, primaries: readonly [Host, Host, Host]) => void | Promise<void>
 
 /** Stores one write on all primary replicas, runs `stage`, and returns the difference that the checker finds. */
 async function differs(stage: Stage, whole = true, options: SceneOptions = {}): Promise<string | null> {
   const scene = await Scene.open({ nodes: 4, ...options })
-  const reported = scene.write('a')
-  await scene.store(reported, scene.primaries)
-  await stage(scene, reported, scene.primaries as [Host, Host, Host])
-  return whatDiffers(scene.world, whole)
+  const staged = scene.write('a')
+  await scene.store(staged, scene.primaries)
+  await stage(scene, staged, scene.primaries as [Host, Host, Host])
+  return findDivergence(scene.world, whole)
 }
 
 test('finds no difference between equal replicas', async () => expect(await differs(() => {})).toBeNull())
 test('finds no difference when writes arrived in different orders', async () =>
   expect(
-    await differs(async (scene, reported, [first, second, third]) => {
-      const [b, c] = [scene.write('b', { on: [reported] }), scene.write('c', { ttlMs: 5000 })]
+    await differs(async (scene, staged, [first, second, third]) => {
+      const [b, c] = [scene.write('b', { on: [staged] }), scene.write('c', { ttlMs: 5000 })]
       for (const one of [b, c]) await scene.store(one, [first])
       for (const one of [c, b]) await scene.store(one, [second, third])
     }),
@@ -58,30 +58,30 @@ test('reports an undelivered hint', async () =>
 
 test('reports data on a node that is not a primary replica', async () =>
   expect(
-    await differs(async (scene, reported, primaries) => {
+    await differs(async (scene, staged, primaries) => {
       await scene.store(
-        reported,
+        staged,
         scene.world.cluster.hosts.filter((host) => !primaries.includes(host)),
       )
     }),
   ).toMatch(/^node-\d holds data of partition \d+, of which it is not a primary$/))
 
 test('reports a version that one replica lacks', async () => {
-  const lacking: Stage = (scene, _reported, [first, second]) => scene.store(scene.write('b'), [first, second])
+  const lacking: Stage = (scene, _staged, [first, second]) => scene.store(scene.write('b'), [first, second])
   expect(await differs(lacking)).toMatch(/^partition \d+: node-\d holds/)
   expect(await differs(lacking, false)).toMatch(/^partition \d+: node-\d holds/)
 })
 
 test('reports a tombstone that one replica lacks', async () =>
   expect(
-    await differs((scene, reported, [, second, third]) =>
-      scene.store(scene.write('d', { kind: 'delete', on: [reported] }), [second, third]),
+    await differs((scene, staged, [, second, third]) =>
+      scene.store(scene.write('d', { kind: 'delete', on: [staged] }), [second, third]),
     ),
   ).toMatch(/†/))
 
 test('reports different expiry times', async () =>
   expect(
-    await differs(async (scene, _reported, [first, second, third]) => {
+    await differs(async (scene, _staged, [first, second, third]) => {
       const b = scene.write('b', { ttlMs: 5000 })
       await scene.store(b, [first, second])
       await scene.store({ ...b, version: { ...b.version, expiresAtMs: 6000 } }, [third])
@@ -89,7 +89,7 @@ test('reports different expiry times', async () =>
   ).toMatch(/@5000.*@6000/))
 
 test('reports different clocks, in a full comparison only', async () => {
-  const ahead: Stage = (scene, _reported, [first]) =>
+  const ahead: Stage = (scene, _staged, [first]) =>
     void scene
       .components(first.name)
       .storage.joinClock(scene.key.partition, DotSet.of({ actor: OTHER_ACTOR, counter: 1 }))
@@ -105,7 +105,7 @@ test('reports different token tombstones, in a full comparison only', async () =
     replaces: false,
     supersedesDuplicates: true,
   }
-  const hasToken: Stage = async (scene, _reported, [first, second, third]) => {
+  const hasToken: Stage = async (scene, _staged, [first, second, third]) => {
     const b = scene.write('b')
     await scene.store(b, [first, second])
     await scene.store(b, [third], [{ ...token, dot: { actor: OTHER_ACTOR, counter: 1 } }])
@@ -115,7 +115,7 @@ test('reports different token tombstones, in a full comparison only', async () =
 })
 
 test('reports a Merkle tree that does not match the data, in a full comparison only', async () => {
-  const stale: Stage = (scene, _reported, [first]) => {
+  const stale: Stage = (scene, _staged, [first]) => {
     const { indexes } = scene.components(first.name)
     indexes.tree(scene.key.partition).update(0, null, { hi: 1, lo: 2 })
   }
@@ -127,10 +127,10 @@ test('reports a superseded dot in a record that no partition clock covers', asyn
   const scene = await Scene.open({ nodes: 4 })
   const lost = scene.write('a')
   await scene.store(scene.write('b', { on: [lost] }), scene.primaries)
-  expect(whatDiffers(scene.world, true)).toBeNull()
-  expect(whatStays(scene.world)).toMatch(
+  expect(findDivergence(scene.world, true)).toBeNull()
+  expect(findUncoveredPast(scene.world)).toMatch(
     /^node-\d keeps in the past of b\/k dots that no primary has received: \{aaaa:1\}$/,
   )
   await scene.store(lost, scene.primaries)
-  expect(whatStays(scene.world)).toBeNull()
+  expect(findUncoveredPast(scene.world)).toBeNull()
 })

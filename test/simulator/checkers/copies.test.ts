@@ -5,26 +5,26 @@ import { describe, expect, test } from 'vitest'
 import { Copies } from '../../../src/simulator/checkers/copies.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { writeOf } from './outcomes.ts'
-import { forget, Scene, type SceneOptions, type Reported } from './scene.ts'
+import { forget, Scene, type SceneOptions, type StagedWrite } from './scene.ts'
 
 interface Watch {
   readonly scene: Scene
   readonly copies: Copies
-  readonly reported: Reported
+  readonly staged: StagedWrite
   readonly primaries: readonly [Host, Host, Host]
 }
 
 /** Sets up a write that was acknowledged with W = 2 and is held by two of three replicas, and runs the checker once. */
 async function acknowledged(options: SceneOptions = {}): Promise<Watch> {
   const scene = await Scene.open({ nodes: 5, ...options })
-  const reported = scene.write('a')
+  const staged = scene.write('a')
   const primaries = scene.primaries as [Host, Host, Host]
-  await scene.store(reported, primaries.slice(0, 2))
+  await scene.store(staged, primaries.slice(0, 2))
   const copies = new Copies(scene.world)
-  copies.note(writeOf(scene, reported))
+  copies.note(writeOf(scene, staged))
   copies.tick(true)
   expect(scene.guarantees).toEqual([])
-  return { scene, copies, reported, primaries }
+  return { scene, copies, staged, primaries }
 }
 
 /** Simulates a restart after which `host` has the data of `from`. */
@@ -50,9 +50,9 @@ describe('copies', () => {
   })
 
   test('a hint counts as a copy', async () => {
-    const { scene, copies, primaries, reported } = await acknowledged()
+    const { scene, copies, primaries, staged } = await acknowledged()
     const fallback = scene.world.cluster.hosts.find((host) => !primaries.includes(host)) as Host
-    const keyState = { versions: [reported.version], seen: reported.seen, tokenTombstones: [] }
+    const keyState = { versions: [staged.version], seen: staged.seen, tokenTombstones: [] }
     scene.components(fallback.name).storage.hints.add(primaries[2].name, scene.key, 'siblings', keyState)
     restart(scene, primaries[1], primaries[2])
     copies.tick(true)
@@ -85,8 +85,8 @@ describe('a dot in a partition clock', () => {
   })
 
   test('passes if the replica holds only a successor', async () => {
-    const { scene, copies, primaries, reported } = await acknowledged()
-    await scene.store(scene.write('b', { on: [reported] }), primaries)
+    const { scene, copies, primaries, staged } = await acknowledged()
+    await scene.store(scene.write('b', { on: [staged] }), primaries)
     primaries[0].starts++
     copies.tick(true)
     expect(scene.guarantees).toEqual([])

@@ -4,29 +4,29 @@
 import { describe, expect, test } from 'vitest'
 import { Durability } from '../../../src/simulator/checkers/durability.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
-import { type WriteAnswerReported, writeOf } from './outcomes.ts'
-import { Scene, type SceneOptions, type Reported } from './scene.ts'
+import { type WriteAnswerSpec, writeOf } from './outcomes.ts'
+import { Scene, type SceneOptions, type StagedWrite } from './scene.ts'
 
 async function runChecker(
-  hold: (scene: Scene, reported: Reported, primaries: readonly Host[]) => void | Promise<void>,
+  hold: (scene: Scene, staged: StagedWrite, primaries: readonly Host[]) => void | Promise<void>,
   options: SceneOptions = {},
-  answer: WriteAnswerReported = {},
+  answer: WriteAnswerSpec = {},
 ): Promise<string[]> {
   const scene = await Scene.open({ nodes: 5, ...options })
-  const reported = scene.write('a')
-  await hold(scene, reported, scene.primaries)
+  const staged = scene.write('a')
+  await hold(scene, staged, scene.primaries)
   const durability = new Durability(scene.world)
-  durability.check(writeOf(scene, reported, { startedAt: 10, ...answer }))
+  durability.check(writeOf(scene, staged, { startedAt: 10, ...answer }))
   await durability.finish()
   return scene.guarantees
 }
 
 const stored =
   (count: number) =>
-  (scene: Scene, reported: Reported, primaries: readonly Host[]): Promise<void> =>
-    scene.store(reported, primaries.slice(0, count))
+  (scene: Scene, staged: StagedWrite, primaries: readonly Host[]): Promise<void> =>
+    scene.store(staged, primaries.slice(0, count))
 
-function hint(scene: Scene, { version, seen }: Reported, at: Host, target: string): void {
+function hint(scene: Scene, { version, seen }: StagedWrite, at: Host, target: string): void {
   const keyState = { versions: [version], seen, tokenTombstones: [] }
   scene.components(at.name).storage.hints.add(target, scene.key, 'siblings', keyState)
 }
@@ -46,38 +46,38 @@ describe('in memory', () => {
 
   test('a hint on a fallback counts as a copy', async () =>
     expect(
-      await runChecker(async (scene, reported, primaries) => {
-        await scene.store(reported, primaries.slice(0, 1))
-        hint(scene, reported, fallbackOf(scene), primaries[1]?.name ?? '')
+      await runChecker(async (scene, staged, primaries) => {
+        await scene.store(staged, primaries.slice(0, 1))
+        hint(scene, staged, fallbackOf(scene), primaries[1]?.name ?? '')
       }),
     ).toEqual([]))
 
   test('G1: a hint and a record on the same node count as one copy', async () =>
     expect(
-      await runChecker(async (scene, reported, primaries) => {
-        await scene.store(reported, primaries.slice(0, 1))
-        hint(scene, reported, primaries[0] as Host, primaries[1]?.name ?? '')
+      await runChecker(async (scene, staged, primaries) => {
+        await scene.store(staged, primaries.slice(0, 1))
+        hint(scene, staged, primaries[0] as Host, primaries[1]?.name ?? '')
       }),
     ).toEqual(['G1']))
 
   test('G1: a record on a node that is not a primary replica does not count', async () =>
     expect(
-      await runChecker(async (scene, reported, primaries) => {
-        await scene.store(reported, [...primaries.slice(0, 1), fallbackOf(scene)])
+      await runChecker(async (scene, staged, primaries) => {
+        await scene.store(staged, [...primaries.slice(0, 1), fallbackOf(scene)])
       }),
     ).toEqual(['G1']))
 
   test('a replica on which the write has since been superseded counts', async () =>
     expect(
-      await runChecker(async (scene, reported, primaries) => {
-        await scene.store(reported, primaries.slice(0, 2))
-        await scene.store(scene.write('b', { on: [reported] }), primaries.slice(0, 2))
+      await runChecker(async (scene, staged, primaries) => {
+        await scene.store(staged, primaries.slice(0, 2))
+        await scene.store(scene.write('b', { on: [staged] }), primaries.slice(0, 2))
       }),
     ).toEqual([]))
 
   test('a process that exited after the request began counts, and an earlier one counts only for a retry', async () => {
-    const ended = (at: number) => async (scene: Scene, reported: Reported, primaries: readonly Host[]) => {
-      await scene.store(reported, primaries.slice(0, 2))
+    const ended = (at: number) => async (scene: Scene, staged: StagedWrite, primaries: readonly Host[]) => {
+      await scene.store(staged, primaries.slice(0, 2))
       const [first] = primaries as [Host]
       first.departed.push({ storage: scene.components(first.name).storage, at, dataLosses: 0 })
       first.node = null
@@ -89,8 +89,8 @@ describe('in memory', () => {
 
   test('G1: two processes of one host count as one node', async () =>
     expect(
-      await runChecker(async (scene, reported, primaries) => {
-        await scene.store(reported, primaries.slice(0, 1))
+      await runChecker(async (scene, staged, primaries) => {
+        await scene.store(staged, primaries.slice(0, 1))
         const [first] = primaries as [Host]
         first.departed.push({ storage: scene.components(first.name).storage, at: 10, dataLosses: 0 })
       }),
@@ -105,9 +105,9 @@ describe('in memory', () => {
 describe('on disk', () => {
   /** Stores the write on the first `count` primary replicas, and waits for the fsync if `synced` is set. */
   const written =
-    (count: number, synced: boolean) => async (scene: Scene, reported: Reported, primaries: readonly Host[]) => {
+    (count: number, synced: boolean) => async (scene: Scene, staged: StagedWrite, primaries: readonly Host[]) => {
       const { time } = scene.world.cluster
-      await scene.store(reported, primaries.slice(0, count))
+      await scene.store(staged, primaries.slice(0, count))
       for (const { name } of primaries.slice(0, count)) {
         const { storage } = scene.components(name)
         if (synced) await time.runToCompletion(storage.synced(storage.lastLsn))
@@ -129,8 +129,8 @@ describe('on disk', () => {
 
   test('a replica whose disk was wiped or rolled back after it acknowledged still counts', async () => {
     const ended =
-      (diskFault: (host: Host) => void) => async (scene: Scene, reported: Reported, primaries: readonly Host[]) => {
-        await written(2, false)(scene, reported, primaries)
+      (diskFault: (host: Host) => void) => async (scene: Scene, staged: StagedWrite, primaries: readonly Host[]) => {
+        await written(2, false)(scene, staged, primaries)
         const [first] = primaries as [Host]
         first.departed.push({
           storage: scene.components(first.name).storage,
@@ -149,10 +149,10 @@ describe('on disk', () => {
   })
 
   test('G1: a hint that is not yet durable does not count', async () => {
-    const hinted = (synced: boolean) => async (scene: Scene, reported: Reported, primaries: readonly Host[]) => {
+    const hinted = (synced: boolean) => async (scene: Scene, staged: StagedWrite, primaries: readonly Host[]) => {
       const fallback = fallbackOf(scene)
-      await written(1, true)(scene, reported, primaries)
-      hint(scene, reported, fallback, primaries[1]?.name ?? '')
+      await written(1, true)(scene, staged, primaries)
+      hint(scene, staged, fallback, primaries[1]?.name ?? '')
       const { storage } = scene.components(fallback.name)
       if (synced) await scene.world.cluster.time.runToCompletion(storage.synced(storage.lastLsn))
     }
@@ -163,14 +163,14 @@ describe('on disk', () => {
   test('G1: the disk image exposes a storage that claims an fsync that it has not done', async () => {
     const scene = await Scene.open({ nodes: 5, disks: true })
     const durability = new Durability(scene.world)
-    const reported = scene.write('a')
-    await scene.store(reported, scene.primaries)
+    const staged = scene.write('a')
+    await scene.store(staged, scene.primaries)
     for (const { name } of scene.primaries) {
       const { storage } = scene.components(name)
       Object.defineProperty(storage, 'syncedLsn', { get: () => storage.lastLsn })
     }
     // Only a sample of the acknowledgements is checked against the disk image.
-    for (let i = 0; i < 200; i++) durability.check(writeOf(scene, reported))
+    for (let i = 0; i < 200; i++) durability.check(writeOf(scene, staged))
     expect(scene.found).toEqual([])
     await durability.finish()
     expect(scene.guarantees).toContain('G1')
@@ -180,9 +180,9 @@ describe('on disk', () => {
   test('sampled disk images pass if the write is durable', async () => {
     const scene = await Scene.open({ nodes: 5, disks: true })
     const durability = new Durability(scene.world)
-    const reported = scene.write('a')
-    await written(3, true)(scene, reported, scene.primaries)
-    for (let i = 0; i < 200; i++) durability.check(writeOf(scene, reported))
+    const staged = scene.write('a')
+    await written(3, true)(scene, staged, scene.primaries)
+    for (let i = 0; i < 200; i++) durability.check(writeOf(scene, staged))
     await durability.finish()
     expect(scene.found).toEqual([])
   })

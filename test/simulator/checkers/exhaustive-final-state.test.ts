@@ -8,7 +8,7 @@ import { checkFinalRead } from '../../../src/simulator/checkers/final-state.ts'
 import type { ObservedRead } from '../../../src/simulator/observed.ts'
 import { everythingIn, hadSeen, shownBy } from './exhaustive-freshness.ts'
 import { readOf } from './outcomes.ts'
-import { Scene, seenOf, type Reported } from './scene.ts'
+import { Scene, seenOf, type StagedWrite } from './scene.ts'
 
 const bits = fc.nat(63)
 
@@ -58,7 +58,7 @@ test('the final-read checker agrees with the definition', { timeout: 120_000 }, 
     fc.asyncProperty(graph, async ({ writes, knows, honest, careless }) => {
       const scene = await Scene.open({ nodes: 1 })
       await scene.world.cluster.time.runFor(END_MS)
-      const reported: Reported[] = []
+      const reported: StagedWrite[] = []
       for (const { on, isShortLived, kind, fate } of writes) {
         const below = reported.filter((_, i) => (on >> i) % 2 === 1)
         const ttl = isShortLived && kind === 'put' ? { ttlMs: 1000 } : {}

@@ -8,11 +8,11 @@ import { checkFreshness, joinStrictWrite } from '../../../src/simulator/checkers
 import type { ObservedRead } from '../../../src/simulator/observed.ts'
 import { freshnessOf, type Operation, type Verdict } from './exhaustive-freshness.ts'
 import { type Begun, begin, type Guarantee, readOf, writeOf } from './outcomes.ts'
-import { Scene, seenOf, type Reported, type WriteReported } from './scene.ts'
+import { Scene, seenOf, type StagedWrite, type WriteSpec } from './scene.ts'
 
 interface WriteStep {
   readonly do: 'put' | 'delete'
-  readonly fate: NonNullable<WriteReported['fate']>
+  readonly fate: NonNullable<WriteSpec['fate']>
   readonly guarantee: Guarantee
   /** A bit mask of the earlier writes that its client had seen. */
   readonly on: number
@@ -74,7 +74,7 @@ type Compare = (observed: ObservedRead, fast: Verdict, slow: Verdict) => void
 class Play {
   readonly #scene: Scene
   readonly #compare: Compare
-  readonly #reported: Reported[] = []
+  readonly #reported: StagedWrite[] = []
   readonly #operations: Operation[] = []
   readonly #coming: { readonly at: number; readonly run: () => void }[] = []
 
@@ -102,7 +102,7 @@ class Play {
     return this.#coming.splice(index, 1)[0]?.run
   }
 
-  #pick(mask: number): Reported[] {
+  #pick(mask: number): StagedWrite[] {
     return this.#reported.filter((_, i) => (mask >> i) % 2 === 1)
   }
 
@@ -119,8 +119,8 @@ class Play {
     this.#at(endedAt, () => {
       write.write.fate = fate
       if (fate !== 'acknowledged') return
-      const reported = { guarantee: step.guarantee, startedAt, endedAt, deleted: kind === 'delete' }
-      const observed = writeOf(scene, write, reported)
+      const spec = { guarantee: step.guarantee, startedAt, endedAt, deleted: kind === 'delete' }
+      const observed = writeOf(scene, write, spec)
       scene.key.noteAcknowledged(write.write, write.version.dot, endedAt, 2)
       joinStrictWrite(observed)
       this.#operations.push({ type: 'write', observed })
@@ -159,8 +159,8 @@ class Play {
 }
 
 /** Keeps the writes that no other write in the list supersedes. */
-function maximaOf(reported: readonly Reported[]): Reported[] {
-  return reported.filter((one) => !reported.some((other) => other !== one && other.seen.has(one.version.dot)))
+function maximaOf(spec: readonly StagedWrite[]): StagedWrite[] {
+  return spec.filter((one) => !spec.some((other) => other !== one && other.seen.has(one.version.dot)))
 }
 
 const HISTORIES = 4000

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { checkExpiry, expirySlackMs } from '../../../src/simulator/checkers/expiry.ts'
 import { joinStrictWrite } from '../../../src/simulator/checkers/freshness.ts'
 import { type Guarantee, readOf, writeOf } from './outcomes.ts'
-import { Scene, type Reported, type WriteReported } from './scene.ts'
+import { Scene, type StagedWrite, type WriteSpec } from './scene.ts'
 
 const TTL = 1000
 /** The time at which the write is acknowledged. */
@@ -13,49 +13,49 @@ const SLACK = 100
 
 interface Lifetime {
   readonly scene: Scene
-  readonly reported: Reported
+  readonly staged: StagedWrite
   /** Checks a read that starts at `at` and returns `shows`. */
-  readonly read: (at: number, shows: readonly Reported[], guarantee?: Guarantee) => void
+  readonly read: (at: number, shows: readonly StagedWrite[], guarantee?: Guarantee) => void
 }
 
-async function lifetime(reported: WriteReported = {}): Promise<Lifetime> {
+async function lifetime(staged: WriteSpec = {}): Promise<Lifetime> {
   const scene = await Scene.open()
   expect(expirySlackMs(scene.world)).toBe(SLACK)
-  const write = scene.write('a', { ttlMs: TTL, endedAt: ENDED, ...reported })
+  const write = scene.write('a', { ttlMs: TTL, endedAt: ENDED, ...staged })
   joinStrictWrite(writeOf(scene, write))
   const read: Lifetime['read'] = (startedAt, shows, guarantee = 'strict') =>
     checkExpiry(scene.world, readOf(scene, { shows, startedAt, guarantee }))
-  return { scene, reported: write, read }
+  return { scene, staged: write, read }
 }
 
 test('a value may be returned until its expiry plus the clock error', async () => {
-  const { scene, reported, read } = await lifetime()
-  for (const at of [20, TTL, ENDED + TTL + SLACK]) read(at, [reported], 'eventual')
+  const { scene, staged, read } = await lifetime()
+  for (const at of [20, TTL, ENDED + TTL + SLACK]) read(at, [staged], 'eventual')
   expect(scene.found).toEqual([])
 })
 
 test('G15: a value is returned after its expiry plus the clock error', async () => {
-  const { scene, reported, read } = await lifetime()
-  read(ENDED + TTL + SLACK + 1, [reported], 'eventual')
+  const { scene, staged, read } = await lifetime()
+  read(ENDED + TTL + SLACK + 1, [staged], 'eventual')
   expect(scene.guarantees).toEqual(['G15'])
 })
 
 test('a write with an unknown outcome may have started its TTL late', async () => {
-  const { scene, reported, read } = await lifetime({ fate: 'unknown' })
-  read(100_000, [reported])
+  const { scene, staged, read } = await lifetime({ fate: 'unknown' })
+  read(100_000, [staged])
   expect(scene.found).toEqual([])
 })
 
 test('an idempotent write may expire according to a later attempt', async () => {
-  const { scene, reported, read } = await lifetime({ hasToken: true })
-  read(100_000, [reported])
+  const { scene, staged, read } = await lifetime({ hasToken: true })
+  read(100_000, [staged])
   expect(scene.found).toEqual([])
 })
 
 test.for(['clocksTrusted', 'disksTrusted'] as const)('expiry times are not checked without %s', async (trust) => {
-  const { scene, reported, read } = await lifetime()
+  const { scene, staged, read } = await lifetime()
   scene.world[trust] = false
-  read(100_000, [reported])
+  read(100_000, [staged])
   expect(scene.found).toEqual([])
 })
 
@@ -66,76 +66,76 @@ test('a value without a TTL may be returned at any time', async () => {
 })
 
 test('G15: a value is returned after a strict read reported it as expired', async () => {
-  const { scene, reported, read } = await lifetime()
+  const { scene, staged, read } = await lifetime()
   read(1050, [])
-  read(1060, [reported])
+  read(1060, [staged])
   expect(scene.guarantees).toEqual(['G15'])
 })
 
 test('G15: an expiry is final despite later clock faults and restarts', async () => {
   for (const trusted of [true, false]) {
     for (const ended of [true, false]) {
-      const { scene, reported, read } = await lifetime()
+      const { scene, staged, read } = await lifetime()
       scene.world.clocksTrusted = trusted
       read(1050, [])
       const [host] = scene.primaries
       if (ended) host?.departed.push({ storage: scene.components(host.name).storage, at: 1055, dataLosses: 0 })
-      read(1060, [reported])
+      read(1060, [staged])
       expect(scene.guarantees).toEqual(['G15'])
     }
   }
 })
 
 test('a read that overlaps the read that reported the expiry may still return the value', async () => {
-  const { scene, reported, read } = await lifetime()
+  const { scene, staged, read } = await lifetime()
   read(1050, [])
-  read(1051, [reported])
+  read(1051, [staged])
   expect(scene.found).toEqual([])
 })
 
 test.for(['eventual', 'sloppy'] as const)(
   'a read that is only %s neither makes an expiry final nor violates it',
   async (guarantee) => {
-    const { scene, reported, read } = await lifetime()
+    const { scene, staged, read } = await lifetime()
     read(1050, [], guarantee)
-    read(1060, [reported])
+    read(1060, [staged])
     read(1070, [])
-    read(1080, [reported], guarantee)
+    read(1080, [staged], guarantee)
     expect(scene.found).toEqual([])
   },
 )
 
 test('a read that was allowed to miss a write has not reported it as expired', async () => {
   const scene = await Scene.open()
-  const reported = scene.write('a', { ttlMs: TTL, fate: 'unknown' })
+  const staged = scene.write('a', { ttlMs: TTL, fate: 'unknown' })
   checkExpiry(scene.world, readOf(scene, { startedAt: 50 }))
-  checkExpiry(scene.world, readOf(scene, { startedAt: 60, shows: [reported] }))
+  checkExpiry(scene.world, readOf(scene, { startedAt: 60, shows: [staged] }))
   expect(scene.found).toEqual([])
 })
 
 test('a superseded value does not count as reported expired', async () => {
-  const { scene, reported, read } = await lifetime()
-  const over = scene.write('b', { on: [reported] })
+  const { scene, staged, read } = await lifetime()
+  const over = scene.write('b', { on: [staged] })
   read(500, [over])
   expect(scene.key.expiredAt.size).toBe(0)
 })
 
 test('expiry is not checked while a copy is known to be lost', async () => {
-  const { scene, reported, read } = await lifetime()
+  const { scene, staged, read } = await lifetime()
   read(1050, [])
   scene.key.suspended = true
-  read(1060, [reported])
+  read(1060, [staged])
   scene.key.suspended = false
   scene.key.suspendedAt = 1070
-  read(1065, [reported])
+  read(1065, [staged])
   expect(scene.found).toEqual([])
 })
 
 test.for([900, 1100])(
   'G15: no attempt of an expired write may be returned, whenever it was made (%d)',
   async (startedAt) => {
-    const { scene, reported, read } = await lifetime({ hasToken: true })
-    const second = scene.write('a', { again: reported, startedAt })
+    const { scene, staged, read } = await lifetime({ hasToken: true })
+    const second = scene.write('a', { again: staged, startedAt })
     read(1050, [])
     read(1200, [second])
     expect(scene.guarantees).toEqual(['G15'])

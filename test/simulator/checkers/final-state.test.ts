@@ -7,7 +7,7 @@ import type { Failure } from '../../../src/coordinator/operations.ts'
 import { checkFinalRead, checkStored } from '../../../src/simulator/checkers/final-state.ts'
 import { Observation } from '../../../src/simulator/observation.ts'
 import { quorumNotMet, readOf } from './outcomes.ts'
-import { contentOf, Scene, type SceneOptions, type Reported } from './scene.ts'
+import { contentOf, Scene, type SceneOptions, type StagedWrite } from './scene.ts'
 
 const STARTED = 1000
 
@@ -17,7 +17,7 @@ async function scene(options: SceneOptions = {}): Promise<Scene> {
   return made
 }
 
-function runChecker(of: Scene, shows: readonly Reported[], seen?: DotSet | null): string[] {
+function runChecker(of: Scene, shows: readonly StagedWrite[], seen?: DotSet | null): string[] {
   const before = of.found.length
   const { outcome } = readOf(of, { shows, ...(seen !== undefined && { seen }) })
   checkFinalRead(of.world, of.key, 'node-0', STARTED, outcome)
@@ -142,8 +142,8 @@ describe('the check of stored versions', () => {
   })
 
   test.for([
-    ['G10', (of: Scene): Reported => of.write('a', { fate: 'void' })],
-    ['G13', (of: Scene): Reported => changed(of, 'c9-9')],
+    ['G10', (of: Scene): StagedWrite => of.write('a', { fate: 'void' })],
+    ['G13', (of: Scene): StagedWrite => changed(of, 'c9-9')],
   ] as const)('%s: reports a refused or unknown version with the replica that holds it', async ([guarantee, make]) => {
     const of = await Scene.open()
     const [, , third] = of.primaries
@@ -156,11 +156,10 @@ describe('the check of stored versions', () => {
   test('G3: two replicas hold different values for one dot', async () => {
     const of = await Scene.open()
     const [first, second] = of.primaries
-    const reported = of.write('a')
+    const staged = of.write('a')
     of.write('b')
-    if (first) await of.store(reported, [first])
-    if (second)
-      await of.store({ ...reported, version: { ...reported.version, content: contentOf(of.key, 'b') } }, [second])
+    if (first) await of.store(staged, [first])
+    if (second) await of.store({ ...staged, version: { ...staged.version, content: contentOf(of.key, 'b') } }, [second])
     checkStored(of.world, new Observation(of.world))
     expect(of.guarantees).toEqual(['G3'])
   })
@@ -174,7 +173,7 @@ describe('the check of stored versions', () => {
   })
 })
 
-function changed(of: Scene, id: string): Reported {
-  const reported = of.write('a')
-  return { ...reported, version: { ...reported.version, content: contentOf(of.key, id) } }
+function changed(of: Scene, id: string): StagedWrite {
+  const staged = of.write('a')
+  return { ...staged, version: { ...staged.version, content: contentOf(of.key, id) } }
 }

@@ -6,7 +6,7 @@ import { joinStrictWrite } from '../../../src/simulator/checkers/freshness.ts'
 import { judge } from '../../../src/simulator/checkers/inclusion.ts'
 import { writeOf } from './outcomes.ts'
 import { seenOf } from './scene.ts'
-import { Scenario } from './scenario-of-a-key.ts'
+import { Scenario } from './key-scenario.ts'
 
 describe('in an lww bucket', () => {
   const lww = { bucket: { conflict: 'lww' } } as const

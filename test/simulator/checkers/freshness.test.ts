@@ -6,7 +6,7 @@ import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { checkNothingToDelete } from '../../../src/simulator/checkers/freshness.ts'
 import { begin, readOf } from './outcomes.ts'
 import { type Scene, seenOf } from './scene.ts'
-import { Scenario } from './scenario-of-a-key.ts'
+import { Scenario } from './key-scenario.ts'
 
 describe('after a strict write', () => {
   test('a strict read that returns it passes', async () => {

@@ -3,28 +3,28 @@
 import { expect, test } from 'vitest'
 import { HintsKept } from '../../../src/simulator/checkers/hints.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
-import { Scene, type SceneOptions, type Reported } from './scene.ts'
+import { Scene, type SceneOptions, type StagedWrite } from './scene.ts'
 
 interface Held {
   readonly scene: Scene
   readonly checker: HintsKept
   readonly fallback: Host
   readonly primary: Host
-  readonly reported: Reported
+  readonly staged: StagedWrite
 }
 
 async function held(options: SceneOptions = {}): Promise<Held> {
   const scene = await Scene.open({ nodes: 5, ...options })
-  const reported = scene.write('a')
+  const staged = scene.write('a')
   const [primary] = scene.primaries as [Host]
   const fallback = scene.world.cluster.hosts.find((host) => !scene.primaries.includes(host)) as Host
-  hold(scene, reported, fallback, primary)
+  hold(scene, staged, fallback, primary)
   const checker = new HintsKept(scene.world)
   checker.tick(true)
-  return { scene, checker, fallback, primary, reported }
+  return { scene, checker, fallback, primary, staged }
 }
 
-function hold(scene: Scene, { version, seen }: Reported, fallback: Host, primary: Host): void {
+function hold(scene: Scene, { version, seen }: StagedWrite, fallback: Host, primary: Host): void {
   const keyState = { versions: [version], seen, tokenTombstones: [] }
   scene.components(fallback.name).storage.hints.add(primary.name, scene.key, 'siblings', keyState)
 }
@@ -34,8 +34,8 @@ function release(scene: Scene, fallback: Host): void {
 }
 
 test('a hint may be dropped after delivery', async () => {
-  const { scene, checker, fallback, primary, reported } = await held()
-  await scene.store(reported, [primary])
+  const { scene, checker, fallback, primary, staged } = await held()
+  await scene.store(staged, [primary])
   release(scene, fallback)
   checker.tick(true)
   expect(scene.guarantees).toEqual([])
@@ -49,8 +49,8 @@ test('G1: a hint is dropped without being delivered', async () => {
 })
 
 test('a hint may be dropped if its target has a successor, even if the target is down now', async () => {
-  const { scene, checker, fallback, primary, reported } = await held()
-  await scene.store(scene.write('b', { on: [reported] }), [primary])
+  const { scene, checker, fallback, primary, staged } = await held()
+  await scene.store(scene.write('b', { on: [staged] }), [primary])
   primary.departed.push({ storage: scene.components(primary.name).storage, at: 5, dataLosses: 0 })
   primary.node = null
   release(scene, fallback)
@@ -64,12 +64,12 @@ test.each([
 ])(
   'the dot of an overwritten hint must reach the clock of the target (reached: $isReported)',
   async ({ isReported, found }) => {
-    const { scene, checker, fallback, primary, reported } = await held()
-    const later = scene.write('b', { on: [reported] })
+    const { scene, checker, fallback, primary, staged } = await held()
+    const later = scene.write('b', { on: [staged] })
     hold(scene, later, fallback, primary)
     checker.tick(true)
     await scene.store(later, [primary])
-    if (isReported) scene.components(primary.name).storage.joinClock(scene.key.partition, reported.seen)
+    if (isReported) scene.components(primary.name).storage.joinClock(scene.key.partition, staged.seen)
     release(scene, fallback)
     checker.tick(true)
     expect(scene.guarantees).toEqual(found)
@@ -92,9 +92,9 @@ test('G1: a second write replaces an undelivered hint', async () => {
 })
 
 test('a hint for a node that is no longer a primary replica may be dropped', async () => {
-  const { scene, checker, fallback, reported } = await held()
+  const { scene, checker, fallback, staged } = await held()
   const other = scene.world.cluster.hosts.find((host) => host !== fallback && !scene.primaries.includes(host)) as Host
-  hold(scene, reported, fallback, other)
+  hold(scene, staged, fallback, other)
   checker.tick(true)
   scene.components(fallback.name).storage.hints.restoreRemoval(other.name, scene.key)
   checker.tick(true)

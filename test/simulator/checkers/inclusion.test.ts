@@ -4,17 +4,17 @@
 import { describe, expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { type Answer, judge } from '../../../src/simulator/checkers/inclusion.ts'
-import { Scene, seenOf, type Reported } from './scene.ts'
+import { Scene, seenOf, type StagedWrite } from './scene.ts'
 
 const SLACK = 100
 
-function answer(shows: readonly Reported[], reported: Partial<Answer> = {}): Answer {
+function answer(shows: readonly StagedWrite[], spec: Partial<Answer> = {}): Answer {
   return {
     versions: shows.map(({ version }) => version),
     seen: seenOf(...shows),
     startedAt: 50,
     endedAt: 60,
-    ...reported,
+    ...spec,
   }
 }
 
@@ -22,9 +22,9 @@ function runChecker(
   scene: Scene,
   join: DotSet,
   given: Answer,
-  reported: DotSet | null = null,
+  spec: DotSet | null = null,
 ): { missing: string[]; risen: string[] } {
-  const { missing, risen } = judge(scene.key, join, given, SLACK, reported)
+  const { missing, risen } = judge(scene.key, join, given, SLACK, spec)
   return { missing: missing.map(({ id }) => id), risen: risen.map(({ write, by }) => `${write.id} by ${by.id}`) }
 }
 

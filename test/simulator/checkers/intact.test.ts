@@ -4,15 +4,15 @@
 import { expect, test } from 'vitest'
 import type { Version } from '../../../src/core/causality/version.ts'
 import { checkIntact } from '../../../src/simulator/checkers/intact.ts'
-import { contentOf, Scene, type WriteReported } from './scene.ts'
+import { contentOf, Scene, type WriteSpec } from './scene.ts'
 
 /** Returns the guarantees that are violated if a read returns this version. */
 async function runChecker(
-  reported: WriteReported,
+  spec: WriteSpec,
   alter: (version: Version) => Version = (version) => version,
 ): Promise<string[]> {
   const scene = await Scene.open()
-  const { version } = scene.write('c0-1', reported)
+  const { version } = scene.write('c0-1', spec)
   checkIntact(scene.world, scene.key, alter(version), 'a read')
   return scene.guarantees
 }

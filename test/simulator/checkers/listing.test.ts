@@ -5,18 +5,18 @@ import { describe, expect, test } from 'vitest'
 import { checkListing, expectListed } from '../../../src/simulator/checkers/listing.ts'
 import { joinStrictWrite } from '../../../src/simulator/checkers/freshness.ts'
 import { writeOf } from './outcomes.ts'
-import { Scene, type SceneOptions, type Reported, type WriteReported } from './scene.ts'
+import { Scene, type SceneOptions, type StagedWrite, type WriteSpec } from './scene.ts'
 
-async function withKey(options: SceneOptions = {}): Promise<{ scene: Scene; a: Reported }> {
+async function withKey(options: SceneOptions = {}): Promise<{ scene: Scene; a: StagedWrite }> {
   const scene = await Scene.open(options)
   const a = write(scene, 'a')
   return { scene, a }
 }
 
 /** Records a strict, acknowledged write. */
-function write(scene: Scene, id: string, reported: WriteReported = {}): Reported {
-  const write = scene.write(id, reported)
-  joinStrictWrite(writeOf(scene, write, { deleted: reported.kind === 'delete' }))
+function write(scene: Scene, id: string, spec: WriteSpec = {}): StagedWrite {
+  const write = scene.write(id, spec)
+  joinStrictWrite(writeOf(scene, write, { deleted: spec.kind === 'delete' }))
   return write
 }
 

@@ -16,7 +16,7 @@ import type {
   Stored,
 } from '../../../src/coordinator/operations.ts'
 import type { ObservedFailure, ObservedRead, ObservedWrite } from '../../../src/simulator/observed.ts'
-import { contentOf, type Scene, seenOf, type Reported } from './scene.ts'
+import { contentOf, type Scene, seenOf, type StagedWrite } from './scene.ts'
 
 export type Guarantee = Receipt['guarantee']
 
@@ -27,8 +27,8 @@ export function begin(scene: Scene, startedAt: number): Begun {
   return { startedAt, strictAtStart: scene.key.strict.clone(), reportedAtStart: scene.key.reported.clone() }
 }
 
-export interface ReadReported {
-  readonly shows?: readonly Reported[]
+export interface ReadSpec {
+  readonly shows?: readonly StagedWrite[]
   /**
    * The dots in the returned context, or null for no context. Defaults to the returned versions and what they
    * superseded.
@@ -47,13 +47,13 @@ export interface ReadReported {
   readonly bootstrappingAtStart?: ReadonlySet<string>
 }
 
-export function readOf(scene: Scene, reported: ReadReported = {}): ObservedRead {
-  const { shows = [], guarantee = 'strict', including } = reported
-  const begun = reported.begun ?? begin(scene, reported.startedAt ?? 100)
-  const seen = reported.seen === undefined ? (shows.length > 0 ? seenOf(...shows) : null) : reported.seen
+export function readOf(scene: Scene, spec: ReadSpec = {}): ObservedRead {
+  const { shows = [], guarantee = 'strict', including } = spec
+  const begun = spec.begun ?? begin(scene, spec.startedAt ?? 100)
+  const seen = spec.seen === undefined ? (shows.length > 0 ? seenOf(...shows) : null) : spec.seen
   const context = seen && { seen, timestamp: 0, tokenTombstones: [] }
-  const receipt = receiptOf(scene, guarantee, reported.receipt)
-  const explained = reported.explain && { explain: reported.explain }
+  const receipt = receiptOf(scene, guarantee, spec.receipt)
+  const explained = spec.explain && { explain: spec.explain }
   const versions = shows.map(({ version }) => version)
   const outcome: Found | NotFound =
     versions.length > 0
@@ -64,56 +64,56 @@ export function readOf(scene: Scene, reported: ReadReported = {}): ObservedRead 
         }
       : { type: 'not-found', context, receipt, ...explained }
   return {
-    ...around(scene, reported.host, begun, reported.endedAt),
-    bootstrappingAtStart: reported.bootstrappingAtStart ?? new Set(),
+    ...around(scene, spec.host, begun, spec.endedAt),
+    bootstrappingAtStart: spec.bootstrappingAtStart ?? new Set(),
     options: {
       ...{ bucket: scene.key.bucket, key: scene.key.key, timeoutMs: 2500 },
       ...(including && { context: { seen: including, timestamp: 0, tokenTombstones: [] } }),
-      ...reported.options,
+      ...spec.options,
     },
     outcome,
   }
 }
 
-export interface WriteAnswerReported {
+export interface WriteAnswerSpec {
   readonly guarantee?: Guarantee
   readonly receipt?: Partial<Receipt>
   readonly explain?: readonly ExplainEntry[]
   readonly options?: Partial<PutOptions>
   /** The dots in the returned context. Defaults to the write and what it superseded. */
   readonly seen?: DotSet
-  readonly representation?: readonly Reported[]
+  readonly representation?: readonly StagedWrite[]
   readonly deleted?: boolean
   readonly startedAt?: number
   readonly endedAt?: number
   readonly host?: string
 }
 
-export function writeOf(scene: Scene, of: Reported, reported: WriteAnswerReported = {}): ObservedWrite {
+export function writeOf(scene: Scene, of: StagedWrite, spec: WriteAnswerSpec = {}): ObservedWrite {
   const { version, write } = of
-  const context = { seen: reported.seen ?? of.seen, timestamp: version.timestamp, tokenTombstones: [] }
+  const context = { seen: spec.seen ?? of.seen, timestamp: version.timestamp, tokenTombstones: [] }
   const common = {
-    receipt: receiptOf(scene, reported.guarantee ?? 'strict', reported.receipt),
-    ...(reported.explain && { explain: reported.explain }),
+    receipt: receiptOf(scene, spec.guarantee ?? 'strict', spec.receipt),
+    ...(spec.explain && { explain: spec.explain }),
     context,
     version: version.dot,
   }
-  const outcome: Stored | Deleted = reported.deleted
+  const outcome: Stored | Deleted = spec.deleted
     ? { type: 'deleted', ...common }
     : {
         ...{ type: 'stored', created: true, siblings: 1, etag: null, ...common },
-        ...(reported.representation && { representation: reported.representation.map((one) => one.version) }),
+        ...(spec.representation && { representation: spec.representation.map((one) => one.version) }),
       }
   return {
-    ...around(scene, reported.host, begin(scene, reported.startedAt ?? 0), reported.endedAt),
+    ...around(scene, spec.host, begin(scene, spec.startedAt ?? 0), spec.endedAt),
     bootstrappingAtStart: new Set(),
     write,
-    options: { ...putOptions(scene, write.id), ...reported.options },
+    options: { ...putOptions(scene, write.id), ...spec.options },
     outcome,
   }
 }
 
-export interface FailureReported {
+export interface FailureSpec {
   readonly kind?: ObservedFailure['kind']
   readonly outcome?: Failure
   readonly options?: Partial<PutOptions> | Partial<GetOptions> | Partial<DeleteOptions>
@@ -122,15 +122,15 @@ export interface FailureReported {
   readonly bootstrappingAtStart?: ReadonlySet<string>
 }
 
-export function failureOf(scene: Scene, reported: FailureReported = {}): ObservedFailure {
-  const { kind = 'put' } = reported
+export function failureOf(scene: Scene, spec: FailureSpec = {}): ObservedFailure {
+  const { kind = 'put' } = spec
   return {
-    ...around(scene, reported.host, begin(scene, reported.startedAt ?? 10_000), undefined),
-    bootstrappingAtStart: reported.bootstrappingAtStart ?? new Set(),
+    ...around(scene, spec.host, begin(scene, spec.startedAt ?? 10_000), undefined),
+    bootstrappingAtStart: spec.bootstrappingAtStart ?? new Set(),
     kind,
     write: null,
-    options: { ...putOptions(scene, 'w'), timeoutMs: 2500, ...reported.options },
-    outcome: reported.outcome ?? quorumNotMet(scene, kind === 'get' ? 'read' : 'write'),
+    options: { ...putOptions(scene, 'w'), timeoutMs: 2500, ...spec.options },
+    outcome: spec.outcome ?? quorumNotMet(scene, kind === 'get' ? 'read' : 'write'),
   }
 }
 

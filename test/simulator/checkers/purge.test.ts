@@ -5,13 +5,13 @@ import { expect, test } from 'vitest'
 import { PurgeChecker } from '../../../src/simulator/checkers/purge.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { writeOf } from './outcomes.ts'
-import { forget, Scene, type Reported, type WriteReported } from './scene.ts'
+import { forget, Scene, type StagedWrite, type WriteSpec } from './scene.ts'
 
 /** Stores a value on all three replicas, and the purgeable version that supersedes it on the first `at` of them. */
 async function reported(
-  how: WriteReported,
+  how: WriteSpec,
   at: number,
-): Promise<{ scene: Scene; checker: PurgeChecker; spent: Reported }> {
+): Promise<{ scene: Scene; checker: PurgeChecker; spent: StagedWrite }> {
   const scene = await Scene.open()
   const value = scene.write('a')
   await scene.store(value, scene.primaries)

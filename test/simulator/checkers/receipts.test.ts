@@ -4,14 +4,14 @@ import { describe, expect, test } from 'vitest'
 import type { ExplainEntry } from '../../../src/coordinator/operations.ts'
 import { checkReadReceipt, checkWriteReceipt } from '../../../src/simulator/checkers/receipts.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
-import { type ReadReported, readOf, type WriteAnswerReported, writeOf } from './outcomes.ts'
-import { Scene, type SceneOptions, type Reported } from './scene.ts'
+import { type ReadSpec, readOf, type WriteAnswerSpec, writeOf } from './outcomes.ts'
+import { Scene, type SceneOptions, type StagedWrite } from './scene.ts'
 
 /** Sets up a write that the first `count` primary replicas hold. */
 async function heldBy(
   count: number,
   options: SceneOptions = {},
-): Promise<{ scene: Scene; a: Reported; primaries: Host[] }> {
+): Promise<{ scene: Scene; a: StagedWrite; primaries: Host[] }> {
   const scene = await Scene.open({ nodes: 5, ...options })
   const a = scene.write('a')
   const { primaries } = scene
@@ -28,9 +28,9 @@ function fallbacksOf({ world, primaries }: Scene): Host[] {
 }
 
 describe('the receipt of a read', () => {
-  function runChecker(scene: Scene, reported: ReadReported): string[] {
+  function runChecker(scene: Scene, spec: ReadSpec): string[] {
     const before = scene.found.length
-    checkReadReceipt(scene.world, readOf(scene, reported))
+    checkReadReceipt(scene.world, readOf(scene, spec))
     return scene.found.slice(before).map(({ guarantee, what }) => `${guarantee} ${what.split(' through ')[1]}`)
   }
   const G7 = (what: string): string => expect.stringMatching(new RegExp(`^G7 node-0 ${what}`)) as string
@@ -152,9 +152,9 @@ describe('the receipt of a read', () => {
 })
 
 describe('the receipt of a write', () => {
-  function runChecker(scene: Scene, of: Reported, reported: WriteAnswerReported = {}): string[] {
+  function runChecker(scene: Scene, of: StagedWrite, spec: WriteAnswerSpec = {}): string[] {
     const before = scene.found.length
-    checkWriteReceipt(scene.world, writeOf(scene, of, reported))
+    checkWriteReceipt(scene.world, writeOf(scene, of, spec))
     return scene.found.slice(before).map(({ guarantee, what }) => `${guarantee} ${what.split(' through ')[1]}`)
   }
   const G7 = (what: string): string => expect.stringMatching(new RegExp(`^G7 node-0 ${what}`)) as string
@@ -227,9 +227,9 @@ describe('the receipt of a write', () => {
     const { scene, a, primaries } = await heldBy(1)
     const [fallback] = fallbacksOf(scene) as [Host]
     const explain = [entry(primaries[0] as Host, 'stored'), entry(fallback, 'hinted', 'fallback')]
-    const reported = { guarantee: 'sloppy', receipt: { hinted: 1 }, explain } as const
-    expect(runChecker(scene, a, { ...reported, options: { sloppy: false } })).toEqual([G7('counts hints for a write')])
-    expect(runChecker(scene, a, { ...reported, options: { sloppy: true } })).toEqual([])
+    const spec = { guarantee: 'sloppy', receipt: { hinted: 1 }, explain } as const
+    expect(runChecker(scene, a, { ...spec, options: { sloppy: false } })).toEqual([G7('counts hints for a write')])
+    expect(runChecker(scene, a, { ...spec, options: { sloppy: true } })).toEqual([])
   })
 
   test('G7: counts more durable replies than replies', async () => {

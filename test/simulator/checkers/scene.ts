@@ -61,16 +61,16 @@ export interface Components {
 }
 
 /** One attempt of a write. */
-export interface Reported {
+export interface StagedWrite {
   readonly write: WriteRecord
   readonly version: Version
   /** Its own dot and all dots that it supersedes. */
   readonly seen: DotSet
 }
 
-export interface WriteReported {
+export interface WriteSpec {
   /** The writes that its client had seen. The context also covers what they had seen. */
-  readonly on?: readonly Reported[]
+  readonly on?: readonly StagedWrite[]
   readonly kind?: 'put' | 'delete'
   readonly fate?: WriteRecord['fate']
   readonly startedAt?: number
@@ -81,7 +81,7 @@ export interface WriteReported {
   /** Limits the context to the dots of `on`, without what those writes had seen. */
   readonly barely?: boolean
   /** Makes this another attempt of the given write. */
-  readonly again?: Reported
+  readonly again?: StagedWrite
   /** Whether the coordinator never sent the write. */
   readonly unsent?: boolean
   readonly required?: number
@@ -155,10 +155,10 @@ export class Scene {
   }
 
   /** Records one attempt of a write in the history. It is not stored on any replica until `store` is called. */
-  write(id: string, reported: WriteReported = {}): Reported {
-    const { on = [], kind = 'put', fate = 'acknowledged', startedAt = 0, endedAt = startedAt, ttlMs, again } = reported
+  write(id: string, spec: WriteSpec = {}): StagedWrite {
+    const { on = [], kind = 'put', fate = 'acknowledged', startedAt = 0, endedAt = startedAt, ttlMs, again } = spec
     const key = this.key
-    const context = reported.barely ? DotSet.of(...on.map(({ version: { dot } }) => dot)) : seenOf(...on)
+    const context = spec.barely ? DotSet.of(...on.map(({ version: { dot } }) => dot)) : seenOf(...on)
     const write =
       again?.write ??
       new WriteRecord({
@@ -167,16 +167,16 @@ export class Scene {
         startedAt,
         ttlMs: ttlMs ?? null,
         context,
-        hasToken: reported.hasToken ?? again !== undefined,
+        hasToken: spec.hasToken ?? again !== undefined,
       })
     if (!again) key.note(write)
     const dot: Dot = { actor: ACTOR, counter: ++this.#counter }
     const content = kind === 'put' ? contentOf(key, id) : null
     const expiresAtMs = ttlMs === undefined ? null : startedAt + ttlMs
-    const version: Version = { dot, timestamp: reported.timestamp ?? this.#counter, expiresAtMs, token: null, content }
+    const version: Version = { dot, timestamp: spec.timestamp ?? this.#counter, expiresAtMs, token: null, content }
     const seen = context.union(DotSet.of(dot))
-    if (!reported.unsent) key.noteAttempt(write, version, seen, startedAt)
-    if (fate === 'acknowledged') key.noteAcknowledged(write, dot, endedAt, reported.required ?? 2)
+    if (!spec.unsent) key.noteAttempt(write, version, seen, startedAt)
+    if (fate === 'acknowledged') key.noteAcknowledged(write, dot, endedAt, spec.required ?? 2)
     else if (write.fate !== 'acknowledged') write.fate = fate
     if (fate !== 'pending') write.lastEndedAt = Math.max(write.lastEndedAt, endedAt)
     return { write, version, seen }
@@ -184,7 +184,7 @@ export class Scene {
 
   /** Merges the attempt into the storage of each of these hosts. */
   async store(
-    { version, seen }: Reported,
+    { version, seen }: StagedWrite,
     primaries: readonly Host[],
     tokenTombstones: readonly TokenTombstone[] = [],
   ): Promise<void> {
@@ -212,8 +212,8 @@ export function contentOf(key: Pick<KeyHistory, 'bucket' | 'key'>, id: string): 
 }
 
 /** The union of these writes' dots and everything that they had seen. */
-export function seenOf(...reported: readonly Reported[]): DotSet {
-  return reported.reduce((union, { seen }) => union.union(seen), DotSet.empty())
+export function seenOf(...spec: readonly StagedWrite[]): DotSet {
+  return spec.reduce((union, { seen }) => union.union(seen), DotSet.empty())
 }
 
 async function equip(host: Host, cluster: SimulatedCluster, ring: Ring, disks: boolean): Promise<void> {

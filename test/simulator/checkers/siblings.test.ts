@@ -3,16 +3,19 @@
 import { expect, test } from 'vitest'
 import { checkSiblings } from '../../../src/simulator/checkers/siblings.ts'
 import { readOf } from './outcomes.ts'
-import { Scene, type SceneOptions, type Reported } from './scene.ts'
+import { Scene, type SceneOptions, type StagedWrite } from './scene.ts'
 
-async function runChecker(shows: (scene: Scene) => readonly Reported[], options: SceneOptions = {}): Promise<string[]> {
+async function runChecker(
+  shows: (scene: Scene) => readonly StagedWrite[],
+  options: SceneOptions = {},
+): Promise<string[]> {
   const scene = await Scene.open(options)
   checkSiblings(scene.world, readOf(scene, { shows: shows(scene), guarantee: 'eventual' }))
   return scene.guarantees
 }
 
 /** Three writes, each of which supersedes the one before. */
-function chain(scene: Scene): { a: Reported; b: Reported; c: Reported } {
+function chain(scene: Scene): { a: StagedWrite; b: StagedWrite; c: StagedWrite } {
   const a = scene.write('a')
   const b = scene.write('b', { on: [a] })
   return { a, b, c: { ...scene.write('c', { on: [b] }) } }
@@ -23,7 +26,7 @@ test('an empty result passes', async () => expect(await runChecker(() => [])).to
 test('two concurrent versions pass', async () =>
   expect(await runChecker((scene) => [scene.write('a'), scene.write('b')])).toEqual([]))
 test('two versions that supersede the same write pass', async () => {
-  const two = (scene: Scene): Reported[] => {
+  const two = (scene: Scene): StagedWrite[] => {
     const below = scene.write('a')
     return [scene.write('b', { on: [below] }), scene.write('c', { on: [below] })]
   }

@@ -19,11 +19,11 @@ interface Ended {
 function simulate(file: string, ...args: readonly string[]): Promise<Ended> {
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, ['scripts/simulate.ts', '--merge', file, ...args])
-    const reported = { stdout: '', stderr: '' }
-    child.stdout.on('data', (bytes: Buffer) => void (reported.stdout += bytes.toString()))
-    child.stderr.on('data', (bytes: Buffer) => void (reported.stderr += bytes.toString()))
+    const output = { stdout: '', stderr: '' }
+    child.stdout.on('data', (bytes: Buffer) => void (output.stdout += bytes.toString()))
+    child.stderr.on('data', (bytes: Buffer) => void (output.stderr += bytes.toString()))
     child.on('error', reject)
-    child.on('close', (status) => resolve({ status, ...reported }))
+    child.on('close', (status) => resolve({ status, ...output }))
   })
 }
 

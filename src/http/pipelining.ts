@@ -23,7 +23,7 @@ export function mustWait({ socket }: IncomingMessage, response: ServerResponse):
   return response.socket === null
 }
 
-export function serveInTurn({ socket }: IncomingMessage, response: ServerResponse, serve: () => void): void {
+export function serveInOrder({ socket }: IncomingMessage, response: ServerResponse, serve: () => void): void {
   const release = waiting.get(socket)?.release ?? stopReading(socket)
   waiting.set(socket, { last: response, release })
   const begin = (): void => {

@@ -19,9 +19,9 @@ it('builds the tree of a newly received partition in time slices', async () => {
     partition,
     records,
   ) {
-    const isThere = (this as unknown as { has?: unknown }) && prepare.call(this, partition, 0)
+    const isBuilt = prepare.call(this, partition, 0)
     const held = y!.indexes === this ? y!.storage.memtable.count(partition) : 0
-    if (!isThere && records === Infinity) longest.push(held)
+    if (!isBuilt && records === Infinity) longest.push(held)
     return prepare.call(this, partition, records)
   })
   await y!.bootstrap.begin('epoch')

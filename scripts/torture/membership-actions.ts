@@ -13,13 +13,13 @@ export interface Play {
   readonly name: string
   /** The roles whose node may be killed and restarted. */
   readonly roles: readonly Role[]
-  carryOut(cluster: Cluster, cast: Cast): Promise<void>
+  perform(cluster: Cluster, cast: Cast): Promise<void>
 }
 
 const exchange: Play = {
   name: 'one node joins and another leaves',
   roles: ['joiner', 'leaver', 'stayer'],
-  async carryOut(cluster, { joiner, leaver, observer }) {
+  async perform(cluster, { joiner, leaver, observer }) {
     cluster.nodes = cluster.nodes.filter((node) => node !== leaver)
     joiner.start()
     await taken(cluster, joiner, observer)
@@ -28,21 +28,21 @@ const exchange: Play = {
     const isAsked = async (): Promise<boolean> => hasLeft() || (await ask(cluster, leaver, 'POST', 'leave'))
     await until(`${leaver.name} accepts the request to leave`, isAsked, CHANGED_WITHIN_MS)
     await until(() => `${leaver.name} has left; its log ends:\n${leaver.logTail()}`, hasLeft, CHANGED_WITHIN_MS)
-    await welcome(cluster, joiner)
+    await awaitJoin(cluster, joiner)
   },
 }
 
 const replacement: Play = {
   name: 'a dead node is replaced and another changes weight',
   roles: ['joiner', 'stayer'],
-  async carryOut(cluster, { joiner, leaver, stayer, observer }) {
+  async perform(cluster, { joiner, leaver, stayer, observer }) {
     await giveUp(cluster, leaver, joiner, observer)
     joiner.start()
     await taken(cluster, joiner, observer)
     const weight = (await memberAt(cluster, observer, stayer.name))?.weight === 1 ? 2 : 1
     const isWeighed = (): Promise<boolean> => ask(cluster, observer, 'PATCH', `members/${stayer.name}`, { weight })
     await until(`the weight of ${stayer.name} is changed`, isWeighed, CHANGED_WITHIN_MS)
-    await welcome(cluster, joiner)
+    await awaitJoin(cluster, joiner)
   },
 }
 
@@ -77,7 +77,7 @@ function taken(cluster: Cluster, joiner: NodeProcess, observer: NodeProcess): Pr
 }
 
 /** Waits until the joining node is ready, adds it to `cluster.nodes`, and waits for a stable membership. */
-export async function welcome(cluster: Cluster, joiner: NodeProcess): Promise<void> {
+export async function awaitJoin(cluster: Cluster, joiner: NodeProcess): Promise<void> {
   await until(`${joiner.name} is ready`, () => joiner.running && joiner.reportedReady, CHANGED_WITHIN_MS)
   cluster.nodes = [...cluster.nodes, joiner]
   await cluster.untilStable()
