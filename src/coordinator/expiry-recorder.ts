@@ -40,10 +40,10 @@ export class ExpiryRecorder {
       writing = this.#writeTombstone(plan, read.keyState, expired).finally(() => this.#inFlight.delete(id))
       this.#inFlight.set(id, writing)
     }
-    // A shared write runs to the deadline of the read that began it.
+    // Wait for half of the remaining time at most: a DELETE may still have to write.
     const { clock } = this.#deps
     const late = Promise.withResolvers<null>()
-    const timer = clock.after(Math.max(0, plan.deadlineAt - clock.monotonic()), () => late.resolve(null))
+    const timer = clock.after(Math.max(0, plan.deadlineAt - clock.monotonic()) / 2, () => late.resolve(null))
     const keyState = await Promise.race([writing, late.promise])
     timer.cancel()
     return keyState ? { ...read, keyState } : { ...read, guarantee: 'eventual' }
@@ -67,6 +67,8 @@ export class ExpiryRecorder {
     // Sent as a repair, because the limits on client writes must not make a read fail.
     const started = { plan: atBucketW(plan), explanation: null }
     const { result, judgedBy } = await write(this.#deps, this.#reach, started, { version, keyState, intent: 'repair' })
+    if (result.verdict.state === 'lost' && result.verdict.outcome === 'not-applied')
+      this.#deps.dotAllocator.abandon(plan.name.partition, version.dot)
     return writeReceipt(judgedBy, result).guarantee === 'strict' ? keyState : null
   }
 }

@@ -1,7 +1,9 @@
 // Turns a client's PUT or DELETE into a version and writes it: allocates the dot, chooses the timestamp and the expiry, and in `lww`
 // buckets reissues a write that lost to a greater timestamp (see `timestamps.ts`).
 
+import { isRetryOf, tokenTombstonesOf, tokenUseOf } from '../core/causality/attempts.ts'
 import type { CausalContext } from '../core/causality/context-token.ts'
+import { sameDot } from '../core/causality/dot.ts'
 import { type HybridTime, msFromHybrid, timestampAfter } from '../core/causality/hybrid-clock.ts'
 import {
   compareByTimestamp,
@@ -10,7 +12,7 @@ import {
   type AttemptToken,
   type Version,
 } from '../core/causality/version.ts'
-import { writeKeyState } from '../core/causality/key-state.ts'
+import { type KeyState, writeKeyState } from '../core/causality/key-state.ts'
 import { answerContext, fits, isSmall } from './answers.ts'
 import type { Plan } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
@@ -60,7 +62,7 @@ export async function writeNewVersion(
   const isLww = plan.settings.conflict === 'lww'
   let { context } = draft
   if (isLww && read) context = following(context, greatestTimestamp(read.keyState.versions))
-  const isFuture = isInFuture(deps, context.timestamp)
+  const isFuture = isInFuture(deps, latestTimestampIn(context))
   if (isFuture) context = await followFutureContext(deps, reach, plan, context)
   const attempt = allocate(deps, plan, draft, context)
   if (!isSmall(context) && !fits(answerContext(context, attempt.version, null))) {
@@ -89,6 +91,8 @@ async function reissueIfLost(
   const isRejected = first.result.written.some(({ refused }) => refused.length > 0)
   if (!isRejected && keyState.versions.every((other) => compareByTimestamp(other, version) <= 0))
     return { ...first, isOrderUnknown }
+  // Another attempt of this write has taken effect, and later writes may have followed it.
+  if (hasOtherAttempt(keyState, version)) return { ...first, isOrderUnknown }
   await replicateIfInFuture(deps, reach, plan, keyState)
   // The second attempt supersedes the first, wherever that was stored.
   const context = following({ ...first.context, seen: sent.seen }, greatestTimestamp([version, ...keyState.versions]))
@@ -97,6 +101,18 @@ async function reissueIfLost(
   // The first attempt was stored, so a failure of the second does not mean that nothing was applied.
   const verdict = result.verdict.state === 'lost' ? unknown(result.verdict) : result.verdict
   return { result: { ...result, verdict }, judgedBy, heldLive: first.heldLive, attempt, context, isOrderUnknown }
+}
+
+/** A token tombstone outlives the purge of its version, so it can be later than every version that the context has seen. */
+function latestTimestampIn({ timestamp, tokenTombstones }: CausalContext): HybridTime {
+  return tokenTombstones.reduce((latest, tombstone) => Math.max(latest, tombstone.timestamp), timestamp)
+}
+
+function hasOtherAttempt({ versions, tokenTombstones }: KeyState, version: Version): boolean {
+  const use = tokenUseOf(version)
+  if (use === null) return false
+  const uses = [...tokenTombstonesOf(versions, false), ...tokenTombstones]
+  return uses.some((other) => isRetryOf(use, other) && !sameDot(other.dot, version.dot))
 }
 
 function following(context: CausalContext, timestamp: HybridTime): CausalContext {

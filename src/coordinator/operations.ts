@@ -20,7 +20,7 @@ export interface KeyOptions {
   readonly explain?: boolean
 }
 
-/** If-Match or If-None-Match. `etag.ts` defines how entity tags name versions. */
+/** If-Match or If-None-Match. `core/causality/key-state-digest.ts` defines how entity tags name versions. */
 export type Precondition =
   | { readonly type: 'match'; readonly etags: readonly string[] | '*' }
   | { readonly type: 'none' } // If-None-Match: *

@@ -46,6 +46,7 @@ export async function openStorageLayer(options: NodeOptions, lifecycle: Lifecycl
     clock,
     limits: { ...limits, clockBoundMs: timings.clockBoundMs },
     peakTimeMs: () => lifecycle.steadyTime.peakMs,
+    isClockOff: () => lifecycle.clockWatch.isOff,
   })
   const { corrupted } = storage.recovery
   if (corrupted.length > 0) {

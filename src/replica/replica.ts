@@ -10,7 +10,6 @@ import type { Dot } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { hybridFromMs, type HybridClock, msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import {
-  contextOf,
   decodeRecord,
   EMPTY_RECORD,
   splitRecord,
@@ -23,7 +22,7 @@ import {
   keyStateOf,
 } from '../core/causality/record.ts'
 import { expiryOf } from '../core/causality/steady-record.ts'
-import { compareByTimestamp, isLive, type Version } from '../core/causality/version.ts'
+import type { Version } from '../core/causality/version.ts'
 import type { Conflict, KeyState } from '../core/causality/key-state.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import { invariant } from '../errors.ts'
@@ -36,7 +35,9 @@ import type { BootstrapState } from './bootstrap-state.ts'
 import type { PartitionIndexes } from './partition-index.ts'
 import { SyncWaits } from './sync-waits.ts'
 import { type Pruned, pruneRecord } from './pruning.ts'
-import { outgrowsFrames, reasonToRefuse, type ReplicaLimits } from './write-limits.ts'
+import { PurgeHorizon } from './purge-horizon.ts'
+import { isLostHere, isPurgedAtPeer, mayBePurgedBy } from './reconciliation.ts'
+import { outgrowsFrames, type Proposed, reasonToRefuse, recordsExpiry, type ReplicaLimits } from './write-limits.ts'
 import { type PriorState, priorStateOf, type Written, writtenOf } from './written.ts'
 
 export interface KeyName {
@@ -88,6 +89,8 @@ export class Replica {
   readonly #clock: Clock
   readonly #limits: ReplicaLimits
   readonly #peakTimeMs: () => number
+  readonly #isClockOff: () => boolean
+  readonly #purgeHorizon: PurgeHorizon
   /** Callers wait here for the WAL fsync before they report anything read from this replica. */
   readonly waits: SyncWaits
   #served = 0
@@ -101,6 +104,8 @@ export class Replica {
     limits: ReplicaLimits
     /** The latest wall-clock time that this node has trusted. It is ahead of the clock after a backward step. */
     peakTimeMs?: () => number
+    /** Whether this node's clock disagrees with its peers'. */
+    isClockOff?: () => boolean
   }) {
     this.#storage = deps.storage
     this.#indexes = deps.indexes
@@ -109,6 +114,8 @@ export class Replica {
     this.#clock = deps.clock
     this.#limits = deps.limits
     this.#peakTimeMs = deps.peakTimeMs ?? (() => 0)
+    this.#isClockOff = deps.isClockOff ?? (() => false)
+    this.#purgeHorizon = new PurgeHorizon(deps.storage)
     this.waits = new SyncWaits(deps.storage, deps.clock)
   }
 
@@ -133,12 +140,15 @@ export class Replica {
     const clock = this.#storage.clockOf(name.partition)
     const merged = mergeIntoRecord(before, clock, this.#withoutOldTokens(keyState), options.conflict)
     const wallMs = this.#clock.now()
-    const time = this.#hybrid.read(wallMs)
-    const nowMs = msFromHybrid(time)
+    const nowMs = msFromHybrid(this.#hybrid.read(wallMs))
     if (options.intent === 'client') {
       this.#served++
-      const reason = reasonToRefuse(this.#limits, this.#storage.isFull, { before, merged, keyState }, { wallMs, time })
+      const reason = this.#reasonToRefuse({ before, merged, keyState }, wallMs)
       if (reason) return { type: 'refused', reason }
+    } else if (options.intent === 'repair') {
+      // Reads of a key wait until its last change is durable, so a read must not leave one behind on a full disk.
+      if (recordsExpiry({ before, merged, keyState }) && this.#isDiskFull())
+        return { type: 'refused', reason: 'storage-full' }
     } else if (options.intent === 'handoff') {
       if (outgrowsFrames(this.#limits, before, merged)) return { type: 'refused', reason: 'too-many-siblings' }
       // Hinted handoff must not bypass the storage quota of a full primary.
@@ -173,9 +183,23 @@ export class Replica {
     const before: KeyRecord = { ...EMPTY_RECORD, versions: held.versions, tokenTombstones: held.tokenTombstones }
     const merged = mergeIntoRecord(before, held.seen, keyState, conflict)
     const wallMs = this.#clock.now()
+    const reason = this.#reasonToRefuse({ before, merged, keyState }, wallMs)
+    return reason ?? priorStateOf({ before, merged, keyState, nowMs: this.#nowMs() })
+  }
+
+  #reasonToRefuse(proposed: Proposed, wallMs: number): RefusalReason | null {
+    const { isFull } = this.#storage
     const time = this.#hybrid.read(wallMs)
-    const reason = reasonToRefuse(this.#limits, this.#storage.isFull, { before, merged, keyState }, { wallMs, time })
-    return reason ?? priorStateOf({ before, merged, keyState, nowMs: msFromHybrid(time) })
+    const reason = reasonToRefuse(this.#limits, isFull, proposed, { wallMs, time })
+    // A replica whose own clock is wrong cannot judge timestamps.
+    if (reason !== 'clock-ahead' || !this.#isClockOff()) return reason
+    return reasonToRefuse(this.#limits, isFull, proposed, { wallMs: Infinity, time })
+  }
+
+  #isDiskFull(): boolean {
+    if (!this.#storage.isFull) return false
+    const { disk, log } = this.#storage.capacity.exceeded
+    return disk || log
   }
 
   /** Reads a key. If `durable`, waits for the record's fsync, so that a crash cannot undo what was returned. */
@@ -241,18 +265,22 @@ export class Replica {
     const entry = this.#entry(name)
     const record = entry && decodeRecord(entry.bytes)
     // A value that expired and was purged before the clocks stepped back must not be mistaken for a lost one.
-    const nowMs = Math.max(this.#nowMs(), this.#peakTimeMs())
+    const nowMs = Math.max(this.#nowMs(), this.#peakTimeMs(), this.#purgeHorizon.ms)
+    const skewMs = 2 * this.#limits.clockBoundMs
+    // By a clock that is known to be behind, every timestamp would seem to be in the future.
+    const futureMs = this.#isClockOff() ? Infinity : this.#nowMs() + skewMs
     if (record && keyState.versions.length === 0) {
-      const isHeld = record.versions.some((version) => isLive(version, nowMs))
+      const isHeld = !record.versions.every(mayBePurgedBy(nowMs, futureMs))
+      if (!isHeld) this.#purgeHorizon.advance(record.versions, nowMs)
       // If a live version is held, omit the peer's clock, so that only what the peer's stub explicitly superseded is
       // dropped.
       return this.mergeSynced(name, keyState, isHeld ? undefined : peerClock, conflict).changed
     }
     const clock = this.#storage.clockOf(name.partition)
     // This replica may have purged an expired version slightly before the peer, so allow for clock skew.
-    const spentBeforeMs = nowMs + 2 * this.#limits.clockBoundMs
-    const isPurgedThere = conflict === 'lww' && isPurgedAtPeer(record, keyState, peerClock, spentBeforeMs)
-    const isLost = keyState.versions.some((version) => isMissing(record, clock, version, conflict, spentBeforeMs))
+    const mayBePurged = mayBePurgedBy(nowMs + skewMs, futureMs)
+    const isPurgedThere = conflict === 'lww' && isPurgedAtPeer(record, keyState, peerClock, mayBePurged)
+    const isLost = keyState.versions.some((version) => isLostHere(record, clock, version, conflict, mayBePurged))
     if (isLost || isPurgedThere) {
       if (!clock.isSubsetOf(peerClock)) return false
       const kept = record && isPurgedThere ? { ...record, versions: NO_VERSIONS, past: DotSet.empty() } : record
@@ -295,6 +323,7 @@ export class Replica {
     const record = decodeRecord(entry.bytes)
     const clock = this.#storage.clockOf(partition)
     const { next, ...pruned } = pruneRecord(record, clock, stable, spentBeforeMs, forgetTokensBeforeMs)
+    if (pruned.purged > 0) this.#purgeHorizon.advance(record.versions, spentBeforeMs)
     if (next !== record) this.#put({ partition, bucket: entry.bucket, key: entry.key }, entry, record, next, [])
     return pruned
   }
@@ -378,38 +407,6 @@ export class Replica {
 }
 
 const NO_VERSIONS: readonly Version[] = []
-
-/**
- * Whether the peer's version was lost here: this replica has neither the version nor evidence that it was superseded.
- */
-function isMissing(
-  record: KeyRecord | undefined,
-  clock: DotSet,
-  version: Version,
-  conflict: Conflict,
-  spentBeforeMs: number,
-): boolean {
-  const [held] = record?.versions ?? NO_VERSIONS
-  // Trust an existing record, because the peer may run on an older disk. The exception is `lww`, where each of two
-  // replicas may have dropped the version that the other holds.
-  if (record && conflict !== 'lww') return false
-  // A tombstone or expired version that was received and is gone was purged here, and `held` came after that.
-  if (held) return compareByTimestamp(version, held) > 0 && (isLive(version, spentBeforeMs) || !clock.has(version.dot))
-  return isLive(version, spentBeforeMs) && !(record && contextOf(record, clock).has(version.dot))
-}
-
-/** In `lww`: the peer purged the tombstone or expired version held here, and then accepted a write with a smaller timestamp. */
-function isPurgedAtPeer(
-  record: KeyRecord | undefined,
-  keyState: KeyState,
-  peerClock: DotSet,
-  spentBeforeMs: number,
-): boolean {
-  const [held] = record?.versions ?? NO_VERSIONS
-  const [theirs] = keyState.versions
-  if (!held || !theirs || isLive(held, spentBeforeMs)) return false
-  return peerClock.has(held.dot) && compareByTimestamp(theirs, held) < 0
-}
 
 function bringsContent({ versions }: KeyState): boolean {
   return versions.some(({ content }) => content !== null)

@@ -5,7 +5,13 @@
 // space.
 
 import { isSameKey, liveOf, tokenUseOf } from '../core/causality/attempts.ts'
-import { hybridFromMs, type HybridTime, msFromHybrid, timestampAfter } from '../core/causality/hybrid-clock.ts'
+import {
+  expiryTimestampOf,
+  hybridFromMs,
+  type HybridTime,
+  msFromHybrid,
+  timestampAfter,
+} from '../core/causality/hybrid-clock.ts'
 import type { KeyRecord, Merged } from '../core/causality/record.ts'
 import { greatestTimestamp, type Version } from '../core/causality/version.ts'
 import type { KeyState } from '../core/causality/key-state.ts'
@@ -65,6 +71,13 @@ export function outgrowsFrames(
   const after = merged.record?.versions ?? NO_VERSIONS
   const size = bytesOf(after)
   return after.length > 1 && size > GROWTH_MAX * siblingBytesMax && size > bytesOf(before?.versions ?? NO_VERSIONS)
+}
+
+/** Whether a write adds the tombstone that records the expiry of a stored version. */
+export function recordsExpiry({ before, merged, keyState }: Proposed): boolean {
+  if (!merged.stored || before === undefined) return false
+  const timestamps = before.versions.filter((v) => v.expiresAtMs !== null).map((v) => expiryTimestampOf(v.timestamp))
+  return keyState.versions.some(({ content, timestamp }) => content === null && timestamps.includes(timestamp))
 }
 
 function bytesOf(versions: readonly Version[]): number {

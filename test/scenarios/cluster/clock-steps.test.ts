@@ -3,6 +3,7 @@
 import { describe, expect, test } from 'vitest'
 import { EMPTY_CONTEXT } from '../../../src/core/causality/context-token.ts'
 import { hybridFromMs } from '../../../src/core/causality/hybrid-clock.ts'
+import { NO_DISK_FAULTS } from '../../../src/simulator/simulated-disk.ts'
 import { Scenario, type ScenarioOptions } from './scenario.ts'
 
 const HOUR_MS = 3_600_000
@@ -183,4 +184,91 @@ test('recording an expiry keeps the live siblings', async () => {
   expect(await scenario.shows(scenario.r2)).toEqual(['lasting'])
   await scenario.stepClocks(-HOUR_MS)
   expect(await scenario.shows(scenario.r0, { r: 'all' })).toEqual(['lasting'])
+})
+
+describe.for(['siblings', 'lww'] as const)('in %s, after a step back', (conflict) => {
+  test('a key that has only a token tombstone stays writable', async () => {
+    const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict } })
+    const { r0, r1, cluster } = scenario
+    await scenario.write(r0, 'old', { idempotencyKey: 'order-1', w: 'all' })
+    await scenario.delete(r0)
+    await cluster.time.runFor(20_000)
+    await scenario.stepClocks(-HOUR_MS)
+    await scenario.write(r1, 'new', { context: 'latest' })
+    expect((await scenario.delete(r1)).type).toBe('deleted')
+  })
+
+  /** A value has expired and two replicas have purged it. The third is down and still holds it. */
+  async function purgedByTwo(): Promise<Scenario> {
+    const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict } })
+    const { r0, r1, r2, cluster } = scenario
+    await scenario.write(r0, 'code', { ttlMs: 60_000, w: 'all' })
+    await cluster.time.runFor(55_000)
+    await scenario.kill(r2)
+    await scenario.until(() => scenario.records(r0) + scenario.records(r1) === 0)
+    await scenario.until(() =>
+      [r0, r1].every(({ node }) => node?.components?.storage.isSynced(node.components.storage.lastLsn)),
+    )
+    await scenario.kill(r0, r1)
+    return scenario
+  }
+
+  test('a value that only some replicas purged is dropped by the others', async () => {
+    const scenario = await purgedByTwo()
+    const { cluster } = scenario
+    cluster.stepAllClocks(-HOUR_MS)
+    await scenario.restart(...cluster.hosts)
+    await scenario.until(() => scenario.records(scenario.r2) === 0)
+    for (const host of cluster.hosts) expect(await scenario.shows(host)).toBeNull()
+  })
+
+  test('that is shorter than its age, a purged value is not restored', async () => {
+    const scenario = await purgedByTwo()
+    const { r0, r1, cluster } = scenario
+    cluster.stepAllClocks(-40_000)
+    await scenario.restart(...cluster.hosts)
+    await cluster.time.runFor(15_000)
+    expect([scenario.records(r0), scenario.records(r1)]).toEqual([0, 0])
+  })
+
+  test('a write is not lost to a value that only some replicas purged', async () => {
+    const scenario = await purgedByTwo()
+    const { r0, r1, r2, cluster } = scenario
+    cluster.stepAllClocks(-HOUR_MS)
+    await scenario.restart(r0, r1)
+    const context = await scenario.write(r0, 'new')
+    await scenario.restart(r2)
+    await cluster.time.runFor(20_000)
+    for (const host of cluster.hosts) expect(await scenario.shows(host, { r: 'all', context })).toContain('new')
+  })
+})
+
+test('on full disks, a key with an expired sibling stays readable', async () => {
+  const scenario = await Scenario.begin({ nodes: 3, timings: { purgeIntervalMs: HOUR_MS } })
+  const { r0, r1, cluster } = scenario
+  await scenario.write(r0, 'brief', { ttlMs: 1000, w: 'all' })
+  await scenario.write(r1, 'lasting', { w: 'all' })
+  for (const { disk } of cluster.hosts) disk.faults = { ...NO_DISK_FAULTS, capacityBytes: disk.usedBytes }
+  await scenario.until(() => cluster.hosts.every(({ node }) => node?.components?.storage.isFull))
+  await cluster.time.runFor(2000)
+  for (const host of [r0, r0, r1]) expect(await scenario.shows(host)).toEqual(['lasting'])
+})
+
+test('a replica whose clock is behind still takes writes', async () => {
+  const scenario = await Scenario.begin({ nodes: 3 })
+  await scenario.cluster.time.runFor(1000)
+  scenario.r2.process?.clock.jump(-HOUR_MS)
+  expect((await scenario.put(scenario.r0, 'value', { w: 'all' })).type).toBe('stored')
+})
+
+test('a slow first attempt is not reissued over a write that followed its retry', async () => {
+  const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'lww', r: 1, w: 2 } })
+  const { r0, r1, r2, cluster } = scenario
+  for (const peer of [r1, r2]) cluster.network.setDelay(r0.name, peer.name, 300)
+  const slow = scenario.beginPut(r0, 'once', { idempotencyKey: 'order-1' })
+  await cluster.time.runFor(20)
+  await scenario.write(r1, 'once', { idempotencyKey: 'order-1' })
+  await scenario.write(r1, 'newer')
+  await cluster.time.runToCompletion(slow)
+  expect(await scenario.shows(r1, { r: 'all' })).toEqual(['newer'])
 })

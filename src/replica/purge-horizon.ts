@@ -1,0 +1,32 @@
+// The latest time by which this replica has purged expired values. It is durable, because after a restart and a step back of the
+// clocks the replica would otherwise take a purged value for a lost one, and restore it from a peer that still holds it.
+
+import type { Version } from '../core/causality/version.ts'
+import type { Storage } from '../storage/storage.ts'
+
+const CATALOG_KEY = 'purge-horizon'
+/** The horizon is rounded up, so that it costs at most one WAL entry in this time. */
+const STEP_MS = 1000
+
+export class PurgeHorizon {
+  readonly #storage: Storage
+  #ms: number
+
+  constructor(storage: Storage) {
+    this.#storage = storage
+    const stored = storage.catalog(CATALOG_KEY)
+    this.#ms = (stored && Number(Buffer.from(stored).toString())) || 0
+  }
+
+  get ms(): number {
+    return this.#ms
+  }
+
+  /** Covers those of `versions` that expire by `toMs`. Call it before they are purged, so that the WAL holds no purge beyond the horizon. */
+  advance(versions: readonly Version[], toMs: number): void {
+    if (!versions.some(({ expiresAtMs }) => expiresAtMs !== null && expiresAtMs > this.#ms && expiresAtMs <= toMs))
+      return
+    this.#ms = Math.ceil(toMs / STEP_MS) * STEP_MS
+    this.#storage.setCatalog(CATALOG_KEY, Buffer.from(String(this.#ms)))
+  }
+}

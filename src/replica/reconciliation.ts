@@ -1,0 +1,54 @@
+// Tells a lost version from a purged one, when two complete replicas with equal clocks hold different records. A lost version is
+// restored from the peer; a purged one is dropped there too.
+
+import type { DotSet } from '../core/causality/dot-set.ts'
+import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
+import type { Conflict, KeyState } from '../core/causality/key-state.ts'
+import { contextOf, type KeyRecord } from '../core/causality/record.ts'
+import { compareByTimestamp, isLive, type Version } from '../core/causality/version.ts'
+
+/** Whether some replica may have purged a version. */
+export type MayBePurged = (version: Version) => boolean
+
+/**
+ * Tombstones may be purged, and so may versions that expire by `expiredByMs`. So may a value with a TTL that was written after
+ * `writtenAfterMs`, a time in the future: the clocks have stepped back since, and it may have expired before they did.
+ */
+export function mayBePurgedBy(expiredByMs: number, writtenAfterMs: number): MayBePurged {
+  return (version) => {
+    if (!isLive(version, expiredByMs)) return true
+    const writtenAtMs = msFromHybrid(version.timestamp)
+    // An expiry before the timestamp marks a write that was made after the step, above a future timestamp.
+    return version.expiresAtMs !== null && version.expiresAtMs > writtenAtMs && writtenAtMs > writtenAfterMs
+  }
+}
+
+/** Whether the peer's version was lost here: this replica has neither the version nor evidence that it was superseded. */
+export function isLostHere(
+  record: KeyRecord | undefined,
+  clock: DotSet,
+  version: Version,
+  conflict: Conflict,
+  mayBePurged: MayBePurged,
+): boolean {
+  // Trust an existing record, because the peer may run on an older disk. The exception is `lww`, where each of two
+  // replicas may have dropped the version that the other holds.
+  if (record && conflict !== 'lww') return false
+  const held = record?.versions[0]
+  // A tombstone or expired version that was received and is gone was purged here, and `held` came after that.
+  if (held) return compareByTimestamp(version, held) > 0 && !(mayBePurged(version) && clock.has(version.dot))
+  return !mayBePurged(version) && !(record && contextOf(record, clock).has(version.dot))
+}
+
+/** In `lww`: the peer purged the version held here, and then accepted a write with a smaller timestamp. */
+export function isPurgedAtPeer(
+  record: KeyRecord | undefined,
+  keyState: KeyState,
+  peerClock: DotSet,
+  mayBePurged: MayBePurged,
+): boolean {
+  const held = record?.versions[0]
+  const [theirs] = keyState.versions
+  if (!held || !theirs || !mayBePurged(held)) return false
+  return peerClock.has(held.dot) && compareByTimestamp(theirs, held) < 0
+}
