@@ -77,7 +77,7 @@ async function main(mutants: readonly Mutant[]): Promise<number> {
   const minutes = good.map(({ simulatedMinutes }) => simulatedMinutes).sort((a, b) => a - b)
   const median = minutes[minutes.length >> 1] ?? Number.NaN
   process.stdout.write(
-    `${table.toString()}\n${good.length} of ${verdicts.length} caught within ${MINUTES_MAX} minutes, each by a guarantee that it breaks; simulated minutes: median ${median.toFixed(1)}, most ${(minutes.at(-1) ?? Number.NaN).toFixed(1)}\n`,
+    `${table.toString()}\n${good.length} of ${verdicts.length} caught within ${MINUTES_MAX} minutes, each by a guarantee that it breaks; simulated minutes: median ${median.toFixed(1)}, maximum ${(minutes.at(-1) ?? Number.NaN).toFixed(1)}\n`,
   )
   const isSoon = names.length > 0 || median <= MEDIAN_MINUTES_MAX
   if (!isSoon) process.stdout.write(`the median is above ${MEDIAN_MINUTES_MAX} minutes\n`)

@@ -127,7 +127,7 @@ export class FrameReader {
     this.to = to
     if (this.from >= to) throw new QuorateError('protocol', `a frame of ${to - from} bytes is not allowed`)
     if (crc32(bytes.subarray(this.from, to)) !== bytes.readUInt32LE(from))
-      throw new QuorateError('protocol', 'a frame was damaged in transit (checksum mismatch)')
+      throw new QuorateError('protocol', 'a frame was corrupted in transit (checksum mismatch)')
     return true
   }
 
@@ -214,7 +214,7 @@ export class FrameReader {
 function lengthAt(bytes: Buffer, at: number): number {
   const length = bytes.readUInt32LE(at)
   if (bytes.readUInt32LE(at + 4) === ~length >>> 0) return length
-  throw new QuorateError('protocol', 'the length of a frame was damaged in transit')
+  throw new QuorateError('protocol', 'the length of a frame was corrupted in transit')
 }
 
 /** Returns the offset after the length. */

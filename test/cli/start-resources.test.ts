@@ -37,7 +37,7 @@ describe('file descriptors', () => {
     const node = new StartedNode({ data, port, 'peer-port': port + 1, 'segment-bytes-max': '64KiB' }, 'ulimit -n 256')
     const url = await node.ready()
     expect(node.stderr).toContain('the limit on open files lowers')
-    // These leave the keep-alive connections that the writes below use.
+    // Open keep-alive connections before the flood, for the writes below to reuse.
     await Promise.all([put(url, 'first', 'x'), put(url, 'second', 'x')])
     await Promise.all([flood(port, 300, 100), flood(port + 1, 300, 200)])
     for (let i = 0; i < 8; i++) expect(await put(url, `k${i}`, 'x'.repeat(40_000))).toBe(201)

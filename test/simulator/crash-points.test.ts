@@ -51,7 +51,7 @@ describe('crash points', () => {
     },
   )
 
-  test('with one variant per point, still cover both sides of every operation and use every variant', async () => {
+  test('with one variant per point, still cover the moments before and after every disk operation and use every variant', async () => {
     const { operations } = await judge.baseline('records')
     const points = await judge.points('records', Infinity, 1)
     expect(points.map(({ operation, moment }) => `${moment} ${operation}`)).toEqual(

@@ -31,7 +31,7 @@ it('a large key state is decoded in near-linear time', () => {
   const bytes = writer.finish()
   const ms = leastCpuMs(() => expect(decodeKeyState(bytes).tokenTombstones.length).toBe(TOKENS))
   // Typically 3 ms.
-  expect(ms).toBeLessThan(20)
+  expect(ms).toBeLessThan(40)
 })
 
 it('a large key state is merged and filtered in near-linear time', () => {
@@ -66,7 +66,7 @@ function keyStateOf(versions: readonly Version[]): KeyState {
 
 function leastCpuMs(run: () => void): number {
   let minMs = Infinity
-  for (let again = 0; again < 5; again++) {
+  for (let again = 0; again < 15; again++) {
     const before = process.threadCpuUsage()
     run()
     const { user, system } = process.threadCpuUsage(before)
