@@ -1,13 +1,17 @@
-// How the suites run: in forked processes, two at a time, each file on its own.
-// Paths given on the command line narrow it down: `npm run test:only -- test/core`.
+// Test files run in forked processes, two at a time. They form two projects, `quick` and `long` (see `suites.ts`); without `--project`
+// both run. Paths on the command line select files: `npm run test:only -- test/core`.
 
 import { resolve } from 'node:path'
 import { defineConfig, type ViteUserConfig } from 'vitest/config'
+import { LONG_SUITES } from './suites.ts'
 
 const config: ViteUserConfig = defineConfig({
   root: resolve(import.meta.dirname, '..'),
   test: {
-    include: ['test/**/*.test.ts'],
+    projects: [
+      { extends: true, test: { name: 'quick', include: ['test/**/*.test.ts'], exclude: [...LONG_SUITES] } },
+      { extends: true, test: { name: 'long', include: [...LONG_SUITES] } },
+    ],
     globals: false,
     pool: 'forks',
     maxWorkers: 2,

@@ -1,5 +1,5 @@
-// `npm test`: all that a change must pass, the checks and then every suite, in one command.
-// Invariant: the last line is `N passed, N failed`, and the exit status is 0 only when nothing failed.
+// `npm test` runs the checks and the quick suites; `npm run test:long` runs the long suites. Further arguments go to vitest.
+// The last line is `N passed, N failed`, and the exit status is 0 only if nothing failed.
 
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -8,8 +8,9 @@ import { runTool } from '../check/process.ts'
 import { check } from '../check/run.ts'
 import { tally, type Tally } from './tally.ts'
 
-const failedChecks = await check()
-const suites = await runSuites(process.argv.slice(2))
+const [project = 'quick', ...filters] = process.argv.slice(2)
+const failedChecks = project === 'quick' ? await check() : []
+const suites = await runSuites(['--project', project, ...filters])
 
 for (const name of suites.skippedNames) process.stdout.write(`skipped: ${name}\n`)
 for (const remark of suites.remarks) process.stdout.write(`failed: ${remark}\n`)
@@ -19,13 +20,13 @@ const failed = suites.failed + failedChecks.length
 process.exitCode = failed === 0 ? 0 : 1
 process.stdout.write(`${suites.passed} passed, ${failed} failed\n`)
 
-async function runSuites(filters: readonly string[]): Promise<Tally> {
+async function runSuites(args: readonly string[]): Promise<Tally> {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-test-'))
   const file = join(folder, 'report.json')
   try {
     const reporters = ['--reporter=default', '--reporter=json', `--outputFile.json=${file}`]
     const { status, output } = await runTool(
-      ['vitest', 'run', '--config', 'test/vitest.config.ts', ...reporters, ...filters],
+      ['vitest', 'run', '--config', 'test/vitest.config.ts', ...reporters, ...args],
       'stream',
     )
     process.stdout.write(output)

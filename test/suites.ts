@@ -1,0 +1,17 @@
+// Which test files are long. `npm run test:long` runs these, and `npm test` all others.
+
+export const LONG_SUITES: readonly string[] = [
+  // Real processes, packages and images.
+  'test/integration/**/*.test.ts',
+  'test/release/**/*.test.ts',
+  'test/deploy/image.test.ts',
+  'test/cli/{compile-cache,start-addresses,start-resources}.test.ts',
+  // Fuzzing, and runs of many seeds.
+  'test/fuzz/{engine,http}.test.ts',
+  'test/simulator/{command-line,crash-points,partitions.property,seeds}.test.ts',
+  'test/simulator/merge/command-line.test.ts',
+  // Exhaustive sweeps over disk faults, and very large values.
+  'test/storage/{crash-in-corruption,crash-in-start,every-disk-fault,failed-sync,leftovers}.test.ts',
+  'test/replica/corruption.test.ts',
+  'test/scenarios/cluster/wide-siblings.test.ts',
+]
