@@ -276,6 +276,8 @@ export class PeerLink {
     const next = this.#handshake.receive(frame, body)
     switch (next.step) {
       case 'prove':
+        // A large hello is sent in parts, and the small proof must not overtake it.
+        this.#outbox.flushAll()
         this.#send(next.proof)
         return
       case 'refuse':

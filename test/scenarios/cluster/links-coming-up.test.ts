@@ -50,3 +50,10 @@ test.for([2, 1])('a PUT with `latest` waits for R primary replicas regardless of
   cluster.network.healAll()
   expect(await scenario.put(r0, 'w', { context: 'latest', w })).toMatchObject({ type: 'stored', created: false })
 })
+
+test('links come up although each hello is so large that it is sent in parts', async () => {
+  const scenario = await Scenario.begin({ nodes: 3, limits: { partBytes: 128 } })
+  await scenario.kill(scenario.r0)
+  await scenario.restart(scenario.r0)
+  expect((await scenario.put(scenario.r0, 'value', { w: 'all' })).type).toBe('stored')
+})
