@@ -1,5 +1,5 @@
-// Test files run in forked processes, two at a time. They form two projects, `quick` and `long` (see `suites.ts`); without `--project`
-// both run. Paths on the command line select files: `npm run test:only -- test/core`.
+// Test files run in forked processes, two at a time. They form two projects, `quick` and `long` (see `suites.ts`);
+// without `--project` both run. Paths on the command line select files: `npm run test:only -- test/core`.
 
 import { resolve } from 'node:path'
 import { defineConfig, type ViteUserConfig } from 'vitest/config'

@@ -11,7 +11,10 @@ export interface Outcome {
   readonly output: string
 }
 
-/** Resolves when the command has ended, however it ended. `stream` shows its output as it comes, instead of returning it. */
+/**
+ * Resolves when the command has ended, however it ended. `stream` shows its output as it comes, instead of returning
+ * it.
+ */
 export function runTool(command: readonly [string, ...string[]], how: 'collect' | 'stream'): Promise<Outcome> {
   const [name, ...args] = command
   const env = {

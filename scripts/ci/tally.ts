@@ -11,7 +11,9 @@ export interface Tally {
   readonly remarks: readonly string[]
 }
 
-/** `report` is the JSON text, or null when there is none; `status` the exit status, null when a signal ended the run. */
+/**
+ * `report` is the JSON text, or null when there is none; `status` the exit status, null when a signal ended the run.
+ */
 export function tally(report: string | null, status: number | null): Tally {
   const counts = { passed: 0, failed: 0, skipped: 0 }
   const skippedNames: string[] = []

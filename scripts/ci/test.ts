@@ -1,5 +1,5 @@
-// `npm test` runs the checks and the quick suites; `npm run test:long` runs the long suites. Further arguments go to vitest.
-// The last line is `N passed, N failed`, and the exit status is 0 only if nothing failed.
+// `npm test` runs the checks and the quick suites; `npm run test:long` runs the long suites. Further arguments go to
+// vitest. The last line is `N passed, N failed`, and the exit status is 0 only if nothing failed.
 
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

@@ -1,4 +1,5 @@
-// Extracts a commit from git into a temporary folder, ready to run. The working tree and the repository are not changed.
+// Extracts a commit from git into a temporary folder, ready to run. The working tree and the repository are not
+// changed.
 
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
@@ -55,7 +56,10 @@ export function checkOut(commit: string): Checkout {
   return { root, main: join(root, 'src/main.ts'), [Symbol.dispose]: remove }
 }
 
-/** Whether this working tree has every runtime dependency of the release installed at the version that the release locked. */
+/**
+ * Whether this working tree has every runtime dependency of the release installed at the version that the release
+ * locked.
+ */
 function hasSameDependencies(root: string): boolean {
   const { packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8')) as {
     readonly packages: Readonly<Record<string, { readonly version: string; readonly dependencies?: object }>>

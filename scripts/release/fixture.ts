@@ -1,5 +1,6 @@
-// Records data directories that a release wrote, with the answers that it gave for them. Uses only the HTTP API and the command line.
-// Every kind of record is written three times: into a checkpoint, into the WAL alone, and while one node is down.
+// Records data directories that a release wrote, with the answers that it gave for them. Uses only the HTTP API and the
+// command line. Every kind of record is written three times: into a checkpoint, into the WAL alone, and while one node
+// is down.
 
 import { execFileSync } from 'node:child_process'
 import { readdirSync, statSync, writeFileSync } from 'node:fs'

@@ -1,14 +1,15 @@
-// Compares a command's output with the transcript. Some tokens vary between runs (process ids, versions, entity tags, dates, contexts), so
-// each is mapped to its value in this run, and a later command that repeats it gets that value.
-// Invariant: the mapping of identifiers is one-to-one. If two responses show the same version in the transcript, they must in this run too.
+// Compares a command's output with the transcript. Some tokens vary between runs (process ids, versions, entity tags,
+// dates, contexts), so each is mapped to its value in this run, and a later command that repeats it gets that value.
+// Invariant: the mapping of identifiers is one-to-one. If two responses show the same version in the transcript, they
+// must in this run too.
 
 import { ELLIPSIS } from './transcript.ts'
 
 interface Kind {
   readonly pattern: RegExp
   /**
-   * `name`: tokens map one-to-one between the transcript and this run. `latest`: a token maps to the value seen last, because a
-   * context may grow between responses. `any`: only the form must match.
+   * `name`: tokens map one-to-one between the transcript and this run. `latest`: a token maps to the value seen last,
+   * because a context may grow between responses. `any`: only the form must match.
    */
   readonly rule: 'name' | 'latest' | 'any'
 }

@@ -1,5 +1,5 @@
-// `node scripts/walk/run.ts [file] [--write]` runs the console blocks of a Markdown page (docs/tutorial.md by default) and compares
-// their output with the page. With `--write` it records the output in the page instead.
+// `node scripts/walk/run.ts [file] [--write]` runs the console blocks of a Markdown page (docs/tutorial.md by default)
+// and compares their output with the page. With `--write` it records the output in the page instead.
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'

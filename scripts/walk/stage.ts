@@ -1,5 +1,5 @@
-// Runs a page's commands in a shell, in a temporary directory. The ports in the page are translated to free ones in each command, and back
-// in its output. Invariant: `clear` leaves no process and no file behind.
+// Runs a page's commands in a shell, in a temporary directory. The ports in the page are translated to free ones in
+// each command, and back in its output. Invariant: `clear` leaves no process and no file behind.
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'

@@ -1,5 +1,5 @@
-// Parses and rewrites the transcript in a Markdown page. The transcript consists of the fenced blocks marked `console`: `$ ` begins a
-// command, the following lines are its output, and a line with only `…` stands for omitted output.
+// Parses and rewrites the transcript in a Markdown page. The transcript consists of the fenced blocks marked `console`:
+// `$ ` begins a command, the following lines are its output, and a line with only `…` stands for omitted output.
 
 export interface Step {
   /** The shell command, including lines continued with a backslash. */

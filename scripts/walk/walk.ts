@@ -1,7 +1,7 @@
 // Runs the transcript of a Markdown page against a fresh cluster and compares each command's output with the page.
 //
-// Fixed sleeps would be slow and unreliable, so a `sleep` is skipped. Instead, the command after a `sleep` or `kill` is retried until its
-// output matches. Invariant: a command that writes runs only once.
+// Fixed sleeps would be slow and unreliable, so a `sleep` is skipped. Instead, the command after a `sleep` or `kill` is
+// retried until its output matches. Invariant: a command that writes runs only once.
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { OutputMatcher } from './output-matcher.ts'

@@ -1,5 +1,5 @@
-// The JSON that `quorate plan-capacity --json` prints. Its field names are public, so each one is written out here: renaming a property
-// of the planner must not change the output.
+// The JSON that `quorate plan-capacity --json` prints. Its field names are public, so each one is written out here:
+// renaming a property of the planner must not change the output.
 
 import type { Loss, Span } from '../capacity/loss.ts'
 import type { NodeLoad } from '../capacity/machine.ts'

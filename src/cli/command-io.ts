@@ -1,5 +1,6 @@
-// The streams and environment of a command, passed in so that tests see what users see, and the functions that write to them.
-// Results go to stdout; progress and errors go to stderr. Text is escaped here on its way out, so commands need not do it.
+// The streams and environment of a command, passed in so that tests see what users see, and the functions that write to
+// them. Results go to stdout; progress and errors go to stderr. Text is escaped here on its way out, so commands need
+// not do it.
 
 import { isUtf8 } from 'node:buffer'
 import { once } from 'node:events'
@@ -30,7 +31,10 @@ export async function print(io: CommandIo, text: string): Promise<void> {
   await printRaw(io, io.stdout.isTTY ? escapeDocument(text) : text)
 }
 
-/** Writes a stored value: byte for byte to a pipe or file. A terminal gets escaped text and a final line end, and no binary data. */
+/**
+ * Writes a stored value: byte for byte to a pipe or file. A terminal gets escaped text and a final line end, and no
+ * binary data.
+ */
 export async function printValue(io: CommandIo, bytes: Buffer): Promise<void> {
   if (!io.stdout.isTTY) return printRaw(io, bytes)
   if (!isUtf8(bytes))

@@ -1,5 +1,6 @@
-// Reads a command line before commander does, for what commander does not offer: it suggests a command for a name from another
-// tool, lets the switches of client commands take a boolean (`--sloppy=false`), and finds options that would have no effect.
+// Reads a command line before commander does, for what commander does not offer: it suggests a command for a name from
+// another tool, lets the switches of client commands take a boolean (`--sloppy=false`), and finds options that would
+// have no effect.
 
 import type { Command, Option } from 'commander'
 import { parseBoolean } from '../config/units.ts'
@@ -63,7 +64,9 @@ function findOption(command: Command, flag: string): Option | undefined {
   return [...command.options, ...(implied?.options ?? [])].find(({ long, short }) => long === flag || short === flag)
 }
 
-/** Returns undefined for a word that commander explains well enough: it suggests top-level commands for typing errors. */
+/**
+ * Returns undefined for a word that commander explains well enough: it suggests top-level commands for typing errors.
+ */
 function subcommand(parent: Command, word: string): Command | undefined {
   const names = parent.commands.map((one) => one.name())
   if (names.includes(word)) return parent.commands[names.indexOf(word)]

@@ -51,7 +51,10 @@ const CLOSING_MS = 1000
 /** How long a stopping node waits for responses that are still being sent. */
 const LAST_ANSWERS_MS = 500
 
-/** `log` receives the node's log lines. Rejects with `config` if the data directory or the client address cannot be used. */
+/**
+ * `log` receives the node's log lines. Rejects with `config` if the data directory or the client address cannot be
+ * used.
+ */
 export async function composeNode(
   { settings }: Configuration,
   version: string,
@@ -93,7 +96,8 @@ export async function composeNode(
     // fail.
     const { host, port } = clients
     const limits = { valueBytesMax: settings.valueBytesMax, connectionsMax: budget.clientConnectionsMax }
-    // Beyond loopback any name is allowed until the operator lists some, and the advertised host must not start such a list.
+    // Beyond loopback any name is allowed until the operator lists some, and the advertised host must not start such a
+    // list.
     const isRestricted = clients.isLoopback || settings.allowedHosts.length > 0
     const allowedHosts = isRestricted ? [clients.advertisedHost, ...settings.allowedHosts] : []
     const http = await explainingListen(clients, createHttpServer({ node, host, port, logger, limits, allowedHosts }))

@@ -1,4 +1,5 @@
-// Formats rows, sizes and times: a table on a terminal, aligned plain lines otherwise. Every cell is escaped to one line.
+// Formats rows, sizes and times: a table on a terminal, aligned plain lines otherwise. Every cell is escaped to one
+// line.
 
 import type { Writable } from 'node:stream'
 import { printRaw, styled, type CommandIo, type Style } from './command-io.ts'

@@ -3,8 +3,9 @@
 export const EXIT = { done: 0, failed: 1, usage: 2, notFound: 3, quorumNotMet: 4 } as const
 
 /**
- * Ends a command with an exit status. `message` goes to stderr and `json` to stdout. The message may have several lines, so text from
- * users and nodes enters it through `quote` or `escapeText`; any other control character is escaped when it is printed.
+ * Ends a command with an exit status. `message` goes to stderr and `json` to stdout. The message may have several
+ * lines, so text from users and nodes enters it through `quote` or `escapeText`; any other control character is escaped
+ * when it is printed.
  */
 export class CommandError extends Error {
   readonly status: number

@@ -1,5 +1,5 @@
-// Parses the values of client options. They take the same spellings as a node's request options and settings, and are sent in the
-// form that every version of the node accepts.
+// Parses the values of client options. They take the same spellings as a node's request options and settings, and are
+// sent in the form that every version of the node accepts.
 
 import { InvalidArgumentError } from 'commander'
 import { parseDuration, unquote } from '../config/units.ts'

@@ -51,7 +51,9 @@ interface Worker {
   readonly keys: readonly Key[]
 }
 
-/** The values outlast the measurement by this long, and then expire if the command was killed before it deleted them. */
+/**
+ * The values outlast the measurement by this long, and then expire if the command was killed before it deleted them.
+ */
 const TTL_MARGIN_SECONDS = 3600
 /** Keeps a worker from spinning on a closed port. */
 const FAILURE_PAUSE_MS = 50

@@ -1,4 +1,5 @@
-// Turns the value of --url or QUORATE_URL into the origins of nodes. Accepts the same spellings as a node's address settings.
+// Turns the value of --url or QUORATE_URL into the origins of nodes. Accepts the same spellings as a node's address
+// settings.
 
 import { formatAddress, parseAddress } from '../config/address.ts'
 import { unquote } from '../config/units.ts'
@@ -8,7 +9,10 @@ import { quote } from './terminal-text.ts'
 const CLIENT_PORT_DEFAULT = 7480
 const SPELLINGS = 'write host, host:port, [IPv6]:port or a URL such as http://127.0.0.1:7480'
 
-/** Splits a list of addresses at commas and white space. An empty list yields one empty address, which `originOf` rejects. */
+/**
+ * Splits a list of addresses at commas and white space. An empty list yields one empty address, which `originOf`
+ * rejects.
+ */
 export function splitAddresses(text: string): string[] {
   const addresses = unquote(text)
     .split(/[\s,]+/)
@@ -16,7 +20,9 @@ export function splitAddresses(text: string): string[] {
   return addresses.length === 0 ? [''] : addresses
 }
 
-/** Without a port, an HTTP or HTTPS URL means that scheme's port, and any other spelling means the default client port. */
+/**
+ * Without a port, an HTTP or HTTPS URL means that scheme's port, and any other spelling means the default client port.
+ */
 export function originOf(text: string): string {
   return urlFrom(text).origin
 }

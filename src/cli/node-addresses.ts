@@ -1,4 +1,5 @@
-// Turns the address settings into the addresses that a node listens on and those that it advertises to clients and peers.
+// Turns the address settings into the addresses that a node listens on and those that it advertises to clients and
+// peers.
 
 import { hostname } from 'node:os'
 import { isIP } from 'node:net'
@@ -29,7 +30,10 @@ export interface NodeAddresses {
   readonly peers: Endpoint
 }
 
-/** Addresses are advertised before anything listens, so port 0 becomes a free port here. Rejects with `config` for an unusable host. */
+/**
+ * Addresses are advertised before anything listens, so port 0 becomes a free port here. Rejects with `config` for an
+ * unusable host.
+ */
 export async function nodeAddresses(settings: Settings): Promise<NodeAddresses> {
   const advertise = settings.advertise === null ? null : parseAddress(settings.advertise)
   const host = advertise?.host ?? null

@@ -1,5 +1,5 @@
-// Parses option values such as `3M`, `2,000/s`, `8KB`, `30min` and `5%`. Sizes and times take the same units as a node's settings.
-// Text that could mean something else is refused.
+// Parses option values such as `3M`, `2,000/s`, `8KB`, `30min` and `5%`. Sizes and times take the same units as a
+// node's settings. Text that could mean something else is refused.
 
 import { InvalidArgumentError } from 'commander'
 import { DURATION_UNITS, SIZE_UNITS, unquote } from '../config/units.ts'

@@ -1,5 +1,6 @@
-// Warns when a cluster has, or will have, fewer members than a bucket's n. Such a bucket keeps one replica per member, and its
-// quorums shrink with them. The lookups here are advisory: if one fails, the command that changed something still succeeds.
+// Warns when a cluster has, or will have, fewer members than a bucket's n. Such a bucket keeps one replica per member,
+// and its quorums shrink with them. The lookups here are advisory: if one fails, the command that changed something
+// still succeeds.
 
 import { DEFAULT_BUCKET } from '../core/membership/bucket-settings.ts'
 import { lookUp } from './answers.ts'

@@ -1,4 +1,5 @@
-// Declares a node's settings as command-line options and resolves them together with the process's environment and files.
+// Declares a node's settings as command-line options and resolves them together with the process's environment and
+// files.
 
 import { closeSync, openSync, readSync } from 'node:fs'
 import { hostname } from 'node:os'

@@ -1,5 +1,6 @@
-// Makes text from users and nodes safe to show: nothing in the result can move the cursor, send a command to the terminal, start a
-// line or reorder what is displayed. Escapes use JSON's notation, so escaping JSON text keeps its meaning.
+// Makes text from users and nodes safe to show: nothing in the result can move the cursor, send a command to the
+// terminal, start a line or reorder what is displayed. Escapes use JSON's notation, so escaping JSON text keeps its
+// meaning.
 
 /** C0 and C1 controls, DEL, bidirectional controls, line and paragraph separators, and unpaired surrogates. */
 const UNSAFE = /[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}\p{Cs}]/gu

@@ -3,7 +3,10 @@
 import type { Command } from 'commander'
 import { nearest } from '../config/nearest.ts'
 
-/** Commander repeats the words that it does not understand, as in `--secrte=…` or `--secret two words`. They may be a secret. */
+/**
+ * Commander repeats the words that it does not understand, as in `--secrte=…` or `--secret two words`. They may be a
+ * secret.
+ */
 export function hideValuesInUsageErrors(command: Command): Command {
   // An option before the command's name is reported by the parent.
   if (command.parent !== null) hideValuesInUsageErrors(command.parent)

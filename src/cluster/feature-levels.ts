@@ -1,7 +1,7 @@
-// Tracks the feature level of each member, so that nothing is sent or stored that a member cannot read during a rolling upgrade or
-// after a rollback. A level travels as a trailing field of the hello frame, which nodes of level 0 ignore. The last known levels are
-// kept in catalog entries, which those nodes also ignore.
-// Invariant: a level belongs to one storage of a member and is replaced, never merged, so a rollback lowers it.
+// Tracks the feature level of each member, so that nothing is sent or stored that a member cannot read during a rolling
+// upgrade or after a rollback. A level travels as a trailing field of the hello frame, which nodes of level 0 ignore.
+// The last known levels are kept in catalog entries, which those nodes also ignore. Invariant: a level belongs to one
+// storage of a member and is replaced, never merged, so a rollback lowers it.
 
 import type { MemberTable } from '../core/membership/member-table.ts'
 import { QuorateError } from '../errors.ts'

@@ -1,4 +1,5 @@
-// The cluster's side of the link layer: what this node sends in hellos and heartbeats, and which component handles each link event.
+// The cluster's side of the link layer: what this node sends in hellos and heartbeats, and which component handles each
+// link event.
 
 import type { PeerLinks } from '../link/links.ts'
 import type { RequestHandler } from '../link/peers.ts'

@@ -103,7 +103,8 @@ export class LostCluster implements ForeignPeers {
     this.#reason = reason
     logger.error({ error: reason }, 'this node has lost its cluster and stops serving')
     closeLinks()
-    // Without a disk the process stays up: restarted by a supervisor, it would form yet another cluster and serve until the next call.
+    // Without a disk the process stays up: restarted by a supervisor, it would form yet another cluster and serve until
+    // the next call.
     if (!storage.durable) return
     const remember = async (): Promise<void> =>
       storage.synced(storage.setCatalog(LOST_PREFIX + clusterName, Buffer.from(call)))

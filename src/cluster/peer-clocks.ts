@@ -5,7 +5,10 @@ import type { MemberTable } from '../core/membership/member-table.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { ClockWatch } from './clock-watch.ts'
 
-/** A peer's time is adopted up to this many clock bounds ahead: a peer that is one bound ahead may itself have adopted one more. */
+/**
+ * A peer's time is adopted up to this many clock bounds ahead: a peer that is one bound ahead may itself have adopted
+ * one more.
+ */
 export const TIME_AHEAD_BOUNDS = 2
 
 export interface PeerClocksDeps {
@@ -32,14 +35,19 @@ export class PeerClocks {
     if (table()?.transitions.mayPropose(member) !== false) clockWatch.sample(member, offsetMs, rttMs)
   }
 
-  /** Ignores a peer whose clock is beyond the bound: other nodes ignore it too, and would refuse this node's timestamps. */
+  /**
+   * Ignores a peer whose clock is beyond the bound: other nodes ignore it too, and would refuse this node's timestamps.
+   */
   readonly observe = (time: number, offsetMs: number | null): void => {
     const { hybrid, clock, clockBoundMs } = this.#deps
     if (offsetMs !== null && offsetMs > clockBoundMs) return
     hybrid.observe(time, clock.now(), TIME_AHEAD_BOUNDS * clockBoundMs)
   }
 
-  /** A joining node needs a correct clock to take over data. A node that holds data is exempt: it may be leaving because of its clock. */
+  /**
+   * A joining node needs a correct clock to take over data. A node that holds data is exempt: it may be leaving because
+   * of its clock.
+   */
   readonly mayHoldData = (): boolean => {
     const { self, table, clockWatch } = this.#deps
     return !clockWatch.isOff || table()?.transitions.mayPropose(self) === true

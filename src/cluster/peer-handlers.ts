@@ -1,4 +1,5 @@
-// Answers the control-plane requests of peers. They are answered before the node serves, because cluster formation depends on them.
+// Answers the control-plane requests of peers. They are answered before the node serves, because cluster formation
+// depends on them.
 
 import type { PeerRequests } from '../protocol/peer-requests.ts'
 import type { BucketRegistry } from './bucket-registry.ts'

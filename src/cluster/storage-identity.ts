@@ -1,4 +1,5 @@
-// The identity under which peers know this node's storage. It is the one the storage was created with, unless the catalog overrides it.
+// The identity under which peers know this node's storage. It is the one the storage was created with, unless the
+// catalog overrides it.
 
 import { uuidOf } from '../core/membership/identity.ts'
 import type { Random } from '../ports/random.ts'
@@ -6,7 +7,9 @@ import type { Storage } from '../storage/storage.ts'
 
 const STORAGE_ID = 'storage-id'
 
-/** A corrupted storage gets a new identity, because it may have lost what it reported or acknowledged under the old one. */
+/**
+ * A corrupted storage gets a new identity, because it may have lost what it reported or acknowledged under the old one.
+ */
 export function identityOf(storage: Storage, random: Random): string | Promise<string> {
   if (storage.recovery.corrupted.length > 0) return newIdentity(storage, random)
   const kept = storage.catalog(STORAGE_ID)

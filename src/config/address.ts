@@ -16,8 +16,9 @@ const HOST_NAME = /^[A-Za-z0-9_][A-Za-z0-9._-]{0,253}$/
 const PORT_MAX = 65_535
 
 /**
- * Accepts `host`, `host:port`, `::1`, `[::1]` and `[::1]:port`, optionally quoted, after `http://`, `https://` or `tcp://`, and before
- * a trailing slash. An IPv6 address needs brackets to carry a port: `::1:7481` is itself an address. Returns null for anything else.
+ * Accepts `host`, `host:port`, `::1`, `[::1]` and `[::1]:port`, optionally quoted, after `http://`, `https://` or
+ * `tcp://`, and before a trailing slash. An IPv6 address needs brackets to carry a port: `::1:7481` is itself an
+ * address. Returns null for anything else.
  */
 export function parseAddress(text: string): Address | null {
   const [, schemeText, authority = ''] = /^(?:([A-Za-z]+):\/\/)?([^/]+)\/?$/.exec(unquote(text)) ?? []

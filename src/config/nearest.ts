@@ -5,8 +5,9 @@ const NAME_LENGTH_MAX = 100
 const LONG_NAME_LENGTH = 12
 
 /**
- * Ignores case and separators. Prefers a name that is a few edits away (`prot` for `port`), then one that has the same words but
- * for an added or missing one (`dataDir` for `data`, `memoryMax` for `memoryBytesMax`). Returns null when none is near.
+ * Ignores case and separators. Prefers a name that is a few edits away (`prot` for `port`), then one that has the same
+ * words but for an added or missing one (`dataDir` for `data`, `memoryMax` for `memoryBytesMax`). Returns null when
+ * none is near.
  */
 export function nearest(name: string, known: readonly string[]): string | null {
   if (name.length > NAME_LENGTH_MAX) return null

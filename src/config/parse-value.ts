@@ -14,7 +14,9 @@ export function parseValue(setting: Setting, given: unknown): unknown {
   return given
 }
 
-/** Splits a list that holds no secrets: items are separated by commas, semicolons or white space, or form a JSON array. */
+/**
+ * Splits a list that holds no secrets: items are separated by commas, semicolons or white space, or form a JSON array.
+ */
 export function splitList(text: string): string[] {
   const list = unquote(text)
   const items = /^\[\s*(["'].*)?\]$/s.test(list) ? list.slice(1, -1) : list

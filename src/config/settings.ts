@@ -1,4 +1,5 @@
-// The schema of all settings of a node. Flags, environment variables, config file keys, defaults and help texts derive from it.
+// The schema of all settings of a node. Flags, environment variables, config file keys, defaults and help texts derive
+// from it.
 
 import Type, { type Static, type TSchema } from 'typebox'
 import { MEMORY_BYTES_DEFAULT } from './memory-default.ts'
@@ -8,8 +9,8 @@ import { formatBytes } from './units.ts'
 export type SettingKind = 'text' | 'enum' | 'integer' | 'number' | 'bytes' | 'duration' | 'boolean' | 'list'
 
 /**
- * What is kept of an address. `listen`: the host, IPv6 without brackets; a port goes to the port setting. `peer`: the host and any port,
- * IPv6 in brackets. `name`: only the host, in lower case, IPv6 without brackets.
+ * What is kept of an address. `listen`: the host, IPv6 without brackets; a port goes to the port setting. `peer`: the
+ * host and any port, IPv6 in brackets. `name`: only the host, in lower case, IPv6 without brackets.
  */
 export type AddressRole = 'listen' | 'peer' | 'name'
 

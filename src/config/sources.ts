@@ -1,5 +1,5 @@
-// Collects what the flags, the environment and the config file say about each setting.
-// It reports unknown names and unreadable files; `resolve.ts` validates the values. The caller supplies the function that reads files.
+// Collects what the flags, the environment and the config file say about each setting. It reports unknown names and
+// unreadable files; `resolve.ts` validates the values. The caller supplies the function that reads files.
 
 import type { MemoryLimit } from './memory-default.ts'
 import { quote, showPath } from './messages.ts'
@@ -29,7 +29,10 @@ export interface Candidate {
   readonly provenance: Provenance
   /** Text, or any JSON value from the config file. */
   readonly given: unknown
-  /** Whether messages must not show `given`. That holds for every `_FILE` variable, which may name a secret's file by mistake. */
+  /**
+   * Whether messages must not show `given`. That holds for every `_FILE` variable, which may name a secret's file by
+   * mistake.
+   */
   readonly confidential: boolean
 }
 

@@ -5,7 +5,10 @@ export type JsonOutcome =
   /** Both count from 1. */
   | { readonly type: 'syntax-error'; readonly line: number; readonly column: number }
 
-/** Decodes UTF-8 or UTF-16 and drops a byte order mark. UTF-16 without one is recognized by the zero byte of its first character. */
+/**
+ * Decodes UTF-8 or UTF-16 and drops a byte order mark. UTF-16 without one is recognized by the zero byte of its first
+ * character.
+ */
 export function decodeText(bytes: Uint8Array): string {
   const [first, second] = bytes
   const isLittleEndian = (first === 0xff && second === 0xfe) || (first !== 0 && second === 0)
@@ -13,7 +16,9 @@ export function decodeText(bytes: Uint8Array): string {
   return new TextDecoder(isLittleEndian ? 'utf-16le' : isBigEndian ? 'utf-16be' : 'utf-8').decode(bytes)
 }
 
-/** The message of `JSON.parse` quotes the text around the error, which may be a secret, so only a position is returned. */
+/**
+ * The message of `JSON.parse` quotes the text around the error, which may be a secret, so only a position is returned.
+ */
 export function parseJson(content: string): JsonOutcome {
   const text = content.replace(/^\uFEFF/, '')
   try {
@@ -24,7 +29,10 @@ export function parseJson(content: string): JsonOutcome {
   }
 }
 
-/** `JSON.parse` gives no position for an unexpected token, so this bisects for the longest prefix that could still become JSON. */
+/**
+ * `JSON.parse` gives no position for an unexpected token, so this bisects for the longest prefix that could still
+ * become JSON.
+ */
 function errorOffset(text: string): number {
   let low = 0
   let high = text.length

@@ -1,6 +1,6 @@
-// Makes an expiry permanent before a strict answer reports it (G15). Expiry is judged by clocks, and clocks can step back, so the
-// first strict read that finds an expired version replaces it with a tombstone on a write quorum. Values that nobody reads after they
-// expire cost nothing: tombstone GC purges them directly.
+// Makes an expiry permanent before a strict answer reports it (G15). Expiry is judged by clocks, and clocks can step
+// back, so the first strict read that finds an expired version replaces it with a tombstone on a write quorum. Values
+// that nobody reads after they expire cost nothing: tombstone GC purges them directly.
 
 import { tokenTombstonesOf, uniteTokenTombstones, writesOf } from '../core/causality/attempts.ts'
 import { compareDots, formatDot } from '../core/causality/dot.ts'
@@ -49,7 +49,9 @@ export class ExpiryRecorder {
     return keyState ? { ...read, keyState } : { ...read, guarantee: 'eventual' }
   }
 
-  /** Returns the key's state with the tombstone in place of the expired versions, or null if the write was not strict. */
+  /**
+   * Returns the key's state with the tombstone in place of the expired versions, or null if the write was not strict.
+   */
   async #writeTombstone(plan: Plan, before: KeyState, expired: readonly Version[]): Promise<KeyState | null> {
     const version: Version = {
       dot: this.#deps.dotAllocator.next(plan.name.partition),

@@ -1,5 +1,5 @@
-// Turns a client's PUT or DELETE into a version and writes it: allocates the dot, chooses the timestamp and the expiry, and in `lww`
-// buckets reissues a write that lost to a greater timestamp (see `timestamps.ts`).
+// Turns a client's PUT or DELETE into a version and writes it: allocates the dot, chooses the timestamp and the expiry,
+// and in `lww` buckets reissues a write that lost to a greater timestamp (see `timestamps.ts`).
 
 import { isRetryOf, tokenTombstonesOf, tokenUseOf } from '../core/causality/attempts.ts'
 import type { CausalContext } from '../core/causality/context-token.ts'
@@ -44,7 +44,9 @@ export interface WrittenVersion extends WriteResult {
   /** The last attempt that was sent, and the context that it was written under. */
   readonly attempt: Attempt
   readonly context: CausalContext
-  /** The write may be acknowledged, but it may also have lost to an earlier strict write, so it is not strict itself. */
+  /**
+   * The write may be acknowledged, but it may also have lost to an earlier strict write, so it is not strict itself.
+   */
   readonly isOrderUnknown: boolean
 }
 
@@ -103,7 +105,9 @@ async function reissueIfLost(
   return { result: { ...result, verdict }, judgedBy, heldLive: first.heldLive, attempt, context, isOrderUnknown }
 }
 
-/** A token tombstone outlives the purge of its version, so it can be later than every version that the context has seen. */
+/**
+ * A token tombstone outlives the purge of its version, so it can be later than every version that the context has seen.
+ */
 function latestTimestampIn({ timestamp, tokenTombstones }: CausalContext): HybridTime {
   return tokenTombstones.reduce((latest, tombstone) => Math.max(latest, tombstone.timestamp), timestamp)
 }

@@ -1,11 +1,11 @@
 // Keeps write timestamps in order when wall clocks are skewed or have stepped (G16).
 //
-// Last-writer-wins merges by timestamp alone, so a version written while a clock was ahead would beat every later write until real
-// time caught up. Merging by causality first is no way out: the result would depend on arrival order. Instead, a write that loses to
-// a greater timestamp is reissued once, just above it, before it is acknowledged.
+// Last-writer-wins merges by timestamp alone, so a version written while a clock was ahead would beat every later write
+// until real time caught up. Merging by causality first is no way out: the result would depend on arrival order.
+// Instead, a write that loses to a greater timestamp is reissued once, just above it, before it is acknowledged.
 //
-// Replicas refuse a timestamp beyond the clock bound unless it directly follows one that they store. So before a write follows a
-// future timestamp, the version that carries it is replicated to a write quorum.
+// Replicas refuse a timestamp beyond the clock bound unless it directly follows one that they store. So before a write
+// follows a future timestamp, the version that carries it is replicated to a write quorum.
 
 import type { CausalContext } from '../core/causality/context-token.ts'
 import { hybridFromMs, type HybridTime, timestampAfter } from '../core/causality/hybrid-clock.ts'
@@ -43,7 +43,8 @@ export async function followFutureContext(
   const stored = greatestTimestamp(keyState.versions)
   // In `lww` the write would lose to a version that its client has seen and this read has not. The replicas decide.
   if (stored < context.timestamp && plan.settings.conflict === 'lww' && !includesContext) return context
-  // If the context's timestamp is greater, its version is purged or will be superseded by its dot: the write need not follow it.
+  // If the context's timestamp is greater, its version is purged or will be superseded by its dot: the write need not
+  // follow it.
   return {
     seen: context.seen,
     timestamp: stored,
@@ -51,7 +52,10 @@ export async function followFutureContext(
   }
 }
 
-/** Best effort: if it fails, the write that follows is refused and reports that. Uses at most half of the remaining time. */
+/**
+ * Best effort: if it fails, the write that follows is refused and reports that. Uses at most half of the remaining
+ * time.
+ */
 export async function replicateIfInFuture(
   deps: TimestampDeps,
   reach: QuorumReachability,
@@ -71,7 +75,9 @@ export interface OrderCheck {
   readonly isConclusive: boolean
 }
 
-/** Whether a write round proves by itself that its `lww` write lost to no earlier write. True for nearly every write. */
+/**
+ * Whether a write round proves by itself that its `lww` write lost to no earlier write. True for nearly every write.
+ */
 export function isProvenLatest(plan: Plan, { written }: WriteRoundResult): boolean {
   if (written.some(({ refused }) => refused.length > 0)) return false
   return (
@@ -80,8 +86,8 @@ export function isProvenLatest(plan: Plan, { written }: WriteRoundResult): boole
 }
 
 /**
- * Finds what an `lww` write lost to. Asks the replicas that rejected it. A bootstrapping replica accepts a write without knowing the
- * earlier ones, so the remaining primaries are asked too if too few complete ones have answered.
+ * Finds what an `lww` write lost to. Asks the replicas that rejected it. A bootstrapping replica accepts a write
+ * without knowing the earlier ones, so the remaining primaries are asked too if too few complete ones have answered.
  */
 export async function checkOrder(deps: TimestampDeps, plan: Plan, { written }: WriteRoundResult): Promise<OrderCheck> {
   const witnesses = witnessesOf(plan, written)
@@ -106,7 +112,10 @@ function witnessesOf(plan: Plan, written: WriteRoundResult['written']): Set<stri
   return new Set(accepted.map(({ member }) => member))
 }
 
-/** Any set of this many primaries includes one that holds each strict write. A write is never asked for more than its own W. */
+/**
+ * Any set of this many primaries includes one that holds each strict write. A write is never asked for more than its
+ * own W.
+ */
 function witnessesNeeded({ n, w, bucketR, bucketW }: Plan): number {
   return Math.min(w, n - strictPrimariesNeeded(n, bucketR, bucketW) + 1)
 }

@@ -1,5 +1,5 @@
-// Builds the fastify application: its options, hooks and routes, and the mapping of errors to problem responses. Every error body is
-// a problem, and 500 always means a bug.
+// Builds the fastify application: its options, hooks and routes, and the mapping of errors to problem responses. Every
+// error body is a problem, and 500 always means a bug.
 
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
@@ -84,8 +84,9 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
         'request failed with an internal error (a bug)',
       )
     if (problem.code === 'overloaded') metrics.countOverloaded()
-    // Fastify closes the connection after a body error, but the reset could destroy the response, so the body is drained instead.
-    // The header is replaced, not removed: after a removal Node would not close the connection of a client that has half-closed it.
+    // Fastify closes the connection after a body error, but the reset could destroy the response, so the body is
+    // drained instead. The header is replaced, not removed: after a removal Node would not close the connection of a
+    // client that has half-closed it.
     if (reply.hasHeader('connection')) reply.header('connection', keepsAlive(reply.raw) ? 'keep-alive' : 'close')
     return answerProblem(request, reply, problem)
   }

@@ -1,5 +1,5 @@
-// Bounds the bytes of values that all clients together have in flight. A request's bytes are released exactly once, when its response
-// is sent or its connection closes.
+// Bounds the bytes of values that all clients together have in flight. A request's bytes are released exactly once,
+// when its response is sent or its connection closes.
 
 import type { ServerResponse } from 'node:http'
 import { SMALL_BODY_BYTES } from './limits.ts'

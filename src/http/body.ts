@@ -1,5 +1,5 @@
-// Reads a request body into one buffer. Fastify's own reader keeps every chunk until the end, so a body sent one byte at a time would
-// take a hundred times its size, and it cannot stop when the body budget runs out.
+// Reads a request body into one buffer. Fastify's own reader keeps every chunk until the end, so a body sent one byte
+// at a time would take a hundred times its size, and it cannot stop when the body budget runs out.
 
 import type { IncomingMessage } from 'node:http'
 import { bodyTooLarge, bodyBudgetExhausted } from './failures.ts'

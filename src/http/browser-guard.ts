@@ -17,7 +17,9 @@ export class BrowserGuard {
   /** Caches the last result, because nearly every request has the same Host as the previous one. */
   #lastAllowedHost = ''
 
-  /** `allowedHosts`: the names, besides `localhost` and IP addresses, that a browser may use. Null: Host is not checked. */
+  /**
+   * `allowedHosts`: the names, besides `localhost` and IP addresses, that a browser may use. Null: Host is not checked.
+   */
   constructor(allowedHosts: readonly string[] | null) {
     this.#names = allowedHosts === null ? null : new Set(['localhost', ...allowedHosts.map(hostName)])
   }
@@ -54,7 +56,8 @@ function isFromBrowser(headers: IncomingHttpHeaders): boolean {
   // A same-origin GET over plain HTTP has neither. PowerShell's client also calls itself Mozilla.
   const agent = headers['user-agent'] ?? ''
   if (agent.startsWith('Mozilla/') && !agent.includes('PowerShell/')) return true
-  // Firefox lets a page replace User-Agent, but not remove these two. Node's fetch sends them too, together with Sec-Fetch-Mode.
+  // Firefox lets a page replace User-Agent, but not remove these two. Node's fetch sends them too, together with
+  // Sec-Fetch-Mode.
   return (
     headers['accept-language'] !== undefined &&
     headers['sec-fetch-mode'] === undefined &&

@@ -1,11 +1,14 @@
-// Tracks the open connections and drains them at shutdown. Until `cut`, no connection is closed with a request half received or a
-// response half sent.
+// Tracks the open connections and drains them at shutdown. Until `cut`, no connection is closed with a request half
+// received or a response half sent.
 
 import type { Server } from 'node:http'
 import type { Socket } from 'node:net'
 import { closeAfter, closeIdleConnections, currentResponse, latestRequest } from './node-internals.ts'
 
-/** How often idle connections are closed. The first sweep waits as long, so that a busy client gets `Connection: close` instead. */
+/**
+ * How often idle connections are closed. The first sweep waits as long, so that a busy client gets `Connection: close`
+ * instead.
+ */
 const SWEEP_INTERVAL_MS = 100
 
 export class Connections {
@@ -21,8 +24,9 @@ export class Connections {
   }
 
   /**
-   * Closes idle connections, and each of the others after its current response. Resolves with true when all that are open now have
-   * closed, or with false after `withinMs`. The caller must close later connections through their responses.
+   * Closes idle connections, and each of the others after its current response. Resolves with true when all that are
+   * open now have closed, or with false after `withinMs`. The caller must close later connections through their
+   * responses.
    */
   async end(withinMs: number): Promise<boolean> {
     const ending = new Set(this.#open)
@@ -62,8 +66,8 @@ export function endUnread(socket: Socket): void {
 }
 
 /**
- * Ends the connection after its current response, which says `Connection: close` if its headers are not sent yet. A connection with a
- * further request waiting stays open, because that request would never be answered.
+ * Ends the connection after its current response, which says `Connection: close` if its headers are not sent yet. A
+ * connection with a further request waiting stays open, because that request would never be answered.
  */
 function announceEnd(socket: Socket): void {
   const current = currentResponse(socket)

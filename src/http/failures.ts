@@ -220,7 +220,9 @@ const CODED: Readonly<Record<ErrorCode, ProblemCode>> = {
   cluster: 'not-ready',
 }
 
-/** Null if the error is not an operational failure, which makes it a bug. Whether anything was applied is unknown here. */
+/**
+ * Null if the error is not an operational failure, which makes it a bug. Whether anything was applied is unknown here.
+ */
 export function problemOfError(error: unknown): Problem | null {
   if (!(error instanceof QuorateError)) return null
   const code = CODED[error.code]

@@ -1,4 +1,5 @@
-// The request headers of the key routes. Each schema both validates its header and describes it in the OpenAPI document.
+// The request headers of the key routes. Each schema both validates its header and describes it in the OpenAPI
+// document.
 
 import { Type, type TOptional, type TString } from 'typebox'
 import {

@@ -1,11 +1,14 @@
-// The class of the requests that Node's parser creates. It carries what the listening server knew when the request arrived, and it
-// keeps a body of tiny chunks from monopolizing the event loop.
+// The class of the requests that Node's parser creates. It carries what the listening server knew when the request
+// arrived, and it keeps a body of tiny chunks from monopolizing the event loop.
 
 import { IncomingMessage } from 'node:http'
 import { stopReading } from './node-internals.ts'
 import type { Refusal } from './problems.ts'
 
-/** A chunk costs microseconds even if it has one byte, and Node would parse 300,000 of those in one turn of the event loop. */
+/**
+ * A chunk costs microseconds even if it has one byte, and Node would parse 300,000 of those in one turn of the event
+ * loop.
+ */
 const CHUNKS_PER_TURN = 1024
 
 export class IncomingRequest extends IncomingMessage {

@@ -1,5 +1,5 @@
-// Reads the body of every route that takes JSON. `curl -d` labels whatever it sends as a form, so a body with that type, or with none,
-// is read as JSON too. Invariant: no parsed body has a `__proto__` or `constructor.prototype` key.
+// Reads the body of every route that takes JSON. `curl -d` labels whatever it sends as a form, so a body with that
+// type, or with none, is read as JSON too. Invariant: no parsed body has a `__proto__` or `constructor.prototype` key.
 
 import type { FastifyBodyParser, FastifyInstance } from 'fastify'
 import { readBody } from './body.ts'

@@ -74,8 +74,8 @@ function foundResponse(node: NodeApi, request: HttpKeyRequest, found: FoundResul
       addStateHeaders(headers, context, versions.length, etag, modifiedMs)
       return { status: 304, headers, body: null }
     case 'not-modified-since':
-      // A client that names no entity tag may hold an earlier version from the same second. With the context it could overwrite
-      // the current version without having seen it.
+      // A client that names no entity tag may hold an earlier version from the same second. With the context it could
+      // overwrite the current version without having seen it.
       addStateHeaders(headers, null, versions.length, etag, modifiedMs)
       return { status: 304, headers, body: null }
     case 'precondition-failed':

@@ -1,4 +1,5 @@
-// Converts between request targets and the names of buckets and keys. `namesOfTarget(keyPath(bucket, key))` returns the same names.
+// Converts between request targets and the names of buckets and keys. `namesOfTarget(keyPath(bucket, key))` returns the
+// same names.
 
 import type { FastifyRequest } from 'fastify'
 import { checkNames } from '../service/checks.ts'
@@ -46,7 +47,10 @@ export function decodePart(part: string): string | null {
   }
 }
 
-/** The bucket and key in a request target, or null. It works without the router, so also for requests that match no route. */
+/**
+ * The bucket and key in a request target, or null. It works without the router, so also for requests that match no
+ * route.
+ */
 export function namesOfTarget(url: string): KeyParams | null {
   const [bucket = null, key = null] = keyParts(url) ?? []
   return bucket === null || key === null ? null : { bucket, key }
@@ -57,8 +61,9 @@ export function keyPath(bucket: string, key: string): string {
 }
 
 /**
- * Prepares a request target for the router. It removes scheme and authority (absolute form, RFC 9112, section 3.2.2) and encodes a
- * stray "#", at which the router would cut the key. Node's parser has already refused bytes outside ASCII.
+ * Prepares a request target for the router. It removes scheme and authority (absolute form, RFC 9112, section 3.2.2)
+ * and encodes a stray "#", at which the router would cut the key. Node's parser has already refused bytes outside
+ * ASCII.
  */
 export function normalTarget(url: string): string {
   const target = url.charCodeAt(0) === 0x2f ? url : url.replace(/^https?:\/\/[^/?#]*/i, '') || '/'

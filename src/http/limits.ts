@@ -4,7 +4,10 @@ import { SERVICE_LIMITS, type ServiceLimits } from '../service/limits.ts'
 
 /** `valueBytesMax` also limits JSON bodies. */
 export interface HttpLimits extends ServiceLimits {
-  /** Request line and headers, in bytes: enough for a percent-encoded key, a context, the metadata and the usual headers. */
+  /**
+   * Request line and headers, in bytes: enough for a percent-encoded key, a context, the metadata and the usual
+   * headers.
+   */
   readonly headerBytesMax: number
   /** From a request's first byte to its last. */
   readonly requestTimeoutMs: number
@@ -12,15 +15,23 @@ export interface HttpLimits extends ServiceLimits {
   readonly headersTimeoutMs: number
   /** How long an idle connection stays open. */
   readonly keepAliveMs: number
-  /** How long a response waits for a client that does not read it. Node checks once per period, so it may take twice as long. */
+  /**
+   * How long a response waits for a client that does not read it. Node checks once per period, so it may take twice as
+   * long.
+   */
   readonly unreadMs: number
-  /** The bodies of all requests on keys in flight, in bytes. The default holds sixteen values of the largest configurable size. */
+  /**
+   * The bodies of all requests on keys in flight, in bytes. The default holds sixteen values of the largest
+   * configurable size.
+   */
   readonly bodyBytesMax: number
-  /** Further bytes for bodies of at most `SMALL_BODY_BYTES`, so that large, slow uploads cannot lock out small writes. */
+  /**
+   * Further bytes for bodies of at most `SMALL_BODY_BYTES`, so that large, slow uploads cannot lock out small writes.
+   */
   readonly smallBodyBytesMax: number
   /**
-   * Client connections that are served. It also bounds the requests in progress, because each connection has one at a time.
-   * Clients occupy at most `CONNECTION_DESCRIPTORS_EXTRA` file descriptors more than this.
+   * Client connections that are served. It also bounds the requests in progress, because each connection has one at a
+   * time. Clients occupy at most `CONNECTION_DESCRIPTORS_EXTRA` file descriptors more than this.
    */
   readonly connectionsMax: number
 }

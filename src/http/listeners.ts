@@ -1,5 +1,6 @@
-// Binds the client port. A name such as `localhost` may have an IPv4 and an IPv6 loopback address, and clients try either. Each further
-// address gets a plain TCP listener that hands its sockets to the one HTTP server, so limits, request order and drain cover them all.
+// Binds the client port. A name such as `localhost` may have an IPv4 and an IPv6 loopback address, and clients try
+// either. Each further address gets a plain TCP listener that hands its sockets to the one HTTP server, so limits,
+// request order and drain cover them all.
 
 import { lookup } from 'node:dns/promises'
 import { once } from 'node:events'
@@ -34,7 +35,9 @@ export async function resolveListenAddresses(host: string): Promise<ListenAddres
   return { first, others: isLoopback ? rest.filter(isLoopbackAddress) : [], isLoopback }
 }
 
-/** `onError` receives failures to accept a connection (EMFILE) and to bind a further address. Neither stops the server. */
+/**
+ * `onError` receives failures to accept a connection (EMFILE) and to bind a further address. Neither stops the server.
+ */
 export async function listen(
   app: FastifyInstance,
   { first, others }: ListenAddresses,

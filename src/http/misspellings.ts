@@ -1,5 +1,5 @@
-// Refuses header and parameter names that look like ours but are not. Ignoring `Quorate-TLL` or `?prefx=` would report success for a
-// request that did something else than its sender meant. Unrelated names (cache busters, tracing) pass.
+// Refuses header and parameter names that look like ours but are not. Ignoring `Quorate-TLL` or `?prefx=` would report
+// success for a request that did something else than its sender meant. Unrelated names (cache busters, tracing) pass.
 
 import type { IncomingHttpHeaders } from 'node:http'
 import { Refusal } from './problems.ts'

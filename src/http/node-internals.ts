@@ -1,5 +1,6 @@
-// Everything in the HTTP front end that relies on undocumented members or behaviour of Node's HTTP server. Each function fills a gap in
-// the public API. test/http/node-internals.test.ts runs each against a plain server and fails when Node changes what it relies on.
+// Everything in the HTTP front end that relies on undocumented members or behaviour of Node's HTTP server. Each
+// function fills a gap in the public API. test/http/node-internals.test.ts runs each against a plain server and fails
+// when Node changes what it relies on.
 
 import { IncomingMessage, type Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
@@ -33,14 +34,16 @@ export function answerHalfClosed(server: Server): void {
 }
 
 /**
- * Stops reading from the connection until the caller has called the returned function and then `socket.resume()`. Several callers
- * may stop one connection. `pause()` is not enough: Node resumes after each request, when a response has drained, and when a body is read.
+ * Stops reading from the connection until the caller has called the returned function and then `socket.resume()`.
+ * Several callers may stop one connection. `pause()` is not enough: Node resumes after each request, when a response
+ * has drained, and when a body is read.
  */
 export function stopReading(socket: Socket): () => void {
   const stop = (): void => {
     // Input on a connection that has ended is read and discarded.
     if (!socket.writable) return
-    // Node's server starts and stops reading on these events. 'resume' is emitted a tick late, even if the stream is paused again by then.
+    // Node's server starts and stops reading on these events. 'resume' is emitted a tick late, even if the stream is
+    // paused again by then.
     socket.pause().emit('pause')
   }
   socket.on('resume', stop)
@@ -49,8 +52,8 @@ export function stopReading(socket: Socket): () => void {
 }
 
 /**
- * Like `server.closeIdleConnections()`, but spares those of `sockets` whose response is written and not yet sent, which Node counts as
- * idle. Node decides by `finished`.
+ * Like `server.closeIdleConnections()`, but spares those of `sockets` whose response is written and not yet sent, which
+ * Node counts as idle. Node decides by `finished`.
  */
 export function closeIdleConnections(server: Server, sockets: Iterable<Socket>): void {
   const unsent: ServerResponse[] = []
@@ -64,8 +67,9 @@ export function closeIdleConnections(server: Server, sockets: Iterable<Socket>):
 }
 
 /**
- * Closing a socket with unread input resets the connection, and the client may lose the response (RFC 9112, section 9.6). After this
- * call, `destroySoon`, which Node also uses after the last response, closes the sending side and discards input for `lingerMs` first.
+ * Closing a socket with unread input resets the connection, and the client may lose the response (RFC 9112, section
+ * 9.6). After this call, `destroySoon`, which Node also uses after the last response, closes the sending side and
+ * discards input for `lingerMs` first.
  */
 export function lingerOnClose(socket: Socket, lingerMs: number): void {
   socket.destroySoon = (): void => {

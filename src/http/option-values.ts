@@ -1,5 +1,5 @@
-// The spellings of levels, booleans and durations in requests. Each parser returns undefined for text that it does not understand;
-// ranges are the caller's concern.
+// The spellings of levels, booleans and durations in requests. Each parser returns undefined for text that it does not
+// understand; ranges are the caller's concern.
 
 import type { Level } from '../core/membership/bucket-settings.ts'
 
@@ -25,7 +25,9 @@ const UNITS: readonly (readonly [ms: number, names: RegExp])[] = [
   [86_400_000, /^(?:d|days?)$/],
 ]
 
-/** Returns whole milliseconds. A number without a unit counts in `bareUnitMs`, and is not accepted if that is absent. */
+/**
+ * Returns whole milliseconds. A number without a unit counts in `bareUnitMs`, and is not accepted if that is absent.
+ */
 export function parseDurationMs(text: string, bareUnitMs?: number): number | undefined {
   const [, amount, unit] = /^([0-9]{1,15}(?:\.[0-9]{1,20})?) ?([a-z]{0,12})$/.exec(text.toLowerCase()) ?? []
   if (amount === undefined || unit === undefined) return undefined

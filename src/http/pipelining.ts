@@ -1,6 +1,6 @@
-// Serves pipelined requests (RFC 9112, section 9.3.2) one after the other, so that each sees the effect of the one before. Each also
-// gets its own turn of the event loop, so that hundreds in one packet do not delay other clients. While a request waits, its
-// connection is not read. A request whose connection has closed is never served.
+// Serves pipelined requests (RFC 9112, section 9.3.2) one after the other, so that each sees the effect of the one
+// before. Each also gets its own turn of the event loop, so that hundreds in one packet do not delay other clients.
+// While a request waits, its connection is not read. A request whose connection has closed is never served.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
@@ -13,8 +13,8 @@ const waiting = new WeakMap<Socket, { readonly last: ServerResponse; readonly re
 const bytesReadAtRequest = new WeakMap<Socket, number>()
 
 /**
- * Call once for every request. True if an earlier response is not sent yet, or if the request arrived in the same read as the one
- * before, which may have been answered while the parser was still running.
+ * Call once for every request. True if an earlier response is not sent yet, or if the request arrived in the same read
+ * as the one before, which may have been answered while the parser was still running.
  */
 export function mustWait({ socket }: IncomingMessage, response: ServerResponse): boolean {
   const { bytesRead } = socket

@@ -1,6 +1,7 @@
-// Responses that are written straight to the socket, because there is no request to route: Node's parser has failed (400, 408, 413,
-// 431), or has stopped at a CONNECT. Such a response is never written where the client would take it for the response to an earlier,
-// complete request, which may have been applied. It never cuts off a response that is being sent.
+// Responses that are written straight to the socket, because there is no request to route: Node's parser has failed
+// (400, 408, 413, 431), or has stopped at a CONNECT. Such a response is never written where the client would take it
+// for the response to an earlier, complete request, which may have been applied. It never cuts off a response that is
+// being sent.
 
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
@@ -34,7 +35,10 @@ function problemOfParserError(error: Error, limits: HttpLimits): Problem {
   }
 }
 
-/** Returns the status that it sent, or null. `receiptOf` gets the target of the incomplete request, or null if that is unknown. */
+/**
+ * Returns the status that it sent, or null. `receiptOf` gets the target of the incomplete request, or null if that is
+ * unknown.
+ */
 export function answerParserError(
   error: Error,
   socket: Socket,
@@ -59,7 +63,8 @@ export function answerParserError(
     return null
   }
   if (current === null && latestRequest(socket)?.complete === false) {
-    // The request was answered before its body ended. The client would take a second response for that of its next request.
+    // The request was answered before its body ended. The client would take a second response for that of its next
+    // request.
     socket.destroySoon()
     return null
   }
@@ -69,7 +74,10 @@ export function answerParserError(
   return PROBLEMS[problem.code].status
 }
 
-/** Refuses to be a proxy. Returns false if an earlier response is in progress; the connection then closes after that one. */
+/**
+ * Refuses to be a proxy. Returns false if an earlier response is in progress; the connection then closes after that
+ * one.
+ */
 export function answerConnect(socket: Socket): boolean {
   // Node has removed its own error and timeout listeners.
   socket.on('error', () => {})

@@ -1,5 +1,5 @@
-// Requests that fail before they reach the coordinator: the problems for fastify's own errors, and the receipt of a refused request on
-// a key. Such a receipt reports that no replica was asked.
+// Requests that fail before they reach the coordinator: the problems for fastify's own errors, and the receipt of a
+// refused request on a key. Such a receipt reports that no replica was asked.
 
 import type { NodeApi } from '../node/api.ts'
 import { areNames, type KeyParams } from './key-target.ts'

@@ -1,13 +1,13 @@
-// Refuses a request by its head alone, whatever its route: an invalid Host, a coding that the node cannot decode, a partial PUT.
-// The check runs before the body is read.
+// Refuses a request by its head alone, whatever its route: an invalid Host, a coding that the node cannot decode, a
+// partial PUT. The check runs before the body is read.
 
 import type { IncomingMessage } from 'node:http'
 import { refusalOfUnknownHeader, unknownHeader } from './misspellings.ts'
 import { Refusal } from './problems.ts'
 import { quoted } from './wording.ts'
 
-// uri-host [ ":" port ] of RFC 9110, section 7.2; empty if the target has no authority. Node joins two Host lines with ", ", which
-// does not match.
+// uri-host [ ":" port ] of RFC 9110, section 7.2; empty if the target has no authority. Node joins two Host lines with
+// ", ", which does not match.
 const HOST = /^(?:\[[0-9A-Za-z:.%_~-]+\]|(?:[\w.~!$&'()*+,;=-]|%[0-9A-Fa-f]{2})*)(?::\d*)?$/
 
 /** Caches the last valid value, because nearly every request has the same Host as the previous one. */

@@ -1,5 +1,5 @@
-// Reads the headers of a request, and the query parameters that stand for them, into the options of an operation. Whatever is
-// malformed is a 400 before anything is tried.
+// Reads the headers of a request, and the query parameters that stand for them, into the options of an operation.
+// Whatever is malformed is a 400 before anything is tried.
 
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Precondition } from '../coordinator/operations.ts'
@@ -154,8 +154,8 @@ export function readPrecondition(headers: IncomingHttpHeaders): Precondition | u
 export function prefersRepresentation(headers: IncomingHttpHeaders): boolean {
   const { prefer } = headers
   if (prefer === undefined) return false
-  // Replace each quoted string by one word, keeping its text only if that is a plain token. An unterminated quote matches to the end
-  // of the header, which keeps the scan linear.
+  // Replace each quoted string by one word, keeping its text only if that is a plain token. An unterminated quote
+  // matches to the end of the header, which keeps the scan linear.
   const bare = String(prefer).replace(/"((?:[^"\\]|\\.)*)("|\\?$)/g, (_, inner: string, end: string) =>
     end !== '"' ? '"' : /^\w+$/.test(inner) ? inner : '?',
   )

@@ -1,5 +1,5 @@
-// Explains why a value does not match a request schema: which field, what it must be, and what was given. A validator's own errors
-// describe one branch of a union at a time ("must be equal to constant"), so this walks the schema instead.
+// Explains why a value does not match a request schema: which field, what it must be, and what was given. A validator's
+// own errors describe one branch of a union at a time ("must be equal to constant"), so this walks the schema instead.
 
 import { Value } from 'typebox/value'
 import { isNearMiss } from './misspellings.ts'

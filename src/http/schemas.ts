@@ -1,5 +1,5 @@
-// TypeBox schemas of JSON bodies, queries and paths. They validate requests and make up the OpenAPI document. No request body allows
-// unknown properties.
+// TypeBox schemas of JSON bodies, queries and paths. They validate requests and make up the OpenAPI document. No
+// request body allows unknown properties.
 
 import { type Static, type TSchema, Type } from 'typebox'
 import type { BucketSettings } from '../core/membership/bucket-settings.ts'

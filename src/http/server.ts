@@ -1,5 +1,5 @@
-// The listening server: binds the client port, limits connections, orders pipelined requests and drains at shutdown. It answers no
-// request itself; it passes each one to fastify.
+// The listening server: binds the client port, limits connections, orders pipelined requests and drains at shutdown. It
+// answers no request itself; it passes each one to fastify.
 
 import assert from 'node:assert'
 import type { IncomingMessage, ServerResponse } from 'node:http'
@@ -27,8 +27,8 @@ export interface HttpServerOptions {
   readonly logger: FastifyBaseLogger | null
   readonly limits?: Partial<HttpLimits>
   /**
-   * Names under which a browser may reach the node, besides `host`, `localhost` and IP addresses. Host is checked if the node
-   * listens on loopback only, or if this list is not empty.
+   * Names under which a browser may reach the node, besides `host`, `localhost` and IP addresses. Host is checked if
+   * the node listens on loopback only, or if this list is not empty.
    */
   readonly allowedHosts?: readonly string[]
 }
@@ -38,8 +38,9 @@ export interface HttpServer {
   readonly address: string
   readonly port: number
   /**
-   * Starts to drain: every further response closes its connection. Resolves with true when the connections that were open have
-   * closed, or with false after `withinMs`. New connections are still accepted, so that clients learn that the node is not ready.
+   * Starts to drain: every further response closes its connection. Resolves with true when the connections that were
+   * open have closed, or with false after `withinMs`. New connections are still accepted, so that clients learn that
+   * the node is not ready.
    */
   finish(withinMs: number): Promise<boolean>
   /** Drains for at most `withinMs`, then stops listening and closes the remaining connections. */

@@ -1,5 +1,6 @@
-// Compiles the routes' schemas into validators for JSON bodies and queries. Headers and names are checked by `request-headers.ts` and
-// the service, which have their own error codes. Every validation error is a `Refusal` that names its field.
+// Compiles the routes' schemas into validators for JSON bodies and queries. Headers and names are checked by
+// `request-headers.ts` and the service, which have their own error codes. Every validation error is a `Refusal` that
+// names its field.
 
 import type { FastifySchemaCompiler } from 'fastify'
 import { Compile } from 'typebox/compile'

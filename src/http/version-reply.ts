@@ -32,8 +32,8 @@ export function lastModifiedMs(versions: readonly Version[], nowMs: number): num
 }
 
 /**
- * For every response that shows or revalidates stored values. Any client can store HTML or SVG. The sandbox gives it an origin of its
- * own and no scripts, so it cannot call the API from a browser that opens it.
+ * For every response that shows or revalidates stored values. Any client can store HTML or SVG. The sandbox gives it an
+ * origin of its own and no scripts, so it cannot call the API from a browser that opens it.
  */
 export function addSandbox(headers: HeaderList): void {
   headers.push('x-content-type-options', 'nosniff')

@@ -1,4 +1,5 @@
-// Repeats a client's input in an error message. Invariant: the result has no control characters, so it is safe to print.
+// Repeats a client's input in an error message. Invariant: the result has no control characters, so it is safe to
+// print.
 
 const QUOTED_CHARS_MAX = 80
 

@@ -1,5 +1,6 @@
 // Creates the data directory, keeps it private to the user that runs the node, and explains why it cannot be used.
-// Invariant: permissions are only ever removed, and only from Quorate's own files and from a directory that holds nothing else.
+// Invariant: permissions are only ever removed, and only from Quorate's own files and from a directory that holds
+// nothing else.
 
 import { constants } from 'node:fs'
 import { access, chmod, mkdir, readdir, stat } from 'node:fs/promises'
@@ -37,7 +38,10 @@ export async function prepareDirectory(path: string): Promise<void> {
   }
 }
 
-/** Removes group and other permissions from existing data. Rejects with `config` if a data file cannot be read and written. */
+/**
+ * Removes group and other permissions from existing data. Rejects with `config` if a data file cannot be read and
+ * written.
+ */
 export async function restrictPermissions(path: string): Promise<PermissionReport> {
   const entries = await readdir(path, { withFileTypes: true })
   const files = entries.filter((entry) => entry.isFile() && DATA_FILE.test(entry.name))
@@ -69,7 +73,10 @@ function restrict(path: string, mode: number): Promise<boolean> {
   )
 }
 
-/** Turns a system error about `subject` (the directory or a file in it) into a `config` error. Other errors are returned as they are. */
+/**
+ * Turns a system error about `subject` (the directory or a file in it) into a `config` error. Other errors are returned
+ * as they are.
+ */
 export async function directoryFailure(path: string, error: unknown, subject: string = path): Promise<unknown> {
   const code = systemCode(error)
   if (code === null) return error

@@ -1,5 +1,5 @@
-// Divides the process's limit on open files among storage, peers and clients, so that connections cannot take the descriptors that the
-// write-ahead log and the links to other nodes need.
+// Divides the process's limit on open files among storage, peers and clients, so that connections cannot take the
+// descriptors that the write-ahead log and the links to other nodes need.
 
 import { readdirSync } from 'node:fs'
 

@@ -1,7 +1,8 @@
-// Keeps a data directory to one process. The holder listens on a Unix socket in it, which refuses connections the moment that process
-// dies, however it dies. A stale lock is therefore known for certain and taken over at once, without trusting process ids.
-// Invariant: locks are numbered, a number is taken by link(2) only after the one before was seen dead, and the highest is never
-// removed. Of all processes that find the same dead lock, one takes the next number, and a late one sees that it was overtaken.
+// Keeps a data directory to one process. The holder listens on a Unix socket in it, which refuses connections the
+// moment that process dies, however it dies. A stale lock is therefore known for certain and taken over at once,
+// without trusting process ids. Invariant: locks are numbered, a number is taken by link(2) only after the one before
+// was seen dead, and the highest is never removed. Of all processes that find the same dead lock, one takes the next
+// number, and a late one sees that it was overtaken.
 
 import { randomBytes } from 'node:crypto'
 import { chmod, link, readdir, rm } from 'node:fs/promises'
@@ -20,7 +21,9 @@ const LOCK_NAME = /^\.lock\.(\d{1,15})$/
 /** Covers `.lock.<number>` and `.taking.<pid>.<8 digits>`. */
 const NAME_BYTES_MAX = 28
 
-/** Creates the directory if it is missing. Rejects with `config` if a running process holds it, or if it cannot be used. */
+/**
+ * Creates the directory if it is missing. Rejects with `config` if a running process holds it, or if it cannot be used.
+ */
 export async function lockDirectory(path: string): Promise<Release> {
   await prepareDirectory(path)
   try {

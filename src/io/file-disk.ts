@@ -51,7 +51,10 @@ export class FileDisk implements Disk {
     this.#release = release
   }
 
-  /** Creates the directory if it is missing, locks it and makes it private. Rejects with `config` if it is locked or cannot be used. */
+  /**
+   * Creates the directory if it is missing, locks it and makes it private. Rejects with `config` if it is locked or
+   * cannot be used.
+   */
   static async open(path: string): Promise<FileDisk> {
     const release = await lockDirectory(path)
     try {
@@ -107,8 +110,8 @@ export class FileDisk implements Disk {
 }
 
 /**
- * Blocks are counted in fragments. `bsize` is only the preferred size of a transfer, and on virtiofs, NFS or ZFS it can be hundreds of
- * times larger. Early releases of Node 24 report no `frsize`.
+ * Blocks are counted in fragments. `bsize` is only the preferred size of a transfer, and on virtiofs, NFS or ZFS it can
+ * be hundreds of times larger. Early releases of Node 24 report no `frsize`.
  */
 export function spaceOf(stats: { bsize: number; frsize?: number; bavail: number; blocks: number }): Space {
   const unit = stats.frsize || stats.bsize
@@ -118,7 +121,10 @@ export function spaceOf(stats: { bsize: number; frsize?: number; bavail: number;
 /** Compared by number, because Node has no name for EDQUOT. */
 const LIMIT_ERRNOS: readonly unknown[] = [-osConstants.errno.EDQUOT, -osConstants.errno.EFBIG]
 
-/** An exhausted quota or file size limit is a full disk to the caller: nothing is broken, and the write may succeed later. */
+/**
+ * An exhausted quota or file size limit is a full disk to the caller: nothing is broken, and the write may succeed
+ * later.
+ */
 function asNoSpace(error: unknown): unknown {
   if (!(error instanceof Error && 'errno' in error && LIMIT_ERRNOS.includes(error.errno))) return error
   const message = `the disk quota or the file size limit is reached (${error.message})`
@@ -127,7 +133,10 @@ function asNoSpace(error: unknown): unknown {
 
 const DESCRIPTOR_RETRY_MS = 50
 
-/** Waits until a descriptor is free. The descriptor budget makes that rare, but the whole system can run out too (ENFILE). */
+/**
+ * Waits until a descriptor is free. The descriptor budget makes that rare, but the whole system can run out too
+ * (ENFILE).
+ */
 async function withDescriptor<T>(work: () => Promise<T>): Promise<T> {
   for (;;) {
     try {

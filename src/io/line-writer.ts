@@ -1,7 +1,7 @@
-// Writes lines to stdout or stderr without ever failing the process. A line is written synchronously, so that it survives a kill. If the
-// write fails (a full disk, a closed or stalled pipe), lines wait in a bounded queue and are retried; beyond the bound they are dropped.
-// pino's own destination does not fit: it throws on ENOSPC, stops for good on EPIPE, and blocks the event loop on a stalled pipe.
-// Invariant: lines come out whole and in order.
+// Writes lines to stdout or stderr without ever failing the process. A line is written synchronously, so that it
+// survives a kill. If the write fails (a full disk, a closed or stalled pipe), lines wait in a bounded queue and are
+// retried; beyond the bound they are dropped. pino's own destination does not fit: it throws on ENOSPC, stops for good
+// on EPIPE, and blocks the event loop on a stalled pipe. Invariant: lines come out whole and in order.
 
 import { fstatSync, writeSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'

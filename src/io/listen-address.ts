@@ -1,4 +1,5 @@
-// Facts about an address that a node listens on: how far it can be reached, a free port on it, and why it cannot be bound.
+// Facts about an address that a node listens on: how far it can be reached, a free port on it, and why it cannot be
+// bound.
 
 import { lookup } from 'node:dns/promises'
 import { BlockList, createServer, isIP } from 'node:net'
@@ -55,7 +56,10 @@ export async function choosePort({ host, port }: ListenAddress): Promise<number>
   })
 }
 
-/** Awaits `work`. A failure to resolve or bind `address` becomes a `config` error that names the cause and the flag to change. */
+/**
+ * Awaits `work`. A failure to resolve or bind `address` becomes a `config` error that names the cause and the flag to
+ * change.
+ */
 export async function explainingListen<T>(address: ListenAddress, work: Promise<T>): Promise<T> {
   try {
     return await work

@@ -1,5 +1,5 @@
-// A short alias for a directory, so that Unix sockets in it can be bound and reached however deep it lies. A socket address holds
-// 104 bytes on macOS and 108 on Linux, and a longer path is rejected or silently cut off.
+// A short alias for a directory, so that Unix sockets in it can be bound and reached however deep it lies. A socket
+// address holds 104 bytes on macOS and 108 on Linux, and a longer path is rejected or silently cut off.
 
 import { access, mkdtemp, open, rm, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

@@ -129,8 +129,9 @@ export class SocketTransport implements Transport {
 }
 
 /**
- * At the limit, closes the oldest connection that has not upgraded. A peer upgrades with its first packet, so idle connections cannot
- * keep it out, as they would under `server.maxConnections`. The returned function marks a connection as upgraded.
+ * At the limit, closes the oldest connection that has not upgraded. A peer upgrades with its first packet, so idle
+ * connections cannot keep it out, as they would under `server.maxConnections`. The returned function marks a connection
+ * as upgraded.
  */
 function limitConnections(server: Server, connectionsMax: number): (socket: Duplex) => void {
   const waiting = new Set<Duplex>()

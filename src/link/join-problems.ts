@@ -19,7 +19,9 @@ const USE_PEER_PORT = "use that node's peer port (its --peer-port, 7481 by defau
 export const UNRESOLVED: JoinProblem = temporary('does not resolve to an address: check the host name and DNS')
 export const OWN_ADDRESS: JoinProblem = temporary("is this node's own address: name the peer port of another node")
 
-/** For a rejection of `Transport.connect`, whose message carries the error of the operating system or the HTTP client. */
+/**
+ * For a rejection of `Transport.connect`, whose message carries the error of the operating system or the HTTP client.
+ */
 export function connectProblem(error: unknown): JoinProblem {
   const message = String(error)
   if (message.includes('bad upgrade'))

@@ -127,7 +127,10 @@ export class PeerLinks implements Peers {
     })
   }
 
-  /** Call once, before anything else. The hooks come after construction because the components behind them send over these links. */
+  /**
+   * Call once, before anything else. The hooks come after construction because the components behind them send over
+   * these links.
+   */
   attach(hooks: LinkHooks): void {
     invariant(this.#attached === null, 'link hooks are attached once')
     const admit = (hello: HelloFrame): Admission => this.#refusalOfDuplicate(hello) ?? hooks.admit(hello)

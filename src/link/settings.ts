@@ -38,7 +38,10 @@ export interface LinkSettings {
   readonly pendingBytesMax: number
   /** The largest ordinary frame. */
   readonly frameBytesMax: number
-  /** The largest frame of all. One frame above `frameBytesMax` at a time may wait in a link's queue on top of `pendingBytesMax`. */
+  /**
+   * The largest frame of all. One frame above `frameBytesMax` at a time may wait in a link's queue on top of
+   * `pendingBytesMax`.
+   */
   readonly oversizeFrameBytesMax: number
   /** Larger frames are sent in parts of this size, so that they do not hold up small ones. */
   readonly partBytes: number
@@ -80,8 +83,9 @@ export const OVERSIZE_FRAMES_LEVEL = 1
 type FrameBounds = Pick<LinkSettings, 'frameBytesMax' | 'oversizeFrameBytesMax' | 'pendingBytesMax'>
 
 /**
- * A key's state travels in one frame, so a frame must hold the union of its replicas' siblings when all of them differ. With the
- * largest sibling limit that is 1940 MiB, below the 2 GiB that a frame's length can express. Both ends of a link need the same bounds.
+ * A key's state travels in one frame, so a frame must hold the union of its replicas' siblings when all of them differ.
+ * With the largest sibling limit that is 1940 MiB, below the 2 GiB that a frame's length can express. Both ends of a
+ * link need the same bounds.
  */
 export function frameBounds(siblingBytesMax: number): FrameBounds {
   const { frameBytesMax, pendingBytesMax } = DEFAULT_LINK_SETTINGS
@@ -125,8 +129,8 @@ export type Admission =
   | { readonly accept: false; readonly reason: GoodbyeFrame['reason']; readonly detail: string }
 
 /**
- * Peers with this node's cluster name but another cluster id. They are never linked, and normally refused before either side proves
- * the secret.
+ * Peers with this node's cluster name but another cluster id. They are never linked, and normally refused before either
+ * side proves the secret.
  */
 export interface ForeignPeers {
   /** Whether such a peer must prove the secret before it is refused. */

@@ -1,5 +1,5 @@
-// Builds the second layer of a node: peer links, membership, failure detection and bucket settings. Components are built in dependency
-// order; the calls that go the other way are registered at the end.
+// Builds the second layer of a node: peer links, membership, failure detection and bucket settings. Components are
+// built in dependency order; the calls that go the other way are registered at the end.
 
 import { BucketRegistry } from '../cluster/bucket-registry.ts'
 import { bucketDefaults } from '../cluster/cluster-view.ts'

@@ -1,4 +1,5 @@
-// Builds the third layer of a node: the replica service that answers coordinators, and the coordinator that answers clients.
+// Builds the third layer of a node: the replica service that answers coordinators, and the coordinator that answers
+// clients.
 
 import { DotAllocator } from '../coordinator/dot-allocator.ts'
 import { KeyCoordinator, type KeyCoordinatorDeps } from '../coordinator/key-coordinator.ts'

@@ -90,7 +90,9 @@ export interface NodeTimings {
   readonly repairBudgetMs: number
   /** The minimum duration of an actor epoch, however many actors have ended. */
   readonly epochMsMin: number
-  /** How long a forward step of the wall clock must last before the node trusts the new time to purge expired values. */
+  /**
+   * How long a forward step of the wall clock must last before the node trusts the new time to purge expired values.
+   */
   readonly clockStepHoldMs: number
 }
 

@@ -1,5 +1,6 @@
-// The JSON of `/v1/stats`. Its field names are public, and metrics are looked up by them, so each one is written out here: renaming
-// an internal property must not change the response. The other public JSON shapes are the types in `api.ts`.
+// The JSON of `/v1/stats`. Its field names are public, and metrics are looked up by them, so each one is written out
+// here: renaming an internal property must not change the response. The other public JSON shapes are the types in
+// `api.ts`.
 
 import type { LinkCounters, Traffic } from '../link/counters.ts'
 import type { LinkStatus } from '../link/links.ts'

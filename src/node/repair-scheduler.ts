@@ -124,7 +124,10 @@ export class RepairScheduler {
     }
   }
 
-  /** Until replicas have retired the same actors they send each other whole key states instead of digests, so this must not wait. */
+  /**
+   * Until replicas have retired the same actors they send each other whole key states instead of digests, so this must
+   * not wait.
+   */
   onMembersChanged(): void {
     this.#deps.background.wake('actor retirement')
   }

@@ -10,7 +10,10 @@ export interface Timer {
 export interface Clock {
   /** Wall time in milliseconds since the epoch (fractions allowed). May jump and drift. */
   now(): number
-  /** Milliseconds since some fixed point; never goes back, unaffected by wall-clock jumps. Use it for deadlines and intervals. */
+  /**
+   * Milliseconds since some fixed point; never goes back, unaffected by wall-clock jumps. Use it for deadlines and
+   * intervals.
+   */
   monotonic(): number
   /** Runs `callback` once, `delayMs` of monotonic time from now. */
   after(delayMs: number, callback: () => void): Timer

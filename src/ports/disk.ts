@@ -9,7 +9,10 @@ export interface DiskFile {
   append(chunks: readonly Uint8Array[]): Promise<void>
   /** Reads up to `length` bytes from `position`; shorter only at the end of the file. */
   read(position: number, length: number): Promise<Uint8Array>
-  /** Makes everything appended before this call durable (fdatasync). After a rejection the file's state is unknown: never retry. */
+  /**
+   * Makes everything appended before this call durable (fdatasync). After a rejection the file's state is unknown:
+   * never retry.
+   */
   sync(): Promise<void>
   /** Truncates the file to `size` bytes. Durable after `sync`. */
   truncate(size: number): Promise<void>

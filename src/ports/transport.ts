@@ -4,7 +4,10 @@
 export interface Connection {
   /** The remote address, for logging only. An address never identifies a node. */
   readonly remote: string
-  /** Queues bytes, in order. Returns false when more than the high-water mark is queued; then wait for `onDrain`. Ignored after close. */
+  /**
+   * Queues bytes, in order. Returns false when more than the high-water mark is queued; then wait for `onDrain`.
+   * Ignored after close.
+   */
   write(bytes: Uint8Array): boolean
   /** Bytes queued locally and not yet handed to the wire. */
   readonly pendingBytes: number

@@ -68,7 +68,9 @@ export function encodeFrame(frame: Frame): Buffer {
   return bytes
 }
 
-/** The body between `from` and `to`. Binary fields of the result are views on `bytes`. Throws `protocol`, nothing else. */
+/**
+ * The body between `from` and `to`. Binary fields of the result are views on `bytes`. Throws `protocol`, nothing else.
+ */
 export function decodeFrame(bytes: Buffer, from: number = 0, to: number = bytes.length): Frame {
   return readCommonFrame(bytes, from, to) ?? decodeAnyFrame(bytes.subarray(from, to))
 }

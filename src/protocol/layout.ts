@@ -1,5 +1,5 @@
-// The field types from which `message-table.ts` describes messages, and the two loops that map an object to a positional array and
-// back. All checks are those of `fields.ts`.
+// The field types from which `message-table.ts` describes messages, and the two loops that map an object to a
+// positional array and back. All checks are those of `fields.ts`.
 
 import { type Split, whole } from '../core/bytes.ts'
 import { amount, arrayOf, binary, boolean, exactly, type Fields, hash, integer, text, enumValue } from './fields.ts'
@@ -9,7 +9,9 @@ export interface Field<T> {
   readonly parse: (fields: Fields, at: number) => T
   /** If absent, the value is written unchanged. */
   readonly pack?: (value: T) => unknown
-  /** Only for a last field: it is left off unless its value is truthy, so peers that predate it can read the usual case. */
+  /**
+   * Only for a last field: it is left off unless its value is truthy, so peers that predate it can read the usual case.
+   */
   readonly optional?: { readonly isPresent: (fields: Fields, at: number) => boolean; readonly otherwise?: T }
 }
 

@@ -1,6 +1,7 @@
-// The wire layout of every peer request and reply: its code, then its fields in order, each with its bounds. Packing and parsing both
-// follow from this table, and the compiler checks it against the types in `messages.ts`.
-// Invariants: a code is never reused and fields are never reordered; parse(pack(m)) equals m; parsing yields only well-formed messages.
+// The wire layout of every peer request and reply: its code, then its fields in order, each with its bounds. Packing
+// and parsing both follow from this table, and the compiler checks it against the types in `messages.ts`. Invariants: a
+// code is never reused and fields are never reordered; parse(pack(m)) equals m; parsing yields only well-formed
+// messages.
 
 import {
   BUCKET_BYTES_MAX,

@@ -1,5 +1,5 @@
-// Routes each peer request to the handler that its module has registered, and turns failures into refusals.
-// Invariant: a refusal promises that the request left no trace, so a failure that may follow a change is never turned into one.
+// Routes each peer request to the handler that its module has registered, and turns failures into refusals. Invariant:
+// a refusal promises that the request left no trace, so a failure that may follow a change is never turned into one.
 
 import { MalformedBytes } from '../core/bytes.ts'
 import { invariant, QuorateError } from '../errors.ts'
@@ -34,7 +34,10 @@ export class PeerRequests {
     this.#deps = deps
   }
 
-  /** For the hot path: the reply needs no promise unless the handler returns one, and the handler deals with its own rejections. */
+  /**
+   * For the hot path: the reply needs no promise unless the handler returns one, and the handler deals with its own
+   * rejections.
+   */
   registerDirect<Type extends keyof RequestOf>(type: Type, handler: HandlerOf<Type>): void {
     invariant(!this.#handlers.has(type), `${type} requests have one handler`)
     this.#handlers.set(type, handler as unknown as Handler<Request, Reply>)
@@ -51,7 +54,10 @@ export class PeerRequests {
     })
   }
 
-  /** The handler runs only while the node serves, and only if the digest in the request, if any, matches this node's member table. */
+  /**
+   * The handler runs only while the node serves, and only if the digest in the request, if any, matches this node's
+   * member table.
+   */
   registerGuarded<Type extends keyof RequestOf>(type: Type, handler: HandlerOf<Type>): void {
     this.register(type, async (from, request, budgetMs) => this.#guard(request) ?? handler(from, request, budgetMs))
   }

@@ -13,7 +13,10 @@ export interface RepairHandlerDeps {
   readonly progress: () => Omit<ProgressReply, 'type'>
 }
 
-/** A full node still accepts tombstones, so it grants a fraction: a sender of values finds out cheaply that they are refused. */
+/**
+ * A full node still accepts tombstones, so it grants a fraction: a sender of values finds out cheaply that they are
+ * refused.
+ */
 const FULL_GRANT_DIVISOR = 16
 
 export function registerRepairHandlers(requests: PeerRequests, deps: RepairHandlerDeps): void {

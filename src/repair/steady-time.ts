@@ -1,6 +1,6 @@
-// Wall time for decisions that cannot be undone, such as purging expired values. A wall clock that steps forward may be wrong and
-// soon corrected, so the step is believed only after it has lasted for a while. A step back is believed at once, because an earlier
-// time purges less. Steps are found by comparing the wall clock with the monotonic clock.
+// Wall time for decisions that cannot be undone, such as purging expired values. A wall clock that steps forward may be
+// wrong and soon corrected, so the step is believed only after it has lasted for a while. A step back is believed at
+// once, because an earlier time purges less. Steps are found by comparing the wall clock with the monotonic clock.
 
 import type { Clock } from '../ports/clock.ts'
 

@@ -79,7 +79,8 @@ export class TombstoneGc {
   ): Promise<void> {
     const { replica, reported, storage, indexes, steadyNow, clockBoundMs, isClockOff } = this.#deps
     if (replica.isBootstrapping(partition) || storage.memtable.count(partition) === 0 || isClockOff()) return
-    // A purge spreads to the other replicas and cannot be undone, so it must not trust a clock that has just stepped forward.
+    // A purge spreads to the other replicas and cannot be undone, so it must not trust a clock that has just stepped
+    // forward.
     const nowMs = steadyNow()
     const spentBeforeMs = nowMs - 2 * clockBoundMs
     const due = indexes.dueLeaves(partition)

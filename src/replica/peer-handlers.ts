@@ -1,4 +1,5 @@
-// Answers the write, read and list requests of peers: decodes their binary fields, calls the replica service and encodes its result.
+// Answers the write, read and list requests of peers: decodes their binary fields, calls the replica service and
+// encodes its result.
 
 import { MalformedBytes } from '../core/bytes.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
@@ -105,7 +106,10 @@ function readReply(
   }
 }
 
-/** Only a primary replica accepts these dots, and only those the key state has seen: a clock must not claim dots that nothing replaced. */
+/**
+ * Only a primary replica accepts these dots, and only those the key state has seen: a clock must not claim dots that
+ * nothing replaced.
+ */
 function mergedAwayOf({ mergedAway, hintFor }: WriteRequest, { seen }: KeyState): DotSet | undefined {
   if (mergedAway === undefined) return undefined
   const dots = decodeDotSet(mergedAway)

@@ -47,8 +47,9 @@ export function pruneRecord(
 }
 
 /**
- * From when a tombstone or an expired version may be purged. It stays until the clock has passed its timestamp: replicas purge at
- * different moments, and a later write with a smaller timestamp would win on those that have purged and lose on the others.
+ * From when a tombstone or an expired version may be purged. It stays until the clock has passed its timestamp:
+ * replicas purge at different moments, and a later write with a smaller timestamp would win on those that have purged
+ * and lose on the others.
  */
 function purgeTimeMs({ content, expiresAtMs, timestamp }: Version): number {
   const writtenAtMs = msFromHybrid(timestamp)

@@ -1,5 +1,6 @@
-// The latest time by which this replica has purged expired values. It is durable, because after a restart and a step back of the
-// clocks the replica would otherwise take a purged value for a lost one, and restore it from a peer that still holds it.
+// The latest time by which this replica has purged expired values. It is durable, because after a restart and a step
+// back of the clocks the replica would otherwise take a purged value for a lost one, and restore it from a peer that
+// still holds it.
 
 import type { Version } from '../core/causality/version.ts'
 import type { Storage } from '../storage/storage.ts'
@@ -22,7 +23,10 @@ export class PurgeHorizon {
     return this.#ms
   }
 
-  /** Covers those of `versions` that expire by `toMs`. Call it before they are purged, so that the WAL holds no purge beyond the horizon. */
+  /**
+   * Covers those of `versions` that expire by `toMs`. Call it before they are purged, so that the WAL holds no purge
+   * beyond the horizon.
+   */
   advance(versions: readonly Version[], toMs: number): void {
     if (!versions.some(({ expiresAtMs }) => expiresAtMs !== null && expiresAtMs > this.#ms && expiresAtMs <= toMs))
       return

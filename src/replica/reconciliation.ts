@@ -1,5 +1,5 @@
-// Tells a lost version from a purged one, when two complete replicas with equal clocks hold different records. A lost version is
-// restored from the peer; a purged one is dropped there too.
+// Tells a lost version from a purged one, when two complete replicas with equal clocks hold different records. A lost
+// version is restored from the peer; a purged one is dropped there too.
 
 import type { DotSet } from '../core/causality/dot-set.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
@@ -11,8 +11,9 @@ import { compareByTimestamp, isLive, type Version } from '../core/causality/vers
 export type MayBePurged = (version: Version) => boolean
 
 /**
- * Tombstones may be purged, and so may versions that expire by `expiredByMs`. So may a value with a TTL that was written after
- * `writtenAfterMs`, a time in the future: the clocks have stepped back since, and it may have expired before they did.
+ * Tombstones may be purged, and so may versions that expire by `expiredByMs`. So may a value with a TTL that was
+ * written after `writtenAfterMs`, a time in the future: the clocks have stepped back since, and it may have expired
+ * before they did.
  */
 export function mayBePurgedBy(expiredByMs: number, writtenAfterMs: number): MayBePurged {
   return (version) => {
@@ -23,7 +24,9 @@ export function mayBePurgedBy(expiredByMs: number, writtenAfterMs: number): MayB
   }
 }
 
-/** Whether the peer's version was lost here: this replica has neither the version nor evidence that it was superseded. */
+/**
+ * Whether the peer's version was lost here: this replica has neither the version nor evidence that it was superseded.
+ */
 export function isLostHere(
   record: KeyRecord | undefined,
   clock: DotSet,

@@ -41,7 +41,10 @@ export class SyncWaits {
     return this.#count
   }
 
-  /** Resolves with `value` once the change is durable. Rejects with `timeout` after the budget, or as `Storage.synced` does. */
+  /**
+   * Resolves with `value` once the change is durable. Rejects with `timeout` after the budget, or as `Storage.synced`
+   * does.
+   */
   synced<T>(lsn: Lsn, value: T, budgetMs: number = Infinity): Promise<T> {
     if (this.#storage.isSynced(lsn)) return Promise.resolve(value)
     const batch = this.#storage.synced(lsn)

@@ -50,8 +50,8 @@ export function checkContent({ bytes, contentType, meta }: Content, limits: Serv
   return rejected('metadata-too-large', `metadata names and values exceed ${limits.metaBytesMax} bytes`)
 }
 
-// Every front end must be able to return what another has stored, so metadata is limited to what the strictest can carry: a token
-// and a field value of RFC 9110, sections 5.6.2 and 5.5.
+// Every front end must be able to return what another has stored, so metadata is limited to what the strictest can
+// carry: a token and a field value of RFC 9110, sections 5.6.2 and 5.5.
 const METADATA_NAME = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/
 const METADATA_VALUE = /^[\t\x20-\x7e\x80-\xff]*$/
 

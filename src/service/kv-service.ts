@@ -1,5 +1,6 @@
-// The one way from a protocol front end to the coordinator. It validates a request, checks that the node is ready, opens the client's
-// context token and seals the one that goes back. A front end only parses and formats, so no check can be missing from one of them.
+// The one way from a protocol front end to the coordinator. It validates a request, checks that the node is ready,
+// opens the client's context token and seals the one that goes back. A front end only parses and formats, so no check
+// can be missing from one of them.
 //
 // Expected outcomes are values. A call rejects its promise only if the coordinator throws.
 
@@ -119,7 +120,10 @@ export class KvService {
     return await this.#node.coordinator.list(options)
   }
 
-  /** Admits the request and copies the common options. An undefined option stays absent, so that the bucket's setting applies. */
+  /**
+   * Admits the request and copies the common options. An undefined option stays absent, so that the bucket's setting
+   * applies.
+   */
   #prepare(request: KeyRequest, options: Mutable<KeyOptions>): Rejected | null {
     const { r, w, sloppy, timeoutMs = OPERATION_TIMEOUT_MS } = request
     options.timeoutMs = timeoutMs

@@ -1,5 +1,6 @@
-// The requests that `KvService` takes and the outcomes that it returns. They mirror the coordinator's, except that a causal context
-// is the sealed token that a client holds, and that a request can be rejected before it reaches the coordinator.
+// The requests that `KvService` takes and the outcomes that it returns. They mirror the coordinator's, except that a
+// causal context is the sealed token that a client holds, and that a request can be rejected before it reaches the
+// coordinator.
 
 import type { Deleted, Failure, Found, ListOutcome, NotFound, Precondition, Stored } from '../coordinator/operations.ts'
 import type { Content } from '../core/causality/version.ts'
@@ -19,7 +20,10 @@ export interface KeyRequest {
   readonly explain?: boolean | undefined
   /** The token from an earlier outcome for this key. A write also accepts `latest`. */
   readonly context?: string | undefined
-  /** True if the request began to arrive before the front end started to drain. A draining node still serves such a request. */
+  /**
+   * True if the request began to arrive before the front end started to drain. A draining node still serves such a
+   * request.
+   */
   readonly arrivedBeforeDrain?: boolean | undefined
 }
 

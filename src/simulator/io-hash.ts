@@ -1,5 +1,5 @@
-// A running checksum of what a simulated network or disk was asked to carry: when, where, and which bytes. It covers no trace text,
-// log line or property name, so a refactoring that keeps the behaviour keeps the hash.
+// A running checksum of what a simulated network or disk was asked to carry: when, where, and which bytes. It covers no
+// trace text, log line or property name, so a refactoring that keeps the behaviour keeps the hash.
 
 import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'

@@ -252,7 +252,10 @@ export class SimulatedCluster {
     )
   }
 
-  /** Steps the wall clock of every host, as a wrong time server does. Processes that start later have the stepped time too. */
+  /**
+   * Steps the wall clock of every host, as a wrong time server does. Processes that start later have the stepped time
+   * too.
+   */
   stepAllClocks(byMs: number): void {
     this.#clockStepMs += byMs
     for (const { process } of this.#all.values()) process?.clock.jump(byMs)

@@ -40,7 +40,9 @@ export class VirtualTime {
     return this.#heap.length === 0
   }
 
-  /** Runs `callback` at this true time (now, when it has passed), after all that was scheduled before for the same time. */
+  /**
+   * Runs `callback` at this true time (now, when it has passed), after all that was scheduled before for the same time.
+   */
   at(time: number, callback: () => void): Timer {
     const event: Event = {
       at: time > this.#now ? time : this.#now,

@@ -24,7 +24,10 @@ export interface Load {
   readonly hot?: { readonly bucket: string; readonly key: string }
   /** Most operations are writes without a context. */
   readonly isBlind?: boolean
-  /** The network is split between these hosts: a write and a read of the hot key go to one side, then a read to the other. */
+  /**
+   * The network is split between these hosts: a write and a read of the hot key go to one side, then a read to the
+   * other.
+   */
   readonly sides?: readonly [readonly string[], readonly string[]]
   /** The maximum size of the huge values that some writes use. */
   readonly valueBytes?: number

@@ -232,8 +232,8 @@ export class WriteAheadLog {
   }
 
   /**
-   * Syncs everything, then records the clean shutdown in the log and the manifest. Resolves with false if every change is durable but
-   * the disk had no space for that record; the next start then recovers as after a crash.
+   * Syncs everything, then records the clean shutdown in the log and the manifest. Resolves with false if every change
+   * is durable but the disk had no space for that record; the next start then recovers as after a crash.
    */
   async close(): Promise<boolean> {
     if (this.#closed) return true

@@ -1,4 +1,5 @@
-// The metrics of one scrape. The node keeps its own counts, so every scrape builds a new set from them and nothing stale is left behind.
+// The metrics of one scrape. The node keeps its own counts, so every scrape builds a new set from them and nothing
+// stale is left behind.
 
 import { Counter, Gauge, Registry } from 'prom-client'
 import { histogramText, type LabelledHistogram } from './histogram-text.ts'

@@ -1,5 +1,5 @@
-// Builds the Prometheus text of a node, reading the node only at scrape time.
-// Invariant: label values come from bounded sets (members, partitions, route patterns, status classes), never from bucket names or keys.
+// Builds the Prometheus text of a node, reading the node only at scrape time. Invariant: label values come from bounded
+// sets (members, partitions, route patterns, status classes), never from bucket names or keys.
 
 import { collectDefaultMetrics, Registry } from 'prom-client'
 import { QuorateError } from '../errors.ts'
@@ -64,8 +64,9 @@ export interface Metrics {
 const OBJECTIVE_ROUTE_PREFIX = '/v1/kv/'
 
 /**
- * The status classes whose series exist at zero from the start. `rate()` needs two samples, so it cannot see the requests that create a
- * series. Any route can fail with 5xx; the objectives also divide by all the other classes of their routes.
+ * The status classes whose series exist at zero from the start. `rate()` needs two samples, so it cannot see the
+ * requests that create a series. Any route can fail with 5xx; the objectives also divide by all the other classes of
+ * their routes.
  */
 function initialClasses(pattern: string): readonly number[] {
   return pattern.startsWith(OBJECTIVE_ROUTE_PREFIX) ? [2, 3, 4, 5] : [5]
@@ -177,7 +178,10 @@ function addRepair(set: MetricSet, source: MetricsSource): void {
   )
 }
 
-/** A round covers every partition that two nodes share, so a partition's age is that of the oldest round with its other replicas. */
+/**
+ * A round covers every partition that two nodes share, so a partition's age is that of the oldest round with its other
+ * replicas.
+ */
 function addPartitions(set: MetricSet, source: MetricsSource): void {
   const roundMs = new Map(source.repairStatus().peers.map(({ node, lastRoundMs }) => [node, lastRoundMs]))
   const ring = ifStarted(() => source.ring())

@@ -1,4 +1,5 @@
-// Exports the fields of `/v1/stats` that `stats-table.ts` lists, and the peer traffic counters. No metric name is derived from a field name.
+// Exports the fields of `/v1/stats` that `stats-table.ts` lists, and the peer traffic counters. No metric name is
+// derived from a field name.
 
 import type { LatencyHistogram } from './latency.ts'
 import type { MetricSet, Sample } from './metric-set.ts'
@@ -21,7 +22,10 @@ const MESSAGE_TYPES = [
   'probe',
 ]
 
-/** Frame types and close reasons that have a deprecated gauge of their own. Both lists are closed: later values appear only as labels. */
+/**
+ * Frame types and close reasons that have a deprecated gauge of their own. Both lists are closed: later values appear
+ * only as labels.
+ */
 const RELEASED_FRAME_TYPES: readonly string[] = [
   ...MESSAGE_TYPES.flatMap((type) => [`request.${type}`, `reply.${type}`]),
   'reply.refused',

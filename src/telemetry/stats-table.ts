@@ -1,5 +1,6 @@
-// Which field of `/v1/stats` is exported under which metric name. Names and types are public: add rows, but never change or remove a name.
-// When a field is renamed, only its `field` changes here; a test fails for any row whose field a running node does not have.
+// Which field of `/v1/stats` is exported under which metric name. Names and types are public: add rows, but never
+// change or remove a name. When a field is renamed, only its `field` changes here; a test fails for any row whose field
+// a running node does not have.
 
 export interface StatsMetric {
   readonly name: string

@@ -1,4 +1,5 @@
-// Runs `quorate start` as a real process for one test, optionally after a shell command that sets limits or redirects its output.
+// Runs `quorate start` as a real process for one test, optionally after a shell command that sets limits or redirects
+// its output.
 
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { once } from 'node:events'

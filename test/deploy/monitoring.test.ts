@@ -1,5 +1,5 @@
-// Checks the metrics of a real node against the alerts, the dashboard, the reference page and promtool. The promtool tests are skipped where
-// it is not installed.
+// Checks the metrics of a real node against the alerts, the dashboard, the reference page and promtool. The promtool
+// tests are skipped where it is not installed.
 
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'

@@ -1,4 +1,5 @@
-// The shell functions of the Swarm guide, against a `docker` function that keeps each service's image and update state in files.
+// The shell functions of the Swarm guide, against a `docker` function that keeps each service's image and update state
+// in files.
 
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'

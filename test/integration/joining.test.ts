@@ -1,4 +1,5 @@
-// Real processes that are started with a wrong --join, secret or cluster name, or without --join after they lost their disk.
+// Real processes that are started with a wrong --join, secret or cluster name, or without --join after they lost their
+// disk.
 
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

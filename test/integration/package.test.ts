@@ -19,7 +19,10 @@ const TIMEOUT_MS = 600_000
 const folder = mkdtempSync(join(tmpdir(), 'quorate-package-'))
 const source = join(folder, 'source')
 
-/** A user's environment: this Node, nothing of the checkout on the path, and nothing of the npm or git that started the tests. */
+/**
+ * A user's environment: this Node, nothing of the checkout on the path, and nothing of the npm or git that started the
+ * tests.
+ */
 const env = {
   ...Object.fromEntries(
     Object.entries(process.env).filter(

@@ -1,5 +1,5 @@
-// Opens copies of the data directories that each release wrote. The nodes' clocks are set relative to the time of the recording,
-// so the result does not depend on today's date.
+// Opens copies of the data directories that each release wrote. The nodes' clocks are set relative to the time of the
+// recording, so the result does not depend on today's date.
 
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'

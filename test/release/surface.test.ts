@@ -1,5 +1,5 @@
-// Everything public in a recorded release must still be there. A failure here is a breaking change: restore the name, and do not
-// edit the recording.
+// Everything public in a recorded release must still be there. A failure here is a breaking change: restore the name,
+// and do not edit the recording.
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -26,7 +26,8 @@ function missing(commit: string, area: Area): string[] {
 
 beforeAll(async () => {
   await Promise.all([observeOffline(today, MAIN), observeCluster(today, MAIN)])
-  // A few facts depend on timing, such as the counter of a rare peer message. What was removed is missing in a second run too.
+  // A few facts depend on timing, such as the counter of a rare peer message. What was removed is missing in a second
+  // run too.
   if (releases().some((commit) => AREAS.some((area) => missing(commit, area).length > 0)))
     await observeCluster(today, MAIN)
 }, 900_000)

@@ -1,5 +1,5 @@
-// Builds requests and checks responses for larger values on a node that may be full. A write may succeed or be rejected with 507 `storage-full`.
-// The dialect records which happened to each key, so that it can check later reads.
+// Builds requests and checks responses for larger values on a node that may be full. A write may succeed or be rejected
+// with 507 `storage-full`. The dialect records which happened to each key, so that it can check later reads.
 
 import type { Dialect, Task } from '../parts/dialects.ts'
 import { isValueOf, KEY_BYTES, VALUE_BYTES, writeKey, writeValue } from '../parts/key-space.ts'

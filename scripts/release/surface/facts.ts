@@ -26,7 +26,9 @@ export class Facts {
     return [...(this.#byArea.get(area) ?? [])].sort()
   }
 
-  /** Adds the path and type of every field. A null says only that the field exists: another run may find a value there. */
+  /**
+   * Adds the path and type of every field. A null says only that the field exists: another run may find a value there.
+   */
   addJson(area: Area, subject: string, value: unknown, path: string = '$', field: string = ''): void {
     this.add(area, `${subject} ${path}`)
     if (value === null) return

@@ -1,4 +1,5 @@
-// Turns a Prometheus scrape into facts: names, types, label sets, and the label values that dashboards and alerts select by.
+// Turns a Prometheus scrape into facts: names, types, label sets, and the label values that dashboards and alerts
+// select by.
 
 import type { Facts } from './facts.ts'
 

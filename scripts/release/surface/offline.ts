@@ -1,4 +1,5 @@
-// Observes what needs no running node: commands and flags by their help texts, settings from each source, and the package manifest.
+// Observes what needs no running node: commands and flags by their help texts, settings from each source, and the
+// package manifest.
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -7,7 +8,10 @@ import { pathToFileURL } from 'node:url'
 import type { Facts } from './facts.ts'
 import { probeCommand, runCommand } from './probe.ts'
 
-/** A value other than the default for each setting, as it is written in a flag. They are only shown, never used by a node. */
+/**
+ * A value other than the default for each setting, as it is written in a flag. They are only shown, never used by a
+ * node.
+ */
 const SAMPLES: Readonly<Record<string, string | true>> = {
   name: 'sample.1',
   host: '::1',

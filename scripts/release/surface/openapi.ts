@@ -1,4 +1,5 @@
-// Turns an OpenAPI document into facts. References and unions are flattened, so the document's layout may change freely.
+// Turns an OpenAPI document into facts. References and unions are flattened, so the document's layout may change
+// freely.
 
 import type { Facts } from './facts.ts'
 

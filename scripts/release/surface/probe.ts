@@ -67,7 +67,10 @@ export class NodeProbe {
     this.#node = node
   }
 
-  /** `line` is `METHOD /path`. `name` says what the request tries; answers with the same name and status share their facts. */
+  /**
+   * `line` is `METHOD /path`. `name` says what the request tries; answers with the same name and status share their
+   * facts.
+   */
   async request(name: string, line: string, { json, ...options }: Request = {}): Promise<Answer> {
     const [method, path = ''] = line.split(' ')
     const asJson = { body: JSON.stringify(json), headers: { 'content-type': 'application/json' } }

@@ -1,5 +1,5 @@
-// The requests and commands that are tried on a healthy cluster: every route and request header, and every error that a client
-// can cause without a fault. The cluster has four nodes, a value limit of 4 KiB and a limit of three siblings.
+// The requests and commands that are tried on a healthy cluster: every route and request header, and every error that a
+// client can cause without a fault. The cluster has four nodes, a value limit of 4 KiB and a limit of three siblings.
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

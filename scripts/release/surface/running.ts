@@ -1,5 +1,5 @@
-// Observes a running cluster while it is healthy, has a node down and hints pending, changes members, and has lost its quorum.
-// Many fields and metrics exist only in one of these states.
+// Observes a running cluster while it is healthy, has a node down and hints pending, changes members, and has lost its
+// quorum. Many fields and metrics exist only in one of these states.
 
 import { Cluster } from '../../torture/cluster.ts'
 import type { NodeProcess } from '../../torture/node-process.ts'

@@ -17,7 +17,9 @@ const PAUSED_MAX = 2
 const PAUSE_MS = [1000, 30_000] as const
 const SHORT_PAUSE_MS = [800, 3500] as const
 const BETWEEN_MS = [200, 2000] as const
-/** Most requests use the short timeout. The fraction `LONG_TIMEOUT_RATE` waits long enough for a paused node to resume. */
+/**
+ * Most requests use the short timeout. The fraction `LONG_TIMEOUT_RATE` waits long enough for a paused node to resume.
+ */
 const TIMEOUT_MS = [4000, 35_000] as const
 const LONG_TIMEOUT_RATE = 0.1
 /**

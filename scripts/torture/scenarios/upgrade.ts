@@ -1,5 +1,6 @@
-// A rolling upgrade from the latest recorded release to this working tree under audited load, with one node rolled back on the way.
-// Clients stop choosing a node when it is sent SIGTERM, as behind a load balancer. Only requests already sent to it may fail.
+// A rolling upgrade from the latest recorded release to this working tree under audited load, with one node rolled back
+// on the way. Clients stop choosing a node when it is sent SIGTERM, as behind a load balancer. Only requests already
+// sent to it may fail.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { checkOut } from '../../release/checkout.ts'

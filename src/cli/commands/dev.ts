@@ -90,7 +90,10 @@ function warnOfLittleMemory(nodes: number, io: CommandIo): void {
   warn(io, warning)
 }
 
-/** The host at which the nodes reach one another: the `--peer-host` among the options for `start`, unless that is a wildcard. */
+/**
+ * The host at which the nodes reach one another: the `--peer-host` among the options for `start`, unless that is a
+ * wildcard.
+ */
 function peerHostOf(startOptions: readonly string[]): string {
   const words = startOptions.flatMap((word) => word.split('='))
   const index = words.lastIndexOf('--peer-host')

@@ -67,8 +67,9 @@ export function register(command: Command, io: CommandIo): void {
 }
 
 /**
- * `terminator` ends each key for a program that reads a pipe; it is null for a terminal and for JSON. A key that contains the terminator
- * is quoted, because the program would otherwise read it as two other keys. JSON is one line per key, so a listing can have any length.
+ * `terminator` ends each key for a program that reads a pipe; it is null for a terminal and for JSON. A key that
+ * contains the terminator is quoted, because the program would otherwise read it as two other keys. JSON is one line
+ * per key, so a listing can have any length.
  */
 function formatKey(key: string, json: boolean, terminator: string | null): string {
   if (terminator !== null) return (key.includes(terminator) ? quote(key) : key) + terminator

@@ -1,5 +1,5 @@
-// `quorate repair`: makes a node run anti-entropy with every reachable member now; `--status` only reports. Fails if that round
-// failed or no other member was reachable, but not because of earlier rounds.
+// `quorate repair`: makes a node run anti-entropy with every reachable member now; `--status` only reports. Fails if
+// that round failed or no other member was reachable, but not because of earlier rounds.
 
 import type { Command } from 'commander'
 import { expectJson, jsonBody, lookUp } from '../answers.ts'

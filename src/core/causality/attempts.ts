@@ -67,7 +67,10 @@ export function isSameKey(a: TokenUse, b: TokenUse): boolean {
   return a.id === b.id && Math.abs(a.timestamp - b.timestamp) <= WINDOW
 }
 
-/** Whether a request made now repeats an earlier use of its key. After a clock step that use may have a timestamp in the future. */
+/**
+ * Whether a request made now repeats an earlier use of its key. After a clock step that use may have a timestamp in the
+ * future.
+ */
 export function isRetryOf(request: TokenUse, used: TokenUse): boolean {
   return request.id === used.id && request.timestamp <= tokenExpiry(used)
 }

@@ -24,7 +24,9 @@ export function timestampAfter(time: HybridTime): HybridTime {
   return time + 2
 }
 
-/** The timestamp of the tombstone that records a version's expiry: it beats that version, and no write that followed it. */
+/**
+ * The timestamp of the tombstone that records a version's expiry: it beats that version, and no write that followed it.
+ */
 export function expiryTimestampOf(time: HybridTime): HybridTime {
   return time + 1
 }
@@ -35,8 +37,8 @@ export class HybridClock {
   #latestWallMs = 0
 
   /**
-   * When the wall clock goes back by more than `stepMs`, hybrid time restarts from it. Otherwise a clock that was far ahead for a
-   * moment would go on expiring values early and issuing timestamps that replicas refuse.
+   * When the wall clock goes back by more than `stepMs`, hybrid time restarts from it. Otherwise a clock that was far
+   * ahead for a moment would go on expiring values early and issuing timestamps that replicas refuse.
    */
   constructor(stepMs: number = Infinity) {
     this.#stepMs = stepMs

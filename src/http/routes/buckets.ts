@@ -192,7 +192,10 @@ function holds(precondition: Precondition, state: BucketState): boolean {
   return precondition.etags === '*' ? state.configured : precondition.etags.includes(entityTag(state))
 }
 
-/** Rewrites the spellings that request options allow to those of the schema. Anything else is left for validation to refuse. */
+/**
+ * Rewrites the spellings that request options allow to those of the schema. Anything else is left for validation to
+ * refuse.
+ */
 function normalizeSpellings(body: unknown): void {
   if (typeof body !== 'object' || body === null) return
   for (const [name, given] of Object.entries(body)) {

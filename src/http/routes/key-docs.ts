@@ -62,8 +62,8 @@ const MORE: Readonly<Record<number, ResponseDoc['headers']>> = {
   412: headerDocs('ETag'),
 }
 
-// Generators need a concrete media type, with `format: binary`, to send bytes. Those that map that format to a string get their
-// byte type from the wildcard, which has no `type`, as OpenAPI 3.1 writes raw content.
+// Generators need a concrete media type, with `format: binary`, to send bytes. Those that map that format to a string
+// get their byte type from the wildcard, which has no `type`, as OpenAPI 3.1 writes raw content.
 const bytes = {
   'application/octet-stream': { schema: { type: 'string', format: 'binary' } },
   '*/*': { schema: { description: 'Any bytes, of any media type.' } },

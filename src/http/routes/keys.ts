@@ -1,4 +1,5 @@
-// GET, HEAD, PUT and DELETE of /v1/kv/{bucket}/{key}: each parses the request, calls `KvService` and sends the formatted outcome.
+// GET, HEAD, PUT and DELETE of /v1/kv/{bucket}/{key}: each parses the request, calls `KvService` and sends the
+// formatted outcome.
 
 import type { FastifyInstance, FastifyReply, FastifyRequest, onRequestHookHandler } from 'fastify'
 import type { NodeApi } from '../../node/api.ts'
@@ -28,7 +29,10 @@ import { DELETE_SCHEMA, GET_SCHEMA, HEAD_SCHEMA, PUT_SCHEMA } from './key-docs.t
 
 declare module 'fastify' {
   interface FastifyRequest {
-    /** The Content-Type of a value, which may be any text. The header is hidden from fastify, which refuses types that it cannot parse. */
+    /**
+     * The Content-Type of a value, which may be any text. The header is hidden from fastify, which refuses types that
+     * it cannot parse.
+     */
     valueContentType: string
     /** Reserves bytes of the body budget for a value. */
     reserveBody: ((bytes: number) => boolean) | null
@@ -138,10 +142,15 @@ function parsePut(request: HttpKeyRequest): PutRequest {
   return Object.assign(parsed, { content })
 }
 
-/** Node sends a Latin-1 string in one write with the headers. For small bodies that is cheaper than a vectored write. */
+/**
+ * Node sends a Latin-1 string in one write with the headers. For small bodies that is cheaper than a vectored write.
+ */
 const STRING_BODY_BYTES_MAX = 4096
 
-/** Writes to Node's response directly: `reply.send` would copy the headers into an object first, and cannot send a Latin-1 string. */
+/**
+ * Writes to Node's response directly: `reply.send` would copy the headers into an object first, and cannot send a
+ * Latin-1 string.
+ */
 function send(reply: FastifyReply, { status, headers, body }: KeyResponse): void {
   if (status !== 204 && status !== 304) headers.push('content-length', String(body?.length ?? 0))
   const response = reply.raw.writeHead(status, headers)

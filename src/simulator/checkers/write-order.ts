@@ -1,5 +1,6 @@
-// G16: whatever wall clocks did before, a strict `lww` write is ordered after every strict write that ended before it began, and no
-// key becomes unwritable. That the greater timestamp is what reads return is checked in `freshness.ts` and `final-state.ts`.
+// G16: whatever wall clocks did before, a strict `lww` write is ordered after every strict write that ended before it
+// began, and no key becomes unwritable. That the greater timestamp is what reads return is checked in `freshness.ts`
+// and `final-state.ts`.
 
 import { compareDots, formatDot } from '../../core/causality/dot.ts'
 import type { KeyState } from '../../core/causality/key-state.ts'
@@ -35,7 +36,10 @@ export function checkWriteOrder(world: World, { key, write, outcome, startedAt, 
   }
 }
 
-/** In `lww` a version that leaves a coordinator must have a greater timestamp than the stored versions that its context has seen. */
+/**
+ * In `lww` a version that leaves a coordinator must have a greater timestamp than the stored versions that its context
+ * has seen.
+ */
 export function checkTimestamp(world: World, key: KeyHistory, write: WriteRecord, keyState: KeyState): void {
   const [version] = keyState.versions
   if (!version || key.conflict !== 'lww' || !isJudged(world, key, write.startedAt)) return

@@ -144,7 +144,10 @@ export class Client {
     await Promise.all(through.map((host) => this.#requests.get(key, { ...this.#options(key), r: 'quorum' }, host)))
   }
 
-  /** A write that may reach only one side of a split. If a strict read on that side shows it, strict reads on the other must too. */
+  /**
+   * A write that may reach only one side of a split. If a strict read on that side shows it, strict reads on the other
+   * must too.
+   */
   async #acrossSplit(bucket: PlannedBucket, name: string, [near, far]: NonNullable<Load['sides']>): Promise<void> {
     const { cluster, history } = this.#world
     const key = history.of(bucket.name, name)

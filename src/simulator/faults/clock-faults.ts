@@ -1,5 +1,5 @@
-// Wall clock faults: one clock or all of them step forward or back, and are corrected when the fault ends. Monotonic clocks are not
-// affected.
+// Wall clock faults: one clock or all of them step forward or back, and are corrected when the fault ends. Monotonic
+// clocks are not affected.
 
 import type { FaultKind } from '../seed-plan.ts'
 import { ALL_CLOCKS, clockOf } from '../stability.ts'

@@ -1,4 +1,5 @@
-// Fifteen replicas of one key diverge, each up to the sibling byte limit. Their union is larger than a frame for three replicas.
+// Fifteen replicas of one key diverge, each up to the sibling byte limit. Their union is larger than a frame for three
+// replicas.
 
 import { expect, test } from 'vitest'
 import { REPLICAS_MAX } from '../../../src/core/ring/partition.ts'
