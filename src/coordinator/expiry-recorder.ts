@@ -2,13 +2,14 @@
 // back, so the first strict read that finds an expired version replaces it with a tombstone on a write quorum. Values
 // that nobody reads after they expire cost nothing: tombstone GC purges them directly.
 
-import { tokenTombstonesOf, uniteTokenTombstones, writesOf } from '../core/causality/attempts.ts'
-import { compareDots, formatDot } from '../core/causality/dot.ts'
+import { liveOf, tokenTombstonesOf, uniteTokenTombstones, writesOf } from '../core/causality/attempts.ts'
+import { compareDots, formatDot, sameDot } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { expiryTimestampOf } from '../core/causality/hybrid-clock.ts'
 import { greatestTimestamp, isLive, type Version } from '../core/causality/version.ts'
 import type { KeyState } from '../core/causality/key-state.ts'
 import { keyStateDigest } from '../core/causality/key-state-digest.ts'
+import { invariant } from '../errors.ts'
 import { writeReceipt } from './answers.ts'
 import { atBucketW, type Plan } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
@@ -34,6 +35,10 @@ export class ExpiryRecorder {
   }
 
   async #record(plan: Plan, read: ReadResult, expired: readonly Version[]): Promise<ReadResult> {
+    const isShown = liveOf(read.keyState.versions, read.judgedAtMs).some(({ dot }) =>
+      expired.some((v) => sameDot(v.dot, dot)),
+    )
+    invariant(!isShown, 'an expiry tombstone replaces no version that the read shows')
     const id = `${plan.name.partition} ${keyStateDigest(read.keyState)} ${expired.map(({ dot }) => formatDot(dot)).join()}`
     let writing = this.#inFlight.get(id)
     if (!writing) {
