@@ -11,8 +11,8 @@ const folder = mkdtempSync(join(tmpdir(), 'quorate-runtime-'))
 const probe = join(folder, 'probe.mjs')
 writeFileSync(
   probe,
-  `import { becomeServer } from ${JSON.stringify(RUNTIME)}
-becomeServer(process.argv[1], process.argv.slice(2))
+  `import { reexecAsServer } from ${JSON.stringify(RUNTIME)}
+reexecAsServer(process.argv[1], process.argv.slice(2))
 console.log(JSON.stringify([process.execArgv, process.env.MALLOC_ARENA_MAX ?? null, process.argv.slice(2)]))`,
 )
 afterAll(() => rmSync(folder, { recursive: true }))
