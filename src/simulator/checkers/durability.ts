@@ -24,9 +24,8 @@ interface Sample {
 }
 
 const SAMPLES_MAX = 16
+const DOUBTS_MAX = 64
 const SAMPLE_RATE = 0.04
-/** The sample rate while a holder's disk has fsync failures. */
-const FAILING_DISK_RATE = 0.3
 
 export class Durability {
   readonly #world: World
@@ -78,11 +77,10 @@ export class Durability {
     }
     if (isDestroyed || plan.memory || key.settings.durability === 'memory') return
     const hasFailingDisk = holders.some((name) => cluster.host(name).disk.faults.syncError > 0)
-    const doubtful = sure < outcome.receipt.required
+    // A failing fsync soon stops the node, so the few writes that it acknowledges before are all checked.
+    const doubtful = hasFailingDisk || sure < outcome.receipt.required
     if (
-      doubtful
-        ? this.#doubts++ < 2 * SAMPLES_MAX
-        : this.#samples.length < SAMPLES_MAX && this.#random.chance(hasFailingDisk ? FAILING_DISK_RATE : SAMPLE_RATE)
+      doubtful ? this.#doubts++ < DOUBTS_MAX : this.#samples.length < SAMPLES_MAX && this.#random.chance(SAMPLE_RATE)
     ) {
       // For a host that crashed during the write, only what is on its disk now counts.
       const images = new Map(holders.map((name) => [name, cluster.host(name).disk.syncedImage()] as const))
