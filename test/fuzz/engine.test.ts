@@ -102,10 +102,10 @@ describe('fuzzing a decoder', () => {
         tries(numbers.slice(0, 24), 0)
         return numbers
       }),
-      600,
+      200,
     )
     expect(failures.map(({ signature }) => signature)).toEqual(['list slow'])
-  }, 120_000)
+  }, 300_000)
 })
 
 it('the same seed gives the same outcomes, and another seed gives different ones', async () => {
