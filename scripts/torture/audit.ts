@@ -59,6 +59,11 @@ export class Audit {
     return write
   }
 
+  /** Call before each attempt: a retry of a write that was not applied may be read before its response arrives. */
+  attempt(write: Write): void {
+    if (write.outcome === 'not-applied') write.outcome = 'pending'
+  }
+
   end(write: Write, outcome: Outcome, strict: boolean): void {
     if (outcome === 'acknowledged' && write.outcome !== outcome) this.#acknowledged++
     write.outcome = outcome

@@ -84,6 +84,7 @@ export class AuditedClient {
     const timeoutMs = this.timeoutMs()
     const reach = this.reachOf(node)
     const startedAt = performance.now()
+    this.audit.attempt(write)
     const { strict, version, ...done } = await this.#attempt(() =>
       write.kind === 'put'
         ? this.cluster.http.call(node.url, 'PUT', path, { headers, body: valueOf(write), timeoutMs })
