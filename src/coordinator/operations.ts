@@ -152,6 +152,15 @@ export type Failure =
   | (WithReceipt & { readonly type: 'storage-full'; readonly outcome: 'unknown' | 'not-applied' })
   | (WithReceipt & { readonly type: 'clock-ahead' })
   | (WithReceipt & { readonly type: 'not-serving'; readonly detail: string })
+  | (WithReceipt & UpgradeRequired)
+
+/** Some members run a version that could not read what the feature sends or stores. Nothing was applied. */
+export interface UpgradeRequired {
+  readonly type: 'upgrade-required'
+  /** The subject of a sentence, such as `deleting a bucket`. */
+  readonly feature: string
+  readonly members: readonly string[]
+}
 
 // ── listing ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 

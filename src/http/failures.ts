@@ -1,7 +1,7 @@
 // Maps outcomes and coded errors of the lower modules to problems. Retry-After is set only if nothing was applied.
 
 import type { IncomingHttpHeaders } from 'node:http'
-import type { Failure, ListOutcome } from '../coordinator/operations.ts'
+import type { Failure, ListOutcome, UpgradeRequired } from '../coordinator/operations.ts'
 import type { BucketOutcome, MembersOutcome } from '../node/api.ts'
 import { type ErrorCode, QuorateError } from '../errors.ts'
 import type { Rejected, RejectReason } from '../service/requests.ts'
@@ -104,6 +104,16 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
       }
     case 'not-serving':
       return notReady(failure.detail)
+    case 'upgrade-required':
+      return upgradeRequired(failure)
+  }
+}
+
+export function upgradeRequired({ feature, members }: UpgradeRequired): Problem {
+  return {
+    code: 'upgrade-required',
+    detail: `${feature} needs a newer version of Quorate on every member; upgrade these first: ${members.join(', ')}`,
+    fields: { members },
   }
 }
 
@@ -148,6 +158,8 @@ export function problemOfBucket(
         fields: { members: outcome.members },
         headers: RETRY,
       }
+    case 'upgrade-required':
+      return upgradeRequired(outcome)
     case 'not-serving':
       return notReady(outcome.detail)
   }

@@ -8,7 +8,7 @@ import type { Sealer } from '../core/causality/context-token.ts'
 import type { Change } from '../core/membership/changes.ts'
 import type { BucketSettings } from '../core/membership/bucket-settings.ts'
 import type { ReachableFrom } from '../cluster/reachability.ts'
-import type { Coordinator } from '../coordinator/operations.ts'
+import type { Coordinator, UpgradeRequired } from '../coordinator/operations.ts'
 
 export interface MemberStatus {
   readonly name: string
@@ -193,6 +193,7 @@ export type BucketOutcome =
   | { readonly type: 'bucket-fixed'; readonly property: string }
   | { readonly type: 'members-unreachable'; readonly members: readonly string[] }
   | { readonly type: 'not-serving'; readonly detail: string }
+  | UpgradeRequired
 
 export interface DevLinks {
   readonly cut: readonly (readonly [string, string])[]
