@@ -146,6 +146,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
             'bad-body',
             'bad-quorum',
             'bucket-fixed',
+            'upgrade-required',
             'precondition-failed',
             'unsupported-media-type',
             'unsupported-encoding',
