@@ -139,7 +139,6 @@ describe('properties', () => {
       (query) => ({ ...query, months: query.months + 6 }),
       (query) => ({ ...query, awaySeconds: query.awaySeconds * 10 }),
       (query) => ({ ...query, machine: { ...query.machine, memoryBytes: query.machine.memoryBytes / 2 } }),
-      (query) => ({ ...query, safety: { ...query.safety, loseNodes: query.safety.loseNodes + 1 } }),
       ...(['items', 'valueBytes', 'writesPerSecond', 'readsPerSecond', 'peakFactor', 'lifetimeSeconds'] as const).map(
         (name) => (query: CapacityQuery) => {
           const { useCase } = query
@@ -155,6 +154,19 @@ describe('properties', () => {
         expect(nodesFor(change(query))).toBeGreaterThanOrEqual(nodesFor(query))
       }),
       { numRuns: 60 },
+    )
+  })
+
+  // The number of copies is held fixed. With more copies, more reads find the value on their coordinator, so a cluster
+  // that is limited by its network can be smaller.
+  it('tolerating one more failed node never needs fewer nodes for the same number of copies', () => {
+    fc.assert(
+      fc.property(questions, fc.constantFrom(3, 5), (question, copies) => {
+        const query = { ...question, copies }
+        const safety = { ...query.safety, loseNodes: query.safety.loseNodes + 1 }
+        expect(nodesFor({ ...query, safety })).toBeGreaterThanOrEqual(nodesFor(query))
+      }),
+      { numRuns: 20 },
     )
   })
 })
