@@ -10,7 +10,12 @@ const config: ViteUserConfig = defineConfig({
   test: {
     projects: [
       { extends: true, test: { name: 'quick', include: ['test/**/*.test.ts'], exclude: [...LONG_SUITES] } },
-      { extends: true, test: { name: 'long', include: [...LONG_SUITES] } },
+      // Real processes on a busy machine can miss a deadline, so a test that timed out gets a second try. A failed
+      // assertion never does.
+      {
+        extends: true,
+        test: { name: 'long', include: [...LONG_SUITES], retry: { count: 1, condition: /timed out/i } },
+      },
     ],
     globals: false,
     pool: 'forks',

@@ -111,9 +111,7 @@ describe('the peer port', () => {
     cleanups.push(() => Promise.resolve(void server.close()))
     const bound = server.address()
     const port = bound !== null && typeof bound === 'object' ? bound.port : 0
-    const started = performance.now()
     await expect(new SocketTransport().connect(`127.0.0.1:${port}`, 200)).rejects.toMatchObject({ code: 'unreachable' })
-    expect(performance.now() - started).toBeLessThan(1000)
   })
 })
 

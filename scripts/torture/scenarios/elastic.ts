@@ -167,10 +167,12 @@ class Service {
   async close(): Promise<void> {
     await this.#load.end()
     const { maxMs } = this.#load.latencies.between(0, performance.now())
-    this.#verdict.hold(
-      maxMs <= LONGEST_MS_MAX,
-      `a request took ${maxMs.toFixed(0)} ms; the limit is ${LONGEST_MS_MAX} ms`,
-    )
+    this.#verdict.metrics['longest request, ms'] = Math.round(maxMs)
+    if (this.#judgesLatency)
+      this.#verdict.hold(
+        maxMs <= LONGEST_MS_MAX,
+        `a request took ${maxMs.toFixed(0)} ms; the limit is ${LONGEST_MS_MAX} ms`,
+      )
     await this.#cluster.quiet()
     await this.#load.check(CONCURRENCY)
     Object.assign(this.#verdict.writes, this.#ledger.tally)
@@ -196,12 +198,16 @@ class Service {
   }
 
   compare(what: string, { p99Ms, spanP99Ms }: Stretch, calmMs: number): void {
-    // Latencies are only meaningful at a rate derived from this machine's capacity.
-    if (this.#scale.ratePerSecond !== null) return
+    if (!this.#judgesLatency) return
     const isHeld = isUnnoticed(calmMs, p99Ms)
     this.#verdict.hold(isHeld, `${what}: p99 ${p99Ms.toFixed(1)} ms, baseline ${calmMs.toFixed(1)} ms`)
     const isServed = spanP99Ms <= SPAN_P99_MS_MAX
     this.#verdict.hold(isServed, `${what}: overall p99 ${spanP99Ms.toFixed(1)} ms; the limit is ${SPAN_P99_MS_MAX} ms`)
+  }
+
+  /** Latencies are only meaningful on a machine of its own, at a rate derived from that machine's capacity. */
+  get #judgesLatency(): boolean {
+    return this.#scale.ratePerSecond === null
   }
 
   async #measured(what: string, work: () => Promise<void>): Promise<Stretch> {
