@@ -37,6 +37,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   service: { values: ['protocol', 'core'], types: ['node', 'coordinator'], packages: [], nodeModules: false },
   http: { values: ['service', 'node', 'telemetry', 'protocol', 'core'], types: ['coordinator'] },
   io: { values: ['ports'] },
+  testing: { values: ['cli'], packages: ['undici'] },
   simulator: { values: ['node', 'coordinator', 'replica', 'storage', 'telemetry', ...LOWER] },
   cli: { values: ['node', 'http', 'io', 'config', 'telemetry', 'capacity', 'core'] },
 }

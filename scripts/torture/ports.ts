@@ -1,7 +1,7 @@
 // Finds free loopback ports for a cluster, below the ephemeral port range. The ports are not reserved: if another
 // process takes one first, the node fails to start and reports why.
 
-import { createServer } from 'node:net'
+import { portsInUse } from '../../src/cli/free-ports.ts'
 
 const HOST = '127.0.0.1'
 const LOWEST = 20_000
@@ -26,15 +26,7 @@ export async function freeBasePort(nodes: number): Promise<number> {
   for (let place = 0; place < places; place++) {
     const base = LOWEST + ((first + place) % places) * span
     const wanted = Array.from({ length: nodes }, (_, index) => [base + 10 * index, base + 10 * index + 1]).flat()
-    if ((await Promise.all(wanted.map(isFree))).every(Boolean)) return base
+    if ((await portsInUse(HOST, wanted)).length === 0) return base
   }
   throw new Error(`no free ports for ${nodes} nodes between ${LOWEST} and ${HIGHEST}`)
-}
-
-function isFree(port: number): Promise<boolean> {
-  return new Promise((done) => {
-    const server = createServer()
-    server.once('error', () => done(false))
-    server.listen({ host: HOST, port, exclusive: true }, () => server.close(() => done(true)))
-  })
 }

@@ -1,5 +1,5 @@
-// Runs one node of `quorate dev` as a child process: starts it, waits for its ready line and stops it. It is never
-// restarted. The child exits when its IPC channel closes, so it cannot outlive this process.
+// Runs one node of `quorate dev` or of a test cluster as a child process: starts it, waits for its ready line and stops
+// it. It is never restarted. The child exits when its IPC channel closes, so it cannot outlive this process.
 
 import { spawn, type ChildProcess } from 'node:child_process'
 import { closeSync, openSync, readFileSync, writeSync } from 'node:fs'
@@ -16,6 +16,8 @@ export interface ChildNodePlan {
   /** Arguments after `start`. */
   readonly args: readonly string[]
   readonly logFile: string
+  /** The Node.js executable; by default this process's. */
+  readonly execPath?: string
 }
 
 export type Exit = { readonly code: number | null; readonly signal: NodeJS.Signals | null }
@@ -29,13 +31,15 @@ export class ChildNode {
   readonly exited: Promise<Exit>
   readonly #child: ChildProcess
   #running = true
+  #spawnError: Error | null = null
 
   /** If `verbose` is given, the child's log is copied to it, with the node's name before each line. */
   constructor(plan: ChildNodePlan, env: Readonly<Record<string, string | undefined>>, verbose: Writable | null) {
     this.plan = plan
     const log = openSync(plan.logFile, 'a', 0o600)
     const main = fileURLToPath(new URL(`../main${extname(import.meta.filename)}`, import.meta.url))
-    this.#child = spawn(process.execPath, [...serverFlags(env), main, 'start', ...plan.args, '--with-parent'], {
+    const { execPath = process.execPath } = plan
+    this.#child = spawn(execPath, [...serverFlags(env), main, 'start', ...plan.args, '--with-parent'], {
       env: serverEnvironment(env),
       stdio: ['ignore', 'pipe', verbose === null ? log : 'pipe', 'ipc'],
     })
@@ -46,7 +50,10 @@ export class ChildNode {
         resolve({ code, signal })
       }
       this.#child.once('exit', end)
-      this.#child.once('error', () => end(1, null))
+      this.#child.once('error', (error) => {
+        this.#spawnError = error
+        end(1, null)
+      })
     })
     this.ready = this.#untilReady()
     // Prevents an unhandled rejection if `ready` is never awaited.
@@ -79,6 +86,12 @@ export class ChildNode {
     return this.exited.finally(() => clearTimeout(timer))
   }
 
+  /** Sends SIGKILL. */
+  kill(): Promise<Exit> {
+    if (this.#running) this.#child.kill('SIGKILL')
+    return this.exited
+  }
+
   /** The last lines of its log. */
   logTail(): string {
     try {
@@ -96,9 +109,10 @@ export class ChildNode {
           if (line.startsWith('ready ')) resolve(line)
         })
       }
-      void this.exited.then(({ code, signal }) =>
-        reject(new Error(`${this.plan.name} exited before it was ready (${signal ?? `exit status ${code}`})`)),
-      )
+      void this.exited.then(({ code, signal }) => {
+        const how = this.#spawnError?.message ?? signal ?? `exit status ${code}`
+        reject(new Error(`${this.plan.name} exited before it was ready (${how})`))
+      })
     })
   }
 }

@@ -1,6 +1,6 @@
 // Checks that ports are free before nodes are started on them.
 
-import { createServer } from 'node:net'
+import { createServer, type Server } from 'node:net'
 
 /** Returns the ports that cannot be bound. */
 export async function portsInUse(host: string, ports: readonly number[]): Promise<number[]> {
@@ -9,10 +9,17 @@ export async function portsInUse(host: string, ports: readonly number[]): Promis
   return taken
 }
 
-function isFree(host: string, port: number): Promise<boolean> {
+/** Returns a server that listens on the port, or null if the port cannot be bound. */
+export function listenIfFree(host: string, port: number): Promise<Server | null> {
   return new Promise((resolve) => {
     const server = createServer()
-    server.once('error', () => resolve(false))
-    server.listen({ host, port, exclusive: true }, () => server.close(() => resolve(true)))
+    server.once('error', () => resolve(null))
+    server.listen({ host, port, exclusive: true }, () => resolve(server))
   })
+}
+
+async function isFree(host: string, port: number): Promise<boolean> {
+  const server = await listenIfFree(host, port)
+  if (server !== null) await new Promise((resolve) => server.close(resolve))
+  return server !== null
 }
