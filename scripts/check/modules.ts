@@ -35,7 +35,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   repair: { values: ['replica', 'storage', 'link', ...LOWER] },
   node: { values: ENGINE },
   service: { values: ['protocol', 'core'], types: ['node', 'coordinator'], packages: [], nodeModules: false },
-  http: { values: ['service', 'node', 'telemetry', 'protocol', 'core'], types: ['coordinator'] },
+  http: { values: ['service', 'node', 'config', 'telemetry', 'protocol', 'core'], types: ['coordinator'] },
   io: { values: ['ports'] },
   testing: { values: ['cli'], packages: ['undici'] },
   simulator: { values: ['node', 'coordinator', 'replica', 'storage', 'telemetry', ...LOWER] },

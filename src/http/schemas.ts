@@ -2,13 +2,15 @@
 // request body allows unknown properties.
 
 import { type Static, type TSchema, Type } from 'typebox'
-import type { BucketSettings } from '../core/membership/bucket-settings.ts'
+import { type BucketSettings, type Preset, PRESETS } from '../core/membership/bucket-settings.ts'
 import {
   BUCKET_BYTES_MAX,
   CURSOR_CHARS_MAX,
   KEY_BYTES_MAX,
   LIST_LIMIT_DEFAULT,
   LIST_LIMIT_MAX,
+  LOCAL_CACHE_MS_MAX,
+  MAX_BYTES_MIN,
   TTL_SECONDS_MAX,
 } from '../service/limits.ts'
 import { OPTIONS } from './header-schemas.ts'
@@ -43,14 +45,60 @@ const bucketJson = Type.Object(
     }),
     ttlSeconds: Type.Union([Type.Number({ exclusiveMinimum: 0, maximum: TTL_SECONDS_MAX }), Type.Null()]),
     ttlJitter: Type.Number({ minimum: 0, maximum: 1 }),
+    eviction: Type.Optional(
+      Type.Boolean({
+        description:
+          'Whether values are evicted when memory runs short, instead of writes being refused. Needs `lww`. Fixed under the same conditions as `n`. This and the next four settings are shown only if one of them is in use.',
+      }),
+    ),
+    maxBytes: Type.Optional(
+      Type.Union([Type.Integer({ minimum: MAX_BYTES_MIN, maximum: Number.MAX_SAFE_INTEGER }), Type.Null()], {
+        description:
+          'The memory budget of an eviction bucket on each node. With `null`, it uses what other buckets leave.',
+      }),
+    ),
+    staleWhileRevalidateSeconds: Type.Optional(
+      Type.Number({
+        minimum: 0,
+        maximum: TTL_SECONDS_MAX,
+        description: 'How long after its expiry a value may be served to lease reads. Needs `eviction`.',
+      }),
+    ),
+    negativeTtlSeconds: Type.Optional(
+      Type.Number({
+        minimum: 0,
+        maximum: TTL_SECONDS_MAX,
+        description: 'How long a DELETE with a lease token records that the key does not exist. Needs `eviction`.',
+      }),
+    ),
+    localCacheMs: Type.Optional(
+      Type.Integer({
+        minimum: 0,
+        maximum: LOCAL_CACHE_MS_MAX,
+        description: 'How old a hot key’s R=1 answer from the coordinator’s memory may be; 0 turns that off.',
+      }),
+    ),
   },
   { additionalProperties: false },
 )
 
 const bucketChanges = Type.Partial(bucketJson, { additionalProperties: false })
 
+const preset = Type.Union(
+  Object.keys(PRESETS).map((name) => Type.Literal(name)),
+  {
+    description:
+      'A starting point, which the other properties override. `sessions`: siblings, durable, quorum reads and writes. `cache`: lww, memory durability, eviction, r=1 and a TTL jitter of 0.1.',
+  },
+)
+
+export type BucketChangesShape = Partial<BucketSettings> & { readonly preset?: Preset }
+
 export const BucketJson: TSchema = bucketJson
-export const BucketChangesJson: TSchema = bucketChanges
+export const BucketChangesJson: TSchema = Type.Object(
+  { preset: Type.Optional(preset), ...bucketChanges.properties },
+  { additionalProperties: false },
+)
 
 // Fails to compile if the schema and the `BucketSettings` type disagree.
 void ((changes: Static<typeof bucketChanges>): Partial<BucketSettings> => changes)

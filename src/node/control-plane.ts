@@ -15,7 +15,7 @@ import { PeerClocks } from '../cluster/peer-clocks.ts'
 import { registerClusterHandlers } from '../cluster/peer-handlers.ts'
 import { Reachability } from '../cluster/reachability.ts'
 import { newIdentity, rebuildIdOf } from '../cluster/storage-identity.ts'
-import { type BucketSettings, DEFAULT_BUCKET } from '../core/membership/bucket-settings.ts'
+import { type BucketSettings, DEFAULT_BUCKET, externalSettings } from '../core/membership/bucket-settings.ts'
 import { FailureDetector } from '../core/membership/failure-detector.ts'
 import type { MemberTable } from '../core/membership/member-table.ts'
 import { PeerLinks } from '../link/links.ts'
@@ -100,7 +100,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleHook
       weight: options.weight,
       zone: options.zone ?? '',
     },
-    params: { clusterName, partitions: options.partitions, defaults: JSON.stringify(DEFAULT_BUCKET) },
+    params: { clusterName, partitions: options.partitions, defaults: JSON.stringify(externalSettings(DEFAULT_BUCKET)) },
     expect: options.expect,
     monotonic: () => clock.monotonic(),
     silenceMs: 2 * failureTimeoutMs,

@@ -4,7 +4,7 @@
 
 import { bucketDefaults } from '../cluster/cluster-view.ts'
 import type { Sealer } from '../core/causality/context-token.ts'
-import type { BucketSettings } from '../core/membership/bucket-settings.ts'
+import { type BucketSettings, cacheSettingIn } from '../core/membership/bucket-settings.ts'
 import { type Change, isChange } from '../core/membership/changes.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { QuorateError } from '../errors.ts'
@@ -96,7 +96,11 @@ export class QuorateNode implements NodeApi {
   ): Promise<BucketOutcome> {
     const why = this.lifecycle.whyNotServing()
     if (why !== null) return { type: 'not-serving', detail: why }
-    return this.#opened().buckets.change(bucket, changes, precondition)
+    const { buckets, featureLevels } = this.#opened()
+    const feature = cacheSettingIn(changes)
+    const members = featureLevels.membersBelow(1)
+    if (feature !== undefined && members.length > 0) return { type: 'upgrade-required', feature, members }
+    return buckets.change(bucket, changes, precondition)
   }
 
   async changeMembers(changes: readonly Change[], isMade: boolean): Promise<MembersOutcome> {

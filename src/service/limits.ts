@@ -19,6 +19,10 @@ export const OPERATION_TIMEOUT_MS_MAX = 60_000
 /** A hundred years, which keeps every expiry date within four-digit years. */
 export const TTL_SECONDS_MAX = 3_155_760_000
 
+/** A smaller `maxBytes` is almost certainly a missing unit. */
+export const MAX_BYTES_MIN = 1024
+export const LOCAL_CACHE_MS_MAX = 60_000
+
 export const IDEMPOTENCY_KEY_MAX = 64
 
 /** Keys in one page of a listing. */

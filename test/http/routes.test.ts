@@ -148,6 +148,38 @@ test('buckets have defaults, accept changes, and refuse changes to fixed propert
   expect((await ask('PUT', '/v1/buckets/b', {})).body).toMatchObject({ status: 503, members: ['node-2'] })
 })
 
+test('a preset is a starting point that other settings override', async () => {
+  const body = { preset: 'cache', r: 2, maxBytes: '64MiB', staleWhileRevalidateSeconds: '1m', localCacheMs: '0.5s' }
+  expect((await ask('PUT', '/v1/buckets/pages', body)).body).toMatchObject({
+    conflict: 'lww',
+    durability: 'memory',
+    eviction: true,
+    r: 2,
+    ttlJitter: 0.1,
+    maxBytes: 64 * 2 ** 20,
+    staleWhileRevalidateSeconds: 60,
+    negativeTtlSeconds: 0,
+    localCacheMs: 500,
+  })
+  expect((await ask('PUT', '/v1/buckets/pages', { maxBytes: 'none' })).body).toMatchObject({ maxBytes: null, r: 2 })
+  const sessions = await ask('PUT', '/v1/buckets/logins', { preset: 'sessions', eviction: false })
+  expect(sessions.body).toEqual((await ask('GET', '/v1/buckets/unconfigured')).body)
+})
+
+test.each([
+  [{ preset: 'cash' }, /preset must be one of: sessions, cache/],
+  [{ eviction: true }, /eviction needs conflict to be lww/],
+  [{ preset: 'cache', conflict: 'siblings' }, /eviction needs conflict to be lww/],
+  [{ conflict: 'lww', maxBytes: 4096 }, /maxBytes needs eviction/],
+  [{ negativeTtlSeconds: 5 }, /negativeTtlSeconds needs eviction/],
+  [{ preset: 'cache', maxBytes: 64 }, /maxBytes/],
+  [{ preset: 'cache', maxBytes: 'plenty' }, /maxBytes/],
+  [{ localCacheMs: -1 }, /localCacheMs/],
+])('the bucket settings %j are refused with their cause', async (settings, cause) => {
+  const { body } = await ask('PUT', '/v1/buckets/refused', settings)
+  expect(body).toMatchObject({ code: 'bad-body', detail: expect.stringMatching(cause) })
+})
+
 test("the cluster, ring, hints, repair and stats routes return the node's status", async () => {
   expect((await ask('GET', '/v1/cluster')).body).toMatchObject({
     partitions: 64,

@@ -1,19 +1,20 @@
 // `quorate bucket`: lists buckets, shows one, or sets properties of one (`quorate bucket carts n=3 conflict=lww`).
 
 import type { Command } from 'commander'
-import { parseBoolean, parseDuration, unquote } from '../../config/units.ts'
-import { DEFAULT_BUCKET } from '../../core/membership/bucket-settings.ts'
+import { parseBoolean, parseDuration, parseSize, unquote } from '../../config/units.ts'
+import { DEFAULT_BUCKET, PRESETS } from '../../core/membership/bucket-settings.ts'
 import { expectJson, jsonBody } from '../answers.ts'
 import { printJson, printStatus, warn, type CommandIo } from '../command-io.ts'
 import { printFacts, printTable, type Cell } from '../display.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
+import { oneOf } from '../flag-values.ts'
 import { numberAt, textAt, objectsAt } from '../json-object.ts'
 import type { NodeClient } from '../node-client.ts'
 import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
 import { settingsOf, warnAboutBucket } from '../replica-shortage.ts'
 import { quote } from '../terminal-text.ts'
 
-const PROPERTIES = Object.keys(DEFAULT_BUCKET)
+const PROPERTIES = [...Object.keys(DEFAULT_BUCKET), 'preset']
 const LISTED = ['n', 'r', 'w', 'sloppy', 'conflict', 'durability', 'ttlSeconds'] as const
 /** Subcommands in other tools. Here they are bucket names. */
 const VERBS = /^(list|ls|create|add|new|set|update|get|show|info|delete|del|rm|drop)$/
@@ -24,7 +25,11 @@ export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
     .argument('[bucket]', 'the bucket to show or change (default: list all configured buckets)')
     .argument('[property=value...]', `properties to set: ${PROPERTIES.join(', ')}`)
-    .action(async (bucket: string | undefined, pairs: readonly string[]) => {
+    .option('--preset <name>', `start from a preset: ${Object.keys(PRESETS).join(', ')}`, oneOf(Object.keys(PRESETS)))
+    .action(async (bucket: string | undefined, given: readonly string[], { preset }: { readonly preset?: string }) => {
+      if (preset !== undefined && bucket === undefined)
+        throw new CommandError(EXIT.usage, `--preset needs a bucket, as in "quorate bucket pages --preset ${preset}"`)
+      const pairs = preset === undefined ? given : [`preset=${preset}`, ...given]
       const { json = false } = nodeFlags(command)
       if (bucket !== undefined && VERBS.test(bucket) && pairs.some((pair) => !pair.includes('=')))
         throw new CommandError(EXIT.usage, `"quorate bucket" has no command ${quote(bucket)}: ${USAGE}`)
@@ -57,11 +62,13 @@ async function listBuckets(node: NodeClient, io: CommandIo, json: boolean): Prom
   const answer = await node.ask('GET', '/v1/buckets')
   const buckets = objectsAt(expectJson(answer, 'buckets', json), 'buckets')
   if (json) return printJson(io, jsonBody(answer))
+  const hasEviction = buckets.some((one) => settingsOf(one).get('eviction') === true)
+  const listed = hasEviction ? [...LISTED, 'eviction', 'maxBytes'] : LISTED
   const rows = buckets.map((one) => {
     const settings = settingsOf(one)
-    return [textAt(one, 'name') ?? textAt(one, 'bucket'), ...LISTED.map((name) => cell(settings.get(name)))]
+    return [textAt(one, 'name') ?? textAt(one, 'bucket'), ...listed.map((name) => cell(settings.get(name)))]
   })
-  await printTable(io, ['bucket', ...LISTED], rows)
+  await printTable(io, ['bucket', ...listed], rows)
   if (rows.length === 0)
     printStatus(io, 'no bucket is configured; buckets that use the default settings are not listed')
 }
@@ -91,11 +98,17 @@ function parseChanges(pairs: readonly string[], io: CommandIo): Record<string, u
 
 /** Converts known spellings. Other text is passed on for the node to validate. */
 function parseProperty(name: string, text: string): unknown {
-  if (name === 'sloppy') return parseBoolean(text) ?? text
+  if (name === 'sloppy' || name === 'eviction') return parseBoolean(text) ?? text
   if (/^-?(\d+|\d*\.\d+)$/.test(text)) return Number(text)
-  if (name !== 'ttlSeconds') return text
-  if (text === 'none' || text === 'null') return null
-  const ms = parseDuration(text, 1000)
-  if (ms !== null) return ms / 1000
-  throw new CommandError(EXIT.usage, `ttlSeconds must be a duration such as 90s or 7d, or none (got ${quote(text)})`)
+  const isNone = text === 'none' || text === 'null'
+  if (name === 'maxBytes') {
+    const bytes = parseSize(text)
+    if (isNone || bytes !== null) return bytes
+    throw new CommandError(EXIT.usage, `maxBytes must be a size such as 512MiB or 4GB, or none (got ${quote(text)})`)
+  }
+  if (!name.endsWith('Seconds') && !name.endsWith('Ms')) return text
+  if (isNone) return name === 'ttlSeconds' ? null : 0
+  const ms = parseDuration(text)
+  if (ms !== null) return name.endsWith('Ms') ? ms : ms / 1000
+  throw new CommandError(EXIT.usage, `${name} must be a duration such as 90s or 7d, or none (got ${quote(text)})`)
 }

@@ -7,7 +7,21 @@ import type { Conflict } from '../causality/key-state.ts'
 /** A replica count: a number, or a name that is resolved against the effective N. */
 export type Level = number | 'one' | 'quorum' | 'all'
 
-export interface BucketSettings {
+/** The settings of feature level 1. Nodes of level 0 drop them, so they are encoded only where they are in use. */
+export interface CacheSettings {
+  /** Whether replicas may drop values to stay within their memory budget. Needs `lww`. */
+  readonly eviction: boolean
+  /** The bucket's memory budget on each node; null for whatever the other buckets leave. */
+  readonly maxBytes: number | null
+  /** How long after its expiry a value may still be served to lease reads. */
+  readonly staleWhileRevalidateSeconds: number
+  /** How long a lease holder's "does not exist" is remembered. */
+  readonly negativeTtlSeconds: number
+  /** How old a hot key's R=1 answer from the coordinator's memory may be. */
+  readonly localCacheMs: number
+}
+
+export interface BucketSettings extends CacheSettings {
   /** Replication factor, 1..15. The effective N is the smaller of this and the number of members. */
   readonly n: number
   readonly r: Level
@@ -17,9 +31,19 @@ export interface BucketSettings {
   readonly durability: 'durable' | 'memory'
   /** Expiry in seconds of a PUT without Quorate-TTL; null for none. */
   readonly ttlSeconds: number | null
-  /** Every TTL is shortened by a random fraction up to this (0..1), so keys written together do not expire together. */
+  /** The default TTL is shortened by a random fraction up to this (0..1), which spreads the expiry of keys. */
   readonly ttlJitter: number
 }
+
+const DEFAULT_CACHE: CacheSettings = {
+  eviction: false,
+  maxBytes: null,
+  staleWhileRevalidateSeconds: 0,
+  negativeTtlSeconds: 0,
+  localCacheMs: 0,
+}
+
+const CACHE_SETTINGS = Object.keys(DEFAULT_CACHE) as readonly (keyof CacheSettings)[]
 
 export const DEFAULT_BUCKET: BucketSettings = {
   n: 3,
@@ -30,11 +54,56 @@ export const DEFAULT_BUCKET: BucketSettings = {
   durability: 'durable',
   ttlSeconds: null,
   ttlJitter: 0,
+  ...DEFAULT_CACHE,
+}
+
+export type Preset = 'sessions' | 'cache'
+
+/** Starting points for common uses. Settings that are given with a preset override it. */
+export const PRESETS: Readonly<Record<Preset, Partial<BucketSettings>>> = {
+  sessions: { conflict: 'siblings', durability: 'durable', r: 'quorum', w: 'quorum' },
+  cache: { conflict: 'lww', durability: 'memory', eviction: true, r: 1, ttlJitter: 0.1 },
 }
 
 /** Fixed once the bucket is configured or holds keys, because they determine where and how existing data is stored. */
-export const FIXED_SETTINGS = ['n', 'conflict', 'durability'] as const
-export const FREE_SETTINGS = ['r', 'w', 'sloppy', 'ttlSeconds', 'ttlJitter'] as const
+export const FIXED_SETTINGS = ['n', 'conflict', 'durability', 'eviction'] as const
+export const FREE_SETTINGS = [
+  'r',
+  'w',
+  'sloppy',
+  'ttlSeconds',
+  'ttlJitter',
+  'maxBytes',
+  'staleWhileRevalidateSeconds',
+  'negativeTtlSeconds',
+  'localCacheMs',
+] as const
+
+/** The first cache setting that differs from its default, if there is one. */
+export function cacheSettingIn(settings: Partial<CacheSettings>): keyof CacheSettings | undefined {
+  return CACHE_SETTINGS.find((name) => settings[name] !== undefined && settings[name] !== DEFAULT_CACHE[name])
+}
+
+/**
+ * The settings as they are stored, sent and shown. Without a cache setting in use they are exactly those of feature
+ * level 0, whose nodes compare them by their bytes.
+ */
+export function externalSettings(
+  settings: BucketSettings,
+): Omit<BucketSettings, keyof CacheSettings> & Partial<CacheSettings> {
+  if (cacheSettingIn(settings) !== undefined) return settings
+  const external = { ...settings }
+  for (const name of CACHE_SETTINGS) Reflect.deleteProperty(external, name)
+  return external
+}
+
+/** Explains why the settings contradict each other; null if they do not. */
+export function whyContradictory(settings: BucketSettings): string | null {
+  if (settings.eviction)
+    return settings.conflict === 'lww' ? null : `eviction needs conflict to be lww (got "${settings.conflict}")`
+  const orphan = cacheSettingIn({ ...settings, localCacheMs: DEFAULT_CACHE.localCacheMs })
+  return orphan === undefined ? null : `${orphan} needs eviction to be true; the preset "cache" turns it on`
+}
 
 export interface ConfiguredBucket {
   readonly settings: BucketSettings
@@ -47,7 +116,7 @@ export type BucketTable = ReadonlyMap<string, ConfiguredBucket>
 function encodeOne(configured: ConfiguredBucket): Buffer {
   const writer = new ByteWriter()
   writer.varint(configured.revision)
-  writer.text(JSON.stringify(configured.settings, Object.keys(DEFAULT_BUCKET).sort()))
+  writer.text(JSON.stringify(externalSettings(configured.settings), Object.keys(DEFAULT_BUCKET).sort()))
   return writer.finish()
 }
 
@@ -57,6 +126,9 @@ function mergeConfigured(
 ): ConfiguredBucket | undefined {
   if (!a || !b) return a ?? b
   if (a.revision !== b.revision) return a.revision > b.revision ? a : b
+  // A member that was rolled back to level 0 returns the same revision without its cache settings.
+  const hasCacheSettings = cacheSettingIn(a.settings) !== undefined
+  if (hasCacheSettings !== (cacheSettingIn(b.settings) !== undefined)) return hasCacheSettings ? a : b
   return Buffer.compare(encodeOne(a), encodeOne(b)) >= 0 ? a : b
 }
 
@@ -101,10 +173,10 @@ function parseSettings(text: string): BucketSettings {
   } catch {
     throw new MalformedBytes('bucket settings are not JSON')
   }
-  const given = new Map<string, unknown>(Object.entries(parsed ?? {}))
+  const given = new Map<string, unknown>([...Object.entries(DEFAULT_CACHE), ...Object.entries(parsed ?? {})])
   const level = (value: unknown): value is Level =>
     value === 'one' || value === 'quorum' || value === 'all' || (Number.isInteger(value) && (value as number) >= 1)
-  const seconds = (value: unknown): value is number => typeof value === 'number' && value >= 0
+  const amount = (value: unknown): value is number => typeof value === 'number' && value >= 0
   const read = <T>(name: keyof BucketSettings, ok: (value: unknown) => value is T): T => {
     const value = given.get(name)
     if (!ok(value)) throw new MalformedBytes(`invalid bucket setting ${name}`)
@@ -121,7 +193,12 @@ function parseSettings(text: string): BucketSettings {
     sloppy: read('sloppy', boolean),
     conflict: read('conflict', (value): value is Conflict => value === 'siblings' || value === 'lww'),
     durability: read('durability', (value): value is 'durable' | 'memory' => value === 'durable' || value === 'memory'),
-    ttlSeconds: read('ttlSeconds', (value): value is number | null => value === null || seconds(value)),
-    ttlJitter: read('ttlJitter', (value): value is number => seconds(value) && value <= 1),
+    ttlSeconds: read('ttlSeconds', (value): value is number | null => value === null || amount(value)),
+    ttlJitter: read('ttlJitter', (value): value is number => amount(value) && value <= 1),
+    eviction: read('eviction', boolean),
+    maxBytes: read('maxBytes', (value): value is number | null => value === null || amount(value)),
+    staleWhileRevalidateSeconds: read('staleWhileRevalidateSeconds', amount),
+    negativeTtlSeconds: read('negativeTtlSeconds', amount),
+    localCacheMs: read('localCacheMs', amount),
   }
 }

@@ -2,9 +2,17 @@
 
 import type {} from '@fastify/swagger'
 import type { FastifyInstance } from 'fastify'
+import { parseSize } from '../../config/units.ts'
 import type { Precondition } from '../../coordinator/operations.ts'
 import { hash64, hexOf } from '../../core/hash64.ts'
-import type { BucketSettings, Level } from '../../core/membership/bucket-settings.ts'
+import {
+  type BucketSettings,
+  externalSettings,
+  FIXED_SETTINGS,
+  type Level,
+  PRESETS,
+  whyContradictory,
+} from '../../core/membership/bucket-settings.ts'
 import type { BucketState, NodeApi } from '../../node/api.ts'
 import { checkNames } from '../../service/checks.ts'
 import type { KvService } from '../../service/kv-service.ts'
@@ -18,6 +26,7 @@ import { Refusal, sendProblem } from '../problems.ts'
 import { readLevel, readPrecondition, readSloppy, readTimeoutMs } from '../request-headers.ts'
 import {
   BucketChangesJson,
+  type BucketChangesShape,
   BucketJson,
   BucketPath,
   BucketsJson,
@@ -95,7 +104,8 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
     },
     (_request, reply) => {
       throwIfRejected(service.checkReady())
-      return sendJson(reply, { buckets: node.listBuckets() })
+      const buckets = node.listBuckets().map((bucket) => ({ ...bucket, settings: externalSettings(bucket.settings) }))
+      return sendJson(reply, { buckets })
     },
   )
   app.get<BucketRoute>(
@@ -117,10 +127,10 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
       const { bucket } = request.params
       throwIfRejected(service.admit(bucket))
       const state = node.getBucket(bucket)
-      return sendJson(reply.header('etag', `"${entityTag(state)}"`), state.settings)
+      return sendJson(reply.header('etag', `"${entityTag(state)}"`), externalSettings(state.settings))
     },
   )
-  app.put<BucketRoute & { Body: Partial<BucketSettings> }>(
+  app.put<BucketRoute & { Body: BucketChangesShape }>(
     '/v1/buckets/:bucket',
     {
       schema: {
@@ -128,7 +138,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
         summary: 'Changes a bucket’s settings',
         operationId: 'putBucket',
         description:
-          'Omitted properties keep their values. `n`, `conflict` and `durability` cannot change once they are configured or the bucket holds keys. `r` and `w` are case-insensitive, and `ttlSeconds` may be a duration with a unit (`"1h"`) or `"none"`.',
+          'Omitted properties keep their values. `n`, `conflict`, `durability` and `eviction` cannot change once they are configured or the bucket holds keys. `r` and `w` are case-insensitive. Durations and sizes may carry a unit (`"1h"`, `"512MiB"`), and `ttlSeconds` and `maxBytes` may be `"none"`.',
         params: BucketPath,
         headers: Type.Object({
           'if-match': Type.Optional(
@@ -163,12 +173,11 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
     async (request, reply) => {
       const { bucket } = request.params
       throwIfRejected(checkNames(bucket))
-      const changes = request.body
+      const { preset, ...given } = request.body
+      const changes = { ...(preset && PRESETS[preset]), ...given }
       const precondition = readPrecondition(request.headers)
       throwIfRejected(service.checkReady())
-      const { n, r, w } = { ...node.getBucket(bucket).settings, ...changes }
-      requireLevel('r', r, n)
-      requireLevel('w', w, n)
+      requireConsistent(node.getBucket(bucket), changes)
       const outcome = await node.putBucket(bucket, changes, precondition && ((state) => holds(precondition, state)))
       if (outcome.type === 'precondition-failed') {
         const etag = entityTag(outcome.current)
@@ -177,14 +186,17 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
       }
       if (outcome.type !== 'ok') return sendProblem(reply, problemOfBucket(outcome))
       const { settings } = outcome
-      return sendJson(reply.header('etag', `"${entityTag({ settings, configured: true })}"`), settings)
+      return sendJson(
+        reply.header('etag', `"${entityTag({ settings, configured: true })}"`),
+        externalSettings(settings),
+      )
     },
   )
 }
 
 /** Depends on the state alone, so that every node gives the same tag. */
 function entityTag({ settings, configured }: BucketState): string {
-  return hexOf(hash64(`${configured} ${JSON.stringify(settings, Object.keys(settings).sort())}`))
+  return hexOf(hash64(`${configured} ${JSON.stringify(externalSettings(settings), Object.keys(settings).sort())}`))
 }
 
 /** For `*`, a bucket exists once it is configured. */
@@ -204,12 +216,25 @@ function normalizeSpellings(body: unknown): void {
     if (name === 'r' || name === 'w') {
       const level = parseLevel(given)
       if (typeof level === 'string') Reflect.set(body, name, level)
-    } else if (name === 'ttlSeconds') {
+    } else if ((name === 'ttlSeconds' || name === 'maxBytes') && given.toLowerCase() === 'none') {
+      Reflect.set(body, name, null)
+    } else if (name === 'maxBytes') {
+      Reflect.set(body, name, parseSize(given) ?? given)
+    } else if (name.endsWith('Seconds') || name.endsWith('Ms')) {
       const ms = parseDurationMs(given)
-      if (ms !== undefined) Reflect.set(body, name, ms / 1000)
-      else if (given.toLowerCase() === 'none') Reflect.set(body, name, null)
+      if (ms !== undefined) Reflect.set(body, name, name.endsWith('Ms') ? ms : ms / 1000)
     }
   }
+}
+
+function requireConsistent({ settings, configured }: BucketState, changes: Partial<BucketSettings>): void {
+  const next = { ...settings, ...changes }
+  requireLevel('r', next.r, next.n)
+  requireLevel('w', next.w, next.n)
+  // The node refuses a change to a fixed setting, and that is the more useful error.
+  if (configured && FIXED_SETTINGS.some((name) => next[name] !== settings[name])) return
+  const contradiction = whyContradictory(next)
+  if (contradiction !== null) throw new Refusal('bad-body', contradiction)
 }
 
 function requireLevel(name: string, level: Level, n: number): void {

@@ -2,6 +2,8 @@
 
 import { expect, test } from 'vitest'
 import { FEATURE_LEVEL } from '../../../src/cluster/feature-levels.ts'
+import { type BucketSettings, PRESETS } from '../../../src/core/membership/bucket-settings.ts'
+import type { BucketOutcome } from '../../../src/node/api.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { configure, nodeOf, Scenario } from './scenario.ts'
 
@@ -34,6 +36,20 @@ test('the cluster level falls with the first rollback and rises with the last up
   expect([levels(r0).cluster, below(r0, 1)]).toEqual([0, [r2.name]])
   await restartAt(scenario, r2, FEATURE_LEVEL + 1)
   expect([r0, r1, r2].map((host) => levels(host).cluster)).toEqual([FEATURE_LEVEL, FEATURE_LEVEL, FEATURE_LEVEL])
+})
+
+test('cache settings are refused until every member has been upgraded', async () => {
+  const scenario = await Scenario.begin({ nodes: 3 })
+  const { r0, r1, cluster } = scenario
+  const put = (changes: Partial<BucketSettings>): Promise<BucketOutcome> =>
+    cluster.time.runToCompletion(nodeOf(r0).putBucket('pages', changes))
+  await restartAt(scenario, r1, 0)
+  expect(await put(PRESETS.cache)).toEqual({ type: 'upgrade-required', feature: 'eviction', members: [r1.name] })
+  expect(await put({ localCacheMs: 5 })).toMatchObject({ type: 'upgrade-required', feature: 'localCacheMs' })
+  await restartAt(scenario, r1, FEATURE_LEVEL)
+  expect(await put(PRESETS.cache)).toMatchObject({ type: 'ok' })
+  expect(nodeOf(r1).getBucket('pages').settings).toMatchObject(PRESETS.cache)
+  expect(await put({ eviction: false })).toEqual({ type: 'bucket-fixed', property: 'eviction' })
 })
 
 test.each([0, FEATURE_LEVEL])('an unreachable member keeps level %i, also across a restart', async (level) => {
