@@ -34,10 +34,15 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   coordinator: { values: ['replica', 'link', ...LOWER] },
   repair: { values: ['replica', 'storage', 'link', ...LOWER] },
   node: { values: ENGINE },
-  service: { values: ['protocol', 'core'], types: ['node', 'coordinator'], packages: [], nodeModules: false },
+  service: {
+    values: ['protocol', 'core'],
+    types: ['node', 'coordinator', 'telemetry'],
+    packages: [],
+    nodeModules: false,
+  },
   http: { values: ['service', 'node', 'config', 'telemetry', 'protocol', 'core'], types: ['coordinator'] },
   io: { values: ['ports'] },
   testing: { values: ['cli'], packages: ['undici'] },
   simulator: { values: ['node', 'coordinator', 'replica', 'storage', 'telemetry', ...LOWER] },
-  cli: { values: ['node', 'http', 'io', 'config', 'telemetry', 'capacity', 'core'] },
+  cli: { values: ['node', 'http', 'service', 'io', 'config', 'telemetry', 'capacity', 'core'] },
 }

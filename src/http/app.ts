@@ -6,16 +6,18 @@ import type { Socket } from 'node:net'
 import swagger from '@fastify/swagger'
 import { fastify, type FastifyBaseLogger, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { NodeApi } from '../node/api.ts'
+import { AccessControl, ANONYMOUS } from '../service/access-control.ts'
 import { KvService } from '../service/kv-service.ts'
 import { createMetrics } from '../telemetry/metrics.ts'
 import type { RouteLatency } from '../telemetry/latency.ts'
 import { AllowTable } from './allow-table.ts'
+import { documentPermission, refusalOfAccess, SECURITY_SCHEMES } from './authorization.ts'
 import { BodyBudget } from './body-budget.ts'
 import { BrowserGuard } from './browser-guard.ts'
 import { endUnread } from './connections.ts'
 import { watchEventLoop } from './event-loop-watch.ts'
 import { problemOfError } from './failures.ts'
-import { IncomingRequest, refusalOnArrival } from './incoming-request.ts'
+import { awaitsContinue, IncomingRequest, refusalOnArrival } from './incoming-request.ts'
 import { takeJsonBody } from './json-body.ts'
 import { isKeyTarget, KEY_ROUTE, namesOfTarget, normalTarget } from './key-target.ts'
 import { HTTP_LIMITS, type HttpLimits } from './limits.ts'
@@ -30,6 +32,7 @@ import { clusterRoutes } from './routes/cluster.ts'
 import { memberRoutes } from './routes/members.ts'
 import { keyRoutes } from './routes/keys.ts'
 import { processRoutes } from './routes/process.ts'
+import { whoamiRoute } from './routes/whoami.ts'
 import { ProblemJson } from './schemas.ts'
 import { compileValidator } from './validation.ts'
 import { quoted } from './wording.ts'
@@ -41,6 +44,8 @@ export interface HttpAppOptions {
   readonly limits?: Partial<HttpLimits>
   /** See `BrowserGuard`. Null or absent: Host is not checked. */
   readonly allowedHosts?: readonly string[] | null
+  /** Absent: authentication is off. */
+  readonly access?: AccessControl | undefined
 }
 
 declare module 'fastify' {
@@ -63,9 +68,9 @@ export async function buildHttpApp(options: HttpAppOptions): Promise<FastifyInst
 }
 
 export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp> {
-  const { node, logger } = options
+  const { node, logger, access = new AccessControl(null) } = options
   const limits: HttpLimits = { ...HTTP_LIMITS, ...options.limits }
-  const service = new KvService(node, limits)
+  const service = new KvService(node, limits, access)
   const watch = watchEventLoop()
   const metrics = createMetrics(node, watch.metrics)
   const allow = new AllowTable()
@@ -92,7 +97,12 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   }
   const answerProblem = (request: FastifyRequest, reply: FastifyReply, problem: Problem): FastifyReply => {
     const { url } = request
-    if (isKeyTarget(url)) reply.header('quorate-receipt', refusalReceipt(node, namesOfTarget(url), problem.code))
+    if (isKeyTarget(url)) {
+      const names = namesOfTarget(url)
+      // A receipt shows the bucket's N. A request that failed before the `onRequest` hook has no principal.
+      const mayKnow = access.allows(request.principal ?? ANONYMOUS, 'read', names?.bucket)
+      reply.header('quorate-receipt', refusalReceipt(node, mayKnow ? names : null, problem.code))
+    }
     return sendProblem(reply, problem)
   }
   const countUnmatched = (status: number): void => unmatched.observe(status, 0)
@@ -145,6 +155,8 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   app.setSerializerCompiler(() => JSON.stringify)
   app.setErrorHandler(answerError)
   app.decorateRequest('routedAtMs', 0)
+  app.decorateRequest('principal')
+  app.addHook('onRoute', documentPermission)
   /** By route, then by method. */
   const latencies = new Map<string, Map<string, RouteLatency>>()
   app.addHook('onRoute', ({ url, method }) => {
@@ -191,9 +203,10 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   })
   app.addHook('onRequest', (request, reply, done) => {
     request.routedAtMs = performance.now()
-    const refusal = refusalOf(request.raw)
-    if (refusal !== null) done(refusal)
-    else if (request.is404) answerUnmatched(request, reply)
+    const refusal = refusalOnArrival(request.raw) ?? refusalOfAccess(access, request) ?? refusalOf(request.raw)
+    if (refusal !== null) return done(refusal)
+    if (awaitsContinue(request.raw)) reply.raw.writeContinue()
+    if (request.is404) answerUnmatched(request, reply)
     else done()
   })
 
@@ -208,7 +221,8 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
         license: { name: 'MIT', identifier: 'MIT' },
       },
       servers: [{ url: '/', description: 'The node that serves this document. Every node serves the whole API.' }],
-      // No route needs credentials.
+      components: { securitySchemes: SECURITY_SCHEMES },
+      // Each route states its own requirement.
       security: [],
     },
     refResolver: {
@@ -228,6 +242,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     bucketRoutes(scope, node, service)
     clusterRoutes(scope, node, watch.metrics)
     memberRoutes(scope, node)
+    whoamiRoute(scope, access)
     processRoutes(scope, node, metrics)
     done()
   })

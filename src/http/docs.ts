@@ -36,6 +36,7 @@ export function problemDocs(...codes: readonly ProblemCode[]): Record<number, Re
 
 /** The headers that problem responses carry on every route, by status. */
 const PROBLEM_HEADERS: Readonly<Record<number, readonly AnswerHeader[]>> = {
+  401: ['WWW-Authenticate'],
   405: ['Allow'],
   415: ['Accept-Encoding'],
   429: ['Retry-After'],
@@ -82,6 +83,7 @@ export type AnswerHeader =
   | 'Preference-Applied'
   | 'Retry-After'
   | 'Allow'
+  | 'WWW-Authenticate'
   | 'Accept-Encoding'
   | 'X-Content-Type-Options'
   | 'Content-Security-Policy'
@@ -102,6 +104,7 @@ const ALL: Readonly<Record<AnswerHeader, HeaderDoc>> = {
   'Last-Modified': text('HTTP date of the latest version.'),
   'Preference-Applied': text('`return=representation`, if the request preferred it.'),
   'Retry-After': count('Seconds to wait. Sent only if nothing was applied and a retry may succeed.'),
+  'WWW-Authenticate': text('`Bearer realm="quorate"`.'),
   Allow: text('The methods that the route supports.'),
   'Accept-Encoding': text('`identity`. Sent if the request had any other Content-Encoding.'),
   'X-Content-Type-Options': text('`nosniff`.'),

@@ -10,8 +10,12 @@ import { type Problem, type ProblemCode, Refusal } from './problems.ts'
 import { quoted } from './wording.ts'
 
 const RETRY: Readonly<Record<string, string>> = { 'retry-after': '1' }
+/** RFC 6750, section 3. */
+const CHALLENGE: Readonly<Record<string, string>> = { 'www-authenticate': 'Bearer realm="quorate"' }
 
 const REJECTIONS: Readonly<Record<RejectReason, ProblemCode>> = {
+  unauthenticated: 'unauthenticated',
+  forbidden: 'forbidden',
   'bad-name': 'bad-key',
   'name-too-long': 'key-too-long',
   'not-ready': 'not-ready',
@@ -24,6 +28,9 @@ const REJECTIONS: Readonly<Record<RejectReason, ProblemCode>> = {
 
 export function refusalOfRejected({ reason, detail }: Rejected): Refusal {
   const code = REJECTIONS[reason]
+  if (reason === 'unauthenticated')
+    return new Refusal(code, `${detail}; send a valid one as "Authorization: Bearer <token>"`, { headers: CHALLENGE })
+  if (reason === 'forbidden') return new Refusal(code, `${detail}; GET /v1/whoami lists its scopes`)
   if (reason === 'not-ready') return new Refusal(code, detail, notReady(detail))
   if (reason === 'metadata-too-large') return new Refusal(code, `Quorate-Meta-*: ${detail}`)
   if (reason !== 'bad-context') return new Refusal(code, detail)

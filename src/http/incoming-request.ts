@@ -16,6 +16,8 @@ export class IncomingRequest extends IncomingMessage {
   isLate = false
   /** Set if the listening server has refused the request. The `onRequest` hook sends the response. */
   refusal: Refusal | null = null
+  /** Whether the client waits for `100 Continue`. The `onRequest` hook sends it once the request is authorized. */
+  awaitsContinue = false
   #chunks = 0
   #isYielding = false
 
@@ -41,6 +43,10 @@ export class IncomingRequest extends IncomingMessage {
 /** A request made by fastify's `inject` has another class and is never late. */
 export function arrivedBeforeDrain(request: IncomingMessage): boolean {
   return !(request instanceof IncomingRequest && request.isLate)
+}
+
+export function awaitsContinue(request: IncomingMessage): boolean {
+  return request instanceof IncomingRequest && request.awaitsContinue
 }
 
 export function refusalOnArrival(request: IncomingMessage): Refusal | null {

@@ -13,6 +13,8 @@ export type ProblemCode =
   | 'bad-quorum'
   | 'bad-context'
   | 'bad-cursor'
+  | 'unauthenticated'
+  | 'forbidden'
   | 'cross-origin'
   | 'host-not-allowed'
   | 'not-found'
@@ -62,6 +64,8 @@ export const PROBLEMS: Readonly<Record<ProblemCode, ProblemKind>> = {
   'bad-quorum': { status: 400, title: 'The requested quorum is not within 1..N' },
   'bad-context': { status: 400, title: 'The causal context is invalid or belongs to another key or cluster' },
   'bad-cursor': { status: 400, title: 'The cursor is invalid or belongs to another bucket or prefix' },
+  unauthenticated: { status: 401, title: 'A valid token is required' },
+  forbidden: { status: 403, title: 'The token lacks the required scope' },
   'cross-origin': { status: 403, title: 'Cross-origin writes are not allowed' },
   'host-not-allowed': { status: 403, title: 'Browsers may not reach the node under this name' },
   'not-found': { status: 404, title: 'No live value' },

@@ -5,6 +5,7 @@ import assert from 'node:assert'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { FastifyBaseLogger } from 'fastify'
 import type { NodeApi } from '../node/api.ts'
+import type { AccessControl } from '../service/access-control.ts'
 import { assembleHttpApp } from './app.ts'
 import { ConnectionLimit } from './connection-limit.ts'
 import { Connections } from './connections.ts'
@@ -31,6 +32,8 @@ export interface HttpServerOptions {
    * the node listens on loopback only, or if this list is not empty.
    */
   readonly allowedHosts?: readonly string[]
+  /** Absent: authentication is off. */
+  readonly access?: AccessControl | undefined
 }
 
 export interface HttpServer {
@@ -55,6 +58,7 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
     node,
     logger,
     limits,
+    access: options.access,
     allowedHosts: addresses.isLoopback || allowedHosts.length > 0 ? [host, ...allowedHosts] : null,
   })
   const warnOfSurplus = rateLimitedWarning(logger, 'turning clients away: the connection limit is reached')
@@ -84,11 +88,12 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
     }
   const route: Serve = (request, response) => app.routing(request, response)
   const continueAndRoute: Serve = (request, response) => {
+    assert(request instanceof IncomingRequest)
     // A client whose body would be refused is not asked to send it. Node then closes the connection after the response.
     const length = Number(request.headers['content-length'] ?? 0)
     const exceedsBudget = !bodies.fits(length) && isKeyTarget(normalTarget(request.url ?? '/'))
     if (length > limits.valueBytesMax || exceedsBudget || refusalOf(request) !== null) closeAfter(response)
-    else response.writeContinue()
+    else request.awaitsContinue = true
     route(request, response)
   }
   const refuseExpectation: Serve = (request, response) => {

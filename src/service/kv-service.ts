@@ -1,13 +1,15 @@
-// The one way from a protocol front end to the coordinator. It validates a request, checks that the node is ready,
-// opens the client's context token and seals the one that goes back. A front end only parses and formats, so no check
-// can be missing from one of them.
+// The one way from a protocol front end to the coordinator. It authorizes and validates a request, checks that the node
+// is ready, opens the client's context token and seals the one that goes back. A front end only parses and formats, so
+// no check can be missing from one of them.
 //
 // Expected outcomes are values. A call rejects its promise only if the coordinator throws.
 
 import type { DeleteOptions, GetOptions, KeyOptions, ListOptions, PutOptions } from '../coordinator/operations.ts'
 import { type CausalContext, openContext, sealContext } from '../core/causality/context-token.ts'
 import type { NodeApi } from '../node/api.ts'
+import { AccessControl } from './access-control.ts'
 import { checkContent, checkIdempotencyKey, checkNames, checkPrefix, checkRange, checkTtl } from './checks.ts'
+import { CoordinatorGuard } from './coordinator-guard.ts'
 import {
   CURSOR_CHARS_MAX,
   LIST_LIMIT_DEFAULT,
@@ -37,10 +39,19 @@ type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 const BAD_CONTEXT = rejected('bad-context', 'the context is altered, or belongs to another key or cluster')
 
 export class KvService {
-  readonly #node: ServiceDeps
+  readonly access: AccessControl
+  /** The only way to the coordinator. */
+  readonly #guard: CoordinatorGuard
+  readonly #node: Omit<ServiceDeps, 'coordinator'>
   readonly #limits: ServiceLimits
 
-  constructor(node: ServiceDeps, limits: ServiceLimits = SERVICE_LIMITS) {
+  constructor(
+    node: ServiceDeps,
+    limits: ServiceLimits = SERVICE_LIMITS,
+    access: AccessControl = new AccessControl(null),
+  ) {
+    this.access = access
+    this.#guard = new CoordinatorGuard(node, access)
     this.#node = node
     this.#limits = limits
   }
@@ -59,11 +70,13 @@ export class KvService {
   }
 
   async get(request: KeyRequest): Promise<GetResult> {
+    const grant = this.#guard.authorize(request, 'read', 'get')
+    if (grant.type === 'rejected') return grant
     const { bucket, key } = request
     const options: Mutable<GetOptions> = { bucket, key, timeoutMs: 0, trace: null }
     const rejection = this.#prepare(request, options) ?? this.#openContext(request, options)
     if (rejection !== null) return rejection
-    const outcome = await this.#node.coordinator.get(options)
+    const outcome = await grant.coordinator.get(options)
     if (outcome.type !== 'found' && outcome.type !== 'not-found') return outcome
     const context = this.#seal(request, outcome.context)
     if (context !== null) return { ...outcome, context }
@@ -74,6 +87,8 @@ export class KvService {
   }
 
   async put(request: PutRequest): Promise<PutResult> {
+    const grant = this.#guard.authorize(request, 'write', 'put')
+    if (grant.type === 'rejected') return grant
     const { bucket, key, content, ttlMs, idempotencyKey } = request
     const options: Mutable<PutOptions> = { bucket, key, timeoutMs: 0, trace: null, content }
     const rejection =
@@ -86,19 +101,23 @@ export class KvService {
     if (ttlMs !== undefined) options.ttlMs = ttlMs
     if (idempotencyKey !== undefined) options.idempotencyKey = idempotencyKey
     if (request.returnRepresentation === true) options.returnRepresentation = true
-    const outcome = await this.#node.coordinator.put(options)
+    const outcome = await grant.coordinator.put(options)
     return outcome.type === 'stored' ? { ...outcome, context: this.#seal(request, outcome.context) } : outcome
   }
 
   async delete(request: DeleteRequest): Promise<DeleteResult> {
+    const grant = this.#guard.authorize(request, 'write', 'delete')
+    if (grant.type === 'rejected') return grant
     const options: Mutable<DeleteOptions> = { bucket: request.bucket, key: request.key, timeoutMs: 0, trace: null }
     const rejection = this.#prepare(request, options) ?? this.#prepareWrite(request, options)
     if (rejection !== null) return rejection
-    const outcome = await this.#node.coordinator.delete(options)
+    const outcome = await grant.coordinator.delete(options)
     return outcome.type === 'deleted' ? { ...outcome, context: this.#seal(request, outcome.context) } : outcome
   }
 
   async list(request: ListRequest): Promise<ListResult> {
+    const grant = this.#guard.authorize(request, 'read', 'list')
+    if (grant.type === 'rejected') return grant
     const {
       bucket,
       prefix = '',
@@ -117,7 +136,7 @@ export class KvService {
     // The coordinator decodes the cursor, which is a position in its hash space.
     const options: Mutable<ListOptions> = { bucket, prefix, limit, cursor: cursor === '' ? null : cursor, timeoutMs }
     if (r !== undefined) options.r = r
-    return await this.#node.coordinator.list(options)
+    return await grant.coordinator.list(options)
   }
 
   /**

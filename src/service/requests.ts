@@ -5,10 +5,16 @@
 import type { Deleted, Failure, Found, ListOutcome, NotFound, Precondition, Stored } from '../coordinator/operations.ts'
 import type { Content } from '../core/causality/version.ts'
 import type { Level } from '../core/membership/bucket-settings.ts'
+import type { Principal } from './access-control.ts'
+
+export interface BucketRequest {
+  /** From `AccessControl.authenticate`. */
+  readonly principal: Principal
+  readonly bucket: string
+}
 
 /** An option that is undefined takes the bucket's setting or the service's default. */
-export interface KeyRequest {
-  readonly bucket: string
+export interface KeyRequest extends BucketRequest {
   readonly key: string
   readonly r?: Level | undefined
   readonly w?: Level | undefined
@@ -40,8 +46,7 @@ export interface PutRequest extends DeleteRequest {
   readonly returnRepresentation?: boolean | undefined
 }
 
-export interface ListRequest {
-  readonly bucket: string
+export interface ListRequest extends BucketRequest {
   readonly prefix?: string | undefined
   readonly limit?: number | undefined
   /** From the previous page. Undefined or empty starts at the beginning. */
@@ -51,6 +56,8 @@ export interface ListRequest {
 }
 
 export type RejectReason =
+  | 'unauthenticated'
+  | 'forbidden'
   | 'bad-name'
   | 'name-too-long'
   | 'not-ready'

@@ -80,6 +80,7 @@ test('every route and request header is documented', async () => {
     '/v1/ring/{bucket}/{key} get',
     '/v1/stats get',
     '/v1/transfers get',
+    '/v1/whoami get',
   ])
   const operations = Object.values(paths).flatMap((path) => Object.values(path))
   expect(new Set(operations.map((operation) => operation.operationId)).size).toBe(operations.length)
@@ -92,6 +93,12 @@ test('every route and request header is documented', async () => {
   expect(paths['/v1/kv/{bucket}/{key}']?.['get']?.responses['200']?.headers).toMatchObject({
     'Quorate-Receipt': { schema: { type: 'string' } },
   })
+})
+
+test('every route declares the permission that it requires', async () => {
+  for (const [path, operations] of Object.entries((await openApi()).paths))
+    for (const [method, operation] of Object.entries(operations))
+      expect(operation, `${method} ${path} needs config: { permission }`).toHaveProperty('x-permission')
 })
 
 test('every route that can fail with quorum-at-risk documents it', async () => {

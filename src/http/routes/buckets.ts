@@ -44,6 +44,7 @@ export function listingRoute(app: FastifyInstance, service: KvService): void {
   app.get<BucketRoute & { Querystring: ListQueryShape }>(
     '/v1/kv/:bucket',
     {
+      config: { permission: 'read' },
       schema: {
         tags: ['keys'],
         summary: 'Lists keys',
@@ -72,7 +73,7 @@ export function listingRoute(app: FastifyInstance, service: KvService): void {
       },
     },
     async (request, reply) => {
-      const { headers, params, query } = request
+      const { principal, headers, params, query } = request
       const { bucket } = params
       // A bad name, or a node that is not ready, is reported before a bad header.
       throwIfRejected(service.admit(bucket))
@@ -80,7 +81,15 @@ export function listingRoute(app: FastifyInstance, service: KvService): void {
       // A listing never uses fallbacks, but a malformed option is refused as it is on a key.
       readSloppy(headers, query)
       const { prefix, limit, cursor } = query
-      const outcome = await service.list({ bucket, prefix, limit, cursor, r, timeoutMs: readTimeoutMs(headers, query) })
+      const outcome = await service.list({
+        principal,
+        bucket,
+        prefix,
+        limit,
+        cursor,
+        r,
+        timeoutMs: readTimeoutMs(headers, query),
+      })
       if (outcome.type === 'rejected') throw refusalOfRejected(outcome)
       if (outcome.type !== 'page') return sendProblem(reply, problemOfListing(outcome))
       return sendJson(reply, { keys: outcome.keys, cursor: outcome.cursor, more: outcome.more })
@@ -92,25 +101,33 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
   app.get(
     '/v1/buckets',
     {
+      config: { permission: 'authenticated' },
       schema: {
         tags: ['buckets'],
         summary: 'Lists buckets',
         operationId: 'listBuckets',
         response: {
-          200: jsonDoc('The configured buckets. All other buckets use the cluster’s defaults.', BucketsJson),
+          200: jsonDoc(
+            'The configured buckets that the token may read. All other buckets use the cluster’s defaults.',
+            BucketsJson,
+          ),
           ...problemDocs(...COMMON_PROBLEMS),
         },
       },
     },
-    (_request, reply) => {
+    ({ principal }, reply) => {
       throwIfRejected(service.checkReady())
-      const buckets = node.listBuckets().map((bucket) => ({ ...bucket, settings: externalSettings(bucket.settings) }))
+      const buckets = node
+        .listBuckets()
+        .filter(({ name }) => service.access.allows(principal, 'read', name))
+        .map((bucket) => ({ ...bucket, settings: externalSettings(bucket.settings) }))
       return sendJson(reply, { buckets })
     },
   )
   app.get<BucketRoute>(
     '/v1/buckets/:bucket',
     {
+      config: { permission: 'read' },
       schema: {
         tags: ['buckets'],
         summary: 'Shows a bucket’s settings',
@@ -133,6 +150,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
   app.put<BucketRoute & { Body: BucketChangesShape }>(
     '/v1/buckets/:bucket',
     {
+      config: { permission: 'admin' },
       schema: {
         tags: ['buckets'],
         summary: 'Changes a bucket’s settings',

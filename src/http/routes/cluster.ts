@@ -44,6 +44,7 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
   app.get(
     '/v1/cluster',
     {
+      config: { permission: 'authenticated' },
       schema: schema(
         'getCluster',
         'Shows the members',
@@ -55,6 +56,7 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
   app.get<{ Querystring: RingQueryShape }>(
     '/v1/ring',
     {
+      config: { permission: 'authenticated' },
       schema: {
         ...schema(
           'getRing',
@@ -70,6 +72,7 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
   app.get<{ Params: KeyParams }>(
     '/v1/ring/:bucket/:key',
     {
+      config: { permission: 'read' },
       schema: {
         ...schema(
           'getPlacement',
@@ -90,6 +93,7 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
   app.get(
     '/v1/hints',
     {
+      config: { permission: 'monitor' },
       schema: schema(
         'getHints',
         'Shows the hints that this node holds',
@@ -101,6 +105,7 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
   app.get(
     '/v1/transfers',
     {
+      config: { permission: 'monitor' },
       schema: schema(
         'getTransfers',
         'Shows partition transfers between members',
@@ -113,12 +118,16 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
     'Anti-entropy counters and the last round with each peer. The response to POST also lists the failures of the requested round.'
   app.get(
     '/v1/repair',
-    { schema: schema('getRepair', 'Shows anti-entropy status', jsonDoc(repair, RepairJson)) },
+    {
+      config: { permission: 'monitor' },
+      schema: schema('getRepair', 'Shows anti-entropy status', jsonDoc(repair, RepairJson)),
+    },
     (_request, reply) => sendJson(reply, node.repairStatus()),
   )
   app.post(
     '/v1/repair',
     {
+      config: { permission: 'admin' },
       schema: schema(
         'startRepair',
         'Runs an anti-entropy round with every reachable peer',
@@ -132,7 +141,10 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
   )
   app.get(
     '/v1/stats',
-    { schema: schema('getStats', 'Shows statistics by area', jsonDoc('The data of /metrics, as JSON.', StatsJson)) },
+    {
+      config: { permission: 'monitor' },
+      schema: schema('getStats', 'Shows statistics by area', jsonDoc('The data of /metrics, as JSON.', StatsJson)),
+    },
     (_request, reply) => sendJson(reply, { ...node.stats(), process: ofProcess() }),
   )
   const setLinks = node.devLinks
@@ -140,6 +152,7 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
   app.put<{ Body: DevLinksShape }>(
     '/v1/dev/links',
     {
+      config: { permission: 'admin' },
       schema: {
         ...schema(
           'setLinks',

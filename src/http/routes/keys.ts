@@ -88,10 +88,14 @@ export function keyRoutes(app: FastifyInstance, { node, service, bodies, valueBy
   const get = handler(parseKeyRequest, (parsed) => service.get(parsed), getResponse)
   const put = handler(parsePut, (parsed) => service.put(parsed), putResponse)
   const remove = handler(parseWrite, (parsed) => service.delete(parsed), deleteResponse)
-  app.get<KeyRoute>(KEY_ROUTE, { schema: GET_SCHEMA, exposeHeadRoute: false }, get)
-  app.head<KeyRoute>(KEY_ROUTE, { schema: HEAD_SCHEMA, config: { swagger: { exposeHeadRoute: true } } }, get)
-  app.put<KeyRoute>(KEY_ROUTE, { schema: PUT_SCHEMA, onRequest }, put)
-  app.delete<KeyRoute>(KEY_ROUTE, { schema: DELETE_SCHEMA, onRequest }, remove)
+  app.get<KeyRoute>(KEY_ROUTE, { schema: GET_SCHEMA, config: { permission: 'read' }, exposeHeadRoute: false }, get)
+  app.head<KeyRoute>(
+    KEY_ROUTE,
+    { schema: HEAD_SCHEMA, config: { permission: 'read', swagger: { exposeHeadRoute: true } } },
+    get,
+  )
+  app.put<KeyRoute>(KEY_ROUTE, { schema: PUT_SCHEMA, config: { permission: 'write' }, onRequest }, put)
+  app.delete<KeyRoute>(KEY_ROUTE, { schema: DELETE_SCHEMA, config: { permission: 'write' }, onRequest }, remove)
 }
 
 function isRejected(outcome: { readonly type: string }): outcome is Rejected {
@@ -101,9 +105,10 @@ function isRejected(outcome: { readonly type: string }): outcome is Rejected {
 /** A write adds its fields to the object of `parseKeyRequest` instead of copying it. */
 type ParsedRequest = { -readonly [K in keyof PutRequest]?: PutRequest[K] } & KeyRequest
 
-function parseKeyRequest({ params, query, raw }: HttpKeyRequest): ParsedRequest {
+function parseKeyRequest({ principal, params, query, raw }: HttpKeyRequest): ParsedRequest {
   const { headers } = raw
   return {
+    principal,
     bucket: params.bucket,
     key: params.key,
     arrivedBeforeDrain: arrivedBeforeDrain(raw),

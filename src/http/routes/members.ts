@@ -124,6 +124,7 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
   app.post<{ Body: Static<typeof planBody> }>(
     '/v1/cluster/plan',
     {
+      config: { permission: 'admin' },
       schema: {
         ...schema('planMembers', 'Previews membership changes without applying them', 'member-exists'),
         body: planBody,
@@ -143,6 +144,7 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
   app.post<{ Body: Static<typeof leaveBody> }>(
     '/v1/cluster/leave',
     {
+      config: { permission: 'admin' },
       schema: {
         ...schema('leaveCluster', 'Makes this node hand off its data, leave the cluster and exit', 'quorum-at-risk'),
         body: leaveBody,
@@ -161,6 +163,7 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
   app.post<OfMember & { Body: Static<typeof removeBody> }>(
     '/v1/cluster/members/:member/remove',
     {
+      config: { permission: 'admin' },
       schema: {
         ...schema(
           'removeMember',
@@ -177,6 +180,7 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
   app.post<OfMember & { Body: Static<typeof replaceBody> }>(
     '/v1/cluster/members/:member/replace',
     {
+      config: { permission: 'admin' },
       schema: {
         ...schema(
           'replaceMember',
@@ -193,6 +197,7 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
   app.patch<OfMember & { Body: Static<typeof attributesBody> }>(
     '/v1/cluster/members/:member',
     {
+      config: { permission: 'admin' },
       schema: {
         ...schema('setMember', 'Changes a member’s weight or zone'),
         params: MemberPath,

@@ -21,13 +21,17 @@ export function processRoutes(app: FastifyInstance, node: NodeApi, metrics: Metr
   })
   app.get(
     '/healthz',
-    { schema: schema('health', 'Liveness probe', 'The process is running.', HealthJson) },
+    {
+      config: { permission: 'open' },
+      schema: schema('health', 'Liveness probe', 'The process is running.', HealthJson),
+    },
     (_request, reply) =>
       sendJson(reply, { status: 'alive', node: node.name, version: node.version, recovered: node.isRecovered }),
   )
   app.get(
     '/readyz',
     {
+      config: { permission: 'open' },
       schema: schema(
         'readiness',
         'Readiness probe',
@@ -44,6 +48,7 @@ export function processRoutes(app: FastifyInstance, node: NodeApi, metrics: Metr
   app.get(
     '/metrics',
     {
+      config: { permission: 'monitor' },
       schema: {
         tags: ['process'],
         operationId: 'metrics',
@@ -65,7 +70,10 @@ export function processRoutes(app: FastifyInstance, node: NodeApi, metrics: Metr
   let document: Buffer | null = null
   app.get(
     '/openapi.json',
-    { schema: schema('openapi', 'Describes this API', 'The OpenAPI 3.1 document.', FreeJson) },
+    {
+      config: { permission: 'open' },
+      schema: schema('openapi', 'Describes this API', 'The OpenAPI 3.1 document.', FreeJson),
+    },
     (_request, reply) => {
       document ??= Buffer.from(`${JSON.stringify(app.swagger())}\n`)
       return reply.header('content-type', 'application/json').send(document)

@@ -1,0 +1,81 @@
+// Applies the service's access control to HTTP. Each route declares what it requires in `config.permission`, and the
+// `onRequest` hook checks that before the body is read. A route that declares nothing requires `admin`.
+
+import type { FastifyRequest, RouteOptions } from 'fastify'
+import type { AccessControl, Principal } from '../service/access-control.ts'
+import type { Permission } from '../service/scopes.ts'
+import { problemDocs } from './docs.ts'
+import { refusalOfRejected } from './failures.ts'
+import type { Refusal } from './problems.ts'
+
+declare module 'fastify' {
+  interface FastifyContextConfig {
+    /**
+     * `read` and `write` apply to the route's `:bucket`. A route that spans buckets declares `authenticated`, and
+     * passes `request.principal` to `KvService` or filters its response with `AccessControl.allows`.
+     */
+    permission?: Permission
+  }
+  interface FastifyRequest {
+    /** Pass it to `KvService` with every call. */
+    principal: Principal
+  }
+}
+
+const UNDECLARED: Permission = 'admin'
+
+/** Sets `request.principal`. Null if the request may go on. */
+export function refusalOfAccess(access: AccessControl, request: FastifyRequest): Refusal | null {
+  request.principal = access.authenticate(access.isEnabled ? bearerToken(request.raw.headers.authorization) : null)
+  if (!access.isEnabled) return null
+  const { config, url } = request.routeOptions
+  const permission = url === undefined ? 'authenticated' : (config.permission ?? UNDECLARED)
+  const bucket = parameter(request, 'bucket')
+  // Only a call that is logged needs a description.
+  if (permission !== 'admin' && access.allows(request.principal, permission, bucket)) return null
+  const rejection = access.authorize(request.principal, permission, {
+    operation: `${request.method} ${url ?? '(no route)'}`,
+    bucket,
+    member: parameter(request, 'member'),
+    client: request.socket.remoteAddress,
+  })
+  return rejection === null ? null : refusalOfRejected(rejection)
+}
+
+function parameter({ params }: FastifyRequest, name: string): string | undefined {
+  const value: unknown = typeof params === 'object' && params !== null ? Reflect.get(params, name) : undefined
+  return typeof value === 'string' ? value : undefined
+}
+
+/** RFC 6750, section 2.1. Null if the header is absent or has another scheme. */
+function bearerToken(header: string | undefined): string | null {
+  return header !== undefined && /^bearer /i.test(header) ? header.slice('bearer '.length).trimStart() : null
+}
+
+export const SECURITY_SCHEMES: Readonly<Record<string, { type: 'http'; scheme: string; description: string }>> = {
+  token: {
+    type: 'http',
+    scheme: 'bearer',
+    description:
+      'A token from `quorate token create`. Only a node that runs with `--auth-file` requires one. Each operation names the scope that it needs in `x-permission`: `read` or `write` on its bucket, `monitor`, `admin`, `authenticated` for any valid token, or `open` for none. `write` includes `read`, and `admin` includes every scope.',
+  },
+}
+
+/** Adds the route's permission, and the responses that follow from it, to its OpenAPI entry. */
+export function documentPermission(route: RouteOptions): void {
+  const permission = route.config?.permission
+  const { schema = {} } = route
+  const documented = { ...schema, ...(permission !== undefined && { 'x-permission': permission }) }
+  if (permission === 'open') {
+    route.schema = { ...documented, security: [] }
+    return
+  }
+  const refusals = problemDocs('unauthenticated', 'forbidden', 'cross-origin', 'host-not-allowed')
+  const declared = typeof schema.response === 'object' ? schema.response : null
+  const response: Record<string, unknown> = { ...declared }
+  // On a key's routes, every problem response has the same further headers.
+  const { headers: common }: { headers?: object } = { ...(response['403'] ?? {}) }
+  for (const [status, doc] of Object.entries(refusals))
+    response[status] = { ...doc, headers: { ...common, ...doc.headers } }
+  route.schema = { ...documented, response, security: [{ token: [] }] }
+}
