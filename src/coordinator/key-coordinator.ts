@@ -10,6 +10,7 @@ import { type CausalContext, EMPTY_CONTEXT } from '../core/causality/context-tok
 import { sameDot } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { type HybridTime, msFromHybrid } from '../core/causality/hybrid-clock.ts'
+import { originOf } from '../core/causality/touch.ts'
 import { isLive, type IdempotencyToken, type Version } from '../core/causality/version.ts'
 import { holds } from '../core/causality/key-state.ts'
 import { entityTag } from '../core/causality/key-state-digest.ts'
@@ -41,15 +42,18 @@ import type {
   PutOptions,
   PutOutcome,
   Receipt,
+  TouchOptions,
+  TouchOutcome,
 } from './operations.ts'
 import { baseReadPlan, byPrimaries, type Plan, planFor } from './plan.ts'
 import { type Base, readBase } from './put-base.ts'
 import { QuorumReachability } from './quorum-reachability.ts'
 import { read, readUnderCurrentSettings } from './reading.ts'
 import type { TimestampDeps } from './timestamps.ts'
+import { type TouchDeps, Touching } from './touching.ts'
 import { type Attempt, type Started, priorState, unknown, write } from './writing.ts'
 
-export interface KeyCoordinatorDeps extends TimestampDeps {
+export interface KeyCoordinatorDeps extends TimestampDeps, TouchDeps {
   /** How long to wait for links to come up before reporting that a quorum is unreachable. */
   readonly reachGraceMs: number
 }
@@ -58,11 +62,13 @@ export class KeyCoordinator {
   readonly #deps: KeyCoordinatorDeps
   readonly #reach: QuorumReachability
   readonly #expiries: ExpiryRecorder
+  readonly #touching: Touching
 
   constructor(deps: KeyCoordinatorDeps) {
     this.#deps = deps
     this.#reach = new QuorumReachability(deps.replicas, deps.clock, deps.reachGraceMs)
     this.#expiries = new ExpiryRecorder(deps, this.#reach)
+    this.#touching = new Touching(deps, this.#reach, this.#expiries)
   }
 
   async get(options: GetOptions): Promise<GetOutcome> {
@@ -150,8 +156,9 @@ export class KeyCoordinator {
         ...(explanation && { explain: explanation.entries }),
       }
     const context = given ?? contextOf(found.keyState)
-    // A visible version also represents its duplicate attempts, and the client's context may name any of them.
-    const gone = found.keyState.versions.filter(({ dot }) => context.seen.has(dot))
+    // A visible version also represents its duplicate attempts, and the client's context may name any of them. A
+    // context that has seen a value covers its later touches too.
+    const gone = found.keyState.versions.filter((v) => context.seen.has(v.dot) || context.seen.has(originOf(v)))
     const superseded = versions.filter((shown) =>
       gone.some((v) => v === shown || areDuplicateAttempts(v, shown)),
     ).length
@@ -196,6 +203,11 @@ export class KeyCoordinator {
       receipt: { ...receipt, superseded },
       ...explained,
     }
+  }
+
+  touch(options: TouchOptions): Promise<TouchOutcome> {
+    const started = this.#start({ ...options, sloppy: false })
+    return 'type' in started ? Promise.resolve(started) : this.#touching.touch(started, options, this.#arrival())
   }
 
   // ── steps ────────────────────────────────────────────────────────────────────────────────────────────────────────

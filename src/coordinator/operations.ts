@@ -46,6 +46,12 @@ export interface DeleteOptions extends KeyOptions {
   readonly precondition?: Precondition
 }
 
+export interface TouchOptions extends GetOptions {
+  /** The new time to live, counted from the request. Null removes the expiry. */
+  readonly ttlMs: number | null
+  readonly precondition?: Precondition
+}
+
 export type Guarantee = 'strict' | 'sloppy' | 'eventual'
 
 /** Reports how many replicas took part in an operation and which guarantee it achieved. */
@@ -131,6 +137,17 @@ export interface Deleted extends WithReceipt {
   readonly context: CausalContext | null
 }
 
+export type TouchOutcome = Touched | NotFound | Failure
+
+export interface Touched extends WithReceipt {
+  readonly type: 'touched'
+  /** The touch's own dot. Clients still know the value by the dot of its PUT, which is its ETag. */
+  readonly version: Dot
+  readonly etag: string
+  readonly expiresAtMs: number | null
+  readonly context: CausalContext
+}
+
 /** The closed list of ways in which an operation can fail; HTTP maps each to one status. */
 export type Failure =
   | (WithReceipt & { readonly type: 'bad-quorum'; readonly detail: string })
@@ -151,6 +168,8 @@ export type Failure =
   /** The outcome is `unknown` if some replica may have stored the write while the others are full. */
   | (WithReceipt & { readonly type: 'storage-full'; readonly outcome: 'unknown' | 'not-applied' })
   | (WithReceipt & { readonly type: 'clock-ahead' })
+  /** `conflict` is the bucket's setting. */
+  | (WithReceipt & { readonly type: 'touch-unsupported'; readonly conflict: string })
   | (WithReceipt & { readonly type: 'not-serving'; readonly detail: string })
   | (WithReceipt & UpgradeRequired)
 
@@ -191,5 +210,6 @@ export interface Coordinator {
   get(options: GetOptions): Promise<GetOutcome>
   put(options: PutOptions): Promise<PutOutcome>
   delete(options: DeleteOptions): Promise<DeleteOutcome>
+  touch(options: TouchOptions): Promise<TouchOutcome>
   list(options: ListOptions): Promise<ListOutcome>
 }

@@ -3,7 +3,7 @@
 // background.
 //
 // Invariant: if any replica may hold the write, every primary that did not acknowledge it gets a hint, kept by a
-// fallback or by this node.
+// fallback or by this node. A touch is the exception: it is left to read repair and anti-entropy.
 
 import {
   beginWrite,
@@ -294,6 +294,7 @@ class WriteRound {
    * at this dot.
    */
   #keepHints(): void {
+    if (this.#write.keyState.versions.some(({ touch }) => touch !== undefined)) return
     const verdict = writeVerdict(tallyWrite(this.#tally, { type: 'deadline' }))
     if (verdict.state === 'lost' && verdict.outcome === 'not-applied') return
     const hinted = new Set(this.#tally.replicas.map((entry) => (entry.state === 'hinted' ? entry.hintFor : null)))
@@ -307,7 +308,12 @@ class WriteRound {
 /**
  * Refusals of the write itself, for which no fallback is asked. `storage-full` is not one: a fallback may have space.
  */
-const FINAL_REFUSALS: ReadonlySet<RefusalReason> = new Set(['too-many-siblings', 'idempotency-mismatch', 'clock-ahead'])
+const FINAL_REFUSALS: ReadonlySet<RefusalReason> = new Set([
+  'too-many-siblings',
+  'idempotency-mismatch',
+  'clock-ahead',
+  'not-live',
+])
 
 function explain(answer: WriteAnswer): string {
   if (answer.type === 'written') return answer.stored ? 'stored' : 'already'

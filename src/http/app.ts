@@ -19,7 +19,7 @@ import { watchEventLoop } from './event-loop-watch.ts'
 import { problemOfError } from './failures.ts'
 import { awaitsContinue, IncomingRequest, refusalOnArrival } from './incoming-request.ts'
 import { takeJsonBody } from './json-body.ts'
-import { isKeyTarget, KEY_ROUTE, namesOfTarget, normalTarget } from './key-target.ts'
+import { isKeyTarget, KEY_ROUTE, namesOfTarget, normalTarget, TOUCH_ROUTE } from './key-target.ts'
 import { HTTP_LIMITS, type HttpLimits } from './limits.ts'
 import { answerHalfClosed, keepsAlive } from './node-internals.ts'
 import { emptyReceipt, problemOfFastifyError, refusalReceipt } from './refused-requests.ts'
@@ -191,7 +191,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
           }
         : {
             code: 'method-not-allowed',
-            detail: `${request.method} is not allowed on this route; use one of: ${methods.join(', ')}`,
+            detail: `${request.method} is not allowed on this route; use one of: ${methods.join(', ')}${isKeyTarget(request.url) && methods.includes('POST') ? ' (a / in a key is %2F)' : ''}`,
             headers: { allow: methods.join(', ') },
           }
     return answerProblem(request, reply, problem)
@@ -232,7 +232,8 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   })
   app.addSchema(ProblemJson)
   await app.register((scope, _options, done) => {
-    const onSent = (request: FastifyRequest, status: number): void => record(request, KEY_ROUTE, status)
+    const onSent = (request: FastifyRequest, status: number): void =>
+      record(request, request.method === 'POST' ? TOUCH_ROUTE : KEY_ROUTE, status)
     keyRoutes(scope, { node, service, bodies, valueBytesMax: limits.valueBytesMax, onSent })
     done()
   })

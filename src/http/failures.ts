@@ -103,6 +103,12 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
         fields: { outcome },
       }
     }
+    case 'touch-unsupported':
+      return {
+        code: 'touch-unsupported',
+        detail: `keys in a bucket with conflict=${failure.conflict} cannot be touched; read the key and write it back with its context and the new TTL, or use a bucket with conflict=lww`,
+        fields: { conflict: failure.conflict },
+      }
     case 'clock-ahead':
       return {
         code: 'clock-ahead',

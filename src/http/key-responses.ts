@@ -3,7 +3,7 @@
 import type { Failure } from '../coordinator/operations.ts'
 import { formatDot } from '../core/causality/dot.ts'
 import type { NodeApi } from '../node/api.ts'
-import type { DeletedResult, FoundResult, NotFoundResult, StoredResult } from '../service/requests.ts'
+import type { DeletedResult, FoundResult, NotFoundResult, StoredResult, TouchedResult } from '../service/requests.ts'
 import { formatHttpDate, judgeConditions, whyMalformed, whyPreconditionFailed } from './conditions.ts'
 import { problemOfFailure } from './failures.ts'
 import type { HttpKeyRequest } from './key-target.ts'
@@ -118,10 +118,23 @@ export function deleteResponse(node: NodeApi, request: HttpKeyRequest, outcome: 
   return { status: 204, headers, body: null }
 }
 
+export function touchResponse(
+  node: NodeApi,
+  request: HttpKeyRequest,
+  outcome: TouchedResult | NotFoundResult | Failure,
+): KeyResponse {
+  if (outcome.type !== 'touched') return getResponse(node, request, outcome)
+  const headers = commonHeaders(node, request, outcome)
+  if (outcome.context !== null) headers.push('quorate-context', outcome.context)
+  headers.push('etag', `"${outcome.etag}"`)
+  if (outcome.expiresAtMs !== null) headers.push('quorate-expires', new Date(outcome.expiresAtMs).toISOString())
+  return { status: 204, headers, body: null }
+}
+
 function commonHeaders(
   node: NodeApi,
   { params }: HttpKeyRequest,
-  outcome: FoundResult | NotFoundResult | StoredResult | DeletedResult | Failure,
+  outcome: FoundResult | NotFoundResult | StoredResult | DeletedResult | TouchedResult | Failure,
 ): HeaderList {
   const headers = ['cache-control', 'no-store', 'quorate-receipt', formatReceipt(outcome.receipt)]
   if (outcome.explain !== undefined) {

@@ -7,6 +7,7 @@ import type { OptionQuery } from './request-headers.ts'
 
 /** The fastify route, which is also the label of its metrics. */
 export const KEY_ROUTE = '/v1/kv/:bucket/:key'
+export const TOUCH_ROUTE: string = `${KEY_ROUTE}/touch`
 
 export interface KeyParams {
   readonly bucket: string
@@ -25,7 +26,7 @@ export function areNames({ bucket, key }: KeyParams): boolean {
   return checkNames(bucket, key) === null
 }
 
-/** Whether the target has the form of a key's path, even if its names are invalid. */
+/** Whether the target has the form of a key's path or of its touch, even if its names are invalid. */
 export function isKeyTarget(url: string): boolean {
   return keyParts(url) !== null
 }
@@ -34,7 +35,8 @@ export function isKeyTarget(url: string): boolean {
 function keyParts(url: string): readonly (string | null)[] | null {
   const query = url.indexOf('?')
   const [before, v1, kv, ...names] = (query < 0 ? url : url.slice(0, query)).split('/').map(decodePart)
-  return before === '' && v1 === 'v1' && kv === 'kv' && names.length === 2 ? names : null
+  const isKey = names.length === 2 || (names.length === 3 && names[2] === 'touch')
+  return before === '' && v1 === 'v1' && kv === 'kv' && isKey ? names : null
 }
 
 /** Decodes a path segment as the router does. Null if it is not percent-encoded UTF-8. */

@@ -28,6 +28,7 @@ export type ProblemCode =
   | 'member-exists'
   | 'context-too-large'
   | 'too-many-siblings'
+  | 'touch-unsupported'
   | 'precondition-failed'
   | 'value-too-large'
   | 'key-too-long'
@@ -79,6 +80,7 @@ export const PROBLEMS: Readonly<Record<ProblemCode, ProblemKind>> = {
   'member-exists': { status: 409, title: 'The replacement is already a member' },
   'context-too-large': { status: 409, title: 'The causal context would exceed 4 KiB' },
   'too-many-siblings': { status: 409, title: 'The key has too many siblings' },
+  'touch-unsupported': { status: 409, title: 'Keys in this bucket cannot be touched' },
   'precondition-failed': { status: 412, title: 'A precondition failed' },
   'value-too-large': { status: 413, title: 'The body exceeds the limit' },
   'key-too-long': { status: 414, title: 'The bucket, key or prefix is too long' },

@@ -56,6 +56,7 @@ export function buildDataPlane(
   const deps: KeyCoordinatorDeps = {
     clusterView: clusterViewCache.current,
     notServing: lifecycle.notServing,
+    membersBelow: (level) => below.featureLevels.membersBelow(level),
     replicas,
     clock: new CoarseClock(clock),
     hybrid,
@@ -93,6 +94,7 @@ export function buildDataPlane(
     get: (given) => counted(onceFinalized(finalizing, given, (options) => keys.get(options))),
     put: (given) => counted(onceFinalized(finalizing, given, (options) => keys.put(options))),
     delete: (given) => counted(onceFinalized(finalizing, given, (options) => keys.delete(options))),
+    touch: (given) => counted(onceFinalized(finalizing, given, (options) => keys.touch(options))),
     list: (given) => counted(list({ ...deps, askPrimary: (...asked) => askPrimary(primaries, ...asked) }, given)),
   }
   return { replicas, coordinator, hintWrites, readRepairs: () => readRepairs }

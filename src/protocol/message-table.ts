@@ -47,6 +47,7 @@ const REASONS: readonly RefusalReason[] = [
   'storage-full',
   'not-serving',
   'too-late',
+  'not-live',
 ]
 
 const BUCKET = textOf(BUCKET_BYTES_MAX, 1)

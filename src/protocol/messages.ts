@@ -36,6 +36,7 @@ export type RefusalReason =
   | 'storage-full'
   | 'not-serving' // starting, draining, or stopped by a failed disk
   | 'too-late' // the write comes from a retired actor, whose writes are final
+  | 'not-live' // the write is a touch, and the receiver holds neither its value nor a later one live
 
 // ── requests ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 

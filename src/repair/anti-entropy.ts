@@ -93,6 +93,7 @@ export class AntiEntropy {
     const { storage, reported, replica } = this.#deps
     const clusterView = this.#clusterView()
     const { syncDigest } = clusterView
+    const startedAtMs = this.#deps.clock.now()
     const clocks = new Map<PartitionId, DotSet>()
     const entries = await entriesFor(peer, clusterView, this.#deps, (partition, clock) => {
       clocks.set(partition, clock.clone())
@@ -103,7 +104,7 @@ export class AntiEntropy {
     const noteEqual = (mismatched: ReadonlySet<PartitionId>): void => {
       for (const [partition, clock] of clocks) {
         if (mismatched.has(partition) || replica.isBootstrapping(partition)) continue
-        reported.report(partition, peer, theirStorage, clock)
+        reported.reportPulled(partition, peer, theirStorage, clock, startedAtMs)
       }
     }
     // Try a single digest first. It costs the peer as much as the per-partition comparison, so it only pays if nothing
@@ -191,6 +192,7 @@ export class AntiEntropy {
     const bootstrapping = replica.isBootstrapping(partition)
     const copyId = this.#deps.bootstrap.copyIdOf(partition)
     const mine = await replica.syncedClock(partition)
+    const startedAtMs = this.#deps.clock.now()
     const first = await this.#page(peer, partition, mine, null, null)
     if (first.bootstrapping || first.clock === null) {
       this.#isPartial = true
@@ -222,7 +224,7 @@ export class AntiEntropy {
       merged += await this.#walk(peer, partition, copyId, first.root ?? '', bootstrapping)
     }
     await storage.synced(joined)
-    reported.report(partition, peer, this.#clusterView().storageOf(peer) ?? '', theirs)
+    reported.reportPulled(partition, peer, this.#clusterView().storageOf(peer) ?? '', theirs, startedAtMs)
     if (bootstrapping) this.#rebuildTracker.note(peer, partition, 'done')
     return merged
   }

@@ -13,8 +13,21 @@ interface Report {
   readonly clock: DotSet
 }
 
+interface Pull extends Report {
+  readonly startedAtMs: number
+}
+
+/** What this node has pulled from all other primaries of a partition. */
+export interface Pulled {
+  /** The dots that each of them had when this node pulled from it. */
+  readonly stable: DotSet
+  /** This node has received all that any of them held at this wall time. */
+  readonly untilMs: number
+}
+
 export class ReportedClocks {
   readonly #reports = new Map<PartitionId, Map<string, Report>>()
+  readonly #pulls = new Map<PartitionId, Map<string, Pull>>()
 
   /** `clock` is kept, not copied. */
   report(partition: PartitionId, member: string, storage: string, clock: DotSet): void {
@@ -23,7 +36,16 @@ export class ReportedClocks {
     ofPartition.set(member, { storage, clock })
   }
 
+  /** Like `report`, after a sync that began at `startedAtMs` has brought everything in `clock` to this node. */
+  reportPulled(partition: PartitionId, member: string, storage: string, clock: DotSet, startedAtMs: number): void {
+    this.report(partition, member, storage, clock)
+    let ofPartition = this.#pulls.get(partition)
+    if (!ofPartition) this.#pulls.set(partition, (ofPartition = new Map<string, Pull>()))
+    ofPartition.set(member, { storage, clock, startedAtMs })
+  }
+
   retract(partition: PartitionId, member: string): void {
+    this.#pulls.get(partition)?.delete(member)
     this.#reports.get(partition)?.delete(member)
   }
 
@@ -37,5 +59,17 @@ export class ReportedClocks {
       stable = stable.intersect(report.clock)
     }
     return stable
+  }
+
+  /** Narrows the result of `stable` to what this node has pulled. Null if it has not pulled from some primary yet. */
+  pulled(partition: PartitionId, clusterView: ClusterView, stable: DotSet): Pulled | null {
+    let pulled = { stable, untilMs: Infinity }
+    for (const primary of clusterView.ring.primaries(partition)) {
+      if (primary === clusterView.self) continue
+      const pull = this.#pulls.get(partition)?.get(primary)
+      if (!pull || pull.storage !== clusterView.storageOf(primary)) return null
+      pulled = { stable: pulled.stable.intersect(pull.clock), untilMs: Math.min(pulled.untilMs, pull.startedAtMs) }
+    }
+    return pulled
   }
 }

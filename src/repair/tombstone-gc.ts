@@ -4,9 +4,13 @@
 //
 // Invariant: nothing is removed until every primary has reported a clock that covers it, from its current storage and
 // while not bootstrapping.
+//
+// In `lww` buckets a touch may sit on a single replica, and would revive its value on one that had purged the expired
+// version or the tombstone. So there a node goes by what it has pulled from the others, which includes such a touch. A
+// replica accepts no touch once the value has expired or it has the tombstone.
 
 import { IDEMPOTENCY_WINDOW_MS } from '../core/causality/attempts.ts'
-import type { DotSet } from '../core/causality/dot-set.ts'
+import { DotSet } from '../core/causality/dot-set.ts'
 import { encodeDotSet } from '../core/causality/dot-set-bytes.ts'
 import { expiryOf } from '../core/causality/steady-record.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
@@ -30,6 +34,9 @@ interface PurgeCriteria {
   /** The dots that every primary has seen. */
   readonly stable: DotSet
   readonly spentBeforeMs: number
+  /** The stricter bounds for `lww` buckets. */
+  readonly lww: { readonly stable: DotSet; readonly expiredBeforeMs: number }
+  readonly clusterView: ClusterView
   readonly forgetTokensBeforeMs: number
 }
 
@@ -88,8 +95,17 @@ export class TombstoneGc {
     const own = await replica.syncedClock(partition)
     const stable = reported.stable(partition, clusterView, own)
     if (stable === null) return
-    const news = encodeDotSet(stable).toString('latin1')
-    const criteria = { due, stable, spentBeforeMs, forgetTokensBeforeMs: nowMs - IDEMPOTENCY_WINDOW_MS }
+    const pulled = reported.pulled(partition, clusterView, stable) ?? { stable: DotSet.empty(), untilMs: 0 }
+    const lww = { stable: pulled.stable, expiredBeforeMs: pulled.untilMs - 2 * clockBoundMs }
+    const news = `${pulled.untilMs} ${[stable, lww.stable].map((dots) => encodeDotSet(dots).toString('latin1')).join()}`
+    const criteria = {
+      due,
+      stable,
+      spentBeforeMs,
+      lww,
+      clusterView,
+      forgetTokensBeforeMs: nowMs - IDEMPOTENCY_WINDOW_MS,
+    }
     for (let leaf = 0; leaf < LEAVES; leaf++) {
       if (!due.isDue(leaf, spentBeforeMs, news)) continue
       due.begin(leaf)
@@ -110,7 +126,7 @@ export class TombstoneGc {
    */
   *#leaf(partition: PartitionId, leaf: number, criteria: PurgeCriteria): IterableIterator<number> {
     const { replica, storage, indexes } = this.#deps
-    const { due, stable, spentBeforeMs, forgetTokensBeforeMs } = criteria
+    const { due, stable, spentBeforeMs, lww, clusterView, forgetTokensBeforeMs } = criteria
     let passedOver = 0
     // Skip, without decoding it, any record that has no tombstone, no expired version and no metadata to strip.
     const needsPruning = (buffer: Buffer, at: number): boolean => {
@@ -122,7 +138,10 @@ export class TombstoneGc {
     }
     for (const entry of storage.memtable.scanMatching(partition, indexes.rangeOf(partition, leaf), needsPruning)) {
       if (entry !== null) {
-        const pruned = replica.prune(entry, partition, stable, spentBeforeMs, forgetTokensBeforeMs)
+        const pruned =
+          clusterView.settingsOf(entry.bucket).settings.conflict === 'lww'
+            ? replica.prune(entry, partition, lww.stable, spentBeforeMs, forgetTokensBeforeMs, lww.expiredBeforeMs)
+            : replica.prune(entry, partition, stable, spentBeforeMs, forgetTokensBeforeMs)
         this.#purged += pruned.purged
         if (pruned.isWaiting) due.markWaiting(leaf)
         due.note(leaf, pruned.againAtMs)

@@ -21,7 +21,8 @@ export interface Pruned {
 
 /**
  * `stable` holds the dots that every primary has reported. A version is spent if its `purgeTimeMs` is before
- * `spentBeforeMs`. `next` is the same object if nothing changed, and null if nothing is left of the record.
+ * `spentBeforeMs`. An expired one waits until it is before `expiredBeforeMs` too. `next` is the same object if nothing
+ * changed, and null if nothing is left of the record.
  */
 export function pruneRecord(
   record: KeyRecord,
@@ -29,9 +30,12 @@ export function pruneRecord(
   stable: DotSet,
   spentBeforeMs: number,
   forgetTokensBeforeMs: number,
+  expiredBeforeMs: number = Infinity,
 ): Pruned & { readonly next: KeyRecord | null } {
   const isSpent = (version: Version): boolean => purgeTimeMs(version) < spentBeforeMs
-  const kept = purge(record, clock, stable, isSpent)
+  const isFinal = (version: Version): boolean =>
+    isSpent(version) && (version.expiresAtMs ?? -Infinity) < expiredBeforeMs
+  const kept = purge(record, clock, stable, isFinal)
   const next = kept && strip(kept, clock, stable, forgetTokensBeforeMs)
   const purged = record.versions.length - (next?.versions.length ?? 0)
   if (next === null) return { next, purged, isWaiting: false, againAtMs: Infinity }

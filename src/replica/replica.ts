@@ -319,10 +319,11 @@ export class Replica {
     stable: DotSet,
     spentBeforeMs: number,
     forgetTokensBeforeMs: number,
+    expiredBeforeMs?: number,
   ): Pruned {
     const record = decodeRecord(entry.bytes)
     const clock = this.#storage.clockOf(partition)
-    const { next, ...pruned } = pruneRecord(record, clock, stable, spentBeforeMs, forgetTokensBeforeMs)
+    const { next, ...pruned } = pruneRecord(record, clock, stable, spentBeforeMs, forgetTokensBeforeMs, expiredBeforeMs)
     if (pruned.purged > 0) this.#purgeHorizon.advance(record.versions, spentBeforeMs)
     if (next !== record) this.#put({ partition, bucket: entry.bucket, key: entry.key }, entry, record, next, [])
     return pruned

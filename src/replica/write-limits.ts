@@ -1,5 +1,5 @@
-// The limits on which a replica refuses a client's write: storage quota, clock skew, idempotency conflicts, and the
-// number and size of siblings.
+// The limits on which a replica refuses a client's write: storage quota, clock skew, idempotency conflicts, the
+// number and size of siblings, and touches of values that are gone.
 //
 // Invariants: a write that the replica has already seen is never refused, and a delete is never refused for lack of
 // space.
@@ -13,7 +13,7 @@ import {
   timestampAfter,
 } from '../core/causality/hybrid-clock.ts'
 import type { KeyRecord, Merged } from '../core/causality/record.ts'
-import { greatestTimestamp, type Version } from '../core/causality/version.ts'
+import { compareOrigins, greatestTimestamp, isLive, type Version } from '../core/causality/version.ts'
 import type { KeyState } from '../core/causality/key-state.ts'
 import { GROWTH_MAX } from '../protocol/bounds.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
@@ -41,6 +41,11 @@ export function reasonToRefuse(
   if (!merged.stored) return null
   if (isFull && keyState.versions.some((v) => v.content !== null)) return 'storage-full'
   const had = before?.versions ?? NO_VERSIONS
+  const nowMs = msFromHybrid(time)
+  const [arriving] = keyState.versions
+  // A touch that finds a later value is accepted and loses to it, as if it had come just before.
+  if (arriving?.touch && !had.some((held) => isLive(held, nowMs) && compareOrigins(held, arriving) >= 0))
+    return 'not-live'
   // A future timestamp is accepted if it directly follows a stored one, so a clock step cannot make a key unwritable.
   const latest = Math.max(hybridFromMs(wallMs + limits.clockBoundMs), time, timestampAfter(greatestTimestamp(had)))
   for (const { timestamp } of keyState.versions) if (timestamp > latest) return 'clock-ahead'
@@ -51,7 +56,6 @@ export function reasonToRefuse(
   // Check the size even if no sibling is added, because the siblings could be replaced by large ones one at a time.
   if (after.length > 1 && bytesOf(after) > Math.max(limits.siblingBytesMax, bytesOf(had))) return 'too-many-siblings'
   if (after.length <= had.length) return null
-  const nowMs = msFromHybrid(time)
   const shown = liveOf(after, nowMs).length
   if (shown > limits.siblingsMax) return 'too-many-siblings'
   // Hidden versions (tombstones, expired versions and duplicate attempts) accumulate until they are purged, so bound

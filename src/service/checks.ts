@@ -1,5 +1,6 @@
 // Validates the parts of a request. Each check returns the rejection, or null if the part is valid.
 
+import { TOUCH_META_NAME } from '../core/causality/touch.ts'
 import type { Content } from '../core/causality/version.ts'
 import { BUCKET_BYTES_MAX, IDEMPOTENCY_KEY_MAX, KEY_BYTES_MAX, type ServiceLimits, TTL_SECONDS_MAX } from './limits.ts'
 import { type Rejected, rejected } from './requests.ts'
@@ -42,6 +43,7 @@ export function checkContent({ bytes, contentType, meta }: Content, limits: Serv
   for (const [name, value] of meta) {
     if (!isMetadataName(name))
       return rejected('bad-metadata', "a metadata name must consist of letters, digits and !#$%&'*+-.^_`|~")
+    if (name === TOUCH_META_NAME) return rejected('bad-metadata', `the metadata name ${TOUCH_META_NAME} is reserved`)
     if (!isMetadataValue(value))
       return rejected('bad-metadata', 'a metadata value must be Latin-1 text without control characters')
     metaBytes += name.length + value.length

@@ -4,8 +4,16 @@
 //
 // Expected outcomes are values. A call rejects its promise only if the coordinator throws.
 
-import type { DeleteOptions, GetOptions, KeyOptions, ListOptions, PutOptions } from '../coordinator/operations.ts'
+import type {
+  DeleteOptions,
+  GetOptions,
+  KeyOptions,
+  ListOptions,
+  PutOptions,
+  TouchOptions,
+} from '../coordinator/operations.ts'
 import { type CausalContext, openContext, sealContext } from '../core/causality/context-token.ts'
+import { asWritten } from '../core/causality/touch.ts'
 import type { NodeApi } from '../node/api.ts'
 import { AccessControl } from './access-control.ts'
 import { checkContent, checkIdempotencyKey, checkNames, checkPrefix, checkRange, checkTtl } from './checks.ts'
@@ -30,6 +38,8 @@ import {
   type PutResult,
   type Rejected,
   rejected,
+  type TouchRequest,
+  type TouchResult,
 } from './requests.ts'
 
 export type ServiceDeps = Pick<NodeApi, 'coordinator' | 'clusterId' | 'sealer' | 'readiness'>
@@ -37,6 +47,7 @@ export type ServiceDeps = Pick<NodeApi, 'coordinator' | 'clusterId' | 'sealer' |
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 
 const BAD_CONTEXT = rejected('bad-context', 'the context is altered, or belongs to another key or cluster')
+const NO_TTL = rejected('bad-option', 'a touch needs a TTL: the new time to live, or none to remove the expiry')
 
 export class KvService {
   readonly access: AccessControl
@@ -79,8 +90,9 @@ export class KvService {
     const outcome = await grant.coordinator.get(options)
     if (outcome.type !== 'found' && outcome.type !== 'not-found') return outcome
     const context = this.#seal(request, outcome.context)
-    if (context !== null) return { ...outcome, context }
-    if (outcome.type === 'not-found' && outcome.context === null) return { ...outcome, context }
+    if (context !== null && outcome.type === 'found')
+      return { ...outcome, versions: asWritten(outcome.versions), context }
+    if (outcome.type === 'not-found' && (context !== null || outcome.context === null)) return { ...outcome, context }
     // A client that got the values without their context could never supersede them.
     const { receipt, explain } = outcome
     return { type: 'context-too-large', receipt, ...(explain !== undefined && { explain }) }
@@ -113,6 +125,23 @@ export class KvService {
     if (rejection !== null) return rejection
     const outcome = await grant.coordinator.delete(options)
     return outcome.type === 'deleted' ? { ...outcome, context: this.#seal(request, outcome.context) } : outcome
+  }
+
+  async touch(request: TouchRequest): Promise<TouchResult> {
+    const grant = this.#guard.authorize(request, 'write', 'touch')
+    if (grant.type === 'rejected') return grant
+    const { bucket, key, ttlMs } = request
+    const options: Mutable<TouchOptions> = { bucket, key, timeoutMs: 0, trace: null, ttlMs: ttlMs ?? null }
+    const rejection =
+      this.#prepare(request, options) ??
+      // A touch always applies to the latest value.
+      (request.context === 'latest' ? null : this.#openContext(request, options)) ??
+      (ttlMs === undefined ? NO_TTL : checkTtl(ttlMs))
+    if (rejection !== null) return rejection
+    if (request.precondition !== undefined) options.precondition = request.precondition
+    const outcome = await grant.coordinator.touch(options)
+    if (outcome.type !== 'touched' && outcome.type !== 'not-found') return outcome
+    return { ...outcome, context: this.#seal(request, outcome.context) }
   }
 
   async list(request: ListRequest): Promise<ListResult> {

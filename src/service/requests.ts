@@ -2,7 +2,16 @@
 // causal context is the sealed token that a client holds, and that a request can be rejected before it reaches the
 // coordinator.
 
-import type { Deleted, Failure, Found, ListOutcome, NotFound, Precondition, Stored } from '../coordinator/operations.ts'
+import type {
+  Deleted,
+  Failure,
+  Found,
+  ListOutcome,
+  NotFound,
+  Precondition,
+  Stored,
+  Touched,
+} from '../coordinator/operations.ts'
 import type { Content } from '../core/causality/version.ts'
 import type { Level } from '../core/membership/bucket-settings.ts'
 import type { Principal } from './access-control.ts'
@@ -44,6 +53,11 @@ export interface PutRequest extends DeleteRequest {
   readonly idempotencyKey?: string | undefined
   /** Whether the outcome includes the versions that are live after the write. */
   readonly returnRepresentation?: boolean | undefined
+}
+
+export interface TouchRequest extends DeleteRequest {
+  /** Null removes the expiry. A request without a TTL is rejected. */
+  readonly ttlMs: number | null | undefined
 }
 
 export interface ListRequest extends BucketRequest {
@@ -88,8 +102,11 @@ export type NotFoundResult = WithToken<NotFound, string | null>
 export type StoredResult = WithToken<Stored, string | null>
 /** `context` is null if nothing is known of the key, or if it is too large to seal. */
 export type DeletedResult = WithToken<Deleted, string | null>
+/** `context` is null if it is too large to seal. */
+export type TouchedResult = WithToken<Touched, string | null>
 
 export type GetResult = FoundResult | NotFoundResult | Failure | Rejected
 export type PutResult = StoredResult | Failure | Rejected
 export type DeleteResult = DeletedResult | Failure | Rejected
+export type TouchResult = TouchedResult | NotFoundResult | Failure | Rejected
 export type ListResult = ListOutcome | Rejected

@@ -22,6 +22,8 @@ import type {
   PutOptions,
   PutOutcome,
   Receipt,
+  TouchOptions,
+  TouchOutcome,
 } from '../../src/coordinator/operations.ts'
 import type {
   BucketOutcome,
@@ -218,6 +220,23 @@ export class FakeNode implements NodeApi, Coordinator {
         ? etag === null
         : etag !== null && (precondition.etags === '*' || precondition.etags.includes(etag))
     return holds ? null : { etag }
+  }
+
+  touch(options: TouchOptions): Promise<TouchOutcome> {
+    this.#begin(options)
+    const reported = this.#reported(options, this.#receipt(options, options.w ?? 'quorum', { durable: 3 }))
+    const { conflict } = this.getBucket(options.bucket).settings
+    if (conflict !== 'lww') return Promise.resolve({ type: 'touch-unsupported', conflict, ...reported })
+    const held = this.#held(options.bucket, options.key)
+    const live = this.#live(held)
+    const [version] = live
+    if (version === undefined) return Promise.resolve({ type: 'not-found', context: null, ...reported })
+    const guarded = this.#guard(options, live)
+    if (guarded !== null) return Promise.resolve({ type: 'precondition-failed', etag: guarded.etag, ...reported })
+    const expiresAtMs = options.ttlMs === null ? null : this.now + options.ttlMs
+    held.versions = live.map((one) => ({ ...one, expiresAtMs }))
+    const touched = { version: version.dot, etag: this.#etag(live), expiresAtMs, context: this.#context(held) }
+    return Promise.resolve({ type: 'touched', ...touched, ...reported })
   }
 
   delete(options: DeleteOptions): Promise<DeleteOutcome> {

@@ -5,6 +5,7 @@ import { hash64, hexOf } from '../hash64.ts'
 import { WordHash } from '../word-hash.ts'
 import { sameTokenTombstones } from './attempts.ts'
 import { formatDot, sameDot } from './dot.ts'
+import { originOf } from './touch.ts'
 import type { Version } from './version.ts'
 import type { KeyState } from './key-state.ts'
 
@@ -28,11 +29,14 @@ export function keyStateDigest(keyState: KeyState | null): string {
   return hexOf(hash.finish())
 }
 
-/** The ETag of a set of live versions, equal on all nodes: the dot of a single version, or a hash of several dots. */
+/**
+ * The ETag of a set of live versions, equal on all nodes: the dot of a single version, or a hash of several dots. A
+ * touch does not change it.
+ */
 export function entityTag(versions: readonly Version[]): string {
   const [first] = versions
   // A single dot is short enough as it is, and the documentation shows it in this form.
-  if (first !== undefined && versions.length === 1) return formatDot(first.dot)
+  if (first !== undefined && versions.length === 1) return formatDot(originOf(first))
   return hexOf(hash64(versions.map((version) => formatDot(version.dot)).join()))
 }
 

@@ -6,6 +6,7 @@ import { compareDots, type Dot, type Actor } from './dot.ts'
 import type { HybridTime } from './hybrid-clock.ts'
 import { NONE_RETIRED } from './actor.ts'
 import { type ActorList, placeOf } from './actor-list.ts'
+import { metaOfTouch, originOf, type Touch, touchOfMeta } from './touch.ts'
 
 /** The token that all attempts of one idempotent write share. */
 export interface IdempotencyToken {
@@ -38,6 +39,8 @@ export interface Version {
   readonly token: AttemptToken | null
   /** Null for a tombstone. */
   readonly content: Content | null
+  /** Present if the version only gives an earlier write a new expiry. The timestamp is then that write's. */
+  readonly touch?: Touch
 }
 
 /** Whether clients can see the version: it is neither a tombstone nor expired at `nowMs`. */
@@ -45,9 +48,14 @@ export function isLive(version: Version, nowMs: number): boolean {
   return version.content !== null && (version.expiresAtMs === null || version.expiresAtMs > nowMs)
 }
 
-/** The last-writer-wins order: (timestamp, dot). */
+/** The last-writer-wins order: (timestamp, dot). The touches of a write directly follow it, by (time, dot). */
 export function compareByTimestamp(a: Version, b: Version): number {
-  return a.timestamp - b.timestamp || compareDots(a.dot, b.dot)
+  return compareOrigins(a, b) || (a.touch?.time ?? 0) - (b.touch?.time ?? 0) || compareDots(a.dot, b.dot)
+}
+
+/** The last-writer-wins order of the writes that the versions came from. It ties a write with its touches. */
+export function compareOrigins(a: Version, b: Version): number {
+  return a.timestamp - b.timestamp || compareDots(originOf(a), originOf(b))
 }
 
 /** 0 if there are no versions. */
@@ -98,13 +106,14 @@ const KNOWN_FLAGS = TOMBSTONE | EXPIRES | HAS_TOKEN | META | REPLACES
  * other actor is missing.
  */
 export function encodeVersion(writer: ByteWriter, version: Version, actors: ActorList, retired: Actor): void {
-  const { content } = version
-  const meta = content !== null && content.meta.length > 0
+  const { content, touch } = version
+  const own = content?.meta ?? NO_META
+  const meta = touch === undefined ? own : [...own, metaOfTouch(touch)]
   writer.u8(
     (content === null ? TOMBSTONE : 0) |
       (version.expiresAtMs === null ? 0 : EXPIRES) |
       (version.token === null ? 0 : HAS_TOKEN) |
-      (meta ? META : 0) |
+      (meta.length > 0 ? META : 0) |
       (version.token?.replaces ? REPLACES : 0),
   )
   const { actor } = version.dot
@@ -123,9 +132,9 @@ export function encodeVersion(writer: ByteWriter, version: Version, actors: Acto
   const code = codeOfContentType(content.contentType)
   writer.u8(code + 1)
   if (code < 0) writer.text(content.contentType)
-  if (meta) {
-    writer.varint(content.meta.length)
-    for (const [name, value] of content.meta) {
+  if (meta.length > 0) {
+    writer.varint(meta.length)
+    for (const [name, value] of meta) {
       writer.text(name)
       writer.text(value)
     }
@@ -150,14 +159,17 @@ export function decodeVersion(reader: ByteReader, actors: readonly Actor[], reti
   const token =
     flags & HAS_TOKEN ? { id: reader.hex(8), fingerprint: reader.hex(4), basis: reader.varint(), replaces } : null
   let content: Content | null = null
+  let touch: Touch | undefined
   if (!(flags & TOMBSTONE)) {
     const code = reader.u8()
     const contentType = code === 0 ? reader.text() : contentTypeOf(code - 1)
     if (contentType === undefined) throw new MalformedBytes('unknown content type code')
     const meta = flags & META ? decodeMeta(reader) : NO_META
-    content = { contentType, meta, bytes: reader.bytes() }
+    touch = touchOfMeta(meta.at(-1))
+    content = { contentType, meta: touch ? meta.slice(0, -1) : meta, bytes: reader.bytes() }
   }
-  return { dot: { actor, counter }, timestamp, expiresAtMs, token, content }
+  const version = { dot: { actor, counter }, timestamp, expiresAtMs, token, content }
+  return touch ? { ...version, touch } : version
 }
 
 function decodeMeta(reader: ByteReader): Content['meta'] {

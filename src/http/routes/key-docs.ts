@@ -1,4 +1,4 @@
-// The OpenAPI entries of GET, HEAD, PUT and DELETE on a key. They use the same header schemas that validate requests.
+// The OpenAPI entries of the operations on one key. They use the same header schemas that validate requests.
 
 import type {} from '@fastify/swagger'
 import type { FastifySchema } from 'fastify'
@@ -200,6 +200,26 @@ export const DELETE_SCHEMA: FastifySchema = {
         'Quorate-Version',
       ),
     },
+    'clock-ahead',
+    'storage-full',
+  ),
+}
+
+export const TOUCH_SCHEMA: FastifySchema = {
+  tags: ['keys'],
+  summary: 'Changes the expiry of a key',
+  operationId: 'touchKey',
+  description:
+    'Gives the live value the TTL in Quorate-TTL or `?ttl=`, one of which is required. The TTL counts from now, and `none` removes the expiry. The value, its metadata and its ETag stay. A touch never undoes a concurrent PUT or DELETE and never revives an expired value. It needs W primary replicas, whatever Quorate-Sloppy says, and is refused in `siblings` buckets.',
+  params: KeyPath,
+  querystring: PutQuery,
+  headers: Type.Object(headers('quorate-ttl')),
+  response: responses(
+    { 204: empty('The expiry was changed.', 'Quorate-Context', 'Quorate-Expires', 'ETag') },
+    'not-found',
+    'context-not-reached',
+    'touch-unsupported',
+    'upgrade-required',
     'clock-ahead',
     'storage-full',
   ),

@@ -1,16 +1,16 @@
-// GET, HEAD, PUT and DELETE of /v1/kv/{bucket}/{key}: each parses the request, calls `KvService` and sends the
+// GET, HEAD, PUT, DELETE and touch of /v1/kv/{bucket}/{key}: each parses the request, calls `KvService` and sends the
 // formatted outcome.
 
 import type { FastifyInstance, FastifyReply, FastifyRequest, onRequestHookHandler } from 'fastify'
 import type { NodeApi } from '../../node/api.ts'
 import type { KvService } from '../../service/kv-service.ts'
-import type { DeleteRequest, KeyRequest, PutRequest, Rejected } from '../../service/requests.ts'
+import type { DeleteRequest, KeyRequest, PutRequest, Rejected, TouchRequest } from '../../service/requests.ts'
 import type { BodyBudget } from '../body-budget.ts'
 import { EMPTY_BODY, readBody } from '../body.ts'
 import { refusalOfRejected, throwIfRejected } from '../failures.ts'
 import { arrivedBeforeDrain } from '../incoming-request.ts'
-import { deleteResponse, getResponse, type KeyResponse, putResponse } from '../key-responses.ts'
-import { type HttpKeyRequest, KEY_ROUTE, type KeyRoute } from '../key-target.ts'
+import { deleteResponse, getResponse, type KeyResponse, putResponse, touchResponse } from '../key-responses.ts'
+import { type HttpKeyRequest, KEY_ROUTE, type KeyRoute, TOUCH_ROUTE } from '../key-target.ts'
 import { Refusal } from '../problems.ts'
 import {
   prefersRepresentation,
@@ -25,7 +25,7 @@ import {
   readTrace,
   readTtlMs,
 } from '../request-headers.ts'
-import { DELETE_SCHEMA, GET_SCHEMA, HEAD_SCHEMA, PUT_SCHEMA } from './key-docs.ts'
+import { DELETE_SCHEMA, GET_SCHEMA, HEAD_SCHEMA, PUT_SCHEMA, TOUCH_SCHEMA } from './key-docs.ts'
 
 declare module 'fastify' {
   interface FastifyRequest {
@@ -96,6 +96,8 @@ export function keyRoutes(app: FastifyInstance, { node, service, bodies, valueBy
   )
   app.put<KeyRoute>(KEY_ROUTE, { schema: PUT_SCHEMA, config: { permission: 'write' }, onRequest }, put)
   app.delete<KeyRoute>(KEY_ROUTE, { schema: DELETE_SCHEMA, config: { permission: 'write' }, onRequest }, remove)
+  const touch = handler(parseTouch, (parsed) => service.touch(parsed), touchResponse)
+  app.post<KeyRoute>(TOUCH_ROUTE, { schema: TOUCH_SCHEMA, config: { permission: 'write' }, onRequest }, touch)
 }
 
 function isRejected(outcome: { readonly type: string }): outcome is Rejected {
@@ -131,6 +133,16 @@ function parseWrite(request: HttpKeyRequest): DeleteRequest {
   }
   parsed.precondition = readPrecondition(request.raw.headers)
   return parsed
+}
+
+function parseTouch(request: HttpKeyRequest): TouchRequest {
+  const parsed = parseWrite(request)
+  const ttlMs = readTtlMs(request.raw.headers, request.query)
+  if (ttlMs === undefined)
+    throw new Refusal('bad-header', 'a touch needs Quorate-TTL or ?ttl=: a duration, or `none` to remove the expiry')
+  if (Buffer.isBuffer(request.body) && request.body.length > 0)
+    throw new Refusal('bad-body', 'a touch takes no body; to change the value, PUT it with Quorate-TTL')
+  return { ...parsed, ttlMs }
 }
 
 function parsePut(request: HttpKeyRequest): PutRequest {

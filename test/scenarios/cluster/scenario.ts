@@ -9,6 +9,8 @@ import type {
   GetOutcome,
   PutOptions,
   PutOutcome,
+  TouchOptions,
+  TouchOutcome,
 } from '../../../src/coordinator/operations.ts'
 import { invariant } from '../../../src/errors.ts'
 import type { NodeApi } from '../../../src/node/api.ts'
@@ -98,6 +100,15 @@ export class Scenario {
     return this.cluster.time.runToCompletion(
       nodeOf(through).coordinator.delete({ bucket: BUCKET, key, timeoutMs: TIMEOUT_MS }),
     )
+  }
+
+  /** Starts a touch without advancing time. */
+  beginTouch(through: Host, ttlMs: number | null, options: Partial<TouchOptions> = {}): Promise<TouchOutcome> {
+    return nodeOf(through).coordinator.touch({ bucket: BUCKET, key: KEY, timeoutMs: TIMEOUT_MS, ttlMs, ...options })
+  }
+
+  touch(through: Host, ttlMs: number | null, options: Partial<TouchOptions> = {}): Promise<TouchOutcome> {
+    return this.cluster.time.runToCompletion(this.beginTouch(through, ttlMs, options))
   }
 
   // ── faults ───────────────────────────────────────────────────────────────────────────────────────────────────────
