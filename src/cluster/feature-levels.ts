@@ -14,6 +14,7 @@ import type { Storage } from '../storage/storage.ts'
  *
  * - 0: advertises no level.
  * - 1: advertises its level, and accepts frames that hold the siblings of more than three replicas.
+ *   It returns the content encoding of a value.
  *   It knows the cache settings of buckets, and eviction.
  *   It orders touches by the write that they extend.
  */

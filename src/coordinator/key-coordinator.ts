@@ -6,6 +6,7 @@
 // client was not shown.
 
 import { areDuplicateAttempts } from '../core/causality/attempts.ts'
+import { CONTENT_ENCODING_LEVEL, contentEncodingOf } from '../core/causality/content-encoding.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../core/causality/context-token.ts'
 import { sameDot } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
@@ -56,6 +57,8 @@ import { type Attempt, type Started, priorState, unknown, write } from './writin
 export interface KeyCoordinatorDeps extends TimestampDeps, TouchDeps {
   /** How long to wait for links to come up before reporting that a quorum is unreachable. */
   readonly reachGraceMs: number
+  /** The members whose feature level is lower than this. */
+  readonly membersBelow: (level: number) => readonly string[]
 }
 
 export class KeyCoordinator {
@@ -103,6 +106,11 @@ export class KeyCoordinator {
   put(options: PutOptions): Promise<PutOutcome> {
     const started = this.#start(options)
     if ('type' in started) return Promise.resolve(started)
+    if (contentEncodingOf(options.content) !== undefined) {
+      const members = this.#deps.membersBelow(CONTENT_ENCODING_LEVEL)
+      const refusal = { type: 'upgrade-required', feature: 'storing a content encoding', members } as const
+      if (members.length > 0) return Promise.resolve({ ...refusal, ...emptyResult(started.plan, started.plan.w) })
+    }
     const arrivedAt = this.#arrival()
     const idempotencyToken =
       options.idempotencyKey === undefined
@@ -122,7 +130,8 @@ export class KeyCoordinator {
       const again = await write(this.#deps, this.#reach, started, attempt)
       return this.#stored(started, options, { ...again, attempt, context, isOrderUnknown: false })
     }
-    const lifetimeMs = options.ttlMs === undefined ? this.#defaultLifetimeMs(plan) : options.ttlMs
+    const ttlMs = options.expiresAtMs === undefined ? options.ttlMs : options.expiresAtMs - msFromHybrid(arrivedAt)
+    const lifetimeMs = ttlMs === undefined ? this.#defaultLifetimeMs(plan) : ttlMs
     const draft = { content: options.content, context, token, arrivedAt, lifetimeMs, read: base.read }
     const written = await writeNewVersion(this.#deps, this.#reach, started, draft)
     if (written === 'context-too-large') return { type: written, ...emptyResult(plan, plan.w) }

@@ -36,6 +36,8 @@ export interface PutOptions extends KeyOptions {
   readonly precondition?: Precondition
   /** Time to live. Null means no expiry; if omitted, the bucket's default applies. */
   readonly ttlMs?: number | null
+  /** The expiry in milliseconds since the epoch. It takes precedence over `ttlMs`. */
+  readonly expiresAtMs?: number
   readonly idempotencyKey?: string
   readonly returnRepresentation?: boolean
 }

@@ -12,6 +12,7 @@ import { createMetrics } from '../telemetry/metrics.ts'
 import type { RouteLatency } from '../telemetry/latency.ts'
 import { AllowTable } from './allow-table.ts'
 import { documentPermission, refusalOfAccess, SECURITY_SCHEMES } from './authorization.ts'
+import { BatchScheduler } from './batch/scheduler.ts'
 import { BodyBudget } from './body-budget.ts'
 import { BrowserGuard } from './browser-guard.ts'
 import { endUnread } from './connections.ts'
@@ -27,6 +28,7 @@ import { type Problem, PROBLEMS, Refusal, sendProblem } from './problems.ts'
 import { answerConnect, answerParserError } from './raw-errors.ts'
 import { refusalOfHead } from './request-head.ts'
 import { readTrace } from './request-headers.ts'
+import { batchRoute } from './routes/batch.ts'
 import { bucketRoutes, listingRoute } from './routes/buckets.ts'
 import { clusterRoutes } from './routes/cluster.ts'
 import { memberRoutes } from './routes/members.ts'
@@ -76,11 +78,13 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   const allow = new AllowTable()
   const unmatched = metrics.route('*', 'none')
   const bodies = new BodyBudget(limits.bodyBytesMax, limits.smallBodyBytesMax)
+  const responses = new BodyBudget(limits.responseBytesMax, limits.smallBodyBytesMax)
+  const scheduler = new BatchScheduler(limits.valueBytesMax)
   const guard = new BrowserGuard(options.allowedHosts ?? null)
   const refusalOf = (request: IncomingMessage): Refusal | null =>
     refusalOnArrival(request) ?? refusalOfHead(request) ?? guard.refusalOf(request)
 
-  const answerError = (error: unknown, request: FastifyRequest, reply: FastifyReply): FastifyReply => {
+  const problemOf = (error: unknown, request: FastifyRequest): Problem => {
     const problem =
       error instanceof Refusal ? error : (problemOfFastifyError(error) ?? problemOfError(error) ?? INTERNAL)
     if (problem.code === 'internal')
@@ -88,6 +92,10 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
         { err: error, reqId: idOf(request), trace: readTrace(request.headers) },
         'request failed with an internal error (a bug)',
       )
+    return problem
+  }
+  const answerError = (error: unknown, request: FastifyRequest, reply: FastifyReply): FastifyReply => {
+    const problem = problemOf(error, request)
     if (problem.code === 'overloaded') metrics.countOverloaded()
     // Fastify closes the connection after a body error, but the reset could destroy the response, so the body is
     // drained instead. The header is replaced, not removed: after a removal Node would not close the connection of a
@@ -235,6 +243,11 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     const onSent = (request: FastifyRequest, status: number): void =>
       record(request, request.method === 'POST' ? TOUCH_ROUTE : KEY_ROUTE, status)
     keyRoutes(scope, { node, service, bodies, valueBytesMax: limits.valueBytesMax, onSent })
+    done()
+  })
+  await app.register((scope, _options, done) => {
+    const onResult = metrics.countBatchOperation
+    batchRoute(scope, { node, service, bodies, responses, scheduler, problemOf, onResult })
     done()
   })
   await app.register((scope, _options, done) => {

@@ -106,7 +106,7 @@ const ALL: Readonly<Record<AnswerHeader, HeaderDoc>> = {
   'Retry-After': count('Seconds to wait. Sent only if nothing was applied and a retry may succeed.'),
   'WWW-Authenticate': text('`Bearer realm="quorate"`.'),
   Allow: text('The methods that the route supports.'),
-  'Accept-Encoding': text('`identity`. Sent if the request had any other Content-Encoding.'),
+  'Accept-Encoding': text('The content codings that the route accepts. Sent if the request had another.'),
   'X-Content-Type-Options': text('`nosniff`.'),
   'Content-Security-Policy': text('A sandbox, so that a stored page runs no scripts on the node’s origin.'),
 }

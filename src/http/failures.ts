@@ -22,6 +22,7 @@ const REJECTIONS: Readonly<Record<RejectReason, ProblemCode>> = {
   'bad-option': 'bad-request',
   'bad-context': 'bad-context',
   'bad-metadata': 'bad-header',
+  'bad-encoding': 'unsupported-encoding',
   'metadata-too-large': 'meta-too-large',
   'value-too-large': 'value-too-large',
 }

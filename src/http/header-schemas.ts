@@ -16,6 +16,7 @@ export type HeaderName =
   | 'quorate-timeout'
   | 'quorate-context'
   | 'quorate-ttl'
+  | 'quorate-resolve'
   | 'idempotency-key'
   | 'if-match'
   | 'if-none-match'
@@ -26,7 +27,7 @@ export type HeaderName =
 
 const TAGS = '^(?:\\*|[\\t ,]*(?:W/)?"[^"]*"[\\s\\S]*)$'
 
-export type OptionName = 'r' | 'w' | 'sloppy' | 'timeout' | 'ttl'
+export type OptionName = 'r' | 'w' | 'sloppy' | 'timeout' | 'ttl' | 'resolve'
 
 /** Each is a query parameter of this name and a header `Quorate-<name>`. `option-values.ts` has their spellings. */
 export const OPTIONS: Readonly<Record<OptionName, TOptional<TString>>> = {
@@ -43,6 +44,9 @@ export const OPTIONS: Readonly<Record<OptionName, TOptional<TString>>> = {
   ttl: option(
     `Time until the value expires: seconds, or a number with a unit (\`500ms\`, \`60s\`, \`5m\`, \`1h\`, \`7d\`); from 1 ms to ${TTL_SECONDS_MAX} s. \`none\`: no expiry. Default: the bucket’s.`,
   ),
+  resolve: option(
+    '`newest`: a read of a key with siblings returns the one with the greatest timestamp, with the context of all, instead of 300. Nothing stored changes.',
+  ),
 }
 
 function option(description: string): TOptional<TString> {
@@ -57,6 +61,7 @@ export const HEADERS: Readonly<Record<HeaderName, TOptional<TString>>> = {
   'quorate-sloppy': OPTIONS.sloppy,
   'quorate-timeout': OPTIONS.timeout,
   'quorate-ttl': OPTIONS.ttl,
+  'quorate-resolve': OPTIONS.resolve,
   'quorate-context': header(
     '^[A-Za-z0-9_-]{1,4096}$',
     'The causal context from an earlier response for this key. On PUT and DELETE: the versions that this write supersedes, or `latest`. On GET and HEAD: the writes that the response must reflect.',

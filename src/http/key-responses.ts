@@ -9,7 +9,7 @@ import { problemOfFailure } from './failures.ts'
 import type { HttpKeyRequest } from './key-target.ts'
 import { type Problem, PROBLEM_TYPE, problemBody, PROBLEMS } from './problems.ts'
 import { explained, formatExplain, formatReceipt } from './receipt.ts'
-import { prefersRepresentation } from './request-headers.ts'
+import { prefersRepresentation, readResolve } from './request-headers.ts'
 import {
   addSandbox,
   addVersionHeaders,
@@ -17,6 +17,7 @@ import {
   type HeaderList,
   lastModifiedMs,
   type LiveVersion,
+  newestOf,
   onlyLive,
   siblingListing,
 } from './version-reply.ts'
@@ -53,13 +54,13 @@ function foundResponse(node: NodeApi, request: HttpKeyRequest, found: FoundResul
   const { context, etag, aliases } = found
   const versions = onlyLive(found.versions)
   const modifiedMs = lastModifiedMs(versions, node.nowMs())
-  if (sibling === undefined && versions.length !== 1) {
+  if (sibling === undefined && versions.length !== 1 && readResolve(request.headers, request.query) === undefined) {
     addStateHeaders(headers, context, versions.length, etag, modifiedMs)
     return siblingsResponse(300, request, headers, context, versions)
   }
   const version =
     sibling === undefined
-      ? versions[0]
+      ? newestOf(versions)
       : versions.find(({ dot }) => formatDot(dot) === (aliases?.get(sibling) ?? sibling))
   if (version === undefined) {
     const detail = `the key has no live sibling ${quoted(sibling)}; read it without ?sibling= to see the current ones`

@@ -21,7 +21,7 @@ export interface HttpLimits extends ServiceLimits {
    */
   readonly unreadMs: number
   /**
-   * The bodies of all requests on keys in flight, in bytes. The default holds sixteen values of the largest
+   * The bodies of all requests on keys and of all batches in flight, in bytes. The default holds sixteen values of the largest
    * configurable size.
    */
   readonly bodyBytesMax: number
@@ -29,6 +29,8 @@ export interface HttpLimits extends ServiceLimits {
    * Further bytes for bodies of at most `SMALL_BODY_BYTES`, so that large, slow uploads cannot lock out small writes.
    */
   readonly smallBodyBytesMax: number
+  /** The values in all responses to batches and listings that are not sent yet, in bytes. */
+  readonly responseBytesMax: number
   /**
    * Client connections that are served. It also bounds the requests in progress, because each connection has one at a
    * time. Clients occupy at most `CONNECTION_DESCRIPTORS_EXTRA` file descriptors more than this.
@@ -45,6 +47,7 @@ export const HTTP_LIMITS: HttpLimits = {
   unreadMs: 90_000,
   bodyBytesMax: 256 * 1024 * 1024,
   smallBodyBytesMax: 16 * 1024 * 1024,
+  responseBytesMax: 128 * 1024 * 1024,
   connectionsMax: 10_000,
 }
 

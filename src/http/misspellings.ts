@@ -12,6 +12,7 @@ const REQUEST_HEADERS = [
   'Quorate-Timeout',
   'Quorate-TTL',
   'Quorate-Context',
+  'Quorate-Resolve',
 ]
 /** Accepted and ignored, so that a client may send a response's headers back with a changed value. */
 const RESPONSE_HEADERS = [

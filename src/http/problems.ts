@@ -31,6 +31,8 @@ export type ProblemCode =
   | 'touch-unsupported'
   | 'precondition-failed'
   | 'value-too-large'
+  | 'batch-too-large'
+  | 'result-too-large'
   | 'key-too-long'
   | 'unsupported-media-type'
   | 'unsupported-encoding'
@@ -83,6 +85,8 @@ export const PROBLEMS: Readonly<Record<ProblemCode, ProblemKind>> = {
   'touch-unsupported': { status: 409, title: 'Keys in this bucket cannot be touched' },
   'precondition-failed': { status: 412, title: 'A precondition failed' },
   'value-too-large': { status: 413, title: 'The body exceeds the limit' },
+  'batch-too-large': { status: 413, title: 'The batch exceeds a limit' },
+  'result-too-large': { status: 413, title: 'The result does not fit in the response of its batch' },
   'key-too-long': { status: 414, title: 'The bucket, key or prefix is too long' },
   'unsupported-media-type': { status: 415, title: 'The body must be application/json' },
   'unsupported-encoding': { status: 415, title: 'The content coding is not supported' },

@@ -2,6 +2,8 @@
 // partial PUT. The check runs before the body is read.
 
 import type { IncomingMessage } from 'node:http'
+import { CONTENT_CODINGS, CONTENT_CODINGS_WANTED, normalContentEncoding } from '../service/content-codings.ts'
+import { isKeyTarget, normalTarget } from './key-target.ts'
 import { refusalOfUnknownHeader, unknownHeader } from './misspellings.ts'
 import { Refusal } from './problems.ts'
 import { quoted } from './wording.ts'
@@ -44,18 +46,21 @@ export function refusalOfHead({ headers, httpVersionMinor, method, url }: Incomi
   if (unknown !== null) return refusalOfUnknownHeader(unknown)
   if (method !== 'PUT' && method !== 'POST' && method !== 'PATCH') return null
   const coding = headers['content-encoding']
-  // The coding is not stored, so a read would return the encoded bytes as if they were the value.
   if (coding !== undefined && !IDENTITY.test(coding)) {
-    const wanted = { headers: { 'accept-encoding': 'identity' } }
-    return new Refusal(
-      'unsupported-encoding',
-      `Content-Encoding ${quoted(coding)} is not supported; send the body without this header`,
-      wanted,
-    )
+    // A value is stored as it is, with its coding. Every other body would have to be decoded.
+    const isValue = method === 'PUT' && isKeyTarget(normalTarget(url ?? '/'))
+    if (!isValue) return unsupportedEncoding(coding, 'send the body without this header', 'identity')
+    if (normalContentEncoding(coding) === null)
+      return unsupportedEncoding(coding, `it must be ${CONTENT_CODINGS_WANTED}`, CONTENT_CODINGS.join(', '))
   }
   if (method === 'PUT' && headers['content-range'] !== undefined)
     return new Refusal('bad-header', 'Content-Range is not supported on PUT; send the whole value')
   return null
+}
+
+function unsupportedEncoding(coding: string, advice: string, accepted: string): Refusal {
+  const detail = `Content-Encoding ${quoted(coding)} is not supported; ${advice}`
+  return new Refusal('unsupported-encoding', detail, { headers: { 'accept-encoding': accepted } })
 }
 
 /** The query parser leaves what it cannot decode as it is; a prefix must not silently mean something else. */

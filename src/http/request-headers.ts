@@ -22,7 +22,7 @@ function badHeader(name: HeaderName, wanted: string, given: unknown): Refusal {
   return new Refusal('bad-header', `${name} must be ${wanted} (got ${quoted(given)})`, { fields: { header: name } })
 }
 
-interface Option<T> {
+export interface Option<T> {
   readonly parameter: OptionName
   readonly header: HeaderName
   /** Completes "must be …". */
@@ -49,8 +49,8 @@ function readOption<T>(option: Option<T>, headers: IncomingHttpHeaders, query: O
 }
 
 const LEVEL = { wanted: 'a number of replicas from 1 to N, or one of: one, quorum, all', parse: parseLevel }
-const R: Option<Level> = { parameter: 'r', header: 'quorate-r', ...LEVEL }
-const W: Option<Level> = { parameter: 'w', header: 'quorate-w', ...LEVEL }
+export const R: Option<Level> = { parameter: 'r', header: 'quorate-r', ...LEVEL }
+export const W: Option<Level> = { parameter: 'w', header: 'quorate-w', ...LEVEL }
 
 export function readLevel(
   headers: IncomingHttpHeaders,
@@ -69,7 +69,7 @@ function durationUpTo(text: string, bareUnitMs: number, maxMs: number): number |
   return ms !== undefined && ms >= 1 && ms <= maxMs ? ms : undefined
 }
 
-const TIMEOUT: Option<number> = {
+export const TIMEOUT: Option<number> = {
   parameter: 'timeout',
   header: 'quorate-timeout',
   wanted: `from 1 to ${OPERATION_TIMEOUT_MS_MAX} milliseconds, as a number or with a unit such as 500ms or 2s`,
@@ -80,7 +80,7 @@ export function readTimeoutMs(headers: IncomingHttpHeaders, query: OptionQuery =
   return readOption(TIMEOUT, headers, query)
 }
 
-const SLOPPY: Option<boolean> = {
+export const SLOPPY: Option<boolean> = {
   parameter: 'sloppy',
   header: 'quorate-sloppy',
   wanted: `one of: ${BOOLEAN_SPELLINGS}`,
@@ -91,7 +91,7 @@ export function readSloppy(headers: IncomingHttpHeaders, query: OptionQuery = NO
   return readOption(SLOPPY, headers, query)
 }
 
-const TTL: Option<number | null> = {
+export const TTL: Option<number | null> = {
   parameter: 'ttl',
   header: 'quorate-ttl',
   wanted: `from 0.001 to ${TTL_SECONDS_MAX} seconds, as a number or with a unit such as 500ms, 60s, 5m, 1h or 7d, or none for no expiry`,
@@ -101,6 +101,17 @@ const TTL: Option<number | null> = {
 /** Null: no expiry, whatever the bucket's default. */
 export function readTtlMs(headers: IncomingHttpHeaders, query: OptionQuery = NO_QUERY): number | null | undefined {
   return readOption(TTL, headers, query)
+}
+
+export const RESOLVE: Option<'newest'> = {
+  parameter: 'resolve',
+  header: 'quorate-resolve',
+  wanted: 'newest',
+  parse: (text) => (text.toLowerCase() === 'newest' ? 'newest' : undefined),
+}
+
+export function readResolve(headers: IncomingHttpHeaders, query: OptionQuery = NO_QUERY): 'newest' | undefined {
+  return readOption(RESOLVE, headers, query)
 }
 
 /** For a boolean that is only a header or only a query parameter. Absent is false. */

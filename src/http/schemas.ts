@@ -1,7 +1,7 @@
 // TypeBox schemas of JSON bodies, queries and paths. They validate requests and make up the OpenAPI document. No
 // request body allows unknown properties.
 
-import { type Static, type TSchema, Type } from 'typebox'
+import { type Static, type TProperties, type TSchema, Type } from 'typebox'
 import { type BucketSettings, type Preset, PRESETS } from '../core/membership/bucket-settings.ts'
 import {
   BUCKET_BYTES_MAX,
@@ -113,7 +113,7 @@ const bucketName = Type.String({
 const explain = Type.Optional(
   Type.String({ description: '`1`, `true` or `?1` adds Quorate-Explain; `0`, `false` or `?0` does not.' }),
 )
-const { r, w, sloppy, timeout, ttl } = OPTIONS
+const { r, w, sloppy, timeout, ttl, resolve } = OPTIONS
 const keyQuery = { r, w, sloppy, timeout, explain }
 
 export const BucketPath: TSchema = Type.Object({ bucket: bucketName })
@@ -127,11 +127,14 @@ export const KeyPath: TSchema = Type.Object({
 
 export const PutQuery: TSchema = Type.Object({ ...keyQuery, ttl })
 
+export const BatchQuery: TSchema = Type.Object({ ...keyQuery, ttl, resolve })
+
 export const DeleteQuery: TSchema = Type.Object(keyQuery)
 
 export const GetQuery: TSchema = Type.Object({
   ...keyQuery,
   sibling: Type.Optional(Type.String({ description: 'Selects one sibling by its version.' })),
+  resolve,
 })
 
 export const ListQuery: TSchema = Type.Object({
@@ -175,22 +178,25 @@ export const PageJson: TSchema = Type.Object({
   more: Type.Boolean({ description: 'A page may be short, even empty, while this is true.' }),
 })
 
+/** The fields that describe one version. */
+export const VERSION_FIELDS: TProperties = {
+  version: Type.String(),
+  contentType: Type.String(),
+  contentEncoding: Type.Optional(Type.String({ description: 'How the value is encoded, if it was stored so.' })),
+  lastModified: Type.String({ format: 'date-time' }),
+  expires: Type.Optional(Type.String({ format: 'date-time' })),
+  meta: Type.Record(Type.String(), Type.String()),
+  text: Type.Optional(Type.String({ description: 'The value, if it is valid UTF-8.' })),
+  base64: Type.Optional(Type.String({ description: 'The value in base64, if it is not valid UTF-8.' })),
+}
+
+export const SiblingJson: TSchema = Type.Object({ ...VERSION_FIELDS, href: Type.String() })
+
 export const SiblingsJson: TSchema = Type.Object({
   context: Type.Union([Type.String(), Type.Null()], {
     description: 'A write with this context supersedes all of the siblings.',
   }),
-  siblings: Type.Array(
-    Type.Object({
-      version: Type.String(),
-      href: Type.String(),
-      contentType: Type.String(),
-      lastModified: Type.String({ format: 'date-time' }),
-      expires: Type.Optional(Type.String({ format: 'date-time' })),
-      meta: Type.Record(Type.String(), Type.String()),
-      text: Type.Optional(Type.String({ description: 'The value, if it is valid UTF-8.' })),
-      base64: Type.Optional(Type.String({ description: 'The value in base64, if it is not valid UTF-8.' })),
-    }),
-  ),
+  siblings: Type.Array(SiblingJson),
 })
 
 export const DevLinksJson: TSchema = Type.Object(

@@ -7,6 +7,7 @@ import type { FastifyBaseLogger } from 'fastify'
 import type { NodeApi } from '../node/api.ts'
 import type { AccessControl } from '../service/access-control.ts'
 import { assembleHttpApp } from './app.ts'
+import { BATCH_BYTES_MAX } from './batch/limits.ts'
 import { ConnectionLimit } from './connection-limit.ts'
 import { Connections } from './connections.ts'
 import { tooManyConnections } from './failures.ts'
@@ -17,6 +18,7 @@ import { listen, resolveListenAddresses } from './listeners.ts'
 import { closeAfter } from './node-internals.ts'
 import { Refusal } from './problems.ts'
 import { mustWait, serveInOrder } from './pipelining.ts'
+import { BATCH_ROUTE } from './routes/batch.ts'
 import { quoted } from './wording.ts'
 
 export interface HttpServerOptions {
@@ -91,8 +93,11 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
     assert(request instanceof IncomingRequest)
     // A client whose body would be refused is not asked to send it. Node then closes the connection after the response.
     const length = Number(request.headers['content-length'] ?? 0)
-    const exceedsBudget = !bodies.fits(length) && isKeyTarget(normalTarget(request.url ?? '/'))
-    if (length > limits.valueBytesMax || exceedsBudget || refusalOf(request) !== null) closeAfter(response)
+    const target = normalTarget(request.url ?? '/')
+    const isBatch = target.split('?', 1)[0] === BATCH_ROUTE
+    const exceedsBudget = !bodies.fits(length) && (isBatch || isKeyTarget(target))
+    if (length > (isBatch ? BATCH_BYTES_MAX : limits.valueBytesMax) || exceedsBudget || refusalOf(request) !== null)
+      closeAfter(response)
     else request.awaitsContinue = true
     route(request, response)
   }

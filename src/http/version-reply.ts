@@ -1,9 +1,10 @@
 // Represents stored versions in HTTP: one version as headers and its exact bytes, several as a JSON list of siblings.
 
 import { isUtf8 } from 'node:buffer'
+import { CONTENT_ENCODING_NAME, contentEncodingOf, userMetaOf } from '../core/causality/content-encoding.ts'
 import { formatDot } from '../core/causality/dot.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
-import type { Content, Version } from '../core/causality/version.ts'
+import { compareByTimestamp, type Content, type Version } from '../core/causality/version.ts'
 import { isMetadataName, isMetadataValue } from '../service/checks.ts'
 import { keyPath } from './key-target.ts'
 import { SIBLING_LISTING_BYTES_MAX } from './limits.ts'
@@ -22,6 +23,11 @@ export function onlyLive(versions: readonly Version[]): readonly LiveVersion[] {
 
 function isShown(version: Version): version is LiveVersion {
   return version.content !== null
+}
+
+/** `versions` must not be empty. All nodes choose the same one. */
+export function newestOf(versions: readonly LiveVersion[]): LiveVersion {
+  return versions.reduce((newest, version) => (compareByTimestamp(version, newest) > 0 ? version : newest))
 }
 
 /** The greatest timestamp, but never later than now (RFC 9110, section 8.8.2.1). */
@@ -47,7 +53,7 @@ export function addVersionHeaders(headers: HeaderList, { content, expiresAtMs, d
   for (const [name, value] of content.meta) {
     if (!isMetadataName(name) || !isMetadataValue(value))
       throw new TypeError('stored metadata is not valid in a header')
-    headers.push(`quorate-meta-${name}`, value)
+    headers.push(name === CONTENT_ENCODING_NAME ? 'content-encoding' : `quorate-meta-${name}`, value)
   }
   if (!isMetadataValue(content.contentType)) throw new TypeError('a stored content type is not valid in a header')
   headers.push('content-type', content.contentType)
@@ -57,41 +63,60 @@ export function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }
 
-interface SiblingJson {
-  readonly version: string
-  readonly href: string
-  readonly contentType: string
-  readonly lastModified: string
-  readonly expires?: string
-  readonly meta: Readonly<Record<string, string>>
-  readonly text?: string
-  readonly base64?: string
+interface VersionFields {
+  version: string
+  contentType: string
+  contentEncoding?: string
+  lastModified: string
+  expires?: string
+  meta: Readonly<Record<string, string>>
 }
 
-/** `{"context", "siblings"}`; values beyond a total of 1 MiB are left out, and the client follows their `href`. */
+const NO_META: VersionFields['meta'] = {}
+
+/** Everything about a version except its value. */
+export function describeVersion({ dot, timestamp, expiresAtMs, content }: LiveVersion): VersionFields {
+  const fields: VersionFields = {
+    version: formatDot(dot),
+    contentType: content.contentType,
+    lastModified: new Date(msFromHybrid(timestamp)).toISOString(),
+    meta: NO_META,
+  }
+  if (expiresAtMs !== null) fields.expires = new Date(expiresAtMs).toISOString()
+  if (content.meta.length === 0) return fields
+  fields.meta = Object.fromEntries(userMetaOf(content).map(([name, value]) => [name, textOf(value)]))
+  const encoding = contentEncodingOf(content)
+  if (encoding !== undefined) fields.contentEncoding = encoding
+  return fields
+}
+
+/** Values beyond a total of `bytesMax` are left out, and the client follows their `href`. */
+export function describeSiblings(
+  bucket: string,
+  key: string,
+  versions: readonly LiveVersion[],
+  bytesMax: number,
+  valueField: (bytes: Uint8Array) => object = textOrBase64,
+): readonly object[] {
+  let space = bytesMax
+  const path = keyPath(bucket, key)
+  return versions.map((sibling) => {
+    const { version, ...fields } = describeVersion(sibling)
+    const { bytes } = sibling.content
+    const fits = bytes.length <= space
+    if (fits) space -= bytes.length
+    return { version, href: `${path}?sibling=${version}`, ...fields, ...(fits && valueField(bytes)) }
+  })
+}
+
+/** `{"context", "siblings"}`. */
 export function siblingListing(
   bucket: string,
   key: string,
   context: string | null,
   versions: readonly LiveVersion[],
 ): Buffer {
-  let space = SIBLING_LISTING_BYTES_MAX
-  const path = keyPath(bucket, key)
-  const siblings = versions.map((version): SiblingJson => {
-    const { content, expiresAtMs } = version
-    const id = formatDot(version.dot)
-    const fits = content.bytes.length <= space
-    if (fits) space -= content.bytes.length
-    return {
-      version: id,
-      href: `${path}?sibling=${id}`,
-      contentType: content.contentType,
-      lastModified: new Date(msFromHybrid(version.timestamp)).toISOString(),
-      ...(expiresAtMs !== null && { expires: new Date(expiresAtMs).toISOString() }),
-      meta: Object.fromEntries(content.meta.map(([name, value]) => [name, textOf(value)])),
-      ...(fits && textOrBase64(content.bytes)),
-    }
-  })
+  const siblings = describeSiblings(bucket, key, versions, SIBLING_LISTING_BYTES_MAX)
   return Buffer.from(`${JSON.stringify({ context, siblings })}\n`)
 }
 
@@ -102,7 +127,7 @@ function textOf(value: string): string {
 }
 
 /** `text` where the bytes are valid UTF-8, else `base64`. */
-function textOrBase64(bytes: Uint8Array): { readonly text: string } | { readonly base64: string } {
+export function textOrBase64(bytes: Uint8Array): { readonly text: string } | { readonly base64: string } {
   const buffer = asBuffer(bytes)
   return isUtf8(buffer) ? { text: buffer.toString('utf8') } : { base64: buffer.toString('base64') }
 }

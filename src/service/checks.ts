@@ -1,6 +1,7 @@
 // Validates the parts of a request. Each check returns the rejection, or null if the part is valid.
 
 import { TOUCH_META_NAME } from '../core/causality/touch.ts'
+import { CONTENT_ENCODING_NAME } from '../core/causality/content-encoding.ts'
 import type { Content } from '../core/causality/version.ts'
 import { BUCKET_BYTES_MAX, IDEMPOTENCY_KEY_MAX, KEY_BYTES_MAX, type ServiceLimits, TTL_SECONDS_MAX } from './limits.ts'
 import { type Rejected, rejected } from './requests.ts'
@@ -44,6 +45,7 @@ export function checkContent({ bytes, contentType, meta }: Content, limits: Serv
     if (!isMetadataName(name))
       return rejected('bad-metadata', "a metadata name must consist of letters, digits and !#$%&'*+-.^_`|~")
     if (name === TOUCH_META_NAME) return rejected('bad-metadata', `the metadata name ${TOUCH_META_NAME} is reserved`)
+    if (name === CONTENT_ENCODING_NAME) return rejected('bad-metadata', 'a metadata name must be in lower case')
     if (!isMetadataValue(value))
       return rejected('bad-metadata', 'a metadata value must be Latin-1 text without control characters')
     metaBytes += name.length + value.length
@@ -73,6 +75,12 @@ export function checkRange(what: string, value: number, max: number): Rejected |
 
 export function checkTtl(ttlMs: number | null | undefined): Rejected | null {
   return typeof ttlMs === 'number' ? checkRange('the TTL in milliseconds', ttlMs, TTL_SECONDS_MAX * 1000) : null
+}
+
+export function checkExpiry(expiresAtMs: number, nowMs: number): Rejected | null {
+  if (Number.isInteger(expiresAtMs) && expiresAtMs > nowMs && expiresAtMs - nowMs <= TTL_SECONDS_MAX * 1000) return null
+  const detail = `the expiry must be in the future, by at most 100 years (got ${expiresAtMs} ms since 1970; it is now ${Math.floor(nowMs)})`
+  return rejected('bad-option', detail)
 }
 
 export function checkIdempotencyKey(key: string | undefined): Rejected | null {

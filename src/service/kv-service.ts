@@ -12,11 +12,21 @@ import type {
   PutOptions,
   TouchOptions,
 } from '../coordinator/operations.ts'
+import { withContentEncoding } from '../core/causality/content-encoding.ts'
 import { type CausalContext, openContext, sealContext } from '../core/causality/context-token.ts'
 import { asWritten } from '../core/causality/touch.ts'
 import type { NodeApi } from '../node/api.ts'
 import { AccessControl } from './access-control.ts'
-import { checkContent, checkIdempotencyKey, checkNames, checkPrefix, checkRange, checkTtl } from './checks.ts'
+import {
+  checkContent,
+  checkExpiry,
+  checkIdempotencyKey,
+  checkNames,
+  checkPrefix,
+  checkRange,
+  checkTtl,
+} from './checks.ts'
+import { CONTENT_CODINGS_WANTED, normalContentEncoding } from './content-codings.ts'
 import { CoordinatorGuard } from './coordinator-guard.ts'
 import {
   CURSOR_CHARS_MAX,
@@ -42,7 +52,7 @@ import {
   type TouchResult,
 } from './requests.ts'
 
-export type ServiceDeps = Pick<NodeApi, 'coordinator' | 'clusterId' | 'sealer' | 'readiness'>
+export type ServiceDeps = Pick<NodeApi, 'coordinator' | 'clusterId' | 'sealer' | 'readiness' | 'nowMs'>
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 
@@ -107,6 +117,7 @@ export class KvService {
       this.#prepare(request, options) ??
       checkContent(content, this.#limits) ??
       this.#prepareWrite(request, options) ??
+      this.#prepareValue(request, options) ??
       checkTtl(ttlMs) ??
       checkIdempotencyKey(idempotencyKey)
     if (rejection !== null) return rejection
@@ -188,6 +199,15 @@ export class KvService {
     if (request.context !== 'latest') return this.#openContext(request, options)
     options.context = 'latest'
     return null
+  }
+
+  #prepareValue({ content, contentEncoding, expiresAtMs }: PutRequest, options: Mutable<PutOptions>): Rejected | null {
+    const encoding = contentEncoding === undefined ? '' : normalContentEncoding(contentEncoding)
+    if (encoding === null) return rejected('bad-encoding', `the content encoding must be ${CONTENT_CODINGS_WANTED}`)
+    if (encoding !== '') options.content = withContentEncoding(content, encoding)
+    if (expiresAtMs === undefined) return null
+    options.expiresAtMs = expiresAtMs
+    return checkExpiry(expiresAtMs, this.#node.nowMs())
   }
 
   #openContext({ bucket, key, context: token }: KeyRequest, options: Mutable<DeleteOptions>): Rejected | null {

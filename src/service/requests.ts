@@ -50,6 +50,10 @@ export interface PutRequest extends DeleteRequest {
   readonly content: Content
   /** Null means no expiry, whatever the bucket's default. */
   readonly ttlMs?: number | null | undefined
+  /** The expiry in milliseconds since the epoch, which must be in the future. It takes precedence over `ttlMs`. */
+  readonly expiresAtMs?: number | undefined
+  /** How `content.bytes` is already encoded, such as `gzip`. `contentEncodingOf` reads it from a stored value. */
+  readonly contentEncoding?: string | undefined
   readonly idempotencyKey?: string | undefined
   /** Whether the outcome includes the versions that are live after the write. */
   readonly returnRepresentation?: boolean | undefined
@@ -78,6 +82,7 @@ export type RejectReason =
   | 'bad-option'
   | 'bad-context'
   | 'bad-metadata'
+  | 'bad-encoding'
   | 'metadata-too-large'
   | 'value-too-large'
 

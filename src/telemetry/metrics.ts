@@ -57,6 +57,8 @@ export interface Metrics {
   /** Counts a request that was refused with 429. */
   countOverloaded(): void
   /** Returns the text of one scrape. */
+  /** Counts the result of one operation of a batch. */
+  readonly countBatchOperation: (operation: string, status: number) => void
   scrape(): Promise<string>
 }
 
@@ -78,6 +80,8 @@ export function createMetrics(source: MetricsSource, readProcess: (() => Process
   collectDefaultMetrics({ register: runtime })
   const routes: RouteLatency[] = []
   let overloaded = 0
+  /** By operation, then by the first digit of the status. */
+  const batched = new Map<string, number[]>()
 
   return {
     contentType: runtime.contentType,
@@ -87,6 +91,12 @@ export function createMetrics(source: MetricsSource, readProcess: (() => Process
       return latency
     },
     countOverloaded: () => void overloaded++,
+    countBatchOperation: (operation, status) => {
+      let counts = batched.get(operation)
+      if (counts === undefined) batched.set(operation, (counts = [0, 0, 0, 0, 0, 0]))
+      const digit = Math.floor(status / 100)
+      counts[digit] = (counts[digit] ?? 0) + 1
+    },
     scrape: async () => {
       const set = new MetricSet()
       set.gauge('quorate_build_info', 'Always 1; the labels give the version and the name of the node.', [
@@ -94,6 +104,13 @@ export function createMetrics(source: MetricsSource, readProcess: (() => Process
       ])
       set.gauge('quorate_ready', '1 while this node serves requests.', source.readiness().ready ? 1 : 0)
       addHttp(set, routes, overloaded)
+      set.counter(
+        'quorate_batch_operations_total',
+        'Operations in batches, by the status class of their result.',
+        [...batched].flatMap(([op, counts]) =>
+          [2, 3, 4, 5].map((digit) => [{ op, class: `${digit}xx` }, counts[digit] ?? 0] as const),
+        ),
+      )
       for (const add of [addHints, addPeers, addRepair, addPartitions]) ifStarted(() => add(set, source))
       addStatsMetrics(set, { ...ifStarted(() => source.stats()), process: readProcess?.() })
       return `${await runtime.metrics()}\n${await set.text()}`

@@ -78,6 +78,7 @@ async function putWhile(
     clockBoundMs: 500,
     hedgeMs: 100,
     reachGraceMs: 100,
+    membersBelow: () => [],
     readAllRate: 0,
     readRepair: false,
     onReadRepair: () => {},

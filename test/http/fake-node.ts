@@ -182,7 +182,7 @@ export class FakeNode implements NodeApi, Coordinator {
     after.seen.add(dot)
     if (sealContext(after, options.bucket, options.key, this.sealer) === null)
       return Promise.resolve({ type: 'context-too-large', ...reported })
-    const deadlineMs = typeof options.ttlMs === 'number' ? this.now + options.ttlMs : null
+    const deadlineMs = options.expiresAtMs ?? (typeof options.ttlMs === 'number' ? this.now + options.ttlMs : null)
     held.versions = held.versions.filter((version) => !past.has(version.dot))
     held.versions.push({ dot, timestamp, expiresAtMs: deadlineMs, token: null, content: options.content })
     held.versions.sort((a, b) => compareDots(a.dot, b.dot))

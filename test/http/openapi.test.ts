@@ -63,6 +63,7 @@ test('every route and request header is documented', async () => {
     '/metrics get',
     '/openapi.json get',
     '/readyz get',
+    '/v1/batch post',
     '/v1/buckets get',
     '/v1/buckets/{bucket} get,put',
     '/v1/cluster get',
@@ -279,7 +280,7 @@ test('the options are documented as query parameters where they apply', async ()
   const names = (path: string, method: string, place = 'query'): string[] =>
     (paths[path]?.[method]?.parameters ?? []).filter((one) => one.in === place).map(({ name }) => name)
   const shared = ['r', 'w', 'sloppy', 'timeout', 'explain']
-  expect(names('/v1/kv/{bucket}/{key}', 'get')).toEqual([...shared, 'sibling'])
+  expect(names('/v1/kv/{bucket}/{key}', 'get')).toEqual([...shared, 'sibling', 'resolve'])
   expect(names('/v1/kv/{bucket}/{key}', 'put')).toEqual([...shared, 'ttl'])
   expect(names('/v1/kv/{bucket}/{key}', 'delete')).toEqual(shared)
   expect(names('/v1/kv/{bucket}', 'get')).toEqual(['prefix', 'limit', 'cursor', 'r', 'sloppy', 'timeout'])

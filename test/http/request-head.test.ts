@@ -38,13 +38,13 @@ test('a PUT with Content-Range is refused', async () => {
   expect(statusOf(await send('GET', KEYS[0] as string, ['Host: x', 'Content-Range: bytes 0-0/5']))).toBe(404)
 })
 
-test('any Content-Encoding other than identity is refused', async () => {
+test('a Content-Encoding is refused unless it is a known one on a value', async () => {
   for (const target of [...KEYS, '/v1/buckets/b', '/v1/dev/links']) {
-    for (const coding of ['gzip', 'br', 'identity, gzip', 'x', '"identity"']) {
+    for (const coding of ['x', 'gzip, x', '"identity"', ...(KEYS.includes(target) ? [] : ['gzip', 'identity, br'])]) {
       const headers = ['Host: x', `Content-Encoding: ${coding}`, 'Content-Type: application/json', 'Content-Length: 2']
       const text = await send('PUT', target, headers, '{}')
       expect(statusAndCode(text), `${target} ${coding}`).toEqual([415, 'unsupported-encoding'])
-      expect(text).toMatch(/\r\naccept-encoding: identity\r\n/i)
+      expect(text).toContain(`\r\naccept-encoding: ${KEYS.includes(target) ? 'gzip, br' : 'identity\r\n'}`)
       if (KEYS.includes(target)) expect(receiptOf(text)).toContain('required=0')
     }
   }
@@ -109,7 +109,7 @@ test('a query that is not UTF-8 is refused, for a key as for a listing', async (
 })
 
 test('refusing an Expect: 100-continue request closes the connection', async () => {
-  for (const more of ['Content-Length: 9999', 'Content-Encoding: gzip\r\nContent-Length: 9']) {
+  for (const more of ['Content-Length: 9999', 'Content-Encoding: x\r\nContent-Length: 9']) {
     const head = `PUT /v1/kv/b/k HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\n${more}\r\n\r\n`
     const text = await exchange(server.port, head)
     expect([413, 415]).toContain(statusOf(text))

@@ -125,7 +125,7 @@ const GET = {
     'Conditional headers apply only if the response would be a 200; they are ignored for a 300 (RFC 9110, section 13.2.1). Range is ignored.',
   params: KeyPath,
   querystring: GetQuery,
-  headers: Type.Object(headers('if-modified-since', 'if-unmodified-since')),
+  headers: Type.Object(headers('quorate-resolve', 'if-modified-since', 'if-unmodified-since')),
   response: GET_RESPONSES,
 }
 
@@ -175,6 +175,7 @@ export const PUT_SCHEMA: FastifySchema = {
       204: empty('Written.', 'Quorate-Context', 'Quorate-Version', 'Quorate-Siblings', 'ETag'),
     },
     'too-many-siblings',
+    'upgrade-required',
     'idempotency-mismatch',
     'unsupported-encoding',
     'meta-too-large',

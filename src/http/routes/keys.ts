@@ -20,6 +20,7 @@ import {
   readLevel,
   readMeta,
   readPrecondition,
+  readResolve,
   readSloppy,
   readTimeoutMs,
   readTrace,
@@ -85,7 +86,7 @@ export function keyRoutes(app: FastifyInstance, { node, service, bodies, valueBy
       send(reply, response)
       onSent(request, response.status)
     }
-  const get = handler(parseKeyRequest, (parsed) => service.get(parsed), getResponse)
+  const get = handler(parseGet, (parsed) => service.get(parsed), getResponse)
   const put = handler(parsePut, (parsed) => service.put(parsed), putResponse)
   const remove = handler(parseWrite, (parsed) => service.delete(parsed), deleteResponse)
   app.get<KeyRoute>(KEY_ROUTE, { schema: GET_SCHEMA, config: { permission: 'read' }, exposeHeadRoute: false }, get)
@@ -124,6 +125,12 @@ function parseKeyRequest({ principal, params, query, raw }: HttpKeyRequest): Par
   }
 }
 
+function parseGet(request: HttpKeyRequest): KeyRequest {
+  // The option only shapes the response, but a malformed one is refused whatever the key holds.
+  readResolve(request.raw.headers, request.query)
+  return parseKeyRequest(request)
+}
+
 function parseWrite(request: HttpKeyRequest): DeleteRequest {
   const parsed = parseKeyRequest(request)
   if (request.query.sibling !== undefined) {
@@ -154,6 +161,7 @@ function parsePut(request: HttpKeyRequest): PutRequest {
   }
   const parsed: ParsedRequest = parseWrite(request)
   parsed.ttlMs = readTtlMs(headers, request.query)
+  parsed.contentEncoding = headers['content-encoding']
   parsed.idempotencyKey = readIdempotencyKey(headers)
   parsed.returnRepresentation = prefersRepresentation(headers)
   return Object.assign(parsed, { content })

@@ -1,0 +1,182 @@
+// Reads the fields of one operation of a batch into the requests of `KvService`. An option is spelled as in its header,
+// or as a number or boolean, and the batch's own headers supply what is absent. A field that is null counts as absent,
+// except for `ttl`. Every function throws a `Refusal` that names the field.
+
+import type { IncomingHttpHeaders } from 'node:http'
+import type { Content } from '../../core/causality/version.ts'
+import type { DeleteRequest, KeyRequest, PutRequest } from '../../service/requests.ts'
+import { parseEntityTags } from '../conditions.ts'
+import { Refusal } from '../problems.ts'
+import { type Option, R, readPrecondition, RESOLVE, SLOPPY, TIMEOUT, TTL, W } from '../request-headers.ts'
+import { quoted } from '../wording.ts'
+
+export type Fields = Readonly<Record<string, unknown>>
+
+/** What the headers and query parameters of the batch say. */
+export interface Defaults {
+  readonly request: Omit<KeyRequest, 'bucket' | 'key'>
+  readonly ttlMs: number | null | undefined
+  readonly idempotencyKey: string | undefined
+  readonly meta: Content['meta']
+  readonly resolve: 'newest' | undefined
+  readonly conditions: IncomingHttpHeaders
+}
+
+/** The fields of all operations. One that does not apply to an operation has no effect on it. */
+export const FIELD_NAMES: ReadonlySet<string> = new Set([
+  ...['op', 'bucket', 'key', 'r', 'w', 'sloppy', 'timeout', 'explain', 'context', 'ifMatch', 'ifNoneMatch', 'resolve'],
+  ...['text', 'base64', 'bytes', 'contentType', 'contentEncoding', 'meta', 'ttl', 'expiresAt', 'idempotencyKey'],
+])
+
+export function isFields(value: unknown): value is Fields {
+  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype
+}
+
+export function badField(name: string, wanted: string, given: unknown): Refusal {
+  const detail =
+    given === undefined
+      ? `${name} is missing; it must be ${wanted}`
+      : `${name} must be ${wanted} (got ${quoted(given)})`
+  return new Refusal('bad-body', detail, { fields: { property: name } })
+}
+
+function text(name: string, value: unknown): string {
+  if (typeof value === 'string') return value
+  throw badField(name, 'a string', value)
+}
+
+function optionalText(name: string, value: unknown): string | undefined {
+  return value === undefined || value === null ? undefined : text(name, value)
+}
+
+function option<T>(
+  { parameter, wanted, parse }: Pick<Option<T>, 'wanted' | 'parse'> & { readonly parameter: string },
+  value: unknown,
+): T | undefined {
+  if (value === undefined || value === null) return undefined
+  const isScalar = typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean'
+  const parsed = isScalar ? parse(String(value)) : undefined
+  if (parsed === undefined) throw badField(parameter, wanted, value)
+  return parsed
+}
+
+const EXPLAIN = { ...SLOPPY, parameter: 'explain' }
+
+/** An operation adds its own fields to this object instead of copying it. */
+type ParsedRequest = { -readonly [K in keyof Omit<PutRequest, 'content'>]: PutRequest[K] }
+
+export function readKeyRequest(fields: Fields, { request }: Defaults): ParsedRequest {
+  return {
+    principal: request.principal,
+    bucket: text('bucket', fields['bucket']),
+    key: text('key', fields['key']),
+    arrivedBeforeDrain: request.arrivedBeforeDrain,
+    timeoutMs: option(TIMEOUT, fields['timeout']) ?? request.timeoutMs,
+    trace: request.trace,
+    r: option(R, fields['r']) ?? request.r,
+    w: option(W, fields['w']) ?? request.w,
+    sloppy: option(SLOPPY, fields['sloppy']) ?? request.sloppy,
+    explain: option(EXPLAIN, fields['explain']) ?? request.explain,
+    context: optionalText('context', fields['context']) ?? request.context,
+  }
+}
+
+export function readResolve(fields: Fields, defaults: Defaults): 'newest' | undefined {
+  return option(RESOLVE, fields['resolve']) ?? defaults.resolve
+}
+
+/** `ifMatch` and `ifNoneMatch` as headers. An operation that has either does not inherit the other. */
+export function readConditions(fields: Fields, defaults: Defaults): IncomingHttpHeaders {
+  const match = entityTags('ifMatch', fields['ifMatch'])
+  const noneMatch = entityTags('ifNoneMatch', fields['ifNoneMatch'])
+  if (match === undefined && noneMatch === undefined) return defaults.conditions
+  return { 'if-match': match, 'if-none-match': noneMatch }
+}
+
+const TAGS_CHARS_MAX = 8192
+
+/** A single tag may lack its quotes. */
+function entityTags(name: string, value: unknown): string | undefined {
+  const given = optionalText(name, value)
+  if (given === undefined) return undefined
+  const tags = given === '*' || given === '' || given.includes('"') ? given : `"${given}"`
+  if (tags.length <= TAGS_CHARS_MAX && parseEntityTags(tags) !== null) return tags
+  throw badField(name, `* or entity tags as in a result's etag, at most ${TAGS_CHARS_MAX} characters`, value)
+}
+
+export function readWrite(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): DeleteRequest {
+  const request = readKeyRequest(fields, defaults)
+  request.precondition = readPrecondition(conditions)
+  return request
+}
+
+export function readPut(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): PutRequest {
+  const request: ParsedRequest = readWrite(fields, defaults, conditions)
+  request.expiresAtMs = readExpiresAt(fields['expiresAt'])
+  if (request.expiresAtMs === undefined) request.ttlMs = readTtl(fields, defaults)
+  else if ((fields['ttl'] ?? null) !== null) throw new Refusal('bad-body', 'send either ttl or expiresAt, not both')
+  request.idempotencyKey = optionalText('idempotencyKey', fields['idempotencyKey']) ?? defaults.idempotencyKey
+  request.contentEncoding = optionalText('contentEncoding', fields['contentEncoding'])
+  const content = {
+    contentType: optionalText('contentType', fields['contentType']) || 'application/octet-stream',
+    meta: readMeta(fields['meta'], defaults.meta),
+    bytes: readValue(fields),
+  }
+  return Object.assign(request, { content })
+}
+
+/** Null: no expiry, whatever the bucket's default. */
+export function readTtl(fields: Fields, defaults: Defaults): number | null | undefined {
+  const { ttl } = fields
+  return ttl === undefined ? defaults.ttlMs : (option(TTL, ttl) ?? null)
+}
+
+const DATE_TIME = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d:\d\d(?:\.\d{1,9})?(?:Z|[+-]\d\d:\d\d)$/i
+
+function readExpiresAt(value: unknown): number | undefined {
+  if (value === undefined || value === null) return undefined
+  const ms = value instanceof Date ? value.getTime() : typeof value === 'string' ? parseDateTime(value) : value
+  if (typeof ms === 'number' && Number.isFinite(ms)) return Math.ceil(ms)
+  throw badField('expiresAt', 'an RFC 3339 time such as 2030-01-02T03:04:05Z, or milliseconds since 1970', value)
+}
+
+function parseDateTime(given: string): number {
+  const day = DATE_TIME.exec(given)?.[1]
+  // `Date` reads February 30 as a day in March.
+  return day !== undefined && new Date(day).toJSON()?.startsWith(day) ? Date.parse(given) : Number.NaN
+}
+
+/** Stores names and values as their headers would: names in lower case, values as the bytes of their UTF-8. */
+function readMeta(value: unknown, inherited: Content['meta']): Content['meta'] {
+  if (value === undefined || value === null) return inherited
+  if (!isFields(value)) throw badField('meta', 'an object of strings', value)
+  const meta = new Map<string, string>()
+  for (const [given, entry] of Object.entries(value)) {
+    if (typeof entry !== 'string' || !entry.isWellFormed()) throw badField('meta', 'an object of strings', entry)
+    const name = given.replace(/[A-Z]+/g, (letters) => letters.toLowerCase())
+    if (meta.has(name)) throw new Refusal('bad-body', `meta has ${quoted(name)} twice; its names are case-insensitive`)
+    meta.set(name, Buffer.from(entry).toString('latin1'))
+  }
+  return [...inherited.filter(([name]) => !meta.has(name)), ...meta]
+}
+
+function readValue(fields: Fields): Buffer {
+  const [asText, base64, bytes] = [fields['text'] ?? null, fields['base64'] ?? null, fields['bytes'] ?? null]
+  if (Number(asText !== null) + Number(base64 !== null) + Number(bytes !== null) !== 1)
+    throw new Refusal('bad-body', 'a put needs its value in exactly one of: text, base64, bytes (MessagePack only)')
+  if (bytes !== null) {
+    // The copy keeps a stored value from holding on to the whole batch.
+    if (bytes instanceof Uint8Array) return Buffer.from(bytes)
+    throw badField('bytes', 'MessagePack binary data; in JSON, use text or base64', bytes)
+  }
+  if (asText !== null) {
+    if (typeof asText === 'string' && asText.isWellFormed()) return Buffer.from(asText)
+    throw badField('text', 'a string of valid Unicode', asText)
+  }
+  const encoded = text('base64', base64)
+  const decoded = Buffer.from(encoded, 'base64')
+  // Node's decoder skips what it does not understand, so a damaged value would be stored shorter.
+  const digits = encoded.length - (encoded.endsWith('==') ? 2 : encoded.endsWith('=') ? 1 : 0)
+  if (digits % 4 !== 1 && !/[^\w+/-]/.test(encoded.slice(0, digits))) return decoded
+  throw badField('base64', 'base64 without line breaks', base64)
+}

@@ -1,0 +1,92 @@
+// The two encodings of a batch, JSON and MessagePack. Results are encoded one by one, so that their exact size is known
+// and a value is not kept beyond its result.
+
+import { Packr, Unpackr } from 'msgpackr'
+import { acceptWeight } from '../accept.ts'
+import { Refusal } from '../problems.ts'
+import { textOrBase64 } from '../version-reply.ts'
+import { printable, quoted } from '../wording.ts'
+import { prescanJson, prescanMessagePack } from './prescan.ts'
+
+export interface Format {
+  readonly mediaType: string
+  /** Throws a `Refusal`. A key `__proto__` becomes an own property. */
+  readonly decode: (body: Buffer) => unknown
+  /** The field of a result that holds a value. */
+  readonly valueField: (bytes: Uint8Array) => object
+  readonly encodeResult: (result: object) => Buffer
+  /** `{"results": […]}`. */
+  readonly encodeResponse: (results: readonly Buffer[]) => Buffer
+}
+
+const JSON_HEAD = Buffer.from('{"results":[')
+const JSON_COMMA = Buffer.from(',')
+const JSON_TAIL = Buffer.from(']}\n')
+
+const JSON_FORMAT: Format = {
+  mediaType: 'application/json',
+  decode: (body) => {
+    prescanJson(body)
+    try {
+      return JSON.parse(body.toString().replace(/^\uFEFF/, ''))
+    } catch (error) {
+      const cause = error instanceof Error ? `: ${printable(error.message)}` : ''
+      throw new Refusal('bad-body', `the body is not valid JSON${cause}`)
+    }
+  },
+  valueField: textOrBase64,
+  encodeResult: (result) => Buffer.from(JSON.stringify(result)),
+  encodeResponse: (results) => {
+    const parts: Buffer[] = [JSON_HEAD]
+    for (const result of results) {
+      if (parts.length > 1) parts.push(JSON_COMMA)
+      parts.push(result)
+    }
+    parts.push(JSON_TAIL)
+    return Buffer.concat(parts)
+  },
+}
+
+const packr = new Packr({ useRecords: false, variableMapSize: true })
+const toObjects = new Unpackr({ useRecords: false, mapsAsObjects: true, int64AsType: 'number' })
+/** When msgpackr decodes to objects it renames the key `__proto__`, which is a valid metadata name. */
+const toMaps = new Unpackr({ useRecords: false, mapsAsObjects: false, int64AsType: 'number' })
+
+function mapsToObjects(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(mapsToObjects)
+  if (!(value instanceof Map)) return value
+  return Object.fromEntries([...value].map(([name, member]) => [name, mapsToObjects(member)]))
+}
+
+/** A map of one entry, its key, and the tag of an array with a 16-bit length. */
+const PACKED_HEAD = Buffer.from('\x81\xa7results\xdc', 'latin1')
+
+const MESSAGE_PACK_FORMAT: Format = {
+  mediaType: 'application/msgpack',
+  decode: (body) =>
+    prescanMessagePack(body).hasProtoKey ? mapsToObjects(toMaps.unpack(body)) : toObjects.unpack(body),
+  valueField: (bytes) => ({ bytes }),
+  encodeResult: (result) => packr.pack(result),
+  encodeResponse: (results) =>
+    Buffer.concat([PACKED_HEAD, Buffer.from([results.length >> 8, results.length & 0xff]), ...results]),
+}
+
+const JSON_TYPE = /^application\/(?:[\w.-]+\+)?json\s*(?:;|$)/i
+const MESSAGE_PACK_TYPE = /^application\/(?:x-|vnd\.)?msgpack\s*(?:;|$)/i
+/** What `curl -d` sends, or no type. */
+const UNDECLARED_TYPE = /^(?:application\/x-www-form-urlencoded\s*(?:;|$)|$)/i
+
+export function requestFormat(contentType = ''): Format {
+  if (MESSAGE_PACK_TYPE.test(contentType)) return MESSAGE_PACK_FORMAT
+  if (JSON_TYPE.test(contentType) || UNDECLARED_TYPE.test(contentType)) return JSON_FORMAT
+  const detail = `Content-Type must be application/json or application/msgpack (got ${quoted(contentType)})`
+  throw new Refusal('unsupported-media-type', detail)
+}
+
+/** The format that Accept prefers, or else that of the request. */
+export function responseFormat(accept: string | undefined, ofRequest: Format): Format {
+  const UNNAMED = 0.0001
+  const json = acceptWeight(accept, JSON_TYPE) ?? UNNAMED
+  const packed = acceptWeight(accept, MESSAGE_PACK_TYPE) ?? UNNAMED
+  return json === packed ? ofRequest : json > packed ? JSON_FORMAT : MESSAGE_PACK_FORMAT
+}

@@ -1,0 +1,19 @@
+// The limits of one batch. Those that all batches of a node share are in `HttpLimits`.
+
+export const BATCH_OPERATIONS_MAX = 1000
+export const BATCH_BYTES_MAX: number = 8 * 1024 * 1024
+
+/** Levels of arrays and objects. An operation's metadata is at the fourth. */
+export const BATCH_DEPTH_MAX = 32
+/** Array elements and object members in a whole batch. Each costs far more memory decoded than its bytes. */
+export const BATCH_ITEMS_MAX = 100_000
+
+/** The encoded results that hold values. Twice a request, so that what one batch wrote, one batch can usually read. */
+export const BATCH_VALUE_BYTES_MAX: number = 16 * 1024 * 1024
+/** After reading this many bytes of values that did not fit, a batch stops reading. */
+export const BATCH_DISCARDED_BYTES_MAX: number = 32 * 1024 * 1024
+/** What an operation takes from the body budget for its decoded form and a result without a value. */
+export const BATCH_OPERATION_BYTES = 512
+
+/** An operation that has not started after this time is not carried out. */
+export const BATCH_START_MS_MAX = 60_000

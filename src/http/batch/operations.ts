@@ -1,0 +1,133 @@
+// The operations that a batch can hold. A new one is an entry in `OPERATIONS`, and its own fields in `FIELD_NAMES`.
+
+import type { KvService } from '../../service/kv-service.ts'
+import type { KeyRequest } from '../../service/requests.ts'
+import { isNearMiss } from '../misspellings.ts'
+import { Refusal } from '../problems.ts'
+import { quoted } from '../wording.ts'
+import {
+  badField,
+  type Defaults,
+  FIELD_NAMES,
+  type Fields,
+  isFields,
+  readConditions,
+  readKeyRequest,
+  readPut,
+  readResolve,
+  readWrite,
+} from './fields.ts'
+import { BATCH_OPERATIONS_MAX } from './limits.ts'
+import {
+  type BatchScope,
+  deleteResult,
+  getResult,
+  problemResult,
+  putResult,
+  type Result,
+  RESULT_TOO_LARGE,
+} from './results.ts'
+
+export interface Operation {
+  readonly request: KeyRequest
+  /** Must not refer to the decoded fields, so that those can be freed. */
+  readonly run: (service: KvService, scope: BatchScope) => Promise<Result>
+}
+
+export interface OperationKind {
+  readonly name: string
+  readonly isWrite: boolean
+  /** Throws a `Refusal`. */
+  readonly parse: (fields: Fields, defaults: Defaults) => Operation
+}
+
+export const OPERATIONS: readonly OperationKind[] = [
+  {
+    name: 'get',
+    isWrite: false,
+    parse: (fields, defaults) => {
+      const request = readKeyRequest(fields, defaults)
+      // As a default, `latest` is meant for the writes.
+      if (request.context === 'latest' && fields['context'] !== 'latest') request.context = undefined
+      const asked = { request, conditions: readConditions(fields, defaults) }
+      const resolves = readResolve(fields, defaults) !== undefined
+      return {
+        request,
+        run: async (service, scope) =>
+          scope.space.isExhausted
+            ? problemResult(RESULT_TOO_LARGE)
+            : getResult(scope, asked, resolves, await service.get(request)),
+      }
+    },
+  },
+  {
+    name: 'put',
+    isWrite: true,
+    parse: (fields, defaults) => {
+      const conditions = readConditions(fields, defaults)
+      const request = readPut(fields, defaults, conditions)
+      return {
+        request,
+        run: async (service, scope) => putResult(scope, { request, conditions }, await service.put(request)),
+      }
+    },
+  },
+  {
+    name: 'delete',
+    isWrite: true,
+    parse: (fields, defaults) => {
+      const conditions = readConditions(fields, defaults)
+      const request = readWrite(fields, defaults, conditions)
+      return {
+        request,
+        run: async (service, scope) => deleteResult(scope, { request, conditions }, await service.delete(request)),
+      }
+    },
+  },
+]
+
+/** `kind` is null if the entry names no known operation. */
+export type Entry =
+  | { readonly kind: OperationKind; readonly operation: Operation }
+  | { readonly kind: OperationKind | null; readonly operation: null; readonly refusal: Refusal }
+
+/** Throws a `Refusal` if the batch as a whole is malformed. A malformed operation only becomes a refused entry. */
+export function parseBatch(body: unknown, defaults: Defaults): readonly Entry[] {
+  if (!isFields(body)) throw badField('the body', 'an object such as {"ops": [{"op": "get", …}]}', body)
+  const { ops } = body
+  if (!Array.isArray(ops)) throw badField('ops', 'an array of operations', ops)
+  refuseUnknown(body, BATCH_FIELD_NAMES)
+  if (ops.length > BATCH_OPERATIONS_MAX) {
+    const detail = `a batch has at most ${BATCH_OPERATIONS_MAX} operations (got ${ops.length}); split it`
+    throw new Refusal('batch-too-large', detail)
+  }
+  return ops.map((fields) => parseEntry(fields, defaults))
+}
+
+const BATCH_FIELD_NAMES: ReadonlySet<string> = new Set(['ops'])
+
+function parseEntry(fields: unknown, defaults: Defaults): Entry {
+  if (!isFields(fields)) return { kind: null, operation: null, refusal: badField('an operation', 'an object', fields) }
+  const { op } = fields
+  const kind = OPERATIONS.find(({ name }) => name === op) ?? null
+  try {
+    if (kind === null) throw badField('op', `one of: ${OPERATIONS.map(({ name }) => name).join(', ')}`, op)
+    refuseUnknown(fields, FIELD_NAMES)
+    return { kind, operation: kind.parse(fields, defaults) }
+  } catch (error) {
+    if (error instanceof Refusal) return { kind, operation: null, refusal: error }
+    throw error
+  }
+}
+
+const NAME_CHARS_MAX = 80
+
+function refuseUnknown(fields: Fields, known: ReadonlySet<string>): void {
+  for (const name in fields) {
+    if (known.has(name)) continue
+    const nearest = [...known].find((one) => isNearMiss(name, one))
+    const hint = nearest === undefined ? `the properties are: ${[...known].join(', ')}` : `did you mean ${nearest}?`
+    const properties = [name.slice(0, NAME_CHARS_MAX)]
+    throw new Refusal('unknown-property', `unknown property ${quoted(name)}; ${hint}`, { fields: { properties } })
+  }
+}

@@ -1,0 +1,120 @@
+// Formats the outcome of one operation of a batch. A result says what the response to the single request would, with
+// the field names of the sibling list and of problems. `receipt`, `etag` and `explain` have the text of their headers.
+
+import type { IncomingHttpHeaders } from 'node:http'
+import type { Failure } from '../../coordinator/operations.ts'
+import { formatDot } from '../../core/causality/dot.ts'
+import type { NodeApi } from '../../node/api.ts'
+import type { DeleteResult, FoundResult, GetResult, KeyRequest, PutResult, Rejected } from '../../service/requests.ts'
+import { judgeConditions, whyMalformed, whyPreconditionFailed } from '../conditions.ts'
+import { problemOfFailure, refusalOfRejected } from '../failures.ts'
+import { type Problem, PROBLEMS } from '../problems.ts'
+import { explained, formatExplain, formatReceipt } from '../receipt.ts'
+import { describeSiblings, describeVersion, newestOf, onlyLive } from '../version-reply.ts'
+import type { ResponseSpace } from './response-space.ts'
+
+export interface Result {
+  status: number
+  [field: string]: unknown
+}
+
+/** What the operations of one batch share. */
+export interface BatchScope {
+  readonly node: NodeApi
+  readonly space: ResponseSpace
+}
+
+/** The request of an operation, with its preconditions as headers. */
+export interface Asked {
+  readonly request: KeyRequest
+  readonly conditions: IncomingHttpHeaders
+}
+
+export const RESULT_TOO_LARGE: Problem = {
+  code: 'result-too-large',
+  detail: 'the response has no room for this result; fetch the key alone, with GET /v1/kv/{bucket}/{key}',
+}
+
+export function problemResult({ code, detail, fields, headers }: Problem): Result {
+  const result: Result = { status: PROBLEMS[code].status, code, detail, ...fields }
+  if (headers?.['etag'] !== undefined) result['etag'] = headers['etag']
+  if (headers?.['retry-after'] !== undefined) result['retryAfter'] = Number(headers['retry-after'])
+  return result
+}
+
+export function failureResult(scope: BatchScope, asked: Asked, outcome: Failure | Rejected): Result {
+  if (outcome.type === 'rejected') return problemResult(refusalOfRejected(outcome))
+  return withReceipt(problemResult(problemOfFailure(outcome, asked.conditions)), scope, asked, outcome)
+}
+
+export function withReceipt(
+  result: Result,
+  { node }: BatchScope,
+  { request }: Asked,
+  outcome: Pick<Failure, 'receipt' | 'explain'> & { readonly type: string },
+): Result {
+  result['receipt'] = formatReceipt(outcome.receipt)
+  if (outcome.explain !== undefined) {
+    const fallbacks = (): readonly string[] => node.place(request.bucket, request.key).fallbacks
+    result['explain'] = formatExplain(explained(outcome.explain, outcome, fallbacks))
+  }
+  return result
+}
+
+export function getResult(scope: BatchScope, asked: Asked, resolves: boolean, outcome: GetResult): Result {
+  if (outcome.type === 'found') return withReceipt(foundResult(scope, asked, resolves, outcome), scope, asked, outcome)
+  if (outcome.type !== 'not-found') return failureResult(scope, asked, outcome)
+  const result = problemResult({ code: 'not-found', detail: 'the key has no live value' })
+  if (outcome.context !== null) result['context'] = outcome.context
+  return withReceipt(result, scope, asked, outcome)
+}
+
+function foundResult({ space }: BatchScope, asked: Asked, resolves: boolean, found: FoundResult): Result {
+  const { request, conditions } = asked
+  const { context, aliases } = found
+  const etag = `"${found.etag}"`
+  const versions = onlyLive(found.versions)
+  const siblingCount = versions.length
+  if (siblingCount > 1 && !resolves) {
+    const bytes = versions.reduce((sum, { content }) => sum + content.bytes.length, 0)
+    if (!space.mayFit(bytes)) return problemResult(RESULT_TOO_LARGE)
+    const siblings = describeSiblings(request.bucket, request.key, versions, Infinity, space.format.valueField)
+    return { status: 300, context, etag, siblingCount, siblings }
+  }
+  switch (judgeConditions(conditions, { etag: found.etag, aliases, lastModifiedMs: 0 })) {
+    case 'send': {
+      const version = newestOf(versions)
+      const { bytes } = version.content
+      if (!space.mayFit(bytes.length)) return problemResult(RESULT_TOO_LARGE)
+      const result: Result = { status: 200, context, etag, siblingCount }
+      return Object.assign(result, describeVersion(version), space.format.valueField(bytes))
+    }
+    case 'not-modified':
+      return { status: 304, context, etag, siblingCount }
+    case 'not-modified-since':
+      return { status: 304, etag, siblingCount }
+    case 'precondition-failed': {
+      const detail = whyPreconditionFailed(conditions, 'key', found.etag, false)
+      return problemResult({ code: 'precondition-failed', detail, headers: { etag } })
+    }
+    case 'malformed':
+      return problemResult({ code: 'bad-header', detail: whyMalformed(conditions) })
+  }
+}
+
+export function putResult(scope: BatchScope, asked: Asked, outcome: PutResult): Result {
+  if (outcome.type !== 'stored') return failureResult(scope, asked, outcome)
+  const { created, context, version, siblings, etag } = outcome
+  const result: Result = { status: created ? 201 : 204, version: formatDot(version), siblingCount: siblings }
+  if (context !== null) result['context'] = context
+  if (etag !== null && siblings === 1) result['etag'] = `"${etag}"`
+  return withReceipt(result, scope, asked, outcome)
+}
+
+export function deleteResult(scope: BatchScope, asked: Asked, outcome: DeleteResult): Result {
+  if (outcome.type !== 'deleted') return failureResult(scope, asked, outcome)
+  const result: Result = { status: 204, superseded: outcome.receipt.superseded ?? 0 }
+  if (outcome.context !== null) result['context'] = outcome.context
+  if (outcome.version !== null) result['version'] = formatDot(outcome.version)
+  return withReceipt(result, scope, asked, outcome)
+}

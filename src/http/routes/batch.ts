@@ -1,0 +1,179 @@
+// POST /v1/batch: decodes a batch, runs each operation through `KvService` and sends the results in order. Once the
+// operations have started the response is 200, and every failure belongs to one result.
+
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import type { NodeApi } from '../../node/api.ts'
+import type { KvService } from '../../service/kv-service.ts'
+import type { Defaults } from '../batch/fields.ts'
+import { type Format, requestFormat, responseFormat } from '../batch/formats.ts'
+import { BATCH_BYTES_MAX, BATCH_OPERATION_BYTES, BATCH_START_MS_MAX } from '../batch/limits.ts'
+import { type Entry, parseBatch } from '../batch/operations.ts'
+import { ResponseSpace } from '../batch/response-space.ts'
+import { problemResult, type Result, RESULT_TOO_LARGE } from '../batch/results.ts'
+import type { BatchScheduler } from '../batch/scheduler.ts'
+import type { BodyBudget } from '../body-budget.ts'
+import { EMPTY_BODY, readBody } from '../body.ts'
+import { bodyBudgetExhausted, throwIfRejected } from '../failures.ts'
+import { arrivedBeforeDrain } from '../incoming-request.ts'
+import { type Problem, Refusal } from '../problems.ts'
+import {
+  type OptionQuery,
+  readContextToken,
+  readFlag,
+  readIdempotencyKey,
+  readLevel,
+  readMeta,
+  readResolve,
+  readSloppy,
+  readTimeoutMs,
+  readTrace,
+  readTtlMs,
+} from '../request-headers.ts'
+import type { RequestSchema } from '../schema-mismatch.ts'
+import { compileValidator } from '../validation.ts'
+import { BATCH_SCHEMA } from './batch-docs.ts'
+
+export const BATCH_ROUTE = '/v1/batch'
+
+export interface BatchRouteDeps {
+  readonly node: NodeApi
+  readonly service: KvService
+  readonly bodies: BodyBudget
+  /** The budget for the values in responses that are not sent yet. */
+  readonly responses: BodyBudget
+  readonly scheduler: BatchScheduler
+  /** Maps an error that an operation threw to its problem, and logs a bug. */
+  readonly problemOf: (error: unknown, request: FastifyRequest) => Problem
+  readonly onResult: (operation: string, status: number) => void
+}
+
+interface BatchRoute {
+  Querystring: OptionQuery & { readonly explain?: string }
+}
+
+const NOT_STARTED: Problem = {
+  code: 'overloaded',
+  detail: `the operations before this one took more than ${BATCH_START_MS_MAX / 1000} s, so it was not carried out; send it again`,
+  headers: { 'retry-after': '1' },
+}
+
+export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
+  const { node, service, bodies, responses, scheduler, problemOf, onResult } = deps
+  app.decorateRequest('reserveBody', null)
+  // The schema of the body only documents it: one malformed operation must not fail the others.
+  app.setValidatorCompiler<RequestSchema>((route) => (route.httpPart === 'body' ? () => true : compileValidator(route)))
+  app.removeAllContentTypeParsers()
+  app.addContentTypeParser('*', (request, _payload, done) => {
+    readBody(request.raw, BATCH_BYTES_MAX, request.reserveBody, (refusal, body) => {
+      done(refusal?.code === 'value-too-large' ? batchTooLarge() : refusal, body)
+    })
+  })
+
+  const execute = async (
+    request: FastifyRequest,
+    reply: FastifyReply,
+    entries: readonly Entry[],
+    format: Format,
+  ): Promise<Buffer> => {
+    const space = new ResponseSpace(format, responses.openFor(reply.raw))
+    const scope = { node, space }
+    const startBy = performance.now() + BATCH_START_MS_MAX
+    const results = Array.from(entries, () => EMPTY_BODY)
+    const finish = (index: number, { kind }: Entry, result: Result): void => {
+      if (result.status >= 400 && kind?.isWrite !== false) result['outcome'] ??= 'not-applied'
+      const encoded = format.encodeResult(result)
+      const holdsValues = kind?.isWrite === false && (result.status === 200 || result.status === 300)
+      if (holdsValues && !space.take(encoded.length)) {
+        const tooLarge = problemResult(RESULT_TOO_LARGE)
+        results[index] = format.encodeResult(tooLarge)
+        onResult(kind.name, tooLarge.status)
+      } else {
+        results[index] = encoded
+        onResult(kind?.name ?? 'unknown', result.status)
+      }
+    }
+    const run = async (index: number): Promise<void> => {
+      const entry = entries[index]
+      // As with pipelined requests, what is still waiting when the connection breaks is not carried out.
+      if (entry === undefined || entry.operation === null || reply.raw.destroyed) return
+      let result: Result
+      try {
+        result = performance.now() > startBy ? problemResult(NOT_STARTED) : await entry.operation.run(service, scope)
+      } catch (error) {
+        result = problemResult(problemOf(error, request))
+        if (entry.kind.isWrite && result.status >= 500) result['outcome'] ??= 'unknown'
+      }
+      finish(index, entry, result)
+    }
+    const chains = new Map<string, number[]>()
+    entries.forEach((entry, index) => {
+      if (entry.operation === null) return finish(index, entry, problemResult(entry.refusal))
+      const { bucket, key } = entry.operation.request
+      const name = `${bucket.length}:${bucket}${key}`
+      const chain = chains.get(name)
+      if (chain === undefined) chains.set(name, [index])
+      else chain.push(index)
+    })
+    await scheduler.run({ chains: [...chains.values()], run, bytesRead: () => space.bytesRead })
+    return format.encodeResponse(results)
+  }
+
+  app.post<BatchRoute>(
+    BATCH_ROUTE,
+    {
+      schema: BATCH_SCHEMA,
+      // The service authorizes each operation.
+      config: { permission: 'authenticated' },
+      onRequest: (request, reply, done) => {
+        request.reserveBody = bodies.openFor(reply.raw)
+        done()
+      },
+    },
+    async (request, reply) => {
+      const { headers } = request.raw
+      throwIfRejected(service.checkReady(arrivedBeforeDrain(request.raw)))
+      const ofRequest = requestFormat(headers['content-type'])
+      const entries = takeEntries(request, ofRequest)
+      if (request.reserveBody?.(entries.length * BATCH_OPERATION_BYTES) === false) throw bodyBudgetExhausted()
+      const format = responseFormat(headers.accept, ofRequest)
+      const body = await execute(request, reply, entries, format)
+      return reply.header('cache-control', 'no-store').header('content-type', format.mediaType).send(body)
+    },
+  )
+}
+
+/** Removes the body from the request, so that it can be freed while the operations run. */
+function takeEntries(request: FastifyRequest<BatchRoute>, format: Format): readonly Entry[] {
+  const body = Buffer.isBuffer(request.body) ? request.body : EMPTY_BODY
+  request.body = null
+  const defaults = readDefaults(request)
+  return parseBatch(body.length === 0 ? undefined : format.decode(body), defaults)
+}
+
+function readDefaults({ principal, raw, query }: FastifyRequest<BatchRoute>): Defaults {
+  const { headers } = raw
+  if (headers['if-unmodified-since'] !== undefined && headers['if-match'] === undefined)
+    throw new Refusal('bad-header', 'if-unmodified-since cannot guard a batch; give its operations ifMatch')
+  return {
+    request: {
+      principal,
+      arrivedBeforeDrain: arrivedBeforeDrain(raw),
+      timeoutMs: readTimeoutMs(headers, query),
+      trace: readTrace(headers),
+      r: readLevel(headers, 'quorate-r', query),
+      w: readLevel(headers, 'quorate-w', query),
+      sloppy: readSloppy(headers, query),
+      explain: readFlag('explain', query.explain, 'bad-query'),
+      context: readContextToken(headers),
+    },
+    ttlMs: readTtlMs(headers, query),
+    idempotencyKey: readIdempotencyKey(headers),
+    meta: readMeta(headers),
+    resolve: readResolve(headers, query),
+    conditions: { 'if-match': headers['if-match'], 'if-none-match': headers['if-none-match'] },
+  }
+}
+
+function batchTooLarge(): Refusal {
+  return new Refusal('batch-too-large', `a batch has at most ${BATCH_BYTES_MAX} bytes; split it`)
+}
