@@ -109,6 +109,19 @@ export const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: 'touch-takes-a-new-timestamp',
+    guarantee: 'G4, G9, G15',
+    edits: [
+      edit('core/causality/touch.ts', 'timestamp: held.timestamp,', 'timestamp: Math.max(time, held.timestamp),'),
+      edit('replica/write-limits.ts', 'compareOrigins(held, arriving) >= 0', 'compareOrigins(held, held) >= 0'),
+    ],
+  },
+  {
+    name: 'touch-accepted-without-its-value',
+    guarantee: 'G4, G9, G15',
+    edits: [edit('replica/write-limits.ts', 'if (arriving?.touch && ', 'if (arriving?.touch === null && ')],
+  },
+  {
     name: 'read-does-not-name-what-it-shows',
     guarantee: 'G6',
     edits: [

@@ -20,6 +20,7 @@ import {
   writesOf,
 } from '../core/causality/attempts.ts'
 import { formatDot } from '../core/causality/dot.ts'
+import { DotSet } from '../core/causality/dot-set.ts'
 import type { HybridTime } from '../core/causality/hybrid-clock.ts'
 import type { Version } from '../core/causality/version.ts'
 import type { KeyState } from '../core/causality/key-state.ts'
@@ -52,7 +53,9 @@ export function contextOf(keyState: KeyState, before: CausalContext = EMPTY_CONT
   let greatest = before.timestamp
   for (const { timestamp } of keyState.versions) if (timestamp > greatest) greatest = timestamp
   const dead = uniteTokenTombstones(keyState.tokenTombstones, before.tokenTombstones)
-  const seen = before.seen.isEmpty ? keyState.seen : keyState.seen.union(before.seen)
+  let seen = before.seen.isEmpty ? keyState.seen : keyState.seen.union(before.seen)
+  // A stripped record no longer names the PUT of a touched value. A DELETE needs that dot to cover later touches.
+  for (const { touch } of keyState.versions) if (touch) seen = seen.union(DotSet.of(touch.origin))
   return { seen, timestamp: greatest, tokenTombstones: tokenTombstonesWith(dead, keyState.versions, greatest) }
 }
 

@@ -12,6 +12,7 @@ import type {
   PutOptions,
   PutOutcome,
   Receipt,
+  TouchOutcome,
 } from '../coordinator/operations.ts'
 
 /** The prefix of replay commands. */
@@ -33,7 +34,9 @@ export function describeOptions(options: PutOptions | GetOptions | DeleteOptions
   return words.map((word) => ` ${word}`).join('')
 }
 
-export function describeOutcome(outcome: PutOutcome | GetOutcome | DeleteOutcome | ListOutcome | null): string {
+export function describeOutcome(
+  outcome: PutOutcome | GetOutcome | DeleteOutcome | TouchOutcome | ListOutcome | null,
+): string {
   if (outcome === null) return 'no answer'
   switch (outcome.type) {
     case 'found':
@@ -44,6 +47,8 @@ export function describeOutcome(outcome: PutOutcome | GetOutcome | DeleteOutcome
       return `${outcome.created ? 'created' : 'replaced'} as ${describeDot(outcome.version)}, siblings ${outcome.siblings}${knowing(outcome.context)}${receiptOf(outcome)}`
     case 'deleted':
       return `deleted${outcome.version ? ` as ${describeDot(outcome.version)}` : ' nothing'}${knowing(outcome.context)}${receiptOf(outcome)}`
+    case 'touched':
+      return `touched as ${describeDot(outcome.version)}${knowing(outcome.context)}${receiptOf(outcome)}`
     case 'page':
       return `${outcome.keys.join(' ')}${outcome.more ? ' …' : ''}`
     case 'quorum-not-met': {
@@ -62,10 +67,10 @@ function describeDot({ actor, counter }: Dot): string {
   return `${actor.slice(-ACTOR_DIGITS)}:${counter}`
 }
 
-export function describeVersion({ dot, content, expiresAtMs }: Version): string {
+export function describeVersion({ dot, content, expiresAtMs, touch }: Version): string {
   if (content === null) return `tombstone (${describeDot(dot)})`
   const write = content.meta.find(([name]) => name === 'write')?.[1] ?? '?'
-  return `${write} (${describeDot(dot)}, ${content.bytes.length} bytes${expiresAtMs === null ? '' : `, until ${expiresAtMs}`})`
+  return `${write}${touch ? ' touched' : ''} (${describeDot(dot)}, ${content.bytes.length} bytes${expiresAtMs === null ? '' : `, until ${expiresAtMs}`})`
 }
 
 function knowing(context: CausalContext | null): string {

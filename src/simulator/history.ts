@@ -11,6 +11,7 @@ import type { Version } from '../core/causality/version.ts'
 import type { Conflict, KeyState } from '../core/causality/key-state.ts'
 import type { BucketSettings } from '../core/membership/bucket-settings.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
+import type { TouchRecord } from './touch-record.ts'
 import { claimOf } from './values.ts'
 
 /** An `unknown` write may have been applied. A `void` write was reported as not applied. */
@@ -28,7 +29,9 @@ export class WriteRecord {
   readonly id: string
   readonly kind: 'put' | 'delete'
   readonly startedAt: number
-  readonly ttlMs: number | null
+  /** The shortest lifetime that the value may have. A touch can lower it. */
+  ttlMs: number | null
+  isTouched = false
   /** The context that the client supplied, or null if the coordinator had to read one. */
   readonly context: DotSet | null
   /** Whether the write has an idempotency key. Each of its attempts then has its own dot. */
@@ -104,6 +107,7 @@ export class KeyHistory {
   readonly settings: BucketSettings
   /** Writes in the order in which `note` added them. */
   readonly writes: WriteRecord[] = []
+  readonly touches: TouchRecord[] = []
   readonly #byId = new Map<string, WriteRecord>()
   /** Deletes that were requested. One that finds nothing to delete never becomes a write. */
   readonly #asked = new Map<string, WriteRecord>()
@@ -166,6 +170,27 @@ export class KeyHistory {
     const claim = claimOf(version.content.bytes)
     if (!claim || claim.bucket !== this.bucket || claim.key !== this.key) return null
     return this.find(claim.writeId) ?? null
+  }
+
+  /** A touched version as the PUT that it came from. The timestamp is the one that the PUT was sent with. */
+  asWritten(version: Version): Version {
+    if (!version.touch) return version
+    const dot = version.touch.origin
+    return {
+      ...version,
+      dot,
+      timestamp: this.writeOf(version)?.attempts.get(formatDot(dot))?.timestamp ?? version.timestamp,
+    }
+  }
+
+  /** Records a touch that a coordinator sent for the request with the id `trace`. */
+  noteTouchSent(version: Version, trace: string | null): void {
+    const touch = this.touches.find(({ id }) => id === trace)
+    const write = this.writeOf(version)
+    if (!touch || !write || touch.sent.includes(version)) return
+    touch.sent.push(version)
+    write.isTouched = true
+    if (touch.ttlMs !== null) write.ttlMs = Math.min(write.ttlMs ?? Infinity, touch.earliestExpiry - write.startedAt)
   }
 
   /** Records a requested delete. It is added to `writes` only when its tombstone is sent. */

@@ -19,6 +19,7 @@ import { checkDrop, checkPlacements } from './checkers/placements.ts'
 import { checkReadReceipt, checkWriteReceipt } from './checkers/receipts.ts'
 import { checkRemoval } from './checkers/removals.ts'
 import { checkSiblings } from './checkers/siblings.ts'
+import { checkTouches, watchTouches } from './checkers/touch.ts'
 import { primariesOf } from './holdings.ts'
 import type { KeyHistory, WriteRecord } from './history.ts'
 import type { ObservedFailure, ObservedRead, ObservedWrite } from './observed.ts'
@@ -51,6 +52,7 @@ export class Observation {
     if (!components) return
     this.#listenTo(components.replicas)
     if (!this.#world.isWatched) return
+    watchTouches(this.#world, host.name, components.replica, components.storage)
     host.disk.beforeRemoval = (name) => checkRemoval(this.#world, host, name)
     const leave = components.bootstrap.leave.bind(components.bootstrap)
     components.bootstrap.leave = (partition) => {
@@ -65,10 +67,15 @@ export class Observation {
     const write = replicas.write.bind(replicas)
     replicas.write = (member, outgoing, hintFor, deadlineAt, done) => {
       const { name, keyState, intent } = outgoing
-      if (intent === 'client') {
+      const [first] = keyState.versions
+      if (first?.touch) {
         const key = history.of(name.bucket, name.key)
-        const [version] = keyState.versions
-        const isNew = version !== undefined && !key.byDot.has(formatDot(version.dot))
+        if (intent === 'client') key.noteTouchSent(first, outgoing.trace ?? null)
+        if (hintFor !== null && intent === 'client')
+          this.#world.violations.add('G4', `a touch of ${key.name} is sent to ${member} as a hint`)
+      } else if (intent === 'client') {
+        const key = history.of(name.bucket, name.key)
+        const isNew = first !== undefined && !key.byDot.has(formatDot(first.dot))
         const record = key.noteSent(keyState, outgoing.trace ?? null, cluster.time.now)
         if (record && isNew) checkSent(this.#world, key, record, keyState)
         if (record && isNew) checkTimestamp(this.#world, key, record, keyState)
@@ -107,9 +114,10 @@ export class Observation {
     const { outcome, key } = read
     tally(this.#world.operations, `get ${outcome.type} ${outcome.receipt.guarantee}`)
     if (outcome.type === 'found') {
-      for (const version of outcome.versions) {
-        checkIntact(this.#world, key, version, 'a read')
-        this.dots.note(key, version)
+      for (const stored of outcome.versions) {
+        checkIntact(this.#world, key, stored, 'a read')
+        this.dots.note(key, stored)
+        const version = key.asWritten(stored)
         // A client that is shown a version has seen it, even if the context covers its actor as retired and does not
         // name the dot.
         key.noteNamed(DotSet.of(version.dot))
@@ -127,6 +135,7 @@ export class Observation {
     checkContextReached(this.#world, read)
     checkShownContext(this.#world, read)
     checkExpiry(this.#world, read)
+    checkTouches(this.#world, read)
     checkFreshness(this.#world, read)
   }
 

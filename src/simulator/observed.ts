@@ -40,7 +40,7 @@ export interface ObservedWrite extends Observed {
 }
 
 export interface ObservedFailure extends Observed {
-  readonly kind: 'get' | 'put' | 'delete'
+  readonly kind: 'get' | 'put' | 'delete' | 'touch'
   readonly write: WriteRecord | null
   readonly options: GetOptions | PutOptions | DeleteOptions
   readonly outcome: Failure

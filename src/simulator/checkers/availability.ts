@@ -54,9 +54,10 @@ export function checkAvailability(world: World, stability: Stability, failure: O
       asked === undefined ? effectiveQuorum(byDefault, primaries.length) : resolveQuorum(asked, primaries.length)
     return resolved === 'bad-quorum' ? Infinity : resolved
   }
-  const r = level(options.r, key.settings.r)
   const w = level(options.w, key.settings.w)
-  const sloppy = options.sloppy ?? key.settings.sloppy
+  // A touch may read from as many primaries as it writes to, and uses no fallbacks.
+  const r = Math.max(level(options.r, key.settings.r), kind === 'touch' ? w : 0)
+  const sloppy = kind !== 'touch' && (options.sloppy ?? key.settings.sloppy)
   const full = outcome.replicas.filter(({ answer }) => answer === FULL).length
   const hintsFit = world.plan.hintBytesMax > 10_000 && world.plan.bytesMax > 1e6
   // A node whose storage is full accepts no writes, but the coordinator can still use the others.
@@ -64,6 +65,7 @@ export function checkAvailability(world: World, stability: Stability, failure: O
   const readNeeded =
     kind === 'get' ||
     kind === 'delete' ||
+    kind === 'touch' ||
     ('context' in options && options.context === 'latest') ||
     'precondition' in options
   const readable = !readNeeded || complete >= r

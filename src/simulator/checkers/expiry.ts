@@ -18,8 +18,8 @@ export function checkExpiry(world: World, read: ObservedRead): void {
   if (!world.disksTrusted) return
   for (const write of key.writes) {
     if (write.ttlMs === null || write.attempts.size === 0) continue
-    // Each attempt of an idempotent write has its own expiry time.
-    if (shown.has(write) && world.clocksTrusted && !write.hasToken) {
+    // Each attempt of an idempotent write has its own expiry time, and `touch.ts` checks those of touches.
+    if (shown.has(write) && world.clocksTrusted && !write.hasToken && !write.isTouched) {
       const latest =
         Math.min(write.lastEndedAt === 0 || write.fate !== 'acknowledged' ? Infinity : write.lastEndedAt) + write.ttlMs
       if (read.startedAt > latest + expirySlackMs(world)) {

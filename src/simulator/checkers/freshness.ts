@@ -30,7 +30,7 @@ export function checkFreshness(world: World, read: ObservedRead): void {
   // A context that the client supplied may come from a non-strict operation, so in that case only the shown versions
   // are joined.
   if (outcome.type === 'found') {
-    for (const version of outcome.versions) {
+    for (const version of outcome.versions.map((one) => key.asWritten(one))) {
       const { dot } = version
       if (comesLate(key, version)) key.late.add(dot)
       key.strict.add(dot)

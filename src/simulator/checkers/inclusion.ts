@@ -48,7 +48,7 @@ export function judge(
   const isSpent = (other: WriteRecord): boolean =>
     other.kind === 'delete' || mayBeExpired(other, answer.endedAt, slackMs)
   const risen: { version: Version; write: WriteRecord; by: WriteRecord }[] = []
-  for (const version of answer.versions) {
+  for (const version of answer.versions.map((one) => key.asWritten(one))) {
     const write = key.writeOf(version)
     if (!write) continue
     // A superseding write counts even if it was never acknowledged or shown: it may have been purged before any client

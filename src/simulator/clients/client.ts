@@ -1,4 +1,4 @@
-// The workload: clients that put, get, delete, retry and list, one operation at a time, each with its own context
+// The workload: clients that put, get, delete, touch, retry and list, one operation at a time, each with its own context
 // strategy. Every operation draws from its own random stream, so the shrinker can remove one without changing the
 // others.
 
@@ -82,6 +82,7 @@ export class Client {
     const { sides, hot } = this.#world.load ?? {}
     if (sides && hot?.key === key && this.#random.chance(0.7)) return this.#acrossSplit(bucket, key, sides)
     if (choice < 0.38) return this.#put(bucket, key)
+    if (choice < 0.48 && bucket.settings.conflict === 'lww') return this.#touch(bucket, key)
     if (choice < 0.74) return this.#get(bucket, key)
     if (choice < 0.83) return this.#delete(bucket, key)
     if (choice < 0.88) return this.#burst(bucket, key)
@@ -215,6 +216,30 @@ export class Client {
     if (!through || key.quiet) return
     const context = this.#memory.contextToWriteOn(key, this.#random)
     await this.#requests.delete(key, { ...this.#options(key), ...(context && { context }) }, through)
+  }
+
+  /** A touch, alone or in a race with a PUT, a DELETE or the value's expiry, and then reads of the result. */
+  async #touch(bucket: PlannedBucket, name: string): Promise<void> {
+    const { cluster, history } = this.#world
+    const random = this.#random
+    const rival = random.pick(['nothing', 'put', 'delete', 'expiry'] as const)
+    // On a private key, no other write hides what became of the touch.
+    const isPrivate = rival === 'expiry' || random.chance(0.3)
+    const key = history.of(bucket.name, isPrivate ? `touched-${this.name}` : name)
+    const lifetimeMs = random.integer(30, 200)
+    if (isPrivate) await this.#send(this.#newPut(key, rival === 'expiry' ? { ttlMs: lifetimeMs } : {}))
+    if (rival === 'expiry') await wait(cluster.time, Math.max(0, lifetimeMs - random.exponential(20)))
+    const [through] = random.shuffle(cluster.serving)
+    if (!through || key.quiet) return
+    const options = { ...this.#options(key), ttlMs: this.#lifetimeMs(0.8) ?? null }
+    const race = async (): Promise<void> => {
+      await wait(cluster.time, random.exponential(2))
+      if (rival === 'put') await this.#put(bucket, key.key)
+      else if (rival === 'delete') await this.#delete(bucket, key.key)
+      else if (rival === 'expiry') await this.#watch(key)
+    }
+    await Promise.all([this.#requests.touch(key, options, through), race()])
+    if (!key.quiet) await this.#witness(key, through)
   }
 
   /** A put with If-Match on the last ETag seen, or with If-None-Match. */

@@ -12,6 +12,9 @@ import type {
   NotFound,
   PutOptions,
   Stored,
+  Touched,
+  TouchOptions,
+  TouchOutcome,
 } from '../../coordinator/operations.ts'
 import { checkListing, expectListed } from '../checkers/listing.ts'
 import { type KeyHistory, WriteRecord } from '../history.ts'
@@ -19,6 +22,7 @@ import type { Observation } from '../observation.ts'
 import type { Observed, ObservedFailure } from '../observed.ts'
 import { describeOptions, describeOutcome } from '../describe.ts'
 import type { Host } from '../simulated-cluster.ts'
+import { TouchRecord } from '../touch-record.ts'
 import { tally, type World } from '../world.ts'
 import type { Memory } from './memory.ts'
 
@@ -30,9 +34,9 @@ export interface PutRequest {
 }
 
 type KeyRequest = Pick<ObservedFailure, 'kind' | 'key' | 'write' | 'options'>
-type Answer = Found | NotFound | Stored | Deleted
+type Answer = Found | NotFound | Stored | Deleted | Touched
 
-const ANSWERS: ReadonlySet<string> = new Set<Answer['type']>(['found', 'not-found', 'stored', 'deleted'])
+const ANSWERS: ReadonlySet<string> = new Set<Answer['type']>(['found', 'not-found', 'stored', 'deleted', 'touched'])
 
 /** How long after the request's timeout a client gives up on the connection. */
 const TIMEOUT_MS = 2500
@@ -92,6 +96,34 @@ export class Requests {
       this.#observation.written({ ...observed, write, options, outcome })
       this.#memory.learn(key, outcome.context)
     })
+  }
+
+  async touch(key: KeyHistory, given: TouchOptions, host: Host): Promise<void> {
+    const { cluster, operations } = this.#world
+    const touch = new TouchRecord(`${this.#client}-t${this.count}`, cluster.time.now, given.ttlMs)
+    key.touches.push(touch)
+    const options = { ...given, trace: touch.id }
+    const start = async (coordinator: Coordinator): Promise<TouchOutcome> => {
+      const outcome = await coordinator.touch(options)
+      touch.isVoid = isFailure(outcome) && !('outcome' in outcome && outcome.outcome === 'unknown')
+      return outcome
+    }
+    await this.#send<Touched | NotFound>(
+      { kind: 'touch', key, write: null, options },
+      host,
+      start,
+      (observed, outcome) => {
+        const { guarantee, required } = outcome.receipt
+        tally(operations, `touch ${outcome.type} ${guarantee}`)
+        touch.endedAt = observed.endedAt
+        touch.strict = outcome.type === 'touched' && guarantee === 'strict'
+        // A touch that finds nothing reports, like a read, that the key is absent.
+        if (outcome.type === 'not-found')
+          this.#observation.read({ ...observed, options: { ...options, r: required }, outcome })
+        else key.noteNamed(outcome.context.seen)
+        this.#memory.learn(key, outcome.context)
+      },
+    )
   }
 
   /** Lists all pages in turn. */

@@ -11,6 +11,7 @@ import { compareDots, type Dot, formatDot } from '../../../src/core/causality/do
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { hybridFromMs } from '../../../src/core/causality/hybrid-clock.ts'
 import { Span } from '../../../src/core/causality/span.ts'
+import { touched } from '../../../src/core/causality/touch.ts'
 import type { Content, AttemptToken, Version } from '../../../src/core/causality/version.ts'
 import {
   type Conflict,
@@ -91,7 +92,7 @@ export const anyKeyState: fc.Arbitrary<KeyState> = fc
 interface Move {
   readonly from: number
   readonly to: number
-  readonly kind: 'write' | 'merge'
+  readonly kind: 'write' | 'merge' | 'touch'
   readonly blind: boolean
   readonly token: AttemptToken | null
   /** The write's context carries no token tombstones, as if they had not fit. */
@@ -107,7 +108,7 @@ export interface Written {
 }
 
 /**
- * The key states of three clients after a random history of writes and merges. `later` is added to the greatest
+ * The key states of three clients after a random history of writes, merges and, in `lww`, touches. `later` is added to the greatest
  * timestamp in a write's context; the correct value is 1.
  */
 export function keyStatesOfHistory(conflict: Conflict, later = 1): fc.Arbitrary<[KeyState, KeyState, KeyState]> {
@@ -122,7 +123,7 @@ export function histories(
   const move: fc.Arbitrary<Move> = fc.record({
     from: fc.nat(2),
     to: fc.nat(2),
-    kind: fc.constantFrom('write' as const, 'merge' as const),
+    kind: fc.constantFrom<Move['kind']>('write', 'merge', ...(conflict === 'lww' ? (['touch'] as const) : [])),
     blind: fc.boolean(),
     token: fc.option(anyToken, { freq: 2 }),
     isTerse: fc.boolean(),
@@ -140,6 +141,17 @@ export function histories(
         continue
       }
       counter++
+      if (kind === 'touch') {
+        const [held] = source.versions
+        if (!held) continue
+        const touch = touched(held, { actor: ACTORS[from]!, counter }, hybridFromMs(late), blind ? null : counter)
+        keyStates[to] = mergeKeyStates(
+          keyStates[to]!,
+          writeKeyState(touch, source.seen, source.tokenTombstones),
+          conflict,
+        )
+        continue
+      }
       const seen = blind ? EMPTY_KEY_STATE : source
       const greatest = Math.max(0, ...seen.versions.map((v) => v.timestamp))
       // Clocks may be slow or fast, so a write without a context can have any timestamp.

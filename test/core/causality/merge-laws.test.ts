@@ -11,6 +11,8 @@ import { formatDot, sameDot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import {
   contextOf,
+  decodeRecord,
+  encodeRecord,
   EMPTY_RECORD,
   type KeyRecord,
   type Merged,
@@ -23,11 +25,15 @@ import {
 } from '../../../src/core/causality/record.ts'
 import {
   type Conflict,
+  decodeKeyState,
+  encodeKeyState,
   EMPTY_KEY_STATE,
   mergeKeyStates,
   type KeyState,
   writeKeyState,
 } from '../../../src/core/causality/key-state.ts'
+import { originOf } from '../../../src/core/causality/touch.ts'
+import { compareByTimestamp } from '../../../src/core/causality/version.ts'
 import { anyDots, histories, ACTORS, keyStatesOfHistory, type Written } from './arbitraries.ts'
 
 const reported = (keyState: KeyState): unknown => ({
@@ -205,6 +211,26 @@ test('siblings: every removed version leads to a survivor, through writes that s
     }),
     { numRuns: 3000 },
   )
+})
+
+test('lww: touches never change which write wins, and survive encoding', () => {
+  let touches = 0
+  fc.assert(
+    fc.property(histories('lww'), ({ keyStates, writes }) => {
+      const all = keyStates.reduce((union, keyState) => mergeKeyStates(union, keyState, 'lww'))
+      const latest = writes
+        .map(({ version }) => version)
+        .toSorted(compareByTimestamp)
+        .slice(-1)
+      expect(all.versions.map((v) => [originOf(v), v.content])).toEqual(latest.map((v) => [v.dot, v.content]))
+      expect(decodeKeyState(encodeKeyState(all)).versions).toEqual(all.versions)
+      const stripped = { ...EMPTY_RECORD, versions: all.versions }
+      expect(decodeRecord(encodeRecord(stripped)).versions).toEqual(all.versions)
+      if (all.versions[0]?.touch) touches++
+    }),
+    { numRuns: 2000 },
+  )
+  expect(touches).toBeGreaterThan(20)
 })
 
 test('lww: if timestamps do not exceed their context, a version can beat its own successor (T15)', () => {

@@ -113,6 +113,23 @@ describe('a touch on its own', () => {
     expect(await scenario.shows(r1)).toBeNull()
   })
 
+  test('is covered by the context of a read that saw only an earlier touch', async () => {
+    const scenario = await lww()
+    const { r0, r1, r2, cluster } = scenario
+    await scenario.write(r0, 'tea')
+    await scenario.touch(r1, HOUR_MS)
+    // The replicas strip the record, which then names only the touch.
+    await cluster.time.runFor(40_000)
+    const read = await scenario.get(r0)
+    invariant(read.type === 'found', 'the value is live')
+    await scenario.touch(r2, HOUR_MS)
+    const { context } = read
+    await cluster.time.runToCompletion(
+      nodeOf(r0).coordinator.delete({ bucket: 'kitchen', key: KEY, timeoutMs: 1000, context }),
+    )
+    expect(await scenario.shows(r1)).toBeNull()
+  })
+
   test('is not undone by a retry of the idempotent PUT', async () => {
     const scenario = await lww()
     await scenario.write(scenario.r0, 'tea', { idempotencyKey: 'once', ttlMs: HOUR_MS })
