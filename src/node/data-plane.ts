@@ -65,7 +65,6 @@ export function buildDataPlane(
     clockBoundMs: timings.clockBoundMs,
     hedgeMs: timings.hedgeMs,
     reachGraceMs: timings.reachGraceMs,
-    membersBelow: (level) => below.featureLevels.membersBelow(level),
     readAllRate: options.repairOptions.readAllRate,
     readRepair: options.repairOptions.readRepair,
     onReadRepair: () => void readRepairs++,
