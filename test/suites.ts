@@ -5,6 +5,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/integration/**/*.test.ts',
   'test/release/**/*.test.ts',
   'test/deploy/image.test.ts',
+  'test/client/{calls,failover,routing}.test.ts',
   'test/cli/{compile-cache,start-addresses,start-resources}.test.ts',
   // Fuzzing, and runs of many seeds.
   'test/fuzz/{engine,http}.test.ts',

@@ -35,6 +35,7 @@ const EXEMPT: Readonly<Record<string, readonly Kind[]>> = {
   http: ['time', 'randomness', 'timer', 'device'],
   cli: ['time', 'randomness', 'timer', 'device'],
   testing: ['time', 'randomness', 'timer', 'device'],
+  client: ['time', 'randomness', 'timer', 'device'],
   simulator: ['timer', 'device'],
 }
 

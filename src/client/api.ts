@@ -1,0 +1,76 @@
+// The calls of a client and of its buckets. They are interfaces, so the published declarations name no dependency.
+
+/// <reference lib="esnext.disposable" preserve="true" />
+
+import type {
+  BucketChanges,
+  BucketInfo,
+  BucketOptions,
+  BucketSettings,
+  CallOptions,
+  DeleteOptions,
+  Duration,
+  Entry,
+  GetOptions,
+  ListBucketsOptions,
+  ListedEntry,
+  ListOptions,
+  Method,
+  NodeResponse,
+  RequestOptions,
+  SetOptions,
+  ValueOptions,
+  WaitOptions,
+  WriteResult,
+} from './types.ts'
+
+export interface Client extends AsyncDisposable {
+  /** Returns a handle without contacting the cluster. A bucket that was never created has the default settings. */
+  bucket(name: string, options: BucketOptions<string> & { readonly codec: 'text' }): Bucket<string>
+  bucket(name: string, options: BucketOptions<Uint8Array> & { readonly codec: 'bytes' }): Bucket<Uint8Array>
+  bucket<T = unknown>(name: string, options?: BucketOptions<T>): Bucket<T>
+  /** Creates the bucket, or gives an existing one these settings. Settings that are fixed must match. */
+  createBucket(name: string, settings?: BucketChanges, options?: WaitOptions): Promise<BucketSettings>
+  bucketSettings(name: string, options?: WaitOptions): Promise<BucketSettings>
+  /** Drops the bucket's keys and settings. It needs every member. */
+  deleteBucket(name: string, options?: WaitOptions): Promise<void>
+  listBuckets(options?: ListBucketsOptions): Promise<BucketInfo[]>
+  /** Sends one request to one node, without contexts, batching or retries. Any status is a result. */
+  request(method: Method, path: string, options?: RequestOptions): Promise<NodeResponse>
+  /** Refuses new calls, waits for those in progress, and closes the connections. */
+  close(): Promise<void>
+}
+
+/** Calls for one key through one client take effect in the order in which they were made. */
+export interface Bucket<T> {
+  readonly name: string
+  /** Returns the value, merged if the key has siblings. */
+  get(key: string, options?: GetOptions): Promise<T | undefined>
+  /** Returns an entry also for a key without a value, because its context and receipt still matter. */
+  getEntry(key: string, options?: GetOptions): Promise<Entry<T>>
+  /** Returns the values in the order of the keys. */
+  getMany(keys: Iterable<string>, options?: CallOptions): Promise<(T | undefined)[]>
+  /** Replaces what is stored. */
+  set(key: string, value: T, options?: SetOptions): Promise<WriteResult>
+  /** Sets each key, not atomically. An entry's own options override the common ones. */
+  setMany(
+    entries: Iterable<readonly [key: string, value: T, options?: SetOptions]> | Readonly<Record<string, T>>,
+    options?: SetOptions,
+  ): Promise<WriteResult[]>
+  /**
+   * Reads and merges the key, and writes what `change` returns in place of exactly what was read. Returns the new
+   * value. `change` runs again if the write was refused for too many siblings.
+   */
+  update(
+    key: string,
+    change: (value: T | undefined, entry: Entry<T>) => T | PromiseLike<T>,
+    options?: ValueOptions,
+  ): Promise<T>
+  /** Returns whether there was a value. */
+  delete(key: string, options?: DeleteOptions): Promise<boolean>
+  /** Changes only the expiry, in an `lww` bucket. Returns whether there was a value. */
+  touch(key: string, ttl: Duration | null, options?: CallOptions): Promise<boolean>
+  /** Lists keys in no useful order. A listing is not a snapshot. */
+  keys(options?: ListOptions): AsyncIterableIterator<string>
+  entries(options?: ListOptions): AsyncIterableIterator<ListedEntry<T>>
+}

@@ -1,0 +1,116 @@
+// Checks the arguments that a request could not carry faithfully, or that only the client uses. Nodes check the rest.
+
+import { inspect } from 'node:util'
+import { InvalidRequestError } from './errors.ts'
+import type { CallOptions, Duration } from './types.ts'
+
+const CLIENT_PORT_DEFAULT = 7480
+const NAME_BYTES_MAX = { bucket: 255, key: 1024, prefix: 1024 }
+/** The longest delay of a Node timer. */
+const TIMEOUT_MS_MAX = 2 ** 31 - 1
+
+export function invalid(message: string, code = 'bad-argument', cause?: unknown): InvalidRequestError {
+  return new InvalidRequestError(code, message, { cause })
+}
+
+/** Shows a caller's value in a message, escaped and shortened. */
+export function shown(value: unknown): string {
+  return inspect(value, { depth: 0, maxStringLength: 80, maxArrayLength: 4, breakLength: Infinity })
+}
+
+export function checkName(what: 'bucket' | 'key' | 'prefix', name: unknown): void {
+  if (typeof name !== 'string') throw invalid(`the ${what} must be a string (got ${shown(name)})`, 'bad-key')
+  if (what !== 'prefix' && (name === '' || name === '.' || name === '..'))
+    throw invalid(`the ${what} cannot be empty, "." or ".."`, 'bad-key')
+  if (!name.isWellFormed()) throw invalid(`the ${what} is not valid Unicode (got ${shown(name)})`, 'bad-key')
+  const bytesMax = NAME_BYTES_MAX[what]
+  if (name.length * 3 > bytesMax && Buffer.byteLength(name) > bytesMax)
+    throw invalid(`a ${what} has at most ${bytesMax} bytes of UTF-8 (got ${Buffer.byteLength(name)})`, 'key-too-long')
+}
+
+/** Refuses options that are not an object or have an unknown name, because a misspelled `ttl` must not go unnoticed. */
+export function checkOptions(options: unknown, known: readonly string[]): void {
+  if (typeof options !== 'object' || options === null)
+    throw invalid(`options must be an object with any of: ${known.join(', ')} (got ${shown(options)})`)
+  for (const name in options)
+    if (!known.includes(name)) throw invalid(`${shown(name)} is not an option here; use any of: ${known.join(', ')}`)
+}
+
+export function checkQuorum({ r, w, sloppy }: CallOptions): void {
+  checkLevel('r', r)
+  checkLevel('w', w)
+  if (sloppy !== undefined && typeof sloppy !== 'boolean')
+    throw invalid(`sloppy must be true or false (got ${shown(sloppy)})`)
+}
+
+function checkLevel(name: string, level: unknown): void {
+  if (level === undefined || level === 'one' || level === 'quorum' || level === 'all') return
+  if (typeof level === 'number' && Number.isInteger(level) && level >= 1) return
+  throw invalid(`${name} must be a number of replicas or one of: one, quorum, all (got ${shown(level)})`, 'bad-quorum')
+}
+
+const UNITS: readonly (readonly [ms: number, names: RegExp])[] = [
+  [1, /^(?:ms|msec|milliseconds?)$/],
+  [1000, /^(?:s|secs?|seconds?)$/],
+  [60_000, /^(?:m|mins?|minutes?)$/],
+  [3_600_000, /^(?:h|hrs?|hours?)$/],
+  [86_400_000, /^(?:d|days?)$/],
+]
+
+/** Returns NaN for anything that is not a duration. */
+function millisecondsOf(duration: unknown, bareUnitMs: number): number {
+  if (typeof duration === 'number') return duration * bareUnitMs
+  if (typeof duration !== 'string') return Number.NaN
+  const [, amount, unit = ''] = /^(\d{1,15}(?:\.\d{1,20})?) ?([a-z]{0,12})$/.exec(duration.toLowerCase()) ?? []
+  return Number(amount) * (unit === '' ? bareUnitMs : (UNITS.find(([, names]) => names.test(unit))?.[0] ?? Number.NaN))
+}
+
+export function timeoutMsOf(timeout: Duration): number {
+  const ms = millisecondsOf(timeout, 1)
+  if (ms > 0) return Math.min(TIMEOUT_MS_MAX, Math.ceil(ms))
+  throw invalid(`timeout must be a positive number of milliseconds, or a duration such as "2s" (got ${shown(timeout)})`)
+}
+
+/** Null means no expiry. */
+export function ttlMsOf(ttl: Duration | null): number | null {
+  if (ttl === null || ttl === 'none') return null
+  const ms = millisecondsOf(ttl, 1000)
+  if (ms > 0 && Number.isFinite(ms)) return Math.max(1, Math.round(ms))
+  throw invalid(`ttl must be a positive number of seconds, a duration such as "1h", or null (got ${shown(ttl)})`)
+}
+
+/** A header cannot carry ASCII control characters other than tab (RFC 9110, section 5.5). */
+export function checkHeaderText(what: string, text: unknown): void {
+  if (text === undefined) return
+  if (typeof text !== 'string' || /[^\t\x20-\x7e\x80-\uffff]/.test(text) || !text.isWellFormed())
+    throw invalid(`${what} must be a string without control characters (got ${shown(text)})`)
+}
+
+export function checkHeaderName(what: string, name: string): void {
+  if (!/^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/.test(name))
+    throw invalid(`${what} must consist of letters, digits and !#$%&'*+-.^_\`|~ (got ${shown(name)})`)
+}
+
+/** Takes URLs or `host[:port]`, as a list or separated by commas, and returns the distinct origins. */
+export function originsOf(urls: string | URL | readonly (string | URL)[]): string[] {
+  const list: readonly unknown[] = Array.isArray(urls) ? urls : [urls]
+  const texts = list.flatMap((url) => {
+    if (typeof url === 'string' || url instanceof URL) return String(url).split(/[\s,]+/)
+    throw invalid(`the URL of a node must be a string such as "http://127.0.0.1:7480" (got ${shown(url)})`)
+  })
+  const origins = texts.filter((text) => text !== '').map(originOf)
+  if (origins.length === 0) throw invalid('give the URL of at least one node, such as "http://127.0.0.1:7480"')
+  return [...new Set(origins)]
+}
+
+export function originOf(text: string): string {
+  const withPort = /:\d+\/?$/.test(text) ? text : `${text}:${CLIENT_PORT_DEFAULT}`
+  const url = URL.parse(text.includes('://') ? text : `http://${withPort}`)
+  const refuse = (advice: string): Error =>
+    invalid(`${shown(text.replace(/[^/]*@/, ''))} is not the URL of a node: ${advice}`)
+  if (url === null) throw refuse('write it like "http://127.0.0.1:7480"')
+  if (url.protocol !== 'http:' && url.protocol !== 'https:') throw refuse('the scheme must be http or https')
+  if (url.username + url.password !== '') throw refuse('pass credentials in the token option')
+  if (url.pathname + url.search !== '/') throw refuse('leave out the path and query')
+  return url.origin
+}

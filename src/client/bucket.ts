@@ -1,0 +1,283 @@
+// A typed handle on one bucket. It checks arguments, turns each call into an operation in the key's queue, and decodes
+// the result.
+
+import type { Bucket } from './api.ts'
+import { checkName, checkOptions, checkQuorum, invalid, shown, timeoutMsOf, ttlMsOf } from './arguments.ts'
+import type { Call } from './call.ts'
+import { keyId } from './context-memory.ts'
+import { ConflictError, InvalidRequestError, QuorateError } from './errors.ts'
+import { read, replace, write } from './key-operations.ts'
+import { pages } from './listing.ts'
+import { isRecord, type Operation, type Success } from './operations.ts'
+import { backOff } from './retry.ts'
+import type { Session } from './session.ts'
+import { unquoted } from './single-request.ts'
+import type {
+  BucketOptions,
+  CallOptions,
+  DeleteOptions,
+  Duration,
+  Entry,
+  GetOptions,
+  ListedEntry,
+  ListOptions,
+  SetOptions,
+  ValueOptions,
+  WriteResult,
+} from './types.ts'
+import { expiryOf, Values } from './values.ts'
+
+const CALL = ['r', 'w', 'sloppy', 'timeout', 'signal']
+const VALUE = ['ttl', 'expiresAt', 'meta', 'contentType', 'contentEncoding', ...CALL]
+const GET = ['context', ...CALL]
+const SET = [...VALUE, 'context', 'idempotencyKey', 'ifMatch', 'ifNoneMatch']
+const DELETE = ['context', 'ifMatch', ...CALL]
+const LIST = ['prefix', 'pageSize', ...CALL]
+const BUCKET = ['codec', 'merge', 'ttl', 'r', 'w', 'sloppy', 'timeout']
+
+/** Keys of a page whose values must be fetched are read this many at a time, because the values may be large. */
+const FETCH_GROUP_SIZE = 100
+
+export class BucketHandle<T> implements Bucket<T> {
+  readonly name: string
+  readonly #session: Session
+  readonly #defaults: BucketOptions<T>
+  readonly #values: Values<T>
+
+  constructor(session: Session, name: string, options: BucketOptions<T>) {
+    checkName('bucket', name)
+    checkOptions(options, BUCKET)
+    checkQuorum(options)
+    if (options.timeout !== undefined) timeoutMsOf(options.timeout)
+    if (options.ttl !== undefined) ttlMsOf(options.ttl)
+    this.name = name
+    this.#session = session
+    this.#defaults = { ...options }
+    this.#values = new Values(name, options)
+  }
+
+  async get(key: string, options: GetOptions = {}): Promise<T | undefined> {
+    return this.#values.value(key, (await this.#read(key, options)).values)
+  }
+
+  async getEntry(key: string, options: GetOptions = {}): Promise<Entry<T>> {
+    return this.#entryOf(key, await this.#read(key, options))
+  }
+
+  async getMany(keys: Iterable<string>, options: CallOptions = {}): Promise<(T | undefined)[]> {
+    if (typeof keys === 'string' || typeof keys?.[Symbol.iterator] !== 'function')
+      throw invalid(`getMany takes an array of keys (got ${shown(keys)})`)
+    checkOptions(options, CALL)
+    return this.#session.inGroups([...keys], (key) => this.get(key, options))
+  }
+
+  async set(key: string, value: T, options: SetOptions = {}): Promise<WriteResult> {
+    return beforeWrite(() => this.#prepareSet(key, value, options))()
+  }
+
+  async setMany(
+    entries: Iterable<readonly [key: string, value: T, options?: SetOptions]> | Readonly<Record<string, T>>,
+    options: SetOptions = {},
+  ): Promise<WriteResult[]> {
+    // Every entry is checked and encoded before any is sent.
+    const writes = beforeWrite(() => {
+      checkOptions(options, SET)
+      if (typeof entries !== 'object' || entries === null) throw invalid(`${PAIRS} (got ${shown(entries)})`)
+      return (Symbol.iterator in entries ? [...entries] : Object.entries(entries)).map((entry) => {
+        if (!isPair(entry)) throw invalid(`${PAIRS} (got the entry ${shown(entry)})`)
+        const [key, value, own] = entry
+        const hasExpiry = own?.ttl !== undefined || own?.expiresAt !== undefined
+        const common = hasExpiry ? { ...options, ttl: undefined, expiresAt: undefined } : options
+        return this.#prepareSet(key, value, { ...common, ...own })
+      })
+    })
+    let hasWritten = false
+    try {
+      return await this.#session.inGroups(writes, async (send) => {
+        const result = await send().catch((error: unknown) => {
+          hasWritten ||= error instanceof QuorateError && error.outcome === 'unknown'
+          throw error
+        })
+        hasWritten = true
+        return result
+      })
+    } catch (error) {
+      // `not-applied` must be true of the whole call.
+      throw hasWritten && error instanceof QuorateError ? Object.assign(error, { outcome: 'unknown' }) : error
+    }
+  }
+
+  async update(
+    key: string,
+    change: (value: T | undefined, entry: Entry<T>) => T | PromiseLike<T>,
+    options: ValueOptions = {},
+  ): Promise<T> {
+    const put = beforeWrite(() => {
+      if (typeof change !== 'function') throw invalid(`update takes a function (got ${shown(change)})`)
+      return { ...this.#operation('put', key, options, VALUE), ...expiryOf(options, this.#defaults.ttl) }
+    })
+    const session = this.#session
+    const id = keyId(this.name, key)
+    let next: T | undefined
+    await this.#enqueue('update', put, options, null, async (call) => {
+      for (let round = 0; ; round++) {
+        const entry = this.#entryOf(key, await read(session, call, this.#operation('get', key, options, VALUE)))
+        const value = await session.queues.whileInCallback(id, call, () => change(entry.value, entry))
+        const content = beforeWrite(() => {
+          if (value === undefined) throw invalid('the function given to update must return the new value', 'bad-value')
+          return this.#values.encode(key, value, options)
+        })
+        next = value
+        try {
+          return await write(session, call, { ...put, content, context: entry.context ?? undefined })
+        } catch (error) {
+          if (!(error instanceof ConflictError) || error.code !== 'too-many-siblings') throw error
+        }
+        await backOff(call, round, 0)
+      }
+    })
+    return next as T
+  }
+
+  async delete(key: string, options: DeleteOptions = {}): Promise<boolean> {
+    const operation = beforeWrite(() => ({
+      ...this.#operation('delete', key, options, DELETE),
+      // A node takes a delete without a context as `latest`, so null must not be read as "no context".
+      context: options.context === undefined ? undefined : tokenOf('context', options.context),
+      ifMatch: etagOf(options.ifMatch),
+    }))
+    const result = await this.#enqueue('delete', operation, options, null, (call) =>
+      write(this.#session, call, operation),
+    )
+    return (result.receipt.superseded ?? 0) > 0
+  }
+
+  async touch(key: string, ttl: Duration | null, options: CallOptions = {}): Promise<boolean> {
+    const operation = beforeWrite(() => ({ ...this.#operation('touch', key, options, CALL), ttlMs: ttlMsOf(ttl) }))
+    const result = await this.#enqueue('touch', operation, options, null, (call) =>
+      write(this.#session, call, operation),
+    )
+    return result.status !== 404
+  }
+
+  async *keys(options: ListOptions = {}): AsyncIterableIterator<string> {
+    for await (const page of pages(this.#session, this.name, this.#listOptions(options), false)) yield* page.keys
+  }
+
+  async *entries(options: ListOptions = {}): AsyncIterableIterator<ListedEntry<T>> {
+    const { r, timeout, signal } = this.#listOptions(options)
+    for await (const { keys, items } of pages(this.#session, this.name, { ...options, r, timeout }, true)) {
+      for (let at = 0; at < keys.length; at += FETCH_GROUP_SIZE) {
+        const group = await this.#session.inGroups(keys.slice(at, at + FETCH_GROUP_SIZE), async (key) => {
+          const { context, values } = items.get(key) ?? (await this.#read(key, { r, timeout, signal }))
+          return { key, context, values }
+        })
+        for (const { key, context, values } of group) {
+          const { value, ...rest } = this.#values.resolve(key, values)
+          if (value !== undefined) yield { ...rest, value, context }
+        }
+      }
+    }
+  }
+
+  #listOptions(options: ListOptions): ListOptions {
+    checkOptions(options, LIST)
+    checkQuorum(options)
+    return { ...options, r: options.r ?? this.#defaults.r, timeout: options.timeout ?? this.#defaults.timeout }
+  }
+
+  #entryOf(key: string, { values, context, etag, receipt }: Success): Entry<T> {
+    return { ...this.#values.resolve(key, values), context, etag, receipt }
+  }
+
+  #read(key: string, options: GetOptions): Promise<Success> {
+    const operation = this.#operation('get', key, options, GET)
+    const { context } = options
+    const isExplicit = context !== undefined
+    if (isExplicit && context !== null) operation.context = tokenOf('context', context)
+    return this.#enqueue('get', operation, options, isExplicit ? null : sharing(operation), (call) =>
+      read(this.#session, call, operation, isExplicit),
+    )
+  }
+
+  /** Checks and encodes now, and returns the function that sends. */
+  #prepareSet(key: string, value: T, options: SetOptions): () => Promise<WriteResult> {
+    const base = this.#operation('put', key, options, SET)
+    const { context, idempotencyKey, ifMatch, ifNoneMatch } = options
+    if (ifNoneMatch !== undefined && ifNoneMatch !== '*')
+      throw invalid(`ifNoneMatch must be "*" (got ${shown(ifNoneMatch)})`)
+    const operation: Operation = {
+      ...base,
+      ...expiryOf(options, this.#defaults.ttl),
+      content: this.#values.encode(key, value, options),
+      context: context === undefined || context === null ? undefined : tokenOf('context', context),
+      idempotencyKey: idempotencyKey === undefined ? undefined : tokenOf('idempotencyKey', idempotencyKey),
+      ifMatch: etagOf(ifMatch),
+      ifNoneMatch,
+    }
+    const isPlain = context === undefined && (idempotencyKey ?? ifMatch ?? ifNoneMatch) === undefined
+    const perform = context === undefined ? replace : write
+    return async () => {
+      let wasSent = false
+      const result = await this.#enqueue('set', operation, options, isPlain ? sharing(operation) : null, (call) => {
+        wasSent = true
+        return perform(this.#session, call, operation)
+      })
+      const { version, etag, status, siblings, receipt } = result
+      // A later set took this one's place. Its context covers a value that this caller has not seen.
+      if (!wasSent) return { context: null, version: null, etag: null, created: false, siblings, receipt }
+      return { context: result.context, version, etag, created: status === 201, siblings, receipt }
+    }
+  }
+
+  #operation(op: Operation['op'], key: string, options: CallOptions, known: readonly string[]): Operation {
+    checkName('key', key)
+    checkOptions(options, known)
+    checkQuorum(options)
+    const defaults = this.#defaults
+    const { r = defaults.r, w = defaults.w, sloppy = defaults.sloppy } = options
+    return { op, bucket: this.name, key, r, w: op === 'get' ? undefined : w, sloppy }
+  }
+
+  #enqueue(
+    verb: string,
+    { op, key }: Operation,
+    { timeout = this.#defaults.timeout, signal }: CallOptions,
+    shares: string | null,
+    perform: (call: Call) => Promise<Success>,
+  ): Promise<Success> {
+    const describe = (): string => `${verb} of ${shown(key)} in bucket ${shown(this.name)}`
+    const isWrite = op !== 'get'
+    return this.#session.call(describe, isWrite, { timeout, signal }, (call) =>
+      this.#session.queues.run(keyId(this.name, key), { call, isWrite, shares, run: () => perform(call) }),
+    )
+  }
+}
+
+const PAIRS = 'setMany takes [key, value] pairs, a Map or an object'
+
+function isPair<T>(entry: readonly [string, T, SetOptions?]): entry is readonly [string, T, SetOptions?] {
+  return Array.isArray(entry) && (entry[2] === undefined || isRecord(entry[2]))
+}
+
+function sharing({ op, r, w, sloppy }: Operation): string {
+  return (r ?? w ?? sloppy) === undefined ? op : `${op} ${r} ${w} ${sloppy}`
+}
+
+function tokenOf(name: string, token: unknown): string {
+  if (typeof token === 'string' && /^[\x20-\x7e]+$/.test(token)) return token
+  throw invalid(`${name} must be a string of printable ASCII characters (got ${shown(token)})`)
+}
+
+function etagOf(etag: string | undefined): string | undefined {
+  return etag === undefined ? undefined : (unquoted(tokenOf('ifMatch', etag)) ?? undefined)
+}
+
+/** Runs the checks of a write, and marks their errors as `not-applied`. */
+function beforeWrite<R>(check: () => R): R {
+  try {
+    return check()
+  } catch (error) {
+    throw error instanceof InvalidRequestError ? Object.assign(error, { outcome: 'not-applied' }) : error
+  }
+}

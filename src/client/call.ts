@@ -1,0 +1,169 @@
+// One call of the public API: its deadline, its signal, and the record of its attempts, from which its error is built.
+//
+// The caller's promise is rejected the moment that the deadline passes or the signal fires. The work behind it stops at
+// its next step; a write that is in flight is awaited, so that later calls for the key do not overtake it.
+
+import { clearTimeout, setTimeout } from 'node:timers'
+import type { Endpoint } from './endpoint.ts'
+import {
+  AbortError,
+  type Attempt,
+  type ErrorDetails,
+  errorClassOf,
+  type QuorateError,
+  TimeoutError,
+  UnavailableError,
+} from './errors.ts'
+import type { Failure } from './operations.ts'
+import type { Topology } from './topology.ts'
+
+export interface CallSpec {
+  /** Names the call in error messages. */
+  readonly describe: () => string
+  readonly isWrite: boolean
+  readonly timeoutMs: number
+  readonly signal: AbortSignal | undefined
+}
+
+/** One listener per signal, because many calls may share a signal and Node warns about more than ten listeners. */
+const callsBySignal = new WeakMap<AbortSignal, Set<Call>>()
+
+function callsOf(signal: AbortSignal): Set<Call> {
+  const known = callsBySignal.get(signal)
+  if (known !== undefined) return known
+  const calls = new Set<Call>()
+  callsBySignal.set(signal, calls)
+  signal.addEventListener('abort', () => calls.forEach((call) => call.abort()), { once: true })
+  return calls
+}
+
+export class Call {
+  readonly timeoutMs: number
+  /** On the `performance.now()` clock. */
+  readonly deadline: number
+  /** Set once the caller has been told that the call timed out or was aborted. */
+  stopped: QuorateError | null = null
+  /** Whether an earlier attempt of a write may have been applied. */
+  isInDoubt = false
+  /** Whether a write has been sent and not answered. */
+  isWriting = false
+  /** The address that the current attempt waits for. */
+  waitingFor: Endpoint | null = null
+  /** Interrupts what the call is waiting for when it stops. */
+  onStop: (() => void) | null = null
+  readonly #spec: CallSpec
+  readonly #topology: Topology
+  #failures: Map<Endpoint, Failure> | null = null
+  #lastAnswer: Failure | null = null
+  #reject: (error: unknown) => void = () => {}
+
+  constructor(spec: CallSpec, topology: Topology) {
+    this.#spec = spec
+    this.#topology = topology
+    this.timeoutMs = spec.timeoutMs
+    this.deadline = performance.now() + spec.timeoutMs
+  }
+
+  /** The timer also keeps the process alive while the call is in progress. */
+  run<T>(work: (call: Call) => Promise<T>, onEnd: () => void): Promise<T> {
+    const { signal } = this.#spec
+    return new Promise<T>((resolve, reject) => {
+      const timer = setTimeout(() => this.#stop(this.timedOut()), this.timeoutMs)
+      let hasEnded = false
+      const end = (): void => {
+        if (hasEnded) return
+        hasEnded = true
+        clearTimeout(timer)
+        if (signal !== undefined) callsBySignal.get(signal)?.delete(this)
+        onEnd()
+      }
+      this.#reject = (error) => {
+        end()
+        reject(error)
+      }
+      if (signal?.aborted === true) return this.abort()
+      if (signal !== undefined) callsOf(signal).add(this)
+      work(this).then((value) => {
+        end()
+        resolve(value)
+      }, this.#reject)
+    })
+  }
+
+  abort(): void {
+    const details = { ...this.#details(), cause: this.#spec.signal?.reason as unknown }
+    this.#stop(new AbortError('aborted', `${this.#spec.describe()} was aborted${this.#fate()}`, details))
+  }
+
+  #stop(error: QuorateError): void {
+    this.stopped = error
+    this.#reject(error)
+    this.onStop?.()
+  }
+
+  /** Waits for `ms`, or until one of `events` resolves or the call stops. */
+  async pause(ms: number, events: readonly Promise<unknown>[] = []): Promise<void> {
+    await new Promise<void>((resolve) => {
+      const wake = (): void => {
+        clearTimeout(timer)
+        resolve()
+      }
+      const timer = setTimeout(wake, ms)
+      this.onStop = wake
+      for (const event of events) void event.then(wake)
+    })
+    this.onStop = null
+  }
+
+  record(endpoint: Endpoint, failure: Failure): void {
+    this.#failures ??= new Map()
+    this.#failures.set(endpoint, failure)
+    if (failure.problem !== undefined) this.#lastAnswer = failure
+  }
+
+  /** The error for a failure that no retry can cure. */
+  refused(failure: Failure): QuorateError {
+    const { code, message, status, problem, cause } = failure
+    const ErrorClass = status === undefined ? UnavailableError : errorClassOf(status)
+    const text = `${this.#spec.describe()} failed: ${message}${this.isInDoubt ? this.#fate() : ''}`
+    return new ErrorClass(code, text, { ...this.#details(), status, problem, cause })
+  }
+
+  /** The error for a call that has no time left for another attempt. It takes the code of the last node's answer. */
+  exhausted(): QuorateError {
+    const { code = 'unavailable', status, problem } = this.#lastAnswer ?? {}
+    const details = this.#details()
+    const text = `${this.#spec.describe()} failed on every node within ${this.timeoutMs} ms${this.#fate()}`
+    return new UnavailableError(code, text + listed(details.attempts), { ...details, status, problem })
+  }
+
+  timedOut(): QuorateError {
+    const details = this.#details()
+    const text = `${this.#spec.describe()} timed out after ${this.timeoutMs} ms${this.#fate()}`
+    return new TimeoutError('timeout', text + listed(details.attempts), details)
+  }
+
+  #fate(): string {
+    if (!this.#spec.isWrite) return ''
+    return this.isInDoubt || this.isWriting ? '; the write may have been applied' : '; nothing was written'
+  }
+
+  #details(): ErrorDetails & { readonly attempts: readonly Attempt[] } {
+    const now = performance.now()
+    const attempts = this.#topology.endpoints.flatMap((endpoint): Attempt[] => {
+      const skipped = endpoint.isUsable(now) ? undefined : (endpoint.lastFailure ?? NO_RESPONSE)
+      const failure = endpoint === this.waitingFor ? NO_RESPONSE : (this.#failures?.get(endpoint) ?? skipped)
+      if (failure === undefined) return []
+      return [{ url: endpoint.url, node: endpoint.name, code: failure.code, message: failure.message }]
+    })
+    const outcome = this.isInDoubt || this.isWriting ? 'unknown' : 'not-applied'
+    return { attempts, outcome: this.#spec.isWrite ? outcome : undefined }
+  }
+}
+
+const NO_RESPONSE = { code: 'timeout', message: 'no response yet' }
+
+function listed(attempts: readonly Attempt[]): string {
+  const lines = attempts.map(({ url, node, message }) => `\n  ${url}${node === null ? '' : ` (${node})`}: ${message}`)
+  return lines.length === 0 ? '' : `. Tried:${lines.join('')}`
+}

@@ -1,0 +1,226 @@
+// Creates clients, and implements the calls that concern no single key.
+
+import type { Bucket, Client } from './api.ts'
+import { checkHeaderName, checkHeaderText, checkName, checkOptions, invalid, originsOf, shown } from './arguments.ts'
+import { BucketHandle } from './bucket.ts'
+import type { Call } from './call.ts'
+import type { Endpoint } from './endpoint.ts'
+import { decodeHeader, encodeHeader, headerOf, type HttpRequest, type HttpResponse, queryText } from './http.ts'
+import { isRecord } from './operations.ts'
+import { withRetries } from './retry.ts'
+import { Session } from './session.ts'
+import type {
+  BucketChanges,
+  BucketInfo,
+  BucketOptions,
+  BucketSettings,
+  ClientOptions,
+  ListBucketsOptions,
+  Method,
+  NodeResponse,
+  RequestOptions,
+  WaitOptions,
+} from './types.ts'
+
+const CLIENT = ['token', 'ca', 'timeout', 'discover', 'batch', 'contextBytesMax']
+const WAIT = ['timeout', 'signal']
+const REQUEST = ['node', 'query', 'headers', 'body', ...WAIT]
+/** How long `connect` waits for the other members after the first has answered. Later probes end in the background. */
+const MEMBERS_WAIT_MS = 250
+
+type Urls = string | URL | readonly (string | URL)[]
+
+/** Returns a client once a node has answered. One URL is enough, because the client learns the others. */
+export async function connect(urls: Urls, options: ClientOptions & Pick<WaitOptions, 'signal'> = {}): Promise<Client> {
+  checkOptions(options, [...CLIENT, 'signal'])
+  const { signal, ...rest } = options
+  const session = openSession(urls, rest)
+  const { topology } = session
+  try {
+    await session.call(
+      () => 'connect',
+      false,
+      { signal },
+      async (call) => {
+        if (options.discover === false) await session.json(call, () => ({ method: 'GET', path: '/readyz' }))
+        else await anyEndpoint(session, call)
+        await call.pause(Math.min(MEMBERS_WAIT_MS, (call.deadline - performance.now()) / 2), [
+          Promise.all(topology.probes),
+        ])
+      },
+    )
+  } catch (error) {
+    await session.close()
+    throw error
+  }
+  return new ClusterClient(session)
+}
+
+/** Returns a client at once. It first contacts the cluster when a call needs it. */
+export function createClient(urls: Urls, options: ClientOptions = {}): Client {
+  return new ClusterClient(openSession(urls, options))
+}
+
+function openSession(urls: Urls, options: ClientOptions): Session {
+  checkOptions(options, CLIENT)
+  const { token, contextBytesMax } = options
+  // The message must not show the token.
+  if (token !== undefined && (typeof token !== 'string' || !/^[\x21-\x7e]+$/.test(token)))
+    throw invalid('token must be a string of printable ASCII characters without spaces or line breaks')
+  if (contextBytesMax !== undefined && !(contextBytesMax >= 0))
+    throw invalid(`contextBytesMax must be a number of bytes (got ${shown(contextBytesMax)})`)
+  return new Session(originsOf(urls), { ...options })
+}
+
+async function anyEndpoint(session: Session, call: Call): Promise<Endpoint> {
+  const send = (endpoint: Endpoint): Promise<{ ok: true; endpoint: Endpoint }> =>
+    Promise.resolve({ ok: true, endpoint })
+  return (await withRetries(session.topology, call, { route: null, isWrite: false, send })).endpoint
+}
+
+class ClusterClient implements Client {
+  readonly #session: Session
+
+  constructor(session: Session) {
+    this.#session = session
+  }
+
+  bucket<T>(name: string, options: BucketOptions<T> = {}): Bucket<T> {
+    return new BucketHandle(this.#session, name, options)
+  }
+
+  async createBucket(name: string, settings: BucketChanges = {}, options: WaitOptions = {}): Promise<BucketSettings> {
+    if (!isRecord(settings)) throw invalid(`the settings must be an object (got ${shown(settings)})`)
+    const body = JSON.stringify(settings)
+    const request = {
+      method: 'PUT',
+      path: bucketPath(name),
+      headers: { 'content-type': 'application/json' },
+      body,
+    } as const
+    const json = await this.#json(`creating bucket ${shown(name)}`, request, options)
+    await this.#session.settings.learn(name, json)
+    return json as unknown as BucketSettings
+  }
+
+  async bucketSettings(name: string, options: WaitOptions = {}): Promise<BucketSettings> {
+    const request = { method: 'GET', path: bucketPath(name) } as const
+    const json = await this.#json(`reading the settings of bucket ${shown(name)}`, request, options)
+    return json as unknown as BucketSettings
+  }
+
+  async deleteBucket(name: string, options: WaitOptions = {}): Promise<void> {
+    const request = { method: 'DELETE', path: bucketPath(name) } as const
+    try {
+      await this.#json(`deleting bucket ${shown(name)}`, request, options)
+    } finally {
+      this.#session.forget(name)
+    }
+  }
+
+  async listBuckets(options: ListBucketsOptions = {}): Promise<BucketInfo[]> {
+    checkOptions(options, ['all', ...WAIT])
+    const { all, ...wait } = options
+    const path = all === true ? '/v1/buckets?all=true' : '/v1/buckets'
+    return (await this.#json('listing buckets', { method: 'GET', path }, wait))['buckets'] as BucketInfo[]
+  }
+
+  #json(what: string, request: HttpRequest, options: WaitOptions): Promise<Readonly<Record<string, unknown>>> {
+    checkOptions(options, WAIT)
+    const session = this.#session
+    return session.call(
+      () => what,
+      request.method !== 'GET',
+      options,
+      (call) => session.json(call, () => request),
+    )
+  }
+
+  async request(method: Method, path: string, options: RequestOptions = {}): Promise<NodeResponse> {
+    const request = requestOf(method, path, options)
+    const { node, signal } = options
+    const timeout = options.timeout === 0 ? Infinity : options.timeout
+    const isWrite = method !== 'GET' && method !== 'HEAD'
+    return this.#session.call(
+      () => `${method} ${shown(path)}`,
+      isWrite,
+      { timeout, signal },
+      async (call) => {
+        const endpoint = node === undefined ? await this.#anyNode(call) : await this.#named(node, call)
+        if (call.stopped !== null) throw call.stopped
+        const cancel = new AbortController()
+        call.onStop = () => cancel.abort()
+        call.waitingFor = endpoint
+        call.isWriting = isWrite
+        const response = await endpoint.send(request, call.timeoutMs, cancel.signal)
+        if (response.ok) return responseOf(endpoint.url, response)
+        if (call.stopped !== null) throw call.stopped
+        endpoint.failed(response)
+        call.waitingFor = null
+        call.isWriting = false
+        call.isInDoubt = response.outcome === 'unknown'
+        throw call.refused({ ...response, code: 'unavailable', message: `${endpoint.url}: ${response.message}` })
+      },
+    )
+  }
+
+  /** Without discovery, the only given URL is used even while its breaker is open. */
+  async #anyNode(call: Call): Promise<Endpoint> {
+    const { discovers, seeds } = this.#session.topology
+    return !discovers && seeds.length === 1 && seeds[0] !== undefined ? seeds[0] : anyEndpoint(this.#session, call)
+  }
+
+  async #named(node: string, call: Call): Promise<Endpoint> {
+    const { topology } = this.#session
+    const origin = URL.parse(node)?.origin
+    const seed = topology.seeds.find(({ url }) => url === origin)
+    if (seed !== undefined) return seed
+    if (topology.discovers) await anyEndpoint(this.#session, call)
+    const addresses = [...topology.addressesOf(node), ...topology.endpoints.filter(({ url }) => url === origin)]
+    if (addresses.length === 0) throw invalid(`node must be a given URL or the name of a member (got ${shown(node)})`)
+    const usable = (): Endpoint | undefined => addresses.find((endpoint) => endpoint.isUsable(performance.now()))
+    if (usable() === undefined) await Promise.all(topology.probes)
+    const endpoint = usable()
+    if (endpoint === undefined) throw call.exhausted()
+    return endpoint
+  }
+
+  close(): Promise<void> {
+    return this.#session.close()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+}
+
+function bucketPath(name: string): string {
+  checkName('bucket', name)
+  return `/v1/buckets/${encodeURIComponent(name)}`
+}
+
+function requestOf(method: Method, path: string, options: RequestOptions): HttpRequest {
+  checkOptions(options, REQUEST)
+  if (!['GET', 'HEAD', 'PUT', 'POST', 'PATCH', 'DELETE'].includes(method))
+    throw invalid(`the method must be one of: GET, HEAD, PUT, POST, PATCH, DELETE (got ${shown(method)})`)
+  if (typeof path !== 'string' || !/^\/[\x21-\x7e]*$/.test(path))
+    throw invalid(`the path must start with "/" and be percent-encoded (got ${shown(path)})`)
+  const { body } = options
+  if (body !== undefined && typeof body !== 'string' && !ArrayBuffer.isView(body))
+    throw invalid(`body must be a string or a Uint8Array (got ${shown(body)})`)
+  const headers = Object.entries(options.headers ?? {}).flatMap(([name, value]) => {
+    checkHeaderName('a header name', name)
+    checkHeaderText(`the header ${name}`, value)
+    return value === undefined ? [] : [[name.toLowerCase(), encodeHeader(value)] as const]
+  })
+  const query = queryText(options.query ?? {})
+  const target = path + (path.includes('?') ? query.replace('?', '&') : query)
+  return { method, path: target, headers: Object.fromEntries(headers), body }
+}
+
+function responseOf(url: string, response: HttpResponse): NodeResponse {
+  const { status, body } = response
+  const names = Object.keys(response.headers)
+  const headers = Object.fromEntries(names.map((name) => [name, decodeHeader(headerOf(response, name) ?? '')]))
+  return { url, status, headers, body, text: () => body.toString(), json: (): unknown => JSON.parse(body.toString()) }
+}

@@ -1,0 +1,62 @@
+// Remembers the latest context of recently used keys, in bounded memory. Two generations approximate LRU without a
+// list: when the young one reaches half the budget, the old one is dropped.
+
+/** The approximate size of a map entry, its object and two string headers. */
+const ENTRY_BYTES = 120
+
+export interface Remembered {
+  readonly context: string
+  readonly hasValue: boolean
+}
+
+export class ContextMemory {
+  readonly #generationBytesMax: number
+  #young = new Map<string, Remembered>()
+  #old = new Map<string, Remembered>()
+  #youngBytes = 0
+
+  constructor(bytesMax: number) {
+    this.#generationBytesMax = bytesMax / 2
+  }
+
+  get size(): number {
+    return this.#young.size + this.#old.size
+  }
+
+  get(id: string): Remembered | undefined {
+    return this.#young.get(id) ?? this.#old.get(id)
+  }
+
+  set(id: string, remembered: Remembered): void {
+    const before = this.#young.get(id)
+    if (before === undefined) this.#old.delete(id)
+    this.#youngBytes += bytesOf(id, remembered) - (before === undefined ? 0 : bytesOf(id, before))
+    this.#young.set(id, remembered)
+    if (this.#youngBytes <= this.#generationBytesMax) return
+    this.#old = this.#generationBytesMax > 0 ? this.#young : new Map<string, Remembered>()
+    this.#young = new Map()
+    this.#youngBytes = 0
+  }
+
+  forget(id: string): void {
+    const before = this.#young.get(id)
+    if (before !== undefined) this.#youngBytes -= bytesOf(id, before)
+    this.#young.delete(id)
+    this.#old.delete(id)
+  }
+
+  /** Forgets the keys of one bucket, or all keys. */
+  clear(bucket?: string): void {
+    const prefix = bucket === undefined ? '' : keyId(bucket, '')
+    for (const id of [...this.#young.keys(), ...this.#old.keys()]) if (id.startsWith(prefix)) this.forget(id)
+  }
+}
+
+function bytesOf(id: string, { context }: Remembered): number {
+  return ENTRY_BYTES + 2 * id.length + context.length
+}
+
+/** Names a key within the client. The length keeps ('ab', 'c') apart from ('a', 'bc'). */
+export function keyId(bucket: string, key: string): string {
+  return `${bucket.length}:${bucket}${key}`
+}

@@ -1,0 +1,115 @@
+// One address of a node: its connections and its circuit breaker.
+//
+// A failure opens the breaker for a time that doubles with each failure in a row. With discovery, only a probe closes
+// it again (`topology.ts`), so no call waits on an address that is dead or belongs to another cluster. Another process
+// may take over an address at any time, so a probe's result also lapses when the last connection closes.
+
+import { setMaxListeners } from 'node:events'
+import { Pool } from 'undici'
+import { exchange, type HttpRequest, type HttpResponse } from './http.ts'
+import type { Failure } from './operations.ts'
+import type { ClientOptions } from './types.ts'
+
+const CONNECT_TIMEOUT_MS = 3000
+const OPEN_MS_MIN = 50
+const OPEN_MS_MAX = 1000
+/** For an advertised address that has never answered, and is probably behind NAT. */
+const OPEN_MS_MAX_UNREACHED = 30_000
+/** How long a probe's result outlives the last connection. Some proxies close the connection after every response. */
+const PROBE_GRACE_MS = 100
+
+export class Endpoint {
+  readonly url: string
+  /** Whether the user gave this address. Otherwise a member advertised it. */
+  readonly isSeed: boolean
+  /** The member that last answered a probe here, or that advertises the address. */
+  name: string | null = null
+  /** Whether a node of the client's cluster has ever answered here. */
+  wasReached = false
+  lastFailure: Failure | null = null
+  /** False if a probe found a release without `/v1/batch`. */
+  hasBatches = true
+  /** Until then, operations are sent as single requests because a batch was answered with 404. */
+  unbatchedUntil = 0
+  readonly #pool: Pool
+  readonly #closing = new AbortController()
+  readonly #authorization: string | null
+  readonly #needsProbe: boolean
+  #isProbed = false
+  #connections = 0
+  #answeredAt = 0
+  #failures = 0
+  #openUntil = 0
+
+  constructor(url: string, isSeed: boolean, { token, ca, discover = true }: ClientOptions) {
+    this.url = url
+    this.isSeed = isSeed
+    this.#authorization = token === undefined ? null : `Bearer ${token}`
+    this.#needsProbe = discover
+    // The signal reaches sockets that are still connecting, which destroying the pool does not.
+    const { signal } = this.#closing
+    setMaxListeners(0, signal)
+    const trusted = ca === undefined ? {} : { ca: [ca].flat().map((pem) => Buffer.from(pem)) }
+    this.#pool = new Pool(url, { allowH2: false, connect: { timeout: CONNECT_TIMEOUT_MS, signal, ...trusted } })
+    this.#pool.on('connect', () => {
+      if (this.#hasLapsed(performance.now())) this.#isProbed = false
+      this.#connections++
+    })
+    this.#pool.on('disconnect', () => (this.#connections = Math.max(0, this.#connections - 1)))
+  }
+
+  /** When the breaker lets the next request or probe through, on the `performance.now()` clock. */
+  get openUntil(): number {
+    return this.#openUntil
+  }
+
+  isUsable(now: number): boolean {
+    return now >= this.#openUntil && (!this.#needsProbe || (this.#isProbed && !this.#hasLapsed(now)))
+  }
+
+  #hasLapsed(now: number): boolean {
+    return this.#connections === 0 && now - this.#answeredAt > PROBE_GRACE_MS
+  }
+
+  async send(request: HttpRequest, timeoutMs: number, signal?: AbortSignal): Promise<HttpResponse | Failure> {
+    const authorization = this.#authorization
+    const sent = authorization === null ? request : { ...request, headers: { authorization, ...request.headers } }
+    const response = await exchange(this.#pool, sent, timeoutMs, signal)
+    if (response.ok) this.#answeredAt = performance.now()
+    return response
+  }
+
+  /** A probe found a node of the client's cluster. Only a served call resets the count of failures. */
+  confirm(name: string | null, hasBatches: boolean): void {
+    this.name = name
+    this.hasBatches = hasBatches
+    this.wasReached = true
+    this.#isProbed = true
+    this.lastFailure = null
+  }
+
+  succeeded(): void {
+    this.#failures = 0
+  }
+
+  /** Opens the breaker. Requests that were in flight together count as one failure. */
+  failed(failure: Failure): void {
+    const now = performance.now()
+    this.lastFailure = failure
+    if (failure.fault !== 'busy') this.#isProbed = false
+    if (now >= this.#openUntil) {
+      const openMsMax = this.isSeed || this.wasReached ? OPEN_MS_MAX : OPEN_MS_MAX_UNREACHED
+      const openMs = Math.min(openMsMax, OPEN_MS_MIN * 2 ** this.#failures++)
+      this.#openUntil = now + openMs * (0.5 + Math.random() / 2)
+    }
+    this.#openUntil = Math.max(this.#openUntil, now + (failure.retryAfterMs ?? 0))
+  }
+
+  /** Without `force`, requests in flight finish first. */
+  async close(force: boolean): Promise<void> {
+    if (!force) await this.#pool.close().catch(() => undefined)
+    const destroyed = this.#pool.destroy()
+    this.#closing.abort()
+    await destroyed
+  }
+}

@@ -1,0 +1,100 @@
+// The errors that the client throws. The class says what the caller can do about it, and `code` names the exact cause.
+
+/** What became of a write that failed. One with an `unknown` outcome may still take effect later. */
+export type Outcome = 'not-applied' | 'unknown'
+
+/** One address that a failed call tried, or could not use. */
+export interface Attempt {
+  readonly url: string
+  /** The member's name, if the client knows it. */
+  readonly node: string | null
+  /** The last failure at this address: a node's error code, or a system code such as `ECONNREFUSED`. */
+  readonly code: string
+  readonly message: string
+}
+
+export interface ErrorDetails {
+  readonly outcome?: Outcome | undefined
+  readonly status?: number | undefined
+  readonly problem?: Readonly<Record<string, unknown>> | undefined
+  readonly attempts?: readonly Attempt[] | undefined
+  readonly cause?: unknown
+}
+
+export class QuorateError extends Error {
+  override readonly name: string = 'QuorateError'
+  readonly code: string
+  /** Undefined for a read. */
+  readonly outcome: Outcome | undefined
+  /** The HTTP status, if a node refused the call. */
+  readonly status: number | undefined
+  /** The node's problem details (RFC 9457), if it sent any. */
+  readonly problem: Readonly<Record<string, unknown>> | undefined
+  readonly attempts: readonly Attempt[]
+
+  constructor(code: string, message: string, details: ErrorDetails = {}) {
+    super(message, details.cause === undefined ? undefined : { cause: details.cause })
+    this.code = code
+    this.outcome = details.outcome
+    this.status = details.status
+    this.problem = details.problem
+    this.attempts = details.attempts ?? []
+  }
+}
+
+/** No node could carry out the call in time. A later call may succeed. */
+export class UnavailableError extends QuorateError {
+  override readonly name: string = 'UnavailableError'
+}
+
+/** The time limit passed while the call was waiting for an answer. */
+export class TimeoutError extends UnavailableError {
+  override readonly name: string = 'TimeoutError'
+}
+
+/** The call's signal was aborted. `cause` is the signal's reason. */
+export class AbortError extends QuorateError {
+  override readonly name: string = 'AbortError'
+}
+
+/** The client or a node refused an argument. The same call will fail again. */
+export class InvalidRequestError extends QuorateError {
+  override readonly name: string = 'InvalidRequestError'
+}
+
+/** The token is missing or invalid, or lacks a scope. */
+export class AuthError extends QuorateError {
+  override readonly name: string = 'AuthError'
+}
+
+/** The state of the key, the bucket or the cluster does not allow the call. */
+export class ConflictError extends QuorateError {
+  override readonly name: string = 'ConflictError'
+}
+
+/** Too few replicas have capacity for the write. */
+export class StorageFullError extends QuorateError {
+  override readonly name: string = 'StorageFullError'
+}
+
+/** The bucket's codec cannot read a stored value. */
+export class DecodeError extends QuorateError {
+  override readonly name: string = 'DecodeError'
+}
+
+/** The call was made after `close()`. */
+export class ClosedError extends QuorateError {
+  override readonly name: string = 'ClosedError'
+}
+
+export function errorClassOf(status: number): typeof QuorateError {
+  if (status === 401 || status === 403) return AuthError
+  if (status === 409 || status === 412) return ConflictError
+  if (status === 507) return StorageFullError
+  return status >= 400 && status < 500 ? InvalidRequestError : QuorateError
+}
+
+export function messageOf(error: unknown): string {
+  if (error instanceof AggregateError && error.message === '') return error.errors.map(messageOf).join(', ')
+  return error instanceof Error ? error.message : String(error)
+}

@@ -1,0 +1,19 @@
+// The entry point `quorate/client`.
+
+export type { Bucket, Client } from './api.ts'
+export { connect, createClient } from './client.ts'
+export {
+  AbortError,
+  type Attempt,
+  AuthError,
+  ClosedError,
+  ConflictError,
+  DecodeError,
+  InvalidRequestError,
+  type Outcome,
+  QuorateError,
+  StorageFullError,
+  TimeoutError,
+  UnavailableError,
+} from './errors.ts'
+export type * from './types.ts'

@@ -1,0 +1,106 @@
+// One operation on a key and its result, independent of whether it travels alone or in a batch.
+
+import type { Outcome } from './errors.ts'
+import type { Level, Receipt, Sibling } from './types.ts'
+
+export interface Content {
+  readonly bytes: Uint8Array
+  readonly contentType: string
+  readonly contentEncoding?: string | undefined
+  readonly meta?: Readonly<Record<string, string>> | undefined
+}
+
+export interface Operation {
+  readonly op: 'get' | 'put' | 'delete' | 'touch'
+  readonly bucket: string
+  readonly key: string
+  /** A token, or `latest`. A retry may change it. */
+  context?: string | undefined
+  readonly r?: Level | undefined
+  readonly w?: Level | undefined
+  readonly sloppy?: boolean | undefined
+  readonly content?: Content | undefined
+  /** Null: no expiry. Undefined: the bucket's default. */
+  readonly ttlMs?: number | null | undefined
+  readonly expiresAtMs?: number | undefined
+  readonly idempotencyKey?: string | undefined
+  readonly ifMatch?: string | undefined
+  readonly ifNoneMatch?: '*' | undefined
+}
+
+export type StoredSibling = Sibling<Uint8Array>
+
+export interface Success {
+  readonly ok: true
+  /** As for a single request. It is 404 if a get or a touch found no value. */
+  readonly status: number
+  readonly context: string | null
+  readonly etag: string | null
+  readonly version: string | null
+  /** The values that a get found. */
+  readonly values: readonly StoredSibling[]
+  /** How many values the key has after a put. */
+  readonly siblings: number
+  readonly receipt: Receipt
+}
+
+export interface Failure {
+  readonly ok: false
+  readonly code: string
+  readonly message: string
+  readonly outcome: Outcome
+  /**
+   * What a retry needs. `node`: this address does not serve now. `busy`: it sheds load. `cluster`: the node works, but
+   * its replicas did not. `request`: the same request would fail again.
+   */
+  readonly fault: 'node' | 'busy' | 'cluster' | 'request'
+  readonly status?: number
+  readonly retryAfterMs?: number
+  readonly problem?: Readonly<Record<string, unknown>>
+  readonly cause?: unknown
+}
+
+export type Result = Success | Failure
+
+export const NO_VALUES: readonly StoredSibling[] = []
+export const NO_META: Readonly<Record<string, string>> = Object.freeze({})
+
+export function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
+}
+
+const NODE_FAULTS = ['not-ready', 'too-many-connections', 'slow-request']
+
+/** Classifies a response that is not a success. `problem` is its parsed body. */
+export function failureOf(status: number, problem: unknown, retryAfter?: string): Failure {
+  const retryAfterMs = retryAfterMsOf(retryAfter)
+  if (!isRecord(problem) || typeof problem['code'] !== 'string') {
+    // The response comes from a proxy, which may have passed the request on before it failed.
+    const isRefusal = status >= 400 && status < 500
+    const fault = status === 429 ? 'busy' : [401, 403, 413, 414, 431].includes(status) ? 'request' : 'node'
+    const message = `the response (HTTP ${status}) is not from a Quorate node`
+    const outcome = isRefusal ? 'not-applied' : 'unknown'
+    return { ok: false, code: 'unexpected-response', message, outcome, fault, status, retryAfterMs }
+  }
+  const { code, detail, outcome: stated } = problem
+  const isNodeFault = NODE_FAULTS.includes(code)
+  const fault = status === 429 ? 'busy' : isNodeFault ? 'node' : status === 503 ? 'cluster' : 'request'
+  const isRefused = status < 500 || retryAfter !== undefined || code === 'not-ready' || code === 'clock-ahead'
+  const outcome = stated === 'unknown' || stated === 'not-applied' ? stated : isRefused ? 'not-applied' : 'unknown'
+  const message = typeof detail === 'string' ? detail : code
+  return { ok: false, code, message, outcome, fault, status, retryAfterMs, problem }
+}
+
+/** A response that has a success status but not the expected content. */
+export function malformed(what: string, cause?: unknown): Failure {
+  const message = `the response is not from a Quorate node: ${what}`
+  return { ok: false, code: 'unexpected-response', message, outcome: 'unknown', fault: 'node', cause }
+}
+
+const RETRY_AFTER_MS_MAX = 60_000
+
+function retryAfterMsOf(header: string | undefined): number {
+  if (header === undefined) return 0
+  const ms = /^\d+$/.test(header) ? Number(header) * 1000 : Date.parse(header) - Date.now()
+  return ms > 0 ? Math.min(ms, RETRY_AFTER_MS_MAX) : 0
+}

@@ -1,0 +1,104 @@
+// Runs the attempts of one request: each usable address once, then a backoff, then all of them again, until the call's
+// deadline leaves no room for more.
+
+import type { Call } from './call.ts'
+import type { Endpoint } from './endpoint.ts'
+import type { Failure } from './operations.ts'
+import type { Route, Topology } from './topology.ts'
+
+const BACKOFF_MS_MIN = 20
+const BACKOFF_MS_MAX = 1000
+/** An attempt gets a third of the call's timeout, so that two silent nodes do not use it up, but at least this. */
+const ATTEMPT_MS_MIN = 250
+/** A call gives up this long before its deadline, so that its error arrives within its timeout. */
+const MARGIN_MS = 10
+
+export interface Attempts<T> {
+  readonly route: Route | null
+  readonly isWrite: boolean
+  send(endpoint: Endpoint, timeoutMs: number): Promise<T | Failure>
+  /**
+   * Overrides what follows a failure. `again` repeats at once, after the request was changed; `later` repeats after a
+   * backoff; `fail` ends the call.
+   */
+  readonly onFailure?: ((failure: Failure) => 'again' | 'later' | 'fail' | undefined) | undefined
+}
+
+export async function withRetries<T extends { readonly ok: true }>(
+  topology: Topology,
+  call: Call,
+  attempts: Attempts<T>,
+): Promise<T> {
+  let tried: Endpoint[] = []
+  let rounds = 0
+  let retryAfterMs = 0
+  for (;;) {
+    if (call.stopped !== null) throw call.stopped
+    const now = performance.now()
+    const endpoint = topology.choose(attempts.route, tried, now)
+    if (endpoint === null) {
+      if (tried.length === 0) await untilUsable(topology, call, now)
+      else await backOff(call, rounds++, retryAfterMs)
+      tried = []
+      retryAfterMs = 0
+      continue
+    }
+    const leftMs = call.deadline - now
+    const shareMs = topology.endpoints.length === 1 ? leftMs : Math.max(ATTEMPT_MS_MIN, call.timeoutMs / 3)
+    call.waitingFor = endpoint
+    const result = await attempts.send(endpoint, Math.max(1, Math.ceil(Math.min(leftMs, shareMs))))
+    call.isWriting = false
+    if (!result.ok && result.code === 'timeout' && leftMs <= shareMs) {
+      // A short timeout of one caller says little about the node, so the breaker stays closed.
+      if (leftMs >= ATTEMPT_MS_MIN) endpoint.failed(result)
+      call.isInDoubt ||= attempts.isWrite && result.outcome === 'unknown'
+      throw call.timedOut()
+    }
+    call.waitingFor = null
+    if (result.ok) {
+      endpoint.succeeded()
+      return result
+    }
+    if (result === NOT_SENT) continue
+    call.record(endpoint, result)
+    call.isInDoubt ||= attempts.isWrite && result.outcome === 'unknown'
+    const isBreakerFault = result.fault === 'node' || result.fault === 'busy'
+    if (isBreakerFault) endpoint.failed(result)
+    const step = attempts.onFailure?.(result)
+    if (step === 'again') tried = []
+    else if (step === 'later') await backOff(call, rounds++, 0)
+    else if (step === 'fail' || result.fault === 'request') throw call.refused(result)
+    else if (!isBreakerFault) {
+      tried.push(endpoint)
+      retryAfterMs = Math.max(retryAfterMs, result.retryAfterMs ?? 0)
+    }
+  }
+}
+
+/** The result of an attempt that was withdrawn from a node's queue. */
+export const NOT_SENT: Failure = {
+  ok: false,
+  code: 'not-sent',
+  message: 'the request was not sent',
+  outcome: 'not-applied',
+  fault: 'cluster',
+}
+
+/** Exponential backoff with jitter. A node's `Retry-After` is a lower bound. */
+export async function backOff(call: Call, round: number, retryAfterMs: number): Promise<void> {
+  const leftMs = call.deadline - performance.now() - MARGIN_MS
+  const backoffMs = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** round, leftMs / 2) * (0.5 + Math.random() / 2)
+  if (leftMs < BACKOFF_MS_MIN || retryAfterMs >= leftMs) throw call.exhausted()
+  await call.pause(Math.max(backoffMs, retryAfterMs))
+}
+
+/** Waits until a probe ends or a breaker lets one through. */
+async function untilUsable(topology: Topology, call: Call, now: number): Promise<void> {
+  const { endpoints, probes, seeds } = topology
+  const refusal = seeds.map(({ lastFailure }) => lastFailure).find((failure) => failure?.fault === 'request')
+  if (refusal && probes.length === 0) throw call.refused(refusal)
+  const leftMs = call.deadline - now - MARGIN_MS
+  const waitMs = Math.min(...endpoints.map(({ openUntil }) => (openUntil > now ? openUntil - now : Infinity)))
+  if (probes.length === 0 && waitMs >= leftMs) throw call.exhausted()
+  await call.pause(Math.ceil(Math.min(waitMs, call.timeoutMs)), probes)
+}

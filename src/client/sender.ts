@@ -1,0 +1,155 @@
+// Collects the operations for each node during one turn of the event loop, and sends them as one batch, or as a single
+// request if there is only one.
+//
+// What is in flight to a node is bounded. Operations beyond that wait here, where they join the next batch, and where
+// they can still go to another node if this one fails. No batch has two operations on one key: see `key-queues.ts`.
+
+import { setImmediate } from 'node:timers'
+import { sendBatch } from './batch-request.ts'
+import type { Call } from './call.ts'
+import type { Endpoint } from './endpoint.ts'
+import { NO_META, type Operation, type Result } from './operations.ts'
+import { NOT_SENT } from './retry.ts'
+import { sendSingle } from './single-request.ts'
+
+const BATCH_OPERATIONS_MAX = 1000
+/** Half of a node's limit, because sizes are estimated. */
+const BATCH_BYTES_MAX = 4 << 20
+/** A larger value gains nothing from a batch, and would delay the operations beside it. */
+const BATCHED_BYTES_MAX = 256 << 10
+const IN_FLIGHT_REQUESTS_MAX = 128
+const IN_FLIGHT_OPERATIONS_MAX = 2000
+const IN_FLIGHT_BYTES_MAX = 64 << 20
+/** How long a node without `/v1/batch` is not offered another batch. It may be upgraded meanwhile. */
+const UNBATCHED_MS = 60_000
+
+interface Pending {
+  readonly call: Call
+  readonly operation: Operation
+  readonly timeoutMs: number
+  readonly bytes: number
+  readonly resolve: (result: Result) => void
+  isAlone: boolean
+}
+
+export class Sender {
+  readonly #batches: boolean
+  readonly #queues = new WeakMap<Endpoint, NodeQueue>()
+
+  constructor(batches: boolean) {
+    this.#batches = batches
+  }
+
+  send(endpoint: Endpoint, call: Call, operation: Operation, timeoutMs: number): Promise<Result> {
+    const queue = this.#queues.get(endpoint) ?? new NodeQueue(endpoint)
+    this.#queues.set(endpoint, queue)
+    const bytes = estimatedBytes(operation)
+    const isAlone = !this.#batches || bytes > BATCHED_BYTES_MAX || operation.op === 'touch'
+    return new Promise((resolve) => queue.add({ call, operation, timeoutMs, bytes, resolve, isAlone }))
+  }
+}
+
+class NodeQueue {
+  readonly #endpoint: Endpoint
+  #waiting: Pending[] = []
+  #isScheduled = false
+  #requests = 0
+  #operations = 0
+  #bytes = 0
+
+  constructor(endpoint: Endpoint) {
+    this.#endpoint = endpoint
+  }
+
+  add(pending: Pending): void {
+    this.#waiting.push(pending)
+    this.#schedule()
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled || this.#waiting.length === 0) return
+    this.#isScheduled = true
+    setImmediate(this.#flush)
+  }
+
+  readonly #flush = (): void => {
+    this.#isScheduled = false
+    const now = performance.now()
+    const endpoint = this.#endpoint
+    const isUsable = endpoint.isUsable(now)
+    const canBatch = endpoint.hasBatches && now >= endpoint.unbatchedUntil
+    // A batch answers when its slowest operation does, so only operations with similar timeouts share one.
+    const open = new Map<number, { readonly members: Pending[]; bytes: number }>()
+    const requests: Pending[][] = []
+    let taken = 0
+    for (const pending of this.#waiting) {
+      if (!isUsable || pending.call.stopped !== null) pending.resolve(NOT_SENT)
+      else {
+        const timeoutClass = pending.isAlone || !canBatch ? null : Math.clz32(pending.timeoutMs)
+        let batch = timeoutClass === null ? undefined : open.get(timeoutClass)
+        if (
+          batch === undefined ||
+          batch.members.length === BATCH_OPERATIONS_MAX ||
+          batch.bytes + pending.bytes > BATCH_BYTES_MAX
+        ) {
+          if (this.#isFull()) break
+          batch = { members: [], bytes: 0 }
+          if (timeoutClass !== null) open.set(timeoutClass, batch)
+          requests.push(batch.members)
+          this.#requests++
+        }
+        batch.members.push(pending)
+        batch.bytes += pending.bytes
+        this.#operations++
+        this.#bytes += pending.bytes
+      }
+      taken++
+    }
+    this.#waiting = this.#waiting.slice(taken)
+    for (const members of requests) void this.#send(members, canBatch)
+  }
+
+  #isFull(): boolean {
+    return (
+      this.#requests >= IN_FLIGHT_REQUESTS_MAX ||
+      this.#operations >= IN_FLIGHT_OPERATIONS_MAX ||
+      this.#bytes >= IN_FLIGHT_BYTES_MAX
+    )
+  }
+
+  async #send(members: readonly Pending[], canBatch: boolean): Promise<void> {
+    for (const { call, operation } of members) call.isWriting = operation.op !== 'get'
+    const results = await this.#resultsOf(members, canBatch)
+    if (results === 'unsupported') this.#endpoint.unbatchedUntil = performance.now() + UNBATCHED_MS
+    this.#requests--
+    this.#operations -= members.length
+    members.forEach((pending, index) => {
+      this.#bytes -= pending.bytes
+      const result = results === 'unsupported' ? 'alone' : (results[index] ?? 'alone')
+      if (result !== 'alone') return pending.resolve(result)
+      pending.call.isWriting = false
+      pending.isAlone = true
+      this.#waiting.push(pending)
+    })
+    this.#schedule()
+  }
+
+  async #resultsOf(members: readonly Pending[], canBatch: boolean): ReturnType<typeof sendBatch> {
+    const [first] = members
+    if (first !== undefined && members.length === 1) {
+      // Only a batch can carry an exact expiry.
+      const needsBatch = first.operation.expiresAtMs !== undefined && canBatch && !first.isAlone
+      if (!needsBatch) return [await sendSingle(this.#endpoint, first.operation, first.timeoutMs)]
+    }
+    const timeouts = members.map(({ timeoutMs }) => timeoutMs)
+    const operations = members.map(({ operation }) => operation)
+    return sendBatch(this.#endpoint, operations, Math.min(...timeouts), Math.max(...timeouts))
+  }
+}
+
+function estimatedBytes({ bucket, key, context, content }: Operation): number {
+  let bytes = 200 + 3 * (bucket.length + key.length) + (context?.length ?? 0)
+  if (content === undefined) return bytes
+  for (const [name, value] of Object.entries(content.meta ?? NO_META)) bytes += name.length + 3 * value.length
+  return bytes + content.bytes.length + content.contentType.length
+}

@@ -1,0 +1,132 @@
+// The state that all buckets of one client share, and the two ways to reach the cluster: an operation on a key, and a
+// JSON request to any node.
+
+import { invalid, timeoutMsOf } from './arguments.ts'
+import { Call } from './call.ts'
+import { ContextMemory } from './context-memory.ts'
+import { ClosedError } from './errors.ts'
+import { type HttpRequest, type JsonReply, jsonReplyOf } from './http.ts'
+import { KeyQueues } from './key-queues.ts'
+import type { Operation, Success } from './operations.ts'
+import { type Attempts, withRetries } from './retry.ts'
+import { Sender } from './sender.ts'
+import { SettingsCache } from './settings-cache.ts'
+import { Topology } from './topology.ts'
+import type { ClientOptions, WaitOptions } from './types.ts'
+
+const TIMEOUT_MS_DEFAULT = 10_000
+const CONTEXT_BYTES_DEFAULT = 16 << 20
+/** `getMany` and `setMany` run this many calls at a time, each group under its own timeout. */
+const GROUP_SIZE = 1000
+
+export class Session {
+  readonly topology: Topology
+  readonly contexts: ContextMemory
+  readonly settings: SettingsCache
+  readonly queues: KeyQueues = new KeyQueues()
+  readonly #sender: Sender
+  readonly #timeoutMs: number
+  #calls = 0
+  #isContinuing = false
+  #onIdle: (() => void) | null = null
+  #closed: Promise<void> | null = null
+
+  constructor(origins: readonly string[], options: ClientOptions) {
+    this.#timeoutMs = timeoutMsOf(options.timeout ?? TIMEOUT_MS_DEFAULT)
+    this.contexts = new ContextMemory(options.contextBytesMax ?? CONTEXT_BYTES_DEFAULT)
+    this.topology = new Topology(origins, options, () => this.forget())
+    this.settings = new SettingsCache(this.topology)
+    this.#sender = new Sender(options.batch ?? true)
+  }
+
+  /** Forgets what the client knows about one bucket, or about all. */
+  forget(bucket?: string): void {
+    this.contexts.clear(bucket)
+    this.settings.forget(bucket)
+  }
+
+  /** Runs `work` under the call's timeout and signal. */
+  call<T>(
+    describe: () => string,
+    isWrite: boolean,
+    { timeout, signal }: WaitOptions,
+    work: (call: Call) => Promise<T>,
+  ): Promise<T> {
+    if (this.#closed !== null && !this.#isContinuing) {
+      const outcome = isWrite ? 'not-applied' : undefined
+      throw new ClosedError('closed', `${describe()} failed: the client is closed`, { outcome })
+    }
+    if (signal !== undefined && typeof signal?.addEventListener !== 'function')
+      throw invalid('signal must be an AbortSignal')
+    const timeoutMs = timeout === undefined ? this.#timeoutMs : timeoutMsOf(timeout)
+    this.#calls++
+    return new Call({ describe, isWrite, timeoutMs, signal }, this.topology).run(work, this.#endCall)
+  }
+
+  /**
+   * Maps `inputs` to calls, a group at a time. After a failure it waits for the rest of the group, starts no other, and
+   * throws the first error. `close` lets all groups finish.
+   */
+  async inGroups<I, R>(inputs: readonly I[], run: (input: I) => Promise<R>): Promise<R[]> {
+    const wasOpen = this.#closed === null
+    const results: R[] = []
+    this.#calls++
+    try {
+      for (let at = 0; at < inputs.length; at += GROUP_SIZE) {
+        this.#isContinuing = wasOpen
+        const started = inputs.slice(at, at + GROUP_SIZE).map(run)
+        this.#isContinuing = false
+        for (const settled of await Promise.allSettled(started)) {
+          if (settled.status === 'rejected') throw settled.reason
+          results.push(settled.value)
+        }
+      }
+      return results
+    } finally {
+      this.#endCall()
+    }
+  }
+
+  readonly #endCall = (): void => {
+    if (--this.#calls === 0) this.#onIdle?.()
+  }
+
+  async execute(call: Call, operation: Operation, onFailure?: Attempts<Success>['onFailure']): Promise<Success> {
+    const { op, bucket, key } = operation
+    const result = await withRetries<Success>(this.topology, call, {
+      route: { bucket, key, n: this.settings.known(bucket)?.n },
+      isWrite: op !== 'get',
+      send: (endpoint, timeoutMs) => this.#sender.send(endpoint, call, operation, timeoutMs),
+      onFailure,
+    })
+    this.topology.noteRingVersion(result.receipt.ring)
+    return result
+  }
+
+  /** Sends a request that is safe to repeat to any node. `request` gets the time that the attempt has. */
+  async json(
+    call: Call,
+    request: (timeoutMs: number) => HttpRequest,
+    onFailure?: Attempts<JsonReply>['onFailure'],
+  ): Promise<JsonReply['json']> {
+    const isWrite = request(call.timeoutMs).method !== 'GET'
+    const reply = await withRetries<JsonReply>(this.topology, call, {
+      route: null,
+      isWrite,
+      async send(endpoint, timeoutMs) {
+        call.isWriting = isWrite
+        return jsonReplyOf(await endpoint.send(request(timeoutMs), timeoutMs))
+      },
+      onFailure,
+    })
+    return reply.json
+  }
+
+  close(): Promise<void> {
+    this.#closed ??= (async () => {
+      if (this.#calls > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve))
+      await this.topology.close()
+    })()
+    return this.#closed
+  }
+}

@@ -1,0 +1,87 @@
+// Caches the bucket settings that decide how the client routes and writes. They only save work: without them a call goes
+// to any node and writes with `latest`, which is right in every bucket.
+
+import type { Call } from './call.ts'
+import { jsonReplyOf } from './http.ts'
+import type { Topology } from './topology.ts'
+
+const BUCKETS_MAX = 4096
+const FRESH_MS = 30_000
+const RETRY_MS = 1000
+const LOOKUP_TIMEOUT_MS = 3000
+/** The share of its timeout that a bucket's first call may spend waiting for the settings. */
+const WAIT_SHARE = 0.1
+
+export interface KnownSettings {
+  readonly n: number
+  readonly isLww: boolean
+  readonly evicts: boolean
+}
+
+interface Cached {
+  settings: KnownSettings | undefined
+  lookUpAt: number
+  /** The first lookup, while it is in progress. */
+  first: Promise<void> | null
+}
+
+export class SettingsCache {
+  readonly #topology: Topology
+  readonly #buckets = new Map<string, Cached>()
+
+  constructor(topology: Topology) {
+    this.#topology = topology
+  }
+
+  known(bucket: string): KnownSettings | undefined {
+    return this.#buckets.get(bucket)?.settings
+  }
+
+  /** Looks the settings up if that is due. Returns a promise only if the call should wait for them. */
+  prepare(bucket: string, call: Call): Promise<void> | null {
+    let cached = this.#buckets.get(bucket)
+    if (cached === undefined) {
+      const added = (cached = this.#add(bucket))
+      added.first = this.#lookUp(bucket, added).then(() => void (added.first = null))
+    } else if (performance.now() >= cached.lookUpAt) void this.#lookUp(bucket, cached)
+    return cached.first && call.pause(call.timeoutMs * WAIT_SHARE, [cached.first])
+  }
+
+  /** Takes the settings from a response, and resolves when the bucket's ring is loaded too. */
+  async learn(bucket: string, json: Readonly<Record<string, unknown>>): Promise<void> {
+    await this.#store(this.#add(bucket), json)
+  }
+
+  forget(bucket?: string): void {
+    if (bucket === undefined) this.#buckets.clear()
+    else this.#buckets.delete(bucket)
+  }
+
+  #add(bucket: string): Cached {
+    if (this.#buckets.size >= BUCKETS_MAX) this.#buckets.clear()
+    const cached = { settings: undefined, lookUpAt: 0, first: null }
+    this.#buckets.set(bucket, cached)
+    return cached
+  }
+
+  async #lookUp(bucket: string, cached: Cached): Promise<void> {
+    const topology = this.#topology
+    cached.lookUpAt = performance.now() + RETRY_MS
+    let endpoint = topology.choose(null, [], performance.now())
+    if (endpoint === null && topology.probes.length > 0) {
+      await Promise.race(topology.probes)
+      endpoint = topology.choose(null, [], performance.now())
+    }
+    if (endpoint === null) return
+    const path = `/v1/buckets/${encodeURIComponent(bucket)}`
+    const reply = jsonReplyOf(await endpoint.send({ method: 'GET', path }, LOOKUP_TIMEOUT_MS))
+    if (reply.ok) await this.#store(cached, reply.json)
+  }
+
+  async #store(cached: Cached, { n, conflict, eviction }: Readonly<Record<string, unknown>>): Promise<void> {
+    if (typeof n !== 'number') return
+    cached.settings = { n, isLww: conflict === 'lww', evicts: eviction === true }
+    cached.lookUpAt = performance.now() + FRESH_MS
+    await this.#topology.loadRing(n)
+  }
+}

@@ -1,0 +1,173 @@
+// Carries out one operation as an HTTP request of its own. It works with every release of the server.
+
+import type { Endpoint } from './endpoint.ts'
+import { decodeHeader, encodeHeader, failureOfResponse, headerOf, type HttpResponse, jsonOf } from './http.ts'
+import {
+  type Failure,
+  isRecord,
+  malformed,
+  NO_META,
+  NO_VALUES,
+  type Operation,
+  type Result,
+  type StoredSibling,
+} from './operations.ts'
+import type { Receipt } from './types.ts'
+
+const METHODS = { get: 'GET', put: 'PUT', delete: 'DELETE', touch: 'POST' } as const
+const META_PREFIX = 'quorate-meta-'
+const NODE_TIMEOUT_MS_MAX = 60_000
+
+/** A node gets less time than the client waits, so that its answer, which names the cause, arrives first. */
+export function nodeTimeoutMs(timeoutMs: number): number {
+  return Math.min(NODE_TIMEOUT_MS_MAX, Math.ceil(timeoutMs * 0.85))
+}
+
+export async function sendSingle(endpoint: Endpoint, operation: Operation, timeoutMs: number): Promise<Result> {
+  const { op, bucket, key, content } = operation
+  const deadline = performance.now() + timeoutMs
+  const path = `/v1/kv/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}${op === 'touch' ? '/touch' : ''}`
+  const headers = headersOf(operation, timeoutMs)
+  const response = await endpoint.send({ method: METHODS[op], path, headers, body: content?.bytes }, timeoutMs)
+  if (!response.ok) return response
+  const { status } = response
+  if (status > 300) {
+    const failure = failureOfResponse(response)
+    if (failure.code !== 'not-found') return failure
+  }
+  const receipt = parseReceipt(headerOf(response, 'quorate-receipt'))
+  if (receipt === null) return malformed('it has no receipt')
+  let values = op === 'get' && status === 200 ? [valueOf(response)] : NO_VALUES
+  if (status === 300) {
+    const fetched = await siblingsOf(response, (version) => {
+      const leftMs = Math.max(1, Math.ceil(deadline - performance.now()))
+      return endpoint.send({ method: 'GET', path: `${path}?sibling=${encodeURIComponent(version)}`, headers }, leftMs)
+    })
+    if ('ok' in fetched) return fetched
+    values = fetched
+  }
+  return {
+    ok: true,
+    status,
+    context: headerOf(response, 'quorate-context') ?? null,
+    etag: unquoted(headerOf(response, 'etag')),
+    version: headerOf(response, 'quorate-version') ?? null,
+    values,
+    siblings: Number(headerOf(response, 'quorate-siblings') ?? 0),
+    receipt,
+  }
+}
+
+function headersOf(operation: Operation, timeoutMs: number): Record<string, string> {
+  const { context, r, w, sloppy, content, expiresAtMs, idempotencyKey, ifMatch, ifNoneMatch } = operation
+  const headers: Record<string, string> = { 'quorate-timeout': String(nodeTimeoutMs(timeoutMs)) }
+  if (context !== undefined) headers['quorate-context'] = context
+  if (r !== undefined) headers['quorate-r'] = String(r)
+  if (w !== undefined) headers['quorate-w'] = String(w)
+  if (sloppy !== undefined) headers['quorate-sloppy'] = sloppy ? '?1' : '?0'
+  const ttlMs = expiresAtMs === undefined ? operation.ttlMs : Math.max(1, expiresAtMs - Date.now())
+  // Seconds without a unit are the one spelling that every release reads.
+  if (ttlMs !== undefined) headers['quorate-ttl'] = ttlMs === null ? 'none' : String(ttlMs / 1000)
+  if (idempotencyKey !== undefined) headers['idempotency-key'] = `"${idempotencyKey.replace(/["\\]/g, '\\$&')}"`
+  if (ifMatch !== undefined) headers['if-match'] = ifMatch === '*' ? '*' : `"${ifMatch}"`
+  if (ifNoneMatch !== undefined) headers['if-none-match'] = ifNoneMatch
+  if (content === undefined) return headers
+  headers['content-type'] = encodeHeader(content.contentType)
+  if (content.contentEncoding !== undefined) headers['content-encoding'] = encodeHeader(content.contentEncoding)
+  for (const [name, value] of Object.entries(content.meta ?? NO_META)) headers[META_PREFIX + name] = encodeHeader(value)
+  return headers
+}
+
+export function unquoted(etag: unknown): string | null {
+  return typeof etag === 'string' ? etag.replace(/^(?:W\/)?"(.*)"$/, '$1') : null
+}
+
+function valueOf(response: HttpResponse): StoredSibling {
+  const meta = Object.keys(response.headers)
+    .filter((name) => name.startsWith(META_PREFIX))
+    .map((name) => [name.slice(META_PREFIX.length), decodeHeader(headerOf(response, name) ?? '')] as const)
+  const expires = headerOf(response, 'quorate-expires')
+  return {
+    value: response.body,
+    version: headerOf(response, 'quorate-version') ?? '',
+    timestamp: new Date(headerOf(response, 'last-modified') ?? 0),
+    contentType: decodeHeader(headerOf(response, 'content-type') ?? ''),
+    contentEncoding: headerOf(response, 'content-encoding') ?? null,
+    meta: meta.length === 0 ? NO_META : Object.fromEntries(meta),
+    expiresAt: expires === undefined ? null : new Date(expires),
+  }
+}
+
+const SIBLING_GONE: Failure = {
+  ok: false,
+  code: 'sibling-replaced',
+  message: 'a sibling was replaced while the client fetched it',
+  outcome: 'not-applied',
+  fault: 'cluster',
+}
+
+/** Reads the body of a 300, and fetches the values that were too large for it. */
+async function siblingsOf(
+  response: HttpResponse,
+  fetchSibling: (version: string) => Promise<HttpResponse | Failure>,
+): Promise<readonly StoredSibling[] | Failure> {
+  const json = jsonOf(response)
+  const listed = isRecord(json) ? json['siblings'] : null
+  if (!Array.isArray(listed) || !listed.every(isRecord)) return malformed('it lists no siblings')
+  const values: StoredSibling[] = []
+  for (const item of listed) {
+    let bytes = bytesOf(item)
+    if (bytes === null) {
+      const fetched = await fetchSibling(String(item['version']))
+      if (!fetched.ok) return fetched
+      if (fetched.status !== 200) return fetched.status === 404 ? SIBLING_GONE : failureOfResponse(fetched)
+      bytes = fetched.body
+    }
+    values.push(siblingOf(item, bytes))
+  }
+  return values
+}
+
+/** The value of a sibling in a 300, a batch or a listing. Null if it was left out. */
+export function bytesOf({ bytes, text, base64 }: Readonly<Record<string, unknown>>): Uint8Array | null {
+  if (bytes instanceof Uint8Array) return bytes
+  if (typeof text === 'string') return Buffer.from(text)
+  return typeof base64 === 'string' ? Buffer.from(base64, 'base64') : null
+}
+
+export function siblingOf(item: Readonly<Record<string, unknown>>, value: Uint8Array): StoredSibling {
+  const { version, lastModified, contentType, contentEncoding, meta, expires } = item
+  return {
+    value,
+    version: String(version),
+    timestamp: dateOf(lastModified) ?? new Date(0),
+    contentType: String(contentType),
+    contentEncoding: typeof contentEncoding === 'string' ? contentEncoding : null,
+    meta: isRecord(meta) ? (meta as Record<string, string>) : NO_META,
+    expiresAt: dateOf(expires),
+  }
+}
+
+function dateOf(time: unknown): Date | null {
+  return typeof time === 'string' || typeof time === 'number' ? new Date(time) : null
+}
+
+const RECEIPTS_MAX = 256
+/** A cluster produces few distinct receipts. */
+const receipts = new Map<string, Receipt>()
+
+export function parseReceipt(text: string | undefined): Receipt | null {
+  if (text === undefined) return null
+  const known = receipts.get(text)
+  if (known !== undefined) return known
+  const members = [...text.matchAll(/([a-z]+)=(?:"([^"]*)"|(\d+))/g)]
+  const fields = Object.fromEntries(members.map(([, name = '', word, number]) => [name, word ?? Number(number)]))
+  if (!isReceipt(fields)) return null
+  if (receipts.size >= RECEIPTS_MAX) receipts.clear()
+  receipts.set(text, Object.freeze(fields))
+  return fields
+}
+
+export function isReceipt(fields: unknown): fields is Receipt {
+  return isRecord(fields) && typeof fields['guarantee'] === 'string' && typeof fields['ring'] === 'number'
+}

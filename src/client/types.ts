@@ -1,0 +1,220 @@
+// The options and results of the client's calls. `api.ts` has the calls themselves.
+
+/** A number of replicas. */
+export type Level = number | 'one' | 'quorum' | 'all'
+
+/** A number in the option's own unit, or text with a unit: `500ms`, `60s`, `5m`, `1h`, `7d`. */
+export type Duration = number | string
+
+export interface ClientOptions {
+  /** Sent as `Authorization: Bearer`. */
+  readonly token?: string | undefined
+  /** PEM certificates to trust for `https` URLs, instead of Node's own. */
+  readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[] | undefined
+  /** The default time limit of a call, retries included. A number is milliseconds. Default: 10 s. */
+  readonly timeout?: Duration | undefined
+  /** With `false`, the client uses only the given URLs and never asks for members or the ring. */
+  readonly discover?: boolean | undefined
+  /** With `false`, every call is a request of its own. */
+  readonly batch?: boolean | undefined
+  /** The memory for the contexts that give read-your-writes and monotonic reads. Default: 16 MiB. */
+  readonly contextBytesMax?: number | undefined
+}
+
+export interface WaitOptions {
+  /** The time limit of the call, retries included. A number is milliseconds. */
+  readonly timeout?: Duration | undefined
+  readonly signal?: AbortSignal | undefined
+}
+
+export interface CallOptions extends WaitOptions {
+  readonly r?: Level | undefined
+  readonly w?: Level | undefined
+  readonly sloppy?: boolean | undefined
+}
+
+export interface GetOptions extends CallOptions {
+  /** The result must include this context, for example one from another process. Null asks for nothing. */
+  readonly context?: string | null | undefined
+}
+
+/** What is stored beside a value. */
+export interface ValueOptions extends CallOptions {
+  /** A number is seconds. Null or `none` stores the value without expiry, whatever the bucket's default. */
+  readonly ttl?: Duration | null | undefined
+  /** A date or milliseconds since 1970, instead of `ttl`. Null means no expiry. */
+  readonly expiresAt?: Date | number | null | undefined
+  /** Names are case-insensitive and are read back in lower case. */
+  readonly meta?: Readonly<Record<string, string>> | undefined
+  /** Default: the codec's. */
+  readonly contentType?: string | undefined
+  /** Labels bytes that are already encoded. The client does not compress or decompress. */
+  readonly contentEncoding?: string | undefined
+}
+
+export interface SetOptions extends ValueOptions {
+  /**
+   * Replace only what this context covers, and keep anything else as siblings. Null is a blind write, which replaces
+   * nothing in a `siblings` bucket. Without this option, the write replaces whatever is stored.
+   */
+  readonly context?: string | null | undefined
+  /** Makes all writes with this key within 24 hours count as one. It costs a read and some space on the replicas. */
+  readonly idempotencyKey?: string | undefined
+  /** An entry's `etag`, or `*` for any value. Best effort between concurrent writers. */
+  readonly ifMatch?: string | undefined
+  /** Write only if the key has no value. Best effort between concurrent writers. */
+  readonly ifNoneMatch?: '*' | undefined
+}
+
+export interface DeleteOptions extends CallOptions {
+  /** Delete only what this context covers. Without this option, the call deletes whatever is stored. */
+  readonly context?: string | undefined
+  readonly ifMatch?: string | undefined
+}
+
+export interface ListOptions extends CallOptions {
+  readonly prefix?: string | undefined
+  /** Keys per request, at most 1000. `timeout` applies to each request. */
+  readonly pageSize?: number | undefined
+}
+
+export interface Codec<T> {
+  /** Default: `application/octet-stream`. */
+  readonly contentType?: string | undefined
+  /** A string is stored as UTF-8. */
+  encode(value: T): Uint8Array | string
+  decode(bytes: Uint8Array, stored: Omit<Sibling<unknown>, 'value'>): T
+}
+
+export type CodecName = 'json' | 'text' | 'bytes' | 'msgpack'
+
+/** Resolves concurrent values. It gets two or more distinct values, oldest first. */
+export type Merge<T> = (values: T[]) => T
+
+/** `r`, `w`, `sloppy`, `timeout` and `ttl` are defaults for the bucket's calls. */
+export interface BucketOptions<T> extends Omit<CallOptions, 'signal'> {
+  /** Default: `json`. */
+  readonly codec?: CodecName | Codec<T> | undefined
+  /** Default: the newest value wins. */
+  readonly merge?: Merge<T> | undefined
+  readonly ttl?: Duration | null | undefined
+}
+
+/** How a node carried out an operation. */
+export interface Receipt {
+  readonly n: number
+  readonly required: number
+  readonly replied: number
+  readonly hinted: number
+  readonly durable: number
+  readonly guarantee: 'strict' | 'sloppy' | 'eventual' | (string & {})
+  /** The coordinator's name. */
+  readonly node: string
+  readonly ring: number
+  /** On a delete: how many values it replaced. */
+  readonly superseded?: number
+}
+
+/** One stored value of a key. */
+export interface Sibling<T> {
+  readonly value: T
+  readonly version: string
+  /** When it was written. A key's only value may have this rounded down to the second. */
+  readonly timestamp: Date
+  readonly contentType: string
+  readonly contentEncoding: string | null
+  readonly meta: Readonly<Record<string, string>>
+  readonly expiresAt: Date | null
+}
+
+export interface Entry<T> {
+  readonly key: string
+  /** The merged value, or undefined if the key has none. */
+  readonly value: T | undefined
+  /** The distinct stored values, oldest first. Empty if the key has none. */
+  readonly siblings: readonly Sibling<T>[]
+  /** Covers exactly these siblings; pass it to `set` or `delete` to replace them. */
+  readonly context: string | null
+  /** Without quotes. */
+  readonly etag: string | null
+  /** When the last sibling expires. */
+  readonly expiresAt: Date | null
+  /** The newest sibling's. */
+  readonly meta: Readonly<Record<string, string>>
+  readonly receipt: Receipt
+}
+
+/** An entry of a listing, which always has a value. */
+export interface ListedEntry<T> extends Omit<Entry<T>, 'value' | 'receipt' | 'etag'> {
+  readonly value: T
+}
+
+export interface WriteResult {
+  /** Covers this write and what it replaced. */
+  readonly context: string | null
+  readonly version: string | null
+  /** Without quotes. Null if the key has several values. */
+  readonly etag: string | null
+  /** Whether the key had no value. */
+  readonly created: boolean
+  /** How many values the key has now, as far as the replicas that answered know. */
+  readonly siblings: number
+  readonly receipt: Receipt
+}
+
+export interface BucketSettings {
+  readonly n: number
+  readonly r: Level
+  readonly w: Level
+  readonly sloppy: boolean
+  readonly conflict: 'siblings' | 'lww'
+  readonly durability: 'durable' | 'memory'
+  readonly ttlSeconds: number | null
+  readonly ttlJitter: number
+  readonly eviction?: boolean
+  readonly maxBytes?: number | null
+}
+
+export interface BucketChanges extends Partial<Omit<BucketSettings, 'ttlSeconds' | 'maxBytes'>> {
+  /** Settings to start from. */
+  readonly preset?: 'sessions' | 'cache'
+  readonly ttlSeconds?: Duration | null
+  readonly maxBytes?: number | string | null
+}
+
+export interface BucketInfo {
+  readonly name: string
+  readonly settings: BucketSettings
+  /** False for a bucket that holds keys under the cluster's default settings. */
+  readonly configured: boolean
+}
+
+export interface ListBucketsOptions extends WaitOptions {
+  /** Also list buckets that hold keys but were never configured. */
+  readonly all?: boolean | undefined
+}
+
+export type Method = 'GET' | 'HEAD' | 'PUT' | 'POST' | 'PATCH' | 'DELETE'
+
+export interface RequestOptions {
+  /** One of the given URLs, or a member's name. Default: any node that is in reach. */
+  readonly node?: string | undefined
+  readonly query?: Readonly<Record<string, string | number | boolean | undefined>> | undefined
+  /** Values are sent as UTF-8. */
+  readonly headers?: Readonly<Record<string, string | undefined>> | undefined
+  readonly body?: Uint8Array | string | undefined
+  /** A number is milliseconds; 0 means no limit. */
+  readonly timeout?: Duration | undefined
+  readonly signal?: AbortSignal | undefined
+}
+
+export interface NodeResponse {
+  /** The origin that answered. */
+  readonly url: string
+  readonly status: number
+  /** Names are in lower case, and repeated headers are joined with commas. */
+  readonly headers: Readonly<Record<string, string | undefined>>
+  readonly body: Uint8Array
+  text(): string
+  json(): unknown
+}

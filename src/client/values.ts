@@ -1,0 +1,127 @@
+// Converts between a bucket's typed values and what is stored: encodes a value with its options, and decodes, collapses
+// and merges siblings.
+
+import { isDeepStrictEqual } from 'node:util'
+import { checkHeaderName, checkHeaderText, invalid, shown, ttlMsOf } from './arguments.ts'
+import { codecOf } from './codecs.ts'
+import { DecodeError, messageOf } from './errors.ts'
+import { type Content, isRecord, NO_META, type Operation, type StoredSibling } from './operations.ts'
+import type { BucketOptions, Codec, Duration, Entry, Merge, Sibling, ValueOptions } from './types.ts'
+
+export type Resolved<T> = Pick<Entry<T>, 'key' | 'value' | 'siblings' | 'expiresAt' | 'meta'>
+
+export class Values<T> {
+  readonly #bucket: string
+  readonly #codec: Codec<T>
+  readonly #merge: Merge<T> | undefined
+
+  constructor(bucket: string, { codec, merge }: BucketOptions<T>) {
+    if (merge !== undefined && typeof merge !== 'function')
+      throw invalid(`merge must be a function from an array of values to one value (got ${shown(merge)})`)
+    this.#bucket = bucket
+    this.#codec = codecOf(codec)
+    this.#merge = merge
+  }
+
+  encode(key: string, value: T, options: ValueOptions): Content {
+    const { contentType = this.#codec.contentType ?? 'application/octet-stream', contentEncoding, meta } = options
+    checkHeaderText('contentType', contentType)
+    checkHeaderText('contentEncoding', contentEncoding)
+    return { bytes: this.#bytesOf(key, value), contentType, contentEncoding, meta: meta && metaOf(meta) }
+  }
+
+  #bytesOf(key: string, value: T): Uint8Array {
+    try {
+      if (value === undefined) throw new TypeError('it is undefined; use delete to remove a key')
+      const encoded = this.#codec.encode(value)
+      // Bytes are copied, because the caller or the codec may reuse them before the request is sent.
+      if (typeof encoded === 'string' || ArrayBuffer.isView(encoded)) return Buffer.from(encoded)
+      throw new TypeError(`encode must return a string or a Uint8Array (got ${shown(encoded)})`)
+    } catch (error) {
+      throw invalid(`the value for ${this.#name(key)} cannot be stored: ${messageOf(error)}`, 'bad-value', error)
+    }
+  }
+
+  /** Returns only the value, and decodes no sibling that it does not need. */
+  value(key: string, stored: readonly StoredSibling[]): T | undefined {
+    const distinct = distinctOf(stored)
+    const newest = distinct.at(-1)
+    if (newest === undefined) return undefined
+    if (this.#merge === undefined || distinct.length === 1) return this.#decode(key, newest)
+    const merged = this.#merge(distinct.map((sibling) => this.#decode(key, sibling)))
+    if (merged === undefined) throw invalid(`merge returned undefined for ${this.#name(key)}; it must return a value`)
+    return merged
+  }
+
+  resolve(key: string, stored: readonly StoredSibling[]): Resolved<T> {
+    const distinct = distinctOf(stored)
+    const siblings = distinct.map((sibling): Sibling<T> => ({ ...sibling, value: this.#decode(key, sibling) }))
+    const newest = siblings.at(-1)
+    // `merge` gets copies of its own, so it may change its arguments.
+    const value = siblings.length > 1 && this.#merge !== undefined ? this.value(key, distinct) : newest?.value
+    const expiries = stored.map(({ expiresAt }) => expiresAt?.getTime() ?? Infinity)
+    const lastExpiry = Math.max(...expiries)
+    const expiresAt = Number.isFinite(lastExpiry) ? new Date(lastExpiry) : null
+    return { key, value, siblings, expiresAt, meta: newest?.meta ?? NO_META }
+  }
+
+  #decode(key: string, sibling: StoredSibling): T {
+    try {
+      return this.#codec.decode(sibling.value, sibling)
+    } catch (error) {
+      const type = [sibling.contentType, sibling.contentEncoding ?? []].flat().map(shown).join(', ')
+      const message = `the value of ${this.#name(key)} (${type}) cannot be decoded: ${shown(messageOf(error))}; use the codec that wrote it, or "bytes"`
+      throw new DecodeError('decode-failed', message, { cause: error })
+    }
+  }
+
+  #name(key: string): string {
+    return `${shown(key)} in bucket ${shown(this.#bucket)}`
+  }
+}
+
+/** Sorts oldest first, and keeps the newest of equal siblings, which a retried write leaves behind. */
+function distinctOf(stored: readonly StoredSibling[]): readonly StoredSibling[] {
+  if (stored.length < 2) return stored
+  const sorted = stored.toSorted(
+    (a, b) => a.timestamp.getTime() - b.timestamp.getTime() || a.version.localeCompare(b.version, 'en', NUMERIC),
+  )
+  return sorted.filter((sibling, at) => !sorted.some((later, index) => index > at && areEqual(sibling, later)))
+}
+
+const NUMERIC = { numeric: true }
+
+function areEqual(a: StoredSibling, b: StoredSibling): boolean {
+  return (
+    Buffer.compare(a.value, b.value) === 0 &&
+    a.contentType === b.contentType &&
+    a.contentEncoding === b.contentEncoding &&
+    isDeepStrictEqual(a.meta, b.meta)
+  )
+}
+
+function metaOf(meta: unknown): Record<string, string> {
+  if (!isRecord(meta)) throw invalid(`meta must be an object of strings (got ${shown(meta)})`)
+  const pairs = Object.entries(meta).flatMap(([name, value]) => {
+    checkHeaderName('a metadata name', name)
+    checkHeaderText(`the metadata value ${shown(name)}`, value)
+    // HTTP drops white space around a header value, and a batch must store the same.
+    return typeof value === 'string' ? [[name.toLowerCase(), value.replace(/^[ \t]+|[ \t]+$/g, '')] as const] : []
+  })
+  return Object.fromEntries(pairs)
+}
+
+export function expiryOf(
+  { ttl, expiresAt }: ValueOptions,
+  defaultTtl: Duration | null | undefined,
+): Pick<Operation, 'ttlMs' | 'expiresAtMs'> {
+  if (expiresAt === undefined) {
+    const chosen = ttl === undefined ? defaultTtl : ttl
+    return { ttlMs: chosen === undefined ? undefined : ttlMsOf(chosen) }
+  }
+  if (ttl !== undefined) throw invalid('give either ttl or expiresAt, not both')
+  if (expiresAt === null) return { ttlMs: null }
+  const expiresAtMs = typeof expiresAt === 'string' ? Number.NaN : Math.ceil(Number(expiresAt))
+  if (Number.isSafeInteger(expiresAtMs)) return { expiresAtMs }
+  throw invalid(`expiresAt must be a Date, milliseconds since 1970, or null (got ${shown(expiresAt)})`)
+}
