@@ -1,6 +1,6 @@
 // Runs a GET, PUT or DELETE of one key as a sequence of steps: plan, read if needed, allocate a dot, write, and build
 // one of the outcomes in `operations.ts`. This file determines which versions a write supersedes and which context the
-// client gets back.
+// client gets back. A touch is passed on to `touching.ts`.
 //
 // Invariants: the dot is allocated before anything is sent, and a returned context never covers a live version that the
 // client was not shown.

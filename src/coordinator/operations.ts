@@ -51,6 +51,8 @@ export interface DeleteOptions extends KeyOptions {
 export interface TouchOptions extends GetOptions {
   /** The new time to live, counted from the request. Null removes the expiry. */
   readonly ttlMs: number | null
+  /** The new expiry in milliseconds since the epoch. It takes precedence over `ttlMs`. */
+  readonly expiresAtMs?: number
   readonly precondition?: Precondition
 }
 

@@ -80,7 +80,7 @@ export class Touching {
         const attempt = { version: held, keyState: found.keyState, intent: 'repair' } as const
         await write(this.#deps, this.#reach, { plan, explanation }, attempt)
       }
-      const outcome = await this.#write({ plan, explanation }, found, held, at, options.ttlMs)
+      const outcome = await this.#write({ plan, explanation }, found, held, at, options)
       if (outcome.type === 'touched') return outcome
       if ('outcome' in outcome && outcome.outcome === 'unknown') partial = outcome
       const isMissed = outcome.type === 'quorum-not-met' && outcome.replicas.some(({ answer }) => answer === NOT_LIVE)
@@ -111,9 +111,9 @@ export class Touching {
     found: ReadResult,
     held: Version,
     at: HybridTime,
-    ttlMs: number | null,
+    { ttlMs, expiresAtMs: given }: TouchOptions,
   ): Promise<TouchOutcome> {
-    const expiresAtMs = ttlMs === null ? null : Math.ceil(msFromHybrid(at) + ttlMs)
+    const expiresAtMs = given ?? (ttlMs === null ? null : Math.ceil(msFromHybrid(at) + ttlMs))
     const version = touched(held, this.#deps.dotAllocator.next(started.plan.name.partition), at, expiresAtMs)
     const context = contextOf(found.keyState)
     const keyState = writeKeyState(version, context.seen, context.tokenTombstones)

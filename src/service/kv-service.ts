@@ -141,14 +141,16 @@ export class KvService {
   async touch(request: TouchRequest): Promise<TouchResult> {
     const grant = this.#guard.authorize(request, 'write', 'touch')
     if (grant.type === 'rejected') return grant
-    const { bucket, key, ttlMs } = request
+    const { bucket, key, ttlMs, expiresAtMs } = request
     const options: Mutable<TouchOptions> = { bucket, key, timeoutMs: 0, trace: null, ttlMs: ttlMs ?? null }
     const rejection =
       this.#prepare(request, options) ??
       // A touch always applies to the latest value.
       (request.context === 'latest' ? null : this.#openContext(request, options)) ??
-      (ttlMs === undefined ? NO_TTL : checkTtl(ttlMs))
+      (ttlMs === undefined && expiresAtMs === undefined ? NO_TTL : checkTtl(ttlMs)) ??
+      (expiresAtMs === undefined ? null : checkExpiry(expiresAtMs, this.#node.nowMs()))
     if (rejection !== null) return rejection
+    if (expiresAtMs !== undefined) options.expiresAtMs = expiresAtMs
     if (request.precondition !== undefined) options.precondition = request.precondition
     const outcome = await grant.coordinator.touch(options)
     if (outcome.type !== 'touched' && outcome.type !== 'not-found') return outcome

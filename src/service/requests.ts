@@ -60,8 +60,10 @@ export interface PutRequest extends DeleteRequest {
 }
 
 export interface TouchRequest extends DeleteRequest {
-  /** Null removes the expiry. A request without a TTL is rejected. */
-  readonly ttlMs: number | null | undefined
+  /** Null removes the expiry. A request with neither this nor `expiresAtMs` is rejected. */
+  readonly ttlMs?: number | null | undefined
+  /** As in `PutRequest`. */
+  readonly expiresAtMs?: number | undefined
 }
 
 export interface ListRequest extends BucketRequest {

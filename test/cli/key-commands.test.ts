@@ -134,6 +134,13 @@ it('delete says when nothing was there', async () => {
   expect(stderr).toContain('nothing was there')
 })
 
+it('touch sends the TTL to the touch route of the key, and needs one', async () => {
+  reply = () => ({ status: 204, headers: { 'quorate-receipt': RECEIPT } })
+  expect((await cli('touch', 'b', 'a/b', '--ttl', 'none')).status).toBe(0)
+  expect(node.seen.at(-1)).toMatchObject({ url: '/v1/kv/b/a%2Fb/touch', headers: { 'quorate-ttl': 'none' } })
+  expect((await cli('touch', 'b', 'k')).stderr).toContain('--ttl')
+})
+
 it('keys follows the cursor to the end, and stops at the limit', async () => {
   reply = ({ url }) => {
     const second = url.includes('cursor=c1')

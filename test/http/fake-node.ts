@@ -233,7 +233,7 @@ export class FakeNode implements NodeApi, Coordinator {
     if (version === undefined) return Promise.resolve({ type: 'not-found', context: null, ...reported })
     const guarded = this.#guard(options, live)
     if (guarded !== null) return Promise.resolve({ type: 'precondition-failed', etag: guarded.etag, ...reported })
-    const expiresAtMs = options.ttlMs === null ? null : this.now + options.ttlMs
+    const expiresAtMs = options.expiresAtMs ?? (options.ttlMs === null ? null : this.now + options.ttlMs)
     held.versions = live.map((one) => ({ ...one, expiresAtMs }))
     const touched = { version: version.dot, etag: this.#etag(live), expiresAtMs, context: this.#context(held) }
     return Promise.resolve({ type: 'touched', ...touched, ...reported })

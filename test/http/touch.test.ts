@@ -55,3 +55,33 @@ test.for(['touch', 'a%2Ftouch', 'a%2Fb%2Ftouch%2Ftouch'])(
     expect((await app.inject({ url: `/v1/kv/prefs/${key}` })).body).toBe(key)
   },
 )
+
+test('a batch touches keys in order, each with its own status', async () => {
+  const on = (op: string, more: object = {}): object => ({ op, bucket: 'prefs', key: 'c', ...more })
+  const expires = new Date(node.now + 60_000).toISOString()
+  const ops = [
+    on('touch', { ttl: 1 }),
+    on('put', { text: 'v' }),
+    on('touch', { ttl: '1m' }),
+    on('touch', { ttl: null }),
+    on('touch', { expiresAt: expires }),
+    on('touch', { expiresAt: 1 }),
+    on('touch'),
+    on('touch', { ttl: 1, bucket: 'carts' }),
+    on('get'),
+  ]
+  const answer = await app.inject({ method: 'POST', url: '/v1/batch', payload: { ops } })
+  const { results } = answer.json<{ results: object[] }>()
+  expect(results).toMatchObject([
+    { status: 404, code: 'not-found' },
+    { status: 201 },
+    { status: 204, expires },
+    { status: 204 },
+    { status: 204, expires },
+    { status: 400, outcome: 'not-applied' },
+    { status: 400, code: 'bad-body' },
+    { status: 409, code: 'touch-unsupported' },
+    { status: 200, text: 'v', expires },
+  ])
+  expect(results[3]).not.toHaveProperty('expires')
+})

@@ -4,7 +4,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Content } from '../../core/causality/version.ts'
-import type { DeleteRequest, KeyRequest, PutRequest } from '../../service/requests.ts'
+import type { DeleteRequest, KeyRequest, PutRequest, TouchRequest } from '../../service/requests.ts'
 import { parseEntityTags } from '../conditions.ts'
 import { Refusal } from '../problems.ts'
 import { type Option, R, readPrecondition, RESOLVE, SLOPPY, TIMEOUT, TTL, W } from '../request-headers.ts'
@@ -110,11 +110,22 @@ export function readWrite(fields: Fields, defaults: Defaults, conditions: Incomi
   return request
 }
 
-export function readPut(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): PutRequest {
+function readExpiringWrite(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): ParsedRequest {
   const request: ParsedRequest = readWrite(fields, defaults, conditions)
   request.expiresAtMs = readExpiresAt(fields['expiresAt'])
   if (request.expiresAtMs === undefined) request.ttlMs = readTtl(fields, defaults)
   else if ((fields['ttl'] ?? null) !== null) throw new Refusal('bad-body', 'send either ttl or expiresAt, not both')
+  return request
+}
+
+export function readTouch(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): TouchRequest {
+  const request = readExpiringWrite(fields, defaults, conditions)
+  if (request.ttlMs !== undefined || request.expiresAtMs !== undefined) return request
+  throw new Refusal('bad-body', 'a touch needs expiresAt or ttl: a duration, or "none" to remove the expiry')
+}
+
+export function readPut(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): PutRequest {
+  const request = readExpiringWrite(fields, defaults, conditions)
   request.idempotencyKey = optionalText('idempotencyKey', fields['idempotencyKey']) ?? defaults.idempotencyKey
   request.contentEncoding = optionalText('contentEncoding', fields['contentEncoding'])
   const content = {

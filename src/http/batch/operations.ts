@@ -15,6 +15,7 @@ import {
   readKeyRequest,
   readPut,
   readResolve,
+  readTouch,
   readWrite,
 } from './fields.ts'
 import { BATCH_OPERATIONS_MAX } from './limits.ts'
@@ -26,6 +27,7 @@ import {
   putResult,
   type Result,
   RESULT_TOO_LARGE,
+  touchResult,
 } from './results.ts'
 
 export interface Operation {
@@ -81,6 +83,18 @@ export const OPERATIONS: readonly OperationKind[] = [
       return {
         request,
         run: async (service, scope) => deleteResult(scope, { request, conditions }, await service.delete(request)),
+      }
+    },
+  },
+  {
+    name: 'touch',
+    isWrite: true,
+    parse: (fields, defaults) => {
+      const conditions = readConditions(fields, defaults)
+      const request = readTouch(fields, defaults, conditions)
+      return {
+        request,
+        run: async (service, scope) => touchResult(scope, { request, conditions }, await service.touch(request)),
       }
     },
   },

@@ -5,7 +5,15 @@ import type { IncomingHttpHeaders } from 'node:http'
 import type { Failure } from '../../coordinator/operations.ts'
 import { formatDot } from '../../core/causality/dot.ts'
 import type { NodeApi } from '../../node/api.ts'
-import type { DeleteResult, FoundResult, GetResult, KeyRequest, PutResult, Rejected } from '../../service/requests.ts'
+import type {
+  DeleteResult,
+  FoundResult,
+  GetResult,
+  KeyRequest,
+  PutResult,
+  Rejected,
+  TouchResult,
+} from '../../service/requests.ts'
 import { judgeConditions, whyMalformed, whyPreconditionFailed } from '../conditions.ts'
 import { problemOfFailure, refusalOfRejected } from '../failures.ts'
 import { type Problem, PROBLEMS } from '../problems.ts'
@@ -116,5 +124,13 @@ export function deleteResult(scope: BatchScope, asked: Asked, outcome: DeleteRes
   const result: Result = { status: 204, superseded: outcome.receipt.superseded ?? 0 }
   if (outcome.context !== null) result['context'] = outcome.context
   if (outcome.version !== null) result['version'] = formatDot(outcome.version)
+  return withReceipt(result, scope, asked, outcome)
+}
+
+export function touchResult(scope: BatchScope, asked: Asked, outcome: TouchResult): Result {
+  if (outcome.type !== 'touched') return getResult(scope, asked, false, outcome)
+  const result: Result = { status: 204, etag: `"${outcome.etag}"` }
+  if (outcome.context !== null) result['context'] = outcome.context
+  if (outcome.expiresAtMs !== null) result['expires'] = new Date(outcome.expiresAtMs).toISOString()
   return withReceipt(result, scope, asked, outcome)
 }

@@ -28,6 +28,8 @@ export function checkWriteOrder(world: World, { key, write, outcome, startedAt, 
     const ack = earlier.strictAck
     if (!ack || earlier.fate !== 'acknowledged' || ack.at >= startedAt) continue
     if ((ack.timestamp - attempt.timestamp || compareDots(ack.dot, attempt.dot)) < 0) continue
+    // A duplicate attempt is not reissued if another attempt of its write has taken effect.
+    if (write.hasToken && write.timestamp > ack.timestamp) continue
     if (!isNotPurged(world, key, earlier, ack.timestamp)) continue
     world.violations.add(
       'G16',
