@@ -15,4 +15,6 @@ export const LONG_SUITES: readonly string[] = [
   'test/storage/{crash-in-corruption,crash-in-start,every-disk-fault,failed-sync,leftovers}.test.ts',
   'test/replica/corruption.test.ts',
   'test/scenarios/cluster/wide-siblings.test.ts',
+  // Sweeps over the moments of a bucket's deletion.
+  'test/scenarios/cluster/bucket-deletion.test.ts',
 ]

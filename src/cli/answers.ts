@@ -68,7 +68,7 @@ function describe(answer: Answer, problem: JsonObject, code: string): string {
     lines.push(`  ${textAt(replica, 'node') ?? '?'}: ${textAt(replica, 'answer') ?? '?'}`)
   }
   const outcome = textAt(problem, 'outcome')
-  if (outcome === 'unknown')
+  if (outcome === 'unknown' && code !== 'members-unreachable')
     lines.push('  the write may or may not appear later; retry it with the same --idempotency-key')
   return lines.map(escapeText).join('\n')
 }

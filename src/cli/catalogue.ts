@@ -26,7 +26,7 @@ export const COMMANDS: readonly CatalogueEntry[] = [
   { name: 'delete', summary: 'delete a key', load: () => import('./commands/delete.ts') },
   { name: 'touch', summary: 'change the expiry of a key', load: () => import('./commands/touch.ts') },
   { name: 'keys', summary: 'list the keys of a bucket', load: () => import('./commands/keys.ts') },
-  { name: 'bucket', summary: 'show or configure buckets', load: () => import('./commands/bucket.ts') },
+  { name: 'bucket', summary: 'show, configure or delete buckets', load: () => import('./commands/bucket.ts') },
   { name: 'cluster', summary: 'show or change the cluster membership', load: () => import('./commands/cluster.ts') },
   { name: 'ring', summary: 'show the ring, or which nodes store a key', load: () => import('./commands/ring.ts') },
   {

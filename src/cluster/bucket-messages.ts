@@ -1,10 +1,10 @@
 // Encodes the messages that members exchange about bucket settings, and the promises that a member keeps on disk.
-// `bucket-registry.ts` describes the protocol.
+// `bucket-finalizer.ts` describes the protocol.
 // Invariant: every message begins with its type, so a table cannot be mistaken for another message.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../core/bytes.ts'
 import {
-  type ConfiguredBucket,
+  type BucketEntry,
   decodeBucketTable,
   DEFAULT_BUCKET,
   encodeBucketTable,
@@ -15,8 +15,8 @@ export const PROPOSAL = 1
 export const GRANTED = 2
 export const HOLDS_KEYS = 3
 /**
- * Rejects a proposal because the bucket is already configured at the same or a later revision, or a decision because it
- * is stale.
+ * Rejects a proposal because the bucket is already configured or has been deleted since, or a decision because it is
+ * stale.
  */
 export const CONFLICT = 4
 /** The proposal was abandoned, so the receiver may release its promise. */
@@ -60,33 +60,33 @@ export function encodeProposal(
   type: number,
   { storage, attempt }: Attempt,
   bucket: string,
-  configured: ConfiguredBucket,
+  entry: BucketEntry,
 ): Buffer {
   const writer = new ByteWriter()
   writer.u8(type)
   writer.text(storage)
   writer.varint(attempt)
-  writer.bytes(encodeBucketTable(new Map([[bucket, configured]])))
+  writer.bytes(encodeBucketTable(new Map([[bucket, entry]])))
   return writer.finish()
 }
 
 export interface Proposal {
   readonly attempt: Attempt
   readonly bucket: string
-  readonly configured: ConfiguredBucket
+  readonly entry: BucketEntry
 }
 
 /** Throws `MalformedBytes`. */
 export function decodeProposal(bytes: Uint8Array): Proposal {
   const reader = new ByteReader(bytes)
   const attempt = { storage: reader.text(), attempt: reader.varint() }
-  const [entry] = decodeBucketTable(reader.bytes())
+  const [proposed] = decodeBucketTable(reader.bytes())
   reader.end()
-  if (!entry) throw new MalformedBytes('an empty proposal')
-  return { attempt, bucket: entry[0], configured: entry[1] }
+  if (!proposed) throw new MalformedBytes('an empty proposal')
+  return { attempt, bucket: proposed[0], entry: proposed[1] }
 }
 
-export const NOTHING_PROPOSED: ConfiguredBucket = { settings: DEFAULT_BUCKET, revision: 0 }
+export const NOTHING_PROPOSED: BucketEntry = { settings: DEFAULT_BUCKET, generation: 0, revision: 0 }
 
 export interface Promises {
   readonly open: Map<string, Reservation>

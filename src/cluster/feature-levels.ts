@@ -17,6 +17,7 @@ import type { Storage } from '../storage/storage.ts'
  *   It returns the content encoding of a value.
  *   It knows the cache settings of buckets, and eviction.
  *   It orders touches by the write that they extend.
+ *   It can delete buckets, and list the buckets that it holds keys of.
  */
 export const FEATURE_LEVEL = 1
 

@@ -4,6 +4,7 @@
 // Invariant: a key that was acknowledged before the first page and stays live is listed exactly once. The cursor is a
 // position in hash space, so membership changes do not move it.
 
+import { bucketNameOf } from '../core/bucket-generation.ts'
 import { type Hash64, hash64FromHex, hexOf } from '../core/hash64.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import { effectiveQuorum, resolveQuorum } from '../core/quorum/level.ts'
@@ -66,7 +67,7 @@ async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOu
   const why = deps.notServing()
   if (!clusterView || why !== null)
     return { type: 'not-serving', detail: why ?? 'this node is not part of a cluster yet' }
-  const cursors = new ListingCursors(options.bucket, options.prefix)
+  const cursors = new ListingCursors(bucketNameOf(options.bucket), options.prefix)
   const after = options.cursor === null ? null : cursors.decode(options.cursor)
   if (after === undefined) return { type: 'bad-cursor' }
   const { settings, version } = clusterView.settingsOf(options.bucket)

@@ -2,7 +2,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Failure, ListOutcome, UpgradeRequired } from '../coordinator/operations.ts'
-import type { BucketOutcome, MembersOutcome } from '../node/api.ts'
+import type { BucketOutcome, DeleteBucketOutcome, MembersOutcome } from '../node/api.ts'
 import { type ErrorCode, QuorateError } from '../errors.ts'
 import type { Rejected, RejectReason } from '../service/requests.ts'
 import { whyPreconditionFailed } from './conditions.ts'
@@ -162,7 +162,7 @@ export function problemOfBucket(
     case 'bucket-fixed':
       return {
         code: 'bucket-fixed',
-        detail: `${outcome.property} cannot change once a bucket is configured or holds keys; use a new bucket`,
+        detail: `${outcome.property} cannot change once a bucket is configured or holds keys; use a new bucket, or first delete this one with all its keys (DELETE /v1/buckets/{bucket}, or "quorate bucket NAME --delete")`,
         fields: { property: outcome.property },
       }
     case 'members-unreachable':
@@ -176,6 +176,37 @@ export function problemOfBucket(
       return upgradeRequired(outcome)
     case 'not-serving':
       return notReady(outcome.detail)
+  }
+}
+
+export function problemOfBucketDeletion(
+  outcome: Exclude<DeleteBucketOutcome, { readonly type: 'deleted' | 'precondition-failed' }>,
+): Problem {
+  switch (outcome.type) {
+    case 'members-unreachable':
+      return {
+        code: 'members-unreachable',
+        detail: `deleting a bucket needs every member, and these did not answer: ${outcome.members.join(', ')}; nothing was deleted`,
+        fields: { members: outcome.members, outcome: 'not-applied' },
+        headers: RETRY,
+      }
+    case 'unconfirmed':
+      return {
+        code: 'members-unreachable',
+        detail: `the deletion has begun, but these members have not confirmed it and may serve the old keys until they are reachable again: ${outcome.members.join(', ')}`,
+        fields: { members: outcome.members, outcome: 'unknown' },
+      }
+    case 'deletion-limit':
+      return {
+        code: 'too-many-deletions',
+        detail:
+          outcome.of === 'names'
+            ? `a cluster remembers at most ${outcome.limit} deleted bucket names; names that were deleted before can still be used and deleted again`
+            : `one bucket name can be deleted at most ${outcome.limit} times; use another name`,
+        fields: { limit: outcome.limit },
+      }
+    default:
+      return problemOfBucket(outcome)
   }
 }
 

@@ -105,6 +105,15 @@ void ((changes: Static<typeof bucketChanges>): Partial<BucketSettings> => change
 
 export const BucketsJson: TSchema = Type.Object({
   buckets: Type.Array(Type.Object({ name: Type.String(), configured: Type.Boolean(), settings: BucketJson })),
+  more: Type.Optional(
+    Type.Boolean({ description: 'With `all`: whether unconfigured buckets after the first 10,000 were left out.' }),
+  ),
+})
+
+export const BucketsQuery: TSchema = Type.Object({
+  all: Type.Optional(
+    Type.String({ description: '`true` also lists the unconfigured buckets that hold keys on any member.' }),
+  ),
 })
 
 const bucketName = Type.String({

@@ -26,6 +26,7 @@ class TrafficCounter {
     progress: nothing(),
     placements: nothing(),
     probe: nothing(),
+    buckets: nothing(),
   })
   readonly #replies = places<Reply['type']>({
     write: nothing(),
@@ -40,6 +41,7 @@ class TrafficCounter {
     progress: nothing(),
     placements: nothing(),
     probe: nothing(),
+    buckets: nothing(),
     refused: nothing(),
   })
   readonly #others = places<Exclude<Frame['type'], 'request' | 'reply'>>({

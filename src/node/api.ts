@@ -7,6 +7,8 @@
 import type { Sealer } from '../core/causality/context-token.ts'
 import type { Change } from '../core/membership/changes.ts'
 import type { BucketSettings } from '../core/membership/bucket-settings.ts'
+import type { BucketState } from '../cluster/bucket-catalog.ts'
+import type { BucketDeletion } from '../cluster/bucket-deletion.ts'
 import type { ReachableFrom } from '../cluster/reachability.ts'
 import type { Coordinator, UpgradeRequired } from '../coordinator/operations.ts'
 
@@ -181,11 +183,20 @@ export interface RepairOutcome extends RepairStatus {
   readonly failed: readonly string[]
 }
 
-export interface BucketState {
-  readonly settings: BucketSettings
-  /** False if the bucket uses the cluster's default settings. */
-  readonly configured: boolean
+export type { BucketState }
+
+export interface ListedBucket extends BucketState {
+  readonly name: string
 }
+
+export type AllBuckets =
+  /** `more` is true if unconfigured buckets were left out because there are too many. */
+  | { readonly type: 'ok'; readonly buckets: readonly ListedBucket[]; readonly more: boolean }
+  | { readonly type: 'members-unreachable'; readonly members: readonly string[] }
+  | { readonly type: 'not-serving'; readonly detail: string }
+  | UpgradeRequired
+
+export type DeleteBucketOutcome = BucketDeletion | { readonly type: 'not-serving'; readonly detail: string }
 
 export type BucketOutcome =
   | { readonly type: 'ok'; readonly settings: BucketSettings }
@@ -220,7 +231,9 @@ export interface NodeApi {
    * readable reason.
    */
   readiness(): Readiness
-  listBuckets(): readonly { readonly name: string; readonly settings: BucketSettings; readonly configured: boolean }[]
+  listBuckets(): readonly ListedBucket[]
+  /** Like `listBuckets`, but also asks each member for the unconfigured buckets that it holds keys of. */
+  listAllBuckets(): Promise<AllBuckets>
   getBucket(bucket: string): BucketState
   /** Predicts the effect of membership changes, and starts them if `isMade`. */
   changeMembers(changes: readonly Change[], isMade: boolean): Promise<MembersOutcome>
@@ -230,6 +243,8 @@ export interface NodeApi {
     changes: Partial<BucketSettings>,
     precondition?: (current: BucketState) => boolean,
   ): Promise<BucketOutcome>
+  /** Deletes a bucket's keys and settings on all members, provided that its state satisfies `precondition`. */
+  deleteBucket(bucket: string, precondition?: (current: BucketState) => boolean): Promise<DeleteBucketOutcome>
   /** The cluster status from this node's own knowledge. */
   cluster(): ClusterStatus
   /** Like `cluster`, but also asks each member whether it is bootstrapping. */

@@ -116,7 +116,8 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleHook
     resetIdentity: async () => void (await newIdentity(storage, random)),
   })
   const defaults = (): BucketSettings => bucketDefaults(membership)
-  const buckets = new BucketRegistry({ storage, peers: links, clock, members, self, defaults, budgetMs })
+  const membersBelow = (level: number): readonly string[] => featureLevels.membersBelow(level)
+  const buckets = new BucketRegistry({ storage, peers: links, clock, members, self, defaults, budgetMs, membersBelow })
   const pushPull = new PushPullSync({ peers: links, membership, buckets, background, budgetMs })
   const gossip = new Gossip({
     clock,
@@ -137,6 +138,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleHook
   membershipChanges.subscribe(({ beginsTransition }) => {
     if (beginsTransition) bootstrap.noteTransition()
   })
+  buckets.onDeleted((bucket) => logger.info({ bucket }, 'a bucket was deleted'))
   reachability.onNews(() => gossip.spreadRumors())
   registerClusterHandlers(requests, { ...built, isRebuilding: () => bootstrap.isOfStorage })
   const hello = {

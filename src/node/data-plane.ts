@@ -3,16 +3,17 @@
 
 import { DotAllocator } from '../coordinator/dot-allocator.ts'
 import { KeyCoordinator, type KeyCoordinatorDeps } from '../coordinator/key-coordinator.ts'
-import { list } from '../coordinator/listing.ts'
+import { list, type ListingDeps } from '../coordinator/listing.ts'
 import { askPrimary, type ListingPrimaries } from '../coordinator/listing-primaries.ts'
 import type { Coordinator } from '../coordinator/operations.ts'
 import { Replicas } from '../coordinator/replicas.ts'
-import { onceFinalized } from '../coordinator/bucket-finalization.ts'
+import { type FinalizingDeps, onceFinalized } from '../coordinator/bucket-finalization.ts'
 import { CoarseClock } from '../link/coarse-clock.ts'
 import type { ListReply } from '../protocol/messages.ts'
 import { listKeys, type ListQuestion } from '../replica/list.ts'
 import { registerReplicaHandlers } from '../replica/peer-handlers.ts'
 import { ReplicaService } from '../replica/replica-service.ts'
+import { bucketsHeldHere } from './bucket-listing.ts'
 import type { ControlPlane } from './control-plane.ts'
 import { type HintWriteDeps, keepHint } from './hint-writes.ts'
 import type { LifecycleHooks } from './lifecycle-hooks.ts'
@@ -48,6 +49,7 @@ export function buildDataPlane(
     service.synced(listKeys({ storage, bootstrap, hybrid, clock }, question), budgetMs)
   const settingsVersionOf = (bucket: string): number => buckets.settingsOf(bucket).version
   registerReplicaHandlers(below.requests, { service, listHere, settingsVersionOf })
+  below.requests.registerGuarded('buckets', () => bucketsHeldHere(below))
 
   const { hybridNow } = below.peerClocks
   const replicas = new Replicas({ clusterView, peers: links, service, corrections: pushPull, monotonic, hybridNow })
@@ -89,13 +91,18 @@ export function buildDataPlane(
     listHere,
     correctSettings: (member, correction) => pushPull.sync(member, 'settings', correction),
   }
-  const finalizing = { clock, isFinalized: (bucket: string) => buckets.isFinalized(bucket) }
+  const listing: ListingDeps = { ...deps, askPrimary: (...asked) => askPrimary(primaries, ...asked) }
+  const finalizing: FinalizingDeps = {
+    clock,
+    isFinalized: (bucket) => buckets.isFinalized(bucket),
+    generationOf: (bucket) => buckets.generationOf(bucket),
+  }
   const coordinator: Coordinator = {
-    get: (given) => counted(onceFinalized(finalizing, given, (options) => keys.get(options))),
+    get: (given) => counted(onceFinalized(finalizing, given, (options) => keys.get(options), 'read')),
     put: (given) => counted(onceFinalized(finalizing, given, (options) => keys.put(options))),
     delete: (given) => counted(onceFinalized(finalizing, given, (options) => keys.delete(options))),
     touch: (given) => counted(onceFinalized(finalizing, given, (options) => keys.touch(options))),
-    list: (given) => counted(list({ ...deps, askPrimary: (...asked) => askPrimary(primaries, ...asked) }, given)),
+    list: (given) => counted(onceFinalized(finalizing, given, (options) => list(listing, options), 'read')),
   }
   return { replicas, coordinator, hintWrites, readRepairs: () => readRepairs }
 }

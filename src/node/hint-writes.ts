@@ -1,12 +1,14 @@
 // Connects the coordinator and hinted handoff, which do not import each other. It stores a write that a primary replica
 // missed as a hint, and later sends the hint as a write.
 //
-// Invariant: a hint that may hold an acknowledged write is never discarded before a primary has it.
+// Invariant: a hint that may hold an acknowledged write is never discarded before a primary has it, unless its bucket
+// has been deleted.
 
 import type { BucketRegistry } from '../cluster/bucket-registry.ts'
 import type { OutgoingWrite } from '../coordinator/replica-answers.ts'
 import type { Replicas } from '../coordinator/replicas.ts'
-import type { ClusterView } from '../core/membership/cluster-view.ts'
+import { bucketNameOf } from '../core/bucket-generation.ts'
+import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import { replicationOf } from '../core/ring/partition.ts'
 import { QuorateError } from '../errors.ts'
 import type { Clock } from '../ports/clock.ts'
@@ -24,15 +26,16 @@ export interface HintWriteDeps {
   readonly replicas: Replicas
 }
 
-/** Stores a hint for `target`, unless the hint store is full. */
+/** Stores a hint for `target`, unless the hint store is full or the bucket has been deleted. */
 export function keepHint(
   { clusterView, storage, replica }: HintWriteDeps,
   { name, keyState }: OutgoingWrite,
   target: string,
 ): void {
-  const { conflict } = clusterView().settingsOf(name.bucket).settings
+  const { settings, isDeleted } = clusterView().settingsOf(name.bucket)
+  if (isDeleted) return
   try {
-    storage.hints.add(target, name, conflict, keyState, replica.hintBytesMax)
+    storage.hints.add(target, name, settings.conflict, keyState, replica.hintBytesMax)
   } catch (error) {
     // A storage failure stops the node through its own listener, and no caller waits for this hint.
     if (!(error instanceof QuorateError)) throw error
@@ -43,11 +46,13 @@ export function keepHint(
 export function sendHint(deps: HintWriteDeps, hint: Hint, budgetMs: number): Promise<boolean> {
   const { clusterView, clock, buckets, replicas } = deps
   const { partition, bucket, key, keyState, mergedAway } = hint
-  const configured = buckets.configured.get(bucket)
+  const { settings, version, isDeleted } = clusterView().settingsOf(bucket)
+  if (isDeleted) return Promise.resolve(true)
+  const isConfigured = version !== NOT_FINALIZED && buckets.configured.has(bucketNameOf(bucket))
   // A bucket's N can be set only while it has no keys. A hint under another N holds nothing acknowledged, and no
   // primary accepts it.
-  if (configured && configured.settings.n !== replicationOf(partition)) return Promise.resolve(true)
-  const durable = clusterView().settingsOf(bucket).settings.durability === 'durable'
+  if (isConfigured && settings.n !== replicationOf(partition)) return Promise.resolve(true)
+  const durable = settings.durability === 'durable'
   const write = { name: { partition, bucket, key }, keyState, intent: 'handoff', durable, mergedAway } as const
   return deliverToPrimaries(deps, hint, (primary) => {
     const { promise, resolve } = Promise.withResolvers<boolean>()

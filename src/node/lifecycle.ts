@@ -95,7 +95,10 @@ export class NodeLifecycle {
     }
     await storage.synced(storage.lastLsn)
     if (storage.recovery.isNew || storage.recovery.corrupted.length > 0) await this.#fetchBuckets(components)
-    if (!storage.recovery.isNew) await this.#awaitAdmission(components)
+    if (!storage.recovery.isNew) {
+      await this.#awaitAdmission(components)
+      await this.#catchUpOnBuckets(components)
+    }
     // Before the restart, this node may have reported a time that it adopted from a peer whose clock was ahead. Wait
     // until the local clock has passed that time, so that an expired value does not become live again.
     const stableAt = startedAt + TIME_AHEAD_BOUNDS * timings.clockBoundMs
@@ -132,6 +135,18 @@ export class NodeLifecycle {
       await sleep(clock, timings.heartbeatMs / 20)
       this.#throwIfStopped()
     }
+  }
+
+  /**
+   * Exchanges bucket tables with the linked peers, so that a node that missed a deletion, or runs on a backup from before
+   * it, does not serve the deleted keys. A peer that is slow to answer delays the start by one heartbeat at most.
+   */
+  async #catchUpOnBuckets({ pushPull, links }: Components): Promise<void> {
+    const { clock, timings } = this.#options
+    const synced = Promise.all(links.members.map((member) => pushPull.sync(member, 'settings', null)))
+    const waiting = new AbortController()
+    this.background.own(synced.then(() => waiting.abort()))
+    await sleep(clock, timings.heartbeatMs, waiting.signal)
   }
 
   /**

@@ -42,14 +42,14 @@ export async function withBootstrapping(status: ClusterStatus, { links, budgetMs
  */
 export async function withBootstrappingReplicas(
   placement: KeyPlacement,
-  bucket: string,
+  storedName: string,
   clusterView: ClusterView,
   { links, self, budgetMs }: PollDeps,
 ): Promise<KeyPlacement> {
-  const { settings, version } = clusterView.settingsOf(bucket)
+  const { settings, version } = clusterView.settingsOf(storedName)
   const question = {
     type: 'list',
-    bucket,
+    bucket: storedName,
     partition: partitionId(placement.partition, settings.n),
     prefix: '',
     after: null,
@@ -65,7 +65,10 @@ export async function withBootstrappingReplicas(
   return { ...placement, replicas: await Promise.all(replicas) }
 }
 
-async function unlessFailed<T extends { readonly reply: unknown }>(answer: Promise<T>): Promise<T['reply'] | null> {
+/** The reply, or null after an operating failure such as a timeout. */
+export async function unlessFailed<T extends { readonly reply: unknown }>(
+  answer: Promise<T>,
+): Promise<T['reply'] | null> {
   try {
     return (await answer).reply
   } catch (error) {

@@ -3,6 +3,7 @@
 // for.
 
 import { bucketDefaults } from '../cluster/cluster-view.ts'
+import { storedNameOf } from '../core/bucket-generation.ts'
 import type { Sealer } from '../core/causality/context-token.ts'
 import { type BucketSettings, cacheSettingIn } from '../core/membership/bucket-settings.ts'
 import { type Change, isChange } from '../core/membership/changes.ts'
@@ -11,12 +12,15 @@ import { QuorateError } from '../errors.ts'
 import type { Coordinator } from '../coordinator/operations.ts'
 import { sleep } from '../ports/clock.ts'
 import type {
+  AllBuckets,
   BucketOutcome,
   BucketState,
   ClusterStatus,
+  DeleteBucketOutcome,
   DevLinks,
   HintStatus,
   KeyPlacement,
+  ListedBucket,
   MembersOutcome,
   NodeApi,
   Readiness,
@@ -25,6 +29,7 @@ import type {
   TransfersStatus,
   RingStatus,
 } from './api.ts'
+import { listAllBuckets } from './bucket-listing.ts'
 import { NodeLifecycle } from './lifecycle.ts'
 import { planOf, unknownIn, memberThatMustStay } from './member-changes.ts'
 import type { NodeOptions } from './options.ts'
@@ -77,16 +82,19 @@ export class QuorateNode implements NodeApi {
     return this.#options.clock.now()
   }
 
-  listBuckets(): readonly { readonly name: string; readonly settings: BucketSettings; readonly configured: boolean }[] {
+  listBuckets(): readonly ListedBucket[] {
     const { buckets } = this.#opened()
-    return [...buckets.configured.keys()]
-      .sort()
-      .map((name) => ({ name, settings: buckets.settingsOf(name).settings, configured: true }))
+    return [...buckets.configured.keys()].sort().map((name) => ({ name, ...buckets.stateOf(name) }))
+  }
+
+  async listAllBuckets(): Promise<AllBuckets> {
+    const why = this.lifecycle.whyNotServing()
+    if (why !== null) return { type: 'not-serving', detail: why }
+    return listAllBuckets(this.#opened(), this.#options.timings.repairBudgetMs)
   }
 
   getBucket(bucket: string): BucketState {
-    const { buckets } = this.#opened()
-    return { settings: buckets.settingsOf(bucket).settings, configured: buckets.configured.has(bucket) }
+    return this.#opened().buckets.stateOf(bucket)
   }
 
   async putBucket(
@@ -101,6 +109,12 @@ export class QuorateNode implements NodeApi {
     const members = featureLevels.membersBelow(1)
     if (feature !== undefined && members.length > 0) return { type: 'upgrade-required', feature, members }
     return buckets.change(bucket, changes, precondition)
+  }
+
+  async deleteBucket(bucket: string, precondition?: (current: BucketState) => boolean): Promise<DeleteBucketOutcome> {
+    const why = this.lifecycle.whyNotServing()
+    if (why !== null) return { type: 'not-serving', detail: why }
+    return this.#opened().buckets.delete(bucket, precondition)
   }
 
   async changeMembers(changes: readonly Change[], isMade: boolean): Promise<MembersOutcome> {
@@ -175,7 +189,8 @@ export class QuorateNode implements NodeApi {
 
   pollPlacement(bucket: string, key: string): Promise<KeyPlacement> {
     const poll = this.#pollDeps(this.#options.timings.heartbeatMs)
-    return withBootstrappingReplicas(this.place(bucket, key), bucket, this.#known(), poll)
+    const storedName = storedNameOf(bucket, this.#opened().buckets.generationOf(bucket))
+    return withBootstrappingReplicas(this.place(bucket, key), storedName, this.#known(), poll)
   }
 
   #pollDeps(budgetMs: number): PollDeps {

@@ -3,6 +3,7 @@
 import { LogRateLimiter } from '../link/log-rate-limiter.ts'
 import { AntiEntropy } from '../repair/anti-entropy.ts'
 import { ActorRetirement } from '../repair/actor-retirement.ts'
+import { BucketSweeper } from '../repair/bucket-sweeper.ts'
 import { TombstoneGc } from '../repair/tombstone-gc.ts'
 import { SyncService } from '../repair/sync-service.ts'
 import { HintDelivery } from '../repair/hint-delivery.ts'
@@ -98,11 +99,14 @@ export function buildRepairLayer(
     tombstoneGc,
     partitionHandoff: new PartitionHandoff({ ...repair, bootstrap }),
     actorRetirement,
+    bucketSweeper: new BucketSweeper(repair),
     indexes,
     readRepairs: below.readRepairs,
   })
 
   below.membershipChanges.subscribe(() => repairScheduler.onMembersChanged())
+  below.buckets.onDeleted(() => repairScheduler.onBucketDeleted())
+  if (below.buckets.hasDeletions) repairScheduler.onBucketDeleted()
   registerRepairHandlers(below.requests, {
     syncService: new SyncService(repair),
     storage,

@@ -1,5 +1,6 @@
 // Schedules the background work of `repair` and counts its results: hinted handoff as soon as a target is reachable,
-// anti-entropy with each peer in turn, partition handoff, actor retirement and tombstone GC.
+// anti-entropy with each peer in turn, partition handoff, actor retirement, tombstone GC and the removal of deleted
+// buckets.
 //
 // Invariant: at most one anti-entropy round runs at a time.
 
@@ -8,8 +9,10 @@ import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { QuorateError } from '../errors.ts'
 import type { Traffic } from '../link/counters.ts'
 import type { PeerLinks } from '../link/links.ts'
+import { sleep } from '../ports/clock.ts'
 import type { AntiEntropy } from '../repair/anti-entropy.ts'
 import type { ActorRetirement } from '../repair/actor-retirement.ts'
+import type { BucketSweeper } from '../repair/bucket-sweeper.ts'
 import type { TombstoneGc } from '../repair/tombstone-gc.ts'
 import type { HintDelivery } from '../repair/hint-delivery.ts'
 import type { PartitionHandoff } from '../repair/partition-handoff.ts'
@@ -34,6 +37,7 @@ export interface RepairSchedulerDeps {
   readonly tombstoneGc: TombstoneGc
   readonly partitionHandoff: PartitionHandoff
   readonly actorRetirement: ActorRetirement
+  readonly bucketSweeper: BucketSweeper
   readonly indexes: PartitionIndexes
   readonly readRepairs: () => number
 }
@@ -87,6 +91,9 @@ export class RepairScheduler {
   #round: Promise<readonly string[]> | null = null
   /** The running hint delivery for each target. */
   readonly #delivering = new Map<string, Promise<void>>()
+  /** A bucket has been deleted since the last complete sweep began. */
+  #isSweepDue = false
+  #isSweeping = false
 
   constructor(deps: RepairSchedulerDeps) {
     this.#deps = deps
@@ -106,6 +113,7 @@ export class RepairScheduler {
         if (reachable) background.wake('hints')
       })
     }
+    this.#sweepIfDue()
     background.every('partition handoff', timings.heartbeatMs, (signal) => partitionHandoff.pass(signal))
     if (repairOptions.antiEntropy) {
       background.every('anti-entropy', timings.antiEntropyIntervalMs, async () => void (await this.#roundWithAll()))
@@ -130,6 +138,32 @@ export class RepairScheduler {
    */
   onMembersChanged(): void {
     this.#deps.background.wake('actor retirement')
+  }
+
+  onBucketDeleted(): void {
+    this.#isSweepDue = true
+    this.#sweepIfDue()
+  }
+
+  #sweepIfDue(): void {
+    if (!this.#isSweepDue || this.#isSweeping || this.#begunAt === null) return
+    this.#isSweeping = true
+    this.#deps.background.own(this.#sweep().finally(() => (this.#isSweeping = false)))
+  }
+
+  async #sweep(): Promise<void> {
+    const { options, background, bucketSweeper } = this.#deps
+    try {
+      while (this.#isSweepDue && !background.signal.aborted) {
+        // Let the change of the bucket table finish first.
+        await sleep(options.clock, 0, background.signal)
+        this.#isSweepDue = false
+        await bucketSweeper.pass(background.signal)
+      }
+    } catch (error) {
+      // A storage that has failed or is closing stops the node, and the next start sweeps again.
+      if (!(error instanceof QuorateError)) throw error
+    }
   }
 
   /**

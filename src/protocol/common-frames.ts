@@ -6,7 +6,7 @@
 
 import { Split } from '../core/bytes.ts'
 import type { ReplyFrame, RequestFrame, Frame, ReadRequest, Reply, Request, WriteRequest } from './messages.ts'
-import { BUCKET_BYTES_MAX, KEY_BYTES_MAX, LABEL_BYTES_MAX, NAME_BYTES_MAX, TRACE_BYTES_MAX } from './fields.ts'
+import { STORED_NAME_BYTES_MAX, KEY_BYTES_MAX, LABEL_BYTES_MAX, NAME_BYTES_MAX, TRACE_BYTES_MAX } from './fields.ts'
 import { PackReader } from './pack-reader.ts'
 import type { PackWriter } from './pack-writer.ts'
 import { INTENTS, OUTCOMES } from './message-table.ts'
@@ -159,7 +159,7 @@ function readRequest(slots: number): RequestFrame | null {
 function readRead(): ReadRequest {
   return {
     type: 'read',
-    bucket: reader.text(BUCKET_BYTES_MAX, 1, lastBucket),
+    bucket: reader.text(STORED_NAME_BYTES_MAX, 1, lastBucket),
     key: reader.text(KEY_BYTES_MAX, 1),
     partition: reader.integer(),
     expectDigest: reader.textOrNull(LABEL_BYTES_MAX),
@@ -173,7 +173,7 @@ function readRead(): ReadRequest {
 function readWrite(): WriteRequest {
   return {
     type: 'write',
-    bucket: reader.text(BUCKET_BYTES_MAX, 1, lastBucket),
+    bucket: reader.text(STORED_NAME_BYTES_MAX, 1, lastBucket),
     key: reader.text(KEY_BYTES_MAX, 1),
     partition: reader.integer(),
     intent: INTENTS[reader.integer(INTENTS.length - 1)] ?? 'client',

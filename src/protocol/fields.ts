@@ -1,5 +1,6 @@
 // Validators for decoded slots. Each returns the value with the type that a message declares, or throws `protocol`.
 
+import { SUFFIX_BYTES_MAX } from '../core/bucket-generation.ts'
 import { QuorateError } from '../errors.ts'
 
 /** The decoded array of one frame or of a nested entry. */
@@ -7,6 +8,8 @@ export type Fields = readonly unknown[]
 
 export const NAME_BYTES_MAX = 255
 export const BUCKET_BYTES_MAX = 255
+/** Messages name a bucket together with its generation. */
+export const STORED_NAME_BYTES_MAX: number = BUCKET_BYTES_MAX + SUFFIX_BYTES_MAX
 export const KEY_BYTES_MAX = 1024
 /** The limit for digests, sync ids, addresses and storage identities. */
 export const LABEL_BYTES_MAX = 512

@@ -4,7 +4,7 @@
 // messages.
 
 import {
-  BUCKET_BYTES_MAX,
+  STORED_NAME_BYTES_MAX,
   type Fields,
   integer,
   KEY_BYTES_MAX,
@@ -50,7 +50,7 @@ const REASONS: readonly RefusalReason[] = [
   'not-live',
 ]
 
-const BUCKET = textOf(BUCKET_BYTES_MAX, 1)
+const BUCKET = textOf(STORED_NAME_BYTES_MAX, 1)
 const KEY = textOf(KEY_BYTES_MAX, 1)
 const KEY_OR_EMPTY = textOf(KEY_BYTES_MAX)
 const LABEL = textOf(LABEL_BYTES_MAX)
@@ -171,6 +171,7 @@ const MESSAGES: Table = {
     reply: { storage: nullable(LABEL), bootstrapping: BOOLEAN },
   },
   placements: { code: 13, request: {}, reply: { placements: listOf(BINARY) } },
+  buckets: { code: 44, request: {}, reply: { names: listOf(BUCKET), bootstrapping: BOOLEAN } },
 }
 
 type ListPosition = NonNullable<RequestOf['list']['after']>

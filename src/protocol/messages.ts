@@ -18,6 +18,7 @@ export const CHECK_BYTES = 4
 
 /** Identifies a key; part of every request for a single key. */
 export interface KeyAddress {
+  /** The stored name, which includes the bucket's generation (core/bucket-generation.ts). */
   readonly bucket: string
   readonly key: string
   /** The partition and replication factor, which together are the unit of clocks, Merkle trees and repair. */
@@ -178,6 +179,11 @@ export interface ProbeRequest {
   readonly member: string
 }
 
+/** Asks for the unconfigured buckets that the receiver holds records or hints of. Feature level 1. */
+export interface BucketsRequest {
+  readonly type: 'buckets'
+}
+
 export type Request =
   | WriteRequest
   | ReadRequest
@@ -191,6 +197,7 @@ export type Request =
   | ProgressRequest
   | PlacementsRequest
   | ProbeRequest
+  | BucketsRequest
 
 // ── replies ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
@@ -320,6 +327,14 @@ export interface ProbeReply {
   readonly bootstrapping: boolean
 }
 
+export interface BucketsReply {
+  readonly type: 'buckets'
+  /** Stored names, in order. A node that has too many sends only the first (node/bucket-listing.ts). */
+  readonly names: readonly string[]
+  /** Whether the replying node is still rebuilding the data of the storage that it replaced. */
+  readonly bootstrapping: boolean
+}
+
 export interface Refusal {
   readonly type: 'refused'
   readonly reason: RefusalReason
@@ -340,6 +355,7 @@ export type Reply =
   | ProgressReply
   | PlacementsReply
   | ProbeReply
+  | BucketsReply
   | Refusal
 
 /** Requests and replies by their type. A request is answered by the reply of its own type, or by a `Refusal`. */

@@ -266,9 +266,13 @@ export class AntiEntropy {
       throw new QuorateError('refused', `partition ${partition} was moved off this node during the sync`)
   }
 
-  /** Rejects a peer's misplaced key. `ReplicaService` assumes that every stored key is in its correct partition. */
+  /**
+   * Rejects a key of a deleted bucket, and a peer's misplaced key. `ReplicaService` assumes that every stored key is in
+   * its correct partition.
+   */
   #belongs({ partition, bucket, key }: KeyName): boolean {
-    return this.#deps.clusterView()?.ring.partitionIdOf(bucket, key, replicationOf(partition)) === partition
+    const { ring, settingsOf } = this.#clusterView()
+    return !settingsOf(bucket).isDeleted && ring.partitionIdOf(bucket, key, replicationOf(partition)) === partition
   }
 
   /**
@@ -315,6 +319,7 @@ export class AntiEntropy {
       }
       if (!leaves.has(indexes.leafOf(entry.hash)) || sent.has(nameOf(entry.bucket, entry.key))) continue
       const name = { partition, bucket: entry.bucket, key: entry.key }
+      if (!this.#belongs(name)) continue
       if (replica.reconcile(name, EMPTY_KEY_STATE, theirs, this.#conflict(entry.bucket), bootstrapping)) changed++
     }
     return changed

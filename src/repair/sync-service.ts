@@ -127,7 +127,7 @@ export class SyncService {
     request: SyncRequest,
     wanted: (record: KeyRecord, clock: DotSet, position: ScanPosition) => boolean,
   ): Promise<Pick<SyncReply, 'records' | 'next'>> {
-    const { storage } = this.#deps
+    const { storage, clusterView } = this.#deps
     const turns = new TimeSlicer(this.#deps.clock)
     const records: { bucket: string; key: string; keyState: Uint8Array }[] = []
     let bytes = 0
@@ -136,7 +136,7 @@ export class SyncService {
       // Fetch the clock for each record. A record is only meaningful with the current clock, which may change while the
       // scan yields.
       const clock = storage.clockOf(partition)
-      if (wanted(record, clock, entry)) {
+      if (wanted(record, clock, entry) && clusterView()?.settingsOf(entry.bucket).isDeleted !== true) {
         const keyState = encodeKeyState(keyStateOf(record, clock))
         records.push({ bucket: entry.bucket, key: entry.key, keyState })
         bytes += keyState.length + entry.key.length

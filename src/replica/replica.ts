@@ -329,6 +329,11 @@ export class Replica {
     return pruned
   }
 
+  /** Removes a record of a deleted bucket. The partition clock keeps its dots. */
+  remove(partition: PartitionId, entry: MemtableEntry): void {
+    this.#put({ partition, bucket: entry.bucket, key: entry.key }, entry, decodeRecord(entry.bytes), null, [])
+  }
+
   /**
    * Resets the partition clocks after corruption, because they may claim dots whose records were lost. Each surviving
    * record first gets back the causal history that it had left to the clock. The clock then shrinks to the dots of the

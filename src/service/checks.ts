@@ -2,12 +2,15 @@
 
 import { TOUCH_META_NAME } from '../core/causality/touch.ts'
 import { CONTENT_ENCODING_NAME } from '../core/causality/content-encoding.ts'
+import { bucketNameOf } from '../core/bucket-generation.ts'
 import type { Content } from '../core/causality/version.ts'
 import { BUCKET_BYTES_MAX, IDEMPOTENCY_KEY_MAX, KEY_BYTES_MAX, type ServiceLimits, TTL_SECONDS_MAX } from './limits.ts'
 import { type Rejected, rejected } from './requests.ts'
 
 /** Without `key`, only the bucket is checked. */
 export function checkNames(bucket: string, key?: string): Rejected | null {
+  if (bucketNameOf(bucket) !== bucket)
+    return rejected('bad-name', 'a bucket name cannot end in a NUL character, "gen:" and a number: that is reserved')
   return (
     checkName('bucket', bucket, BUCKET_BYTES_MAX) ?? (key === undefined ? null : checkName('key', key, KEY_BYTES_MAX))
   )

@@ -21,6 +21,10 @@ export class BucketTable {
     return this.#byNumber[number]?.name ?? ''
   }
 
+  names(): string[] {
+    return [...this.#byName.keys()]
+  }
+
   usage(name: string): { readonly keys: number; readonly bytes: number } | undefined {
     return this.#byName.get(name)
   }

@@ -71,6 +71,9 @@ export class Checkpoints {
   #retryBytes = 0
   #retryMs = STARVED_RETRY_MS.min
   #published = 0
+  /** `reclaim` asked for the changes up to this LSN to be checkpointed. */
+  #reclaimLsn: number | null = null
+  #mustRotate = false
   /**
    * The size of the clocks and the catalog as of the last checkpoint. Cached, because computing it visits every
    * partition.
@@ -137,10 +140,22 @@ export class Checkpoints {
     if (this.#isDue && this.#frees) this.#begin()
   }
 
+  /** Checkpoints the changes so far, however small the WAL is, for as long as the files hold mostly dead data. */
+  reclaim(): void {
+    this.#reclaimLsn = this.#options.wal.lastLsn
+    this.#mustRotate = this.#isReclaiming
+    this.consider()
+  }
+
+  get #isReclaiming(): boolean {
+    if (this.#reclaimLsn === null || this.#oldest().by.lsn > this.#reclaimLsn) return false
+    return this.walBytes + this.bytes > STALE_SHARE * this.#liveBytes + RANGE.bytesMin
+  }
+
   get #isDue(): boolean {
     const { walBytes, bytes } = this
     if (this.#starved) return walBytes > this.#retryBytes
-    if (walBytes > this.#walBytesMax) return true
+    if (walBytes > this.#walBytesMax || this.#isReclaiming) return true
     if (bytes > STALE_SHARE * this.#liveBytes + this.#options.checkpointBytesMin) return true
     const tidyBytes = STALE_SHARE_SHORT * this.#liveBytes + 2 * this.segmentBytes
     if (walBytes + bytes > tidyBytes && this.#options.isShortOfSpace()) return true
@@ -210,7 +225,9 @@ export class Checkpoints {
   async #takeOldest(): Promise<void> {
     const { wal } = this.#options
     // The active segment cannot be freed, so close it first if it is large.
-    if (wal.currentBytes > this.segmentBytes) await wal.rotate()
+    const isRotated = this.#mustRotate || wal.currentBytes > this.segmentBytes
+    this.#mustRotate = false
+    if (isRotated) await wal.rotate()
     await this.#take(this.#oldest().from)
     await this.#files.clear()
   }

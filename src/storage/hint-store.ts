@@ -227,6 +227,13 @@ export class HintStore {
     return false
   }
 
+  /** The buckets that have hints. */
+  buckets(): Set<string> {
+    const buckets = new Set<string>()
+    for (const { hints } of this.#queues.values()) for (const { bucket } of hints.values()) buckets.add(bucket)
+    return buckets
+  }
+
   /** Whether any hint is for a key of this bucket. */
   holdsBucket(bucket: string): boolean {
     for (const { hints } of this.#queues.values())
@@ -250,7 +257,7 @@ export class HintStore {
   }
 
   /** Removes a hint. Does nothing and returns null if the hint is gone or has changed since it was read. */
-  remove(hint: Hint): Lsn | null {
+  remove(hint: HintAddress & Pick<Hint, 'target' | 'revision'>): Lsn | null {
     const held = this.#queues.get(hint.target)?.hints.get(addressKey(hint))
     if (held?.revision !== hint.revision) return null
     const lsn = this.#attached().hintRemoved(hint.target, hint)

@@ -39,6 +39,8 @@ export interface Memtable {
   has(partition: PartitionId, bucket: string, key: string): boolean
   count(partition: PartitionId): number
   usageOf(bucket: string): Usage
+  /** The buckets that have records, in no particular order. */
+  buckets(): string[]
   readonly totalKeys: number
   /** The size of all live items. */
   readonly totalBytes: number
@@ -63,7 +65,7 @@ export interface Memtable {
 }
 
 /** The record starts at offset `at` and is `bytes` long, not counting its tail. */
-export type RecordTest = (buffer: Buffer, at: number, bytes: number) => boolean
+export type RecordTest = (buffer: Buffer, at: number, bytes: number, bucket: string) => boolean
 
 /** How many records `scanMatching` skips before it yields null. */
 export const SIFTED = 512

@@ -4,7 +4,7 @@
 // even if the table changes between steps.
 
 import { kept, Split } from '../core/bytes.ts'
-import { type HashRange, type KeyHash, keyHash, keyHashOfBytes } from '../core/ring/key-hash.ts'
+import { EVERY_HASH, type HashRange, type KeyHash, keyHash, keyHashOfBytes } from '../core/ring/key-hash.ts'
 import { ascending, type PartitionId } from '../core/ring/partition.ts'
 import { Arena, type Ref } from './arena.ts'
 import { BucketTable } from './bucket-table.ts'
@@ -39,7 +39,6 @@ import { keptTail, Tails } from './tails.ts'
 
 const NOTHING: Usage = { keys: 0, bytes: 0 }
 const NO_REF: Ref = 0
-const EVERYTHING: HashRange = { from: 0, to: 0xffff_ffff }
 
 export class PackedMemtable implements Memtable {
   readonly #tables = new Map<PartitionId, PartitionTable>()
@@ -172,6 +171,10 @@ export class PackedMemtable implements Memtable {
     return this.#buckets.usage(bucket) ?? NOTHING
   }
 
+  buckets(): string[] {
+    return this.#buckets.names()
+  }
+
   bytesOf(partition: PartitionId): number {
     return this.#tables.get(partition)?.bytes ?? 0
   }
@@ -181,7 +184,7 @@ export class PackedMemtable implements Memtable {
   }
 
   scan(partition: PartitionId, after: ScanPosition | null): IterableIterator<MemtableEntry> {
-    return this.#walk(partition, after, EVERYTHING, null) as IterableIterator<MemtableEntry>
+    return this.#walk(partition, after, EVERY_HASH, null) as IterableIterator<MemtableEntry>
   }
 
   scanMatching(partition: PartitionId, range: HashRange, isWanted: RecordTest): IterableIterator<MemtableEntry | null> {
@@ -228,7 +231,7 @@ export class PackedMemtable implements Memtable {
 
   #isWanted(ref: Ref, test: RecordTest): boolean {
     const buffer = this.#read(ref)
-    return test(buffer, this.#head.recordAt, this.#head.recordBytes)
+    return test(buffer, this.#head.recordAt, this.#head.recordBytes, this.#buckets.name(this.#head.bucket))
   }
 
   #entryAt(ref: Ref): Entry {

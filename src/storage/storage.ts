@@ -383,6 +383,11 @@ export class Storage {
     this.#state.forgetLosses()
   }
 
+  /** Call after removing much data. Starts the checkpoints that give its disk space back, if they would free enough. */
+  reclaimDisk(): void {
+    this.#checkpoints?.reclaim()
+  }
+
   /** Syncs everything and records a clean shutdown. A storage that has failed writes nothing more. */
   close(): Promise<void> {
     return (this.#closing ??= this.#close())

@@ -54,6 +54,7 @@ function registryOf(primary: MemoryPrimary, members: readonly Member[]): BucketR
     self: primary.name,
     defaults: () => DEFAULT_BUCKET,
     budgetMs: 5000,
+    membersBelow: () => [],
   })
 }
 

@@ -39,7 +39,7 @@ async function asked(
     },
   }
   const times: number[] = []
-  const finalizing = { clock, isFinalized: () => now >= finalizedAt }
+  const finalizing = { clock, isFinalized: () => now >= finalizedAt, generationOf: () => 0 }
   const outcome = await onceFinalized(finalizing, { bucket: 'b', timeoutMs: 75 }, ({ timeoutMs }) => {
     times.push(timeoutMs)
     return Promise.resolve(answers[times.length - 1] ?? refusal('not-applied'))

@@ -26,8 +26,10 @@ import type {
   TouchOutcome,
 } from '../../src/coordinator/operations.ts'
 import type {
+  AllBuckets,
   BucketOutcome,
   BucketState,
+  DeleteBucketOutcome,
   DevLinks,
   KeyPlacement,
   MembersOutcome,
@@ -47,6 +49,8 @@ interface Held {
   timestamp: HybridTime
 }
 
+const bucketOf = (id: string): string => (JSON.parse(id) as [string, string])[0]
+
 export class FakeNode implements NodeApi, Coordinator {
   readonly name = 'node-0'
   readonly version = '0.1.0-test'
@@ -64,6 +68,7 @@ export class FakeNode implements NodeApi, Coordinator {
   nextList: ListOutcome | null = null
   readonly away: Set<string> = new Set()
   nextBucket: BucketOutcome | null = null
+  nextBucketDeletion: DeleteBucketOutcome | null = null
   throwNext: Error | null = null
   /** The options of all operations, newest first. */
   readonly asked: (GetOptions | PutOptions | DeleteOptions | ListOptions)[] = []
@@ -301,6 +306,22 @@ export class FakeNode implements NodeApi, Coordinator {
   getBucket(bucket: string): { readonly settings: BucketSettings; readonly configured: boolean } {
     const settings = this.#buckets.get(bucket)
     return { settings: settings ?? DEFAULT_BUCKET, configured: settings !== undefined }
+  }
+
+  listAllBuckets(): Promise<AllBuckets> {
+    const used = [...this.#keys].filter(([, held]) => this.#live(held).length > 0).map(([id]) => bucketOf(id))
+    const names = [...new Set([...this.#buckets.keys(), ...used])].sort()
+    const buckets = names.map((name) => ({ name, ...this.getBucket(name) }))
+    return Promise.resolve({ type: 'ok', buckets, more: false })
+  }
+
+  deleteBucket(bucket: string, precondition?: (current: BucketState) => boolean): Promise<DeleteBucketOutcome> {
+    if (this.nextBucketDeletion !== null) return Promise.resolve(this.nextBucketDeletion)
+    const current = this.getBucket(bucket)
+    if (precondition?.(current) === false) return Promise.resolve({ type: 'precondition-failed', current })
+    this.#buckets.delete(bucket)
+    for (const id of this.#keys.keys()) if (bucketOf(id) === bucket) this.#keys.delete(id)
+    return Promise.resolve({ type: 'deleted' })
   }
 
   changeMembers(changes: readonly Change[], isMade: boolean): Promise<MembersOutcome> {

@@ -283,7 +283,7 @@ test('health, readiness and metrics', async () => {
 })
 
 test('unknown routes are 404, known ones without the method 405 with Allow', async () => {
-  for (const url of ['/', '/v1', '/v1/kv', '/v1/kv/b/k/x', '/v1/batch', '/docs', '/console', '/v1/hot-keys']) {
+  for (const url of ['/', '/v1', '/v1/kv', '/v1/kv/b/k/x', '/docs', '/console', '/v1/hot-keys']) {
     for (const method of ['GET', 'POST', 'PUT'] as const) {
       const answer = await ask(method, url, method === 'GET' ? undefined : 'x', { 'content-type': 'bad' })
       expect([answer.status, answer.body['code'], answer.type], `${method} ${url}`).toEqual([
@@ -298,7 +298,7 @@ test('unknown routes are 404, known ones without the method 405 with Allow', asy
     ['OPTIONS', '/v1/kv/b/k', 'DELETE, GET, HEAD, PUT'],
     ['PATCH', '/v1/kv/b/k', 'DELETE, GET, HEAD, PUT'],
     ['DELETE', '/v1/kv/b', 'GET, HEAD'],
-    ['DELETE', '/v1/buckets/b', 'GET, HEAD, PUT'],
+    ['POST', '/v1/buckets/b', 'DELETE, GET, HEAD, PUT'],
     ['PUT', '/v1/repair', 'GET, HEAD, POST'],
     ['GET', '/v1/dev/links', 'PUT'],
     ['POST', '/metrics', 'GET, HEAD'],
@@ -341,4 +341,41 @@ test('a change of a bucket honours If-Match and If-None-Match', async () => {
   expect((await put({ r: 2 }, { 'if-match': `"other", ${await tag()}` })).body['r']).toBe(2)
   expect((await put({ r: 3 }, { 'if-match': '*' })).body['r']).toBe(3)
   expect((await ask('PUT', '/v1/buckets/new', {}, { 'if-none-match': '*' })).status).toBe(200)
+})
+
+test('deleting a bucket frees its name, and all=true lists the unconfigured buckets too', async () => {
+  const names = async (query: string): Promise<unknown> =>
+    ((await ask('GET', `/v1/buckets${query}`)).body['buckets'] as { name: string }[]).map(({ name }) => name)
+  await ask('PUT', '/v1/buckets/b', { n: 2 })
+  await ask('PUT', '/v1/kv/stray/k', 'v')
+  expect([await names(''), await names('?all=false'), await names('?all=true')]).toEqual([['b'], ['b'], ['b', 'stray']])
+  expect((await ask('GET', '/v1/buckets?all=yes')).body).toMatchObject({ status: 400, code: 'bad-query' })
+  expect((await ask('PUT', '/v1/buckets/b', { n: 1 })).body['detail']).toContain('DELETE /v1/buckets/{bucket}')
+  expect((await ask('DELETE', '/v1/buckets/b', undefined, { 'if-match': '"other"' })).status).toBe(412)
+  expect(await names('')).toEqual(['b'])
+  for (const bucket of ['b', 'stray', 'never-used'])
+    expect(await ask('DELETE', `/v1/buckets/${bucket}`)).toMatchObject({ status: 204, text: '' })
+  expect(await names('?all=1')).toEqual([])
+  expect((await ask('PUT', '/v1/buckets/b', { n: 1 })).status).toBe(200)
+})
+
+test('a failed deletion of a bucket says whether it has begun', async () => {
+  const members = ['node-2']
+  for (const [outcome, problem, retryAfter] of [
+    [{ type: 'members-unreachable', members }, { status: 503, members, outcome: 'not-applied' }, '1'],
+    [{ type: 'unconfirmed', members }, { code: 'members-unreachable', members, outcome: 'unknown' }, undefined],
+    [{ type: 'upgrade-required', feature: 'f', members }, { status: 409, code: 'upgrade-required' }, undefined],
+    [{ type: 'deletion-limit', of: 'names', limit: 5 }, { status: 409, code: 'too-many-deletions' }, undefined],
+  ] as const) {
+    node.nextBucketDeletion = outcome
+    const { body, headers } = await ask('DELETE', '/v1/buckets/b')
+    expect([body, headers['retry-after']]).toMatchObject([problem, retryAfter])
+  }
+})
+
+test('the stored name of a later generation is not a bucket name', async () => {
+  for (const method of ['GET', 'DELETE'] as const)
+    for (const url of ['/v1/kv/b%00gen:1/k', '/v1/buckets/b%00gen:1'])
+      expect((await ask(method, url)).body['code']).toBe('bad-key')
+  expect((await ask('PUT', '/v1/kv/b%00gen:x/k', 'v')).status).toBe(201)
 })

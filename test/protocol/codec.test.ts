@@ -155,8 +155,8 @@ describe('hostile bytes', () => {
     expect(withKey('b', 'ж'.repeat(513))).toBeNull()
     expect(withKey('b', '')).toBeNull()
     expect(withKey('', 'k')).toBeNull()
-    expect(withKey('b'.repeat(255), 'k')).not.toBeNull()
-    expect(withKey('b'.repeat(256), 'k')).toBeNull()
+    expect(withKey('b'.repeat(268), 'k')).not.toBeNull()
+    expect(withKey('b'.repeat(269), 'k')).toBeNull()
   })
 
   test('numbers outside their ranges are refused', () => {

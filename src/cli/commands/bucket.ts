@@ -1,10 +1,11 @@
-// `quorate bucket`: lists buckets, shows one, or sets properties of one (`quorate bucket carts n=3 conflict=lww`).
+// `quorate bucket`: lists buckets, shows or deletes one, or sets its properties (`quorate bucket carts conflict=lww`).
 
 import type { Command } from 'commander'
 import { parseBoolean, parseDuration, parseSize, unquote } from '../../config/units.ts'
 import { DEFAULT_BUCKET, PRESETS } from '../../core/membership/bucket-settings.ts'
-import { expectJson, jsonBody } from '../answers.ts'
+import { expectJson, failure, jsonBody } from '../answers.ts'
 import { printJson, printStatus, warn, type CommandIo } from '../command-io.ts'
+import { confirm, isInteractive } from '../confirm.ts'
 import { printFacts, printTable, type Cell } from '../display.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
 import { oneOf } from '../flag-values.ts'
@@ -19,23 +20,44 @@ const LISTED = ['n', 'r', 'w', 'sloppy', 'conflict', 'durability', 'ttlSeconds']
 /** Subcommands in other tools. Here they are bucket names. */
 const VERBS = /^(list|ls|create|add|new|set|update|get|show|info|delete|del|rm|drop)$/
 const USAGE =
-  '"quorate bucket" lists buckets, "quorate bucket <bucket>" shows one, and "quorate bucket <bucket> n=3" creates or changes one'
+  '"quorate bucket" lists buckets, "quorate bucket <bucket>" shows one, "quorate bucket <bucket> n=3" creates or changes one, and "quorate bucket <bucket> --delete" deletes one'
+
+interface BucketFlags {
+  readonly preset?: string
+  readonly all?: boolean
+  readonly delete?: boolean
+  readonly yes?: boolean
+}
 
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
     .argument('[bucket]', 'the bucket to show or change (default: list all configured buckets)')
     .argument('[property=value...]', `properties to set: ${PROPERTIES.join(', ')}`)
     .option('--preset <name>', `start from a preset: ${Object.keys(PRESETS).join(', ')}`, oneOf(Object.keys(PRESETS)))
-    .action(async (bucket: string | undefined, given: readonly string[], { preset }: { readonly preset?: string }) => {
+    .option('--all', 'also list the unconfigured buckets that hold keys')
+    .option('--delete', 'delete the bucket with all its keys and settings')
+    .option('-y, --yes', 'do not ask before deleting')
+    .action(async (bucket: string | undefined, given: readonly string[], flags: BucketFlags) => {
+      const { preset, all = false, yes = false } = flags
+      if (all && bucket !== undefined)
+        throw new CommandError(EXIT.usage, '--all lists buckets and takes no bucket name')
       if (preset !== undefined && bucket === undefined)
         throw new CommandError(EXIT.usage, `--preset needs a bucket, as in "quorate bucket pages --preset ${preset}"`)
       const pairs = preset === undefined ? given : [`preset=${preset}`, ...given]
       const { json = false } = nodeFlags(command)
       if (bucket !== undefined && VERBS.test(bucket) && pairs.some((pair) => !pair.includes('=')))
         throw new CommandError(EXIT.usage, `"quorate bucket" has no command ${quote(bucket)}: ${USAGE}`)
+      if (flags.delete === true) {
+        if (!bucket || pairs.length > 0)
+          throw new CommandError(
+            EXIT.usage,
+            '--delete takes one bucket and no properties: "quorate bucket <bucket> --delete"',
+          )
+        return withNode(nodeFlags(command), io, (node) => deleteBucket(node, io, bucket, yes, json))
+      }
       const changes = parseChanges(pairs, io)
       await withNode(nodeFlags(command), io, async (node) => {
-        if (bucket === undefined) return listBuckets(node, io, json)
+        if (bucket === undefined) return listBuckets(node, io, all, json)
         const path = `/v1/buckets/${encodeURIComponent(bucket)}`
         const answer =
           pairs.length === 0
@@ -58,9 +80,26 @@ export function register(command: Command, io: CommandIo): void {
     })
 }
 
-async function listBuckets(node: NodeClient, io: CommandIo, json: boolean): Promise<void> {
-  const answer = await node.ask('GET', '/v1/buckets')
-  const buckets = objectsAt(expectJson(answer, 'buckets', json), 'buckets')
+async function deleteBucket(
+  node: NodeClient,
+  io: CommandIo,
+  bucket: string,
+  yes: boolean,
+  json: boolean,
+): Promise<void> {
+  const question = `Delete the bucket ${quote(bucket)} and all its keys? This cannot be undone.`
+  if (!yes && isInteractive(io) && !(await confirm(io, question)))
+    throw new CommandError(EXIT.failed, `the bucket ${quote(bucket)} was not deleted`)
+  const answer = await node.ask('DELETE', `/v1/buckets/${encodeURIComponent(bucket)}`)
+  if (answer.status !== 204) throw failure(answer, json)
+  if (json) await printJson(io, { bucket, deleted: true })
+  else printStatus(io, `deleted the bucket ${quote(bucket)}`)
+}
+
+async function listBuckets(node: NodeClient, io: CommandIo, all: boolean, json: boolean): Promise<void> {
+  const answer = await node.ask('GET', all ? '/v1/buckets?all=true' : '/v1/buckets')
+  const body = expectJson(answer, 'buckets', json)
+  const buckets = objectsAt(body, 'buckets')
   if (json) return printJson(io, jsonBody(answer))
   const hasEviction = buckets.some((one) => settingsOf(one).get('eviction') === true)
   const listed = hasEviction ? [...LISTED, 'eviction', 'maxBytes'] : LISTED
@@ -69,8 +108,10 @@ async function listBuckets(node: NodeClient, io: CommandIo, json: boolean): Prom
     return [textAt(one, 'name') ?? textAt(one, 'bucket'), ...listed.map((name) => cell(settings.get(name)))]
   })
   await printTable(io, ['bucket', ...listed], rows)
-  if (rows.length === 0)
-    printStatus(io, 'no bucket is configured; buckets that use the default settings are not listed')
+  if (body.get('more') === true) warn(io, 'there are more unconfigured buckets than a node lists')
+  if (rows.length > 0) return
+  if (all) printStatus(io, 'no bucket is configured or holds keys')
+  else printStatus(io, 'no bucket is configured; buckets that use the default settings are not listed without --all')
 }
 
 function cell(value: unknown): Cell {

@@ -25,6 +25,8 @@ export interface CausalContext {
    * keep a duplicate attempt as a sibling.
    */
   readonly tokenTombstones: readonly TokenTombstone[]
+  /** The generation of the bucket that the context comes from; absent for generation 0. */
+  readonly generation?: number
 }
 
 export const EMPTY_CONTEXT: CausalContext = { seen: DotSet.empty(), timestamp: 0, tokenTombstones: [] }
@@ -59,6 +61,8 @@ export interface Sealer {
 }
 
 const FORMAT = 3
+/** Like `FORMAT`, with a generation above 0 in front. */
+const FORMAT_WITH_GENERATION = 4
 
 /**
  * Returns null if the token would exceed `CONTEXT_TOKEN_MAX`, because the seen dots are never truncated. The oldest
@@ -107,7 +111,8 @@ export function openContext(token: string, bucket: string, key: string, sealer: 
 /** Pads with zeros to a multiple of three bytes, so that the base64url text needs no padding. */
 function encode(context: CausalContext): ByteWriter {
   const writer = new ByteWriter(64)
-  writer.u8(FORMAT)
+  writer.u8(context.generation ? FORMAT_WITH_GENERATION : FORMAT)
+  if (context.generation) writer.varint(context.generation)
   writer.varint(context.timestamp)
   context.seen.encode(writer)
   encodeTokenTombstones(writer, context.tokenTombstones, context.seen.actors())
@@ -116,7 +121,9 @@ function encode(context: CausalContext): ByteWriter {
 }
 
 function decode(reader: ByteReader): CausalContext | null {
-  if (reader.u8() !== FORMAT) return null
+  const format = reader.u8()
+  const generation = format === FORMAT_WITH_GENERATION ? reader.varint() : 0
+  if (format !== FORMAT && generation === 0) return null
   const timestamp = reader.varint()
   // A write with this context gets a later timestamp, which must still be a safe integer.
   if (!Number.isSafeInteger(timestampAfter(timestamp))) return null
@@ -124,12 +131,14 @@ function decode(reader: ByteReader): CausalContext | null {
   const tokenTombstones = decodeTokenTombstones(reader, seen.actors())
   if (reader.remaining > 2) return null
   while (reader.remaining > 0) if (reader.u8() !== 0) return null
-  return { seen, timestamp, tokenTombstones }
+  return generation === 0 ? { seen, timestamp, tokenTombstones } : { seen, timestamp, tokenTombstones, generation }
 }
 
 /** The context of a client that has received both `a` and `b`. */
 export function uniteContexts(a: CausalContext, b: CausalContext): CausalContext {
+  if (a.generation !== b.generation) return (a.generation ?? 0) > (b.generation ?? 0) ? a : b
   return {
+    ...a,
     seen: a.seen.union(b.seen),
     timestamp: Math.max(a.timestamp, b.timestamp),
     tokenTombstones: uniteTokenTombstones(a.tokenTombstones, b.tokenTombstones),

@@ -1,5 +1,6 @@
 // Bucket settings: their defaults, which of them are fixed, and how the tables of two members merge. The higher
-// revision wins, and the greater encoding breaks ties, so merging is commutative, associative and idempotent.
+// generation wins, then the higher revision, and the greater encoding breaks ties, so merging is commutative,
+// associative and idempotent.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import type { Conflict } from '../causality/key-state.ts'
@@ -105,27 +106,36 @@ export function whyContradictory(settings: BucketSettings): string | null {
   return orphan === undefined ? null : `${orphan} needs eviction to be true; the preset "cache" turns it on`
 }
 
-export interface ConfiguredBucket {
+export interface BucketEntry {
   readonly settings: BucketSettings
-  /** Starts at 1 and is incremented with each change. */
+  /** How often the bucket has been deleted (core/bucket-generation.ts). */
+  readonly generation: number
+  /** The number of changes in this generation. A bucket with revision 0 is not configured. */
   readonly revision: number
 }
 
-export type BucketTable = ReadonlyMap<string, ConfiguredBucket>
+export type BucketTable = ReadonlyMap<string, BucketEntry>
 
-function encodeOne(configured: ConfiguredBucket): Buffer {
+const REVISIONS = 2 ** 28
+
+/**
+ * Generation and revision as one number. Nodes of feature level 0 take it for a revision, so they merge and pass on a
+ * deletion correctly, and the table of a cluster without deletions is exactly theirs.
+ */
+function rankOf({ generation, revision }: BucketEntry): number {
+  return generation * REVISIONS + revision
+}
+
+function encodeOne(entry: BucketEntry): Buffer {
   const writer = new ByteWriter()
-  writer.varint(configured.revision)
-  writer.text(JSON.stringify(externalSettings(configured.settings), Object.keys(DEFAULT_BUCKET).sort()))
+  writer.varint(rankOf(entry))
+  writer.text(JSON.stringify(externalSettings(entry.settings), Object.keys(DEFAULT_BUCKET).sort()))
   return writer.finish()
 }
 
-function mergeConfigured(
-  a: ConfiguredBucket | undefined,
-  b: ConfiguredBucket | undefined,
-): ConfiguredBucket | undefined {
+function mergeEntries(a: BucketEntry | undefined, b: BucketEntry | undefined): BucketEntry | undefined {
   if (!a || !b) return a ?? b
-  if (a.revision !== b.revision) return a.revision > b.revision ? a : b
+  if (rankOf(a) !== rankOf(b)) return rankOf(a) > rankOf(b) ? a : b
   // A member that was rolled back to level 0 returns the same revision without its cache settings.
   const hasCacheSettings = cacheSettingIn(a.settings) !== undefined
   if (hasCacheSettings !== (cacheSettingIn(b.settings) !== undefined)) return hasCacheSettings ? a : b
@@ -134,8 +144,7 @@ function mergeConfigured(
 
 export function mergeBucketTables(a: BucketTable, b: BucketTable): BucketTable {
   const merged = new Map(a)
-  for (const [bucket, configured] of b)
-    merged.set(bucket, mergeConfigured(merged.get(bucket), configured) as ConfiguredBucket)
+  for (const [bucket, entry] of b) merged.set(bucket, mergeEntries(merged.get(bucket), entry) as BucketEntry)
   return merged
 }
 
@@ -144,7 +153,7 @@ export function encodeBucketTable(table: BucketTable): Buffer {
   writer.varint(table.size)
   for (const bucket of [...table.keys()].sort()) {
     writer.text(bucket)
-    writer.bytes(encodeOne(table.get(bucket) as ConfiguredBucket))
+    writer.bytes(encodeOne(table.get(bucket) as BucketEntry))
   }
   return writer.finish()
 }
@@ -153,14 +162,14 @@ export function encodeBucketTable(table: BucketTable): Buffer {
 export function decodeBucketTable(bytes: Uint8Array): BucketTable {
   const reader = new ByteReader(bytes)
   const count = reader.count(3)
-  const table = new Map<string, ConfiguredBucket>()
+  const table = new Map<string, BucketEntry>()
   for (let i = 0; i < count; i++) {
     const bucket = reader.text()
     const inner = new ByteReader(reader.bytes())
-    const revision = inner.varint()
+    const rank = inner.varint()
     const settings = parseSettings(inner.text())
     inner.end()
-    table.set(bucket, { revision, settings })
+    table.set(bucket, { generation: Math.floor(rank / REVISIONS), revision: rank % REVISIONS, settings })
   }
   reader.end()
   return table

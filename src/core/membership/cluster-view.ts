@@ -5,8 +5,19 @@ import type { Ring } from '../ring/ring.ts'
 import type { BucketSettings } from './bucket-settings.ts'
 import type { EpochBounds } from './actor-epochs.ts'
 
-/** The version of a bucket's settings while they are being finalized. No request is sent or served with it. */
+/**
+ * The version of a bucket's settings while they are being finalized, and of a generation that is not the current one. No
+ * request is sent or served with it.
+ */
 export const NOT_FINALIZED = -1
+
+export interface SettingsInForce {
+  readonly settings: BucketSettings
+  /** Equal on two nodes iff the settings are, or `NOT_FINALIZED`. */
+  readonly version: number
+  /** The stored name belongs to a generation that has been deleted. */
+  readonly isDeleted: boolean
+}
 
 export interface ClusterView {
   /** This node's member name. */
@@ -23,6 +34,9 @@ export interface ClusterView {
   /** All members except those that are being removed. */
   readonly participants: readonly string[]
   storageOf(member: string): string | undefined
-  /** The bucket's current settings. The version is equal on two nodes iff the settings are, or is `NOT_FINALIZED`. */
-  settingsOf(bucket: string): { readonly settings: BucketSettings; readonly version: number }
+  /**
+   * The current settings of the bucket behind a stored name (core/bucket-generation.ts). Any generation but the current
+   * one has the version `NOT_FINALIZED`.
+   */
+  settingsOf(bucket: string): SettingsInForce
 }

@@ -2,6 +2,7 @@
 // formula XXH64(key, seed = XXH64(bucket)) must never change. Listings are ordered by this hash, so each partition and
 // each leaf is a contiguous range of a listing.
 
+import { bucketNameOf } from '../bucket-generation.ts'
 import { hash64, hash64OfBytes, seedOf } from '../hash64.ts'
 import type { Hash64 } from '../hash64.ts'
 
@@ -19,7 +20,8 @@ function bucketSeed(bucket: string): bigint {
   const known = bucketSeeds.get(bucket)
   if (known !== undefined) return known
   if (bucketSeeds.size >= BUCKET_SEEDS_MAX) bucketSeeds.clear()
-  const seed = seedOf(bucket)
+  // All generations of a bucket place a key alike, so clients can compute its partition from the names alone.
+  const seed = seedOf(bucketNameOf(bucket))
   bucketSeeds.set(bucket, seed)
   return seed
 }
@@ -58,6 +60,8 @@ export interface HashRange {
   readonly from: number
   readonly to: number
 }
+
+export const EVERY_HASH: HashRange = { from: 0, to: 0xffff_ffff }
 
 /** The range of hashes that `partitionOfHash` and `leafOfHash` map to this partition and leaf. */
 export function rangeOfLeaf(partition: number, leaf: number, partitions: number, leaves: number): HashRange {

@@ -1,7 +1,7 @@
 // The routes for bucket settings and for listing a bucket's keys. A request with an unknown setting changes nothing.
 
 import type {} from '@fastify/swagger'
-import type { FastifyInstance } from 'fastify'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { parseSize } from '../../config/units.ts'
 import type { Precondition } from '../../coordinator/operations.ts'
 import { hash64, hexOf } from '../../core/hash64.ts'
@@ -18,23 +18,37 @@ import { checkNames } from '../../service/checks.ts'
 import type { KvService } from '../../service/kv-service.ts'
 import { whyPreconditionFailed } from '../conditions.ts'
 import { COMMON_PROBLEMS, headerDocs, jsonDoc, problemDocs } from '../docs.ts'
-import { problemOfBucket, problemOfListing, refusalOfRejected, throwIfRejected } from '../failures.ts'
+import {
+  problemOfBucket,
+  problemOfBucketDeletion,
+  problemOfListing,
+  refusalOfRejected,
+  throwIfRejected,
+} from '../failures.ts'
 import { HEADERS } from '../header-schemas.ts'
 import { sendJson } from '../json-reply.ts'
 import { parseDurationMs, parseLevel } from '../option-values.ts'
-import { Refusal, sendProblem } from '../problems.ts'
-import { readLevel, readPrecondition, readSloppy, readTimeoutMs } from '../request-headers.ts'
+import { type Problem, Refusal, sendProblem } from '../problems.ts'
+import { readFlag, readLevel, readPrecondition, readSloppy, readTimeoutMs } from '../request-headers.ts'
 import {
   BucketChangesJson,
   type BucketChangesShape,
   BucketJson,
   BucketPath,
   BucketsJson,
+  BucketsQuery,
   ListQuery,
   type ListQueryShape,
   PageJson,
 } from '../schemas.ts'
 import { Type } from 'typebox'
+
+const CONDITIONS = Type.Object({
+  'if-match': Type.Optional(
+    Type.String({ description: 'The ETag of the bucket’s settings, or `*` for any configured bucket.' }),
+  ),
+  'if-none-match': Type.Optional(Type.String({ description: '`*`: only if the bucket is not configured.' })),
+})
 
 interface BucketRoute {
   Params: { readonly bucket: string }
@@ -98,7 +112,7 @@ export function listingRoute(app: FastifyInstance, service: KvService): void {
 }
 
 export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvService): void {
-  app.get(
+  app.get<{ Querystring: { readonly all?: string } }>(
     '/v1/buckets',
     {
       config: { permission: 'authenticated' },
@@ -106,22 +120,24 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
         tags: ['buckets'],
         summary: 'Lists buckets',
         operationId: 'listBuckets',
+        querystring: BucketsQuery,
         response: {
           200: jsonDoc(
             'The configured buckets that the token may read. All other buckets use the cluster’s defaults.',
             BucketsJson,
           ),
-          ...problemDocs(...COMMON_PROBLEMS),
+          ...problemDocs(...COMMON_PROBLEMS, 'bad-query', 'upgrade-required', 'members-unreachable'),
         },
       },
     },
-    ({ principal }, reply) => {
+    async ({ principal, query }, reply) => {
       throwIfRejected(service.checkReady())
-      const buckets = node
-        .listBuckets()
+      const all = readFlag('all', query.all, 'bad-query') ? await node.listAllBuckets() : null
+      if (all && all.type !== 'ok') return sendProblem(reply, problemOfBucket(all))
+      const buckets = (all?.buckets ?? node.listBuckets())
         .filter(({ name }) => service.access.allows(principal, 'read', name))
         .map((bucket) => ({ ...bucket, settings: externalSettings(bucket.settings) }))
-      return sendJson(reply, { buckets })
+      return sendJson(reply, all ? { buckets, more: all.more } : { buckets })
     },
   )
   app.get<BucketRoute>(
@@ -158,12 +174,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
         description:
           'Omitted properties keep their values. `n`, `conflict`, `durability` and `eviction` cannot change once they are configured or the bucket holds keys. `r` and `w` are case-insensitive. Durations and sizes may carry a unit (`"1h"`, `"512MiB"`), and `ttlSeconds` and `maxBytes` may be `"none"`.',
         params: BucketPath,
-        headers: Type.Object({
-          'if-match': Type.Optional(
-            Type.String({ description: 'The ETag of the settings to change, or `*` for any configured bucket.' }),
-          ),
-          'if-none-match': Type.Optional(Type.String({ description: '`*`: only if the bucket is not configured.' })),
-        }),
+        headers: CONDITIONS,
         body: BucketChangesJson,
         response: {
           200: jsonDoc('The updated settings.', BucketJson, headerDocs('ETag')),
@@ -197,11 +208,8 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
       throwIfRejected(service.checkReady())
       requireConsistent(node.getBucket(bucket), changes)
       const outcome = await node.putBucket(bucket, changes, precondition && ((state) => holds(precondition, state)))
-      if (outcome.type === 'precondition-failed') {
-        const etag = entityTag(outcome.current)
-        const detail = whyPreconditionFailed(request.headers, 'bucket', etag, true)
-        return sendProblem(reply, { code: 'precondition-failed', detail, headers: { etag: `"${etag}"` } })
-      }
+      if (outcome.type === 'precondition-failed')
+        return sendProblem(reply, preconditionFailed(request, outcome.current))
       if (outcome.type !== 'ok') return sendProblem(reply, problemOfBucket(outcome))
       const { settings } = outcome
       return sendJson(
@@ -210,6 +218,48 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
       )
     },
   )
+  app.delete<BucketRoute>(
+    '/v1/buckets/:bucket',
+    {
+      config: { permission: 'admin' },
+      schema: {
+        tags: ['buckets'],
+        summary: 'Deletes a bucket',
+        operationId: 'deleteBucket',
+        description:
+          'Drops the bucket’s keys and settings. Every member must be reachable. The name can be used again at once, with any settings, and contexts from before the deletion count as empty. After the first deletion, the cluster cannot be rolled back to a version without this route.',
+        params: BucketPath,
+        headers: CONDITIONS,
+        response: {
+          204: { description: 'Every member has deleted the bucket, or it did not exist.', type: 'null' },
+          ...problemDocs(
+            ...COMMON_PROBLEMS,
+            'bad-key',
+            'key-too-long',
+            'precondition-failed',
+            'upgrade-required',
+            'too-many-deletions',
+            'members-unreachable',
+          ),
+        },
+      },
+    },
+    async (request, reply) => {
+      const { bucket } = request.params
+      throwIfRejected(service.admit(bucket))
+      const precondition = readPrecondition(request.headers)
+      const outcome = await node.deleteBucket(bucket, precondition && ((state) => holds(precondition, state)))
+      if (outcome.type === 'precondition-failed')
+        return sendProblem(reply, preconditionFailed(request, outcome.current))
+      return outcome.type === 'deleted' ? reply.code(204).send() : sendProblem(reply, problemOfBucketDeletion(outcome))
+    },
+  )
+}
+
+function preconditionFailed({ headers }: Pick<FastifyRequest, 'headers'>, current: BucketState): Problem {
+  const etag = entityTag(current)
+  const detail = whyPreconditionFailed(headers, 'bucket', etag, true)
+  return { code: 'precondition-failed', detail, headers: { etag: `"${etag}"` } }
 }
 
 /** Depends on the state alone, so that every node gives the same tag. */

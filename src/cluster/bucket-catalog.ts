@@ -1,0 +1,168 @@
+// This node's copy of the bucket table: each bucket's generation and settings, kept in the storage catalog and merged
+// with the tables of peers.
+//
+// Invariant: a bucket's generation never decreases, so a generation that is deleted here stays deleted.
+
+import { parseStoredName, storedNameOf } from '../core/bucket-generation.ts'
+import { hash64, hexOf } from '../core/hash64.ts'
+import {
+  type BucketEntry,
+  type BucketSettings,
+  type BucketTable,
+  decodeBucketTable,
+  encodeBucketTable,
+  mergeBucketTables,
+} from '../core/membership/bucket-settings.ts'
+import { NOT_FINALIZED, type SettingsInForce } from '../core/membership/cluster-view.ts'
+import type { Storage } from '../storage/storage.ts'
+import { TABLE } from './bucket-messages.ts'
+
+export interface BucketState {
+  readonly settings: BucketSettings
+  /** False if the bucket uses the cluster's default settings. */
+  readonly configured: boolean
+}
+
+/** The settings of a stored name, with the bucket that it belongs to. */
+interface Resolved extends SettingsInForce {
+  readonly bucket: string
+}
+
+type ChangeListener = (bucket: string, before: BucketEntry | undefined, after: BucketEntry) => void
+
+const CATALOG = 'buckets'
+/** Clients can name any bucket, so the cache of resolved names is bounded. */
+const RESOLVED_MAX = 10_000
+
+export class BucketCatalog {
+  readonly #storage: Storage
+  readonly #defaults: () => BucketSettings
+  readonly #resolved = new Map<string, Resolved>()
+  readonly #listeners: ChangeListener[] = []
+  #table: BucketTable = new Map()
+  #configured: BucketTable = new Map()
+  #message: Buffer = Buffer.of(TABLE)
+  #digest = ''
+  #deletedNames = 0
+  #hasReceivedTable = false
+
+  constructor(storage: Storage, defaults: () => BucketSettings) {
+    this.#storage = storage
+    this.#defaults = defaults
+    const stored = storage.catalog(CATALOG)
+    this.#adopt(stored ? decodeBucketTable(stored) : new Map())
+  }
+
+  get digest(): string {
+    return this.#digest
+  }
+
+  /** The table as a peer message. */
+  get message(): Buffer {
+    return this.#message
+  }
+
+  /** The entries of the configured buckets, by name. */
+  get configured(): BucketTable {
+    return this.#configured
+  }
+
+  /** The number of names that have ever been deleted. */
+  get deletedNames(): number {
+    return this.#deletedNames
+  }
+
+  /**
+   * Whether a table has been merged since the start. Until then a node with a new storage knows only the default
+   * settings.
+   */
+  get hasReceivedTable(): boolean {
+    return this.#hasReceivedTable
+  }
+
+  /** The listener runs after the table has changed, once for each changed entry. */
+  onChange(listener: ChangeListener): void {
+    this.#listeners.push(listener)
+  }
+
+  entryOf(bucket: string): BucketEntry {
+    return this.#configured.get(bucket) ?? this.unconfigured(this.generationOf(bucket))
+  }
+
+  /** The entry with which a generation begins. */
+  unconfigured(generation: number): BucketEntry {
+    return { settings: this.#defaults(), generation, revision: 0 }
+  }
+
+  stateOf(bucket: string): BucketState {
+    const { settings, revision } = this.entryOf(bucket)
+    return { settings, configured: revision > 0 }
+  }
+
+  generationOf(bucket: string): number {
+    return this.#table.get(bucket)?.generation ?? 0
+  }
+
+  /** Whether this node has records or hints of the bucket's current generation. */
+  holdsKeys(bucket: string): boolean {
+    const stored = storedNameOf(bucket, this.generationOf(bucket))
+    return this.#storage.memtable.usageOf(stored).keys > 0 || this.#storage.hints.holdsBucket(stored)
+  }
+
+  resolve(stored: string): Resolved {
+    const known = this.#resolved.get(stored)
+    if (known) return known
+    const { bucket, generation } = parseStoredName(stored)
+    const entry = this.entryOf(bucket)
+    const resolved = {
+      bucket,
+      settings: entry.settings,
+      version: generation === entry.generation ? versionOf(bucket, entry) : NOT_FINALIZED,
+      isDeleted: generation < entry.generation,
+    }
+    if (this.#resolved.size < RESOLVED_MAX) this.#resolved.set(stored, resolved)
+    return resolved
+  }
+
+  /** Merges a peer's reply if it is a table. Throws `MalformedBytes`. */
+  mergeMessage(bytes: Uint8Array): void {
+    if (bytes[0] !== TABLE) return
+    if (this.#message.equals(bytes)) this.#hasReceivedTable = true
+    else this.#merge(decodeBucketTable(bytes.subarray(1)))
+  }
+
+  mergeEntry(bucket: string, entry: BucketEntry): void {
+    this.#merge(new Map([[bucket, entry]]))
+  }
+
+  /** Resolves once the table, and every other change made so far, is durable. */
+  synced(): Promise<void> {
+    return this.#storage.synced(this.#storage.lastLsn)
+  }
+
+  #merge(theirs: BucketTable): void {
+    this.#hasReceivedTable = true
+    const before = this.#table
+    const merged = mergeBucketTables(before, theirs)
+    const changed = [...merged].filter(([bucket, entry]) => entry !== before.get(bucket))
+    if (changed.length === 0) return
+    this.#adopt(merged)
+    this.#storage.setCatalog(CATALOG, this.#message.subarray(1))
+    for (const [bucket, entry] of changed)
+      for (const listener of this.#listeners) listener(bucket, before.get(bucket), entry)
+  }
+
+  #adopt(table: BucketTable): void {
+    const bytes = encodeBucketTable(table)
+    this.#table = table
+    this.#configured = new Map([...table].filter(([, { revision }]) => revision > 0))
+    this.#deletedNames = [...table.values()].filter(({ generation }) => generation > 0).length
+    this.#message = Buffer.concat([Buffer.of(TABLE), bytes])
+    this.#digest = hexOf(hash64(bytes.toString('latin1')))
+    this.#resolved.clear()
+  }
+}
+
+function versionOf(bucket: string, entry: BucketEntry): number {
+  return entry.revision === 0 ? 0 : hash64(encodeBucketTable(new Map([[bucket, entry]])).toString('latin1')).hi
+}

@@ -1,0 +1,68 @@
+// Lists the buckets that hold keys anywhere in the cluster. Nothing records that a bucket is in use, so every member is
+// asked for the buckets of its records and hints.
+//
+// Invariant: a listing succeeds only if, in every partition, the members that answered intersect every write quorum of
+// an unconfigured bucket.
+
+import { bucketNameOf, parseStoredName } from '../core/bucket-generation.ts'
+import { compareText } from '../core/membership/identity.ts'
+import { effectiveQuorum } from '../core/quorum/level.ts'
+import { partitionId } from '../core/ring/partition.ts'
+import { bucketDefaults } from '../cluster/cluster-view.ts'
+import type { BucketsReply } from '../protocol/messages.ts'
+import type { AllBuckets } from './api.ts'
+import type { ControlPlane } from './control-plane.ts'
+import { unlessFailed } from './member-poll.ts'
+import type { StorageLayer } from './storage-layer.ts'
+
+/** The most unconfigured buckets in one listing. Any client can create one, so their number has no bound. */
+export const UNCONFIGURED_LISTED_MAX = 10_000
+
+type BucketListingDeps = StorageLayer & ControlPlane
+
+/** The first unconfigured buckets that have records or hints here: one more than a listing holds. */
+export function bucketsHeldHere({ storage, buckets, bootstrap }: BucketListingDeps): BucketsReply {
+  const stored = new Set([...storage.memtable.buckets(), ...storage.hints.buckets()])
+  const held = [...stored].filter((name) => isUnconfigured(buckets, name))
+  const names = held.sort(compareText).slice(0, UNCONFIGURED_LISTED_MAX + 1)
+  return { type: 'buckets', names, bootstrapping: bootstrap.isOfStorage }
+}
+
+export async function listAllBuckets(deps: BucketListingDeps, budgetMs: number): Promise<AllBuckets> {
+  const { links, featureLevels, membership, buckets, clusterViewCache } = deps
+  const { self, ring } = clusterViewCache.required()
+  const older = featureLevels.membersBelow(1).filter((member) => member === self || links.reachable(member))
+  if (older.length > 0) return { type: 'upgrade-required', feature: 'listing all buckets', members: older }
+  const members = membership.table?.names ?? []
+  const ask = async (member: string): Promise<BucketsReply | null> => {
+    if (member === self) return bucketsHeldHere(deps)
+    if (!links.reachable(member)) return null
+    const reply = await unlessFailed(links.request(member, { type: 'buckets' }, { budgetMs }))
+    return reply?.type === 'buckets' ? reply : null
+  }
+  const replies = await Promise.all(members.map(ask))
+
+  const missing = members.filter((_, i) => replies[i]?.bootstrapping !== false)
+  const { n, w } = bucketDefaults(membership)
+  for (let partition = 0; missing.length > 0 && partition < ring.partitions; partition++) {
+    const { readers } = ring.quorumsOf(partitionId(partition, n))
+    if (readers.filter((member) => missing.includes(member)).length >= effectiveQuorum(w, readers.length))
+      return { type: 'members-unreachable', members: missing }
+  }
+
+  const stored = replies.flatMap((reply) => reply?.names ?? [])
+  const held = new Set(stored.filter((name) => isUnconfigured(buckets, name)).map(bucketNameOf))
+  const unconfigured = [...held].sort(compareText).slice(0, UNCONFIGURED_LISTED_MAX)
+  const names = [...buckets.configured.keys(), ...unconfigured].sort(compareText)
+  return {
+    type: 'ok',
+    buckets: names.map((name) => ({ name, ...buckets.stateOf(name) })),
+    more: held.size > UNCONFIGURED_LISTED_MAX,
+  }
+}
+
+/** False also for what remains of a deleted bucket. */
+function isUnconfigured(buckets: ControlPlane['buckets'], stored: string): boolean {
+  const { bucket, generation } = parseStoredName(stored)
+  return generation >= buckets.generationOf(bucket) && !buckets.configured.has(bucket)
+}

@@ -1,0 +1,66 @@
+// Removes the records and hints of deleted buckets. They are unreachable from the moment of the deletion, so this only
+// gives back memory and disk. It keeps no progress of its own: after a restart it removes whatever is left.
+//
+// Partition clocks keep the dots of removed records, as they do after a purge. Replicas therefore converge once each of
+// them has swept, in whatever order they do it.
+
+import { EVERY_HASH } from '../core/ring/key-hash.ts'
+import { SIFTED } from '../storage/memtable.ts'
+import type { SyncServiceDeps } from './sync-service.ts'
+import { PAUSE_RATIO, RepairThrottle, TimeSlicer, WORK } from './throttle.ts'
+
+/** Removals wait for the disk when this many are not durable yet, so that they cannot fill the WAL's queue. */
+const UNSYNCED_MAX = 4096
+
+export class BucketSweeper {
+  readonly #deps: SyncServiceDeps
+
+  constructor(deps: SyncServiceDeps) {
+    this.#deps = deps
+  }
+
+  /** Removes everything of the buckets that were deleted before the call. */
+  async pass(signal: AbortSignal): Promise<void> {
+    const { storage, clock } = this.#deps
+    const turns = new TimeSlicer(clock)
+    // Cap the pauses: clients may be waiting for the memory.
+    const throttle = new RepairThrottle(this.#deps, { shareMax: PAUSE_RATIO })
+    for (const work of this.#sweep()) {
+      if (!turns.isOver(work)) continue
+      await turns.next(signal)
+      await throttle.next(signal)
+      if (storage.lastLsn - storage.syncedLsn > UNSYNCED_MAX) await storage.synced(storage.lastLsn)
+      if (signal.aborted) return
+    }
+    storage.reclaimDisk()
+  }
+
+  /** Yields the amount of work done wherever the caller may pause. */
+  *#sweep(): IterableIterator<number> {
+    const { storage, replica } = this.#deps
+    for (const hint of storage.hints.all()) {
+      const isRemoved = this.#isDeleted(hint.bucket) && storage.hints.remove(hint) !== null
+      yield isRemoved ? WORK.removed : WORK.passedOver
+    }
+    const deleted = new Set(this.#deletedBuckets())
+    const isDeleted = (_buffer: Buffer, _at: number, _bytes: number, bucket: string): boolean => deleted.has(bucket)
+    for (const partition of storage.memtable.partitions()) {
+      for (const bucket of deleted) if (storage.memtable.usageOf(bucket).keys === 0) deleted.delete(bucket)
+      if (deleted.size === 0) return
+      for (const entry of storage.memtable.scanMatching(partition, EVERY_HASH, isDeleted)) {
+        if (entry !== null) replica.remove(partition, entry)
+        yield entry === null ? SIFTED * WORK.passedOver : WORK.removed
+      }
+      yield WORK.partition + (storage.memtable.count(partition) % SIFTED) * WORK.passedOver
+    }
+  }
+
+  /** The stored names of the deleted buckets that still have records here. */
+  #deletedBuckets(): string[] {
+    return this.#deps.storage.memtable.buckets().filter((bucket) => this.#isDeleted(bucket))
+  }
+
+  #isDeleted(bucket: string): boolean {
+    return this.#deps.clusterView()?.settingsOf(bucket).isDeleted === true
+  }
+}
