@@ -6,7 +6,6 @@ import { closeSync, openSync, readFileSync, writeSync } from 'node:fs'
 import { extname } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import type { Writable } from 'node:stream'
 import { serverEnvironment, serverFlags } from './runtime.ts'
 
 export interface ChildNodePlan {
@@ -33,8 +32,12 @@ export class ChildNode {
   #running = true
   #spawnError: Error | null = null
 
-  /** If `verbose` is given, the child's log is copied to it, with the node's name before each line. */
-  constructor(plan: ChildNodePlan, env: Readonly<Record<string, string | undefined>>, verbose: Writable | null) {
+  /** If `verbose` is given, the child's log is passed to it as well, line by line. */
+  constructor(
+    plan: ChildNodePlan,
+    env: Readonly<Record<string, string | undefined>>,
+    verbose: ((line: string) => void) | null,
+  ) {
     this.plan = plan
     const log = openSync(plan.logFile, 'a', 0o600)
     const main = fileURLToPath(new URL(`../main${extname(import.meta.filename)}`, import.meta.url))
@@ -61,7 +64,7 @@ export class ChildNode {
     const { stderr } = this.#child
     if (verbose !== null && stderr !== null) {
       createInterface({ input: stderr }).on('line', (line) => {
-        verbose.write(`${plan.name} ${line}\n`)
+        verbose(line)
         try {
           if (this.#running) writeSync(log, `${line}\n`)
         } catch {

@@ -15,9 +15,11 @@ import { endOfTurn, SystemClock } from '../io/system-clock.ts'
 import { QuorateNode } from '../node/node.ts'
 import { DEFAULT_REPAIR_OPTIONS, DEFAULT_LIMITS, DEFAULT_TIMINGS, type NodeOptions } from '../node/options.ts'
 import { createLogger } from '../telemetry/logger.ts'
+import { openTelemetryTracer } from '../telemetry/open-telemetry.ts'
 import { memoryUsage } from '../telemetry/process-memory.ts'
 import { collectGarbage } from './engine-flags.ts'
 import { nodeAddresses } from './node-addresses.ts'
+import { readableLog } from './readable-log.ts'
 import {
   reportPermissions,
   warnOfDescriptorShortage,
@@ -60,7 +62,11 @@ export async function composeNode(
   version: string,
   log: LineWriter,
 ): Promise<ComposedNode> {
-  const logger = createLogger({ node: settings.name, level: settings.logLevel, destination: log })
+  const isText = settings.logFormat === 'text' || (settings.logFormat === 'auto' && process.stderr.isTTY)
+  const format = isText ? await readableLog(process.stderr) : null
+  const destination = format === null ? log : { write: (line: string) => log.write(format(line)) }
+  const logger = createLogger({ node: settings.name, level: settings.logLevel, destination })
+  const tracer = openTelemetryTracer(version)
   log.onDropped = (lines, cause) =>
     logger.warn({ lines, cause }, 'log lines were dropped while the log could not be written')
   const descriptors = processDescriptors()
@@ -87,6 +93,7 @@ export async function composeNode(
       disk,
       random: new OsRandom(),
       logger,
+      ...(tracer !== null && { tracer }),
       schedule: endOfTurn,
       processMemory: memoryOfProcess,
       collectGarbage,

@@ -17,6 +17,9 @@ export type AddressRole = 'listen' | 'peer' | 'name'
 const LOG_LEVELS = ['fatal', 'error', 'warn', 'info', 'debug', 'trace', 'silent'] as const
 export type LogLevel = (typeof LOG_LEVELS)[number]
 
+const LOG_FORMATS = ['auto', 'json', 'text'] as const
+export type LogFormat = (typeof LOG_FORMATS)[number]
+
 const KIB = 1024
 const MIB = 1024 * KIB
 const GIB = 1024 * MIB
@@ -94,6 +97,7 @@ type SettingsProperties = {
   antiEntropyIntervalMs: Type.TInteger
   drainMs: Type.TInteger
   logLevel: Type.TUnsafe<LogLevel>
+  logFormat: Type.TUnsafe<LogFormat>
   dev: Type.TBoolean
 }
 
@@ -229,6 +233,14 @@ function properties(): SettingsProperties {
         default: 'info',
         description: `lowest level that is logged: ${LOG_LEVELS.join(', ')}`,
         expected: `one of: ${LOG_LEVELS.join(', ')}`,
+      }),
+    ),
+    logFormat: Type.Unsafe<LogFormat>(
+      Type.Enum([...LOG_FORMATS], {
+        kind: 'enum',
+        default: 'auto',
+        description: 'format of the log: json, text, or auto for text on a terminal and JSON elsewhere',
+        expected: `one of: ${LOG_FORMATS.join(', ')}`,
       }),
     ),
     dev: switched('development mode: links can be cut on request; never in production'),

@@ -23,6 +23,7 @@ import { frameBounds } from '../link/settings.ts'
 import { PeerRequests } from '../protocol/peer-requests.ts'
 import type { LifecycleHooks } from './lifecycle-hooks.ts'
 import type { NodeOptions } from './options.ts'
+import { tracedHandler } from './spans.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
 export interface ControlPlane {
@@ -150,7 +151,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleHook
     recovered: below.recoveredLsn,
     featureLevel: ownLevel,
   }
-  const handler = requests.handle
+  const handler = options.tracer === undefined ? requests.handle : tracedHandler(requests.handle, options.tracer, self)
   attachToLinks(links, {
     ...built,
     hello,

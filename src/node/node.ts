@@ -35,6 +35,7 @@ import { planOf, unknownIn, memberThatMustStay } from './member-changes.ts'
 import type { NodeOptions } from './options.ts'
 import { publicStats } from './public-stats.ts'
 import { createSealer } from './sealer.ts'
+import { tracedCoordinator } from './spans.ts'
 import { clusterStatus, hintStatus, keyPlacement, ringStatus } from './status.ts'
 import { progressOf, type PollDeps, withBootstrapping, withBootstrappingReplicas } from './member-poll.ts'
 import type { Components } from './components.ts'
@@ -48,6 +49,7 @@ export class QuorateNode implements NodeApi {
   readonly sealer: Sealer
   readonly lifecycle: NodeLifecycle
   readonly #options: NodeOptions
+  #traced: Coordinator | null = null
 
   constructor(options: NodeOptions) {
     this.#options = options
@@ -58,7 +60,9 @@ export class QuorateNode implements NodeApi {
   }
 
   get coordinator(): Coordinator {
-    return this.#opened().coordinator
+    const { coordinator } = this.#opened()
+    const { tracer } = this.#options
+    return tracer === undefined ? coordinator : (this.#traced ??= tracedCoordinator(coordinator, tracer, this.name))
   }
 
   get clusterId(): string | null {

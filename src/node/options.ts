@@ -9,6 +9,7 @@ import type { Random } from '../ports/random.ts'
 import type { Transport } from '../ports/transport.ts'
 import { OWN_SHARE_MAX } from '../repair/throttle.ts'
 import type { Logger } from '../telemetry/log.ts'
+import type { Tracer } from '../telemetry/tracer.ts'
 
 export interface NodeOptions {
   readonly name: string
@@ -42,6 +43,8 @@ export interface NodeOptions {
   readonly disk: Disk | null
   readonly random: Random
   readonly logger: Logger
+  /** If omitted, no spans are created, and a client's `traceparent` is passed on to peers unchanged. */
+  readonly tracer?: Tracer
   /** Schedules the write that batches the frames of one event loop turn. The default uses no timers. */
   readonly schedule?: Schedule
   /** Reports the process's memory use in bytes. If omitted, only live data is counted. */

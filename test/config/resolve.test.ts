@@ -59,11 +59,13 @@ describe('precedence', () => {
       duration: ['3 s', '4s'],
       boolean: ['true', 'false'],
       list: ['alpha', 'beta'],
+      logLevel: ['debug', 'warn'],
+      logFormat: ['json', 'text'],
     }
     for (const setting of SETTINGS.filter(
       ({ name }) => !['siblingBytesMax', 'valueBytesMax', 'heartbeatMs', 'expect', 'data'].includes(name),
     )) {
-      const [flag, env] = setting.name === 'logLevel' ? ['debug', 'warn'] : (samples[setting.kind] ?? ['', ''])
+      const [flag, env] = samples[setting.name] ?? samples[setting.kind] ?? ['', '']
       const first = effective({ flags: { [setting.name]: flag } }).settings[setting.name]
       const both = effective({ flags: { [setting.name]: flag }, env: { [setting.env]: env } })
       expect([setting.name, both.settings[setting.name]]).toEqual([setting.name, first])

@@ -15,6 +15,7 @@ import { CommandError, EXIT } from '../exit-status.ts'
 import { portsInUse } from '../free-ports.ts'
 import { integer } from '../flag-values.ts'
 import { onNpmGone } from '../npm-parent.ts'
+import { readableLog } from '../readable-log.ts'
 import { hideValuesInUsageErrors } from '../usage-errors.ts'
 
 interface DevFlags {
@@ -129,6 +130,7 @@ async function runCluster(nodePlans: readonly ChildNodePlan[], io: CommandIo, fl
       `port ${taken.join(', ')} ${taken.length === 1 ? 'is' : 'are'} in use; is another cluster running? Choose other ports with --base-port, and another folder with --data if that cluster uses this one`,
     )
   }
+  const format = flags.verbose && io.stderr.isTTY ? await readableLog(io.stderr) : (line: string): string => `${line}\n`
   let stopping = false
   const asked = Promise.withResolvers<void>()
   const onSignal = (): void => {
@@ -137,7 +139,10 @@ async function runCluster(nodePlans: readonly ChildNodePlan[], io: CommandIo, fl
   }
   process.on('SIGINT', onSignal).on('SIGTERM', onSignal).on('SIGHUP', onSignal)
   const unwatch = onNpmGone(io.env, onSignal)
-  const nodes = nodePlans.map((plan) => new ChildNode(plan, io.env, flags.verbose ? io.stderr : null))
+  const nodes = nodePlans.map((plan) => {
+    const show = (line: string): void => void io.stderr.write(`${plan.name} ${format(line)}`)
+    return new ChildNode(plan, io.env, flags.verbose ? show : null)
+  })
   try {
     const allReady = Promise.all(nodes.map((node) => node.ready))
     const lines = await Promise.race([allReady, asked.promise, after(flags.readyWithin)])

@@ -1,0 +1,16 @@
+// The tracing interface of a node. It is injected, and absent unless the process has an OpenTelemetry SDK, so a node
+// that is not traced does no work for it.
+
+export type SpanAttributes = Readonly<Record<string, string | number | boolean>>
+
+export interface Span {
+  /** The W3C `traceparent` that makes a span on another node a child of this one. */
+  readonly traceparent: string
+  /** A `failure` marks the span as an error, and is a short code such as `quorum-not-met`. */
+  end(attributes: SpanAttributes, failure: string | null): void
+}
+
+export interface Tracer {
+  /** `parent` is the caller's W3C `traceparent`. Without one, the span starts a trace. */
+  start(name: string, parent: string | null, attributes: SpanAttributes): Span
+}

@@ -1,0 +1,39 @@
+import { PassThrough } from 'node:stream'
+import { expect, test } from 'vitest'
+import { readableLog } from '../../src/cli/readable-log.ts'
+import { createLogger } from '../../src/telemetry/logger.ts'
+
+const format = await readableLog(new PassThrough())
+
+function logged(fields: object): string {
+  let text = ''
+  const destination = { write: (line: string) => void (text += format(line)) }
+  createLogger({ node: 'a', level: 'info', destination }).warn(fields, 'link lost')
+  return text
+}
+
+test('an entry is one line with its time, level, message and fields', () => {
+  expect(logged({ peer: 'b', secret: 'hunter2' })).toMatch(
+    /^\[\d\d:\d\d:\d\d\.\d{3}\] WARN: link lost \{"peer":"b","secret":"\*\*\*"\}\n$/,
+  )
+})
+
+test('text in a field cannot start a line or control the terminal', () => {
+  const hostile = 'x\n\u001b[2J\u009b\u202e'
+  const text = logged({ bucket: hostile, name: hostile, nested: { list: [hostile] } })
+  expect(text.trimEnd()).not.toMatch(/[\p{Cc}\p{Bidi_Control}]/u)
+  expect(text).toContain('\\u001b[2J')
+})
+
+test("an error's stack follows on indented lines", () => {
+  const [first, ...rest] = logged({ err: new Error('bad\u001b[2J') })
+    .trimEnd()
+    .split('\n')
+  expect(first).toContain('link lost')
+  expect(rest.join('\n')).toContain('readable-log.test.ts')
+  for (const line of rest) expect(line).toMatch(/^ [^\p{Cc}]*$/u)
+})
+
+test('a line that is no log entry is shown escaped', () => {
+  expect(format('crashed\u001b[2J\n')).toBe('crashed\\u001b[2J\n')
+})
