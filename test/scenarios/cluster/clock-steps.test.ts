@@ -200,10 +200,13 @@ describe.for(['siblings', 'lww'] as const)('in %s, after a step back', (conflict
 
   /** A value has expired and two replicas have purged it. The third is down and still holds it. */
   async function purgedByTwo(): Promise<Scenario> {
-    const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict } })
+    // In `lww`, a purge needs a sync with every replica after the expiry. The third goes down between the two.
+    const timings = { antiEntropyIntervalMs: 1000, purgeIntervalMs: 70_000 }
+    const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict }, timings })
     const { r0, r1, r2, cluster } = scenario
     await scenario.write(r0, 'code', { ttlMs: 60_000, w: 'all' })
-    await cluster.time.runFor(55_000)
+    await cluster.time.runFor(64_000)
+    expect(scenario.records(r2)).toBe(1)
     await scenario.kill(r2)
     await scenario.until(() => scenario.records(r0) + scenario.records(r1) === 0)
     await scenario.until(() =>
