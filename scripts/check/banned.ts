@@ -34,6 +34,7 @@ const EXEMPT: Readonly<Record<string, readonly Kind[]>> = {
   io: ['time', 'randomness', 'timer', 'device'],
   http: ['time', 'randomness', 'timer', 'device'],
   cli: ['time', 'randomness', 'timer', 'device'],
+  adapters: ['time', 'timer'],
   testing: ['time', 'randomness', 'timer', 'device'],
   client: ['time', 'randomness', 'timer', 'device'],
   simulator: ['timer', 'device'],

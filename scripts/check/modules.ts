@@ -42,6 +42,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   },
   http: { values: ['service', 'node', 'config', 'telemetry', 'protocol', 'core'], types: ['coordinator'] },
   io: { values: ['ports'] },
+  adapters: { values: ['client'], packages: ['express-session'] },
   testing: { values: ['cli'], packages: ['undici'] },
   client: { values: [], packages: ['undici', 'msgpackr', 'xxhash-wasm'] },
   simulator: { values: ['node', 'coordinator', 'replica', 'storage', 'telemetry', ...LOWER] },

@@ -1,0 +1,108 @@
+// A plain map from any string to any value in one bucket, which is what Keyv and unstorage expect of a backend.
+
+import { isUtf8 } from 'node:buffer'
+import { deserialize, serialize } from 'node:v8'
+import type { Bucket, Client, Codec } from '../client/index.ts'
+import { Connection, type ConnectionOptions, ttlOf } from './connection.ts'
+import { forEachListed } from './in-groups.ts'
+import { isHashed, storedKey, storedPrefix } from './stored-keys.ts'
+
+const TEXT = 'text/plain; charset=utf-8'
+const BYTES = 'application/octet-stream'
+const STRUCTURED = 'application/x-v8-serialized'
+
+/** Strings and bytes are stored as they are, so that other clients can read them. */
+function contentTypeOf(value: unknown): string {
+  if (typeof value === 'string' && value.isWellFormed()) return TEXT
+  return value instanceof Uint8Array ? BYTES : STRUCTURED
+}
+
+const CODEC: Codec<unknown> = {
+  encode: (value) => (contentTypeOf(value) === STRUCTURED ? serialize(value) : (value as string | Uint8Array)),
+  decode(bytes, { contentType }): unknown {
+    const copy = Buffer.from(bytes)
+    if (contentType === STRUCTURED) return deserialize(copy)
+    return contentType === BYTES || !isUtf8(copy) ? copy : copy.toString()
+  },
+}
+
+/** The value under a hashed key. It includes the key, because a listing cannot recover that from the hash. */
+type KeyedValue = readonly [key: string, value: unknown]
+
+export interface Item {
+  readonly value: unknown
+  readonly writtenAt: Date
+  readonly expiresAt: Date | null
+}
+
+export class KeySpace {
+  readonly #connection: Connection
+  readonly #bucket: Bucket<unknown>
+
+  constructor(options: ConnectionOptions, adapter: string, defaultBucket: string) {
+    this.#connection = new Connection(options, {
+      adapter,
+      defaultBucket,
+      defaultSettings: { conflict: 'lww' },
+      whyUnusable: ({ conflict = 'lww' }) =>
+        ['lww', 'siblings', 'atomic'].includes(conflict) ? null : `it holds values of the type ${conflict}`,
+    })
+    this.#bucket = this.#connection.client.bucket(this.#connection.bucket, { codec: CODEC })
+  }
+
+  get client(): Client {
+    return this.#connection.client
+  }
+
+  async get(key: string): Promise<Item | undefined> {
+    await this.#connection.ready()
+    const stored = storedKey(key)
+    const newest = (await this.#bucket.getEntry(stored)).siblings.at(-1)
+    if (newest === undefined) return undefined
+    const [, value] = entryOf(stored, newest.value)
+    return { value, writtenAt: newest.timestamp, expiresAt: newest.expiresAt }
+  }
+
+  /** Without a TTL the bucket's default applies. A negative TTL has already passed. */
+  async set(key: string, value: unknown, ttlMs: number | undefined): Promise<void> {
+    await this.#connection.ready()
+    const stored = storedKey(key)
+    if (value === undefined || (ttlMs !== undefined && ttlMs < 0)) return void (await this.#bucket.delete(stored))
+    const content = isHashed(stored) ? ([key, value] satisfies KeyedValue) : value
+    const ttl = ttlMs === Infinity ? null : ttlMs ? ttlOf(ttlMs) : undefined
+    await this.#bucket.set(stored, content, { ttl, contentType: contentTypeOf(content) })
+  }
+
+  async delete(key: string): Promise<boolean> {
+    await this.#connection.ready()
+    return this.#bucket.delete(storedKey(key))
+  }
+
+  async *entries(prefix: string): AsyncGenerator<KeyedValue, void> {
+    await this.#connection.ready()
+    for await (const { key, value } of this.#bucket.entries({ prefix: storedPrefix(prefix) })) {
+      const entry = entryOf(key, value)
+      if (entry[0].startsWith(prefix)) yield entry
+    }
+  }
+
+  async *keys(prefix: string): AsyncGenerator<string, void> {
+    await this.#connection.ready()
+    for await (const stored of this.#bucket.keys({ prefix: storedPrefix(prefix) })) {
+      const key = isHashed(stored) ? ((await this.#bucket.get(stored)) as KeyedValue | undefined)?.[0] : stored
+      if (key?.startsWith(prefix)) yield key
+    }
+  }
+
+  async clear(prefix: string): Promise<void> {
+    await forEachListed(this.keys(prefix), (key) => this.delete(key))
+  }
+
+  close(): Promise<void> {
+    return this.#connection.close()
+  }
+}
+
+function entryOf(stored: string, content: unknown): KeyedValue {
+  return isHashed(stored) && Array.isArray(content) ? [String(content[0]), content[1]] : [stored, content]
+}

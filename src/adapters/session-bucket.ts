@@ -1,0 +1,177 @@
+// Reads and writes sessions in a `siblings` bucket, so that a destroyed session stays destroyed.
+//
+// If logout deleted the key, a request that loaded the session earlier would bring it back when it saved. Here logout
+// writes a marker instead, and a save replaces only what its request had read. A late save thus becomes a sibling of
+// the marker, and a key with a marker among its siblings has no session.
+//
+// Invariant: a record is written only under a context that covers no marker, and it includes the merge of every record
+// that the context covers.
+
+import { type Bucket, type Codec, ConflictError, type WriteResult } from '../client/index.ts'
+import { Connection, type ConnectionOptions, ttlOf } from './connection.ts'
+import {
+  isMarker,
+  isStoredSession,
+  lifetimeMs,
+  mergeRecords,
+  remainingMs,
+  type SessionRecord,
+  type StoredSession,
+} from './session-record.ts'
+
+/** A marker outlives its session by this much, which is the time that a request has to save. */
+const MARKER_EXTRA_MS = 3_600_000
+/** How often a merge is repeated when other processes fill the key with siblings between its read and its write. */
+const MERGE_ATTEMPTS_MAX = 10
+
+const CODEC: Codec<StoredSession> = {
+  contentType: 'application/json',
+  encode: (stored) => JSON.stringify(stored),
+  decode(bytes) {
+    const value: unknown = JSON.parse(new TextDecoder().decode(bytes))
+    if (!isStoredSession(value)) throw new TypeError('it is not a session; give QuorateStore a bucket of its own')
+    return value
+  },
+}
+
+export interface SessionState {
+  /** The merge of all records, or null if there is none. */
+  readonly record: SessionRecord | null
+  /** The TTL of the session's marker, or null if it has none. */
+  readonly markerTtlMs: number | null
+  readonly context: string | null
+}
+
+/** The saves that arrived while an earlier one of the same session was being written. */
+interface WaitingSaves {
+  readonly records: SessionRecord[]
+  readonly written: PromiseWithResolvers<void>
+}
+
+export class SessionBucket {
+  readonly #connection: Connection
+  readonly #bucket: Bucket<StoredSession>
+  readonly #defaultTtlMs: number
+  /** A session has an entry while it is being saved. So a process adds one sibling at a time, whatever its load. */
+  readonly #saving = new Map<string, WaitingSaves | null>()
+
+  constructor(options: ConnectionOptions, defaultTtlMs: number) {
+    this.#connection = new Connection(options, {
+      adapter: 'QuorateStore',
+      defaultBucket: 'sessions',
+      // The preset "sessions", spelled out because nodes of release 0.1.0 know no presets.
+      defaultSettings: { conflict: 'siblings', durability: 'durable', r: 'quorum', w: 'quorum' },
+      whyUnusable: ({ conflict }) =>
+        conflict === 'siblings'
+          ? null
+          : `its conflict setting is ${conflict}, under which a late save could undo a logout; use a siblings bucket`,
+    })
+    this.#bucket = this.#connection.client.bucket(this.#connection.bucket, { codec: CODEC })
+    this.#defaultTtlMs = defaultTtlMs
+  }
+
+  /** Reads a session. If it is destroyed, the state has no record. */
+  async load(id: string): Promise<SessionState> {
+    const state = await this.#read(id)
+    if (state.markerTtlMs === null || state.record === null) return state
+    // The answer is right even if this fails, and the next read tries again.
+    await this.#writeMarker(id, state).catch(() => {})
+    return { ...state, record: null }
+  }
+
+  /** Writes a record that was derived from what `context` covers. Returns the context for the request's next save. */
+  async save(id: string, record: SessionRecord, context: string | null): Promise<string | null> {
+    let waiting = this.#saving.get(id)
+    if (waiting !== undefined) {
+      waiting ??= { records: [], written: Promise.withResolvers() }
+      this.#saving.set(id, waiting)
+      waiting.records.push(record)
+      await waiting.written.promise
+      return context
+    }
+    this.#saving.set(id, null)
+    try {
+      return await this.#write(id, record, context)
+    } finally {
+      void this.#writeWaiting(id)
+    }
+  }
+
+  async destroy(id: string): Promise<void> {
+    await this.#writeMarker(id, await this.#read(id))
+  }
+
+  /** The stored keys, including those of destroyed sessions. */
+  async *ids(): AsyncGenerator<string, void> {
+    await this.#connection.ready()
+    yield* this.#bucket.keys()
+  }
+
+  close(): Promise<void> {
+    return this.#connection.close()
+  }
+
+  async #read(id: string): Promise<SessionState> {
+    await this.#connection.ready()
+    const { siblings, context } = await this.#bucket.getEntry(id)
+    const values = siblings.map(({ value }) => value)
+    const records = values.filter((value): value is SessionRecord => !isMarker(value))
+    const markerTtls = values.filter(isMarker).map(({ ttlMs }) => ttlMs)
+    return {
+      record: records.length > 0 ? mergeRecords(records) : null,
+      markerTtlMs: markerTtls.length > 0 ? Math.max(...markerTtls) : null,
+      context,
+    }
+  }
+
+  async #write(id: string, record: SessionRecord, context: string | null): Promise<string | null> {
+    try {
+      const result = await this.#writeRecord(id, record, context)
+      // Siblings expire one by one, so they are merged now: otherwise the record could outlive a marker or a newer field.
+      if (result.siblings > 1) await this.#merge(id, [record])
+      return result.context
+    } catch (error) {
+      if (!hasTooManySiblings(error)) throw error
+      await this.#merge(id, [record])
+      return context
+    }
+  }
+
+  async #writeWaiting(id: string): Promise<void> {
+    for (let waiting = this.#saving.get(id); waiting; waiting = this.#saving.get(id)) {
+      this.#saving.set(id, null)
+      await this.#merge(id, waiting.records).then(waiting.written.resolve, waiting.written.reject)
+    }
+    this.#saving.delete(id)
+  }
+
+  /** Replaces all siblings with their merge with `records`, or with a fresh marker. */
+  async #merge(id: string, records: readonly SessionRecord[]): Promise<void> {
+    for (let attempt = 1; ; attempt++) {
+      const state = await this.#read(id)
+      const record = mergeRecords(state.record === null ? records : [state.record, ...records])
+      try {
+        if (state.markerTtlMs === null) await this.#writeRecord(id, record, state.context)
+        else await this.#writeMarker(id, { ...state, record })
+        return
+      } catch (error) {
+        if (!hasTooManySiblings(error) || attempt === MERGE_ATTEMPTS_MAX) throw error
+      }
+    }
+  }
+
+  #writeRecord(id: string, record: SessionRecord, context: string | null): Promise<WriteResult> {
+    return this.#bucket.set(id, record, { context, ttl: ttlOf(remainingMs(record, Date.now(), this.#defaultTtlMs)) })
+  }
+
+  async #writeMarker(id: string, { record, markerTtlMs }: SessionState): Promise<void> {
+    const sessionMs = record === null ? this.#defaultTtlMs : lifetimeMs(record, Date.now(), this.#defaultTtlMs)
+    const ttlMs = Math.max(markerTtlMs ?? 0, sessionMs + MARKER_EXTRA_MS)
+    // A marker wins over everything, so it may replace values that were never read.
+    await this.#bucket.set(id, { destroyed: true, ttlMs }, { ttl: ttlOf(ttlMs) })
+  }
+}
+
+function hasTooManySiblings(error: unknown): boolean {
+  return error instanceof ConflictError && error.code === 'too-many-siblings'
+}

@@ -1,0 +1,180 @@
+// `quorate/session`: a session store for express-session and @fastify/session. It adapts their callbacks and session
+// objects; `session-bucket.ts` has the protocol, and `session-record.ts` the merge.
+
+/// <reference types="node" preserve="true" />
+
+import { EventEmitter } from 'node:events'
+import { createRequire } from 'node:module'
+import { badOption, type ConnectionOptions } from './connection.ts'
+import { forEachListed } from './in-groups.ts'
+import { SessionBucket } from './session-bucket.ts'
+import { EMPTY_RECORD, revise, type SessionFields, type SessionRecord } from './session-record.ts'
+
+export interface QuorateStoreOptions extends ConnectionOptions {
+  /** How long an idle session lasts if its cookie has no `maxAge` or `expires`, in seconds. Default: one day. */
+  readonly ttl?: number | undefined
+}
+
+// Applications declare their session's fields on the middleware's own types, which this package does not depend on.
+// oxlint-disable-next-line typescript/no-explicit-any
+type AppSession = any
+// oxlint-disable-next-line typescript/no-explicit-any
+type Callback<Result = void> = (error: any, result?: Result) => void
+
+/** What a session object was loaded from or last saved as. */
+interface Origin {
+  readonly id: string
+  readonly record: SessionRecord
+  readonly context: string | null
+}
+
+/** The methods that express-session's stores inherit from its `Store`. */
+interface ExpressStore {
+  regenerate(request: object, callback: Callback): void
+  load(id: string, callback: Callback<AppSession>): void
+  createSession(request: object, session: object): object
+}
+
+const TTL_SECONDS_DEFAULT = 86_400
+const require = createRequire(import.meta.url)
+
+export class QuorateStore extends EventEmitter {
+  readonly #sessions: SessionBucket
+  /** Each is a promise, so that the saves of one object run in order. Null means that the origin has to be read. */
+  readonly #origins = new WeakMap<object, Promise<Origin | null>>()
+
+  constructor(options: QuorateStoreOptions) {
+    super()
+    const { ttl = TTL_SECONDS_DEFAULT, ...connection } = { ...options }
+    if (!(ttl > 0 && Number.isFinite(ttl)))
+      throw badOption(`ttl must be a positive number of seconds (got ${JSON.stringify(ttl)})`)
+    this.#sessions = new SessionBucket(connection, ttl * 1000)
+  }
+
+  get(id: string, callback: Callback<AppSession>): void {
+    this.#respond(this.#get(id), callback)
+  }
+
+  set(id: string, session: object, callback?: Callback): void {
+    this.#respond(this.#save(id, session, 'all'), callback)
+  }
+
+  /** Renews the session's expiry from its cookie, and changes no other field. */
+  touch(id: string, session: object, callback?: Callback): void {
+    this.#respond(this.#save(id, session, 'cookie'), callback)
+  }
+
+  /** Ends the session. Later saves under its id have no effect for the session's TTL plus an hour. */
+  destroy(id: string, callback?: Callback): void {
+    this.#respond(this.#sessions.destroy(id), callback)
+  }
+
+  /** Reads all sessions, by id. */
+  all(callback: Callback<Record<string, AppSession>>): void {
+    const sessions: [string, SessionFields][] = []
+    const listed = this.#forEach((id, { session }) => sessions.push([id, session]))
+    this.#respond(
+      listed.then(() => Object.fromEntries(sessions)),
+      callback,
+    )
+  }
+
+  length(callback: Callback<number>): void {
+    let count = 0
+    this.#respond(
+      this.#forEach(() => count++).then(() => count),
+      callback,
+    )
+  }
+
+  /** Destroys all sessions. */
+  clear(callback?: Callback): void {
+    this.#respond(
+      this.#forEach((id) => this.#sessions.destroy(id)),
+      callback,
+    )
+  }
+
+  /** Closes the client, unless it is the caller's. */
+  close(): Promise<void> {
+    return this.#sessions.close()
+  }
+
+  regenerate(request: object, callback: Callback): void {
+    expressStore().regenerate.call(this, request, callback)
+  }
+
+  load(id: string, callback: Callback<AppSession>): void {
+    expressStore().load.call(this, id, callback)
+  }
+
+  createSession(request: object, loaded: object): AppSession {
+    const session = expressStore().createSession.call(this, request, loaded)
+    Reflect.deleteProperty(session, 'toJSON')
+    const origin = this.#origins.get(loaded)
+    if (origin !== undefined) this.#origins.set(session, origin)
+    return session
+  }
+
+  async #get(id: string): Promise<object | null> {
+    const { record, context } = await this.#sessions.load(id)
+    if (record === null) return null
+    const origins = this.#origins
+    const origin = Promise.resolve({ id, record, context })
+    // The middleware copies the loaded fields into an object of its own with `for…in`, and a field for the origin would
+    // show up among the application's. So the origin travels in an inherited `toJSON`, which is copied too. It removes
+    // itself at the copy's first serialization, which is when @fastify/session hashes it, before any handler runs.
+    const carrier = {
+      toJSON(this: object): object {
+        Reflect.deleteProperty(this, 'toJSON')
+        if (!origins.has(this)) origins.set(this, origin)
+        return this
+      },
+    }
+    const loaded = Object.setPrototypeOf(structuredClone(record.session), carrier) as object
+    origins.set(loaded, origin)
+    return loaded
+  }
+
+  async #save(id: string, session: object, which: 'all' | 'cookie'): Promise<void> {
+    // The application may change the object while this call waits.
+    const fields = JSON.parse(JSON.stringify(session)) as SessionFields
+    const previous = this.#origins.get(session)
+    const next = Promise.withResolvers<Origin | null>()
+    this.#origins.set(session, next.promise)
+    let origin = (await previous) ?? null
+    try {
+      if (origin?.id !== id) {
+        const { record, markerTtlMs, context } = await this.#sessions.load(id)
+        if (markerTtlMs !== null || (record === null && which === 'cookie')) return
+        origin = { id, record: record ?? EMPTY_RECORD, context }
+      }
+      const saved = which === 'all' ? fields : { ...origin.record.session, cookie: fields['cookie'] }
+      // A write that fails may still be applied, so the next save starts from this record in either case.
+      origin = { ...origin, record: revise(origin.record, saved, Date.now()) }
+      origin = { ...origin, context: await this.#sessions.save(id, origin.record, origin.context) }
+    } finally {
+      next.resolve(origin)
+    }
+  }
+
+  #forEach(call: (id: string, record: SessionRecord) => unknown): Promise<void> {
+    return forEachListed(this.#sessions.ids(), async (id) => {
+      const { record } = await this.#sessions.load(id)
+      if (record !== null) await call(id, record)
+    })
+  }
+
+  /** The callback runs outside the promise chain, so that what it throws is not taken for the store's failure. */
+  #respond<Result>(work: Promise<Result>, callback: Callback<Result> = () => {}): void {
+    work.then(
+      (result) => process.nextTick(callback, null, result),
+      (error: unknown) => process.nextTick(callback, error),
+    )
+  }
+}
+
+/** Only express-session calls the methods that need it, so applications on fastify do not have to install it. */
+function expressStore(): ExpressStore {
+  return (require('express-session') as { Store: { prototype: ExpressStore } }).Store.prototype
+}
