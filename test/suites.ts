@@ -5,6 +5,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/integration/**/*.test.ts',
   'test/release/**/*.test.ts',
   'test/adapters/{bucket-creation,keyv,session,unstorage}.test.ts',
+  'test/examples.test.ts',
   'test/deploy/image.test.ts',
   'test/client/{calls,failover,routing}.test.ts',
   'test/cli/{compile-cache,start-addresses,start-resources}.test.ts',

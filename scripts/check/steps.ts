@@ -12,5 +12,9 @@ export const STEPS: readonly Step[] = [
   { name: 'imports', command: ['node', 'scripts/check/imports.ts'] },
   { name: 'banned', command: ['node', 'scripts/check/banned.ts'] },
   { name: 'types', command: ['tsc', '-p', 'tsconfig.json'] },
-  { name: 'lint', command: ['oxlint', '--type-aware', '--deny-warnings', 'src', 'test', 'scripts'], needs: 'types' },
+  {
+    name: 'lint',
+    command: ['oxlint', '--type-aware', '--deny-warnings', 'src', 'test', 'scripts', 'examples'],
+    needs: 'types',
+  },
 ]

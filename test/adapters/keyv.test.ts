@@ -32,7 +32,7 @@ let db: Client
 
 beforeAll(async () => {
   // The suite reads values within a second of writing them, so no write should wait for a busy disk.
-  cluster = resources.use(await startCluster({ memory: true }))
+  cluster = resources.use(await startCluster({ memory: true, args: ['--partitions', '16'] }))
   db = resources.use(await connect(cluster.urls, { timeout: '60s' }))
 })
 afterAll(() => resources.disposeAsync())

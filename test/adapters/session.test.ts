@@ -18,7 +18,7 @@ let cluster: TestCluster
 let db: Client
 
 beforeAll(async () => {
-  cluster = resources.use(await startCluster())
+  cluster = resources.use(await startCluster({ args: ['--partitions', '16'] }))
   db = resources.use(await connect(cluster.urls, { timeout: '60s' }))
 })
 afterAll(() => resources.disposeAsync())
@@ -214,9 +214,9 @@ describe.for(Object.entries(FRAMEWORKS))('with %s', ([, start]) => {
 describe('used directly', () => {
   const promised = (store: QuorateStore) => ({
     get: promisify(store.get.bind(store)) as (id: string) => Promise<Record<string, unknown> | null>,
-    set: promisify(store.set.bind(store)),
-    touch: promisify(store.touch.bind(store)),
-    destroy: promisify(store.destroy.bind(store)),
+    set: promisify<string, object, void>(store.set.bind(store)),
+    touch: promisify<string, object, void>(store.touch.bind(store)),
+    destroy: promisify<string, void>(store.destroy.bind(store)),
     all: promisify(store.all.bind(store)),
     length: promisify(store.length.bind(store)),
     clear: promisify(store.clear.bind(store)),

@@ -12,7 +12,7 @@ const resources = new AsyncDisposableStack()
 let cluster: TestCluster
 
 beforeAll(async () => {
-  cluster = resources.use(await startCluster({ nodes: 1 }))
+  cluster = resources.use(await startCluster({ nodes: 1, args: ['--partitions', '16'] }))
 })
 afterAll(() => resources.disposeAsync())
 

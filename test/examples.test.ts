@@ -1,0 +1,65 @@
+// Each example starts with the command in its README and does what it says.
+
+import { execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { resolve } from 'node:path'
+import { promisify } from 'node:util'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { WITHOUT_SETTINGS } from '../scripts/torture/node-process.ts'
+import { until } from '../scripts/torture/waiting.ts'
+
+vi.setConfig({ testTimeout: 180_000, hookTimeout: 60_000 })
+
+const options = { cwd: resolve(import.meta.dirname, '..'), env: { ...WITHOUT_SETTINGS, PORT: '0', FORCE_COLOR: '0' } }
+
+/** Starts a server example and returns its URL. */
+async function serve(example: string): Promise<string> {
+  const npm = spawn('npm', ['run', '-s', `example:${example}`], { ...options, detached: true })
+  const closed = once(npm, 'close')
+  onTestFinished(async () => {
+    // Like Ctrl-C, this signals the whole process group.
+    if (npm.exitCode === null && npm.pid !== undefined) process.kill(-npm.pid, 'SIGINT')
+    await closed
+  })
+  let output = ''
+  for (const stream of [npm.stdout, npm.stderr]) stream.on('data', (chunk: Buffer) => (output += chunk.toString()))
+  const url = (): string | undefined => /Listening on (\S+)\. /.exec(output)?.[1]
+  await until(
+    () => `it listens: ${output}`,
+    () => url() !== undefined || npm.exitCode !== null,
+    120_000,
+  )
+  expect(npm.exitCode, output).toBeNull()
+  return url() ?? ''
+}
+
+it('keeps the items that were added to a cart on both sides of a partition', async () => {
+  const { stdout } = await promisify(execFile)('npm', ['run', '-s', 'example:cart'], options)
+  expect(stdout.match(/\[.*\]/g)).toEqual(["[ 'bread', 'milk' ]", "[ 'bread', 'eggs' ]", "[ 'bread', 'eggs', 'milk' ]"])
+})
+
+it('logs in, counts visits and logs out', async () => {
+  const url = await serve('login')
+  expect((await fetch(url)).status).toBe(401)
+  const login = await fetch(`${url}/login`, { method: 'POST', body: new URLSearchParams({ user: 'alice' }) })
+  expect(await login.json()).toEqual({ user: 'alice' })
+  const headers = { cookie: login.headers.getSetCookie()[0]?.split(';')[0] ?? '' }
+  for (const visits of [1, 2]) expect(await (await fetch(url, { headers })).json()).toEqual({ user: 'alice', visits })
+  expect(await (await fetch(`${url}/logout`, { method: 'POST', headers })).json()).toEqual({ user: null })
+  expect((await fetch(url, { headers })).status).toBe(401)
+})
+
+it('shortens a URL and redirects to it', async () => {
+  const url = await serve('shortener')
+  const shorten = (target: string): Promise<Response> =>
+    fetch(url, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ url: target }),
+    })
+  const { link } = (await (await shorten('https://example.com/long')).json()) as { link: string }
+  const redirect = await fetch(link, { redirect: 'manual' })
+  expect([redirect.status, redirect.headers.get('location')]).toEqual([302, 'https://example.com/long'])
+  for (const path of ['/', '/AAAAAAAAAAAA']) expect((await fetch(url + path)).status).toBe(404)
+  expect((await shorten('not a URL')).status).toBe(400)
+})
