@@ -8,7 +8,7 @@ import { bucketNameOf } from '../core/bucket-generation.ts'
 import { type Hash64, hash64FromHex, hexOf } from '../core/hash64.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import { effectiveQuorum, resolveQuorum } from '../core/quorum/level.ts'
-import { partitionOfHash } from '../core/ring/key-hash.ts'
+import { keyHash, partitionOfHash } from '../core/ring/key-hash.ts'
 import { partitionId } from '../core/ring/partition.ts'
 import { sleep } from '../ports/clock.ts'
 import type { ListReply, ListRequest } from '../protocol/messages.ts'
@@ -84,7 +84,11 @@ async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOu
       acknowledged: 0,
       cursor: options.cursor ?? cursors.encode(startOf(0, clusterView.ring.partitions)),
     }
-  return new Listing(deps, clusterView, options, cursors, required, { n: settings.n, version }).run(after)
+  const outcome = await new Listing(deps, clusterView, options, cursors, required, { n: settings.n, version }).run(
+    after,
+  )
+  if (outcome.type !== 'page' || options.cursorPerKey !== true) return outcome
+  return { ...outcome, cursors: outcome.keys.map((key) => cursors.encode({ hash: keyHash(options.bucket, key), key })) }
 }
 
 class Listing {

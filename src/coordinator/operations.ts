@@ -195,10 +195,21 @@ export interface ListOptions {
   readonly cursor: string | null
   readonly timeoutMs: number
   readonly r?: Level
+  /** Whether the page has `cursors`, so that the caller can end it early. */
+  readonly cursorPerKey?: boolean
+}
+
+export interface Page {
+  readonly type: 'page'
+  readonly keys: readonly string[]
+  readonly cursor: string | null
+  readonly more: boolean
+  /** With `cursorPerKey`: for each key, the cursor that continues after it. */
+  readonly cursors?: readonly string[]
 }
 
 export type ListOutcome =
-  | { readonly type: 'page'; readonly keys: readonly string[]; readonly cursor: string | null; readonly more: boolean }
+  | Page
   | { readonly type: 'bad-cursor' }
   | { readonly type: 'bad-quorum'; readonly detail: string }
   | {

@@ -29,10 +29,11 @@ import { answerConnect, answerParserError } from './raw-errors.ts'
 import { refusalOfHead } from './request-head.ts'
 import { readTrace } from './request-headers.ts'
 import { batchRoute } from './routes/batch.ts'
-import { bucketRoutes, listingRoute } from './routes/buckets.ts'
+import { bucketRoutes } from './routes/buckets.ts'
 import { clusterRoutes } from './routes/cluster.ts'
 import { memberRoutes } from './routes/members.ts'
 import { keyRoutes } from './routes/keys.ts'
+import { listingRoute } from './routes/listing.ts'
 import { processRoutes } from './routes/process.ts'
 import { whoamiRoute } from './routes/whoami.ts'
 import { ProblemJson } from './schemas.ts'
@@ -252,7 +253,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   })
   await app.register((scope, _options, done) => {
     takeJsonBody(scope, limits.valueBytesMax)
-    listingRoute(scope, service)
+    listingRoute(scope, { service, responses, scheduler })
     bucketRoutes(scope, node, service)
     clusterRoutes(scope, node, watch.metrics)
     memberRoutes(scope, node)

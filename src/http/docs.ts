@@ -83,6 +83,9 @@ export type AnswerHeader =
   | 'Preference-Applied'
   | 'Retry-After'
   | 'Allow'
+  | 'Accept-Ranges'
+  | 'Content-Range'
+  | 'Content-Encoding'
   | 'WWW-Authenticate'
   | 'Accept-Encoding'
   | 'X-Content-Type-Options'
@@ -105,6 +108,9 @@ const ALL: Readonly<Record<AnswerHeader, HeaderDoc>> = {
   'Preference-Applied': text('`return=representation`, if the request preferred it.'),
   'Retry-After': count('Seconds to wait. Sent only if nothing was applied and a retry may succeed.'),
   'WWW-Authenticate': text('`Bearer realm="quorate"`.'),
+  'Accept-Ranges': text('`bytes`.'),
+  'Content-Range': text('Which bytes of the value the body holds, and the length of the whole value.'),
+  'Content-Encoding': text('The content encoding that was stored with the value, if any.'),
   Allow: text('The methods that the route supports.'),
   'Accept-Encoding': text('The content codings that the route accepts. Sent if the request had another.'),
   'X-Content-Type-Options': text('`nosniff`.'),

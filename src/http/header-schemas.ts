@@ -2,6 +2,7 @@
 // document.
 
 import { Type, type TOptional, type TString } from 'typebox'
+import { CONTENT_CODINGS_WANTED } from '../service/content-codings.ts'
 import {
   IDEMPOTENCY_KEY_MAX,
   OPERATION_TIMEOUT_MS,
@@ -22,6 +23,9 @@ export type HeaderName =
   | 'if-none-match'
   | 'if-modified-since'
   | 'if-unmodified-since'
+  | 'if-range'
+  | 'range'
+  | 'content-encoding'
   | 'prefer'
   | 'traceparent'
 
@@ -84,6 +88,20 @@ export const HEADERS: Readonly<Record<HeaderName, TOptional<TString>>> = {
   'if-unmodified-since': Type.Optional(
     Type.String({
       description: 'An HTTP date. Returns 412 if the key has been written since. Ignored if If-Match is present.',
+    }),
+  ),
+  range: Type.Optional(
+    Type.String({
+      description:
+        'One range of the stored bytes: `bytes=0-99`, `bytes=100-` or `bytes=-100`. Anything else is ignored.',
+    }),
+  ),
+  'if-range': Type.Optional(
+    Type.String({ description: 'An ETag or a Last-Modified date. Unless it is the current one, Range is ignored.' }),
+  ),
+  'content-encoding': Type.Optional(
+    Type.String({
+      description: `How the body is already encoded: ${CONTENT_CODINGS_WANTED}. It is stored and returned with the value, whose bytes stay as they are.`,
     }),
   ),
   prefer: Type.Optional(

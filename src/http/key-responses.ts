@@ -4,9 +4,11 @@ import type { Failure } from '../coordinator/operations.ts'
 import { formatDot } from '../core/causality/dot.ts'
 import type { NodeApi } from '../node/api.ts'
 import type { DeletedResult, FoundResult, NotFoundResult, StoredResult, TouchedResult } from '../service/requests.ts'
+import { selectRange } from './byte-range.ts'
 import { formatHttpDate, judgeConditions, whyMalformed, whyPreconditionFailed } from './conditions.ts'
 import { problemOfFailure } from './failures.ts'
-import type { HttpKeyRequest } from './key-target.ts'
+import { type HttpKeyRequest, keyPath } from './key-target.ts'
+import { multipartSiblings, prefersMultipart } from './multipart-siblings.ts'
 import { type Problem, PROBLEM_TYPE, problemBody, PROBLEMS } from './problems.ts'
 import { explained, formatExplain, formatReceipt } from './receipt.ts'
 import { prefersRepresentation, readResolve } from './request-headers.ts'
@@ -56,7 +58,7 @@ function foundResponse(node: NodeApi, request: HttpKeyRequest, found: FoundResul
   const modifiedMs = lastModifiedMs(versions, node.nowMs())
   if (sibling === undefined && versions.length !== 1 && readResolve(request.headers, request.query) === undefined) {
     addStateHeaders(headers, context, versions.length, etag, modifiedMs)
-    return siblingsResponse(300, request, headers, context, versions)
+    return siblingsResponse(300, node, request, headers, context, versions)
   }
   const version =
     sibling === undefined
@@ -67,10 +69,25 @@ function foundResponse(node: NodeApi, request: HttpKeyRequest, found: FoundResul
     return problemResponse(headers, { code: 'not-found', detail })
   }
   // Conditions count only where the response would be a 200 (RFC 9110, section 13.2.1).
-  switch (judgeConditions(request.headers, { etag, aliases, lastModifiedMs: modifiedMs })) {
-    case 'send':
+  const validators = { etag, aliases, lastModifiedMs: modifiedMs }
+  switch (judgeConditions(request.headers, validators)) {
+    case 'send': {
+      const { length } = version.content.bytes
+      // Range is defined for GET only (RFC 9110, section 14.2).
+      const isPartial = request.raw.headers.range !== undefined && request.method === 'GET'
+      const range = isPartial ? selectRange(request.headers, length, validators) : null
+      headers.push('accept-ranges', 'bytes')
+      if (range === 'unsatisfiable') {
+        headers.push('content-range', `bytes */${length}`)
+        const detail = `the value has ${length} bytes, so it has no part ${quoted(request.headers.range)}`
+        return problemResponse(headers, { code: 'range-not-satisfiable', detail })
+      }
       addStateHeaders(headers, context, versions.length, etag, modifiedMs)
-      return versionResponse(headers, version)
+      if (range === null) return versionResponse(headers, version)
+      addVersionHeaders(headers, version)
+      headers.push('content-range', `bytes ${range.first}-${range.last}/${length}`)
+      return { status: 206, headers, body: asBuffer(version.content.bytes).subarray(range.first, range.last + 1) }
+    }
     case 'not-modified':
       addStateHeaders(headers, context, versions.length, etag, modifiedMs)
       return { status: 304, headers, body: null }
@@ -106,7 +123,9 @@ export function putResponse(node: NodeApi, request: HttpKeyRequest, outcome: Sto
   headers.push('preference-applied', 'return=representation')
   headers.push('last-modified', formatHttpDate(lastModifiedMs(shown, node.nowMs())))
   addSandbox(headers)
-  return shown.length === 1 ? versionResponse(headers, first) : siblingsResponse(200, request, headers, context, shown)
+  return shown.length === 1
+    ? versionResponse(headers, first)
+    : siblingsResponse(200, node, request, headers, context, shown)
 }
 
 const NO_VERSIONS: readonly LiveVersion[] = []
@@ -167,11 +186,18 @@ function versionResponse(headers: HeaderList, version: LiveVersion): KeyResponse
 
 function siblingsResponse(
   status: number,
-  { params }: HttpKeyRequest,
+  node: NodeApi,
+  { params, raw }: HttpKeyRequest,
   headers: HeaderList,
   context: string | null,
   versions: readonly LiveVersion[],
 ): KeyResponse {
+  headers.push('vary', 'Accept')
+  if (prefersMultipart(raw.headers.accept)) {
+    const { contentType, body } = multipartSiblings(keyPath(params.bucket, params.key), versions, node.nowMs())
+    headers.push('content-type', contentType)
+    return { status, headers, body }
+  }
   headers.push('content-type', 'application/json')
   return { status, headers, body: siblingListing(params.bucket, params.key, context, versions) }
 }

@@ -62,3 +62,8 @@ export const EXPLAIN_BYTES_MAX = 4096
 
 /** The combined size of the values in one list of siblings, in bytes. */
 export const SIBLING_LISTING_BYTES_MAX: number = 1024 * 1024
+
+/** The encoded items of a page with values, in bytes. The first item may exceed it. */
+export const PAGE_BYTES_MAX: number = 4 * 1024 * 1024
+/** The combined size of the siblings in one item, in bytes. It holds a value of the largest configurable size. */
+export const ITEM_VALUE_BYTES_MAX: number = 16 * 1024 * 1024

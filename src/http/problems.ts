@@ -37,6 +37,7 @@ export type ProblemCode =
   | 'key-too-long'
   | 'unsupported-media-type'
   | 'unsupported-encoding'
+  | 'range-not-satisfiable'
   | 'expectation-failed'
   | 'idempotency-mismatch'
   | 'unknown-property'
@@ -92,6 +93,7 @@ export const PROBLEMS: Readonly<Record<ProblemCode, ProblemKind>> = {
   'key-too-long': { status: 414, title: 'The bucket, key or prefix is too long' },
   'unsupported-media-type': { status: 415, title: 'The body must be application/json' },
   'unsupported-encoding': { status: 415, title: 'The content coding is not supported' },
+  'range-not-satisfiable': { status: 416, title: 'The range is outside the value' },
   'expectation-failed': { status: 417, title: 'The expectation cannot be met' },
   'idempotency-mismatch': { status: 422, title: 'The idempotency key was used with another body' },
   'unknown-property': { status: 422, title: 'Unknown property' },

@@ -14,6 +14,7 @@ import {
   TTL_SECONDS_MAX,
 } from '../service/limits.ts'
 import { OPTIONS } from './header-schemas.ts'
+import { PAGE_BYTES_MAX } from './limits.ts'
 import type { OptionQuery } from './request-headers.ts'
 import { PROBLEM_CODES } from './problems.ts'
 
@@ -167,12 +168,14 @@ export const ListQuery: TSchema = Type.Object({
   r,
   sloppy,
   timeout,
+  values: Type.Optional(Type.String({ description: '`true`, `1` or `?1` adds `items`, the keys with their values.' })),
 })
 
 export interface ListQueryShape extends OptionQuery {
   readonly prefix?: string
   readonly limit?: number
   readonly cursor?: string
+  readonly values?: string
 }
 
 export const RingQuery: TSchema = Type.Object({ n: Type.Optional(Type.Integer({ minimum: 1, maximum: 15 })) })
@@ -180,12 +183,6 @@ export const RingQuery: TSchema = Type.Object({ n: Type.Optional(Type.Integer({ 
 export interface RingQueryShape {
   readonly n?: number
 }
-
-export const PageJson: TSchema = Type.Object({
-  keys: Type.Array(Type.String()),
-  cursor: Type.Union([Type.String(), Type.Null()]),
-  more: Type.Boolean({ description: 'A page may be short, even empty, while this is true.' }),
-})
 
 /** The fields that describe one version. */
 export const VERSION_FIELDS: TProperties = {
@@ -206,6 +203,25 @@ export const SiblingsJson: TSchema = Type.Object({
     description: 'A write with this context supersedes all of the siblings.',
   }),
   siblings: Type.Array(SiblingJson),
+})
+
+export const PageJson: TSchema = Type.Object({
+  keys: Type.Array(Type.String()),
+  cursor: Type.Union([Type.String(), Type.Null()]),
+  more: Type.Boolean({ description: 'A page may be short, even empty, while this is true.' }),
+  items: Type.Optional(
+    Type.Array(
+      Type.Object({
+        key: Type.String(),
+        context: Type.String(),
+        etag: Type.String(),
+        siblings: Type.Array(SiblingJson),
+      }),
+      {
+        description: `With \`values\`: one item for each of \`keys\`. The page ends before the item that would take it beyond ${PAGE_BYTES_MAX} bytes, but always holds the first.`,
+      },
+    ),
+  ),
 })
 
 export const DevLinksJson: TSchema = Type.Object(

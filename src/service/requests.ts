@@ -71,6 +71,8 @@ export interface ListRequest extends BucketRequest {
   readonly limit?: number | undefined
   /** From the previous page. Undefined or empty starts at the beginning. */
   readonly cursor?: string | undefined
+  /** Whether the page has a cursor for each key, so that the caller can end it early. */
+  readonly cursorPerKey?: boolean | undefined
   readonly r?: Level | undefined
   readonly timeoutMs?: number | undefined
 }

@@ -292,7 +292,8 @@ export class FakeNode implements NodeApi, Coordinator {
     if (!Number.isInteger(start)) return Promise.resolve({ type: 'bad-cursor' })
     const keys = all.slice(start, start + options.limit)
     const more = start + keys.length < all.length
-    return Promise.resolve({ type: 'page', keys, cursor: more ? String(start + keys.length) : null, more })
+    const cursors = options.cursorPerKey === true && { cursors: keys.map((_, index) => String(start + index + 1)) }
+    return Promise.resolve({ type: 'page', keys, cursor: more ? String(start + keys.length) : null, more, ...cursors })
   }
 
   readiness(): Readiness {

@@ -72,11 +72,6 @@ describe('values', () => {
     expect(tooLarge.statusCode).toBe(413)
     expect(problem(tooLarge)['code']).toBe('value-too-large')
   })
-  test('a Range is ignored', async () => {
-    await put('0123456789')
-    const found = await get({ range: 'bytes=0-1' })
-    expect([found.statusCode, found.body]).toEqual([200, '0123456789'])
-  })
 })
 
 describe('PUT', () => {

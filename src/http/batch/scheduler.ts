@@ -1,4 +1,5 @@
-// Runs the operations of batches: those on one key in order, the others concurrently.
+// Runs the operations of batches, and the reads of listings with values: those on one key in order, the others
+// concurrently.
 //
 // A running read may hold a large value, so concurrency is what bounds memory. Every batch may always run one
 // operation, as its connection could with a single request. Each further one needs a slot of a pool that all batches
@@ -20,6 +21,7 @@ export interface Job<Item> {
   readonly run: (item: Item) => Promise<void>
   /** The bytes of all values that the batch has read so far. */
   readonly bytesRead: () => number
+  readonly windowInitial?: number
 }
 
 export class BatchScheduler {
@@ -30,11 +32,11 @@ export class BatchScheduler {
   }
 
   /** Resolves when every item has run. */
-  run<Item>({ chains, run, bytesRead }: Job<Item>): Promise<void> {
+  run<Item>({ chains, run, bytesRead, windowInitial = WINDOW_INITIAL }: Job<Item>): Promise<void> {
     const { promise, resolve, reject } = Promise.withResolvers<void>()
     let next = 0
     let running = 0
-    let window = WINDOW_INITIAL
+    let window = windowInitial
     let bytesBefore = 0
     const runChain = async (chain: readonly Item[]): Promise<void> => {
       try {

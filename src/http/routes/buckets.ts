@@ -1,7 +1,8 @@
-// The routes for bucket settings and for listing a bucket's keys. A request with an unknown setting changes nothing.
+// The routes for bucket settings. A request with an unknown setting changes nothing.
 
 import type {} from '@fastify/swagger'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
+import { Type } from 'typebox'
 import { parseSize } from '../../config/units.ts'
 import type { Precondition } from '../../coordinator/operations.ts'
 import { hash64, hexOf } from '../../core/hash64.ts'
@@ -18,18 +19,11 @@ import { checkNames } from '../../service/checks.ts'
 import type { KvService } from '../../service/kv-service.ts'
 import { whyPreconditionFailed } from '../conditions.ts'
 import { COMMON_PROBLEMS, headerDocs, jsonDoc, problemDocs } from '../docs.ts'
-import {
-  problemOfBucket,
-  problemOfBucketDeletion,
-  problemOfListing,
-  refusalOfRejected,
-  throwIfRejected,
-} from '../failures.ts'
-import { HEADERS } from '../header-schemas.ts'
+import { problemOfBucket, problemOfBucketDeletion, throwIfRejected } from '../failures.ts'
 import { sendJson } from '../json-reply.ts'
 import { parseDurationMs, parseLevel } from '../option-values.ts'
 import { type Problem, Refusal, sendProblem } from '../problems.ts'
-import { readFlag, readLevel, readPrecondition, readSloppy, readTimeoutMs } from '../request-headers.ts'
+import { readFlag, readPrecondition } from '../request-headers.ts'
 import {
   BucketChangesJson,
   type BucketChangesShape,
@@ -37,11 +31,7 @@ import {
   BucketPath,
   BucketsJson,
   BucketsQuery,
-  ListQuery,
-  type ListQueryShape,
-  PageJson,
 } from '../schemas.ts'
-import { Type } from 'typebox'
 
 const CONDITIONS = Type.Object({
   'if-match': Type.Optional(
@@ -52,63 +42,6 @@ const CONDITIONS = Type.Object({
 
 interface BucketRoute {
   Params: { readonly bucket: string }
-}
-
-export function listingRoute(app: FastifyInstance, service: KvService): void {
-  app.get<BucketRoute & { Querystring: ListQueryShape }>(
-    '/v1/kv/:bucket',
-    {
-      config: { permission: 'read' },
-      schema: {
-        tags: ['keys'],
-        summary: 'Lists keys',
-        operationId: 'listKeys',
-        description:
-          'Keys are ordered by (64-bit hash, key). Each partition is read at the bucket’s R; fallbacks never count, regardless of `sloppy`. A page may be short while `more` is true. A cursor is valid only with the bucket and prefix that produced it.',
-        params: BucketPath,
-        querystring: ListQuery,
-        headers: Type.Object({
-          'quorate-r': HEADERS['quorate-r'],
-          'quorate-sloppy': HEADERS['quorate-sloppy'],
-          'quorate-timeout': HEADERS['quorate-timeout'],
-        }),
-        response: {
-          200: jsonDoc('One page of keys.', PageJson),
-          ...problemDocs(
-            ...COMMON_PROBLEMS,
-            'bad-key',
-            'bad-query',
-            'bad-quorum',
-            'bad-cursor',
-            'key-too-long',
-            'quorum-not-met',
-          ),
-        },
-      },
-    },
-    async (request, reply) => {
-      const { principal, headers, params, query } = request
-      const { bucket } = params
-      // A bad name, or a node that is not ready, is reported before a bad header.
-      throwIfRejected(service.admit(bucket))
-      const r = readLevel(headers, 'quorate-r', query)
-      // A listing never uses fallbacks, but a malformed option is refused as it is on a key.
-      readSloppy(headers, query)
-      const { prefix, limit, cursor } = query
-      const outcome = await service.list({
-        principal,
-        bucket,
-        prefix,
-        limit,
-        cursor,
-        r,
-        timeoutMs: readTimeoutMs(headers, query),
-      })
-      if (outcome.type === 'rejected') throw refusalOfRejected(outcome)
-      if (outcome.type !== 'page') return sendProblem(reply, problemOfListing(outcome))
-      return sendJson(reply, { keys: outcome.keys, cursor: outcome.cursor, more: outcome.more })
-    },
-  )
 }
 
 export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvService): void {

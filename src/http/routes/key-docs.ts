@@ -3,7 +3,7 @@
 import type {} from '@fastify/swagger'
 import type { FastifySchema } from 'fastify'
 import { type TProperties, Type } from 'typebox'
-import { type AnswerHeader, COMMON_PROBLEMS, headerDocs, jsonDoc, problemDocs, type ResponseDoc } from '../docs.ts'
+import { type AnswerHeader, COMMON_PROBLEMS, headerDocs, problemDocs, type ResponseDoc } from '../docs.ts'
 import { type HeaderName, HEADERS } from '../header-schemas.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import type { ProblemCode } from '../problems.ts'
@@ -60,6 +60,7 @@ function responses(
 const MORE: Readonly<Record<number, ResponseDoc['headers']>> = {
   404: headerDocs('Quorate-Context'),
   412: headerDocs('ETag'),
+  416: headerDocs('Accept-Ranges', 'Content-Range'),
 }
 
 // Generators need a concrete media type, with `format: binary`, to send bytes. Those that map that format to a string
@@ -75,37 +76,55 @@ const empty = (description: string, ...names: readonly AnswerHeader[]): Response
   type: 'null',
 })
 
+const VALUE_HEADERS = headerDocs(
+  'ETag',
+  'Accept-Ranges',
+  'Content-Encoding',
+  'Last-Modified',
+  'Quorate-Context',
+  'Quorate-Version',
+  'Quorate-Siblings',
+  'Quorate-Expires',
+  'Quorate-Meta-*',
+  'Quorate-Receipt',
+  'Quorate-Explain',
+  ...SANDBOX,
+)
+
+const MULTIPART = {
+  'multipart/mixed': {
+    schema: {
+      description: 'With `Accept: multipart/mixed`: one part for each sibling, with its headers and its bytes.',
+    },
+  },
+}
+
 const GET_RESPONSES = responses(
   {
     200: {
       description: 'The value, byte for byte, with its Content-Type and its Quorate-Meta-* headers.',
+      headers: VALUE_HEADERS,
+      content: bytes,
+    },
+    206: {
+      description: 'The part of the value that Range asks for.',
+      headers: { ...VALUE_HEADERS, ...headerDocs('Content-Range') },
+      content: bytes,
+    },
+    300: {
+      description:
+        'The key has siblings (concurrent versions). All nodes list them in the same order. In JSON, values beyond a total of 1 MiB are omitted; fetch those from their `href`.',
+      content: { 'application/json': { schema: SiblingsJson }, ...MULTIPART },
       headers: headerDocs(
         'ETag',
         'Last-Modified',
         'Quorate-Context',
-        'Quorate-Version',
         'Quorate-Siblings',
-        'Quorate-Expires',
-        'Quorate-Meta-*',
         'Quorate-Receipt',
         'Quorate-Explain',
         ...SANDBOX,
       ),
-      content: bytes,
     },
-    300: jsonDoc(
-      'The key has siblings (concurrent versions). All nodes list them in the same order. Values beyond a total of 1 MiB are omitted; fetch those from their `href`.',
-      SiblingsJson,
-      headerDocs(
-        'ETag',
-        'Last-Modified',
-        'Quorate-Context',
-        'Quorate-Siblings',
-        'Quorate-Receipt',
-        'Quorate-Explain',
-        ...SANDBOX,
-      ),
-    ),
     304: empty(
       'The client’s copy is current. Quorate-Context is included only if an entity tag matched. A date or `*` does not identify the client’s version, so a write with the context could overwrite a version that the client has not seen.',
       'ETag',
@@ -117,15 +136,16 @@ const GET_RESPONSES = responses(
   },
   'not-found',
   'context-not-reached',
+  'range-not-satisfiable',
 )
 
 const GET = {
   tags: ['keys'],
   description:
-    'Conditional headers apply only if the response would be a 200; they are ignored for a 300 (RFC 9110, section 13.2.1). Range is ignored.',
+    'Conditional headers and Range apply only if the response would be a 200; they are ignored for a 300 (RFC 9110, section 13.2.1). HEAD ignores Range.',
   params: KeyPath,
   querystring: GetQuery,
-  headers: Type.Object(headers('quorate-resolve', 'if-modified-since', 'if-unmodified-since')),
+  headers: Type.Object(headers('quorate-resolve', 'if-modified-since', 'if-unmodified-since', 'range', 'if-range')),
   response: GET_RESPONSES,
 }
 
@@ -140,7 +160,7 @@ export const PUT_SCHEMA: FastifySchema = {
     'Stores the body, of any content type, as a new version. With a context, the write supersedes exactly the versions that the context covers; without one, it is concurrent with all stored versions. Quorate-Meta-* headers are stored with the value; more than 8 KiB of names and values is a 431. Preconditions are best effort between concurrent writers. If-Unmodified-Since is refused.',
   params: KeyPath,
   querystring: PutQuery,
-  headers: Type.Object({ ...headers('quorate-ttl', 'idempotency-key', 'prefer'), ...META }),
+  headers: Type.Object({ ...headers('quorate-ttl', 'idempotency-key', 'content-encoding', 'prefer'), ...META }),
   // The body is declared by content type so that fastify does not validate it: a value may be any bytes.
   body: {
     description: `The value, which may be empty. The default limit is ${HTTP_LIMITS.valueBytesMax} bytes.`,
@@ -160,10 +180,11 @@ export const PUT_SCHEMA: FastifySchema = {
           'Quorate-Meta-*',
           'ETag',
           'Last-Modified',
+          'Content-Encoding',
           'Preference-Applied',
           ...SANDBOX,
         ),
-        content: { ...bytes, 'application/json': { schema: SiblingsJson } },
+        content: { ...bytes, 'application/json': { schema: SiblingsJson }, ...MULTIPART },
       },
       201: empty(
         'Created: no replica in the write quorum held a live value before.',

@@ -1,0 +1,40 @@
+// Range requests (RFC 9110, section 14) for a single range of bytes. A server may ignore Range, and this one does for
+// several ranges, other units and malformed headers.
+
+import type { IncomingHttpHeaders } from 'node:http'
+import { formatHttpDate, type Validators } from './conditions.ts'
+
+/** Both positions are inclusive. */
+export interface ByteRange {
+  readonly first: number
+  readonly last: number
+}
+
+const SINGLE_RANGE = /^bytes=[\t ,]*(?:(\d+)-(\d*)|-(\d+))[\t ,]*$/i
+
+/** Null: send the whole value. */
+export function selectRange(
+  headers: IncomingHttpHeaders,
+  length: number,
+  validators: Validators,
+): ByteRange | 'unsatisfiable' | null {
+  const match = SINGLE_RANGE.exec(headers.range ?? '')
+  if (match === null || !isCurrent(headers['if-range'], validators)) return null
+  const [, from, to, suffix] = match
+  if (suffix !== undefined) {
+    if (Number(suffix) === 0) return 'unsatisfiable'
+    // Content-Range cannot describe the end of an empty value.
+    return length === 0 ? null : { first: Math.max(0, length - Number(suffix)), last: length - 1 }
+  }
+  const first = Number(from)
+  const last = to === '' ? Infinity : Number(to)
+  if (last < first) return null
+  return first >= length ? 'unsatisfiable' : { first, last: Math.min(last, length - 1) }
+}
+
+/** If-Range holds only for the exact strong tag or the exact date (section 13.1.5). */
+function isCurrent(ifRange: string | string[] | undefined, { etag, aliases, lastModifiedMs }: Validators): boolean {
+  if (ifRange === undefined) return true
+  const tag = /^"([^"]*)"$/.exec(String(ifRange))?.[1]
+  return tag === undefined ? ifRange === formatHttpDate(lastModifiedMs) : tag === etag || aliases?.get(tag) === etag
+}

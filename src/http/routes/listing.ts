@@ -1,0 +1,80 @@
+// GET /v1/kv/{bucket}: one page of a bucket's keys, with or without their values.
+
+import type {} from '@fastify/swagger'
+import type { FastifyInstance } from 'fastify'
+import { Type } from 'typebox'
+import type { KvService } from '../../service/kv-service.ts'
+import type { BatchScheduler } from '../batch/scheduler.ts'
+import type { BodyBudget } from '../body-budget.ts'
+import { COMMON_PROBLEMS, jsonDoc, problemDocs } from '../docs.ts'
+import { problemOfListing, refusalOfRejected, throwIfRejected } from '../failures.ts'
+import { HEADERS } from '../header-schemas.ts'
+import { sendJson } from '../json-reply.ts'
+import { pageWithValues } from '../listing-values.ts'
+import { Refusal, sendProblem } from '../problems.ts'
+import { readFlag, readLevel, readSloppy, readTimeoutMs } from '../request-headers.ts'
+import { BucketPath, ListQuery, type ListQueryShape, PageJson } from '../schemas.ts'
+
+export interface ListingRouteDeps {
+  readonly service: KvService
+  /** The budget for the values in responses that are not sent yet. */
+  readonly responses: BodyBudget
+  readonly scheduler: BatchScheduler
+}
+
+export function listingRoute(app: FastifyInstance, { service, responses, scheduler }: ListingRouteDeps): void {
+  app.get<{ Params: { readonly bucket: string }; Querystring: ListQueryShape }>(
+    '/v1/kv/:bucket',
+    {
+      config: { permission: 'read' },
+      schema: {
+        tags: ['keys'],
+        summary: 'Lists keys',
+        operationId: 'listKeys',
+        description:
+          'Keys are ordered by (64-bit hash, key). Each partition is read at the bucket’s R; fallbacks never count, regardless of `sloppy`. A page may be short while `more` is true. A cursor is valid only with the bucket and prefix that produced it.',
+        params: BucketPath,
+        querystring: ListQuery,
+        headers: Type.Object({
+          'quorate-r': HEADERS['quorate-r'],
+          'quorate-sloppy': HEADERS['quorate-sloppy'],
+          'quorate-timeout': HEADERS['quorate-timeout'],
+        }),
+        response: {
+          200: jsonDoc('One page of keys.', PageJson),
+          ...problemDocs(
+            ...COMMON_PROBLEMS,
+            'bad-key',
+            'bad-query',
+            'bad-quorum',
+            'bad-cursor',
+            'context-too-large',
+            'key-too-long',
+            'quorum-not-met',
+          ),
+        },
+      },
+    },
+    async (request, reply) => {
+      const { principal, headers, params, query } = request
+      const { bucket } = params
+      // A bad name, or a node that is not ready, is reported before a bad header.
+      throwIfRejected(service.admit(bucket))
+      const r = readLevel(headers, 'quorate-r', query)
+      // A listing never uses fallbacks, but a malformed option is refused as it is on a key.
+      readSloppy(headers, query)
+      const timeoutMs = readTimeoutMs(headers, query)
+      const withValues = readFlag('values', query.values, 'bad-query')
+      const { prefix, limit, cursor } = query
+      const listing = { principal, bucket, prefix, limit, cursor, r, timeoutMs, cursorPerKey: withValues }
+      const outcome = await service.list(listing)
+      if (outcome.type === 'rejected') throw refusalOfRejected(outcome)
+      if (outcome.type !== 'page') return sendProblem(reply, problemOfListing(outcome))
+      if (!withValues) return sendJson(reply, { keys: outcome.keys, cursor: outcome.cursor, more: outcome.more })
+      const deps = { service, scheduler, reserve: responses.openFor(reply.raw) }
+      const page = await pageWithValues(deps, listing, outcome, request.routedAtMs)
+      if (!Buffer.isBuffer(page)) throw new Refusal(page.code, page.detail, page)
+      return reply.header('cache-control', 'no-store').header('content-type', 'application/json').send(page)
+    },
+  )
+}
