@@ -29,6 +29,20 @@ tests:
       - { alertname: QuorateFailingFast, eval_time: 215m }
       - { alertname: QuorateSlowFast, eval_time: 150m }
 
+  - name: one operation in fifty fails, and all of them arrive in batches
+    interval: 1m
+    input_series:
+      - { series: 'quorate_batch_operations_total{instance="a", op="put", class="2xx"}', values: 0+2940x90 }
+      - { series: 'quorate_batch_operations_total{instance="a", op="put", class="5xx"}', values: 0+60x90 }
+    alert_rule_test:
+      - alertname: QuorateFailingFast
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations:
+              summary: 'Quorate responds with 5xx to 2% of key requests'
+              do: Run quorate cluster to find unreachable members. The body of a 503 lists what each replica answered; a 507 means that storage is full.
+
   - name: one member is unreachable, then a second one
     interval: 1m
     input_series:

@@ -53,6 +53,8 @@ async function batch(ops: readonly object[]): Promise<{ status: number; code?: s
   return ((await (await post(ops)).json()) as { results: { status: number }[] }).results
 }
 
+const metrics = async (): Promise<string> => (await fetch(`${server.address}/metrics`)).text()
+
 const head = (length: number, more = ''): string =>
   `POST /v1/batch HTTP/1.1\r\nHost: x\r\nContent-Length: ${length}\r\n${more}\r\n`
 
@@ -74,6 +76,10 @@ test('1000 large reads get a bounded response, and most are never carried out', 
   expect(results.filter(({ code }) => code === 'result-too-large')).toHaveLength(984)
   expect(results.at(-1)?.status).toBe(204)
   expect(node.reads).toBeLessThan(128)
+  // The next batch expects large values too.
+  node.reads = 0
+  await batch([...gets('large', 60)])
+  expect(node.reads).toBeLessThan(60)
 })
 
 test('a small value still fits after large ones that did not', async () => {
@@ -87,8 +93,8 @@ test('a small value still fits after large ones that did not', async () => {
 test('clients that do not read hold no more than the budget, and small batches are still served', async () => {
   await start({ responseBytesMax: 20 * MIB })
   for (let client = 0; client < 8; client++) abandon(gets('large', 15))
-  await expect.poll(() => node.reads, SOON).toBe(8 * 15)
-  // The kernel may have taken a smaller remainder, but not the 15 MiB of the first response.
+  await expect.poll(metrics, SOON).toContain('_count{method="POST",route="/v1/batch",class="2xx"} 8')
+  // The kernel may have taken the smaller responses, but not the 15 MiB of the first.
   expect((await batch(gets('large', 6))).at(-1)).toMatchObject({ code: 'result-too-large' })
   expect(await batch([get('small')])).toMatchObject([{ status: 200 }])
   for (const socket of sockets) socket.destroy()
@@ -122,7 +128,7 @@ test('operations that have not started when the connection breaks are not carrie
   socket.resetAndDestroy()
   expect(await server.finish(SOON.timeout)).toBe(true)
   node.gate.resolve()
-  await expect.poll(async () => await (await fetch(`${server.address}/metrics`)).text(), SOON).toContain('op="get"')
+  await expect.poll(metrics, SOON).toContain('{op="get",class="4xx"} 1')
   expect(node.reads).toBe(1)
 })
 

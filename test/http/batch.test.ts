@@ -262,6 +262,7 @@ test('a batch passes the same guards as a single request', async () => {
   expect(await codeOf({ 'content-encoding': 'gzip' })).toBe('unsupported-encoding')
   expect(await codeOf({ 'quorate-tll': '5' })).toBe('bad-header')
   expect(await codeOf({ 'quorate-ttl': 'soon' })).toBe('bad-header')
+  expect(await codeOf({ 'if-match': '"",'.repeat(400) })).toBe('bad-header')
   expect(await codeOf({}, '?timout=5')).toBe('bad-query')
   node.ready = { ready: false, reason: 'starting' }
   expect(await codeOf({})).toBe('not-ready')

@@ -5,7 +5,7 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Content } from '../../core/causality/version.ts'
 import type { DeleteRequest, KeyRequest, PutRequest, TouchRequest } from '../../service/requests.ts'
-import { parseEntityTags } from '../conditions.ts'
+import { ENTITY_TAGS_WANTED, parseEntityTags } from '../conditions.ts'
 import { Refusal } from '../problems.ts'
 import { type Option, R, readPrecondition, RESOLVE, SLOPPY, TIMEOUT, TTL, W } from '../request-headers.ts'
 import { quoted } from '../wording.ts'
@@ -93,7 +93,19 @@ export function readConditions(fields: Fields, defaults: Defaults): IncomingHttp
   return { 'if-match': match, 'if-none-match': noneMatch }
 }
 
-const TAGS_CHARS_MAX = 8192
+/** The tags are parsed for each operation, also those of a header. */
+const TAGS_CHARS_MAX = 1024
+
+export function readDefaultConditions(headers: IncomingHttpHeaders): IncomingHttpHeaders {
+  const conditions = { 'if-match': headers['if-match'], 'if-none-match': headers['if-none-match'] }
+  for (const [name, tags] of Object.entries(conditions)) {
+    if (tags !== undefined && (tags.length > TAGS_CHARS_MAX || parseEntityTags(tags) === null))
+      throw new Refusal('bad-header', `${name} must be ${ENTITY_TAGS_WANTED}, at most ${TAGS_CHARS_MAX} characters`)
+  }
+  if (headers['if-unmodified-since'] !== undefined && headers['if-match'] === undefined)
+    throw new Refusal('bad-header', 'if-unmodified-since cannot guard a batch; give its operations ifMatch')
+  return conditions
+}
 
 /** A single tag may lack its quotes. */
 function entityTags(name: string, value: unknown): string | undefined {

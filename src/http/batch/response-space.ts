@@ -10,6 +10,7 @@ export class ResponseSpace {
   #left = BATCH_VALUE_BYTES_MAX
   #discarded = 0
   #read = 0
+  #isNodeFull = false
 
   constructor(format: Format, reserve: (bytes: number) => boolean) {
     this.format = format
@@ -21,23 +22,27 @@ export class ResponseSpace {
     return this.#read
   }
 
-  /** True once so much was read in vain that further reads are not worth their cost. */
+  /** True once further reads would most likely be in vain. */
   get isExhausted(): boolean {
-    return this.#discarded >= BATCH_DISCARDED_BYTES_MAX
+    return this.#isNodeFull || this.#discarded >= BATCH_DISCARDED_BYTES_MAX
   }
 
   /** Call it for every value that was read, before encoding it. False if not even its raw bytes fit. */
   mayFit(bytes: number): boolean {
     this.#read += bytes
-    if (bytes > this.#left) this.#discarded += bytes
-    return bytes <= this.#left
+    const fits = bytes <= this.#left && !this.isExhausted
+    if (!fits) this.#discarded += bytes
+    return fits
   }
 
   /** Takes the space of an encoded result, or returns false and takes none. */
   take(bytes: number): boolean {
-    const fits = bytes <= this.#left && this.#reserve(bytes)
-    if (fits) this.#left -= bytes
-    else this.#discarded += bytes
-    return fits
+    if (bytes > this.#left) this.#discarded += bytes
+    else if (!this.#reserve(bytes)) this.#isNodeFull = true
+    else {
+      this.#left -= bytes
+      return true
+    }
+    return false
   }
 }

@@ -4,7 +4,8 @@
 // A running read may hold a large value, so concurrency is what bounds memory. Every batch may always run one
 // operation, as its connection could with a single request. Each further one needs a slot of a pool that all batches
 // share. No batch waits for a slot, so slow operations in one batch can reduce the concurrency of another, but never
-// stop it. Within a batch, a window grows with small results and halves with large ones.
+// stop it. Within a batch, a window grows with small results and halves with large ones. So does the window that new
+// batches start with, because a batch knows nothing about its values until the first have arrived.
 
 const WINDOW_INITIAL = 64
 const WINDOW_MIN = 4
@@ -26,13 +27,14 @@ export interface Job<Item> {
 
 export class BatchScheduler {
   #slots: number
+  #windowInitial = WINDOW_INITIAL
 
   constructor(valueBytesMax: number) {
     this.#slots = Math.min(SLOTS_MAX, Math.floor(RUNNING_BYTES / valueBytesMax))
   }
 
   /** Resolves when every item has run. */
-  run<Item>({ chains, run, bytesRead, windowInitial = WINDOW_INITIAL }: Job<Item>): Promise<void> {
+  run<Item>({ chains, run, bytesRead, windowInitial = this.#windowInitial }: Job<Item>): Promise<void> {
     const { promise, resolve, reject } = Promise.withResolvers<void>()
     let next = 0
     let running = 0
@@ -47,7 +49,8 @@ export class BatchScheduler {
       }
       const bytes = bytesRead() - bytesBefore
       bytesBefore += bytes
-      window = bytes > LARGE_BYTES ? Math.max(WINDOW_MIN, window >> 1) : Math.min(WINDOW_MAX, window + 1)
+      window = adjusted(window, bytes, WINDOW_MAX)
+      this.#windowInitial = adjusted(this.#windowInitial, bytes, WINDOW_INITIAL)
       if (--running > 0) this.#slots++
       fill()
     }
@@ -64,4 +67,8 @@ export class BatchScheduler {
     fill()
     return promise
   }
+}
+
+function adjusted(window: number, bytesRead: number, max: number): number {
+  return bytesRead > LARGE_BYTES ? Math.max(WINDOW_MIN, window >> 1) : Math.min(max, window + 1)
 }

@@ -4,7 +4,7 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { NodeApi } from '../../node/api.ts'
 import type { KvService } from '../../service/kv-service.ts'
-import type { Defaults } from '../batch/fields.ts'
+import { type Defaults, readDefaultConditions } from '../batch/fields.ts'
 import { type Format, requestFormat, responseFormat } from '../batch/formats.ts'
 import { BATCH_BYTES_MAX, BATCH_OPERATION_BYTES, BATCH_START_MS_MAX } from '../batch/limits.ts'
 import { type Entry, parseBatch } from '../batch/operations.ts'
@@ -152,8 +152,6 @@ function takeEntries(request: FastifyRequest<BatchRoute>, format: Format): reado
 
 function readDefaults({ principal, raw, query }: FastifyRequest<BatchRoute>): Defaults {
   const { headers } = raw
-  if (headers['if-unmodified-since'] !== undefined && headers['if-match'] === undefined)
-    throw new Refusal('bad-header', 'if-unmodified-since cannot guard a batch; give its operations ifMatch')
   return {
     request: {
       principal,
@@ -170,7 +168,7 @@ function readDefaults({ principal, raw, query }: FastifyRequest<BatchRoute>): De
     idempotencyKey: readIdempotencyKey(headers),
     meta: readMeta(headers),
     resolve: readResolve(headers, query),
-    conditions: { 'if-match': headers['if-match'], 'if-none-match': headers['if-none-match'] },
+    conditions: readDefaultConditions(headers),
   }
 }
 
