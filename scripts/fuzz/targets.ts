@@ -1,6 +1,7 @@
 // The in-process fuzz targets, with their harnesses and the source files for the coverage report.
 
 import type { Target } from './harness.ts'
+import { batchHarness } from './harnesses/batch-harness.ts'
 import { CONTEXT_HARNESSES } from './harnesses/context-harnesses.ts'
 import { directoryHarness } from './harnesses/directory-harness.ts'
 import { FRAME_HARNESSES } from './harnesses/frame-harnesses.ts'
@@ -53,7 +54,9 @@ export const TARGETS: Readonly<Record<Target['name'], Target>> = {
       'src/http/request-headers.ts',
       'src/http/request-head.ts',
       'src/http/key-target.ts',
+      'src/http/batch/prescan.ts',
+      'src/http/batch/fields.ts',
     ],
-    harnesses: [...CONTEXT_HARNESSES, headerHarness],
+    harnesses: [...CONTEXT_HARNESSES, headerHarness, batchHarness],
   },
 }

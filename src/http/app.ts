@@ -12,6 +12,7 @@ import { createMetrics } from '../telemetry/metrics.ts'
 import type { RouteLatency } from '../telemetry/latency.ts'
 import { AllowTable } from './allow-table.ts'
 import { documentPermission, refusalOfAccess, SECURITY_SCHEMES } from './authorization.ts'
+import { OPERATIONS } from './batch/operations.ts'
 import { BatchScheduler } from './batch/scheduler.ts'
 import { BodyBudget } from './body-budget.ts'
 import { BrowserGuard } from './browser-guard.ts'
@@ -247,7 +248,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     done()
   })
   await app.register((scope, _options, done) => {
-    const onResult = metrics.countBatchOperation
+    const onResult = metrics.batchOperations(OPERATIONS.map(({ name }) => name))
     batchRoute(scope, { node, service, bodies, responses, scheduler, problemOf, onResult })
     done()
   })

@@ -57,8 +57,8 @@ export interface Metrics {
   /** Counts a request that was refused with 429. */
   countOverloaded(): void
   /** Returns the text of one scrape. */
-  /** Counts the result of one operation of a batch. */
-  readonly countBatchOperation: (operation: string, status: number) => void
+  /** Returns the counter of batch results. The series of `operations` exist at zero from the start. */
+  batchOperations(operations: readonly string[]): (operation: string, status: number) => void
   scrape(): Promise<string>
 }
 
@@ -91,11 +91,14 @@ export function createMetrics(source: MetricsSource, readProcess: (() => Process
       return latency
     },
     countOverloaded: () => void overloaded++,
-    countBatchOperation: (operation, status) => {
-      let counts = batched.get(operation)
-      if (counts === undefined) batched.set(operation, (counts = [0, 0, 0, 0, 0, 0]))
-      const digit = Math.floor(status / 100)
-      counts[digit] = (counts[digit] ?? 0) + 1
+    batchOperations: (operations) => {
+      for (const operation of operations) batched.set(operation, [])
+      return (operation, status) => {
+        let counts = batched.get(operation)
+        if (counts === undefined) batched.set(operation, (counts = []))
+        const digit = Math.floor(status / 100)
+        counts[digit] = (counts[digit] ?? 0) + 1
+      }
     },
     scrape: async () => {
       const set = new MetricSet()

@@ -2,39 +2,53 @@
 #
 # Objectives over 30 days: 99.9% of key requests get a status other than 5xx, and 99% are answered within 100 ms. The burn-rate alerts use a
 # long and a short window together (The Site Reliability Workbook, chapter 5). The long one ignores brief spikes; the short one ends the
-# alert soon after the problem ends.
+# alert soon after the problem ends. Each operation of a batch counts as a request for the first objective.
 
 groups:
   - name: quorate-objectives
     rules:
       - record: quorate:failed:ratio_rate5m
         expr: >-
-          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[5m])) or vector(0))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[5m]))
+          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[5m])
+            or rate(quorate_batch_operations_total{class="5xx"}[5m])) or vector(0))
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[5m])
+            or rate(quorate_batch_operations_total[5m]))
       - record: quorate:failed:ratio_rate30m
         expr: >-
-          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[30m])) or vector(0))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[30m]))
+          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[30m])
+            or rate(quorate_batch_operations_total{class="5xx"}[30m])) or vector(0))
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[30m])
+            or rate(quorate_batch_operations_total[30m]))
       - record: quorate:failed:ratio_rate1h
         expr: >-
-          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[1h])) or vector(0))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[1h]))
+          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[1h])
+            or rate(quorate_batch_operations_total{class="5xx"}[1h])) or vector(0))
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[1h])
+            or rate(quorate_batch_operations_total[1h]))
       - record: quorate:failed:ratio_rate2h
         expr: >-
-          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[2h])) or vector(0))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[2h]))
+          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[2h])
+            or rate(quorate_batch_operations_total{class="5xx"}[2h])) or vector(0))
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[2h])
+            or rate(quorate_batch_operations_total[2h]))
       - record: quorate:failed:ratio_rate6h
         expr: >-
-          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[6h])) or vector(0))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[6h]))
+          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[6h])
+            or rate(quorate_batch_operations_total{class="5xx"}[6h])) or vector(0))
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[6h])
+            or rate(quorate_batch_operations_total[6h]))
       - record: quorate:failed:ratio_rate1d
         expr: >-
-          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[1d])) or vector(0))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[1d]))
+          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[1d])
+            or rate(quorate_batch_operations_total{class="5xx"}[1d])) or vector(0))
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[1d])
+            or rate(quorate_batch_operations_total[1d]))
       - record: quorate:failed:ratio_rate3d
         expr: >-
-          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[3d])) or vector(0))
-          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[3d]))
+          (sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*", class="5xx"}[3d])
+            or rate(quorate_batch_operations_total{class="5xx"}[3d])) or vector(0))
+          / sum(rate(quorate_http_request_duration_seconds_count{route=~"/v1/kv/.*"}[3d])
+            or rate(quorate_batch_operations_total[3d]))
       - record: quorate:slow:ratio_rate5m
         expr: >-
           1 - sum(rate(quorate_http_request_duration_seconds_bucket{route=~"/v1/kv/.*", le="0.1"}[5m]))

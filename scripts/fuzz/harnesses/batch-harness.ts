@@ -1,0 +1,67 @@
+// Harness for the body of a batch, from its bytes to the requests of its operations. The first byte of the input selects
+// JSON or MessagePack.
+
+import fc from 'fast-check'
+import { Packr } from 'msgpackr'
+import { type Defaults, FIELD_NAMES } from '../../../src/http/batch/fields.ts'
+import { requestFormat } from '../../../src/http/batch/formats.ts'
+import { type Entry, OPERATIONS, parseBatch } from '../../../src/http/batch/operations.ts'
+import { Refusal } from '../../../src/http/problems.ts'
+import { ANONYMOUS } from '../../../src/service/access-control.ts'
+import { about, assertProperty, type Harness, harness } from '../harness.ts'
+import type { Draft } from '../input-builder.ts'
+
+const packr = new Packr({ useRecords: false, moreTypes: true })
+
+const DEFAULTS: Defaults = {
+  request: { principal: ANONYMOUS },
+  ttlMs: undefined,
+  idempotencyKey: undefined,
+  meta: [],
+  resolve: undefined,
+  conditions: {},
+}
+
+function encode(isPacked: boolean, ops: readonly unknown[]): Buffer {
+  return Buffer.concat([
+    Buffer.of(Number(isPacked)),
+    isPacked ? packr.pack({ ops }) : Buffer.from(JSON.stringify({ ops })),
+  ])
+}
+
+const field = fc.oneof(
+  fc.constantFrom('all', '*', '"a"', 'latest', 'newest', '5m', 'AA==', 'gzip', '2040-01-02T03:04:05Z', 1, true, null),
+  fc.dictionary(fc.constantFrom('a', 'A', '__proto__', 'constructor'), fc.string()),
+  fc.anything({ maxDepth: 2, withDate: true, withSet: true, withTypedArray: true }),
+)
+
+const operation = fc
+  .tuple(
+    fc.constantFrom(...OPERATIONS.map(({ name }) => name)),
+    fc.dictionary(fc.constantFrom(...FIELD_NAMES, '__proto__'), field, { maxKeys: 3 }),
+  )
+  .map(([op, fields]) => ({ op, bucket: 'b', key: 'k', text: 'v', ...fields }))
+
+const SAMPLE = [
+  { op: 'put', bucket: 'b', key: 'é', base64: 'AA==', meta: { a: 'b' }, expiresAt: new Date(2e12), w: 2, sloppy: true },
+  { op: 'get', bucket: 'b', key: 'k'.repeat(300), timeout: 0.5e4, ifNoneMatch: '"a"' },
+]
+
+export const batchHarness: Harness = harness<readonly Entry[]>({
+  name: 'batch',
+  weight: 2,
+  grammar: fc.tuple(fc.boolean(), fc.array(operation, { maxLength: 4 })).map(
+    ([isPacked, ops]): Draft =>
+      (builder) =>
+        builder.raw(encode(isPacked, ops)),
+  ),
+  samples: () => [encode(false, SAMPLE), encode(true, SAMPLE)],
+  isDeclared: (error) => error instanceof Refusal,
+  read: (bytes) => {
+    const format = requestFormat((bytes[0] ?? 0) % 2 === 1 ? 'application/msgpack' : 'application/json')
+    return parseBatch(format.decode(bytes.subarray(1)), DEFAULTS)
+  },
+  check: () => assertProperty(Object.keys(Object.prototype).length === 0, 'a batch changes Object.prototype'),
+  kindOf: (entries) =>
+    `${about(entries.length)} operations, ${about(entries.filter((one) => one.operation).length)} valid`,
+})
