@@ -78,7 +78,7 @@ test('1000 large reads get a bounded response, and most are never carried out', 
   expect(node.reads).toBeLessThan(128)
   // The next batch expects large values too.
   node.reads = 0
-  await batch([...gets('large', 60)])
+  await batch(gets('large', 60))
   expect(node.reads).toBeLessThan(60)
 })
 

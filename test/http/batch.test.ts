@@ -6,6 +6,8 @@ import { Compile } from 'typebox/compile'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { QuorateError } from '../../src/errors.ts'
 import { buildHttpApp } from '../../src/http/app.ts'
+import { AccessControl } from '../../src/service/access-control.ts'
+import { AuditLog } from '../../src/service/audit-log.ts'
 import { FakeNode } from './fake-node.ts'
 
 type Fields = Record<string, unknown>
@@ -267,6 +269,18 @@ test('a batch passes the same guards as a single request', async () => {
   node.ready = { ready: false, reason: 'starting' }
   expect(await codeOf({})).toBe('not-ready')
   expect(node.asked).toEqual([])
+})
+
+test('each operation needs the scope for its own bucket', async () => {
+  const ignore = (): void => {}
+  const audit = new AuditLog({ debug: ignore, info: ignore, warn: ignore, error: ignore }, () => 0)
+  const access = new AccessControl({ hash: (token) => `hash of ${token}`, audit })
+  access.setTokens([{ name: 'app', hash: 'hash of t', scopes: ['write:b', 'read:c'] }])
+  await app.close()
+  app = await buildHttpApp({ node, logger: null, access })
+  const ops = [put('k'), put('k', { bucket: 'c' }), get('k', { bucket: 'c' }), get('k', { bucket: 'd' })]
+  expect((await post(JSON.stringify({ ops }))).statusCode).toBe(401)
+  expect(statuses(await batch(ops, { authorization: 'Bearer t' }))).toEqual([201, 403, 404, 403])
 })
 
 test('the metrics count batches and their operations', async () => {

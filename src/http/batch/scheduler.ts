@@ -4,8 +4,8 @@
 // A running read may hold a large value, so concurrency is what bounds memory. Every batch may always run one
 // operation, as its connection could with a single request. Each further one needs a slot of a pool that all batches
 // share. No batch waits for a slot, so slow operations in one batch can reduce the concurrency of another, but never
-// stop it. Within a batch, a window grows with small results and halves with large ones. So does the window that new
-// batches start with, because a batch knows nothing about its values until the first have arrived.
+// stop it. Within a batch, a window grows with small results and halves with large ones. A batch knows nothing
+// about its values until the first have arrived, so after a large result the next batches start with a small window.
 
 const WINDOW_INITIAL = 64
 const WINDOW_MIN = 4
@@ -40,6 +40,7 @@ export class BatchScheduler {
     let running = 0
     let window = windowInitial
     let bytesBefore = 0
+    let hasLarge = false
     const runChain = async (chain: readonly Item[]): Promise<void> => {
       try {
         for (const item of chain) await run(item)
@@ -49,8 +50,12 @@ export class BatchScheduler {
       }
       const bytes = bytesRead() - bytesBefore
       bytesBefore += bytes
-      window = adjusted(window, bytes, WINDOW_MAX)
-      this.#windowInitial = adjusted(this.#windowInitial, bytes, WINDOW_INITIAL)
+      if (bytes <= LARGE_BYTES) window = Math.min(WINDOW_MAX, window + 1)
+      else {
+        window = Math.max(WINDOW_MIN, window >> 1)
+        this.#windowInitial = WINDOW_MIN
+        hasLarge = true
+      }
       if (--running > 0) this.#slots++
       fill()
     }
@@ -62,13 +67,11 @@ export class BatchScheduler {
         if (running++ > 0) this.#slots--
         void runChain(chain)
       }
-      if (running === 0) resolve()
+      if (running > 0) return
+      if (!hasLarge) this.#windowInitial = Math.min(WINDOW_INITIAL, 4 * this.#windowInitial)
+      resolve()
     }
     fill()
     return promise
   }
-}
-
-function adjusted(window: number, bytesRead: number, max: number): number {
-  return bytesRead > LARGE_BYTES ? Math.max(WINDOW_MIN, window >> 1) : Math.min(max, window + 1)
 }
