@@ -1,15 +1,29 @@
-// The working tree installs from a git URL and from `npm pack`, and the installed command works outside the checkout.
+// The working tree installs from a git URL and from `npm pack`, and the installed command and entry points work
+// outside the checkout.
 
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
-import { afterAll, beforeAll, it } from 'vitest'
+import { publint } from 'publint'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { freeBasePort } from '../../scripts/torture/ports.ts'
 import { until } from '../../scripts/torture/waiting.ts'
+import { startCluster } from '../../src/testing/index.ts'
+import { EVERY_ENTRY_POINT, LOADED_FILES, WITH_FRAMEWORKS } from './package-programs.ts'
 
 const ROOT = resolve(import.meta.dirname, '../..')
 const NOT_COPIED = ['.git', 'node_modules', 'dist', 'coverage', '.quorate', 'test']
@@ -57,23 +71,32 @@ beforeAll(async () => {
 
 afterAll(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }), 120_000)
 
+let packed: Promise<string> | undefined
+
+async function pack(): Promise<string> {
+  symlinkSync(join(ROOT, 'node_modules'), join(source, 'node_modules'))
+  const output = await run(source, 'npm', 'pack', '--pack-destination', folder)
+  return join(folder, output.trim().split('\n').at(-1) ?? '')
+}
+
 const SPECIFIERS = {
   git: async () => `git+${pathToFileURL(source).href}`,
-  async tarball() {
-    symlinkSync(join(ROOT, 'node_modules'), join(source, 'node_modules'))
-    const output = await run(source, 'npm', 'pack', '--pack-destination', folder)
-    return join(folder, output.trim().split('\n').at(-1) ?? '')
-  },
+  tarball: () => (packed ??= pack()),
+}
+
+async function newProject(name: string, ...packages: string[]): Promise<string> {
+  const project = join(folder, name)
+  mkdirSync(project)
+  writeFileSync(join(project, 'package.json'), '{ "private": true }')
+  await run(project, 'npm', 'install', ...packages)
+  return project
 }
 
 it.concurrent.for(Object.entries(SPECIFIERS))(
   'installs from %s, and runs dev, put, get and bench',
   { timeout: TIMEOUT_MS },
   async ([name, specifier], { expect }) => {
-    const project = join(folder, name)
-    mkdirSync(project)
-    writeFileSync(join(project, 'package.json'), '{ "private": true }')
-    await run(project, 'npm', 'install', await specifier())
+    const project = await newProject(name, await specifier())
     for (const part of ['src', 'scripts']) expect(existsSync(join(project, 'node_modules/quorate', part))).toBe(false)
     const command = join(project, 'node_modules/.bin/quorate')
     const quorate = (...args: string[]): Promise<string> => run(project, command, ...args)
@@ -116,3 +139,80 @@ it.concurrent.for(Object.entries(SPECIFIERS))(
     expect(dev.exitCode, output).toBe(0)
   },
 )
+
+describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () => {
+  const OUTPUT = 'client true session keyv unstorage\n'
+  const PROGRAMS = ['main.mjs', 'main.cjs']
+  let project: string
+
+  /** Resolves with the compiler's errors. */
+  function compile(files: Record<string, string>, options: object = {}): Promise<string> {
+    for (const [name, text] of Object.entries(files)) writeFileSync(join(project, name), text)
+    const compilerOptions = { strict: true, module: 'nodenext', target: 'es2022', lib: ['es2022'], ...options }
+    writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: Object.keys(files) }))
+    const compiler = join(ROOT, 'node_modules/typescript/bin/tsc')
+    return run(project, process.execPath, compiler).catch(
+      (error: Error & { stdout: string }) => error.stdout || error.message,
+    )
+  }
+
+  function lend(name: string): void {
+    mkdirSync(dirname(join(project, 'node_modules', name)), { recursive: true })
+    symlinkSync(join(ROOT, 'node_modules', name), join(project, 'node_modules', name))
+  }
+
+  beforeAll(async () => {
+    project = await newProject('library', await SPECIFIERS.tarball())
+    lend('@types/node')
+  }, TIMEOUT_MS)
+
+  it('type-check under strict without any framework, and run imported and required', async () => {
+    expect(existsSync(join(project, 'node_modules/express-session'))).toBe(false)
+    expect(await compile({ 'main.mts': EVERY_ENTRY_POINT, 'main.cts': EVERY_ENTRY_POINT })).toBe('')
+    for (const program of PROGRAMS) expect(await run(project, process.execPath, program)).toBe(OUTPUT)
+  })
+
+  // The name of the package with Node's binary follows this pattern only on Linux.
+  it.runIf(process.platform === 'linux')('run on Node 22, where the server says that it needs Node 24', async () => {
+    const binaries = `node-linux-${process.arch}`
+    const node22 = join(await newProject('node22', `${binaries}@^22.19.0`), 'node_modules', binaries, 'bin/node')
+    expect(await compile({ 'main.mts': EVERY_ENTRY_POINT, 'main.cts': EVERY_ENTRY_POINT })).toBe('')
+    for (const program of PROGRAMS) expect(await run(project, node22, program, process.execPath)).toBe(OUTPUT)
+    await expect(run(project, node22, 'main.mjs')).rejects.toThrow('a Quorate node needs Node 24 or newer')
+    await expect(run(project, node22, 'node_modules/.bin/quorate', 'start')).rejects.toThrow('needs Node 24 or newer')
+    lend('node')
+    expect(await run(project, node22, 'main.mjs')).toBe(OUTPUT)
+  })
+
+  it('load nothing of the server', async () => {
+    writeFileSync(join(project, 'loaded.mjs'), LOADED_FILES)
+    const entryPoints = ['client', 'session', 'keyv', 'unstorage'].map((name) => `quorate/${name}`)
+    const files = await run(project, process.execPath, 'loaded.mjs', ...entryPoints)
+    const folders = [...new Set(files.match(/(?<=quorate\/dist\/)[^/\n]+/g))]
+    expect(folders.sort()).toEqual(['adapters', 'client'])
+    expect(files).not.toMatch(/node_modules\/(fastify|pino|commander|prom-client|typebox)\//)
+  })
+
+  it('run the client example in the README', async () => {
+    const [, example = ''] = /```js\n(.*?)```/s.exec(readFileSync(join(ROOT, 'README.md'), 'utf8')) ?? []
+    await using cluster = await startCluster({ nodes: 1 })
+    writeFileSync(join(project, 'readme.mjs'), example.replace('http://127.0.0.1:7480', cluster.urls[0]))
+    expect(await run(project, process.execPath, 'readme.mjs')).toContain('milk')
+  })
+
+  it('fit the types of their frameworks', async () => {
+    for (const name of ['@fastify/session', '@types/express-session', 'keyv', 'keyv6', 'unstorage']) lend(name)
+    // unstorage's declarations import all its optional peers.
+    expect(await compile({ 'frameworks.mts': WITH_FRAMEWORKS }, { skipLibCheck: true, noEmit: true })).toBe('')
+  })
+
+  it('leave the command’s file and the manifest resolvable', async () => {
+    const script = "require.resolve('quorate/dist/main.js') && require('quorate/package.json').name"
+    expect(await run(project, process.execPath, '-p', script)).toBe('quorate\n')
+  })
+
+  it('pass publint', async () => {
+    const tarball = new Uint8Array(readFileSync(await SPECIFIERS.tarball())).buffer
+    expect((await publint({ pack: { tarball }, strict: true })).messages).toEqual([])
+  })
+})
