@@ -24,7 +24,7 @@ import type {
 
 const CLIENT = ['token', 'ca', 'timeout', 'discover', 'batch', 'contextBytesMax']
 const WAIT = ['timeout', 'signal']
-const REQUEST = ['node', 'query', 'headers', 'body', ...WAIT]
+const REQUEST = ['node', 'query', 'headers', 'headerEncoding', 'body', ...WAIT]
 /** How long `connect` waits for the other members after the first has answered. Later probes end in the background. */
 const MEMBERS_WAIT_MS = 250
 
@@ -153,7 +153,7 @@ class ClusterClient implements Client {
         call.waitingFor = endpoint
         call.isWriting = isWrite
         const response = await endpoint.send(request, call.timeoutMs, cancel.signal)
-        if (response.ok) return responseOf(endpoint.url, response)
+        if (response.ok) return responseOf(endpoint.url, response, options)
         if (call.stopped !== null) throw call.stopped
         endpoint.failed(response)
         call.waitingFor = null
@@ -205,22 +205,29 @@ function requestOf(method: Method, path: string, options: RequestOptions): HttpR
     throw invalid(`the method must be one of: GET, HEAD, PUT, POST, PATCH, DELETE (got ${shown(method)})`)
   if (typeof path !== 'string' || !/^\/[\x21-\x7e]*$/.test(path))
     throw invalid(`the path must start with "/" and be percent-encoded (got ${shown(path)})`)
-  const { body } = options
+  const { body, headerEncoding = 'utf8' } = options
+  if (headerEncoding !== 'utf8' && headerEncoding !== 'latin1')
+    throw invalid(`headerEncoding must be one of: utf8, latin1 (got ${shown(headerEncoding)})`)
   if (body !== undefined && typeof body !== 'string' && !ArrayBuffer.isView(body))
     throw invalid(`body must be a string or a Uint8Array (got ${shown(body)})`)
   const headers = Object.entries(options.headers ?? {}).flatMap(([name, value]) => {
     checkHeaderName('a header name', name)
     checkHeaderText(`the header ${name}`, value)
-    return value === undefined ? [] : [[name.toLowerCase(), encodeHeader(value)] as const]
+    if (headerEncoding === 'latin1' && /[\u0100-\uffff]/.test(value ?? ''))
+      throw invalid(`the header ${name} has a character that Latin-1 lacks`)
+    return value === undefined
+      ? []
+      : [[name.toLowerCase(), headerEncoding === 'latin1' ? value : encodeHeader(value)] as const]
   })
   const query = queryText(options.query ?? {})
   const target = path + (path.includes('?') ? query.replace('?', '&') : query)
   return { method, path: target, headers: Object.fromEntries(headers), body }
 }
 
-function responseOf(url: string, response: HttpResponse): NodeResponse {
+function responseOf(url: string, response: HttpResponse, { headerEncoding }: RequestOptions): NodeResponse {
+  const decode = headerEncoding === 'latin1' ? String : decodeHeader
   const { status, body } = response
   const names = Object.keys(response.headers)
-  const headers = Object.fromEntries(names.map((name) => [name, decodeHeader(headerOf(response, name) ?? '')]))
+  const headers = Object.fromEntries(names.map((name) => [name, decode(headerOf(response, name) ?? '')]))
   return { url, status, headers, body, text: () => body.toString(), json: (): unknown => JSON.parse(body.toString()) }
 }

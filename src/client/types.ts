@@ -200,8 +200,9 @@ export interface RequestOptions {
   /** One of the given URLs, or a member's name. Default: any node that is in reach. */
   readonly node?: string | undefined
   readonly query?: Readonly<Record<string, string | number | boolean | undefined>> | undefined
-  /** Values are sent as UTF-8. */
   readonly headers?: Readonly<Record<string, string | undefined>> | undefined
+  /** How header values are sent and read. With `latin1`, each character is one byte. Default: `utf8`. */
+  readonly headerEncoding?: 'utf8' | 'latin1' | undefined
   readonly body?: Uint8Array | string | undefined
   /** A number is milliseconds; 0 means no limit. */
   readonly timeout?: Duration | undefined
