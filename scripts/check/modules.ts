@@ -46,5 +46,5 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   testing: { values: ['cli'], packages: ['undici'] },
   client: { values: [], packages: ['undici', 'msgpackr', 'xxhash-wasm'] },
   simulator: { values: ['node', 'coordinator', 'replica', 'storage', 'telemetry', ...LOWER] },
-  cli: { values: ['node', 'http', 'service', 'io', 'config', 'telemetry', 'capacity', 'core'] },
+  cli: { values: ['client', 'node', 'http', 'service', 'io', 'config', 'telemetry', 'capacity', 'core'] },
 }

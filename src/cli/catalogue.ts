@@ -39,7 +39,10 @@ export const COMMANDS: readonly CatalogueEntry[] = [
     summary: 'show the hints that a node holds for other nodes',
     load: () => import('./commands/hints.ts'),
   },
-  { name: 'import', summary: 'load a JSON file into a bucket', load: () => import('./commands/import.ts') },
+  { name: 'import', summary: 'load a JSON or CSV file into a bucket', load: () => import('./commands/import.ts') },
+  { name: 'export', summary: 'write a bucket as JSON Lines', load: () => import('./commands/export.ts') },
+  { name: 'backup', summary: 'save all buckets and their settings', load: () => import('./commands/backup.ts') },
+  { name: 'restore', summary: 'check a backup and load it', load: () => import('./commands/restore.ts') },
   {
     name: 'plan-capacity',
     summary: 'estimate how many nodes a workload needs',

@@ -1,12 +1,19 @@
-// Explains why a file that the user named cannot be read.
+// Explains why a file that the user named cannot be read or written.
 
 import { getSystemErrorMessage } from 'node:util'
 import { CommandError, EXIT } from './exit-status.ts'
 import { escapeText, quote } from './terminal-text.ts'
 
 export function unreadableFile(path: string, error: unknown): CommandError {
+  return new CommandError(EXIT.usage, `cannot read ${quote(path)}: ${reasonOf(error)}`)
+}
+
+export function unwritableFile(path: string, error: unknown, status: number): CommandError {
+  return new CommandError(status, `cannot write ${quote(path)}: ${reasonOf(error)}`)
+}
+
+function reasonOf(error: unknown): string {
   const errno = error instanceof Error && 'errno' in error ? error.errno : null
   const message = error instanceof Error ? error.message : String(error)
-  const reason = typeof errno === 'number' ? getSystemErrorMessage(errno) : escapeText(message)
-  return new CommandError(EXIT.usage, `cannot read ${quote(path)}: ${reason}`)
+  return typeof errno === 'number' ? getSystemErrorMessage(errno) : escapeText(message)
 }

@@ -33,6 +33,17 @@ export function fakeNode(answer: (request: Seen, count: number) => Reply): Promi
   })
 }
 
+/** A one-node cluster without batches, as the transfer commands see it. `answer` gets the requests on keys. */
+export function fakeCluster(answer: (request: Seen) => Reply): Promise<FakeNode> {
+  return fakeNode((request) => {
+    const { url } = request
+    if (url.startsWith('/v1/kv/')) return answer(request)
+    if (url === '/v1/batch') return problem(404, 'unknown-route')
+    const settings = { n: 1, r: 1, w: 1, conflict: 'siblings' }
+    return { status: 200, body: { id: 'c', members: [{ name: 'a' }], preferenceList: ['a'], buckets: [], ...settings } }
+  })
+}
+
 export async function httpServer(answer: (request: Seen, count: number) => Reply): Promise<FakeNode> {
   const seen: Seen[] = []
   const server = createServer((request, response) => {

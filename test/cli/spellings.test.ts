@@ -9,7 +9,7 @@ beforeEach(async () => {
   node = await fakeNode(() => ({
     status: 200,
     headers: { 'quorate-meta-name': Buffer.from('Crème €').toString('latin1'), 'quorate-meta-old': 'caf\u00e9' },
-    body: Buffer.from(JSON.stringify({ n: 1, keys: [], members: [{}] })),
+    body: Buffer.from(JSON.stringify({ n: 1, keys: [], id: 'c', members: [{}], preferenceList: ['a'] })),
   }))
 })
 afterEach(() => node.close())
@@ -29,7 +29,6 @@ test.each([
   ['delete b k --if-match abc', { 'if-match': '"abc"' }],
   ['delete b k --if-match *', { 'if-match': '*' }],
   ['put b k v --meta Price=5€', { 'quorate-meta-price': Buffer.from('5€').toString('latin1') }],
-  ['import - --bucket b --w ONE --ttl 1h --retry-for 1m', { 'quorate-w': 'one', 'quorate-ttl': '3600' }],
 ])('%s', async (line, headers) => {
   expect((await cli(line, '{"key":"k"}')).status).toBe(0)
   expect(node.seen[0]?.headers).toMatchObject(headers)

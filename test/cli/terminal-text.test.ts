@@ -29,6 +29,7 @@ const member = {
 }
 const everything = {
   ...{
+    id: TEXT,
     name: TEXT,
     hash: TEXT,
     lastError: TEXT,
@@ -46,6 +47,7 @@ const everything = {
 
 function success({ url }: Seen): Reply {
   const headers = { 'quorate-meta-a': HEADER, 'quorate-version': HEADER, 'quorate-explain': HEADER }
+  if (url === '/v1/batch') return problem(404, 'unknown-route')
   if (url.includes('/siblings')) return { status: 300, headers, body: everything }
   return /^\/v1\/kv\/.+\//.test(url)
     ? { status: 200, headers, body: Buffer.from(TEXT.replace('\n', '')) }

@@ -4,11 +4,12 @@ import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { SocketTransport } from '../../src/io/socket-transport.ts'
-import { fakeNode, httpServer, runCli, saying, type Reply } from './fake-node.ts'
+import { fakeCluster, fakeNode, httpServer, runCli, saying, type Reply } from './fake-node.ts'
 
 const COMMANDS = [
   ...['get b k', 'put b k v', 'delete b k', 'keys b', 'bucket', 'bucket b n=1', 'ring', 'ring b k', 'hints', 'repair'],
   ...['cluster', 'cluster leave', 'cluster leave a', 'cluster remove a', 'import - --bucket b'],
+  ...['export --bucket b', 'backup -'],
 ]
 
 async function expectAllToFail(url: string, message: string): Promise<void> {
@@ -63,7 +64,7 @@ test('an https URL of a node', async () => {
 })
 
 test('import goes on while one of its nodes answers, and names the others', async () => {
-  const node = await fakeNode(() => ({ status: 201 }))
+  const node = await fakeCluster(() => ({ status: 201 }))
   onTestFinished(() => node.close())
   const closed = await closedPort()
   const ran = await runCli(['import', '-', '--bucket', 'b', '--url', `${closed}, ${node.url}`], { stdin: '[1,2,3]' })
@@ -74,22 +75,20 @@ test('import goes on while one of its nodes answers, and names the others', asyn
   })
 })
 
-test('import retries a node that has answered before', async () => {
-  const node = await fakeNode(() => {
-    setImmediate(() => void node.close())
-    return { status: 201 }
-  })
-  const flags = ['--bucket', 'b', '--concurrency', '1', '--retry-for', '1s', '--failures-max', '1', '--json']
+test('import retries a proxy behind which a node has answered before', async () => {
+  const node = await fakeCluster(() => ({ status: 502 }))
+  onTestFinished(() => node.close())
+  const flags = ['--bucket', 'b', '--concurrency', '1', '--retry-for', '3s', '--failures-max', '1', '--json']
   const { status, stdout } = await runCli(['import', '-', ...flags, '--url', node.url], { stdin: '[1,2,3,4]' })
   expect(status).toBe(1)
   expect(JSON.parse(stdout)).toMatchObject({
     failed: 1,
-    retries: expect.toSatisfy((count: number) => count > 1) as unknown,
+    retries: expect.toSatisfy((count: number) => count > 0) as unknown,
   })
 })
 
 test('import does not blame the node for an item that no request can carry', async () => {
-  const node = await fakeNode(() => ({ status: 201 }))
+  const node = await fakeCluster(() => ({ status: 201 }))
   onTestFinished(() => node.close())
   const stdin = '{"key":"\\ud800"}\n{"key":"k","text":"t","contentType":"a\\nb"}\n'
   const { stdout, stderr } = await runCli(['import', '-', '--bucket', 'b', '--json', '--url', node.url], { stdin })

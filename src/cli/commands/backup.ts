@@ -1,0 +1,22 @@
+// `quorate backup`: writes all buckets and their settings to one compressed file with a checksum.
+
+import type { Command } from 'commander'
+import type { CommandIo } from '../command-io.ts'
+import { addNodeFlags, nodeFlags } from '../node-command.ts'
+import type { DumpFlags } from '../transfer/dump.ts'
+import { addReadFlags, collect } from '../transfer/flags.ts'
+
+interface BackupFlags extends DumpFlags {
+  readonly bucket?: readonly string[]
+}
+
+export function register(command: Command, io: CommandIo): void {
+  addNodeFlags(command)
+    .argument('<file>', 'the file to write; "-" is standard output')
+    .option('--bucket <bucket>', 'only this bucket (repeatable)', collect)
+    .addHelpText('after', '\nA backup includes every strict write that was acknowledged before it began.')
+  addReadFlags(command).action(async (file: string, flags: BackupFlags) => {
+    const { runBackup } = await import('../transfer/dump.ts')
+    await runBackup(file, flags.bucket ?? [], { ...flags, ...nodeFlags(command) }, io)
+  })
+}

@@ -1,0 +1,125 @@
+// Reads all records of a bucket: it lists the keys page by page, and reads a few pages ahead.
+//
+// Listing and reading both use primary replicas only, at a level that overlaps every strict write. So every strict
+// write that was acknowledged before the first page is included, unless a later write or its expiry has replaced it.
+
+import type { Level } from '../../core/membership/bucket-settings.ts'
+import { keyHash } from '../../core/ring/key-hash.ts'
+import { expectJson } from '../answers.ts'
+import { CommandError, EXIT } from '../exit-status.ts'
+import { flagAt, textAt, textsAt } from '../json-object.ts'
+import { escapeText, quote } from '../terminal-text.ts'
+import type { Connection } from './connection.ts'
+import { type Failed, KeyStore } from './key-store.ts'
+import { type KeyRecord, sizeOf } from './record.ts'
+import { Backoff, isTransient } from './retry.ts'
+
+export interface ReaderOptions {
+  readonly bucket: string
+  readonly prefix: string
+  /** Each is tried after the one before it has failed. */
+  readonly levels: readonly Level[]
+  /** Null starts at the first key. */
+  readonly cursor: string | null
+}
+
+export type ReaderEvent =
+  | { readonly type: 'records'; readonly records: readonly KeyRecord[] }
+  /** All records before the cursor have been yielded. It is null after the last page. */
+  | { readonly type: 'page-end'; readonly cursor: string | null; readonly fraction: number }
+
+interface Page {
+  readonly keys: readonly string[]
+  readonly cursor: string | null
+  readonly records: AsyncGenerator<readonly KeyRecord[], void>
+  /** The first result of `records`, which is already being fetched. */
+  readonly first: Promise<IteratorResult<readonly KeyRecord[], void>>
+}
+
+const PAGES_AHEAD = 3
+const PAGE_KEYS_FIRST = 100
+const PAGE_KEYS_MAX = 1000
+/** Pages are sized to hold about this much, going by the previous page. */
+const PAGE_BYTES = 4 * 1024 * 1024
+
+export async function* readBucket(connection: Connection, options: ReaderOptions): AsyncGenerator<ReaderEvent, void> {
+  const store = new KeyStore(connection, options.bucket)
+  let limit = PAGE_KEYS_FIRST
+  let fraction = 0
+  const pageAt = async (cursor: string | null): Promise<Page> => {
+    const listed = await listPage(connection, { ...options, cursor }, limit)
+    const records = readKeys(connection, store, listed.keys, options)
+    return { ...listed, records, first: inBackground(records.next()) }
+  }
+  const pages: Promise<Page | null>[] = [pageAt(options.cursor)]
+  const pageAfter = (page: Page | null): Promise<Page> | null => (page?.cursor == null ? null : pageAt(page.cursor))
+  for (;;) {
+    while (pages.length <= PAGES_AHEAD) pages.push(inBackground(Promise.resolve(pages.at(-1) ?? null).then(pageAfter)))
+    const page = await pages.shift()
+    if (page == null) return
+    let bytes = 0
+    for (let next = await page.first; next.done !== true; next = await page.records.next()) {
+      for (const record of next.value) bytes += sizeOf(record)
+      yield { type: 'records', records: next.value }
+    }
+    const last = page.keys.at(-1)
+    if (last !== undefined) {
+      limit = Math.min(PAGE_KEYS_MAX, Math.ceil((PAGE_BYTES * page.keys.length) / (bytes + 1)))
+      // Keys are listed in the order of their hashes, which are spread evenly.
+      fraction = keyHash(options.bucket, last).hi / 2 ** 32
+    }
+    yield { type: 'page-end', cursor: page.cursor, fraction: page.cursor === null ? 1 : fraction }
+  }
+}
+
+/** The promise may fail while nothing awaits it, or after the reader has ended. */
+function inBackground<T>(promise: Promise<T>): Promise<T> {
+  promise.catch(() => {})
+  return promise
+}
+
+export async function listPage(
+  connection: Connection,
+  { bucket, prefix, levels, cursor }: ReaderOptions,
+  limit: number,
+): Promise<Pick<Page, 'keys' | 'cursor'>> {
+  const query = new URLSearchParams({ limit: String(limit), ...(prefix && { prefix }), ...(cursor && { cursor }) })
+  const path = `/v1/kv/${encodeURIComponent(bucket)}?${query}`
+  const answer = await connection.ask((attempts) => ({ method: 'GET', path, headers: headersOf(levels, attempts) }))
+  const page = expectJson(answer, 'keys', false)
+  return { keys: textsAt(page, 'keys'), cursor: flagAt(page, 'more') ? textAt(page, 'cursor') : null }
+}
+
+/** Every second pair of attempts uses the next level, so that one lost request does not lower it. */
+function headersOf(levels: readonly Level[], attempts: number): Record<string, string> {
+  return { 'quorate-r': String(levels[(attempts >> 1) % levels.length]), 'quorate-sloppy': '?0' }
+}
+
+/** Leaves out keys that have lost their value since they were listed. */
+async function* readKeys(
+  connection: Connection,
+  store: KeyStore,
+  keys: readonly string[],
+  { bucket, levels }: ReaderOptions,
+): AsyncGenerator<readonly KeyRecord[], void> {
+  const backoff = new Backoff(connection.retryMs)
+  for (let attempts = 0, open = keys; open.length > 0; attempts++) {
+    const failed = new Map<string, Failed>()
+    for await (const group of store.read(open, headersOf(levels, attempts))) {
+      const records: KeyRecord[] = []
+      for (const [key, result] of group) {
+        if (result.type === 'failed') failed.set(key, result)
+        else if (result.values.length > 0) records.push({ key, values: result.values })
+      }
+      yield records
+    }
+    const lasting = [...failed].find(([, { status }]) => !isTransient(status))
+    const [key, failure] = lasting ?? [...failed][0] ?? []
+    if (key !== undefined && failure !== undefined && (lasting !== undefined || !(await backoff.wait()))) {
+      const status = failure.code === 'quorum-not-met' ? EXIT.quorumNotMet : EXIT.failed
+      throw new CommandError(status, `cannot read ${quote(key)} in ${quote(bucket)}: ${escapeText(failure.reason)}`)
+    }
+    connection.retries += failed.size
+    open = [...failed.keys()]
+  }
+}

@@ -1,0 +1,263 @@
+// Writes records into one bucket, in concurrent batches, so that writing them again changes nothing.
+//
+// A record is first offered with `If-None-Match: *`, which costs one operation for a new key. If the key exists, it is
+// read and `write-plan.ts` decides. While most keys exist, the read comes first.
+//
+// A read cannot find a write that a dying node left on one replica, so each put also carries an idempotency key for its
+// own retries. That key is random: one made from the content would keep a deleted value from being imported again.
+//
+// Invariant: the records of one key are written in the order in which they were added, one at a time.
+
+import { randomBytes } from 'node:crypto'
+import type { Level } from '../../core/membership/bucket-settings.ts'
+import type { Bucket } from './buckets.ts'
+import type { Connection } from './connection.ts'
+import { type Failed, type Found, KeyStore, type Put } from './key-store.ts'
+import { type KeyRecord, sizeOf, type Value } from './record.ts'
+import { Backoff, isTransient } from './retry.ts'
+import { planWrite, type Policy } from './write-plan.ts'
+
+export interface WriterOptions {
+  readonly policy: Policy
+  /** The number of records in flight. */
+  readonly concurrency: number
+  readonly w?: Level | undefined
+  /** The `Quorate-TTL` of values that have no expiry date. */
+  readonly ttl?: string | undefined
+  /** The levels at which stored values are read. Each is tried after the one before it has failed. */
+  readonly readLevels: readonly Level[]
+  readonly onOutcome: (outcome: Outcome, key: string, label: string) => void
+}
+
+export type Outcome =
+  | { readonly type: 'written'; readonly created: boolean; readonly siblings: number }
+  | { readonly type: 'unchanged'; readonly siblings: number }
+  | { readonly type: 'kept' | 'expired' }
+  | { readonly type: 'failed'; readonly reason: string }
+
+interface Job {
+  readonly key: string
+  readonly label: string
+  readonly values: readonly Value[]
+  readonly bytes: number
+  readonly id: string
+  /** What remains to be written, in order. Null if the key must be read first. */
+  puts: Put[] | null
+  hasRead: boolean
+  created: boolean
+  /** Why the last attempt failed, if another one may succeed. */
+  failure: Failed | null
+  isDone: boolean
+}
+
+const BATCHES_IN_FLIGHT = 4
+/** `add` waits while the records that are queued or in flight have this size. */
+const HELD_BYTES_MAX = 32 * 1024 * 1024
+/** How far an expiry that was sent as a TTL may be from the wanted one. */
+const TTL_TOLERANCE_MS = 5_000
+
+export class BucketWriter {
+  readonly #connection: Connection
+  readonly #store: KeyStore
+  readonly #bucket: Bucket
+  readonly #options: WriterOptions
+  readonly #policy: Policy
+  readonly #id = randomBytes(12).toString('base64url')
+  readonly #keysInFlight = new Set<string>()
+  #queue: Job[] = []
+  #added = 0
+  #heldBytes = 0
+  #batches = 0
+  #readsFirst = false
+  #isStopped = false
+  #isScheduled = false
+  #changed = Promise.withResolvers<void>()
+  #error: Error | null = null
+
+  constructor(connection: Connection, bucket: Bucket, options: WriterOptions) {
+    this.#connection = connection
+    this.#store = new KeyStore(connection, bucket.name)
+    this.#bucket = bucket
+    this.#options = options
+    this.#policy = options.policy === 'add' && !bucket.hasSiblings ? 'replace' : options.policy
+  }
+
+  /** Resolves when there is room for the next record. `label` comes back with the outcome. */
+  async add(record: KeyRecord, label: string): Promise<void> {
+    const { key } = record
+    const values = this.#wanted(record.values)
+    if (values.length === 0) return this.#options.onOutcome({ type: 'expired' }, key, label)
+    const bytes = sizeOf(record)
+    const id = `${this.#id}-${this.#added++}`
+    const state = { puts: null, hasRead: false, created: false, failure: null, isDone: false }
+    this.#queue.push({ key, label, values, bytes, id, ...state })
+    this.#heldBytes += bytes
+    // The records that are at hand now should go into one batch.
+    if (!this.#isScheduled) setImmediate(() => this.#dispatch())
+    this.#isScheduled = true
+    await this.#until(() => this.#queue.length < this.#options.concurrency && this.#heldBytes < HELD_BYTES_MAX)
+  }
+
+  /** Drops the queued records, and retries nothing more. */
+  stop(): void {
+    this.#isStopped = true
+  }
+
+  /** Resolves when every record has its outcome, or was dropped by `stop`. */
+  finish(): Promise<void> {
+    return this.#until(() => this.#queue.length === 0 && this.#batches === 0)
+  }
+
+  async #until(holds: () => boolean): Promise<void> {
+    while (this.#error === null && !holds()) await this.#changed.promise
+    if (this.#error !== null) throw this.#error
+  }
+
+  /** Leaves out what has expired, and all but the newest sibling if the bucket keeps one value. */
+  #wanted(values: readonly Value[]): readonly Value[] {
+    const now = Date.now()
+    const live = values.filter(({ expiresAtMs }) => (expiresAtMs ?? Infinity) > now)
+    return this.#bucket.hasSiblings ? live : live.slice(-1)
+  }
+
+  #dispatch(): void {
+    this.#isScheduled = false
+    if (this.#isStopped) for (const job of this.#queue.splice(0)) this.#heldBytes -= job.bytes
+    const { concurrency } = this.#options
+    const batchesMax = Math.min(concurrency, BATCHES_IN_FLIGHT)
+    while (this.#batches < batchesMax) {
+      const jobs = this.#take(Math.floor(concurrency / batchesMax))
+      if (jobs.length === 0) break
+      this.#batches++
+      void this.#carryOut(jobs)
+        .catch((error: unknown) => {
+          this.#error ??= error instanceof Error ? error : new Error(String(error))
+          this.stop()
+        })
+        .then(() => {
+          for (const { key, bytes } of jobs) {
+            this.#keysInFlight.delete(key)
+            this.#heldBytes -= bytes
+          }
+          this.#batches--
+          return this.#dispatch()
+        })
+    }
+    this.#changed.resolve()
+    this.#changed = Promise.withResolvers()
+  }
+
+  #take(count: number): Job[] {
+    const taken: Job[] = []
+    let bytes = 0
+    this.#queue = this.#queue.filter((job) => {
+      const isFull = taken.length === count || bytes >= HELD_BYTES_MAX / (2 * BATCHES_IN_FLIGHT)
+      if (isFull || this.#keysInFlight.has(job.key)) return true
+      this.#keysInFlight.add(job.key)
+      taken.push(job)
+      bytes += job.bytes
+      return false
+    })
+    return taken
+  }
+
+  async #carryOut(jobs: readonly Job[]): Promise<void> {
+    if (!this.#readsFirst) for (const job of jobs) job.puts = this.#putsOf(job, job.values, undefined, true)
+    const { readLevels, w } = this.#options
+    const backoff = new Backoff(this.#connection.retryMs)
+    let level = 0
+    for (let open = jobs; open.length > 0; open = open.filter(({ isDone }) => !isDone)) {
+      const options = { 'quorate-r': readLevels[level % readLevels.length]?.toString(), 'quorate-w': w?.toString() }
+      for (const job of open) job.failure = null
+      await this.#read(open, options)
+      await this.#write(open, options)
+      const failed = open.filter(({ failure }) => failure !== null)
+      if (failed.length === 0) continue
+      if (failed.some(({ failure }) => failure?.code === 'quorum-not-met')) level++
+      if (!this.#isStopped && (await backoff.wait())) this.#connection.retries += failed.length
+      else for (const job of failed) this.#end(job, { type: 'failed', reason: job.failure?.reason ?? '' })
+    }
+    this.#readsFirst = jobs.filter(({ created }) => created).length < jobs.length / 2
+  }
+
+  async #read(jobs: readonly Job[], options: Readonly<Record<string, string | undefined>>): Promise<void> {
+    const unread = new Map(jobs.filter(({ puts }) => puts === null).map((job) => [job.key, job]))
+    for await (const group of this.#store.read([...unread.keys()], options)) {
+      for (const [key, result] of group) {
+        const job = unread.get(key)
+        if (job === undefined) continue
+        if (result.type === 'failed') this.#fail(job, result)
+        else this.#plan(job, result)
+      }
+    }
+  }
+
+  #plan(job: Job, { values: stored, context }: Found): void {
+    job.hasRead = true
+    const plan = planWrite(job.values, stored, this.#policy, (wanted, held) => this.#hasSameExpiry(wanted, held))
+    if (plan.type !== 'write')
+      return this.#end(job, plan.type === 'kept' ? { type: 'kept' } : { type: 'unchanged', siblings: stored.length })
+    const onlyIfAbsent = stored.length === 0 && this.#policy === 'keep'
+    job.puts = this.#putsOf(job, plan.values, plan.replaces ? (context ?? 'latest') : undefined, onlyIfAbsent)
+  }
+
+  /** Sends one put of each job, so that a sibling is written only after the value that replaces the old ones. */
+  async #write(jobs: readonly Job[], options: Readonly<Record<string, string | undefined>>): Promise<void> {
+    const ready = jobs.filter(({ puts, isDone }) => puts !== null && !isDone)
+    const results = await this.#store.write(
+      ready.flatMap(({ puts }) => puts?.slice(0, 1) ?? []),
+      options,
+    )
+    for (const [at, job] of ready.entries()) {
+      const result = results[at]
+      if (result?.type === 'stored') {
+        job.created ||= result.created
+        job.puts?.shift()
+        if (job.puts?.length === 0) this.#end(job, { type: 'written', created: job.created, siblings: result.siblings })
+      } else if (result?.code === 'precondition-failed') {
+        job.puts = null
+        // A key that keeps changing between the read and the write must not hold up the batch for ever.
+        if (job.hasRead) job.failure = result
+      } else if (result !== undefined) this.#fail(job, result)
+    }
+  }
+
+  #putsOf(job: Job, values: readonly Value[], context: string | undefined, onlyIfAbsent: boolean): Put[] {
+    const { ttl } = this.#options
+    return values.map((value, at) => ({
+      key: job.key,
+      value: this.#leavesExpiryOpen(value) ? { ...value, expiresAtMs: undefined } : value,
+      ttl,
+      idempotencyKey: `${job.id}-${job.values.indexOf(value)}`,
+      context: at === 0 ? context : undefined,
+      onlyIfAbsent: at === 0 && onlyIfAbsent,
+    }))
+  }
+
+  /** "No expiry" yields to `--ttl`. It is sent only if the bucket has a default, because older nodes refuse it. */
+  #leavesExpiryOpen({ expiresAtMs }: Value): boolean {
+    return expiresAtMs === null && (this.#options.ttl !== undefined || !this.#bucket.hasDefaultTtl)
+  }
+
+  #hasSameExpiry(wanted: Value, { expiresAtMs: held = null }: Value): boolean {
+    const { ttl } = this.#options
+    if (typeof wanted.expiresAtMs === 'number') {
+      const toleranceMs = this.#store.keepsExactExpiry(wanted) ? 0 : TTL_TOLERANCE_MS
+      return held !== null && Math.abs(held - wanted.expiresAtMs) <= toleranceMs
+    }
+    // A TTL counts from now, so the value is written again to renew it.
+    if (ttl !== undefined) return ttl === 'none' && held === null
+    if (wanted.expiresAtMs === null) return held === null
+    return this.#policy !== 'replace' || (held === null && !this.#bucket.hasDefaultTtl)
+  }
+
+  #fail(job: Job, failed: Failed): void {
+    if (isTransient(failed.status)) job.failure = failed
+    else this.#end(job, { type: 'failed', reason: failed.reason })
+  }
+
+  #end(job: Job, outcome: Outcome): void {
+    job.isDone = true
+    this.#options.onOutcome(outcome, job.key, job.label)
+  }
+}

@@ -1,0 +1,124 @@
+// The cluster as the transfer commands reach it. `quorate/client` learns the members and sends each request to one that
+// is up; this file adds the CLI's diagnosis of wrong addresses, and retries that last as long as `--retry-for`.
+
+import { type Client, createClient, type Method, QuorateError, UnavailableError } from '../../client/index.ts'
+import { expectJson } from '../answers.ts'
+import { type CommandIo, warn } from '../command-io.ts'
+import { CommandError, EXIT, NoAnswerError } from '../exit-status.ts'
+import { decodeHeader } from '../header-text.ts'
+import type { Answer } from '../http-answer.ts'
+import { type JsonObject, textAt } from '../json-object.ts'
+import { NodeClient } from '../node-client.ts'
+import { type NodeFlags, originsOf } from '../node-command.ts'
+import { escapeText } from '../terminal-text.ts'
+import { Backoff, isTransient } from './retry.ts'
+
+export interface Request {
+  readonly method: Method
+  /** Percent-encoded, with its query. */
+  readonly path: string
+  /** Each character of a value is one byte. */
+  readonly headers?: Readonly<Record<string, string | undefined>>
+  readonly body?: Uint8Array | string
+  /** The origin of the node to ask; by default any. */
+  readonly node?: string
+}
+
+export interface RawAnswer extends Answer {
+  /** Each character of a value is one byte. */
+  readonly rawHeaders: ReadonlyMap<string, string>
+}
+
+/** A request waits this long for a node that is up, and for its answer. */
+const TIMEOUT_MS_MIN = 10_000
+const TIMEOUT_MS_MAX = 30_000
+
+export class Connection implements AsyncDisposable {
+  readonly retryMs: number
+  readonly clusterId: string
+  /** False once a node has turned out to lack `POST /v1/batch`. */
+  hasBatches = true
+  /** The number of requests and records that were sent again. */
+  retries = 0
+  readonly #client: Client
+
+  /** Fails at once if none of the addresses leads to a node, and warns about those that do not. */
+  static async open(flags: NodeFlags, io: CommandIo, retryMs: number): Promise<Connection> {
+    const origins = originsOf(flags, io)
+    const backoff = new Backoff(retryMs)
+    for (;;) {
+      const probes = await Promise.all(origins.map(probe))
+      const id = probes.find((one) => 'id' in one)?.id
+      const errors = probes.flatMap((one) => ('error' in one ? [one.error] : []))
+      if (id !== undefined) {
+        for (const { message } of errors) warn(io, message)
+        return new Connection(createClient(origins), id, retryMs)
+      }
+      if (!probes.some((one) => 'mayPass' in one && one.mayPass) || !(await backoff.wait()))
+        throw new CommandError(errors[0]?.status ?? EXIT.failed, errors.map(({ message }) => message).join('\n'))
+    }
+  }
+
+  private constructor(client: Client, clusterId: string, retryMs: number) {
+    this.#client = client
+    this.clusterId = clusterId
+    this.retryMs = retryMs
+  }
+
+  /** Makes one attempt. Throws a NoAnswerError if no node answers. */
+  async send({ method, path, ...options }: Request): Promise<RawAnswer> {
+    const timeout = Math.min(TIMEOUT_MS_MAX, Math.max(TIMEOUT_MS_MIN, this.retryMs))
+    try {
+      const response = await this.#client.request(method, path, { ...options, timeout, headerEncoding: 'latin1' })
+      const rawHeaders = new Map(Object.entries(response.headers).map(([name, value = '']) => [name, value]))
+      const headers = new Map([...rawHeaders].map(([name, value]) => [name, decodeHeader(value)]))
+      const body = Buffer.from(response.body.buffer, response.body.byteOffset, response.body.byteLength)
+      return { origin: response.url, status: response.status, headers, rawHeaders, body }
+    } catch (error) {
+      if (error instanceof UnavailableError) throw new NoAnswerError('', escapeText(error.message))
+      throw error instanceof QuorateError ? new CommandError(EXIT.failed, escapeText(error.message)) : error
+    }
+  }
+
+  /** Repeats a request while it fails for a reason that may pass. The function gets the number of earlier attempts. */
+  async ask(request: (attempts: number) => Request): Promise<Answer> {
+    const backoff = new Backoff(this.retryMs)
+    for (let attempts = 0; ; attempts++, this.retries++) {
+      try {
+        const answer = await this.send(request(attempts))
+        if (!isTransient(answer.status) || !(await backoff.wait())) return answer
+      } catch (error) {
+        if (!(error instanceof NoAnswerError) || !(await backoff.wait())) throw error
+      }
+    }
+  }
+
+  /** `field` is a property that every successful answer has. The first attempt goes to `node`. */
+  async get(path: string, field: string, node?: string): Promise<JsonObject> {
+    const answer = await this.ask((attempts) => ({ method: 'GET', path, ...(node && attempts === 0 && { node }) }))
+    return expectJson(answer, field, false)
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#client.close()
+  }
+}
+
+type Probe = { readonly id: string } | { readonly error: CommandError; readonly mayPass: boolean }
+
+async function probe(origin: string): Promise<Probe> {
+  const node = new NodeClient(origin)
+  let status = 200
+  try {
+    const answer = await node.ask('GET', '/v1/cluster', { timeoutMs: TIMEOUT_MS_MIN })
+    status = answer.status
+    const id = textAt(expectJson(answer, 'members', false), 'id')
+    if (id !== null) return { id }
+    return { error: new CommandError(EXIT.failed, `${origin} is not part of a cluster yet`), mayPass: true }
+  } catch (error) {
+    if (error instanceof CommandError) return { error, mayPass: isTransient(status) }
+    throw error
+  } finally {
+    await node.close()
+  }
+}

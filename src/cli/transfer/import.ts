@@ -1,0 +1,227 @@
+// Runs `quorate import`: feeds the records of a file to a `BucketWriter`, only as fast as the cluster takes them, and
+// reports what could not be read or written.
+
+import { randomBytes } from 'node:crypto'
+import { accessSync, constants, createReadStream, statSync } from 'node:fs'
+import type { Readable } from 'node:stream'
+import type { Level } from '../../core/membership/bucket-settings.ts'
+import { type CommandIo, print, printJson, printStatus, warn } from '../command-io.ts'
+import { CommandError, EXIT } from '../exit-status.ts'
+import { unreadableFile } from '../file-errors.ts'
+import type { NodeFlags } from '../node-command.ts'
+import { startProgress } from '../progress.ts'
+import { escapeText, quote } from '../terminal-text.ts'
+import { BucketWriter } from './bucket-writer.ts'
+import { type Bucket, lookUpBucket } from './buckets.ts'
+import { Connection } from './connection.ts'
+import { BrokenInput } from './input/item.ts'
+import { type InputOptions, readRecords } from './input/read-records.ts'
+import { SEEN_KEYS_MAX, SeenKeys } from './input/seen-keys.ts'
+import { type KeyRule, ruleOfFields, ruleOfTemplate } from './input/to-record.ts'
+import type { KeyRecord } from './record.ts'
+import { counted, Stopwatch, Tally } from './summary.ts'
+
+export interface ImportFlags extends NodeFlags, Omit<InputOptions, 'name' | 'rule'> {
+  readonly bucket: string
+  readonly keyField?: string
+  readonly keyTemplate?: string
+  readonly concurrency: number
+  readonly w?: Level
+  readonly ttl?: string
+  readonly overwrite?: boolean
+  readonly run?: string
+  readonly retryFor: number
+  readonly failuresMax: number
+  readonly quiet?: boolean
+}
+
+/** Further ones are only counted. */
+const DUPLICATES_NAMED_MAX = 20
+const NOTICES_MAX = 100
+
+export async function runImport(file: string, flags: ImportFlags, io: CommandIo): Promise<void> {
+  const input = { ...flags, name: file, rule: keyRule(flags, io) }
+  const source = open(file, io)
+  try {
+    await using connection = await Connection.open(flags, io, flags.retryFor * 1000)
+    const importing = new Import(connection, await lookUpBucket(connection, flags.bucket), source, flags, io)
+    await importing.run(input)
+    await importing.conclude()
+  } finally {
+    source.chunks.destroy()
+  }
+}
+
+interface Source {
+  readonly chunks: Readable
+  /** 0 if the size is unknown. */
+  readonly bytes: number
+}
+
+function open(file: string, io: CommandIo): Source {
+  if (file === '-') return { chunks: io.stdin, bytes: 0 }
+  try {
+    const stat = statSync(file)
+    if (stat.isDirectory()) throw new Error('it is a directory')
+    accessSync(file, constants.R_OK)
+    // The iteration reports an error, also one that comes before it starts.
+    return { chunks: createReadStream(file).on('error', () => {}), bytes: stat.size }
+  } catch (error) {
+    throw unreadableFile(file, error)
+  }
+}
+
+function keyRule({ keyField, keyTemplate, entries }: ImportFlags, io: CommandIo): KeyRule {
+  if (keyField !== undefined && keyTemplate !== undefined)
+    throw new CommandError(EXIT.usage, 'give --key-field or --key-template, not both')
+  if (entries === true && (keyField ?? keyTemplate) !== undefined)
+    throw new CommandError(EXIT.usage, "--entries takes the keys from the object's names; leave out the key option")
+  const rule =
+    keyTemplate !== undefined
+      ? ruleOfTemplate(keyTemplate)
+      : keyField !== undefined
+        ? ruleOfFields(keyField.split(','))
+        : null
+  if (rule?.length === 1) warn(io, '--key-template has no {field}, so every item gets the same key')
+  return rule
+}
+
+class Import {
+  readonly #connection: Connection
+  readonly #bucket: Bucket
+  readonly #source: Source
+  readonly #flags: ImportFlags
+  readonly #io: CommandIo
+  readonly #tally: Tally
+  readonly #stopwatch = new Stopwatch()
+  readonly #seen = new SeenKeys()
+  #items = 0
+  #duplicates = 0
+  #collapsed = 0
+  #notices = 0
+  #bytesRead = 0
+  #broken: string | null = null
+
+  constructor(connection: Connection, bucket: Bucket, source: Source, flags: ImportFlags, io: CommandIo) {
+    this.#connection = connection
+    this.#bucket = bucket
+    this.#source = source
+    this.#flags = flags
+    this.#io = io
+    this.#tally = new Tally(io, flags.failuresMax)
+  }
+
+  async run(input: InputOptions): Promise<void> {
+    const { overwrite, concurrency, w, ttl, quiet = false } = this.#flags
+    const tally = this.#tally
+    const progress = await startProgress(this.#io, quiet)
+    const writer = new BucketWriter(this.#connection, this.#bucket, {
+      policy: overwrite === true ? 'replace' : 'add',
+      concurrency,
+      w,
+      ttl,
+      // With a sloppy quorum, a write succeeds with fewer primary replicas than a quorum read needs.
+      readLevels: overwrite === true ? this.#bucket.readLevels : [...this.#bucket.readLevels, 1],
+      onOutcome: (outcome, key, label) => {
+        tally.add(outcome, () => `${label}, key ${quote(key)}`)
+        const fraction = this.#source.bytes === 0 ? null : this.#bytesRead / this.#source.bytes
+        progress.update(fraction, `${tally.stored} imported, ${this.#stopwatch.rate(tally.stored)}/s`)
+        if (!tally.mustStop) return
+        writer.stop()
+        // The reader may be waiting for input.
+        this.#source.chunks.destroy()
+      },
+    })
+    try {
+      await this.#feed(writer, input)
+      await writer.finish()
+    } finally {
+      writer.stop()
+      progress.stop()
+    }
+  }
+
+  /** Items that were read before a break in the input are still stored. */
+  async #feed(writer: BucketWriter, input: InputOptions): Promise<void> {
+    const notify = (notice: string): void => void (this.#notices++ < NOTICES_MAX && warn(this.#io, notice))
+    try {
+      for await (const entry of readRecords(this.#chunks(), input, notify)) {
+        if (this.#tally.mustStop) return
+        this.#items++
+        const label = `line ${entry.line}${entry.line <= entry.position ? `, item ${entry.position}` : ''}`
+        if (entry.type === 'bad') this.#tally.add({ type: 'failed', reason: entry.reason }, () => label)
+        else {
+          this.#inspect(entry.record, entry.line)
+          await writer.add(entry.record, label)
+        }
+        if (this.#tally.mustStop) return
+      }
+    } catch (error) {
+      if (!(error instanceof BrokenInput)) throw error
+      if (!this.#tally.mustStop) this.#broken = error.message
+    }
+  }
+
+  async *#chunks(): AsyncGenerator<Uint8Array> {
+    try {
+      for await (const chunk of this.#source.chunks as AsyncIterable<Uint8Array>) {
+        this.#bytesRead += chunk.byteLength
+        yield chunk
+      }
+    } catch (error) {
+      throw new BrokenInput(`reading it failed: ${error instanceof Error ? error.message : String(error)}`)
+    }
+  }
+
+  #inspect({ key, values }: KeyRecord, line: number): void {
+    if (values.length > 1 && !this.#bucket.hasSiblings) this.#collapsed++
+    const wasFull = this.#seen.isFull
+    const earlier = this.#seen.add(key, line)
+    if (this.#seen.isFull && !wasFull)
+      warn(this.#io, `from line ${line} on, only duplicates of the first ${SEEN_KEYS_MAX} keys are reported`)
+    if (earlier === null || ++this.#duplicates > DUPLICATES_NAMED_MAX) return
+    const lastWins = this.#flags.overwrite === true || !this.#bucket.hasSiblings
+    const effect = lastWins
+      ? 'the last value wins'
+      : 'different values become siblings; with --overwrite the last one wins'
+    warn(this.#io, `line ${line}: duplicate key ${quote(key)}, first on line ${earlier}; ${effect}`)
+  }
+
+  /** Prints the summary. Throws if any item was not stored. */
+  async conclude(): Promise<void> {
+    const { bucket, json, run = randomBytes(6).toString('hex') } = this.#flags
+    const { stored, created, unchanged, withSiblings, expired, failed, reasons } = this.#tally
+    const { retries } = this.#connection
+    const [items, duplicates] = [this.#items, this.#duplicates]
+    if (items === 0 && this.#broken === null) warn(this.#io, 'the input holds no items')
+    if (this.#collapsed > 0)
+      warn(
+        this.#io,
+        `${quote(bucket)} keeps no siblings, so ${counted(this.#collapsed, 'key')} got only the newest one`,
+      )
+    if (json) {
+      const counts = { items, stored, created, unchanged, withSiblings, duplicates, expired, failed, retries }
+      const failures = Object.fromEntries(reasons)
+      await printJson(this.#io, { bucket, run, ...counts, ...this.#stopwatch.json(stored), failures })
+    } else {
+      const details = [
+        `${created} new`,
+        `${stored - created} existing${unchanged > 0 ? ` (${unchanged} unchanged)` : ''}`,
+        `${withSiblings} with siblings`,
+        ...(duplicates > 0 ? [counted(duplicates, 'duplicate key')] : []),
+        ...(expired > 0 ? [`${expired} expired`] : []),
+        `${retries} retries`,
+        `${failed} failed`,
+      ]
+      const done = `${stored} of ${items} items imported into ${escapeText(bucket)} ${this.#stopwatch.describe(stored)}`
+      await print(this.#io, `${done}: ${details.join(', ')}\n`)
+    }
+    if (failed === 0 && this.#broken === null) return
+    this.#tally.printReasons()
+    if (this.#broken !== null) printStatus(this.#io, `  the input is broken: ${this.#broken}`)
+    throw new CommandError(
+      EXIT.failed,
+      'import incomplete; fix the cause and run it again: stored items are not written twice',
+    )
+  }
+}

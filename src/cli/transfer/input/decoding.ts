@@ -1,0 +1,88 @@
+// Turns the bytes of a file into UTF-8 without a byte order mark, unpacking gzip on the way.
+//
+// Invariant: bytes that are invalid in the file's encoding stay invalid, and are never replaced by U+FFFD. The readers
+// refuse the item that holds them, so two keys cannot merge into one.
+
+import { pipeline, Readable } from 'node:stream'
+import { createGunzip } from 'node:zlib'
+import { ByteWindow } from './byte-window.ts'
+import { BrokenInput, needsOption, type Notify } from './item.ts'
+
+/** The first bytes, in hexadecimal, of files that are not text. */
+const OTHER_FORMATS: readonly (readonly [RegExp, string])[] = [
+  [/^504b0304/, 'a ZIP archive or a workbook (.xlsx, .ods); unpack it, or save the sheet as CSV'],
+  [/^d0cf11e0/, 'an Excel workbook (.xls); save the sheet as CSV'],
+  [/^(fffe0000|0000feff)/, 'encoded in UTF-32, which --encoding does not offer; save it as UTF-8'],
+  [/^(28b52ffd|fd377a58)/, 'compressed with zstd or xz; unpack it first'],
+]
+
+const BYTE_ORDER_MARKS = [
+  ['efbbbf', 'utf-8'],
+  ['fffe', 'utf-16le'],
+  ['feff', 'utf-16be'],
+] as const
+
+const NEVER_IN_UTF8 = Buffer.of(0xff)
+const HEAD_BYTES = 4
+
+/** `encoding` is a name that `TextDecoder` knows. A byte order mark overrides it. */
+export async function* toUtf8(
+  chunks: AsyncIterable<Uint8Array>,
+  encoding: string | undefined,
+  notify: Notify,
+): AsyncGenerator<Buffer> {
+  let window = new ByteWindow(chunks)
+  if ((await headOf(window)).startsWith('1f8b')) window = new ByteWindow(gunzip(window.rest()))
+  const head = await headOf(window)
+  const other = OTHER_FORMATS.find(([start]) => start.test(head))
+  if (other !== undefined) throw needsOption(`the input is ${other[1]}`)
+  const [mark = '', marked] = BYTE_ORDER_MARKS.find(([start]) => head.startsWith(start)) ?? []
+  if (marked !== undefined && encoding !== undefined && marked.slice(0, 6) !== encoding.slice(0, 6))
+    notify(`the input starts with the byte order mark of ${marked}, so --encoding ${encoding} is ignored`)
+  window.consume(mark.length / 2)
+  const used = marked ?? encoding ?? guessEncoding(window.bytes)
+  yield* used === 'utf-8' ? window.rest() : transcode(window.rest(), used)
+}
+
+export async function* gunzip(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer> {
+  try {
+    // An error of either stream ends the iteration.
+    yield* pipeline(Readable.from(chunks, { objectMode: false }), createGunzip({ chunkSize: 1 << 16 }), () => {})
+  } catch (error) {
+    if (!(error instanceof Error && 'code' in error && String(error.code).startsWith('Z_'))) throw error
+    throw new BrokenInput(`its gzip data is damaged or truncated (${error.message})`)
+  }
+}
+
+async function headOf(window: ByteWindow): Promise<string> {
+  await window.fillTo(HEAD_BYTES)
+  return window.bytes.toString('hex', 0, HEAD_BYTES)
+}
+
+/** Text has no zero bytes, except in UTF-16, where they are the high bytes of ASCII characters. */
+function guessEncoding(head: Buffer): string {
+  const zero = head.subarray(0, 64).indexOf(0)
+  if (zero < 0) return 'utf-8'
+  const sample = head.subarray(0, 256)
+  const inStep = sample.filter((byte, at) => byte === 0 && at % 2 === zero % 2).length
+  const outOfStep = sample.filter((byte) => byte === 0).length - inStep
+  if (inStep < 2 || outOfStep * 4 > inStep) return 'utf-8'
+  return zero % 2 === 1 ? 'utf-16le' : 'utf-16be'
+}
+
+async function* transcode(chunks: AsyncIterable<Buffer>, encoding: string): AsyncGenerator<Buffer> {
+  // In UTF-16, U+FFFD may be a character of the text, so it cannot stand for an error.
+  const fatal = encoding.startsWith('utf-16')
+  const decoder = new TextDecoder(encoding, { fatal, ignoreBOM: true })
+  const convert = (chunk?: Buffer): Buffer => {
+    try {
+      const text = decoder.decode(chunk, { stream: chunk !== undefined })
+      if (fatal || !text.includes('\ufffd')) return Buffer.from(text)
+      return Buffer.concat(text.split('\ufffd').flatMap((part) => [NEVER_IN_UTF8, Buffer.from(part)])).subarray(1)
+    } catch {
+      throw new BrokenInput(`it is not valid ${encoding}; check --encoding, and that the file is complete`)
+    }
+  }
+  for await (const chunk of chunks) yield convert(chunk)
+  yield convert()
+}

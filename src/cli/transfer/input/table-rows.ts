@@ -1,0 +1,106 @@
+// Splits CSV or TSV into rows of cells, with csv-parse. The parser gets whole lines, a window at a time. It cannot go on
+// after a syntax error, so this file reports the row and starts the parser again on the next line.
+
+import { CsvError, parse } from 'csv-parse/sync'
+import { ByteWindow, isLineBreak } from './byte-window.ts'
+import { type BadItem, TOO_LARGE, VALUE_BYTES_MAX } from './item.ts'
+
+export interface Dialect {
+  readonly delimiter: string
+  /** Whether white space around cells is dropped. */
+  readonly isPadded: boolean
+}
+
+export interface Row {
+  readonly type: 'row'
+  readonly line: number
+  readonly cells: readonly string[]
+  /** The row as it is written, with its line break. */
+  readonly bytes: Buffer
+}
+
+const SAMPLE_ROWS_MAX = 200
+/** How much the parser gets at once, unless a single row is longer. */
+const SLICE_BYTES = 64 * 1024
+
+export async function* readRows(window: ByteWindow, dialect: Dialect): AsyncGenerator<Row | BadItem, void> {
+  let wanted = 1
+  for (;;) {
+    const isLast = !(await window.fillTo(wanted))
+    if (window.bytes.length === 0) return
+    const slice = window.bytes.subarray(0, Math.max(wanted, SLICE_BYTES))
+    const whole = isLast ? slice : slice.subarray(0, slice.findLastIndex(isLineBreak) + 1)
+    const { rows, error } = parseRows(whole, dialect, false)
+    for (const { cells, length } of rows) yield { type: 'row', line: window.line, cells, bytes: window.consume(length) }
+    const isUnfinished = error === null || (error === 'CSV_QUOTE_NOT_CLOSED' && !isLast)
+    if (isUnfinished && rows.length > 0) wanted = 1
+    else if (isUnfinished && !isLast && slice.length <= VALUE_BYTES_MAX)
+      wanted = Math.min(slice.length < SLICE_BYTES ? slice.length + 1 : slice.length * 2, VALUE_BYTES_MAX + 1)
+    else if (error === null && isLast) return
+    else {
+      wanted = 1
+      const row = error === 'INVALID_OPENING_QUOTE' ? withLiteralQuotes(window, dialect) : null
+      yield row ?? { type: 'bad', line: window.line, reason: reasonOf(error, isUnfinished) }
+      if (row === null) await window.skipLine()
+    }
+  }
+}
+
+/** The first rows of `sample` from `fromLine` on, without those that cannot be read. `sample` starts at `line`. */
+export async function sampleRows(sample: Buffer, line: number, dialect: Dialect, fromLine: number): Promise<Row[]> {
+  const window = new ByteWindow(ReadableStream.from([sample]))
+  window.line = line
+  while (window.line < fromLine && (await window.fillTo(1))) await window.skipLine()
+  const rows: Row[] = []
+  let count = 0
+  for await (const row of readRows(window, dialect)) {
+    if (row.type === 'row') rows.push(row)
+    if (++count === SAMPLE_ROWS_MAX) break
+  }
+  return rows
+}
+
+/** Reads one line in which a quote stands inside a cell without quotes, as in `5" disk`. */
+function withLiteralQuotes(window: ByteWindow, dialect: Dialect): Row | null {
+  const end = window.bytes.findIndex(isLineBreak)
+  const text = window.bytes.subarray(0, end < 0 ? undefined : end + 1)
+  // A quote after the space that follows a delimiter opens a quoted cell.
+  const isPadded = dialect.isPadded || text.includes(`${dialect.delimiter} "`)
+  const [row] = parseRows(text, { ...dialect, isPadded }, true).rows
+  return row ? { type: 'row', line: window.line, cells: row.cells, bytes: window.consume(row.length) } : null
+}
+
+function reasonOf(error: string | null, isTooLarge: boolean): string {
+  if (error === null) return TOO_LARGE
+  if (isTooLarge) return `a quote is not closed, or ${TOO_LARGE}`
+  return 'a quote is not closed, or a quote inside a quoted cell is not written as ""'
+}
+
+interface Parsed {
+  /** The rows before the error, each with its length in bytes. */
+  readonly rows: readonly { readonly cells: string[]; readonly length: number }[]
+  readonly error: string | null
+}
+
+function parseRows(bytes: Buffer, { delimiter, isPadded }: Dialect, hasLiteralQuotes: boolean): Parsed {
+  const rows: { readonly cells: string[]; readonly length: number }[] = []
+  let start = 0
+  try {
+    parse(bytes, {
+      delimiter,
+      record_delimiter: ['\r\n', '\n', '\r'],
+      relax_column_count: true,
+      relax_quotes: hasLiteralQuotes,
+      trim: isPadded,
+      on_record: (cells: string[], { bytes: end }) => {
+        rows.push({ cells, length: end - start })
+        start = end
+        return null
+      },
+    })
+    return { rows, error: null }
+  } catch (error) {
+    if (error instanceof CsvError) return { rows, error: error.code }
+    throw error
+  }
+}

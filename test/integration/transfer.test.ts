@@ -1,0 +1,227 @@
+// Import, export and restore against real nodes: of this version, and of the latest release.
+
+import { randomBytes } from 'node:crypto'
+import { join } from 'node:path'
+import { gzipSync } from 'node:zlib'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { checkOut, whyUnavailable } from '../../scripts/release/checkout.ts'
+import { latestRelease } from '../../scripts/release/releases.ts'
+import { Cluster } from '../../scripts/torture/cluster.ts'
+import { until } from '../../scripts/torture/waiting.ts'
+import { type Ran, runCli, saying } from '../cli/fake-node.ts'
+import { scratchDirectory } from '../cli/started-node.ts'
+import { configure, keyUrl, send, storedTexts, storedValues } from './stored-values.ts'
+
+const WITHIN = { timeout: 180_000 }
+
+let cluster: Cluster
+let url: string
+beforeAll(async () => {
+  cluster = await Cluster.start({ nodes: 3, args: ['--value-bytes-max', '8MiB', '--sibling-bytes-max', '16MiB'] })
+  url = cluster.node(0).url
+}, WITHIN.timeout)
+afterAll(() => cluster.stop())
+
+function cli(line: string, stdin: string = '', origin: string = url): Promise<Ran> {
+  return runCli([...line.split(' '), '--url', origin, '--quiet'], { stdin })
+}
+
+async function summary(line: string, stdin?: string, origin?: string): Promise<unknown> {
+  const { status, stdout, stderr } = await cli(`${line} --json`, stdin, origin)
+  expect(status, stderr).toBe(0)
+  return JSON.parse(stdout)
+}
+
+const texts = (bucket: string, ...keys: string[]): Promise<string[][]> =>
+  Promise.all(keys.map((key) => storedTexts(url, bucket, key)))
+
+describe('import', WITHIN, () => {
+  const AB = '{"key":"a","value":1}\n{"key":"b","value":2}\n'
+
+  test('a run is resumed after the file was fixed, and importing again changes nothing', async () => {
+    expect(await cli('import - --bucket fixed --run r1', `oops\n${AB}`)).toMatchObject({
+      status: 1,
+      stderr: saying('line 1'),
+    })
+    expect(await summary('import - --bucket fixed --run r1', AB)).toMatchObject({ stored: 2, unchanged: 2 })
+    expect(await summary('import - --bucket fixed', AB)).toMatchObject({ stored: 2, unchanged: 2, withSiblings: 0 })
+    expect(await texts('fixed', 'a', 'b')).toEqual([['1'], ['2']])
+  })
+
+  test('a value that was deleted or replaced since is imported again', async () => {
+    await summary('import - --bucket again', AB)
+    await send('DELETE', keyUrl(url, 'again', 'a'))
+    await send('PUT', keyUrl(url, 'again', 'b'), 'other', { 'quorate-context': 'latest' })
+    expect(await summary('import - --bucket again', AB)).toMatchObject({ created: 1, withSiblings: 1 })
+    expect(await texts('again', 'a', 'b')).toEqual([['1'], ['2', 'other']])
+    expect(await summary('import - --bucket again --overwrite', AB)).toMatchObject({ unchanged: 1, withSiblings: 0 })
+    expect(await texts('again', 'a', 'b')).toEqual([['1'], ['2']])
+  })
+
+  test('duplicate keys are reported; the last one wins with --overwrite and in an lww bucket', async () => {
+    const lines = Array.from({ length: 12 }, (_, at) => `{"key":"k${at % 2}","value":${Math.min(at, 9)}}`).join('\n')
+    await configure(url, 'lww', { conflict: 'lww' })
+    for (const flags of ['last --overwrite', 'lww', 'all']) {
+      const ran = await cli(`import - --bucket ${flags}`, lines)
+      expect(ran).toMatchObject({ status: 0, stderr: saying('line 3: duplicate key "k0", first on line 1') })
+    }
+    expect([await texts('last', 'k0'), await texts('lww', 'k0')]).toEqual([[['9']], [['9']]])
+    expect(await texts('all', 'k1')).toEqual([['1', '3', '5', '7', '9']])
+  })
+
+  test('--ttl renews the expiry of an equal value without adding a sibling', async () => {
+    await summary('import - --bucket renewed', AB)
+    await summary('import - --bucket renewed --ttl 1h', AB)
+    expect(await storedValues(url, 'renewed', 'a')).toMatchObject([{ headers: { 'quorate-expires': saying('T') } }])
+  })
+
+  test('a value above the limit of the nodes fails alone', async () => {
+    const ran = await cli('import - --bucket large', `{"key":"big","text":"${'x'.repeat(9 << 20)}"}\n${AB}`)
+    expect(ran).toMatchObject({
+      status: 1,
+      stdout: saying('2 of 3'),
+      stderr: saying('line 1, key "big": value-too-large'),
+    })
+  })
+})
+
+const utf8 = (text: string): string => Buffer.from(text).toString('latin1')
+
+/** Returns the keys. */
+async function writeEveryKind(origin: string, bucket: string, isCurrent: boolean): Promise<string[]> {
+  const puts: [string, string | Buffer, Record<string, string>][] = [
+    ['text/é ☃?%+', 'Grüße\r\n\ufeff', { 'content-type': 'text/plain; charset=utf-8' }],
+    ['json', '{"big": 12345678901234567890}', { 'content-type': 'application/json' }],
+    ['empty', '', {}],
+    ['binary', randomBytes(300), { 'content-type': 'image/png; name="\xe9"' }],
+    ['meta', 'm', { 'quorate-meta-utf8': utf8('é'), 'quorate-meta-latin1': 'é', 'quorate-meta-empty': '' }],
+    ['euro', 'm', { 'quorate-meta-price': utf8('5 €') }],
+    ['siblings', 'one', { 'quorate-meta-by': 'é' }],
+    ['siblings', randomBytes(700_000), {}],
+    ['siblings', randomBytes(700_000), {}],
+    ['twins', 'same', {}],
+    ['twins', 'same', {}],
+  ]
+  if (isCurrent) {
+    puts.push(['gzip', gzipSync('packed'), { 'content-encoding': 'gzip' }], ['huge', randomBytes(7 << 20), {}])
+    puts.push(['ttl', 't', { 'quorate-ttl': '1h' }], ['twins', 'ttl', { 'quorate-ttl': '2h' }])
+  }
+  for (const [key, body, headers] of puts) await send('PUT', keyUrl(origin, bucket, key), body, headers)
+  return [...new Set(puts.map(([key]) => key))]
+}
+
+async function expectEqual(
+  keys: readonly string[],
+  [a, from]: [string, string],
+  [b, to]: [string, string],
+): Promise<void> {
+  for (const key of keys) {
+    const [original, copy] = [await storedValues(a, from, key), await storedValues(b, to, key)]
+    expect(original.length).toBeGreaterThan(0)
+    expect(copy, key).toEqual(original)
+  }
+}
+
+test('an export is imported whole, also into a bucket with a default TTL and jitter', WITHIN, async () => {
+  const keys = await writeEveryKind(url, 'source', true)
+  const file = join(scratchDirectory(), 'export.jsonl')
+  expect(await summary(`export --bucket source ${file}`)).toMatchObject({ keys: keys.length, values: keys.length + 4 })
+  await configure(url, 'copy', { ttlSeconds: 600, ttlJitter: 0.5 })
+  await send('PUT', keyUrl(url, 'copy', 'siblings'), 'to be replaced')
+  await summary(`import ${file} --bucket copy --overwrite`)
+  await expectEqual(keys, [url, 'source'], [url, 'copy'])
+  expect(await summary(`import ${file} --bucket copy`)).toMatchObject({ unchanged: keys.length })
+  const { stdout } = await cli('export --bucket source --prefix js')
+  expect(stdout).toBe(
+    '{"key":"json","text":"{\\"big\\": 12345678901234567890}","contentType":"application/json","expiresAt":null}\n',
+  )
+})
+
+describe('restore into a cluster that has the bucket', WITHIN, () => {
+  async function backedUp(bucket: string): Promise<string> {
+    const file = join(scratchDirectory(), 'backup')
+    await configure(url, bucket, { w: 'all' })
+    for (const key of ['same', 'changed', 'deleted']) await send('PUT', keyUrl(url, bucket, key), 'old')
+    await summary(`backup ${file} --bucket ${bucket}`)
+    return file
+  }
+  const settingsOf = async (bucket: string): Promise<unknown[]> =>
+    Promise.all(
+      cluster.nodes.map(async (node) => JSON.parse(await send('GET', `${node.url}/v1/buckets/${bucket}`)) as unknown),
+    )
+  const haveW = async (bucket: string, w: string): Promise<boolean> =>
+    (await settingsOf(bucket)).every((settings) => (settings as { w: unknown }).w === w)
+
+  test('other values and settings are kept, unless --overwrite is given', async () => {
+    const file = await backedUp('live')
+    await send('PUT', keyUrl(url, 'live', 'changed'), 'new', { 'quorate-context': 'latest' })
+    await send('PUT', keyUrl(url, 'live', 'added'), 'new')
+    await send('DELETE', keyUrl(url, 'live', 'deleted'))
+    await configure(url, 'live', { w: 'quorum' })
+    await until('all nodes have the settings', () => haveW('live', 'quorum'), WITHIN.timeout)
+    const ran = await cli(`restore ${file}`)
+    expect(ran).toMatchObject({ status: 0, stdout: saying('1 written, 1 unchanged, 1 kept') })
+    expect(ran.stderr).toMatch(/w="quorum" \(the backup has "all"\)[^]*key "changed"/)
+    expect(await texts('live', 'same', 'changed', 'deleted', 'added')).toEqual([['old'], ['new'], ['old'], ['new']])
+    expect(await summary(`restore ${file} --overwrite`)).toMatchObject({ stored: 3, unchanged: 2, kept: 0 })
+    expect(await texts('live', 'same', 'changed', 'deleted', 'added')).toEqual([['old'], ['old'], ['old'], ['new']])
+    await until('all nodes have the settings of the backup', () => haveW('live', 'all'), WITHIN.timeout)
+  })
+
+  test('another fixed setting stops the restore, unless --keep-settings is given', async () => {
+    const file = await backedUp('fixed-mode')
+    await using other = await Cluster.start({ nodes: 1 })
+    const target = other.node(0).url
+    await configure(target, 'fixed-mode', { conflict: 'lww' })
+    const ran = await cli(`restore ${file} --overwrite`, '', target)
+    expect(ran).toMatchObject({ status: 1, stderr: saying(/conflict="lww"[^]*--keep-settings/) })
+    expect(await storedTexts(target, 'fixed-mode', 'same')).toEqual([])
+    expect(await summary(`restore ${file} --keep-settings`, '', target)).toMatchObject({ created: 3 })
+    expect(await cli(`restore ${file} --bucket nope`, '', target)).toMatchObject({ status: 3 })
+  })
+})
+
+test('a node of the release is imported into, exported and backed up', WITHIN, async ({ skip }) => {
+  const why = whyUnavailable(latestRelease())
+  if (why !== null) skip(why)
+  using release = checkOut(latestRelease())
+  await using old = await Cluster.start({ nodes: 1, main: release.main })
+  const origin = old.node(0).url
+  const read = async (bucket: string, key: string): Promise<string[]> => storedTexts(origin, bucket, key)
+  const keys = await writeEveryKind(origin, 'old', false)
+  const folder = scratchDirectory()
+  await summary(`export --bucket old ${folder}/export`, '', origin)
+  for (const unchanged of [0, keys.length])
+    expect(await summary(`import ${folder}/export --bucket copy`, '', origin)).toMatchObject({ unchanged })
+  await expectEqual(keys, [origin, 'old'], [origin, 'copy'])
+
+  const expiring = JSON.stringify({ key: 'k', text: 'v', expiresAt: new Date(Date.now() + 3_600_000) })
+  for (let time = 0; time < 2; time++) await summary('import - --bucket ttl', expiring, origin)
+  expect(await storedValues(origin, 'ttl', 'k')).toMatchObject([{ headers: { 'quorate-expires': saying('T') } }])
+  await summary('import - --bucket ttl --overwrite', 'key,n\nk,1\n', origin)
+  expect(await read('ttl', 'k')).toEqual(['{"key":"k","n":"1"}'])
+
+  // It cannot list the buckets that were never configured.
+  expect(await cli(`backup ${folder}/backup`, '', origin)).toMatchObject({ status: 1, stderr: saying('--bucket') })
+  await summary(`backup ${folder}/backup --bucket old`, '', origin)
+  await summary(`restore ${folder}/backup`)
+  await expectEqual(keys, [origin, 'old'], [url, 'old'])
+})
+
+test('an import survives the death of the only node that it was given, and duplicates nothing', WITHIN, async () => {
+  const count = 4000
+  const lines = Array.from({ length: count }, (_, at) => `{"key":"k${at}","value":${at}}\n`).join('')
+  const importing = summary('import - --bucket survivor --concurrency 256 --retry-for 2m', lines)
+  const other = cluster.node(1).url
+  await until(
+    'the import has begun',
+    async () => (await storedTexts(other, 'survivor', 'k300')).length > 0,
+    WITHIN.timeout,
+  )
+  await cluster.node(0).kill()
+  expect(await importing).toMatchObject({ stored: count, failed: 0 })
+  await cluster.startNodes([cluster.node(0)])
+  await cluster.whole(WITHIN.timeout)
+  const file = join(scratchDirectory(), 'export')
+  expect(await summary(`export --bucket survivor -r all ${file}`)).toMatchObject({ keys: count, values: count })
+})
