@@ -31,14 +31,15 @@ COPY package.json LICENSE ./
 RUN mkdir /data && chown node:node /data
 USER node
 VOLUME /data
-# 7480: clients (HTTP). 7481: peers; never expose it to the internet.
+# 7480: clients (HTTP or HTTPS). 7481: peers; never expose it to the internet.
 EXPOSE 7480 7481
 STOPSIGNAL SIGTERM
 # Healthy means that the node is alive and has replayed its write-ahead log, so peers can reach it. It must not mean "has joined": a
 # scheduler that publishes a node only once it is healthy would wait forever. The start period covers the longest recovery (about 200,000
 # keys per second) and ends at the first success. After that it takes a minute of failures, so that a busy machine does not lose its node.
 # The check reads QUORATE_PORT, so change the port with that variable. Like the node, it skips quotes and ignores a tcp:// service link.
+# If the node asks for TLS, the check repeats the request with it. It sends nothing secret and stays on loopback, so it accepts any certificate.
 HEALTHCHECK --interval=5s --timeout=10s --start-period=30m --retries=12 \
-  CMD ["node", "-e", "fetch(`http://127.0.0.1:${/^[^0-9a-z]*([0-9]+)/.exec(process.env.QUORATE_PORT)?.[1] ?? 7480}/healthz`, { signal: AbortSignal.timeout(9000) }).then((r) => r.json()).then((health) => process.exit(health.recovered ? 0 : 1), () => process.exit(1))"]
+  CMD ["node", "--no-warnings", "-e", "process.env.NODE_TLS_REJECT_UNAUTHORIZED = '0'; const signal = AbortSignal.timeout(9000); const ask = (scheme) => fetch(`${scheme}://127.0.0.1:${/^[^0-9a-z]*([0-9]+)/.exec(process.env.QUORATE_PORT)?.[1] ?? 7480}/healthz`, { signal }).then((r) => r.json()); ask('http').then((health) => (health.code === 'tls-required' ? ask('https') : health)).then((health) => process.exit(health.recovered ? 0 : 1), () => process.exit(1))"]
 ENTRYPOINT ["node", "/app/dist/main.js"]
 CMD ["start", "--data", "/data"]

@@ -67,6 +67,8 @@ function describe(answer: Answer, problem: JsonObject, code: string): string {
   for (const replica of objectsAt(problem, 'replicas')) {
     lines.push(`  ${textAt(replica, 'node') ?? '?'}: ${textAt(replica, 'answer') ?? '?'}`)
   }
+  if (code === 'unauthenticated') lines.push('  the command line takes the token from --token or QUORATE_TOKEN')
+  if (code === 'tls-required') lines.push(`  use --url ${answer.origin.replace('http:', 'https:')}`)
   const outcome = textAt(problem, 'outcome')
   if (outcome === 'unknown' && code !== 'members-unreachable')
     lines.push('  the write may or may not appear later; retry it with the same --idempotency-key')

@@ -43,6 +43,7 @@ export const COMMANDS: readonly CatalogueEntry[] = [
   { name: 'export', summary: 'write a bucket as JSON Lines', load: () => import('./commands/export.ts') },
   { name: 'backup', summary: 'save all buckets and their settings', load: () => import('./commands/backup.ts') },
   { name: 'restore', summary: 'check a backup and load it', load: () => import('./commands/restore.ts') },
+  { name: 'token', summary: 'create, list or revoke access tokens', load: () => import('./commands/token.ts') },
   {
     name: 'plan-capacity',
     summary: 'estimate how many nodes a workload needs',

@@ -120,6 +120,7 @@ function repeated({ uses }: Scan): string[] {
     const spell = ({ option, value }: Use): string => `${option.long}${value === undefined ? '' : ` ${quote(value)}`}`
     const used = same.findLast(({ command }) => command === same[0]?.command)
     if (used === undefined || new Set(same.map(spell)).size === 1) return []
+    if (used.option.long === '--token') return ['--token is given more than once; only one is used']
     return [`--${used.option.name().replace(/^no-/, '')} is given more than once; only ${spell(used)} is used`]
   })
 }

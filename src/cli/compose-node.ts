@@ -20,17 +20,19 @@ import { memoryUsage } from '../telemetry/process-memory.ts'
 import { collectGarbage } from './engine-flags.ts'
 import { nodeAddresses } from './node-addresses.ts'
 import { readableLog } from './readable-log.ts'
+import { loadSecurity, type NodeSecurity } from './node-security.ts'
 import {
   reportPermissions,
   warnOfDescriptorShortage,
   warnOfMemoryShortage,
+  warnOfTokensInPlainText,
   warnOfWeakSecret,
 } from './start-warnings.ts'
 
 /** What a command needs of a running node. */
 export interface ComposedNode {
-  /** The client address, as `host:port`. */
-  readonly clientAddress: string
+  /** `http://host:port` or `https://host:port`. */
+  readonly clientUrl: string
   /** Resolves once the node serves requests. Rejects with a QuorateError if the cluster refuses it. */
   start(): Promise<void>
   /**
@@ -54,8 +56,8 @@ const CLOSING_MS = 1000
 const LAST_ANSWERS_MS = 500
 
 /**
- * `log` receives the node's log lines. Rejects with `config` if the data directory or the client address cannot be
- * used.
+ * `log` receives the node's log lines. Rejects with `config` if the data directory, the client address, the auth
+ * file or the certificate cannot be used.
  */
 export async function composeNode(
   { settings }: Configuration,
@@ -76,20 +78,28 @@ export async function composeNode(
   const addresses = { clients: clients.listening, peers: peers.listening, join: settings.join }
   logger.info({ version, name: settings.name, ...addresses, data: settings.memory ? null : settings.data }, 'starting')
   warnOfWeakSecret(logger, settings.secret, [clients, peers])
+  warnOfTokensInPlainText(logger, settings, clients)
   warnOfMemoryShortage(logger, settings)
   warnOfDescriptorShortage(logger, descriptors, budget)
   // The disk is opened first, because its lock keeps a second process out of the data directory.
   const disk = settings.memory || settings.data === null ? null : await FileDisk.open(settings.data)
   if (disk !== null) reportPermissions(logger, disk.permissions)
+  let security: NodeSecurity | undefined
   try {
+    security = await loadSecurity(settings, logger)
+    const { access, certificate } = security
     const node = new QuorateNode({
       ...nodeSettings(settings),
       version,
       peerAddress: peers.listening,
       advertisedPeerAddress: peers.advertised,
       clientAddress: clients.advertised,
+      clientTls: certificate !== null,
       clock: new SystemClock(),
-      transport: new SocketTransport(budget.peerConnectionsMax),
+      transport: new SocketTransport(budget.peerConnectionsMax, {
+        secrets: settings.secret,
+        isRequired: settings.peerEncryption === 'required',
+      }),
       disk,
       random: new OsRandom(),
       logger,
@@ -107,11 +117,15 @@ export async function composeNode(
     // list.
     const isRestricted = clients.isLoopback || settings.allowedHosts.length > 0
     const allowedHosts = isRestricted ? [clients.advertisedHost, ...settings.allowedHosts] : []
-    const http = await explainingListen(clients, createHttpServer({ node, host, port, logger, limits, allowedHosts }))
+    const tls = certificate && { certificate, allowsPlainHttp: settings.allowPlainHttp }
+    const http = await explainingListen(
+      clients,
+      createHttpServer({ node, host, port, logger, limits, allowedHosts, access, tls }),
+    )
     let closed: Promise<void> | null = null
     const closeHttp = (withinMs: number): Promise<void> => (closed ??= http.close(withinMs))
     return {
-      clientAddress: http.address.replace(/^http:\/\//, ''),
+      clientUrl: http.address,
       start: () => explainingListen(peers, node.lifecycle.start()),
       async drain(deadlineMs, why) {
         logger.info({ why, withinMs: deadlineMs }, 'draining')
@@ -127,6 +141,7 @@ export async function composeNode(
       },
       isWaitingForSpace: () => node.lifecycle.components?.storage.capacity.exceeded.log === true,
       async stop() {
+        security?.stop()
         await closeHttp(LAST_ANSWERS_MS)
         try {
           await node.lifecycle.stop()
@@ -138,6 +153,7 @@ export async function composeNode(
       onFatal: (listener) => node.lifecycle.onFatal(listener),
     }
   } catch (error) {
+    security?.stop()
     await disk?.close()
     throw error
   }

@@ -2,6 +2,7 @@
 
 import { InvalidArgumentError, type Command } from 'commander'
 import { print, printJson, printStatus, type CommandIo } from './command-io.ts'
+import { credentialsOf } from './credentials.ts'
 import { printTable } from './display.ts'
 import { CommandError, EXIT } from './exit-status.ts'
 import { level } from './flag-values.ts'
@@ -49,7 +50,7 @@ export async function runLoad(command: Command, io: CommandIo): Promise<void> {
   const { LoadGenerator } = await import('./load-generator.ts')
   const flags = command.opts<LoadFlags>()
   const origins = originsOf(nodeFlags(command), io)
-  const nodes = origins.map((origin) => new NodeClient(origin))
+  const nodes = origins.map((origin) => new NodeClient(origin, credentialsOf(nodeFlags(command), io)))
   const concurrency = Math.max(flags.concurrency, nodes.length)
   const plan: LoadPlan = {
     bucket: flags.bucket,

@@ -22,9 +22,10 @@ export function splitAddresses(text: string): string[] {
 
 /**
  * Without a port, an HTTP or HTTPS URL means that scheme's port, and any other spelling means the default client port.
+ * `scheme` applies to an address that has none.
  */
-export function originOf(text: string): string {
-  return urlFrom(text).origin
+export function originOf(text: string, scheme: 'http' | 'https' = 'http'): string {
+  return urlFrom(text, scheme).origin
 }
 
 /** Names the parts of a URL that requests do not use. */
@@ -36,7 +37,7 @@ export function unusedParts(text: string): string[] {
   ]
 }
 
-function urlFrom(given: string): URL {
+function urlFrom(given: string, scheme: string = 'http'): URL {
   const text = unquote(given)
   const refuse = (advice: string): CommandError =>
     new CommandError(EXIT.usage, `${quote(text.replace(/[^/]*@/, ''))} is not the address of a node: ${advice}`)
@@ -45,11 +46,11 @@ function urlFrom(given: string): URL {
 
   const address = parseAddress(text)
   if (address?.host.includes('%')) throw refuse('HTTP URLs cannot have an IPv6 zone index; use another address')
-  let spelled = text.includes('://') ? text : `http://${text}`
+  let spelled = text.includes('://') ? text : `${scheme}://${text}`
   if (address !== null) {
     const isUrl = address.scheme === 'http' || address.scheme === 'https'
     const authority = formatAddress(address.host, address.port ?? (isUrl ? null : CLIENT_PORT_DEFAULT))
-    spelled = `${isUrl ? address.scheme : 'http'}://${authority}`
+    spelled = `${isUrl ? address.scheme : scheme}://${authority}`
   } else if (!text.includes('://') && !/:\d+(?:\/|$)/.test(text)) throw refuse(SPELLINGS)
 
   const url = URL.parse(spelled)

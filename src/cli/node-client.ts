@@ -3,6 +3,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http'
 import { Agent } from 'undici'
+import type { Credentials } from './credentials.ts'
 import { NoAnswerError } from './exit-status.ts'
 import { decodeHeader, encodeHeader } from './header-text.ts'
 import type { Answer } from './http-answer.ts'
@@ -24,10 +25,12 @@ export interface AskOptions {
 export class NodeClient {
   readonly origin: string
   readonly #agent: Agent
+  readonly #authorization: string | undefined
 
-  constructor(url: string) {
+  constructor(url: string, { token, ca }: Credentials = {}) {
     this.origin = originOf(url)
-    this.#agent = new Agent({ connect: { timeout: CONNECT_TIMEOUT_MS } })
+    this.#agent = new Agent({ connect: { timeout: CONNECT_TIMEOUT_MS, ...(ca !== undefined && { ca }) } })
+    this.#authorization = token === undefined ? undefined : `Bearer ${token}`
   }
 
   /** Throws a NoAnswerError if no HTTP response arrives. */
@@ -42,7 +45,7 @@ export class NodeClient {
         origin: this.origin,
         path: path + queryText(options.query ?? {}),
         method,
-        headers: given(options.headers ?? {}),
+        headers: given({ ...options.headers, authorization: this.#authorization }),
         body: options.body ?? null,
         headersTimeout: timeout,
         bodyTimeout: timeout,

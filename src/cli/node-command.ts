@@ -1,22 +1,31 @@
-// Shared by all commands that contact a node: the --url and --json options, and a client that is closed when the
-// command ends.
+// Shared by all commands that contact a node: the options --url, --token, --tls-ca and --json, and a client that is
+// closed when the command ends.
 
 import type { Command } from 'commander'
 import { warn, type CommandIo } from './command-io.ts'
+import { caPathOf, type CredentialFlags, credentialsOf } from './credentials.ts'
 import { CommandError, EXIT } from './exit-status.ts'
 import { originOf, splitAddresses, unusedParts } from './node-address.ts'
 import type { NodeClient } from './node-client.ts'
 
-export interface NodeFlags {
+export interface NodeFlags extends CredentialFlags {
   readonly url?: string
   readonly json?: boolean
 }
 
-const URL_DEFAULT = 'http://127.0.0.1:7480'
+const ADDRESS_DEFAULT = '127.0.0.1:7480'
 
 export function addNodeFlags(command: Command): Command {
   return command
-    .option('--url <address>', `the node to ask: host, host:port or a URL (default: QUORATE_URL, else ${URL_DEFAULT})`)
+    .option(
+      '--url <address>',
+      `the node to ask: host, host:port or a URL (default: QUORATE_URL, else http://${ADDRESS_DEFAULT})`,
+    )
+    .option('--token <token>', 'the access token (default: QUORATE_TOKEN, which other users of the machine cannot see)')
+    .option(
+      '--tls-ca <path>',
+      'certificates to trust, in PEM form; makes https the default scheme (default: QUORATE_TLS_CA)',
+    )
     .option('--json', 'print JSON')
 }
 
@@ -26,14 +35,14 @@ export function nodeFlags(command: Command): NodeFlags {
 }
 
 export function urlOf(flags: NodeFlags, io: CommandIo): string {
-  return flags.url ?? (io.env['QUORATE_URL'] || URL_DEFAULT)
+  return flags.url ?? (io.env['QUORATE_URL'] || ADDRESS_DEFAULT)
 }
 
 /** The origins of the nodes that `--url` or QUORATE_URL lists. Warns about parts of a URL that are not used. */
 export function originsOf(flags: NodeFlags, io: CommandIo): string[] {
   return splitAddresses(urlOf(flags, io)).map((address) => {
     try {
-      const origin = originOf(address)
+      const origin = originOf(address, caPathOf(flags, io) === null ? 'http' : 'https')
       for (const part of unusedParts(address)) warn(io, `ignoring the ${part} in the URL of ${origin}`)
       return origin
     } catch (error) {
@@ -57,7 +66,7 @@ export async function withNode<T>(flags: NodeFlags, io: CommandIo, use: (node: N
     )
   // The HTTP client takes longer to load than everything else, so it is loaded only when needed.
   const { NodeClient: Client } = await import('./node-client.ts')
-  const node = new Client(origin)
+  const node = new Client(origin, credentialsOf(flags, io))
   try {
     return await use(node)
   } finally {

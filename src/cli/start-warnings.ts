@@ -35,6 +35,17 @@ export function warnOfWeakSecret(
   }
 }
 
+export function warnOfTokensInPlainText(
+  logger: Logger,
+  { authFile, tlsCert, allowPlainHttp }: Settings,
+  { listening, isLoopback }: Pick<Endpoint, 'listening' | 'isLoopback'>,
+): void {
+  if (authFile === null || isLoopback || (tlsCert !== null && !allowPlainHttp)) return
+  const advice =
+    tlsCert === null ? 'Set --tls-cert and --tls-key' : 'Remove --allow-plain-http once all clients use HTTPS'
+  logger.warn({ listening }, `serving plain HTTP beyond loopback: anyone on the network can read the tokens. ${advice}`)
+}
+
 export function warnOfMemoryShortage(logger: Logger, { memoryBytesMax }: Settings): void {
   const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || Infinity)
   if (memoryBytesMax <= memoryBytes) return

@@ -18,8 +18,14 @@ export function noAnswer(origin: string, error: unknown): string {
     return `cannot reach ${origin}: the host name ${hostname} does not resolve (${code}); ${CHECK_URL}`
   if (isNotHttp(error)) return `${origin} is not a Quorate node: it does not answer in HTTP; ${CHECK_URL}`
   if (protocol === 'https:' && isNotTls(code))
-    return `${origin} does not speak TLS; a node serves plain HTTP, so use ${origin.replace('https:', 'http:')}`
+    return `${origin} does not speak TLS; a node without --tls-cert serves plain HTTP, so use ${origin.replace('https:', 'http:')}`
   const message = escapeText(error instanceof Error ? error.message : String(error))
+  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
+    return `the certificate of ${origin} is not valid for ${hostname} (${message}); give --url a name that it lists`
+  if (code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID')
+    return `the certificate of ${origin} is not valid now (${message}); renew it, or check this machine's clock`
+  if (isUntrusted(code))
+    return `the certificate of ${origin} is not trusted (${message}); name the certificate of its issuer with --tls-ca or QUORATE_TLS_CA`
   const advice = isEndpointFailure(error) ? `; ${CHECK_URL}` : ''
   return `no answer from ${origin}: ${message}${code === '' ? '' : ` (${code})`}${advice}`
 }
@@ -29,7 +35,7 @@ export function isEndpointFailure(error: unknown): boolean {
   const code = codeOf(error)
   const unreachable =
     /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|EADDRNOTAVAIL|UND_ERR_CONNECT_TIMEOUT)$|CERT/
-  return unreachable.test(code) || isNotTls(code) || isNotHttp(error)
+  return unreachable.test(code) || isUntrusted(code) || isNotTls(code) || isNotHttp(error)
 }
 
 /** Whether a response to a request for a key came from a node: it has a Quorate header or is a Quorate problem. */
@@ -67,6 +73,10 @@ function codeOf(error: unknown): string {
 
 function isNotHttp(error: unknown): boolean {
   return error instanceof Error && error.name === 'HTTPParserError'
+}
+
+function isUntrusted(code: string): boolean {
+  return /SELF_SIGNED|^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|^CERT_(UNTRUSTED|SIGNATURE_FAILURE)$/.test(code)
 }
 
 function isNotTls(code: string): boolean {

@@ -16,7 +16,7 @@ export function invalidValue(candidate: Candidate, all: readonly Candidate[]): V
   const isHidden = candidate.confidential || secretsOf(all).some((secret) => text.includes(secret))
   const got = isHidden ? '' : ` (got ${showValue(culprit)})`
   const usesTls = setting.address !== null && setting.address !== 'name' && /^https:/i.test(unquote(text))
-  const hint = usesTls ? '; a node does not speak TLS, so leave out https://' : ''
+  const hint = usesTls ? '; leave out https://, because --tls-cert and --secret turn TLS on' : ''
   return { setting: setting.name, message: `${sourceOf(candidate)} must be ${setting.expected}${got}${hint}` }
 }
 

@@ -34,5 +34,20 @@ export function rulesBroken(settings: Settings): Violation[] {
     'expect',
     `expect is ${settings.expect}, but join is empty; set join to the peer addresses of the initial members`,
   )
+  rule(
+    settings.tlsCert === null || settings.tlsKey !== null,
+    'tlsKey',
+    'tlsCert is set, but tlsKey is not; TLS needs both --tls-cert and --tls-key',
+  )
+  rule(
+    settings.tlsKey === null || settings.tlsCert !== null,
+    'tlsCert',
+    'tlsKey is set, but tlsCert is not; TLS needs both --tls-cert and --tls-key',
+  )
+  rule(
+    settings.peerEncryption !== 'required' || settings.secret.length > 0,
+    'peerEncryption',
+    'peerEncryption is required, but there is no secret to encrypt with; set --secret',
+  )
   return broken
 }

@@ -15,6 +15,7 @@ export type SettingKind = 'text' | 'enum' | 'integer' | 'number' | 'bytes' | 'du
 export type AddressRole = 'listen' | 'peer' | 'name'
 
 const LOG_LEVELS = ['fatal', 'error', 'warn', 'info', 'debug', 'trace', 'silent'] as const
+const PEER_ENCRYPTIONS = ['preferred', 'required'] as const
 export type LogLevel = (typeof LOG_LEVELS)[number]
 
 const LOG_FORMATS = ['auto', 'json', 'text'] as const
@@ -45,10 +46,18 @@ function duration(description: string, value: number, minimum: number, maximum: 
 function nullableText(
   description: string,
   expected: string,
-  { pattern = '', ...facts }: { pattern?: string; address?: AddressRole; verbatim?: boolean },
+  { pattern = '', ...facts }: { pattern?: string; address?: AddressRole; verbatim?: boolean; file?: boolean },
 ): Type.TUnion<[Type.TString, Type.TNull]> {
   const options = { kind: 'text', default: null, description, expected, ...facts }
   return Type.Union([Type.String({ minLength: 1, maxLength: 4096, pattern }), Type.Null()], options)
+}
+
+function file(description: string): Type.TUnion<[Type.TString, Type.TNull]> {
+  return nullableText(description, 'the path of a file, not its content', {
+    pattern: '^(?!-----)[^\\0\\n]+$',
+    verbatim: true,
+    file: true,
+  })
 }
 
 function listenAddress(description: string): Type.TString {
@@ -82,6 +91,11 @@ type SettingsProperties = {
   weight: Type.TNumber
   cluster: Type.TString
   secret: Type.TArray<Type.TString>
+  peerEncryption: Type.TUnsafe<(typeof PEER_ENCRYPTIONS)[number]>
+  authFile: Type.TUnion<[Type.TString, Type.TNull]>
+  tlsCert: Type.TUnion<[Type.TString, Type.TNull]>
+  tlsKey: Type.TUnion<[Type.TString, Type.TNull]>
+  allowPlainHttp: Type.TBoolean
   partitions: Type.TInteger
   valueBytesMax: Type.TInteger
   siblingsMax: Type.TInteger
@@ -171,9 +185,23 @@ function properties(): SettingsProperties {
       verbatim: true,
       default: [],
       maxItems: 16,
-      description: 'secrets shared by the cluster: the first one signs, all of them verify',
+      description:
+        'secrets shared by the cluster, which also encrypt peer links: the first one signs, all of them verify',
       expected: 'at most 16 secrets of 1 to 1024 characters each, separated by commas',
     }),
+    peerEncryption: Type.Unsafe<(typeof PEER_ENCRYPTIONS)[number]>(
+      Type.Enum([...PEER_ENCRYPTIONS], {
+        kind: 'enum',
+        default: 'preferred',
+        description:
+          'with a secret: preferred also links in plain text with nodes that cannot encrypt, required does not',
+        expected: `one of: ${PEER_ENCRYPTIONS.join(', ')}`,
+      }),
+    ),
+    authFile: file('file of tokens from "quorate token create"; clients then need one; reloaded when it changes'),
+    tlsCert: file('certificate chain in PEM form; clients then use HTTPS; reloaded when it changes'),
+    tlsKey: file('private key of the certificate, in PEM form'),
+    allowPlainHttp: switched('with a certificate: serve plain HTTP on the same port too, while clients move to HTTPS'),
     partitions: Type.Integer({
       kind: 'integer',
       minimum: 1,
@@ -264,6 +292,8 @@ export interface Setting {
   readonly secret: boolean
   /** Whether any character may be part of the value, so that quotes are kept and only commas separate items. */
   readonly verbatim: boolean
+  /** Whether the value is the path of a file. The `_FILE` variable then names that file itself. */
+  readonly isFile: boolean
   /** Null unless the value, or each of its items, is an address. */
   readonly address: AddressRole | null
   readonly schema: TSchema
@@ -286,6 +316,7 @@ export const SETTINGS: readonly Setting[] = Object.entries(SettingsSchema.proper
     default: facts.get('default'),
     secret: facts.get('secret') === true,
     verbatim: facts.get('verbatim') === true,
+    isFile: facts.get('file') === true,
     address: ADDRESS_ROLES.find((role) => role === facts.get('address')) ?? null,
     schema,
   }

@@ -58,7 +58,7 @@ export interface Collected {
 const ENV_PREFIX = 'QUORATE_'
 const FILE_SUFFIX = '_FILE'
 /** Variables that client commands and tests read. They are not settings of a node. */
-const OTHER_ENV = ['QUORATE_URL', 'QUORATE_CONFIG', 'QUORATE_SEED']
+const OTHER_ENV = ['QUORATE_URL', 'QUORATE_TOKEN', 'QUORATE_TLS_CA', 'QUORATE_CONFIG', 'QUORATE_SEED']
 const OTHER_ENV_PREFIX = 'QUORATE_TEST_'
 
 const NOTHING: Collected = { candidates: [], violations: [] }
@@ -96,6 +96,7 @@ function fromEnvironment(setting: Setting, env: ReadonlyMap<string, string>, inp
   if (path === '' || isEmptyQuotes(path))
     return hasText ? found(setting, { source: 'env', from: setting.env }, text.trim()) : NOTHING
   if (hasText) return failed(setting.name, `${setting.env} and ${fileVariable} are both set; set one of them`)
+  if (setting.isFile) return found(setting, { source: 'env', from: fileVariable }, path.trim())
 
   let content: string
   try {
@@ -115,7 +116,8 @@ function checkVariableName(name: string): Collected {
   const suffix = name.endsWith(FILE_SUFFIX) ? FILE_SUFFIX : ''
   const stem = name.slice(0, name.length - suffix.length)
   const variables = SETTINGS.map(({ env }) => env)
-  if (variables.includes(stem) || OTHER_ENV.includes(name) || name.startsWith(OTHER_ENV_PREFIX)) return NOTHING
+  if (variables.includes(stem) || [...variables, ...OTHER_ENV].includes(name) || name.startsWith(OTHER_ENV_PREFIX))
+    return NOTHING
   const known = [...variables, ...OTHER_ENV].map((variable) => variable.slice(ENV_PREFIX.length))
   const near = nearest(stem.slice(ENV_PREFIX.length), known)
   const meant = near === null ? null : ENV_PREFIX + near + (variables.includes(ENV_PREFIX + near) ? suffix : '')
@@ -184,7 +186,12 @@ function reason(error: unknown): string {
   return error instanceof Error ? error.message : String(error)
 }
 
-function found(setting: Setting, provenance: Provenance, given: unknown, confidential = setting.secret): Collected {
+function found(
+  setting: Setting,
+  provenance: Provenance,
+  given: unknown,
+  confidential = setting.secret || setting.isFile,
+): Collected {
   return { candidates: [{ setting, provenance, given, confidential }], violations: [] }
 }
 

@@ -1,6 +1,7 @@
 // Builds the fastify application: its options, hooks and routes, and the mapping of errors to problem responses. Every
 // error body is a problem, and 500 always means a bug.
 
+import type { X509Certificate } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import swagger from '@fastify/swagger'
@@ -50,6 +51,8 @@ export interface HttpAppOptions {
   readonly allowedHosts?: readonly string[] | null
   /** Absent: authentication is off. */
   readonly access?: AccessControl | undefined
+  /** The certificate that this node presents to clients, if any. */
+  readonly ownCertificate?: () => X509Certificate | null
 }
 
 declare module 'fastify' {
@@ -256,7 +259,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     takeJsonBody(scope, limits.valueBytesMax)
     listingRoute(scope, { service, responses, scheduler })
     bucketRoutes(scope, node, service)
-    clusterRoutes(scope, node, watch.metrics)
+    clusterRoutes(scope, node, watch.metrics, options.ownCertificate ?? (() => null))
     memberRoutes(scope, node)
     whoamiRoute(scope, access)
     processRoutes(scope, node, metrics)

@@ -26,7 +26,15 @@ export class ConnectionLimit {
 
   /** Whether the connection arrived beyond the limit. It gets one response and is closed. */
   isSurplus(socket: Socket): boolean {
-    return this.#surplus.size > 0 && this.#surplus.has(socket)
+    if (this.#surplus.size === 0) return false
+    // A TLS socket is not the TCP socket that was accepted, but it has the same addresses.
+    const { remoteAddress, remotePort, localAddress } = socket
+    return this.#surplus
+      .values()
+      .some(
+        (one) =>
+          one.remotePort === remotePort && one.remoteAddress === remoteAddress && one.localAddress === localAddress,
+      )
   }
 
   #keepBriefly(socket: Socket): void {

@@ -48,6 +48,7 @@ export const COMMON_PROBLEMS: readonly ProblemCode[] = [
   'bad-request',
   'bad-url',
   'bad-header',
+  'tls-required',
   'cross-origin',
   'host-not-allowed',
   'unknown-route',

@@ -252,6 +252,11 @@ export function tooManyConnections(connectionsMax: number): Refusal {
   return new Refusal('too-many-connections', detail, { fields: { outcome: 'not-applied' }, headers: RETRY })
 }
 
+export function tlsRequired(): Refusal {
+  const detail = 'this node uses TLS, so the request was not carried out; use https:// instead of http:// in its URL'
+  return new Refusal('tls-required', detail, { fields: { outcome: 'not-applied' } })
+}
+
 export function bodyTooLarge(bytesMax: number): Refusal {
   return new Refusal('value-too-large', `the body is longer than ${bytesMax} bytes, this node's --value-bytes-max`)
 }

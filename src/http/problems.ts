@@ -13,6 +13,7 @@ export type ProblemCode =
   | 'bad-quorum'
   | 'bad-context'
   | 'bad-cursor'
+  | 'tls-required'
   | 'unauthenticated'
   | 'forbidden'
   | 'cross-origin'
@@ -69,6 +70,7 @@ export const PROBLEMS: Readonly<Record<ProblemCode, ProblemKind>> = {
   'bad-quorum': { status: 400, title: 'The requested quorum is not within 1..N' },
   'bad-context': { status: 400, title: 'The causal context is invalid or belongs to another key or cluster' },
   'bad-cursor': { status: 400, title: 'The cursor is invalid or belongs to another bucket or prefix' },
+  'tls-required': { status: 400, title: 'This port serves HTTPS, and the request was plain HTTP' },
   unauthenticated: { status: 401, title: 'A valid token is required' },
   forbidden: { status: 403, title: 'The token lacks the required scope' },
   'cross-origin': { status: 403, title: 'Cross-origin writes are not allowed' },

@@ -3,6 +3,7 @@
 
 import assert from 'node:assert'
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { TLSSocket } from 'node:tls'
 import type { FastifyBaseLogger } from 'fastify'
 import type { NodeApi } from '../node/api.ts'
 import type { AccessControl } from '../service/access-control.ts'
@@ -10,7 +11,7 @@ import { assembleHttpApp } from './app.ts'
 import { BATCH_BYTES_MAX } from './batch/limits.ts'
 import { ConnectionLimit } from './connection-limit.ts'
 import { Connections } from './connections.ts'
-import { tooManyConnections } from './failures.ts'
+import { tlsRequired, tooManyConnections } from './failures.ts'
 import { IncomingRequest } from './incoming-request.ts'
 import { isKeyTarget, normalTarget } from './key-target.ts'
 import { HTTP_LIMITS, type HttpLimits } from './limits.ts'
@@ -19,6 +20,7 @@ import { closeAfter } from './node-internals.ts'
 import { Refusal } from './problems.ts'
 import { mustWait, serveInOrder } from './pipelining.ts'
 import { BATCH_ROUTE } from './routes/batch.ts'
+import { terminateTls, type TlsOptions } from './tls-termination.ts'
 import { quoted } from './wording.ts'
 
 export interface HttpServerOptions {
@@ -36,10 +38,12 @@ export interface HttpServerOptions {
   readonly allowedHosts?: readonly string[]
   /** Absent: authentication is off. */
   readonly access?: AccessControl | undefined
+  /** Null or absent: plain HTTP. */
+  readonly tls?: TlsOptions | null
 }
 
 export interface HttpServer {
-  /** `http://host:port`. */
+  /** `http://host:port` or `https://host:port`. */
   readonly address: string
   readonly port: number
   /**
@@ -53,7 +57,7 @@ export interface HttpServer {
 }
 
 export async function createHttpServer(options: HttpServerOptions): Promise<HttpServer> {
-  const { node, host, port, logger, allowedHosts = [] } = options
+  const { node, host, port, logger, allowedHosts = [], tls = null } = options
   const limits: HttpLimits = { ...HTTP_LIMITS, ...options.limits }
   const addresses = await resolveListenAddresses(host)
   const { app, bodies, refusalOf } = await assembleHttpApp({
@@ -61,13 +65,17 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
     logger,
     limits,
     access: options.access,
+    ownCertificate: () => tls?.certificate().leaf ?? null,
     allowedHosts: addresses.isLoopback || allowedHosts.length > 0 ? [host, ...allowedHosts] : null,
   })
+  const connections = new Connections(app.server)
+  // In this order, `connections` sees decrypted sockets, and the limit also counts handshakes.
+  const cutTls = tls === null ? null : terminateTls(app.server, tls, limits.headersTimeoutMs)
+  const requiresTls = tls !== null && !tls.allowsPlainHttp
   const warnOfSurplus = rateLimitedWarning(logger, 'turning clients away: the connection limit is reached')
   const limit = new ConnectionLimit(app.server, limits.connectionsMax, () =>
     warnOfSurplus({ connectionsMax: limits.connectionsMax }),
   )
-  const connections = new Connections(app.server)
   let isDraining = false
   const accept =
     (serve: Serve): Serve =>
@@ -77,6 +85,10 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
         closeAfter(response)
         // An orchestrator restarts a node that fails its liveness probe.
         if (request.url !== '/healthz') request.refusal = tooManyConnections(limits.connectionsMax)
+      }
+      if (requiresTls && !(request.socket instanceof TLSSocket)) {
+        closeAfter(response)
+        request.refusal = tlsRequired()
       }
       // A pipelined request is late if it arrives during the drain, not if its turn comes then.
       if (isDraining) {
@@ -119,7 +131,7 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
   const listeners = await listen(app, addresses, port, (err) => warnOfListener({ err }))
   const shownHost = host.includes(':') ? `[${host}]` : host
   return {
-    address: `http://${shownHost}:${listeners.port}`,
+    address: `${tls === null ? 'http' : 'https'}://${shownHost}:${listeners.port}`,
     port: listeners.port,
     finish,
     close: async (withinMs = limits.requestTimeoutMs) => {
@@ -127,6 +139,7 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
       listeners.close()
       const closed = app.close()
       connections.cut()
+      cutTls?.()
       await closed
     },
   }

@@ -50,6 +50,14 @@ const clusterJson = Type.Object({
       storage: Type.String({ description: 'The UUID of the member’s data directory.' }),
       peerAddress: Type.String({ description: 'host:port' }),
       clientAddress: Type.String({ description: 'host:port' }),
+      clientUrl: Type.String({
+        description:
+          '`clientAddress` after `http://` or `https://`. A member that this node has had no contact with is assumed to use the same scheme as this node.',
+      }),
+      linkEncrypted: orNull(
+        Type.Boolean(),
+        'Whether this node’s link to the member is encrypted. Null for this node, and if there is no link.',
+      ),
       zone: orNull(Type.String(), 'Null if the member has no zone, or this node does not know it.'),
       weight: Type.Number(),
       status: Type.Union([

@@ -1,5 +1,5 @@
-// A Connection over a TCP socket, with TCP_NODELAY, a high-water mark for back-pressure, and a close that flushes
-// queued bytes.
+// A Connection over a TCP or TLS socket, with TCP_NODELAY, a high-water mark for back-pressure, and a close that
+// flushes queued bytes.
 // Invariant: `onClose` runs once, and no `onData` follows it.
 
 import type { Duplex } from 'node:stream'
@@ -12,6 +12,7 @@ const LINGER_MS = 1000
 
 export class SocketConnection implements Connection {
   readonly remote: string
+  readonly encryption: Connection['encryption']
   onData: (bytes: Uint8Array) => void = () => {}
   onDrain: () => void = () => {}
   onClose: (error?: Error) => void = () => {}
@@ -22,7 +23,8 @@ export class SocketConnection implements Connection {
   #error: Error | undefined
 
   /** Starts reading on the next event-loop turn, so that the caller can set the handlers first. */
-  constructor(socket: Duplex, remote: string) {
+  constructor(socket: Duplex, remote: string, encryption?: Connection['encryption']) {
+    this.encryption = encryption
     this.#socket = socket
     this.remote = remote
     if (socket instanceof Socket) {

@@ -1,5 +1,6 @@
 // The Transport port over TCP: an HTTP/1.1 server on the peer port that upgrades connections to the `quorate` protocol,
-// and the matching client. Any other request gets an HTTP error here and never reaches the link layer.
+// and the matching client. Any other request gets an HTTP error here and never reaches the link layer. With a secret,
+// the upgraded connection is encrypted (`peer-encryption.ts`).
 
 import type { LookupAddress } from 'node:dns'
 import { lookup } from 'node:dns/promises'
@@ -9,13 +10,23 @@ import { isIP, type LookupFunction } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { Client } from 'undici'
 import { QuorateError } from '../errors.ts'
-import type { Connection, Listener, Transport } from '../ports/transport.ts'
+import type { Connection, EncryptionRefusal, Listener, Transport } from '../ports/transport.ts'
 import { joinAddress } from './listen-address.ts'
+import {
+  acceptTls,
+  connectTls,
+  ENCRYPTION_HEADER,
+  type PeerEncryption,
+  type PresharedKey,
+  presharedKeyOf,
+  VERDICT,
+} from './peer-encryption.ts'
 import { SocketConnection } from './socket-connection.ts'
 
 const PROTOCOL = 'quorate'
 const CONNECTIONS_MAX = 4096
 const REQUEST_TIMEOUT_MS = 5000
+const NO_ENCRYPTION: PeerEncryption = { secrets: [], isRequired: false }
 
 export class SocketTransport implements Transport {
   /**
@@ -25,13 +36,21 @@ export class SocketTransport implements Transport {
    */
   readonly #lookups = new Map<string, Promise<readonly LookupAddress[]>>()
   readonly #connectionsMax: number
+  readonly #keys: readonly PresharedKey[]
+  readonly #requiresEncryption: boolean
 
   /** `connectionsMax` bounds the connections that a listener holds, upgraded or not. */
-  constructor(connectionsMax: number = CONNECTIONS_MAX) {
+  constructor(connectionsMax: number = CONNECTIONS_MAX, encryption: PeerEncryption = NO_ENCRYPTION) {
     this.#connectionsMax = connectionsMax
+    this.#keys = encryption.secrets.map(presharedKeyOf)
+    this.#requiresEncryption = encryption.isRequired
   }
 
-  listen(address: string, accept: (connection: Connection) => void): Promise<Listener> {
+  listen(
+    address: string,
+    accept: (connection: Connection) => void,
+    refused: (remote: string, why: EncryptionRefusal) => void = () => {},
+  ): Promise<Listener> {
     const { host, port } = splitAddress(address)
     const server = createServer({
       headersTimeout: REQUEST_TIMEOUT_MS,
@@ -50,11 +69,30 @@ export class SocketTransport implements Transport {
     server.on('connect', (_request, socket) => answer(socket, '405 Method Not Allowed'))
     server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
       if (request.headers.upgrade?.toLowerCase() !== PROTOCOL) return answer(socket, '426 Upgrade Required')
-      upgraded(socket)
-      socket.write(`HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${PROTOCOL}\r\n\r\n`)
+      const remote = joinAddress(request.socket.remoteAddress ?? '?', request.socket.remotePort ?? 0)
+      const open = (stream: Duplex, encryption: Connection['encryption']): void => {
+        upgraded(socket)
+        accept(new SocketConnection(stream, remote, encryption))
+      }
+      // A refusal is an upgrade too, because the dialer's HTTP client shows no other response.
+      const refuse = (verdict: string, why: EncryptionRefusal): void => {
+        socket.end(upgradeResponse(verdict), () => socket.destroy())
+        refused(remote, why)
+      }
+      socket.on('error', () => {})
       if (head.length > 0) socket.unshift(head)
-      accept(
-        new SocketConnection(socket, joinAddress(request.socket.remoteAddress ?? '?', request.socket.remotePort ?? 0)),
+      const offer = this.#keys.length === 0 ? undefined : request.headers[ENCRYPTION_HEADER]
+      if (offer === undefined) {
+        if (this.#requiresEncryption) return refuse(VERDICT.required, 'plain-text')
+        socket.write(upgradeResponse(null))
+        return open(socket, this.#plainText)
+      }
+      const key = this.#keys.find(({ id }) => id === offer)
+      if (key === undefined) return refuse(VERDICT.unknownKey, 'secrets-differ')
+      socket.write(upgradeResponse(VERDICT.tls))
+      acceptTls(socket, key, REQUEST_TIMEOUT_MS).then(
+        (secured) => open(secured, 'encrypted'),
+        () => socket.destroy(),
       )
     })
     return new Promise((resolve, reject) => {
@@ -83,14 +121,30 @@ export class SocketTransport implements Transport {
     const client = new Client(`http://${joinAddress(host.includes('%') ? 'peer.invalid' : host, port)}`, {
       connect: { timeout: timeoutMs, noDelay: true, lookup: this.#lookupOf(host) },
     })
+    let socket: Duplex | undefined
     const tooLate = setTimeout(() => {
       void client.destroy(new Error(`not connected within ${timeoutMs} ms`)).catch(() => {})
+      socket?.destroy()
     }, timeoutMs)
     try {
-      const { socket } = await client.upgrade({ path: '/', protocol: PROTOCOL })
-      return new SocketConnection(socket, address)
+      const [key] = this.#keys
+      const headers = key === undefined ? {} : { [ENCRYPTION_HEADER]: key.id }
+      const response = await client.upgrade({ path: '/', protocol: PROTOCOL, headers })
+      socket = response.socket.on('error', () => {})
+      const verdict = response.headers[ENCRYPTION_HEADER]
+      if (key !== undefined && verdict === VERDICT.tls) {
+        // The handshake takes as many round trips as the connection and its upgrade, so it gets as much time again.
+        tooLate.refresh()
+        return new SocketConnection(await connectTls(socket, key), address, 'encrypted')
+      }
+      if (verdict === undefined && !this.#requiresEncryption)
+        return new SocketConnection(socket, address, this.#plainText)
+      const cause: EncryptionRefusal = verdict === undefined ? 'plain-text' : 'secrets-differ'
+      throw new QuorateError('refused', `no encrypted connection to ${address}: ${cause}`, { cause })
     } catch (error) {
       void client.destroy().catch(() => {})
+      socket?.destroy()
+      if (error instanceof QuorateError) throw error
       throw new QuorateError('unreachable', `no connection to ${address}: ${String(error)}`, { cause: error })
     } finally {
       clearTimeout(tooLate)
@@ -107,6 +161,10 @@ export class SocketTransport implements Transport {
       // The name does not resolve, or not yet. The caller retries.
       return []
     }
+  }
+
+  get #plainText(): Connection['encryption'] {
+    return this.#keys.length > 0 ? 'declined' : undefined
   }
 
   #find(host: string): Promise<readonly LookupAddress[]> {
@@ -150,6 +208,11 @@ function limitConnections(server: Server, connectionsMax: number): (socket: Dupl
   return (socket) => {
     if (waiting.delete(socket)) upgraded.add(socket)
   }
+}
+
+function upgradeResponse(verdict: string | null): string {
+  const encryption = verdict === null ? '' : `${ENCRYPTION_HEADER}: ${verdict}\r\n`
+  return `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${PROTOCOL}\r\n${encryption}\r\n`
 }
 
 function answer(socket: Duplex, status: string): void {

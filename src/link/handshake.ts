@@ -32,6 +32,10 @@ export type HandshakeStep =
 export type Opening = 'open' | 'anonymous' | 'deferred'
 
 export const SECRETS_DIFFER = 'the secrets differ; --secret must be the same on all nodes'
+export const PLAIN_TEXT_REFUSED =
+  'the peer does not encrypt, and this node has --peer-encryption required; upgrade the peer and give it the --secret'
+const DOWNGRADED =
+  'both nodes encrypt, but the connection is plain text: something between them altered the HTTP upgrade'
 export const CLUSTER_IDS_DIFFER = 'the cluster ids differ'
 
 /** The oldest protocol version that this build supports. */
@@ -46,6 +50,7 @@ export class Handshake {
   #isAnonymous = false
   readonly #expected: string | null
   readonly #secrets: readonly string[]
+  readonly #isEncrypted: boolean
   #peer: HelloFrame | null = null
   #transcript: Uint8Array = new Uint8Array(0)
   #isProven = false
@@ -60,7 +65,9 @@ export class Handshake {
     expected: string | null,
     secrets: readonly string[],
     send: (hello: HelloFrame, bytes: Uint8Array) => void,
+    isEncrypted: boolean = false,
   ) {
+    this.#isEncrypted = isEncrypted
     this.#role = role
     this.hello = hello
     this.#expected = expected
@@ -122,6 +129,9 @@ export class Handshake {
   #receiveProof(frame: ProofFrame, hello: HelloFrame): HandshakeStep {
     if (!this.#proven(frame.proof)) return { step: 'refuse', reason: 'bad-secret', detail: SECRETS_DIFFER }
     const mine = this.hello
+    // The proof covers both hellos, so unlike the transport's negotiation they cannot have been altered.
+    if (mine.encryptsLinks && hello.encryptsLinks && !this.#isEncrypted)
+      return { step: 'refuse', reason: 'protocol', detail: DOWNGRADED }
     if (this.#isAnonymous) {
       // A caller that asks for another name has reached a reused address.
       const isForThisNode = hello.to === null || hello.to === mine.name

@@ -1,7 +1,9 @@
 // Explains why an address given to --join leads to no member, and what to do about it.
 
+import { QuorateError } from '../errors.ts'
+import type { EncryptionRefusal } from '../ports/transport.ts'
 import type { HelloFrame } from '../protocol/messages.ts'
-import { clusterNamesDiffer, SECRETS_DIFFER } from './handshake.ts'
+import { clusterNamesDiffer, PLAIN_TEXT_REFUSED, SECRETS_DIFFER } from './handshake.ts'
 import type { CloseReason } from './peer-link.ts'
 
 export interface JoinProblem {
@@ -19,10 +21,19 @@ const USE_PEER_PORT = "use that node's peer port (its --peer-port, 7481 by defau
 export const UNRESOLVED: JoinProblem = temporary('does not resolve to an address: check the host name and DNS')
 export const OWN_ADDRESS: JoinProblem = temporary("is this node's own address: name the peer port of another node")
 
+/** Null if `Transport.connect` rejected for another reason. */
+export function encryptionRefusalOf(error: unknown): EncryptionRefusal | null {
+  const cause = error instanceof QuorateError && error.code === 'refused' ? error.cause : null
+  return cause === 'secrets-differ' || cause === 'plain-text' ? cause : null
+}
+
 /**
  * For a rejection of `Transport.connect`, whose message carries the error of the operating system or the HTTP client.
  */
 export function connectProblem(error: unknown): JoinProblem {
+  const refusal = encryptionRefusalOf(error)
+  if (refusal === 'secrets-differ') return misconfigured(`refuses this node: ${SECRETS_DIFFER}`)
+  if (refusal === 'plain-text') return misconfigured(`is refused: ${PLAIN_TEXT_REFUSED}`)
   const message = String(error)
   if (message.includes('bad upgrade'))
     return misconfigured(`answers HTTP like a client port and is not a peer port: ${USE_PEER_PORT}`)

@@ -3,7 +3,7 @@
 // Invariant: at most one link per member carries new requests, and both ends choose the same one.
 
 import { invariant, QuorateError } from '../errors.ts'
-import type { Connection, Listener, Transport } from '../ports/transport.ts'
+import type { Connection, EncryptionRefusal, Listener, Transport } from '../ports/transport.ts'
 import type { Clock, Timer } from '../ports/clock.ts'
 import type { Random } from '../ports/random.ts'
 import { NAME_BYTES_MAX } from '../protocol/fields.ts'
@@ -12,10 +12,19 @@ import type { Logger } from '../telemetry/log.ts'
 import { LinkCounters } from './counters.ts'
 import { Dialing } from './dialing.ts'
 import type { DialOutcome } from './dialing.ts'
-import { FRESH_BYTES, incarnationOf, isLater, newIncarnation, nonceOf, printable } from './handshake.ts'
+import {
+  FRESH_BYTES,
+  incarnationOf,
+  isLater,
+  newIncarnation,
+  nonceOf,
+  PLAIN_TEXT_REFUSED,
+  printable,
+  SECRETS_DIFFER,
+} from './handshake.ts'
 import type { Opening } from './handshake.ts'
 import { Impairment } from './impairment.ts'
-import { connectProblem, handshakeProblem } from './join-problems.ts'
+import { connectProblem, encryptionRefusalOf, handshakeProblem } from './join-problems.ts'
 import { afterMicrotasks } from './outbox.ts'
 import type { Schedule } from './outbox.ts'
 import { PeerLink } from './peer-link.ts'
@@ -54,6 +63,7 @@ export interface LinkStatus {
   readonly storage: string
   readonly remote: string
   readonly initiatedHere: boolean
+  readonly encrypted: boolean
   readonly heardAt: number
   readonly rttMs: number | null
   readonly offsetMs: number | null
@@ -83,6 +93,8 @@ export class PeerLinks implements Peers {
   #timer: Timer | null = null
   /** The software version that each member reported when it was last linked. */
   readonly #software = new Map<string, string>()
+  /** Whether each member served HTTPS when it was last linked. */
+  readonly #clientTls = new Map<string, boolean>()
   readonly #listeners = new Set<(member: string, reachable: boolean) => void>()
   #listener: Listener | null = null
   #greetings = 0
@@ -149,7 +161,11 @@ export class PeerLinks implements Peers {
 
   /** Listens, then starts dialing. Rejects if the address cannot be bound. */
   async start(): Promise<void> {
-    const listener = await this.#transport.listen(this.#listenAddress, (connection) => this.#accept(connection))
+    const listener = await this.#transport.listen(
+      this.#listenAddress,
+      (connection) => this.#accept(connection),
+      (remote, why) => this.#refusedByTransport(null, remote, why),
+    )
     if (this.#closed) return listener.close()
     this.#listener = listener
     this.#dialing.start()
@@ -215,6 +231,16 @@ export class PeerLinks implements Peers {
     return this.#software.get(member) ?? null
   }
 
+  /** Whether the member last reported that it serves HTTPS, or null if it has never been linked. */
+  clientTlsOf(member: string): boolean | null {
+    return this.#clientTls.get(member) ?? null
+  }
+
+  /** Null without a link to the member. */
+  isEncrypted(member: string): boolean | null {
+    return this.#links.get(member)?.isEncrypted ?? null
+  }
+
   /** The storage at the other end of the member's link, or null without one. */
   storageOf(member: string): string | null {
     return this.#links.get(member)?.peer?.storage ?? null
@@ -247,6 +273,7 @@ export class PeerLinks implements Peers {
       storage: link.peer?.storage ?? '',
       remote: link.remote,
       initiatedHere: link.role === 'initiator',
+      encrypted: link.isEncrypted,
       heardAt: link.heardAt,
       rttMs: link.rttMs,
       offsetMs: link.offsetMs,
@@ -309,6 +336,9 @@ export class PeerLinks implements Peers {
       connection = await this.#transport.connect(address, settings.connectTimeoutMs)
     } catch (error) {
       logger.debug({ address, member: expected, error: String(error) }, 'peer not reached')
+      const refusal = encryptionRefusalOf(error)
+      if (refusal === 'secrets-differ') hooks.onGoodbye(expected, 'bad-secret', SECRETS_DIFFER)
+      else if (refusal !== null) this.#refusedByTransport(expected, address, refusal)
       return { kind: 'failed', problem: connectProblem(error) }
     }
     if (this.#closed) {
@@ -351,6 +381,7 @@ export class PeerLinks implements Peers {
       ...this.#environment.hooks.localHello(),
       type: 'hello',
       to: expected,
+      ...(connection.encryption !== undefined && { encryptsLinks: true }),
       nonce: nonceOf(this.#incarnation, this.#nextConnection++, this.#environment.random.bytes(FRESH_BYTES)),
     }
     const link = new PeerLink(this.#environment, connection, role, expected, hello, opening, {
@@ -393,6 +424,7 @@ export class PeerLinks implements Peers {
     if (peer === null) return
     this.#dialing.learn(peer.name, peer.peerAddress)
     if (typeof peer.software === 'string') this.#software.set(peer.name, peer.software)
+    this.#clientTls.set(peer.name, peer.clientTls === true)
     if (this.#givenUp.get(peer.name) === incarnationOf(peer))
       this.#adaptiveTimeoutFor(peer.name).noteFalseTimeout(
         link.heardAt - (this.#heardAt.get(peer.name) ?? link.heardAt),
@@ -404,7 +436,10 @@ export class PeerLinks implements Peers {
     this.#links.set(peer.name, link)
     if (duplicate !== undefined) this.#retire(duplicate)
     else {
-      logger.info({ peer: peer.name, storage: peer.storage, remote: link.remote }, 'peer linked')
+      logger.info(
+        { peer: peer.name, storage: peer.storage, remote: link.remote, encrypted: link.isEncrypted },
+        'peer linked',
+      )
       this.#announce(peer.name, true)
     }
   }
@@ -418,6 +453,13 @@ export class PeerLinks implements Peers {
     if (isOurs) hooks.onGoodbye(peer, reason, detail)
     else if (this.#refusals.isDue(peer, reason))
       logger.warn({ peer, remote: link.remote, reason, detail }, 'peer refused')
+  }
+
+  #refusedByTransport(peer: string | null, remote: string, why: EncryptionRefusal): void {
+    const [reason, detail] = why === 'plain-text' ? [why, PLAIN_TEXT_REFUSED] : ['bad-secret', SECRETS_DIFFER]
+    const host = remote.slice(0, remote.lastIndexOf(':'))
+    if (this.#refusals.isDue(peer ?? host, reason))
+      this.#environment.logger.warn({ peer, remote, reason, detail }, 'peer refused')
   }
 
   /** Closes a duplicate link after the requests in progress on it have had time to finish. */

@@ -79,10 +79,17 @@ export class PeerLink {
     this.#environment = environment
     this.#connection = connection
     this.#events = events
-    this.#handshake = new Handshake(role, hello, expected, environment.secrets, (sent, bytes) => {
-      environment.counters.countSent(sent, bytes.length)
-      this.#outbox.push(bytes)
-    })
+    this.#handshake = new Handshake(
+      role,
+      hello,
+      expected,
+      environment.secrets,
+      (sent, bytes) => {
+        environment.counters.countSent(sent, bytes.length)
+        this.#outbox.push(bytes)
+      },
+      this.isEncrypted,
+    )
     this.#outbox = new Outbox(connection, environment.schedule, settings.partBytes)
     this.#limits = new SendLimits(settings)
     this.#reader = new FrameReader(settings.greetingBytesMax)
@@ -128,6 +135,10 @@ export class PeerLink {
 
   get remote(): string {
     return this.#connection.remote
+  }
+
+  get isEncrypted(): boolean {
+    return this.#connection.encryption === 'encrypted'
   }
 
   get isOpen(): boolean {

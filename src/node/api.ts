@@ -17,6 +17,10 @@ export interface MemberStatus {
   readonly storage: string
   readonly peerAddress: string
   readonly clientAddress: string
+  /** `clientAddress` with its scheme. A member that has never connected is assumed to use this node's. */
+  readonly clientUrl: string
+  /** Whether this node's link to the member is encrypted. Null if there is no link. */
+  readonly linkEncrypted: boolean | null
   readonly zone: string | null
   readonly weight: number
   readonly status: 'alive' | 'unreachable' | 'filling' | 'joining' | 'leaving' | 'self'

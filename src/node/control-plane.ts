@@ -150,6 +150,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleHook
     software: options.version,
     recovered: below.recoveredLsn,
     featureLevel: ownLevel,
+    ...(options.clientTls === true && { clientTls: true }),
   }
   const handler = options.tracer === undefined ? requests.handle : tracedHandler(requests.handle, options.tracer, self)
   attachToLinks(links, {

@@ -33,6 +33,8 @@ export interface NodeOptions {
   /** The peer address announced to other members. Null means the listen address. */
   readonly advertisedPeerAddress: string | null
   readonly clientAddress: string
+  /** Whether clients reach `clientAddress` over HTTPS. Absent: false. */
+  readonly clientTls?: boolean
   readonly zone: string | null
   readonly weight: number
   readonly dev: boolean

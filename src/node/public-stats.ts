@@ -101,6 +101,7 @@ function linkJson(link: LinkStatus): Json {
     storage: link.storage,
     remote: link.remote,
     initiatedHere: link.initiatedHere,
+    encrypted: link.encrypted,
     heardAt: link.heardAt,
     rttMs: link.rttMs,
     offsetMs: link.offsetMs,

@@ -22,7 +22,7 @@ export function clusterStatus(deps: {
   readonly reachability: Reachability
   readonly bootstrap: BootstrapState
   readonly clock: Clock
-  readonly self: { readonly name: string; readonly version: string }
+  readonly self: { readonly name: string; readonly version: string; readonly clientTls?: boolean }
 }): ClusterStatus {
   const { membership, featureLevels, links, reachability, bootstrap, clock, self } = deps
   const { table, ring } = membership
@@ -55,6 +55,8 @@ export function clusterStatus(deps: {
       storage: member.storage,
       peerAddress: member.peerAddress,
       clientAddress: member.clientAddress,
+      clientUrl: `${(links.clientTlsOf(member.name) ?? self.clientTls) ? 'https' : 'http'}://${member.clientAddress}`,
+      linkEncrypted: links.isEncrypted(member.name),
       zone: zone === '' ? null : zone,
       weight,
       status: statusOf(member.name),

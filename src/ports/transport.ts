@@ -4,6 +4,8 @@
 export interface Connection {
   /** The remote address, for logging only. An address never identifies a node. */
   readonly remote: string
+  /** Absent if this end does not encrypt. `declined`: it would, but the other end did not take part. */
+  readonly encryption?: 'encrypted' | 'declined' | undefined
   /**
    * Queues bytes, in order. Returns false when more than the high-water mark is queued; then wait for `onDrain`.
    * Ignored after close.
@@ -29,10 +31,20 @@ export interface Listener {
   close(): Promise<void>
 }
 
+/** Why a transport that encrypts did not connect two ends. */
+export type EncryptionRefusal = 'secrets-differ' | 'plain-text'
+
 export interface Transport {
   /** Accepts connections on `address` (`host:port`). Rejects when it cannot be bound. */
-  listen(address: string, accept: (connection: Connection) => void): Promise<Listener>
-  /** Opens a connection; rejects when refused, unreachable or not up within `timeoutMs`. */
+  listen(
+    address: string,
+    accept: (connection: Connection) => void,
+    refused?: (remote: string, why: EncryptionRefusal) => void,
+  ): Promise<Listener>
+  /**
+   * Opens a connection. Rejects with `unreachable` if it is not up within `timeoutMs`, or with `refused` and an
+   * `EncryptionRefusal` as the `cause`.
+   */
   connect(address: string, timeoutMs: number): Promise<Connection>
   /** Resolves `hostPort` to its current addresses (`host:port`). A DNS name may have many, or none. */
   resolve(hostPort: string): Promise<readonly string[]>

@@ -131,6 +131,7 @@ function frameFields(frame: Frame): readonly unknown[] {
         frame.software ?? null,
         frame.recovered ?? null,
         frame.featureLevel ?? 0,
+        (frame.encryptsLinks ? ENCRYPTS_LINKS : 0) | (frame.clientTls ? CLIENT_TLS : 0),
       ]
     case 'proof':
       return [PROOF, frame.proof]
@@ -182,11 +183,16 @@ function parseFrame(fields: Fields): Frame {
   }
 }
 
+/** The bits of a hello's flags. Unknown bits are ignored. */
+const ENCRYPTS_LINKS = 1
+const CLIENT_TLS = 2
+
 // A later version may append to its hello, so that both sides can still agree on the lower version.
 function parseHello(fields: Fields): HelloFrame {
   if (fields.length < 11) exactly(fields, 11)
   const nonce = binary(fields, 9)
   if (nonce.length < 16 || nonce.length > 64) reject(9, 'a nonce')
+  const flags = fields.length > 14 ? integer(fields, 14, 0xffff) : 0
   return {
     type: 'hello',
     version: integer(fields, 1, 0xffff),
@@ -202,5 +208,7 @@ function parseHello(fields: Fields): HelloFrame {
     software: fields.length > 11 ? textOrNull(fields, 11, LABEL_BYTES_MAX) : null,
     recovered: fields.length > 12 && fields[12] !== null ? amount(fields, 12) : null,
     featureLevel: fields.length > 13 ? integer(fields, 13, 0xffff) : 0,
+    ...((flags & ENCRYPTS_LINKS) !== 0 && { encryptsLinks: true }),
+    ...((flags & CLIENT_TLS) !== 0 && { clientTls: true }),
   }
 }

@@ -387,6 +387,10 @@ export interface HelloFrame {
   readonly recovered?: number | null
   /** The sender's feature level (cluster/feature-levels.ts). Absent: 0. */
   readonly featureLevel?: number
+  /** Whether the sender encrypts its links to every peer that can. Absent: false. */
+  readonly encryptsLinks?: boolean
+  /** Whether the sender serves HTTPS at `clientAddress`. Absent: false. */
+  readonly clientTls?: boolean
 }
 
 /** The second frame in both directions: an HMAC-SHA256 over both hellos, or empty if no secret is set. */

@@ -364,6 +364,8 @@ export class FakeNode implements NodeApi, Coordinator {
       storage: `storage-${index}`,
       peerAddress: `127.0.0.1:${7481 + index * 10}`,
       clientAddress: this.clientAddresses[index] ?? '127.0.0.1:1',
+      clientUrl: `http://${this.clientAddresses[index] ?? '127.0.0.1:1'}`,
+      linkEncrypted: index === 0 ? null : false,
       zone: null,
       weight: 1,
       status: index === 0 ? ('self' as const) : this.away.has(name) ? ('unreachable' as const) : ('alive' as const),

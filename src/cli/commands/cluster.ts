@@ -165,7 +165,7 @@ async function showMembers(command: Command, io: CommandIo): Promise<void> {
     const rows = members.map((member) => [
       textAt(member, 'name'),
       coloured(textAt(member, 'status') ?? '?', textAt(member, 'reachableFrom') === 'others'),
-      textAt(member, 'clientAddress'),
+      textAt(member, 'clientUrl')?.startsWith('https:') ? textAt(member, 'clientUrl') : textAt(member, 'clientAddress'),
       textAt(member, 'peerAddress'),
       textAt(member, 'zone'),
       numberAt(member, 'weight'),
@@ -173,6 +173,7 @@ async function showMembers(command: Command, io: CommandIo): Promise<void> {
       textAt(member, 'status') === 'self' ? 'now' : formatAge(numberAt(member, 'lastHeartbeatMs')),
       textAt(member, 'storage')?.slice(0, 8) ?? null,
       textAt(member, 'version'),
+      linkOf(member),
     ])
     await printTable(io, HEAD, rows)
     const id = textAt(cluster, 'id') ?? '?'
@@ -189,6 +190,11 @@ async function showMembers(command: Command, io: CommandIo): Promise<void> {
       )
     if (isAwaited(command)) await followChange(node, io, false)
   })
+}
+
+function linkOf(member: JsonObject): Cell {
+  const isEncrypted = member.get('linkEncrypted')
+  return typeof isEncrypted === 'boolean' ? (isEncrypted ? 'encrypted' : 'plain') : null
 }
 
 function changing(change: JsonObject): string {
@@ -212,7 +218,8 @@ async function locateMember(
   if (member === undefined) throw unknownMember(cluster, name)
   // A leaving node reports its own status as `leaving`, not `self`, but only its own heartbeat age is 0.
   const isAsked = textAt(member, 'status') === 'self' || numberAt(member, 'lastHeartbeatMs') === 0
-  return { url: `http://${textAt(member, 'clientAddress') ?? ''}`, isAsked, isDown: !isReachable(member) }
+  const url = textAt(member, 'clientUrl') ?? `http://${textAt(member, 'clientAddress') ?? ''}`
+  return { url, isAsked, isDown: !isReachable(member) }
 }
 
 function cannotLeave(member: string, isDown: boolean, cause: NoAnswerError): CommandError {
@@ -279,7 +286,19 @@ function isAwaited(command: Command): boolean {
 const LEAVE = '/v1/cluster/leave'
 const WAIT = 'wait until all data has moved, and show progress'
 
-const HEAD = ['name', 'status', 'clients', 'peers', 'zone', 'weight', 'partitions', 'heard', 'storage', 'version']
+const HEAD = [
+  'name',
+  'status',
+  'clients',
+  'peers',
+  'zone',
+  'weight',
+  'partitions',
+  'heard',
+  'storage',
+  'version',
+  'link',
+]
 
 const COLOURS: Readonly<Record<string, 'red' | 'yellow'>> = {
   unreachable: 'red',

@@ -25,6 +25,11 @@ interface DevFlags {
   readonly memory?: boolean
   readonly verbose?: boolean
   readonly readyWithin: number
+  readonly authFile?: string
+  readonly tlsCert?: string
+  readonly tlsKey?: string
+  readonly secret?: string
+  readonly peerEncryption?: string
 }
 
 const HOST = '127.0.0.1'
@@ -51,6 +56,11 @@ export function register(command: Command, io: CommandIo): void {
     .option('--memory [boolean]', 'keep nothing on disk', boolean)
     .option('--verbose [boolean]', "show the nodes' logs here as well", boolean)
     .option('--ready-within <seconds>', 'give up if the cluster is not ready within this time', seconds, 60)
+    .option('--auth-file <path>', 'require the tokens in this file')
+    .option('--tls-cert <path>', 'serve HTTPS with this certificate chain')
+    .option('--tls-key <path>', 'the private key of the certificate')
+    .option('--secret <list>', 'authenticate and encrypt the links between the nodes')
+    .option('--peer-encryption <mode>', 'preferred or required')
     .argument('[options...]', 'after "--": more options of "quorate start", for every node')
     .action(async (startOptions: readonly string[], flags: DevFlags) => {
       if (flags.memory && flags.data !== undefined)
@@ -64,11 +74,28 @@ export function register(command: Command, io: CommandIo): void {
       warnOfLittleMemory(flags.nodes, io)
       const folder = flags.memory ? mkdtempSync(join(tmpdir(), 'quorate-dev-')) : resolve(flags.data ?? './.quorate')
       try {
-        await runCluster(plans(folder, flags, startOptions), io, flags)
+        await runCluster(plans(folder, flags, [...securityOptions(flags), ...startOptions]), io, flags)
       } finally {
         if (flags.memory) rmSync(folder, { recursive: true, force: true })
       }
     })
+}
+
+function securityOptions({ authFile, tlsCert, tlsKey, secret, peerEncryption }: DevFlags): string[] {
+  const given = {
+    'auth-file': authFile,
+    'tls-cert': tlsCert,
+    'tls-key': tlsKey,
+    secret,
+    'peer-encryption': peerEncryption,
+  }
+  return Object.entries(given).flatMap(([flag, value]) => (value === undefined ? [] : [`--${flag}`, value]))
+}
+
+/** The value of a `start` option, from the arguments or else from its variable. */
+function settingOf(args: readonly string[], flag: string, variable: string | undefined): string | null {
+  const words = args.flatMap((word) => (word.startsWith(`${flag}=`) ? [flag, word.slice(flag.length + 1)] : [word]))
+  return (words.includes(flag) ? words[words.lastIndexOf(flag) + 1] : variable) || null
 }
 
 function boolean(text: string): boolean {
@@ -155,7 +182,7 @@ async function runCluster(nodePlans: readonly ChildNodePlan[], io: CommandIo, fl
     }
     for (const node of nodes) void node.exited.then((exit) => stopping || printExit(node, exit, io))
     await print(io, `${lines.join('\n')}\n`)
-    await print(io, tryNext(nodes, lines, flags.memory ?? false))
+    await print(io, tryNext(nodes, lines, flags.memory ?? false, io))
     await Promise.race([asked.promise, Promise.all(nodes.map((node) => node.exited))])
     if (!stopping) throw new CommandError(EXIT.failed, 'all nodes have exited')
   } catch (error) {
@@ -205,19 +232,27 @@ function quoted(word: string): string {
   return /^[\w./:,=@%+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
 }
 
-function tryNext(nodes: readonly ChildNode[], readyLines: readonly string[], memory: boolean): string {
+function tryNext(
+  nodes: readonly ChildNode[],
+  readyLines: readonly string[],
+  memory: boolean,
+  { env }: CommandIo,
+): string {
   const url = (index: number): string => quoted(readyLines[index % nodes.length]?.split(' ')[2] ?? '')
   const last = nodes.at(-1)
   const kept = memory ? 'in memory only' : `in ${shortPath(resolve(last?.plan.logFile ?? '', '..'))}`
+  const authFile = settingOf(last?.plan.args ?? [], '--auth-file', env['QUORATE_AUTH_FILE'])
+  const certificate = settingOf(last?.plan.args ?? [], '--tls-cert', env['QUORATE_TLS_CERT'])
+  const curl = `curl${certificate === null ? '' : ` --cacert ${quoted(certificate)}`}${authFile === null ? '' : ' -H "Authorization: Bearer $QUORATE_TOKEN"'}`
   const killing =
     nodes.length > 2
       ? `  kill -9 ${last?.pid}   # kills ${last?.plan.name}; reads and writes still work\n`
       : '  # with three or more nodes, you can kill one and keep reading and writing\n'
   return (
     `\n${nodes.length === 1 ? 'One node serves' : `${nodes.length} nodes serve`}, data ${kept}. Try:\n` +
-    `  curl -i -X PUT ${url(0)}/v1/kv/greetings/hello -d 'good day'\n` +
-    `  curl -i ${url(1)}/v1/kv/greetings/hello   # through another node\n` +
-    `  curl -s ${url(0)}/v1/ring/greetings/hello   # which nodes store it\n` +
+    `  ${curl} -i -X PUT ${url(0)}/v1/kv/greetings/hello -d 'good day'\n` +
+    `  ${curl} -i ${url(1)}/v1/kv/greetings/hello   # through another node\n` +
+    `  ${curl} -s ${url(0)}/v1/ring/greetings/hello   # which nodes store it\n` +
     `${killing}Ctrl-C stops the cluster.\n`
   )
 }

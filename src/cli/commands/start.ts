@@ -87,7 +87,7 @@ async function runNode(
     const serving = node.start()
     let why = await explained(Promise.race([serving, stopAsked.promise, broken.promise]))
     if (why === undefined) {
-      stdout.write(`ready ${settings.name} http://${node.clientAddress} pid=${process.pid}\n`)
+      stdout.write(`ready ${settings.name} ${node.clientUrl} pid=${process.pid}\n`)
       why = await explained(Promise.race([stopAsked.promise, broken.promise]))
     } else serving.catch(() => {})
     const drainMs = Math.max(settings.drainMs - EXIT_MS, CLOSE_MS_MIN)

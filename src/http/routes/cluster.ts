@@ -1,6 +1,7 @@
 // The routes that report on the cluster (members, ring, key placement, hints, transfers, anti-entropy, statistics), the
 // one that starts a repair round, and the dev-mode route that injects link faults.
 
+import type { X509Certificate } from 'node:crypto'
 import type {} from '@fastify/swagger'
 import type { FastifyInstance, FastifySchema } from 'fastify'
 import { Type } from 'typebox'
@@ -40,7 +41,12 @@ function schema(
   }
 }
 
-export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: () => ProcessMetrics): void {
+export function clusterRoutes(
+  app: FastifyInstance,
+  node: NodeApi,
+  ofProcess: () => ProcessMetrics,
+  ownCertificate: () => X509Certificate | null,
+): void {
   app.get(
     '/v1/cluster',
     {
@@ -164,7 +170,7 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
           'unknown-property',
         ),
         description:
-          'Applies to the whole cluster. The receiving node forwards the request to all other members and waits up to a second. `unreached` lists the members that did not confirm, because they are unreachable or not in dev mode; they keep their previous state. A link is cut as soon as either end applies the change. A pair that names a non-member, or one member twice, is refused, and nothing changes on any node.',
+          'Applies to the whole cluster. The receiving node forwards the request, with its token, to all other members and waits up to a second. `unreached` lists the members that did not confirm, because they are unreachable or not in dev mode; they keep their previous state. A link is cut as soon as either end applies the change. A pair that names a non-member, or one member twice, is refused, and nothing changes on any node.',
         headers: Type.Object({
           [FORWARDED]: Type.Optional(Type.String({ description: '`?1` applies the change to this node only.' })),
         }),
@@ -180,7 +186,9 @@ export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: ()
         node.cluster().members.map(({ name }) => name),
       )
       setLinks(links)
-      const unreached = isForwarded ? [] : await forwardToMembers(node, links)
+      const unreached = isForwarded
+        ? []
+        : await forwardToMembers(node, links, request.headers.authorization, ownCertificate())
       return sendJson(reply, { ...links, unreached })
     },
   )

@@ -1,0 +1,47 @@
+// What a command needs to reach a secured node: the token, and the certificates that it trusts.
+
+import { readFileSync } from 'node:fs'
+import { decodeText } from '../config/text-file.ts'
+import type { CommandIo } from './command-io.ts'
+import { CommandError, EXIT } from './exit-status.ts'
+import { unreadableFile } from './file-errors.ts'
+import { quote } from './terminal-text.ts'
+
+export interface CredentialFlags {
+  readonly token?: string
+  readonly tlsCa?: string
+}
+
+export interface Credentials {
+  readonly token?: string
+  /** Certificates in PEM form, trusted instead of the system's. */
+  readonly ca?: string
+}
+
+export function caPathOf(flags: CredentialFlags, io: CommandIo): string | null {
+  return (flags.tlsCa ?? io.env['QUORATE_TLS_CA']) || null
+}
+
+export function credentialsOf(flags: CredentialFlags, io: CommandIo): Credentials {
+  const token = (flags.token ?? io.env['QUORATE_TOKEN'] ?? '').trim()
+  if (!/^[\x21-\x7e]*$/.test(token)) {
+    const source = flags.token === undefined ? 'QUORATE_TOKEN' : '--token'
+    throw new CommandError(
+      EXIT.usage,
+      `${source} is not a token: it has a space, or a character outside printable ASCII`,
+    )
+  }
+  const caPath = caPathOf(flags, io)
+  return { ...(token !== '' && { token }), ...(caPath !== null && { ca: readCa(caPath) }) }
+}
+
+function readCa(path: string): string {
+  let text: string
+  try {
+    text = decodeText(readFileSync(path))
+  } catch (error) {
+    throw unreadableFile(path, error)
+  }
+  if (text.includes('CERTIFICATE-----')) return text
+  throw new CommandError(EXIT.usage, `--tls-ca: ${quote(path)} has no certificate in PEM form`)
+}
