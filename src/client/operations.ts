@@ -69,7 +69,7 @@ export function isRecord(value: unknown): value is Readonly<Record<string, unkno
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
-const NODE_FAULTS = ['not-ready', 'too-many-connections', 'slow-request']
+const NODE_FAULTS = ['not-ready', 'too-many-connections', 'slow-request', 'tls-required']
 
 /** Classifies a response that is not a success. `problem` is its parsed body. */
 export function failureOf(status: number, problem: unknown, retryAfter?: string): Failure {

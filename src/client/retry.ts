@@ -97,6 +97,9 @@ async function untilUsable(topology: Topology, call: Call, now: number): Promise
   const { endpoints, probes, seeds } = topology
   const refusal = seeds.map(({ lastFailure }) => lastFailure).find((failure) => failure?.fault === 'request')
   if (refusal && probes.length === 0) throw call.refused(refusal)
+  // While a cluster moves to TLS, some addresses are refused. If all are, the URLs are wrong.
+  const plainText = endpoints.every(({ lastFailure }) => lastFailure?.code === 'tls-required') && seeds[0]?.lastFailure
+  if (plainText) throw call.refused(plainText)
   const leftMs = call.deadline - now - MARGIN_MS
   const waitMs = Math.min(...endpoints.map(({ openUntil }) => (openUntil > now ? openUntil - now : Infinity)))
   if (probes.length === 0 && waitMs >= leftMs) throw call.exhausted()

@@ -149,7 +149,7 @@ export class Topology {
       const reply = jsonReplyOf(await endpoint.send({ method: 'GET', path: '/v1/cluster' }, PROBE_TIMEOUT_MS))
       this.#probes.delete(endpoint)
       if (this.#isClosed) return
-      const report = reply.ok ? reportOf(reply.json, endpoint.url) : reply
+      const report = reply.ok ? reportOf(reply.json, endpoint.url, this.#options.ca !== undefined) : reply
       const failure = 'id' in report ? this.#accept(endpoint, report) : report
       if (failure !== null) endpoint.failed(failure)
     }
@@ -218,7 +218,11 @@ const REFUSED = { ok: false, outcome: 'not-applied', fault: 'node' } as const
 const OTHER_CLUSTER: Failure = { ...REFUSED, code: 'other-cluster', message: 'the node belongs to another cluster' }
 const NO_CLUSTER: Failure = { ...REFUSED, code: 'not-ready', message: 'the node is not part of a cluster yet' }
 
-function reportOf({ id, members }: Readonly<Record<string, unknown>>, via: string): ClusterReport | Failure {
+function reportOf(
+  { id, members }: Readonly<Record<string, unknown>>,
+  via: string,
+  hasCa: boolean,
+): ClusterReport | Failure {
   if (!Array.isArray(members) || !members.every(isRecord)) return malformed('/v1/cluster lists no members')
   if (typeof id !== 'string') return NO_CLUSTER
   const self = members.find(({ status }) => status === 'self')
@@ -227,12 +231,18 @@ function reportOf({ id, members }: Readonly<Record<string, unknown>>, via: strin
     self: self === undefined ? null : String(self['name']),
     // Feature levels and batches came with the same release.
     hasBatches: self === undefined || 'featureLevel' in self,
-    members: members.map(({ name, clientAddress }) => ({ name: String(name), url: advertisedUrl(clientAddress, via) })),
+    members: members.map(({ name, clientAddress, clientUrl }) => ({
+      name: String(name),
+      url: advertisedUrl(clientAddress, hasCa && String(clientUrl).startsWith('https:') ? 'https://' : via),
+    })),
     layout: JSON.stringify(members.map(({ name, ownedPartitions }) => [name, ownedPartitions])),
   }
 }
 
-/** An advertised address takes the scheme of the URL that it was learned from, so TLS is never dropped. */
+/**
+ * An advertised address takes the scheme of the URL that it was learned from, so TLS is never dropped. A client with
+ * `ca` also follows a member that has moved to HTTPS.
+ */
 function advertisedUrl(address: unknown, via: string): string | null {
   if (typeof address !== 'string' || address === '') return null
   const scheme = via.slice(0, via.indexOf('//'))

@@ -180,7 +180,7 @@ describe('messages', () => {
 
   it('name the wrong item of a list, and say why https is refused', async () => {
     expect(await refusal(['--join', 'a,b:99999,c'])).toContain('(got "b:99999")')
-    expect(await refusal(['--join', 'https://a'])).toContain('does not speak TLS')
+    expect(await refusal(['--join', 'https://a'])).toContain('leave out https://')
   })
 
   it.each([

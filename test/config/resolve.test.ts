@@ -61,9 +61,11 @@ describe('precedence', () => {
       list: ['alpha', 'beta'],
       logLevel: ['debug', 'warn'],
       logFormat: ['json', 'text'],
+      enum: ['preferred', 'preferred'],
     }
     for (const setting of SETTINGS.filter(
-      ({ name }) => !['siblingBytesMax', 'valueBytesMax', 'heartbeatMs', 'expect', 'data'].includes(name),
+      ({ name }) =>
+        !['siblingBytesMax', 'valueBytesMax', 'heartbeatMs', 'expect', 'data', 'tlsCert', 'tlsKey'].includes(name),
     )) {
       const [flag, env] = samples[setting.name] ?? samples[setting.kind] ?? ['', '']
       const first = effective({ flags: { [setting.name]: flag } }).settings[setting.name]
@@ -81,6 +83,25 @@ describe('precedence', () => {
     })
     expect(settings.secret).toEqual(['new', 'old'])
     expect(provenance.secret.from).toBe('QUORATE_SECRET_FILE=/run/s')
+  })
+
+  it('takes the _FILE variable of a path as that path, and never repeats a key that is given in place of one', () => {
+    const env = {
+      QUORATE_AUTH_FILE: '/run/a',
+      QUORATE_TLS_CERT_FILE: '/run/c',
+      QUORATE_TLS_KEY: '/run/k',
+      QUORATE_TOKEN: 't',
+    }
+    expect(effective({ env }).settings).toMatchObject({ authFile: '/run/a', tlsCert: '/run/c', tlsKey: '/run/k' })
+    const pasted = JSON.stringify(resolve({ env: { ...env, QUORATE_TLS_KEY: '-----BEGIN PRIVATE KEY-----\nMIIE' } }))
+    expect(pasted).toContain('must be the path of a file')
+    expect(pasted).not.toContain('BEGIN')
+  })
+
+  it('refuses half of a TLS pair, and required encryption without a secret', () => {
+    expect(() => effective({ flags: { tlsCert: 'c' } })).toThrow('TLS needs both')
+    expect(() => effective({ flags: { tlsKey: 'k' } })).toThrow('TLS needs both')
+    expect(() => effective({ flags: { peerEncryption: 'required' } })).toThrow('set --secret')
   })
 
   it('treats data and memory as one choice, made by the source with the higher precedence', () => {

@@ -9,8 +9,8 @@ import { PeerLinks } from '../../src/link/links.ts'
 import type { Connection, Listener } from '../../src/ports/transport.ts'
 import { SILENT_LOGGER } from '../../src/telemetry/log.ts'
 import { IPV6_LOOPBACK } from './ipv6.ts'
-import { stored, write } from '../link/two-nodes.ts'
-import { PROTOCOL_VERSION } from '../../src/protocol/messages.ts'
+import { write } from '../link/two-nodes.ts'
+import { socketHooks } from './socket-hooks.ts'
 
 const cleanups: (() => Promise<void>)[] = []
 
@@ -130,33 +130,7 @@ describe('links over sockets', () => {
         secrets: ['secret'],
         schedule: endOfTurn,
       })
-      links.attach({
-        localHello: () => ({
-          version: PROTOCOL_VERSION,
-          name,
-          storage: `storage-of-${name}`,
-          peerAddress: links.address,
-          clientAddress: '',
-          clusterId: null,
-          clusterName: 'test',
-          table: new Uint8Array(0),
-        }),
-        admit: () => ({ accept: true }),
-        onHello: () => {},
-        onGoodbye: () => {},
-        handler: (_, request) => stored(request.type === 'write' ? request.keyState.length : 0),
-        onClockSample: () => {},
-        hybridTime: () => Date.now(),
-        observeTime: () => {},
-        synced: () => 0,
-        onSynced: () => {},
-        digests: () => ({ members: '', settings: '' }),
-        onHeartbeatDigests: () => {},
-        gossipFor: () => null,
-        onGossip: () => {},
-        onSuspect: () => {},
-        members: () => [...table].map(([member, peerAddress]) => ({ name: member, peerAddress })),
-      })
+      links.attach(socketHooks(name, links, table))
       await links.start()
       cleanups.push(() => links.close())
       table.set(name, links.address)

@@ -28,8 +28,6 @@ interface DevFlags {
   readonly authFile?: string
   readonly tlsCert?: string
   readonly tlsKey?: string
-  readonly secret?: string
-  readonly peerEncryption?: string
 }
 
 const HOST = '127.0.0.1'
@@ -59,8 +57,6 @@ export function register(command: Command, io: CommandIo): void {
     .option('--auth-file <path>', 'require the tokens in this file')
     .option('--tls-cert <path>', 'serve HTTPS with this certificate chain')
     .option('--tls-key <path>', 'the private key of the certificate')
-    .option('--secret <list>', 'authenticate and encrypt the links between the nodes')
-    .option('--peer-encryption <mode>', 'preferred or required')
     .argument('[options...]', 'after "--": more options of "quorate start", for every node')
     .action(async (startOptions: readonly string[], flags: DevFlags) => {
       if (flags.memory && flags.data !== undefined)
@@ -81,14 +77,8 @@ export function register(command: Command, io: CommandIo): void {
     })
 }
 
-function securityOptions({ authFile, tlsCert, tlsKey, secret, peerEncryption }: DevFlags): string[] {
-  const given = {
-    'auth-file': authFile,
-    'tls-cert': tlsCert,
-    'tls-key': tlsKey,
-    secret,
-    'peer-encryption': peerEncryption,
-  }
+function securityOptions({ authFile, tlsCert, tlsKey }: DevFlags): string[] {
+  const given = { 'auth-file': authFile, 'tls-cert': tlsCert, 'tls-key': tlsKey }
   return Object.entries(given).flatMap(([flag, value]) => (value === undefined ? [] : [`--${flag}`, value]))
 }
 

@@ -1,0 +1,213 @@
+// Tokens and scopes over HTTP. The routes and the batch operations are taken from the OpenAPI document, so new ones are
+// covered without a change here.
+
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { hashToken } from '../../src/cli/auth-file.ts'
+import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
+import { AccessControl } from '../../src/service/access-control.ts'
+import { AUDIT_WINDOW_MS, AuditLog } from '../../src/service/audit-log.ts'
+import { recordingLogger } from '../recording-logger.ts'
+import { exchange, isWhole, statusOf } from './exchange.ts'
+import { FakeNode } from './fake-node.ts'
+
+/** Each scope, and the permissions that it grants on the bucket `mine`. */
+const GRANTS: Readonly<Record<string, readonly string[]>> = {
+  'read:mine': ['read'],
+  'read:*': ['read'],
+  'write:mine': ['read', 'write'],
+  'write:m*': ['read', 'write'],
+  'write:theirs': [],
+  monitor: ['monitor'],
+  admin: ['read', 'write', 'monitor', 'admin'],
+}
+const tokenOf = (scope: string): string => `secret-of-${scope}`
+
+interface Route {
+  readonly method: string
+  readonly path: string
+  readonly permission: string
+  readonly operation: { security: unknown; responses: object; requestBody?: object }
+}
+
+const node = new FakeNode()
+const logger = recordingLogger()
+let server: HttpServer
+let routes: Route[]
+
+beforeAll(async () => {
+  let nowMs = 0
+  const access = new AccessControl({ hash: hashToken, audit: new AuditLog(logger, () => (nowMs += AUDIT_WINDOW_MS)) })
+  access.setTokens(
+    Object.keys(GRANTS).map((scope) => ({ name: scope, hash: hashToken(tokenOf(scope)), scopes: [scope] })),
+  )
+  server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null, access })
+  const { paths } = JSON.parse((await ask('GET', '/openapi.json', null)).text) as {
+    paths: Record<string, Record<string, Route['operation'] & { 'x-permission': string }>>
+  }
+  routes = Object.entries(paths).flatMap(([path, operations]) =>
+    Object.entries(operations).map(([method, operation]) => ({
+      method: method.toUpperCase(),
+      path,
+      permission: operation['x-permission'],
+      operation,
+    })),
+  )
+})
+afterAll(() => server.close(0))
+
+async function ask(method: string, path: string, token: string | null, body?: object) {
+  const response = await fetch(server.address + path, {
+    method,
+    headers: { 'content-type': 'application/json', ...(token !== null && { authorization: `Bearer ${token}` }) },
+    ...(body && { body: JSON.stringify(body) }),
+  })
+  return { status: response.status, headers: response.headers, text: await response.text() }
+}
+
+function visit({ method, path }: Route, token: string | null, bucket = 'mine') {
+  const target = path.replace('{bucket}', bucket).replaceAll(/\{\w+\}/g, 'x')
+  return ask(method, target, token, ['PUT', 'POST', 'PATCH'].includes(method) ? {} : undefined)
+}
+
+test('the permissions follow from what a route touches', () => {
+  const declared = (permission: string): string[] =>
+    routes.filter((route) => route.permission === permission).map(({ path }) => path)
+  expect(declared('open').toSorted()).toEqual(['/healthz', '/openapi.json', '/readyz'])
+  expect(declared('authenticated')).toEqual(expect.arrayContaining(['/v1/cluster', '/v1/ring', '/v1/whoami']))
+  expect(declared('monitor')).toEqual(
+    expect.arrayContaining(['/metrics', '/v1/stats', '/v1/hints', '/v1/transfers', '/v1/repair']),
+  )
+  for (const { method, path, permission, operation } of routes) {
+    const isRead = method === 'GET' || method === 'HEAD'
+    if (path.includes('{bucket}') && isRead) expect(permission, path).toBe('read')
+    if (!isRead && path !== '/v1/batch') expect(permission, path).toBe(path.startsWith('/v1/kv/') ? 'write' : 'admin')
+    expect(operation.security, path).toEqual(permission === 'open' ? [] : [{ token: [] }])
+    expect('401' in operation.responses, path).toBe(permission !== 'open')
+  }
+})
+
+test('every route, with no token, a wrong one and each scope', async () => {
+  for (const route of routes) {
+    const name = `${route.method} ${route.path}`
+    for (const token of [null, 'wrong', '', hashToken(tokenOf('admin'))]) {
+      const { status, headers } = await visit(route, token)
+      expect(status, name).toBe(route.permission === 'open' ? 200 : 401)
+      if (status === 401) expect(headers.get('www-authenticate'), name).toMatch(/^Bearer /)
+    }
+    for (const [scope, granted] of Object.entries(GRANTS)) {
+      const { status } = await visit(route, tokenOf(scope))
+      if (['open', 'authenticated', ...granted].includes(route.permission))
+        expect([401, 403, 500], `${name} with ${scope}`).not.toContain(status)
+      else expect(status, `${name} with ${scope}`).toBe(403)
+    }
+  }
+})
+
+test('every batch operation, with no token, a wrong one and each scope', async () => {
+  const schema = JSON.stringify(routes.find(({ path }) => path === '/v1/batch')?.operation.requestBody)
+  const names = JSON.parse(/"op":\{[^}]*"enum":(\[.*?\])/.exec(schema)?.[1] ?? '') as string[]
+  expect(names).toEqual(expect.arrayContaining(['get', 'put', 'delete']))
+  const fields: Record<string, object> = { put: { text: 'v' }, touch: { ttl: 60 } }
+  const ops = names.map((op) => ({ op, bucket: 'mine', key: op, ...fields[op] }))
+  for (const token of [null, 'wrong']) expect((await ask('POST', '/v1/batch', token, { ops })).status).toBe(401)
+  for (const [scope, granted] of Object.entries(GRANTS)) {
+    const asked = node.asked.length
+    const { results } = JSON.parse((await ask('POST', '/v1/batch', tokenOf(scope), { ops })).text) as {
+      results: { status: number }[]
+    }
+    const allowed = names.filter((op) => granted.includes(op === 'get' ? 'read' : 'write'))
+    expect(
+      names.filter((_, index) => results[index]?.status !== 403),
+      scope,
+    ).toEqual(allowed)
+    expect(node.asked.length - asked, scope).toBe(allowed.length)
+  }
+})
+
+test('a token for one bucket learns nothing of another', async () => {
+  const admin = tokenOf('admin')
+  expect((await ask('PUT', '/v1/buckets/payroll', admin, { n: 2, r: 1, w: 1 })).status).toBe(200)
+  expect((await ask('PUT', '/v1/buckets/mine', admin, {})).status).toBe(200)
+  expect((await ask('PUT', '/v1/kv/payroll/x', admin, { salary: 1 })).status).toBe(201)
+  const token = tokenOf('write:mine')
+  const seen = ({ status, headers, text }: Awaited<ReturnType<typeof ask>>, bucket: string): string =>
+    JSON.stringify([status, [...headers].filter(([name]) => name !== 'date'), text]).replaceAll(bucket, '')
+  for (const route of routes) {
+    if (!route.path.includes('{bucket}')) expect((await visit(route, token)).text, route.path).not.toContain('payroll')
+    else {
+      // The answer for a bucket that exists equals that for one that does not, also where the request is malformed.
+      for (const variant of [route, { ...route, method: 'PATCH' }, { ...route, path: `${route.path}?x=%ff` }])
+        expect(seen(await visit(variant, token, 'payroll'), 'payroll')).toBe(
+          seen(await visit(variant, token, 'nothing'), 'nothing'),
+        )
+    }
+  }
+  for (const path of ['/v1/buckets', '/v1/buckets?all=true']) {
+    const { buckets } = JSON.parse((await ask('GET', path, token)).text) as { buckets: { name: string }[] }
+    expect(buckets.map(({ name }) => name)).toEqual(['mine'])
+  }
+  const batch = (bucket: string) => ask('POST', '/v1/batch', token, { ops: [{ op: 'get', bucket, key: 'x', r: 3 }] })
+  expect(seen(await batch('payroll'), 'payroll')).toBe(seen(await batch('nothing'), 'nothing'))
+})
+
+test('a scope applies to the decoded name of the bucket', async () => {
+  const token = tokenOf('write:mine')
+  expect((await ask('PUT', '/v1/kv/%6Dine/encoded', token, {})).status).toBe(201)
+  for (const bucket of ['mine%2F..%2Ftheirs', 'mine%00', 'MINE', '*'])
+    expect((await ask('GET', `/v1/kv/${bucket}/k`, token)).status, bucket).toBe(403)
+})
+
+test('a path without a route, and a HEAD, need a token too', async () => {
+  expect((await ask('GET', '/v1/nothing', null)).status).toBe(401)
+  expect((await ask('GET', '/v1/nothing', tokenOf('monitor'))).status).toBe(404)
+  expect((await ask('HEAD', '/metrics', tokenOf('read:*'))).status).toBe(403)
+  expect((await ask('HEAD', '/healthz', null)).status).toBe(200)
+})
+
+test('the scheme is case-insensitive, and other schemes and a second token are refused', async () => {
+  const token = tokenOf('admin')
+  const status = async (headers: string): Promise<number> =>
+    statusOf(await exchange(server.port, `GET /v1/whoami HTTP/1.1\r\nHost: x\r\n${headers}\r\n\r\n`, isWhole))
+  expect(await status(`authorization: bEARER   ${token}`)).toBe(200)
+  expect(await status(`Authorization: Basic ${token}`)).toBe(401)
+  expect(await status(`Authorization: Bearer ${token}\r\nAuthorization: Bearer x`)).toBe(401)
+})
+
+test.each(['PUT /v1/kv/mine/k', 'PUT /v1/buckets/mine', 'POST /v1/batch'])(
+  '%s is refused before its body is sent',
+  async (line) => {
+    for (const expectation of ['', 'Expect: 100-continue\r\n']) {
+      const head = `${line} HTTP/1.1\r\nHost: x\r\nContent-Length: 1000\r\n${expectation}`
+      expect(statusOf(await exchange(server.port, `${head}\r\n`, isWhole))).toBe(401)
+      if (line.startsWith('PUT'))
+        expect(
+          statusOf(await exchange(server.port, `${head}Authorization: Bearer ${tokenOf('read:*')}\r\n\r\n`, isWhole)),
+        ).toBe(403)
+    }
+  },
+)
+
+test('whoami shows the name and scopes of the token', async () => {
+  expect(JSON.parse((await ask('GET', '/v1/whoami', tokenOf('write:m*'))).text)).toEqual({
+    name: 'write:m*',
+    scopes: ['write:m*'],
+    authentication: true,
+  })
+})
+
+test('administrative and refused calls are logged with the name of the token, and no token or key is', async () => {
+  expect(logger.text()).not.toContain('secret-of-')
+  logger.lines.length = 0
+  await ask('GET', '/v1/kv/mine/a-key', tokenOf('admin'))
+  await ask('POST', '/v1/cluster/members/node-9/remove', tokenOf('admin'), {})
+  await ask('GET', '/v1/kv/theirs/a-key', tokenOf('read:mine'))
+  await ask('POST', '/v1/batch', tokenOf('read:mine'), { ops: [{ op: 'delete', bucket: 'mine', key: 'a-key' }] })
+  await ask('GET', '/v1/kv/mine/a-key?token=secret-of-x', 'secret-of-nobody')
+  expect(logger.lines).toMatchObject([
+    { audit: 'administrative', tokenName: 'admin', member: 'node-9', client: '127.0.0.1' },
+    { audit: 'refused', tokenName: 'read:mine', operation: 'GET /v1/kv/:bucket/:key', bucket: 'theirs' },
+    { audit: 'refused', tokenName: 'read:mine', operation: 'delete', bucket: 'mine' },
+    { audit: 'refused', tokenName: null },
+  ])
+  expect(logger.text()).not.toMatch(/secret-of-|a-key/)
+})
