@@ -1,14 +1,12 @@
 // What all adapters share: the client, which is the caller's or their own, and a bucket that is created on first use.
 
 import {
-  AuthError,
   type BucketChanges,
   type BucketSettings,
   type Client,
   type ClientOptions,
   createClient,
   InvalidRequestError,
-  QuorateError,
 } from '../client/index.ts'
 
 export type Urls = string | URL | readonly (string | URL)[]
@@ -77,13 +75,28 @@ export class Connection {
   async #create(): Promise<BucketSettings> {
     const settings = { ...this.#needs.defaultSettings, ...this.#settings }
     this.#check(settings)
-    try {
-      return await this.client.createBucket(this.bucket, settings)
-    } catch (error) {
-      // Every adapter also works under the cluster's default settings. But the first write fixes them, so settings that
-      // the caller chose are not given up.
-      if (this.#settings !== undefined || !isCreationRefused(error)) throw error
+    // Every adapter also works under the cluster's default settings. But the first write fixes them, so settings that
+    // the caller chose are not given up.
+    if (this.#settings === undefined && (await this.#tryToCreate(settings)))
       return this.client.bucketSettings(this.bucket)
+    return this.client.createBucket(this.bucket, settings)
+  }
+
+  /**
+   * Makes one attempt, because `createBucket` would wait out its whole timeout for a member that is down. Returns
+   * whether the answer is final.
+   */
+  async #tryToCreate(settings: BucketChanges): Promise<boolean> {
+    try {
+      const response = await this.client.request('PUT', `/v1/buckets/${encodeURIComponent(this.bucket)}`, {
+        headers: { 'content-type': 'application/json', 'if-none-match': '*' },
+        body: JSON.stringify(settings),
+      })
+      const { code } = response.json() as { readonly code?: string }
+      // 403: the token may not create buckets. 409: the bucket holds keys. 412: another process created it first.
+      return [200, 403, 409, 412].includes(response.status) || code === 'members-unreachable'
+    } catch {
+      return false
     }
   }
 
@@ -92,12 +105,6 @@ export class Connection {
     if (why !== null)
       throw badOption(`${this.#needs.adapter} cannot use the bucket ${JSON.stringify(this.bucket)}: ${why}`)
   }
-}
-
-/** Whether the token may not create buckets, the bucket already holds keys, or a member is down. */
-function isCreationRefused(error: unknown): boolean {
-  if (error instanceof AuthError) return error.status === 403
-  return error instanceof QuorateError && ['bucket-fixed', 'members-unreachable'].includes(error.code)
 }
 
 export function badOption(message: string): InvalidRequestError {

@@ -24,7 +24,8 @@ export interface LogoutMarker {
 export type StoredSession = SessionRecord | LogoutMarker
 
 interface CookieFields {
-  readonly expires?: string | null
+  /** In express-session, `false` also means a cookie that lasts until the browser closes. */
+  readonly expires?: string | false | null
   readonly originalMaxAge?: number | null
 }
 
@@ -113,7 +114,7 @@ function cookieOf(cookie: unknown): CookieFields {
 }
 
 function expiryOf(cookie: unknown): number | null {
-  const expiresAtMs = new Date(cookieOf(cookie).expires ?? Number.NaN).getTime()
+  const expiresAtMs = new Date(cookieOf(cookie).expires || Number.NaN).getTime()
   return Number.isNaN(expiresAtMs) ? null : expiresAtMs
 }
 

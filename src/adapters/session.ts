@@ -36,7 +36,8 @@ interface ExpressStore {
 }
 
 const TTL_SECONDS_DEFAULT = 86_400
-const require = createRequire(import.meta.url)
+
+let loadedExpressStore: ExpressStore | undefined
 
 export class QuorateStore extends EventEmitter {
   readonly #sessions: SessionBucket
@@ -176,5 +177,9 @@ export class QuorateStore extends EventEmitter {
 
 /** Only express-session calls the methods that need it, so applications on fastify do not have to install it. */
 function expressStore(): ExpressStore {
-  return (require('express-session') as { Store: { prototype: ExpressStore } }).Store.prototype
+  if (loadedExpressStore === undefined) {
+    const require = createRequire(import.meta.url)
+    loadedExpressStore = (require('express-session') as { Store: { prototype: ExpressStore } }).Store.prototype
+  }
+  return loadedExpressStore
 }

@@ -37,6 +37,7 @@ beforeAll(async () => {
 })
 afterAll(() => resources.disposeAsync())
 
+// A stall of a second expires a value that the suite expects to read, hence the retries.
 describe('@keyv/test-suite', { retry: 2 }, () => {
   describe('values and namespaces', () => keyvTestSuite(vitest, Keyv5, () => new KeyvQuorate(db)))
   describe('iterator', () => keyvIteratorTests(vitest, Keyv5, () => new KeyvQuorate(db)))

@@ -2,7 +2,7 @@
 
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { EMPTY_RECORD, mergeRecords, REMOVALS_MAX, revise } from '../../src/adapters/session-record.ts'
+import { EMPTY_RECORD, mergeRecords, remainingMs, REMOVALS_MAX, revise } from '../../src/adapters/session-record.ts'
 
 const cookie = (expiresAtMs: number, originalMaxAge: number): object => ({
   expires: new Date(expiresAtMs).toISOString(),
@@ -27,6 +27,10 @@ it('keeps a changed maxAge against a later renewal, and otherwise the later expi
   const renewed = revise(base, { cookie: cookie(60_200, 59_999) }, 200)
   expect(mergeRecords([remembered, renewed]).session).toEqual(remembered.session)
   expect(mergeRecords([base, renewed]).session).toEqual(renewed.session)
+})
+
+it.for([[null], [false]])('gives the default TTL to a cookie whose expires is %s', ([expires]) => {
+  expect(remainingMs(revise(EMPTY_RECORD, { cookie: { expires } }, 1000), 1000, 77)).toBe(77)
 })
 
 it('remembers a bounded number of removed fields', () => {
