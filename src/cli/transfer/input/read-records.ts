@@ -144,10 +144,13 @@ async function* unlessWrapper(
   isNamedLines: boolean,
 ): AsyncGenerator<Item | BadItem, void> {
   const advice = '; if the whole file is one object that holds the items, add --entries or --items-field'
-  let { value: first } = await items.next()
-  for (; first?.type === 'bad'; first = (await items.next()).value)
-    yield first.reason === TOO_LARGE ? { ...first, reason: TOO_LARGE + advice } : first
-  if (first === undefined) return
+  let first: Item | undefined
+  while (first === undefined) {
+    const { value: item } = await items.next()
+    if (item === undefined) return
+    if (item.type === 'item') first = item
+    else yield item.reason === TOO_LARGE ? { ...item, reason: TOO_LARGE + advice } : item
+  }
   if (jsonObject(first.value).has('quorateBackup')) {
     throw needsOption('the input is a backup, which holds several buckets; load it with "quorate restore"')
   } else if (isNamedLines || hasKey(first, rule)) yield first
