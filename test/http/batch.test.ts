@@ -75,8 +75,13 @@ describe('results', () => {
 
   test('a delete says whether it found a value, and a later read has the context', async () => {
     const [missing, , deleted, again, read] = await batch([get('k'), put('k'), remove('k'), remove('k'), get('k')])
-    expect(missing).toEqual({ status: 404, code: 'not-found', detail: expect.any(String), receipt: expect.any(String) })
-    expect(deleted).toMatchObject({ status: 204, superseded: 1, version: expect.any(String) })
+    expect(missing).toEqual({
+      status: 404,
+      code: 'not-found',
+      detail: expect.any(String) as unknown,
+      receipt: expect.any(String) as unknown,
+    })
+    expect(deleted).toMatchObject({ status: 204, superseded: 1, version: expect.any(String) as unknown })
     expect(again).toMatchObject({ status: 204, superseded: 0 })
     expect(read).toMatchObject({ status: 404, context: deleted?.['context'] })
   })
@@ -104,7 +109,7 @@ describe('results', () => {
     expect(thrown).toEqual({ status: 500, code: 'internal', detail: 'see this node’s log', outcome: 'unknown' })
     expect(written).toMatchObject({ status: 503, code: 'quorum-not-met', acknowledged: 1, outcome: 'unknown' })
     expect(written).not.toHaveProperty('retryAfter')
-    expect(read).toMatchObject({ status: 503, retryAfter: 1, receipt: expect.stringContaining('n=3') })
+    expect(read).toMatchObject({ status: 503, retryAfter: 1, receipt: expect.stringContaining('n=3') as unknown })
     node.throwNext = new QuorateError('overloaded', 'busy')
     expect(await batch([remove('a')])).toMatchObject([{ status: 429, outcome: 'not-applied' }])
   })
@@ -181,7 +186,7 @@ describe('options', () => {
     const results = await batch([put('k'), ...bad.map(([op]) => op), get('k'), get('x')])
     expect(statuses([...results.slice(0, 1), ...results.slice(-2)])).toEqual([201, 200, 404])
     for (const [index, [, code, detail]] of bad.entries())
-      expect(results[index + 1]).toMatchObject({ code, detail: expect.stringMatching(detail) })
+      expect(results[index + 1]).toMatchObject({ code, detail: expect.stringMatching(detail) as unknown })
   })
 })
 
@@ -222,7 +227,7 @@ describe('formats', () => {
   const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex')
   const OPS = '81 a3 6f7073'
   test.each<[string, string | Buffer, number, RegExp]>([
-    ['no body', '', 400, /missing/],
+    ['no body', '', 400, /must be an object/],
     ['broken JSON', '{"ops": [', 400, /not valid JSON/],
     ['an array', '[]', 400, /must be an object/],
     ['no array of operations', '{"ops": {}}', 400, /ops must be an array/],

@@ -25,7 +25,7 @@ const JSON_TAIL = Buffer.from(']}\n')
 
 const JSON_FORMAT: Format = {
   mediaType: 'application/json',
-  decode: (body) => {
+  decode: (body): unknown => {
     prescanJson(body)
     try {
       return JSON.parse(body.toString().replace(/^\uFEFF/, ''))
@@ -63,7 +63,7 @@ const PACKED_HEAD = Buffer.from('\x81\xa7results\xdc', 'latin1')
 
 const MESSAGE_PACK_FORMAT: Format = {
   mediaType: 'application/msgpack',
-  decode: (body) =>
+  decode: (body): unknown =>
     prescanMessagePack(body).hasProtoKey ? mapsToObjects(toMaps.unpack(body)) : toObjects.unpack(body),
   valueField: (bytes) => ({ bytes }),
   encodeResult: (result) => packr.pack(result),

@@ -107,7 +107,7 @@ export type Entry =
 
 /** Throws a `Refusal` if the batch as a whole is malformed. A malformed operation only becomes a refused entry. */
 export function parseBatch(body: unknown, defaults: Defaults): readonly Entry[] {
-  if (!isFields(body)) throw badField('the body', 'an object such as {"ops": [{"op": "get", …}]}', body)
+  if (!isFields(body)) throw new Refusal('bad-body', 'the body must be an object such as {"ops": [{"op": "get", …}]}')
   const { ops } = body
   if (!Array.isArray(ops)) throw badField('ops', 'an array of operations', ops)
   refuseUnknown(body, BATCH_FIELD_NAMES)
@@ -121,7 +121,12 @@ export function parseBatch(body: unknown, defaults: Defaults): readonly Entry[] 
 const BATCH_FIELD_NAMES: ReadonlySet<string> = new Set(['ops'])
 
 function parseEntry(fields: unknown, defaults: Defaults): Entry {
-  if (!isFields(fields)) return { kind: null, operation: null, refusal: badField('an operation', 'an object', fields) }
+  if (!isFields(fields))
+    return {
+      kind: null,
+      operation: null,
+      refusal: new Refusal('bad-body', `an operation must be an object (got ${quoted(fields)})`),
+    }
   const { op } = fields
   const kind = OPERATIONS.find(({ name }) => name === op) ?? null
   try {
