@@ -41,6 +41,7 @@ export class BucketCatalog {
   readonly #listeners: ChangeListener[] = []
   #table: BucketTable = new Map()
   #configured: BucketTable = new Map()
+  #withEviction: ReadonlyMap<string, BucketSettings> = new Map()
   #message: Buffer = Buffer.of(TABLE)
   #digest = ''
   #deletedNames = 0
@@ -65,6 +66,11 @@ export class BucketCatalog {
   /** The entries of the configured buckets, by name. */
   get configured(): BucketTable {
     return this.#configured
+  }
+
+  /** The settings of the buckets with eviction, by stored name. The object is replaced when the table changes. */
+  get withEviction(): ReadonlyMap<string, BucketSettings> {
+    return this.#withEviction
   }
 
   /** The number of names that have ever been deleted. */
@@ -156,6 +162,10 @@ export class BucketCatalog {
     const bytes = encodeBucketTable(table)
     this.#table = table
     this.#configured = new Map([...table].filter(([, { revision }]) => revision > 0))
+    const evicting = [...this.#configured].filter(([, { settings }]) => settings.eviction)
+    this.#withEviction = new Map(
+      evicting.map(([name, entry]) => [storedNameOf(name, entry.generation), entry.settings]),
+    )
     this.#deletedNames = [...table.values()].filter(({ generation }) => generation > 0).length
     this.#message = Buffer.concat([Buffer.of(TABLE), bytes])
     this.#digest = hexOf(hash64(bytes.toString('latin1')))

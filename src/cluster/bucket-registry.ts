@@ -64,6 +64,10 @@ export class BucketRegistry {
     return this.#catalog.configured
   }
 
+  get withEviction(): ReadonlyMap<string, BucketSettings> {
+    return this.#catalog.withEviction
+  }
+
   /** The distinct replication factors of all buckets, the default included. */
   get replicationFactors(): readonly number[] {
     const configured = [...this.configured.values()].map(({ settings }) => settings.n)

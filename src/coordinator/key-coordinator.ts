@@ -87,6 +87,11 @@ export class KeyCoordinator {
       mustInclude,
       explanation,
     )
+    if (effective.found.type === 'context-not-reached' && effective.plan.settings.eviction) {
+      // What the context names may have been evicted, and a miss is never older than it. Fallbacks cannot report one.
+      if (effective.found.receipt.hinted === 0)
+        return { ...effective.found, type: 'not-found', context: options.context ?? null }
+    }
     if (effective.found.type !== 'read') return effective.found
     const { plan } = effective
     const recorded = this.#expiries.record(plan, effective.found)
@@ -171,8 +176,10 @@ export class KeyCoordinator {
     const superseded = versions.filter((shown) =>
       gone.some((v) => v === shown || areDuplicateAttempts(v, shown)),
     ).length
+    // After a miss in a bucket with eviction, a replica may still hold a value, or a lease holder may be about to write one.
+    const isMiss = plan.settings.eviction && versions.length === 0
     // No tombstone is needed if the context covers no live version and no dot that this read has not seen.
-    if (superseded === 0 && context.seen.isSubsetOf(found.keyState.seen)) {
+    if (!isMiss && superseded === 0 && context.seen.isSubsetOf(found.keyState.seen)) {
       const recorded = await this.#expiries.record(plan, found)
       const nowMs = msFromHybrid(this.#deps.hybrid.read(this.#deps.clock.now()))
       const made = recorded.keyState.versions.find((version) => !isLive(version, nowMs))

@@ -5,13 +5,7 @@ import { isRetryOf, tokenTombstonesOf, tokenUseOf } from '../core/causality/atte
 import type { CausalContext } from '../core/causality/context-token.ts'
 import { sameDot } from '../core/causality/dot.ts'
 import { type HybridTime, msFromHybrid, timestampAfter } from '../core/causality/hybrid-clock.ts'
-import {
-  compareByTimestamp,
-  type Content,
-  greatestTimestamp,
-  type AttemptToken,
-  type Version,
-} from '../core/causality/version.ts'
+import { compareByTimestamp, type Content, type AttemptToken, type Version } from '../core/causality/version.ts'
 import { type KeyState, writeKeyState } from '../core/causality/key-state.ts'
 import { answerContext, fits, isSmall } from './answers.ts'
 import type { Plan } from './plan.ts'
@@ -22,6 +16,7 @@ import {
   followFutureContext,
   isInFuture,
   isProvenLatest,
+  latestKnown,
   replicateIfInFuture,
   type TimestampDeps,
 } from './timestamps.ts'
@@ -63,7 +58,7 @@ export async function writeNewVersion(
   const { read } = draft
   const isLww = plan.settings.conflict === 'lww'
   let { context } = draft
-  if (isLww && read) context = following(context, greatestTimestamp(read.keyState.versions))
+  if (isLww && read) context = following(context, latestKnown(read))
   const isFuture = isInFuture(deps, latestTimestampIn(context))
   if (isFuture) context = await followFutureContext(deps, reach, plan, context)
   const attempt = allocate(deps, plan, draft, context)
@@ -88,16 +83,18 @@ async function reissueIfLost(
 ): Promise<WrittenVersion> {
   const { plan } = started
   const { version, keyState: sent } = first.attempt
-  const { keyState, isConclusive } = await checkOrder(deps, plan, first.result)
+  const known = await checkOrder(deps, plan, first.result)
+  const { keyState, isConclusive } = known
   const isOrderUnknown = !isConclusive
-  const isRejected = first.result.written.some(({ refused }) => refused.length > 0)
+  const isRejected =
+    known.evictedUpTo >= version.timestamp || first.result.written.some(({ refused }) => refused.length > 0)
   if (!isRejected && keyState.versions.every((other) => compareByTimestamp(other, version) <= 0))
     return { ...first, isOrderUnknown }
   // Another attempt of this write has taken effect, and later writes may have followed it.
   if (hasOtherAttempt(keyState, version)) return { ...first, isOrderUnknown }
-  await replicateIfInFuture(deps, reach, plan, keyState)
+  await replicateIfInFuture(deps, reach, plan, known)
   // The second attempt supersedes the first, wherever that was stored.
-  const context = following({ ...first.context, seen: sent.seen }, greatestTimestamp([version, ...keyState.versions]))
+  const context = following({ ...first.context, seen: sent.seen }, Math.max(version.timestamp, latestKnown(known)))
   const attempt = allocate(deps, plan, draft, context)
   const { result, judgedBy } = await write(deps, reach, started, attempt)
   // The first attempt was stored, so a failure of the second does not mean that nothing was applied.

@@ -2,11 +2,13 @@
 // fallbacks, and ends when the tally reaches a verdict. It never writes.
 //
 // Invariants: the key state of a bootstrapping replica is never merged. An answer that arrives after the round has
-// ended does not change the result; it is passed to `onLate`.
+// ended does not change the result; it is passed to `onLate`. A version is never returned if a primary may have evicted a
+// later one.
 
 import { DotSet } from '../core/causality/dot-set.ts'
 import type { HybridTime } from '../core/causality/hybrid-clock.ts'
 import { type Conflict, EMPTY_KEY_STATE, mergeKeyStates, type KeyState } from '../core/causality/key-state.ts'
+import { greatestTimestamp } from '../core/causality/version.ts'
 import {
   beginRead,
   type ReadEvent,
@@ -58,6 +60,8 @@ type OnLate = (member: string, answer: Answered, keyState: KeyState) => void
 export interface ReadRoundResult {
   readonly verdict: Exclude<ReadVerdict<RefusalReason>, { state: 'pending' }>
   readonly keyState: KeyState
+  /** The greatest eviction mark among the primaries that lack the key, or 0. */
+  readonly evictedUpTo: HybridTime
   /** Whether the replies together cover `mustInclude`. */
   readonly contextReached: boolean
   /** The primaries whose answers were merged. */
@@ -92,6 +96,7 @@ class ReadRound {
   #fallbacksAsked = 0
   #tally: ReadTally<RefusalReason>
   #keyState: KeyState = EMPTY_KEY_STATE
+  #evictedUpTo: HybridTime = 0
   #missing: DotSet
   /**
    * The first complete primary's answer. Later requests carry its digest, so that replicas in the same state omit the
@@ -250,6 +255,9 @@ class ReadRound {
     if (answer.bootstrapping) return
     if (!fallback) this.#primaries.push({ member, answer })
     if (answer.keyState && !answer.same) this.#keyState = union(this.#keyState, answer.keyState, this.#params.conflict)
+    if (!fallback && answer.evictedUpTo) this.#evictedUpTo = Math.max(this.#evictedUpTo, answer.evictedUpTo)
+    if (this.#evictedUpTo > 0 && greatestTimestamp(this.#keyState.versions) <= this.#evictedUpTo)
+      this.#keyState = EMPTY_KEY_STATE
     if (!this.#missing.isEmpty) this.#missing = this.#missing.intersect(answer.missing)
     if (!fallback) this.#first ??= answer
   }
@@ -287,6 +295,7 @@ class ReadRound {
     end({
       verdict,
       keyState: this.#keyState,
+      evictedUpTo: this.#evictedUpTo,
       contextReached: reached,
       primaries: this.#primaries,
       knownTime: times.length > 0 ? Math.min(...times) : 0,

@@ -6,9 +6,9 @@
 
 import { liveOf } from '../core/causality/attempts.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
-import { type HybridClock, msFromHybrid } from '../core/causality/hybrid-clock.ts'
+import { type HybridClock, type HybridTime, msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import { sameDot } from '../core/causality/dot.ts'
-import { isLive, type Version } from '../core/causality/version.ts'
+import { greatestTimestamp, isLive, type Version } from '../core/causality/version.ts'
 import { EMPTY_KEY_STATE, holds, type KeyState } from '../core/causality/key-state.ts'
 import { sameVersions } from '../core/causality/key-state-digest.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
@@ -41,6 +41,8 @@ export interface ReadingDeps {
 export interface ReadResult {
   readonly type: 'read'
   readonly keyState: KeyState
+  /** The key may have had an evicted version with a timestamp up to this, which a write must follow. 0 if not. */
+  readonly evictedUpTo: HybridTime
   /** The time at which expiry was evaluated, in Unix milliseconds. */
   readonly judgedAtMs: number
   readonly guarantee: Guarantee
@@ -113,6 +115,7 @@ export async function read(
     return {
       type: 'read',
       keyState,
+      evictedUpTo: result.evictedUpTo,
       judgedAtMs: nowMs,
       guarantee,
       replied: counts.counted.length,
@@ -179,6 +182,8 @@ function oneRound(
     },
     explanation,
     (member, late, keyState) => {
+      // Evicted data is not fetched back, and a miss is not spread.
+      if (plan.settings.eviction && greatestTimestamp(keyState.versions) <= (late.evictedUpTo ?? 0)) return
       if (deps.readRepair && !sameVersions(late.keyState ?? EMPTY_KEY_STATE, keyState))
         repair(deps, plan, member, keyState)
     },
@@ -237,8 +242,10 @@ function writeBack(
   wanted: boolean,
 ): WrittenBack | Promise<WrittenBack> {
   const { keyState } = result
+  // A miss promises nothing about later reads, so it needs no write-back.
+  const isMiss = result.evictedUpTo > 0 && keyState.versions.length === 0
   // Fast path: all primaries answered with the same state.
-  if (result.primaries.every(({ answer }) => answer.keyState === keyState))
+  if (isMiss || result.primaries.every(({ answer }) => answer.keyState === keyState))
     return { holding: result.primaries.length, refused: [], hasMovedOn: false }
   const differing = result.primaries.filter(
     ({ answer }) => answer.keyState !== keyState && !sameVersions(answer.keyState ?? EMPTY_KEY_STATE, keyState),

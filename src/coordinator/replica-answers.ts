@@ -9,7 +9,7 @@ import { DotSet } from '../core/causality/dot-set.ts'
 import { decodeDotSet } from '../core/causality/dot-set-bytes.ts'
 import type { HybridTime } from '../core/causality/hybrid-clock.ts'
 import { decodeKeyState, type KeyState } from '../core/causality/key-state.ts'
-import { keyStateDigest } from '../core/causality/key-state-digest.ts'
+import { evictedUpToIn, keyStateDigest } from '../core/causality/key-state-digest.ts'
 import { QuorateError } from '../errors.ts'
 import type { ReadReply, RefusalReason, WriteReply } from '../protocol/messages.ts'
 import type { KeyName } from '../replica/replica.ts'
@@ -54,6 +54,8 @@ export type ReadAnswer =
        * serve reads.
        */
       readonly predatesMove: boolean
+      /** The replica lacks the key, and may have evicted a version of it with a timestamp up to this. */
+      readonly evictedUpTo?: HybridTime | undefined
       /** A hybrid time that the replica has reached. */
       readonly time: HybridTime
     }
@@ -136,6 +138,7 @@ export function remoteReadAnswer(expect: ReplicaRead['expect'], reply: ReadReply
     missing: reply.missing ? decodeDotSet(reply.missing) : NOTHING_MISSING,
     bootstrapping: reply.bootstrapping,
     predatesMove: reply.predatesMove,
+    evictedUpTo: evictedUpToIn(reply.digest),
     // Use the time that the replica reports: it does not adopt the time in the request if that is too far ahead.
     time,
   }

@@ -168,8 +168,8 @@ export class Replicas {
     const time = this.#hybridNow()
     const report = (localRead: LocalReadResult): void => {
       if (localRead.type === 'refused') return take(localRead)
-      const { keyState, missing, bootstrapping, predatesMove } = localRead
-      take({ type: 'answered', keyState, same: false, missing, bootstrapping, predatesMove, time })
+      const { keyState, missing, bootstrapping, predatesMove, evictedUpTo } = localRead
+      take({ type: 'answered', keyState, same: false, missing, bootstrapping, predatesMove, evictedUpTo, time })
     }
     const localRead = fallback
       ? this.#service.readHints(name, basis, mustInclude, budgetMs)

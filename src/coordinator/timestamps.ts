@@ -6,11 +6,14 @@
 //
 // Replicas refuse a timestamp beyond the clock bound unless it directly follows one that they store. So before a write
 // follows a future timestamp, the version that carries it is replicated to a write quorum.
+//
+// An eviction mark counts as a stored version, since it stands for the versions that a replica has evicted.
 
 import type { CausalContext } from '../core/causality/context-token.ts'
+import { DotSet } from '../core/causality/dot-set.ts'
 import { hybridFromMs, type HybridTime, timestampAfter } from '../core/causality/hybrid-clock.ts'
-import { compareByTimestamp, greatestTimestamp } from '../core/causality/version.ts'
-import { EMPTY_KEY_STATE, mergeKeyStates, type KeyState } from '../core/causality/key-state.ts'
+import { compareByTimestamp, greatestTimestamp, type Version } from '../core/causality/version.ts'
+import { EMPTY_KEY_STATE, mergeKeyStates, type KeyState, writeKeyState } from '../core/causality/key-state.ts'
 import { strictPrimariesNeeded } from '../core/quorum/guarantee.ts'
 import type { Plan } from './plan.ts'
 import { readCurrent } from './put-base.ts'
@@ -22,6 +25,20 @@ import { write, type WritingDeps } from './writing.ts'
 
 export interface TimestampDeps extends ReadingDeps, WritingDeps {
   readonly clockBoundMs: number
+}
+
+/** What some replicas know of a key. */
+export interface Known {
+  readonly keyState: KeyState
+  /** The greatest eviction mark among those that lack the key, or 0. */
+  readonly evictedUpTo: HybridTime
+}
+
+const NOTHING_KNOWN: Known = { keyState: EMPTY_KEY_STATE, evictedUpTo: 0 }
+
+/** The timestamp that a write must follow to win on all of those replicas. */
+export function latestKnown({ keyState, evictedUpTo }: Known): HybridTime {
+  return Math.max(greatestTimestamp(keyState.versions), evictedUpTo)
 }
 
 /** Whether a write that follows `timestamp` would be too far ahead for a replica that stores nothing as late. */
@@ -38,9 +55,9 @@ export async function followFutureContext(
   context: CausalContext,
 ): Promise<CausalContext> {
   const { found, includesContext } = await readCurrent(deps, reach, plan, context.seen, null)
-  const keyState = found.type === 'read' ? found.keyState : EMPTY_KEY_STATE
-  await replicateIfInFuture(deps, reach, plan, keyState)
-  const stored = greatestTimestamp(keyState.versions)
+  const known = found.type === 'read' ? found : NOTHING_KNOWN
+  await replicateIfInFuture(deps, reach, plan, known)
+  const stored = latestKnown(known)
   // In `lww` the write would lose to a version that its client has seen and this read has not. The replicas decide.
   if (stored < context.timestamp && plan.settings.conflict === 'lww' && !includesContext) return context
   // If the context's timestamp is greater, its version is purged or will be superseded by its dot: the write need not
@@ -60,17 +77,24 @@ export async function replicateIfInFuture(
   deps: TimestampDeps,
   reach: QuorumReachability,
   plan: Plan,
-  keyState: KeyState,
+  known: Known,
 ): Promise<void> {
-  const version = keyState.versions.toSorted(compareByTimestamp).at(-1)
-  if (version === undefined || !isInFuture(deps, version.timestamp)) return
+  const timestamp = latestKnown(known)
+  if (!isInFuture(deps, timestamp)) return
   const started = { plan: { ...plan, deadlineAt: halfway(deps, plan) }, explanation: null }
-  await write(deps, reach, started, { version, keyState, intent: 'repair' })
+  const held = known.keyState.versions.toSorted(compareByTimestamp).at(-1)
+  if (held?.timestamp === timestamp)
+    return void (await write(deps, reach, started, { version: held, keyState: known.keyState, intent: 'repair' }))
+  // The timestamp is that of an eviction mark. A tombstone carries it, and hides only what the mark hides already.
+  const dot = deps.dotAllocator.next(plan.name.partition)
+  const version: Version = { dot, timestamp, expiresAtMs: null, token: null, content: null }
+  const keyState = writeKeyState(version, DotSet.empty(), [])
+  const { verdict } = (await write(deps, reach, started, { version, keyState, intent: 'repair' })).result
+  if (verdict.state === 'lost' && verdict.outcome === 'not-applied') deps.dotAllocator.abandon(plan.name.partition, dot)
 }
 
-export interface OrderCheck {
-  /** The union of what the replicas that were asked hold. */
-  readonly keyState: KeyState
+/** The union of what the replicas that were asked know. */
+export interface OrderCheck extends Known {
   /** Enough complete primaries answered to overlap the quorum of every earlier strict write. */
   readonly isConclusive: boolean
 }
@@ -93,15 +117,19 @@ export async function checkOrder(deps: TimestampDeps, plan: Plan, { written }: W
   const witnesses = witnessesOf(plan, written)
   const needed = witnessesNeeded(plan)
   let keyState = EMPTY_KEY_STATE
+  let evictedUpTo = 0
   const ask = async (member: string): Promise<void> => {
     const answer = await readReplica(deps, plan, member)
     if (answer.type !== 'answered') return
     if (answer.keyState) keyState = mergeKeyStates(keyState, answer.keyState, 'lww')
+    evictedUpTo = Math.max(evictedUpTo, answer.evictedUpTo ?? 0)
     if (!answer.bootstrapping && plan.primaries.includes(member)) witnesses.add(member)
   }
   await Promise.all(written.filter(({ refused }) => refused.length > 0).map(({ member }) => ask(member)))
-  if (witnesses.size < needed) await Promise.all(plan.primaries.filter((member) => !witnesses.has(member)).map(ask))
-  return { keyState, isConclusive: witnesses.size >= needed }
+  // Replicas have different marks, and each would evict the write on arrival unless it follows theirs.
+  if (witnesses.size < needed || evictedUpTo > 0)
+    await Promise.all(plan.primaries.filter((member) => !witnesses.has(member)).map(ask))
+  return { keyState, evictedUpTo, isConclusive: witnesses.size >= needed }
 }
 
 /** The complete primaries that accepted the write as their latest version. */

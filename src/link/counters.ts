@@ -27,6 +27,7 @@ class TrafficCounter {
     placements: nothing(),
     probe: nothing(),
     buckets: nothing(),
+    uses: nothing(),
   })
   readonly #replies = places<Reply['type']>({
     write: nothing(),
@@ -42,6 +43,7 @@ class TrafficCounter {
     placements: nothing(),
     probe: nothing(),
     buckets: nothing(),
+    uses: nothing(),
     refused: nothing(),
   })
   readonly #others = places<Exclude<Frame['type'], 'request' | 'reply'>>({

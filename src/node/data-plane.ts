@@ -39,6 +39,7 @@ export function buildDataPlane(
   const clusterView = clusterViewCache.required
   const monotonic = (): number => clock.monotonic()
 
+  replica.evictor.follow(() => buckets.withEviction)
   const service = new ReplicaService({
     clusterView: clusterViewCache.current,
     replica,

@@ -34,6 +34,7 @@ export function keepHint(
 ): void {
   const { settings, isDeleted } = clusterView().settingsOf(name.bucket)
   if (isDeleted) return
+  if (!replica.evictor.hasRoomForHint(name, keyState)) return
   try {
     storage.hints.add(target, name, settings.conflict, keyState, replica.hintBytesMax)
   } catch (error) {

@@ -220,9 +220,11 @@ export class QuorateNode implements NodeApi {
   }
 
   stats(): Record<string, unknown> {
-    const { storage, links, repairScheduler } = this.#opened()
+    const { storage, links, repairScheduler, buckets, replica } = this.#opened()
     return publicStats({
       storage,
+      configured: buckets.configured,
+      evictor: replica.evictor,
       dataBytesMax: this.#options.limits.bytesMax,
       links: links.status(),
       linkCounters: links.counters,

@@ -2,8 +2,12 @@
 // here: renaming an internal property must not change the response. The other public JSON shapes are the types in
 // `api.ts`.
 
+import { storedNameOf } from '../core/bucket-generation.ts'
+import type { BucketTable } from '../core/membership/bucket-settings.ts'
 import type { LinkCounters, Traffic } from '../link/counters.ts'
 import type { LinkStatus } from '../link/links.ts'
+import type { Evictor } from '../replica/eviction/evictor.ts'
+import { INDEX_BYTES_PER_KEY } from '../storage/index-page.ts'
 import type { RecoveryReport, Storage } from '../storage/storage.ts'
 import type { LatencyHistogram } from '../telemetry/latency.ts'
 import type { RepairStatus } from './api.ts'
@@ -13,6 +17,8 @@ type Json = Record<string, unknown>
 export interface StatsSources {
   readonly storage: Storage
   readonly dataBytesMax: number
+  readonly configured: BucketTable
+  readonly evictor: Evictor
   readonly links: readonly LinkStatus[]
   readonly linkCounters: LinkCounters
   /** Seconds until a write has reached its last primary replica. */
@@ -26,6 +32,7 @@ export function publicStats(sources: StatsSources): Json {
   const { bounds, counts, count, sum } = sources.replicationLatency
   return {
     storage: storageJson(sources.storage, sources.dataBytesMax),
+    buckets: bucketsJson(sources),
     recovery: recoveryJson(sources.storage.recovery),
     links: sources.links.map(linkJson),
     traffic: trafficJson(sources.linkCounters),
@@ -81,6 +88,29 @@ function storageJson(storage: Storage, bytesMax: number): Json {
       totalBytes: disk.totalBytes,
     },
   }
+}
+
+/** Only configured buckets are listed, because any client can create others without limit. */
+function bucketsJson({ storage, configured, evictor }: StatsSources): Json[] {
+  return [...configured.keys()].sort().map((name) => {
+    const stored = storedNameOf(name, configured.get(name)?.generation ?? 0)
+    const { keys, bytes } = storage.memtable.usageOf(stored)
+    const cache = evictor.of(stored)
+    if (!cache) return { name, keys, bytes: bytes + keys * INDEX_BYTES_PER_KEY + storage.hints.bytesOf(stored) }
+    const { evicted, expired, invalidated } = cache.removals
+    const { hits, misses } = cache.reads
+    return {
+      name,
+      keys,
+      bytes: cache.bytes,
+      maxBytes: cache.settings.maxBytes,
+      evicted,
+      expired,
+      invalidated,
+      hits,
+      misses,
+    }
+  })
 }
 
 function recoveryJson(recovery: RecoveryReport): Json {

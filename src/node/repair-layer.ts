@@ -5,10 +5,12 @@ import { AntiEntropy } from '../repair/anti-entropy.ts'
 import { ActorRetirement } from '../repair/actor-retirement.ts'
 import { BucketSweeper } from '../repair/bucket-sweeper.ts'
 import { TombstoneGc } from '../repair/tombstone-gc.ts'
+import { UseSharing } from '../repair/use-sharing.ts'
 import { SyncService } from '../repair/sync-service.ts'
 import { HintDelivery } from '../repair/hint-delivery.ts'
 import { PartitionHandoff } from '../repair/partition-handoff.ts'
 import { registerRepairHandlers } from '../repair/peer-handlers.ts'
+import { reclaim } from '../repair/reclaiming.ts'
 import { RebuildTracker } from '../repair/rebuild-tracker.ts'
 import { ReportedClocks } from '../repair/reported-clocks.ts'
 import type { ControlPlane } from './control-plane.ts'
@@ -100,15 +102,21 @@ export function buildRepairLayer(
     partitionHandoff: new PartitionHandoff({ ...repair, bootstrap }),
     actorRetirement,
     bucketSweeper: new BucketSweeper(repair),
+    reclaim: (signal) => reclaim(repair, signal),
     indexes,
     readRepairs: below.readRepairs,
   })
+
+  const knowsEviction = (member: string): boolean => below.featureLevels.of(member) >= 1
+  const useSharing = new UseSharing({ ...repair, peers: links, budgetMs, knowsEviction })
+  replica.evictor.onUse = (bucket, hash, uses) => useSharing.note(bucket, hash, uses)
+  below.requests.registerGuarded('uses', (_from, request) => useSharing.receive(request))
 
   below.membershipChanges.subscribe(() => repairScheduler.onMembersChanged())
   below.buckets.onDeleted(() => repairScheduler.onBucketDeleted())
   if (below.buckets.hasDeletions) repairScheduler.onBucketDeleted()
   registerRepairHandlers(below.requests, {
-    syncService: new SyncService(repair),
+    syncService: new SyncService(repair, knowsEviction),
     storage,
     handoffBytesMax: limits.handoffBytesMax,
     progress: () => repairScheduler.progress,

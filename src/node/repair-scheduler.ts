@@ -38,6 +38,8 @@ export interface RepairSchedulerDeps {
   readonly partitionHandoff: PartitionHandoff
   readonly actorRetirement: ActorRetirement
   readonly bucketSweeper: BucketSweeper
+  /** Frees the memory that buckets with eviction hold beyond their budgets, or for expired values. */
+  readonly reclaim: (signal: AbortSignal) => Promise<void>
   readonly indexes: PartitionIndexes
   readonly readRepairs: () => number
 }
@@ -115,6 +117,7 @@ export class RepairScheduler {
     }
     this.#sweepIfDue()
     background.every('partition handoff', timings.heartbeatMs, (signal) => partitionHandoff.pass(signal))
+    background.every('eviction', timings.heartbeatMs, this.#deps.reclaim)
     if (repairOptions.antiEntropy) {
       background.every('anti-entropy', timings.antiEntropyIntervalMs, async () => void (await this.#roundWithAll()))
       let beatsWithJoiningNodes = 0

@@ -151,6 +151,7 @@ const MESSAGES: Table = {
       clock: nullable(BINARY),
       root: nullable(LABEL),
       bootstrapping: BOOLEAN,
+      evicted: OPTIONAL_BINARY,
     },
   },
   tree: {
@@ -172,6 +173,7 @@ const MESSAGES: Table = {
   },
   placements: { code: 13, request: {}, reply: { placements: listOf(BINARY) } },
   buckets: { code: 44, request: {}, reply: { names: listOf(BUCKET), bootstrapping: BOOLEAN } },
+  uses: { code: 50, request: { bucket: BUCKET, uses: BINARY }, reply: {} },
 }
 
 type ListPosition = NonNullable<RequestOf['list']['after']>

@@ -184,6 +184,14 @@ export interface BucketsRequest {
   readonly type: 'buckets'
 }
 
+/** Tells another primary replica how often keys of a bucket with eviction were read here (repair/use-sharing.ts). */
+export interface UsesRequest {
+  readonly type: 'uses'
+  readonly bucket: string
+  /** Five bytes per key: the upper half of its hash, little-endian, and its count of uses. */
+  readonly uses: Uint8Array
+}
+
 export type Request =
   | WriteRequest
   | ReadRequest
@@ -197,6 +205,7 @@ export type Request =
   | ProgressRequest
   | PlacementsRequest
   | ProbeRequest
+  | UsesRequest
   | BucketsRequest
 
 // ── replies ──────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -225,7 +234,10 @@ export interface WriteReply {
 
 export interface ReadReply {
   readonly type: 'read'
-  /** A digest over the dots of all versions including tombstones, the token tombstones and the context. */
+  /**
+   * A digest over the dots of all versions including tombstones, the token tombstones and the context. For an absent key
+   * it may carry the replica's eviction mark instead (`evictedDigest`).
+   */
   readonly digest: string
   /**
    * An encoded `KeyState`, never a `Split` when received. Null if the digest was the expected one or the key is
@@ -288,6 +300,11 @@ export interface SyncReply {
   readonly clock: Uint8Array | null
   readonly root: string | null
   readonly bootstrapping: boolean
+  /**
+   * On the last page only, and only from feature level 1 on: the sender's eviction marks that stand for writes that the
+   * requester lacks (repair/evicted-writes.ts).
+   */
+  readonly evicted?: Uint8Array
 }
 
 export interface TreeReply {
@@ -335,6 +352,10 @@ export interface BucketsReply {
   readonly bootstrapping: boolean
 }
 
+export interface UsesReply {
+  readonly type: 'uses'
+}
+
 export interface Refusal {
   readonly type: 'refused'
   readonly reason: RefusalReason
@@ -355,6 +376,7 @@ export type Reply =
   | ProgressReply
   | PlacementsReply
   | ProbeReply
+  | UsesReply
   | BucketsReply
   | Refusal
 

@@ -4,7 +4,7 @@
 // joining the peer's clock into the local one.
 //
 // Invariant: the clocks are joined only after every record in the peer's snapshot that the local clock lacked has been
-// merged, and never if the peer is bootstrapping.
+// merged and the writes that the peer has evicted are accounted for, and never if the peer is bootstrapping.
 
 import type { DotSet } from '../core/causality/dot-set.ts'
 import { decodeDotSet, encodeDotSet } from '../core/causality/dot-set-bytes.ts'
@@ -17,6 +17,7 @@ import type { Peers } from '../link/peers.ts'
 import type { SyncReply, ReplyOf, Request } from '../protocol/messages.ts'
 import type { BootstrapState } from '../replica/bootstrap-state.ts'
 import type { KeyName } from '../replica/replica.ts'
+import { EvictedWrites } from './evicted-writes.ts'
 import { digestOf, entriesFor, packEntries, unpackPartitions } from './sync-digests.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
 import type { RebuildTracker } from './rebuild-tracker.ts'
@@ -206,10 +207,13 @@ export class AntiEntropy {
       return taken
     }
     const theirs = decodeDotSet(first.clock)
-    let merged = await this.#merge(partition, copyId, first, theirs)
-    for (let page = first; page.next !== null;) {
-      page = await this.#nextPage(peer, partition, mine, page.next, null)
+    const evicted = new EvictedWrites(this.#deps, partition, () => this.#assertStillOwned(partition, copyId))
+    let merged = 0
+    for (let page = first; ; page = await this.#nextPage(peer, partition, mine, page.next, null)) {
       merged += await this.#merge(partition, copyId, page, theirs)
+      evicted.notePage(page)
+      if (page.evicted) merged += await evicted.invalidate(page.evicted)
+      if (page.next === null) break
     }
     this.#assertStillOwned(partition, copyId)
     // Join the clocks before the tree walk. Versions that the peer has superseded are then refused, so none can arrive

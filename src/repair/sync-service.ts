@@ -27,6 +27,7 @@ import type { PartitionIndexes } from '../replica/partition-index.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ScanPosition } from '../storage/memtable.ts'
 import type { Storage } from '../storage/storage.ts'
+import { encodeMarks, type Marks, marksMissedBy } from './evicted-writes.ts'
 import { differing, digestOf, entriesFor, packPartitions, unpackEntries } from './sync-digests.ts'
 import type { ReportedClocks } from './reported-clocks.ts'
 import { buildTree, TimeSlicer, WORK } from './throttle.ts'
@@ -42,9 +43,11 @@ export interface SyncServiceDeps {
 
 export class SyncService {
   readonly #deps: SyncServiceDeps
+  readonly #knowsEviction: (member: string) => boolean
 
-  constructor(deps: SyncServiceDeps) {
+  constructor(deps: SyncServiceDeps, knowsEviction: (member: string) => boolean = () => true) {
     this.#deps = deps
+    this.#knowsEviction = knowsEviction
   }
 
   async compare(
@@ -97,11 +100,21 @@ export class SyncService {
     const leaves = request.leaves && new Set(request.leaves)
     // Only a peer that is bootstrapping itself merges records from a bootstrapping replica.
     const skipsRecords = bootstrapping && !request.bootstrapping
+    const missed = (): Marks =>
+      leaves || bootstrapping || !this.#knowsEviction(from.name)
+        ? new Map()
+        : marksMissedBy(replica.evictor, partition, theirs, !request.bootstrapping)
+    // The peer drops every record of these buckets that it is not sent.
+    const inDoubt = missed()
     const page = skipsRecords
       ? { records: [], next: null }
-      : await this.#page(partition, request, (record, live, { hash }) =>
-          leaves ? leaves.has(indexes.leafOf(hash)) : peerIsMissing(record, live, theirs, request.bootstrapping),
+      : await this.#page(partition, request, (record, live, { hash, bucket }) =>
+          leaves
+            ? leaves.has(indexes.leafOf(hash)) && indexes.isInTrees(bucket)
+            : inDoubt.has(bucket) || peerIsMissing(record, live, theirs, request.bootstrapping),
         )
+    // Taken after the scan, so that the marks cover the records that were evicted before it reached them.
+    const marks = page.next === null ? missed() : null
     await replica.waits.synced(storage.lastLsn, null, budgetMs)
     return {
       type: 'exchange',
@@ -111,6 +124,7 @@ export class SyncService {
       clock: isFirst ? encodeDotSet(clock) : null,
       root: isFirst ? root : null,
       bootstrapping,
+      ...(marks?.size ? { evicted: encodeMarks(marks) } : {}),
     }
   }
 

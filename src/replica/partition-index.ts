@@ -2,7 +2,7 @@
 // versions, and the leaves that are due for pruning. Both are built on first use and then updated on every change.
 //
 // Invariant: a tree always equals one rebuilt from scratch. While it is being built, it contains exactly the records up
-// to the scan position.
+// to the scan position. Buckets with eviction are in no tree, because their replicas need not hold the same keys.
 
 import { decodeRecord, type KeyRecord } from '../core/causality/record.ts'
 import { keyDigest } from '../core/merkle/key-digest.ts'
@@ -30,30 +30,46 @@ interface TreeBuild {
 export class PartitionIndexes {
   readonly #memtable: Memtable
   /** Returns the number of partitions in the ring. Valid once the node has joined a cluster. */
-  readonly #partitions: () => number
+  readonly partitions: () => number
   readonly #trees = new Map<PartitionId, MerkleTree>()
   readonly #builds = new Map<PartitionId, TreeBuild>()
   readonly #due = new Map<PartitionId, DueLeaves>()
+  #leftOut: ReadonlySet<string> = new Set()
 
   constructor(memtable: Memtable, partitions: () => number) {
     this.#memtable = memtable
-    this.#partitions = partitions
+    this.partitions = partitions
+  }
+
+  /** Sets the buckets that the trees leave out. One that is no longer named stays out while it has records. */
+  leaveOut(buckets: readonly string[]): void {
+    const hasRecords = (bucket: string): boolean => this.#memtable.usageOf(bucket).keys > 0
+    if (buckets.some((bucket) => !this.#leftOut.has(bucket) && hasRecords(bucket))) {
+      this.#trees.clear()
+      this.#builds.clear()
+    }
+    this.#leftOut = new Set([...buckets, ...this.#leftOut.values().filter(hasRecords)])
+  }
+
+  isInTrees(bucket: string): boolean {
+    return this.#leftOut.size === 0 || !this.#leftOut.has(bucket)
   }
 
   /** The leaf of the tree that a key falls into. */
   leafOf(hash: KeyHash): number {
-    return leafOfHash(hash, this.#partitions(), LEAVES)
+    return leafOfHash(hash, this.partitions(), LEAVES)
   }
 
   /** The hash range that a leaf covers. */
   rangeOf(partition: PartitionId, leaf: number): HashRange {
-    return rangeOfLeaf(partitionOf(partition), leaf, this.#partitions(), LEAVES)
+    return rangeOfLeaf(partitionOf(partition), leaf, this.partitions(), LEAVES)
   }
 
   /** Updates the indexes, if they exist yet, after a record changed. `dueAtMs` is when the new record needs pruning. */
   update(partition: PartitionId, at: ScanPosition, before: KeyRecord, after: KeyRecord | null, dueAtMs: number): void {
     const tree = this.#trees.get(partition) ?? this.#treeCovering(partition, at)
-    if (tree) tree.update(this.leafOf(at.hash), digestOf(at.hash, before), digestOf(at.hash, after))
+    if (tree && this.isInTrees(at.bucket))
+      tree.update(this.leafOf(at.hash), digestOf(at.hash, before), digestOf(at.hash, after))
     this.#due.get(partition)?.note(this.leafOf(at.hash), dueAtMs)
   }
 
@@ -89,8 +105,8 @@ export class PartitionIndexes {
       if (left <= 0) return false
       const next = build.entries.next()
       if (next.done) break
-      const { hash, bytes } = next.value
-      build.tree.update(this.leafOf(hash), null, digestOf(hash, decodeRecord(bytes)))
+      const { hash, bucket, bytes } = next.value
+      if (this.isInTrees(bucket)) build.tree.update(this.leafOf(hash), null, digestOf(hash, decodeRecord(bytes)))
       build.reached = next.value
     }
     this.#builds.delete(partition)

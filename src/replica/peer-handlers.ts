@@ -5,7 +5,7 @@ import { MalformedBytes } from '../core/bytes.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { decodeDotSet, encodeDotSet } from '../core/causality/dot-set-bytes.ts'
 import { decodeKeyState, splitKeyState, type KeyState } from '../core/causality/key-state.ts'
-import { keyStateDigest } from '../core/causality/key-state-digest.ts'
+import { evictedDigest, keyStateDigest } from '../core/causality/key-state-digest.ts'
 import {
   type ListReply,
   PREDATES_MOVE_SINCE,
@@ -94,8 +94,8 @@ function readReply(
   localRead: LocalReadResult,
 ): ReadReply | Refusal {
   if (localRead.type === 'refused') return requests.refuse(localRead.reason)
-  const { keyState, missing } = localRead
-  const digest = keyStateDigest(keyState)
+  const { keyState, missing, evictedUpTo } = localRead
+  const digest = evictedUpTo === undefined ? keyStateDigest(keyState) : evictedDigest(evictedUpTo)
   return {
     type: 'read',
     digest,

@@ -50,6 +50,17 @@ export function pruneRecord(
   return { next, purged, isWaiting: !isClean || ahead.length < times.length, againAtMs: Math.min(...ahead) }
 }
 
+/** Like `pruneRecord`, for a bucket with eviction. It purges nothing, because the evictor removes spent records. */
+export function stripRecord(
+  record: KeyRecord,
+  clock: DotSet,
+  stable: DotSet,
+  forgetTokensBeforeMs: number,
+): Pruned & { readonly next: KeyRecord } {
+  const next = strip(record, clock, stable, forgetTokensBeforeMs) ?? record
+  return { next, purged: 0, isWaiting: next.span !== null || !next.past.isEmpty, againAtMs: Infinity }
+}
+
 /**
  * From when a tombstone or an expired version may be purged. It stays until the clock has passed its timestamp:
  * replicas purge at different moments, and a later write with a smaller timestamp would win on those that have purged

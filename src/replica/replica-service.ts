@@ -105,6 +105,7 @@ export class ReplicaService {
       return { type: 'refused', reason: 'too-late' }
     if (this.#storage.isFull && keyState.versions.some(({ content }) => content !== null))
       return { type: 'refused', reason: 'storage-full' }
+    if (!this.#replica.evictor.hasRoomForHint(name, keyState)) return { type: 'refused', reason: 'hints-full' }
     const { hints } = this.#storage
     const { conflict } = admitted.settings
     let found = NO_PRIOR_STATE
@@ -225,6 +226,9 @@ export class ReplicaService {
 
 const NO_HINTS: LocalRead = { keyState: null, bootstrapping: false, predatesMove: false }
 
-function localReadResult({ keyState, bootstrapping, predatesMove }: LocalRead, missing: DotSet): LocalReadResult {
-  return { type: 'local-read', keyState, bootstrapping, predatesMove, missing }
+function localReadResult(
+  { keyState, bootstrapping, predatesMove, evictedUpTo }: LocalRead,
+  missing: DotSet,
+): LocalReadResult {
+  return { type: 'local-read', keyState, bootstrapping, predatesMove, evictedUpTo, missing }
 }

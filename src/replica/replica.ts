@@ -8,7 +8,7 @@ import { Split } from '../core/bytes.ts'
 import { IDEMPOTENCY_WINDOW_MS, tombstonesSince } from '../core/causality/attempts.ts'
 import type { Dot } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
-import { hybridFromMs, type HybridClock, msFromHybrid } from '../core/causality/hybrid-clock.ts'
+import { hybridFromMs, type HybridClock, type HybridTime, msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import {
   decodeRecord,
   EMPTY_RECORD,
@@ -22,7 +22,7 @@ import {
   keyStateOf,
 } from '../core/causality/record.ts'
 import { expiryOf } from '../core/causality/steady-record.ts'
-import type { Version } from '../core/causality/version.ts'
+import { greatestTimestamp, isLive, type Version } from '../core/causality/version.ts'
 import type { Conflict, KeyState } from '../core/causality/key-state.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import { invariant } from '../errors.ts'
@@ -32,9 +32,11 @@ import { MERGED_BYTES_MAX } from '../storage/hint-store.ts'
 import type { MemtableEntry } from '../storage/memtable.ts'
 import type { Lsn, Storage } from '../storage/storage.ts'
 import type { BootstrapState } from './bootstrap-state.ts'
+import type { CacheBucket } from './eviction/cache-bucket.ts'
+import { Evictor } from './eviction/evictor.ts'
 import type { PartitionIndexes } from './partition-index.ts'
 import { SyncWaits } from './sync-waits.ts'
-import { type Pruned, pruneRecord } from './pruning.ts'
+import { type Pruned, pruneRecord, stripRecord } from './pruning.ts'
 import { PurgeHorizon } from './purge-horizon.ts'
 import { isLostHere, isPurgedAtPeer, mayBePurgedBy } from './reconciliation.ts'
 import { outgrowsFrames, type Proposed, reasonToRefuse, recordsExpiry, type ReplicaLimits } from './write-limits.ts'
@@ -79,6 +81,8 @@ export interface LocalRead {
   readonly bootstrapping: boolean
   /** See `BootstrapState.predatesMove`. */
   readonly predatesMove: boolean
+  /** Where there is no record: the partition's eviction mark, if it has one. */
+  readonly evictedUpTo?: HybridTime | undefined
 }
 
 export class Replica {
@@ -93,6 +97,7 @@ export class Replica {
   readonly #purgeHorizon: PurgeHorizon
   /** Callers wait here for the WAL fsync before they report anything read from this replica. */
   readonly waits: SyncWaits
+  readonly evictor: Evictor
   #served = 0
 
   constructor(deps: {
@@ -117,6 +122,7 @@ export class Replica {
     this.#isClockOff = deps.isClockOff ?? (() => false)
     this.#purgeHorizon = new PurgeHorizon(deps.storage)
     this.waits = new SyncWaits(deps.storage, deps.clock)
+    this.evictor = new Evictor({ ...deps, partitions: deps.indexes.partitions, nowMs: () => this.#nowMs() })
   }
 
   /** The number of reads and client writes so far. Repair watches it to slow down while clients are being served. */
@@ -135,15 +141,20 @@ export class Replica {
 
   /** Merges a key state into the key's record, and returns once the result is as durable as requested. */
   write(name: KeyName, keyState: KeyState, options: WriteOptions): WriteResult | Promise<WriteResult> {
+    const cache = this.evictor.of(name.bucket)
+    this.evictor.makeRoom(cache, name.key, keyState)
     const entry = this.#entry(name)
     const before = entry ? decodeRecord(entry.bytes) : undefined
     const clock = this.#storage.clockOf(name.partition)
-    const merged = mergeIntoRecord(before, clock, this.#withoutOldTokens(keyState), options.conflict)
+    const arriving = this.#withoutOldTokens(keyState)
+    const merged =
+      cache?.merge(name.partition, before, arriving) ?? mergeIntoRecord(before, clock, arriving, options.conflict)
     const wallMs = this.#clock.now()
     const nowMs = msFromHybrid(this.#hybrid.read(wallMs))
     if (options.intent === 'client') {
       this.#served++
-      const reason = this.#reasonToRefuse({ before, merged, keyState }, wallMs)
+      const evictedUpTo = cache?.marks.timestampOf(name.partition)
+      const reason = this.#reasonToRefuse({ before, merged, keyState, evictedUpTo }, wallMs)
       if (reason) return { type: 'refused', reason }
     } else if (options.intent === 'repair') {
       // Reads of a key wait until its last change is durable, so a read must not leave one behind on a full disk.
@@ -208,13 +219,35 @@ export class Replica {
     // Use `get`, which copies: the value may still be in use after later writes.
     const entry = this.#storage.memtable.get(name.partition, name.bucket, name.key)
     const bootstrapping = this.isBootstrapping(name.partition)
-    if (!entry) return { keyState: null, bootstrapping, predatesMove: false }
+    const cache = this.evictor.of(name.bucket)
+    if (!entry) {
+      if (cache) cache.reads.misses++
+      const evictedUpTo = cache?.marks.timestampOf(name.partition) || undefined
+      return { keyState: null, bootstrapping, predatesMove: false, evictedUpTo }
+    }
     // Take the key state before waiting, so that it includes nothing written after `entry.lsn`.
     const keyState = keyStateOf(decodeRecord(entry.bytes), this.#storage.clockOf(name.partition))
+    if (cache) this.#noteRead(cache, entry, keyState)
     const localRead = { keyState, bootstrapping, predatesMove: this.#bootstrap.predatesMove(entry.lsn) }
     return durable && entry.lsn > this.#storage.syncedLsn
       ? this.waits.synced(entry.lsn, localRead, budgetMs)
       : localRead
+  }
+
+  #noteRead(cache: CacheBucket, { hash }: MemtableEntry, { versions: [version] }: KeyState): void {
+    if (version && isLive(version, this.#nowMs())) cache.reads.hits++
+    else cache.reads.misses++
+    if (version?.content) this.evictor.noteUse(cache, hash.hi)
+  }
+
+  /**
+   * No write of the key that this replica has received is later than this: the timestamp of the version that it holds, or
+   * else the partition's eviction mark. Only for buckets with eviction, since others purge tombstones without a trace.
+   */
+  latestTimestamp(name: KeyName): HybridTime {
+    const entry = this.#entry(name)
+    if (entry) return greatestTimestamp(decodeRecord(entry.bytes).versions)
+    return this.evictor.of(name.bucket)?.marks.timestampOf(name.partition) ?? 0
   }
 
   /**
@@ -243,10 +276,15 @@ export class Replica {
    * Merges one record from an anti-entropy sync. `peerClock` is the peer's partition clock at the time of its snapshot.
    */
   mergeSynced(name: KeyName, keyState: KeyState, peerClock: DotSet | undefined, conflict: Conflict): Merged {
+    const cache = this.evictor.of(name.bucket)
+    this.evictor.makeRoom(cache, name.key, keyState)
     const entry = this.#entry(name)
     const before = entry ? decodeRecord(entry.bytes) : undefined
     const clock = this.#storage.clockOf(name.partition)
-    const merged = mergeIntoRecord(before, clock, this.#withoutOldTokens(keyState), conflict, peerClock)
+    const arriving = this.#withoutOldTokens(keyState)
+    const merged =
+      cache?.merge(name.partition, before, arriving, peerClock) ??
+      mergeIntoRecord(before, clock, arriving, conflict, peerClock)
     if (merged.changed) this.#commit(name, entry, before, merged)
     return merged
   }
@@ -261,6 +299,7 @@ export class Replica {
    * ahead of the peer's: the version may have been deleted and purged since.
    */
   reconcile(name: KeyName, keyState: KeyState, peerClock: DotSet, conflict: Conflict, bootstrapping: boolean): boolean {
+    if (this.evictor.of(name.bucket)) return false
     if (bootstrapping) return this.mergeSynced(name, keyState, peerClock, conflict).changed
     const entry = this.#entry(name)
     const record = entry && decodeRecord(entry.bytes)
@@ -323,7 +362,9 @@ export class Replica {
   ): Pruned {
     const record = decodeRecord(entry.bytes)
     const clock = this.#storage.clockOf(partition)
-    const { next, ...pruned } = pruneRecord(record, clock, stable, spentBeforeMs, forgetTokensBeforeMs, expiredBeforeMs)
+    const { next, ...pruned } = this.evictor.of(entry.bucket)
+      ? stripRecord(record, clock, stable, forgetTokensBeforeMs)
+      : pruneRecord(record, clock, stable, spentBeforeMs, forgetTokensBeforeMs, expiredBeforeMs)
     if (pruned.purged > 0) this.#purgeHorizon.advance(record.versions, spentBeforeMs)
     if (next !== record) this.#put({ partition, bucket: entry.bucket, key: entry.key }, entry, record, next, [])
     return pruned
@@ -380,7 +421,12 @@ export class Replica {
   }
 
   #commit(name: KeyName, entry: MemtableEntry | undefined, before: KeyRecord | undefined, merged: Merged): Lsn {
-    return this.#put(name, entry, before ?? EMPTY_RECORD, merged.record, merged.received)
+    const { record, received, stored } = merged
+    const lsn = this.#put(name, entry, before ?? EMPTY_RECORD, record, received)
+    const cache = record && stored ? this.evictor.of(name.bucket) : undefined
+    const at = cache && (entry ?? this.#entry(name))
+    if (record && at) cache.noteStored(name.partition, at.hash.hi, record, entry === undefined)
+    return lsn
   }
 
   #put(

@@ -30,12 +30,14 @@ export interface Proposed {
   readonly before: KeyRecord | undefined
   readonly merged: Merged
   readonly keyState: KeyState
+  /** The partition's eviction mark, in a bucket with eviction. */
+  readonly evictedUpTo?: HybridTime | undefined
 }
 
 export function reasonToRefuse(
   limits: ReplicaLimits,
   isFull: boolean,
-  { before, merged, keyState }: Proposed,
+  { before, merged, keyState, evictedUpTo = 0 }: Proposed,
   { wallMs, time }: { readonly wallMs: number; readonly time: HybridTime },
 ): RefusalReason | null {
   if (!merged.stored) return null
@@ -47,7 +49,8 @@ export function reasonToRefuse(
   if (arriving?.touch && !had.some((held) => isLive(held, nowMs) && compareOrigins(held, arriving) >= 0))
     return 'not-live'
   // A future timestamp is accepted if it directly follows a stored one, so a clock step cannot make a key unwritable.
-  const latest = Math.max(hybridFromMs(wallMs + limits.clockBoundMs), time, timestampAfter(greatestTimestamp(had)))
+  const stored = Math.max(greatestTimestamp(had), evictedUpTo)
+  const latest = Math.max(hybridFromMs(wallMs + limits.clockBoundMs), time, timestampAfter(stored))
   for (const { timestamp } of keyState.versions) if (timestamp > latest) return 'clock-ahead'
   // A token tombstone with a future timestamp would never be forgotten.
   for (const { timestamp } of keyState.tokenTombstones) if (timestamp > latest) return 'clock-ahead'

@@ -4,7 +4,15 @@ import { TOUCH_META_NAME } from '../core/causality/touch.ts'
 import { CONTENT_ENCODING_NAME } from '../core/causality/content-encoding.ts'
 import { bucketNameOf } from '../core/bucket-generation.ts'
 import type { Content } from '../core/causality/version.ts'
-import { BUCKET_BYTES_MAX, IDEMPOTENCY_KEY_MAX, KEY_BYTES_MAX, type ServiceLimits, TTL_SECONDS_MAX } from './limits.ts'
+import type { NodeApi } from '../node/api.ts'
+import {
+  BUCKET_BYTES_MAX,
+  IDEMPOTENCY_KEY_MAX,
+  KEY_BYTES_MAX,
+  MAX_BYTES_MIN,
+  type ServiceLimits,
+  TTL_SECONDS_MAX,
+} from './limits.ts'
 import { type Rejected, rejected } from './requests.ts'
 
 /** Without `key`, only the bucket is checked. */
@@ -36,6 +44,16 @@ function checkText(what: string, text: string, bytesMax: number): Rejected | nul
   const bytes = Buffer.byteLength(text)
   if (bytes <= bytesMax) return null
   return rejected('name-too-long', `a ${what} has at most ${bytesMax} bytes of UTF-8 (got ${bytes})`)
+}
+
+/** A value that is larger than its bucket's budget would evict everything else, and then itself. */
+export function checkBudget({ bytes }: Content, bucket: string, node: Pick<NodeApi, 'getBucket'>): Rejected | null {
+  const maxBytes = bytes.length > MAX_BYTES_MIN ? node.getBucket(bucket).settings.maxBytes : null
+  if (maxBytes === null || bytes.length <= maxBytes) return null
+  return rejected(
+    'value-too-large',
+    `the value has ${bytes.length} bytes, more than the bucket's maxBytes of ${maxBytes}`,
+  )
 }
 
 export function checkContent({ bytes, contentType, meta }: Content, limits: ServiceLimits): Rejected | null {

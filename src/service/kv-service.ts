@@ -18,6 +18,7 @@ import { asWritten } from '../core/causality/touch.ts'
 import type { NodeApi } from '../node/api.ts'
 import { AccessControl } from './access-control.ts'
 import {
+  checkBudget,
   checkContent,
   checkExpiry,
   checkIdempotencyKey,
@@ -52,7 +53,7 @@ import {
   type TouchResult,
 } from './requests.ts'
 
-export type ServiceDeps = Pick<NodeApi, 'coordinator' | 'clusterId' | 'sealer' | 'readiness' | 'nowMs'>
+export type ServiceDeps = Pick<NodeApi, 'coordinator' | 'clusterId' | 'sealer' | 'readiness' | 'nowMs' | 'getBucket'>
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 
@@ -116,6 +117,7 @@ export class KvService {
     const rejection =
       this.#prepare(request, options) ??
       checkContent(content, this.#limits) ??
+      checkBudget(content, bucket, this.#node) ??
       this.#prepareWrite(request, options) ??
       this.#prepareValue(request, options) ??
       checkTtl(ttlMs) ??

@@ -7,6 +7,8 @@ interface BucketUse {
   readonly number: number
   keys: number
   bytes: number
+  /** Whether the bucket's items carry tags (`item.ts`). */
+  isTagged: boolean
 }
 
 export class BucketTable {
@@ -37,12 +39,20 @@ export class BucketTable {
     if (this.#last?.name === name) return this.#last.number
     let use = this.#byName.get(name)
     if (use === undefined) {
-      use = { name, number: this.#free.pop() ?? this.#byNumber.length, keys: 0, bytes: 0 }
+      use = { name, number: this.#free.pop() ?? this.#byNumber.length, keys: 0, bytes: 0, isTagged: false }
       this.#byName.set(name, use)
       this.#byNumber[use.number] = use
     }
     this.#last = use
     return use.number
+  }
+
+  isTagged(number: number): boolean {
+    return this.#byNumber[number]?.isTagged === true
+  }
+
+  markTagged(number: number): void {
+    ;(this.#byNumber[number] as BucketUse).isTagged = true
   }
 
   add(number: number, keys: number, bytes: number): void {

@@ -95,20 +95,21 @@ function sizeOf({ keyState, mergedAway, bucket, key }: StoredHint): number {
 }
 
 export class HintStore {
-  readonly #bytesMax: number
+  readonly bytesMax: number
   readonly #now: () => number
   readonly #queues = new Map<string, Queue>()
   /**
    * The lowest actor among each hint's versions. A recovered hint has no entry and is assumed to hold the oldest actor.
    */
   readonly #since = new WeakMap<StoredHint, Actor>()
+  readonly #bytesByBucket = new Map<string, number>()
   #wal: HintWal | null = null
   #order = 0
   #count = 0
   #bytes = 0
 
   constructor(bytesMax: number, now: () => number) {
-    this.#bytesMax = bytesMax
+    this.bytesMax = bytesMax
     this.#now = now
   }
 
@@ -118,6 +119,17 @@ export class HintStore {
 
   get bytes(): number {
     return this.#bytes
+  }
+
+  bytesOf(bucket: string): number {
+    return this.#bytesByBucket.get(bucket) ?? 0
+  }
+
+  #account(bucket: string, grown: number): void {
+    this.#bytes += grown
+    const bytes = this.bytesOf(bucket) + grown
+    if (bytes > 0) this.#bytesByBucket.set(bucket, bytes)
+    else this.#bytesByBucket.delete(bucket)
   }
 
   /** Connects the store to the WAL. Changes are logged from now on. */
@@ -137,7 +149,7 @@ export class HintStore {
     keyState: KeyState,
     mergedBytesMax: number = MERGED_BYTES_MAX,
   ): { readonly held: true; readonly lsn: Lsn } | { readonly held: false } {
-    return this.#add(target, address, conflict, keyState, { mergedBytesMax, bytesMax: this.#bytesMax })
+    return this.#add(target, address, conflict, keyState, { mergedBytesMax, bytesMax: this.bytesMax })
   }
 
   /**
@@ -151,7 +163,7 @@ export class HintStore {
     if (this.#queues.get(hint.target)?.hints.get(addressKey(hint))?.revision !== hint.revision) return false
     let isHeld = false
     for (const target of targets) {
-      const bytesMax = isHeld ? this.#bytesMax : Math.max(this.#bytesMax, this.#bytes + 2 * bytes)
+      const bytesMax = isHeld ? this.bytesMax : Math.max(this.bytesMax, this.#bytes + 2 * bytes)
       if (this.#add(target, hint, conflict, keyState, { mergedBytesMax: MERGED_BYTES_MAX, bytesMax, mergedAway }).held)
         isHeld = true
     }
@@ -236,9 +248,7 @@ export class HintStore {
 
   /** Whether any hint is for a key of this bucket. */
   holdsBucket(bucket: string): boolean {
-    for (const { hints } of this.#queues.values())
-      for (const hint of hints.values()) if (hint.bucket === bucket) return true
-    return false
+    return this.#bytesByBucket.has(bucket)
   }
 
   /**
@@ -305,7 +315,7 @@ export class HintStore {
     queue.hints.set(at, hint)
     const grown = sizeOf(hint) - (held ? sizeOf(held) : 0)
     queue.bytes += grown
-    this.#bytes += grown
+    this.#account(hint.bucket, grown)
     if (!held) this.#count++
     if (hint.order > this.#order) this.#order = hint.order
   }
@@ -316,7 +326,7 @@ export class HintStore {
     if (!queue || !held) return
     queue.hints.delete(addressKey(address))
     queue.bytes -= sizeOf(held)
-    this.#bytes -= sizeOf(held)
+    this.#account(held.bucket, -sizeOf(held))
     this.#count--
     if (queue.hints.size === 0) this.#queues.delete(target)
   }
@@ -325,7 +335,7 @@ export class HintStore {
     const queue = this.#queues.get(target)
     if (!queue) return
     this.#queues.delete(target)
-    this.#bytes -= queue.bytes
+    for (const hint of queue.hints.values()) this.#account(hint.bucket, -sizeOf(hint))
     this.#count -= queue.hints.size
   }
 

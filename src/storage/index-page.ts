@@ -17,6 +17,9 @@ const SPILL = 8
 /** The memory that a page takes besides its slots: its own object and that of the typed array. */
 export const PAGE_OVERHEAD_BYTES = 320
 
+/** What a key takes in the index at the mean load factor. */
+export const INDEX_BYTES_PER_KEY = 11
+
 export class IndexPage {
   /** The lowest hash that belongs to this page. */
   readonly from: number

@@ -4,6 +4,8 @@
 //   lsn u32 (mod 2^32) | partition varint | bucket × 2 (+ 1 with a tail) varint | key length varint
 //   | record length varint | key (UTF-8) | record | [tail number u32] | padding
 //
+// In a bucket with eviction, the highest byte of the LSN holds the item's tag instead, so that tags cost no memory.
+//
 // A tail is the end of a large record, stored outside the arena (`tails.ts`). The record length does not include it.
 // Invariant: an item's size can be read from its bytes, even after it is freed.
 
@@ -22,6 +24,8 @@ export interface ItemHead {
 }
 
 const LSN_BYTES = 4
+/** The offset of the tag in an item. */
+export const TAG_AT = 3
 const TAIL_NUMBER_BYTES = 4
 
 function varintBytes(value: number): number {

@@ -28,6 +28,12 @@ const FLOOR = { bytes: 16 << 20, share: 1 / 8 }
 /** The interval between forced garbage collections. It doubles while they do not help. */
 const COLLECT_MS = { min: 5000, max: 600_000 }
 
+/**
+ * Buffers other than data, such as those of requests, are averaged with this weight per sample. Evicted data counts among
+ * them until it is collected, so without the cap eviction could feed itself.
+ */
+const OTHER_BUFFERS = { weight: 0.2, shareMax: 1 / 8 }
+
 /** A sample of the process's memory use, in bytes. */
 export interface ProcessMemory {
   readonly resident: number
@@ -60,6 +66,8 @@ export interface MemoryBudgetOptions {
 }
 
 export class MemoryBudget {
+  /** Whether some data may be evicted. While it can make room, the budget is not used up. */
+  canEvict: () => boolean = () => false
   readonly #options: MemoryBudgetOptions
   readonly #limit: number
   readonly #headroom: number
@@ -74,6 +82,7 @@ export class MemoryBudget {
   /** Resident memory that is not heap, buffers or `#kept`. */
   #native = 0
   #kept = 0
+  #otherBuffers = 0
   #isFull = false
   /** The peak data size since the storage became full. */
   #dataMax = 0
@@ -108,13 +117,19 @@ export class MemoryBudget {
     return this.#floor
   }
 
+  /** The size to which eviction keeps the data. It is below the size at which writes are refused. */
+  get dataBytesTarget(): number {
+    if (!this.isSampled) return this.#headroom
+    return Math.max(this.#floor * (1 - HYSTERESIS), this.#headroom - this.#overhead - this.#otherBuffers)
+  }
+
   isFullAt(now: number): boolean {
     const { dataBytes, processMemory } = this.#options
     const data = dataBytes()
     if (processMemory !== null && now - this.#sampledAt >= SAMPLE_MS) this.#take(now, processMemory(), data)
     const used =
       processMemory === null ? data : this.#sample.buffers + Math.max(0, data - this.#dataThen) + this.#overhead
-    if (used >= this.#limit && data >= this.#floor) this.#isFull = true
+    if (used >= this.#limit && data >= this.#floor) this.#isFull = !this.canEvict()
     else if (used <= this.#headroom || data <= this.#floor * (1 - HYSTERESIS)) this.#isFull = false
     this.#dataMax = this.#isFull ? Math.max(this.#dataMax, data) : 0
     const isBeyond = this.#sample.resident > this.#near
@@ -159,6 +174,8 @@ export class MemoryBudget {
     this.#isCollected = false
     const share = isNew ? 1 : rest > this.#overhead ? RISE : 1 - Math.exp((this.#sampledAt - now) / FALL_MS)
     this.#overhead += (rest - this.#overhead) * share
+    const other = Math.min(Math.max(0, sample.buffers - data), this.#options.bytesMax * OTHER_BUFFERS.shareMax)
+    this.#otherBuffers += (other - this.#otherBuffers) * OTHER_BUFFERS.weight
     this.#sample = sample
     this.#dataThen = data
     this.#sampledAt = now

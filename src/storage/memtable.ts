@@ -62,6 +62,14 @@ export interface Memtable {
    * yield to the event loop.
    */
   scanMatching(partition: PartitionId, range: HashRange, isWanted: RecordTest): IterableIterator<MemtableEntry | null>
+  /** The upper halves of the hashes of the bucket's keys in the partition. The next three methods name keys by them. */
+  hashesOf(partition: PartitionId, bucket: string): number[]
+  /** Like `peek`, for the first key with this hash. */
+  peekByHash(partition: PartitionId, bucket: string, hash: number): MemtableEntry | undefined
+  /** The tag of the first key with this hash, or −1 if there is none. A tag is undefined until it has been set. */
+  tagOf(partition: PartitionId, bucket: string, hash: number): number
+  /** Tags every key with this hash. A tag is a byte for the eviction policy that survives overwrites but not restarts. */
+  setTag(partition: PartitionId, bucket: string, hash: number, tag: number): void
 }
 
 /** The record starts at offset `at` and is `bytes` long, not counting its tail. */

@@ -20,6 +20,7 @@ import {
   readU32,
   sizeAt,
   sizeOf,
+  TAG_AT,
   writeHead,
   writeKey,
   writeU32,
@@ -132,10 +133,12 @@ export class PackedMemtable implements Memtable {
     return buffer
   }
 
+  /** The item's head must be in `#head`. */
   #lsnOf(ref: Ref, buffer: Buffer): Lsn {
-    // An item stores only the low 32 bits, so assume the latest LSN that matches. If the real one is older, the record
+    // An item stores only the low bits, so assume the latest LSN that matches. If the real one is older, the record
     // merely counts as unsynced a little longer.
-    const behind = ((this.#lastLsn % 2 ** 32) - readU32(buffer, this.#arena.offsetOf(ref)) + 2 ** 32) % 2 ** 32
+    const range = this.#buckets.isTagged(this.#head.bucket) ? 2 ** (8 * TAG_AT) : 2 ** 32
+    const behind = ((this.#lastLsn % range) - readU32(buffer, this.#arena.offsetOf(ref)) + 2 ** 32) % range
     return Math.max(0, this.#lastLsn - behind)
   }
 
@@ -251,6 +254,53 @@ export class PackedMemtable implements Memtable {
     return slot
   }
 
+  hashesOf(partition: PartitionId, bucket: string): number[] {
+    const hashes: number[] = []
+    for (const page of this.#tables.get(partition)?.pages ?? [])
+      for (let slot = page.next(0); slot < page.size; slot = page.next(slot + 1))
+        if (this.#isOf(page.ref(slot), bucket)) hashes.push(page.hash(slot))
+    return hashes
+  }
+
+  peekByHash(partition: PartitionId, bucket: string, hash: number): MemtableEntry | undefined {
+    const ref = this.#firstWithHash(partition, bucket, hash)
+    return ref === NO_REF ? undefined : this.#entryAt(ref)
+  }
+
+  tagOf(partition: PartitionId, bucket: string, hash: number): number {
+    const ref = this.#firstWithHash(partition, bucket, hash)
+    return ref === NO_REF ? -1 : this.#tagAt(ref)
+  }
+
+  setTag(partition: PartitionId, bucket: string, hash: number, tag: number): void {
+    const page = this.#tables.get(partition)?.pageOf(hash)
+    if (page === undefined) return
+    for (let slot = page.seek(hash); page.ref(slot) !== NO_REF && page.hash(slot) === hash; slot++) {
+      const ref = page.ref(slot)
+      if (!this.#isOf(ref, bucket)) continue
+      this.#buckets.markTagged(this.#head.bucket)
+      this.#arena.bufferOf(ref)[this.#arena.offsetOf(ref) + TAG_AT] = tag
+    }
+  }
+
+  #firstWithHash(partition: PartitionId, bucket: string, hash: number): Ref {
+    const page = this.#tables.get(partition)?.pageOf(hash)
+    if (page === undefined) return NO_REF
+    for (let slot = page.seek(hash); page.ref(slot) !== NO_REF && page.hash(slot) === hash; slot++)
+      if (this.#isOf(page.ref(slot), bucket)) return page.ref(slot)
+    return NO_REF
+  }
+
+  /** Also decodes the item's head into `#head`. */
+  #isOf(ref: Ref, bucket: string): boolean {
+    this.#read(ref)
+    return this.#buckets.name(this.#head.bucket) === bucket
+  }
+
+  #tagAt(ref: Ref): number {
+    return this.#arena.bufferOf(ref)[this.#arena.offsetOf(ref) + TAG_AT] as number
+  }
+
   /**
    * Stores a record. A tail is kept by reference and must not change afterwards; one that aliases the arena is copied.
    * Returns the record as stored, and any other reference to the tail must be taken from that.
@@ -281,6 +331,7 @@ export class PackedMemtable implements Memtable {
     const bytes = itemBytes(partition, number, keyBytes, head.length, tail !== null)
     const bytesBefore = before === NO_REF ? 0 : this.#sizeOf(before)
     const tailBefore = before === NO_REF ? -1 : this.#head.tail
+    const tag = before !== NO_REF && this.#buckets.isTagged(number) ? this.#tagAt(before) : -1
     if (lsn > this.#lastLsn) this.#lastLsn = lsn
     const tailNumber = tail === null ? -1 : this.#tails.add(tail)
     // An item of the same size is overwritten in place.
@@ -296,6 +347,7 @@ export class PackedMemtable implements Memtable {
       head.length,
       tailNumber >= 0,
     )
+    if (tag >= 0) buffer[this.#arena.offsetOf(ref) + TAG_AT] = tag
     const recordAt = writeKey(buffer, keyAt, key)
     buffer.set(head, recordAt)
     if (tailNumber >= 0) writeU32(buffer, recordAt + head.length, tailNumber)

@@ -27,6 +27,7 @@ import {
 } from './entries.ts'
 import { newKeys } from './file-header.ts'
 import { HintStore } from './hint-store.ts'
+import { INDEX_BYTES_PER_KEY } from './index-page.ts'
 import { WriteAheadLog } from './wal.ts'
 import { MemoryBudget, type ProcessMemory } from './memory-budget.ts'
 import type { Memtable, MemtableEntry } from './memtable.ts'
@@ -80,6 +81,11 @@ export interface RecoveryReport {
 /** Caps `checkpointBytesMin` at this fraction of the disk, so that the WAL cannot fill a small one. */
 const WAL_SHARE_MAX = 1 / 16
 
+/** The memory that is allocated per byte of live items, with their share of dead ones. */
+const ALLOCATED_PER_BYTE = 1.1
+/** Eviction keeps the data below this, which leaves a margin in the arena's address space. */
+const EVICTABLE_BYTES_MAX = 12 * 2 ** 30
+
 export class Storage {
   /** A UUID. It changes when the directory is wiped, but a copy of the directory has the same one. */
   readonly identity: string
@@ -93,6 +99,7 @@ export class Storage {
   #memoryLsn: Lsn = 0
   #closing: Promise<void> | null = null
   readonly #capacity: Capacity
+  readonly #memory: MemoryBudget
 
   private constructor(
     options: StorageOptions,
@@ -103,6 +110,7 @@ export class Storage {
     disk: DiskBudget | null,
   ) {
     this.#options = options
+    this.#memory = memory
     this.#capacity = new Capacity({
       ...{ clock: options.clock, logger: options.logger, memory, disk },
       isExhausted: () => state.memtable.addressesUsed >= 1,
@@ -358,6 +366,23 @@ export class Storage {
   /** Whether new data must be refused: a budget is used up, or the disk is full or does not keep up. */
   get isFull(): boolean {
     return this.#capacity.check()
+  }
+
+  /**
+   * How much the data may grow before eviction has to make room; negative if it is too large already. It follows the live
+   * data, since allocated memory shrinks only some time after a removal.
+   */
+  get spareBytes(): number {
+    const { memtable, hints } = this.#state
+    const bytes = this.#memory.isSampled
+      ? memtable.totalBytes * ALLOCATED_PER_BYTE + memtable.totalKeys * INDEX_BYTES_PER_KEY
+      : memtable.totalBytes + hints.bytes
+    return Math.min(this.#memory.dataBytesTarget, EVICTABLE_BYTES_MAX) - bytes
+  }
+
+  /** While `canEvict` holds, memory does not make the storage full, and the caller must keep `spareBytes` positive. */
+  allowEviction(canEvict: () => boolean): void {
+    this.#memory.canEvict = canEvict
   }
 
   /** The usage of each budget, and which limits are exceeded. */

@@ -62,11 +62,31 @@ export function addStatsMetrics(set: MetricSet, stats: Fields): void {
       if (deprecatedName !== undefined) addDeprecated(set, deprecatedName, name, Number(value))
     }
   }
+  if (Array.isArray(stats['buckets'])) addBuckets(set, stats['buckets'].map(fieldsOf))
   if (stats['traffic'] === undefined) return
   const traffic = fieldsOf(stats['traffic'])
   addFrames(set, traffic, 'frames', 'quorate_link_frames_total', 'Frames exchanged with peers.')
   addFrames(set, traffic, 'bytes', 'quorate_link_bytes_total', 'Bytes exchanged with peers.')
   addCloses(set, fieldsOf(traffic['closed']))
+}
+
+function addBuckets(set: MetricSet, buckets: readonly Fields[]): void {
+  const samples = (field: string, labels: Sample[0] = {}): Sample[] =>
+    buckets.flatMap(({ name, [field]: value }) =>
+      typeof value === 'number' ? [[{ bucket: String(name), ...labels }, value]] : [],
+    )
+  set.gauge('quorate_bucket_keys', 'Keys of a configured bucket on this node, including tombstones.', samples('keys'))
+  set.gauge('quorate_bucket_bytes', 'Memory that a configured bucket takes on this node.', samples('bytes'))
+  set.gauge('quorate_bucket_bytes_max', 'The maxBytes of a bucket with eviction.', samples('maxBytes'))
+  set.counter('quorate_evictions_total', 'Records removed from a bucket with eviction on this node.', [
+    ...samples('evicted', { reason: 'memory' }),
+    ...samples('expired', { reason: 'expired' }),
+    ...samples('invalidated', { reason: 'invalidated' }),
+  ])
+  set.counter('quorate_cache_reads_total', "Reads of this node's replica of a bucket with eviction.", [
+    ...samples('hits', { result: 'hit' }),
+    ...samples('misses', { result: 'miss' }),
+  ])
 }
 
 function addFrames(set: MetricSet, traffic: Fields, unit: 'frames' | 'bytes', name: string, help: string): void {

@@ -77,6 +77,7 @@ export const request: Arbitrary<Request> = fc.oneof(
   fc.record({ type: fc.constant('handoff' as const), pendingBytes: amount }),
   fc.record({ type: fc.constant('progress' as const) }),
   fc.record({ type: fc.constant('placements' as const) }),
+  fc.record({ type: fc.constant('uses' as const), bucket: fc.constant('pages'), uses: binary }),
   fc.record({ type: fc.constant('buckets' as const) }),
   fc.record({ type: fc.constant('probe' as const), member: bucket }),
 )
@@ -122,6 +123,7 @@ export const reply: Arbitrary<Reply> = fc.oneof(
   fc.record({ type: fc.constant('handoff' as const), bytesGranted: amount }),
   fc.record({ type: fc.constant('probe' as const), storage: orNull(label), bootstrapping: fc.boolean() }),
   fc.record({ type: fc.constant('buckets' as const), names: fc.array(bucket), bootstrapping: fc.boolean() }),
+  fc.record({ type: fc.constant('uses' as const) }),
   fc.record({ type: fc.constant('placements' as const), placements: fc.array(binary, { maxLength: 5 }) }),
   fc.record({
     type: fc.constant('progress' as const),

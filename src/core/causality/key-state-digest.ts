@@ -5,11 +5,26 @@ import { hash64, hexOf } from '../hash64.ts'
 import { WordHash } from '../word-hash.ts'
 import { sameTokenTombstones } from './attempts.ts'
 import { formatDot, sameDot } from './dot.ts'
+import { type HybridTime, timestampAfter } from './hybrid-clock.ts'
 import { originOf } from './touch.ts'
 import type { Version } from './version.ts'
 import type { KeyState } from './key-state.ts'
 
 export const NOTHING_DIGEST = 'none'
+
+const EVICTED_PREFIX = 'evicted:'
+
+/** Stands for the digest where a replica lacks the key and has an eviction mark, which is then all that it knows. */
+export function evictedDigest(evictedUpTo: HybridTime): string {
+  return EVICTED_PREFIX + evictedUpTo
+}
+
+/** Undefined unless the digest is one of `evictedDigest`. */
+export function evictedUpToIn(digest: string): HybridTime | undefined {
+  if (!digest.startsWith(EVICTED_PREFIX)) return undefined
+  const time = Number(digest.slice(EVICTED_PREFIX.length))
+  return time > 0 && Number.isSafeInteger(time) && Number.isSafeInteger(timestampAfter(time)) ? time : undefined
+}
 
 /** Returns 16 hex digits, or `NOTHING_DIGEST` if the key is unknown. */
 export function keyStateDigest(keyState: KeyState | null): string {

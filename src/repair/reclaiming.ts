@@ -1,0 +1,42 @@
+// Frees the memory of buckets with eviction in the background: what exceeds a budget that has shrunk, and then expired
+// values and old tombstones. It needs no report from other replicas, because eviction marks cover what it removes.
+
+import type { CacheBucket } from '../replica/eviction/cache-bucket.ts'
+import type { SyncServiceDeps } from './sync-service.ts'
+import { TimeSlicer, WORK } from './throttle.ts'
+
+/**
+ * How many records one pass may look at per bucket, and how many more for each that it removes. A few expired values
+ * among millions of keys are thus found slowly and cheaply, and a mass expiry is cleared in one pass.
+ */
+const ALLOWANCE = { perPass: 50_000, perRemoval: 256 }
+/** Removals wait for the disk when this many are not durable yet, so that they cannot fill the WAL's queue. */
+const UNSYNCED_MAX = 16_384
+
+export async function reclaim({ clock, storage, replica }: SyncServiceDeps, signal: AbortSignal): Promise<void> {
+  const turns = new TimeSlicer(clock)
+  const pause = async (): Promise<void> => {
+    await turns.next(signal)
+    if (storage.lastLsn - storage.syncedLsn > UNSYNCED_MAX) await storage.synced(storage.lastLsn)
+  }
+  const { evictor } = replica
+  while (!signal.aborted && evictor.shrink()) if (turns.isOver(WORK.record)) await pause()
+  for (const bucket of Array.from(evictor.buckets)) {
+    for (const work of sweep(bucket, clock.now())) {
+      if (!turns.isOver(work * WORK.passedOver)) continue
+      await pause()
+      if (signal.aborted) return
+    }
+  }
+}
+
+/** Yields the work done, in records passed over. */
+function* sweep(bucket: CacheBucket, nowMs: number): IterableIterator<number> {
+  const { expired } = bucket.removals
+  for (let spent = 0; spent < ALLOWANCE.perPass + (bucket.removals.expired - expired) * ALLOWANCE.perRemoval;) {
+    const work = bucket.sweep(nowMs)
+    if (work === 0) return
+    spent += work
+    yield work
+  }
+}
