@@ -391,8 +391,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'replica/replica.ts',
-        '    const merged = mergeIntoRecord(before, clock, this.#withoutOldTokens(keyState), options.conflict)\n',
-        "    if (options.intent === 'client') keyState = { ...keyState, versions: keyState.versions.map((v) => (v.expiresAtMs === null ? v : { ...v, expiresAtMs: Math.floor(this.#clock.now()) + v.expiresAtMs - msFromHybrid(v.timestamp) })) }\n    const merged = mergeIntoRecord(before, clock, this.#withoutOldTokens(keyState), options.conflict)\n",
+        '    const clock = this.#storage.clockOf(name.partition)\n    const arriving = this.#withoutOldTokens(keyState)\n    const merged =\n      cache?.merge(name.partition, before, arriving) ??',
+        "    if (options.intent === 'client') keyState = { ...keyState, versions: keyState.versions.map((v) => (v.expiresAtMs === null ? v : { ...v, expiresAtMs: Math.floor(this.#clock.now()) + v.expiresAtMs - msFromHybrid(v.timestamp) })) }\n    const clock = this.#storage.clockOf(name.partition)\n    const arriving = this.#withoutOldTokens(keyState)\n    const merged =\n      cache?.merge(name.partition, before, arriving) ??",
       ),
     ],
   },
@@ -415,7 +415,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'future-timestamp-always-refused',
     guarantee: 'G16',
-    edits: [edit('replica/write-limits.ts', ', time, timestampAfter(greatestTimestamp(had)))', ', time)')],
+    edits: [edit('replica/write-limits.ts', ', time, timestampAfter(stored))', ', time)')],
   },
   {
     name: 'expiry-not-recorded',

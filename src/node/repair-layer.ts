@@ -102,6 +102,7 @@ export function buildRepairLayer(
     partitionHandoff: new PartitionHandoff({ ...repair, bootstrap }),
     actorRetirement,
     bucketSweeper: new BucketSweeper(repair),
+    hasEviction: () => below.buckets.withEviction.size > 0,
     reclaim: (signal) => reclaim(repair, signal),
     indexes,
     readRepairs: below.readRepairs,

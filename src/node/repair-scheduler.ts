@@ -38,6 +38,7 @@ export interface RepairSchedulerDeps {
   readonly partitionHandoff: PartitionHandoff
   readonly actorRetirement: ActorRetirement
   readonly bucketSweeper: BucketSweeper
+  readonly hasEviction: () => boolean
   /** Frees the memory that buckets with eviction hold beyond their budgets, or for expired values. */
   readonly reclaim: (signal: AbortSignal) => Promise<void>
   readonly indexes: PartitionIndexes
@@ -84,6 +85,7 @@ function repairBytes(traffic: ReadonlyMap<string, Traffic>): number {
 export class RepairScheduler {
   readonly #deps: RepairSchedulerDeps
   readonly #peers = new Map<string, PeerRounds>()
+  #isReclaiming = false
   #rounds = 0
   #comparisons = 0
   #keysRepaired = 0
@@ -116,8 +118,10 @@ export class RepairScheduler {
       })
     }
     this.#sweepIfDue()
-    background.every('partition handoff', timings.heartbeatMs, (signal) => partitionHandoff.pass(signal))
-    background.every('eviction', timings.heartbeatMs, this.#deps.reclaim)
+    background.every('partition handoff', timings.heartbeatMs, (signal) => {
+      this.#beginReclaiming()
+      return partitionHandoff.pass(signal)
+    })
     if (repairOptions.antiEntropy) {
       background.every('anti-entropy', timings.antiEntropyIntervalMs, async () => void (await this.#roundWithAll()))
       let beatsWithJoiningNodes = 0
@@ -133,6 +137,14 @@ export class RepairScheduler {
       })
       background.every('tombstone GC', timings.purgeIntervalMs, (signal) => tombstoneGc.pass(signal))
     }
+  }
+
+  /** The task exists only from the first bucket with eviction on. */
+  #beginReclaiming(): void {
+    const { options, background, hasEviction, reclaim } = this.#deps
+    if (this.#isReclaiming || !hasEviction()) return
+    this.#isReclaiming = true
+    background.every('eviction', options.timings.heartbeatMs, reclaim)
   }
 
   /**
