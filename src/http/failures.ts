@@ -19,6 +19,7 @@ const REJECTIONS: Readonly<Record<RejectReason, ProblemCode>> = {
   'bad-name': 'bad-key',
   'name-too-long': 'key-too-long',
   'not-ready': 'not-ready',
+  'deadline-passed': 'deadline-passed',
   'bad-option': 'bad-request',
   'bad-context': 'bad-context',
   'bad-metadata': 'bad-header',
@@ -27,12 +28,13 @@ const REJECTIONS: Readonly<Record<RejectReason, ProblemCode>> = {
   'value-too-large': 'value-too-large',
 }
 
-export function refusalOfRejected({ reason, detail }: Rejected): Refusal {
+export function refusalOfRejected({ reason, detail, nowMs }: Rejected): Refusal {
   const code = REJECTIONS[reason]
   if (reason === 'unauthenticated')
     return new Refusal(code, `${detail}; send a valid one as "Authorization: Bearer <token>"`, { headers: CHALLENGE })
   if (reason === 'forbidden') return new Refusal(code, `${detail}; GET /v1/whoami lists its scopes`)
   if (reason === 'not-ready') return new Refusal(code, detail, notReady(detail))
+  if (reason === 'deadline-passed') return new Refusal(code, detail, { fields: { outcome: 'not-applied', nowMs } })
   if (reason === 'metadata-too-large') return new Refusal(code, `Quorate-Meta-*: ${detail}`)
   if (reason !== 'bad-context') return new Refusal(code, detail)
   return new Refusal(

@@ -15,6 +15,7 @@ export type HeaderName =
   | 'quorate-w'
   | 'quorate-sloppy'
   | 'quorate-timeout'
+  | 'quorate-deadline'
   | 'quorate-context'
   | 'quorate-ttl'
   | 'quorate-resolve'
@@ -64,6 +65,10 @@ export const HEADERS: Readonly<Record<HeaderName, TOptional<TString>>> = {
   'quorate-w': OPTIONS.w,
   'quorate-sloppy': OPTIONS.sloppy,
   'quorate-timeout': OPTIONS.timeout,
+  'quorate-deadline': header(
+    '^[0-9]{1,15}$',
+    'When the client stops waiting, in milliseconds since 1970 on the node’s clock. It shortens the timeout. An operation that would start later is refused with `deadline-passed`, whose `nowMs` is the node’s time.',
+  ),
   'quorate-ttl': OPTIONS.ttl,
   'quorate-resolve': OPTIONS.resolve,
   'quorate-context': header(

@@ -10,6 +10,7 @@ const REQUEST_HEADERS = [
   'Quorate-W',
   'Quorate-Sloppy',
   'Quorate-Timeout',
+  'Quorate-Deadline',
   'Quorate-TTL',
   'Quorate-Context',
   'Quorate-Resolve',

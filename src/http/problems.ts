@@ -50,6 +50,7 @@ export type ProblemCode =
   | 'quorum-not-met'
   | 'context-not-reached'
   | 'clock-ahead'
+  | 'deadline-passed'
   | 'members-unreachable'
   | 'not-ready'
   | 'too-many-connections'
@@ -107,6 +108,7 @@ export const PROBLEMS: Readonly<Record<ProblemCode, ProblemKind>> = {
   'quorum-not-met': { status: 503, title: 'Too few replicas answered' },
   'context-not-reached': { status: 503, title: 'The replicas that answered have not seen the context' },
   'clock-ahead': { status: 503, title: 'A timestamp is too far ahead of the clocks' },
+  'deadline-passed': { status: 503, title: 'The request arrived after its deadline' },
   'members-unreachable': { status: 503, title: 'Some members are unreachable' },
   'not-ready': { status: 503, title: 'The node is not ready' },
   'too-many-connections': { status: 503, title: 'The node has too many client connections' },

@@ -80,6 +80,13 @@ export function readTimeoutMs(headers: IncomingHttpHeaders, query: OptionQuery =
   return readOption(TIMEOUT, headers, query)
 }
 
+export function readDeadlineMs(headers: IncomingHttpHeaders): number | undefined {
+  const text = headers['quorate-deadline']
+  if (text === undefined) return undefined
+  if (typeof text === 'string' && matchesSchema('quorate-deadline', text)) return Number(text)
+  throw badHeader('quorate-deadline', 'a whole number of milliseconds since 1970', text)
+}
+
 export const SLOPPY: Option<boolean> = {
   parameter: 'sloppy',
   header: 'quorate-sloppy',

@@ -266,6 +266,10 @@ export const HealthJson: TSchema = Type.Object({
   recovered: Type.Boolean({
     description: 'Whether the node has finished reading its data directory and accepts peer connections.',
   }),
+  clusterFingerprint: Type.Union([Type.String(), Type.Null()], {
+    description:
+      'The first 16 hex digits of the SHA-256 of the cluster’s `id`, or null before the node is in a cluster. A client compares it before it sends its token to an advertised address.',
+  }),
 })
 
 export const ReadyJson: TSchema = Type.Object({ status: Type.Literal('ready'), node: Type.String() })

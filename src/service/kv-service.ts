@@ -196,7 +196,20 @@ export class KvService {
     if (w !== undefined) options.w = w
     if (sloppy !== undefined) options.sloppy = sloppy
     if (request.explain === true) options.explain = true
-    return this.admit(request.bucket, request.key, request.arrivedBeforeDrain) ?? checkTimeout(timeoutMs)
+    return (
+      this.admit(request.bucket, request.key, request.arrivedBeforeDrain) ??
+      checkTimeout(timeoutMs) ??
+      this.#applyDeadline(request, options)
+    )
+  }
+
+  #applyDeadline({ deadlineMs }: KeyRequest, options: Mutable<KeyOptions>): Rejected | null {
+    if (deadlineMs === undefined) return null
+    const nowMs = Math.floor(this.#node.nowMs())
+    if (deadlineMs <= nowMs)
+      return { ...rejected('deadline-passed', 'the deadline had passed on this node’s clock; nothing was done'), nowMs }
+    options.timeoutMs = Math.min(options.timeoutMs, deadlineMs - nowMs)
+    return null
   }
 
   #prepareWrite(request: DeleteRequest, options: Mutable<DeleteOptions>): Rejected | null {

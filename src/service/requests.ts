@@ -29,6 +29,11 @@ export interface KeyRequest extends BucketRequest {
   readonly w?: Level | undefined
   readonly sloppy?: boolean | undefined
   readonly timeoutMs?: number | undefined
+  /**
+   * When the client stops waiting, in milliseconds since the epoch on this node's clock. It shortens the timeout, and a
+   * request that arrives later is rejected, because the client may have retried it elsewhere and written again since.
+   */
+  readonly deadlineMs?: number | undefined
   /** A W3C `traceparent`, passed on to logs and peers. */
   readonly trace?: string | null | undefined
   /** Whether the outcome lists each replica's answer. */
@@ -83,6 +88,7 @@ export type RejectReason =
   | 'bad-name'
   | 'name-too-long'
   | 'not-ready'
+  | 'deadline-passed'
   | 'bad-option'
   | 'bad-context'
   | 'bad-metadata'
@@ -96,6 +102,8 @@ export interface Rejected {
   readonly reason: RejectReason
   /** A human-readable explanation. It names no header or command and does not repeat the client's input. */
   readonly detail: string
+  /** With `deadline-passed`: this node's time. */
+  readonly nowMs?: number
 }
 
 export function rejected(reason: RejectReason, detail: string): Rejected {

@@ -141,3 +141,14 @@ describe('misspelled names', () => {
     expect(await outcome('PUT', '/v1/kv/b/echo', { ...echoed, 'x-request-id': '1' })).toMatchObject({ key: 'echo' })
   })
 })
+
+test('Quorate-Deadline shortens the timeout, and refuses a request that arrives after it', async () => {
+  const withDeadline = (ms: number | string): Promise<object> =>
+    outcome('PUT', `${KEY}?timeout=60s`, { 'quorate-deadline': String(ms) })
+  const nowMs = Math.floor(node.nowMs())
+  expect(await withDeadline(nowMs + 3_600_000)).toMatchObject({ timeoutMs: 60_000 })
+  expect(await withDeadline(nowMs + 30_000)).toSatisfy(({ timeoutMs }: { timeoutMs: number }) => timeoutMs <= 30_000)
+  const refusal = { status: 503, code: 'deadline-passed', outcome: 'not-applied', nowMs: expect.any(Number) as number }
+  expect(await withDeadline(nowMs - 1)).toMatchObject(refusal)
+  expect(await withDeadline('soon')).toMatchObject({ code: 'bad-header' })
+})

@@ -72,6 +72,7 @@ export function readKeyRequest(fields: Fields, { request }: Defaults): ParsedReq
     key: text('key', fields['key']),
     arrivedBeforeDrain: request.arrivedBeforeDrain,
     timeoutMs: option(TIMEOUT, fields['timeout']) ?? request.timeoutMs,
+    deadlineMs: request.deadlineMs,
     trace: request.trace,
     r: option(R, fields['r']) ?? request.r,
     w: option(W, fields['w']) ?? request.w,

@@ -75,6 +75,7 @@ export const BATCH_SCHEMA: FastifySchema = {
     'quorate-w': HEADERS['quorate-w'],
     'quorate-sloppy': HEADERS['quorate-sloppy'],
     'quorate-timeout': HEADERS['quorate-timeout'],
+    'quorate-deadline': HEADERS['quorate-deadline'],
     'quorate-ttl': HEADERS['quorate-ttl'],
     'quorate-resolve': HEADERS['quorate-resolve'],
     'quorate-context': HEADERS['quorate-context'],

@@ -19,6 +19,7 @@ import { type Problem, Refusal } from '../problems.ts'
 import {
   type OptionQuery,
   readContextToken,
+  readDeadlineMs,
   readFlag,
   readIdempotencyKey,
   readLevel,
@@ -157,6 +158,7 @@ function readDefaults({ principal, raw, query }: FastifyRequest<BatchRoute>): De
       principal,
       arrivedBeforeDrain: arrivedBeforeDrain(raw),
       timeoutMs: readTimeoutMs(headers, query),
+      deadlineMs: readDeadlineMs(headers),
       trace: readTrace(headers),
       r: readLevel(headers, 'quorate-r', query),
       w: readLevel(headers, 'quorate-w', query),

@@ -19,6 +19,7 @@ const KEY_PROBLEMS: readonly ProblemCode[] = [
   'precondition-failed',
   'key-too-long',
   'quorum-not-met',
+  'deadline-passed',
 ]
 
 const SHARED: readonly HeaderName[] = [
@@ -26,6 +27,7 @@ const SHARED: readonly HeaderName[] = [
   'quorate-w',
   'quorate-sloppy',
   'quorate-timeout',
+  'quorate-deadline',
   'quorate-context',
   'if-match',
   'if-none-match',

@@ -15,6 +15,7 @@ import { Refusal } from '../problems.ts'
 import {
   prefersRepresentation,
   readContextToken,
+  readDeadlineMs,
   readFlag,
   readIdempotencyKey,
   readLevel,
@@ -116,6 +117,7 @@ function parseKeyRequest({ principal, params, query, raw }: HttpKeyRequest): Par
     key: params.key,
     arrivedBeforeDrain: arrivedBeforeDrain(raw),
     timeoutMs: readTimeoutMs(headers, query),
+    deadlineMs: readDeadlineMs(headers),
     trace: readTrace(headers),
     r: readLevel(headers, 'quorate-r', query),
     w: readLevel(headers, 'quorate-w', query),

@@ -1,5 +1,6 @@
 // The routes for orchestrators and tools: liveness, readiness, Prometheus metrics and the OpenAPI document.
 
+import { createHash } from 'node:crypto'
 import type {} from '@fastify/swagger'
 import type { FastifyInstance, FastifySchema } from 'fastify'
 import type { TSchema } from 'typebox'
@@ -26,7 +27,13 @@ export function processRoutes(app: FastifyInstance, node: NodeApi, metrics: Metr
       schema: schema('health', 'Liveness probe', 'The process is running.', HealthJson),
     },
     (_request, reply) =>
-      sendJson(reply, { status: 'alive', node: node.name, version: node.version, recovered: node.isRecovered }),
+      sendJson(reply, {
+        status: 'alive',
+        node: node.name,
+        version: node.version,
+        recovered: node.isRecovered,
+        clusterFingerprint: fingerprintOf(node.clusterId),
+      }),
   )
   app.get(
     '/readyz',
@@ -79,4 +86,9 @@ export function processRoutes(app: FastifyInstance, node: NodeApi, metrics: Metr
       return reply.header('content-type', 'application/json').send(document)
     },
   )
+}
+
+/** The id itself is not shown without a token, because it seeds the seal of contexts. */
+function fingerprintOf(clusterId: string | null): string | null {
+  return clusterId === null ? null : createHash('sha256').update(clusterId).digest('hex').slice(0, 16)
 }
