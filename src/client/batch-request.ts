@@ -22,7 +22,11 @@ export async function sendBatch(
   operationTimeoutMs: number,
   timeoutMs: number,
 ): Promise<readonly (Result | Alone)[] | 'unsupported'> {
-  const headers = { 'content-type': MESSAGE_PACK, 'quorate-timeout': String(nodeTimeoutMs(operationTimeoutMs)) }
+  const headers = {
+    'content-type': MESSAGE_PACK,
+    'quorate-timeout': String(nodeTimeoutMs(operationTimeoutMs)),
+    'quorate-deadline': String(endpoint.clock.after(timeoutMs)),
+  }
   const body = packr.pack({ ops: operations.map(fieldsOf) })
   const response = await endpoint.send({ method: 'POST', path: '/v1/batch', headers, body }, timeoutMs)
   const forAll = (result: Result | Alone): (Result | Alone)[] => operations.map(() => result)

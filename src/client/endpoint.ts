@@ -7,6 +7,7 @@
 import { setMaxListeners } from 'node:events'
 import { Pool } from 'undici'
 import { exchange, type HttpRequest, type HttpResponse } from './http.ts'
+import { NodeClock } from './node-clock.ts'
 import type { Failure } from './operations.ts'
 import type { ClientOptions } from './types.ts'
 
@@ -22,6 +23,7 @@ export class Endpoint {
   readonly url: string
   /** Whether the user gave this address. Otherwise a member advertised it. */
   readonly isSeed: boolean
+  readonly hasCa: boolean
   /** The member that last answered a probe here, or that advertises the address. */
   name: string | null = null
   /** Whether a node of the client's cluster has ever answered here. */
@@ -31,6 +33,7 @@ export class Endpoint {
   hasBatches = true
   /** Until then, operations are sent as single requests because a batch was answered with 404. */
   unbatchedUntil = 0
+  readonly clock: NodeClock = new NodeClock()
   readonly #pool: Pool
   readonly #closing = new AbortController()
   readonly #authorization: string | null
@@ -44,6 +47,7 @@ export class Endpoint {
   constructor(url: string, isSeed: boolean, { token, ca, discover = true }: ClientOptions) {
     this.url = url
     this.isSeed = isSeed
+    this.hasCa = ca !== undefined
     this.#authorization = token === undefined ? null : `Bearer ${token}`
     this.#needsProbe = discover
     // The signal reaches sockets that are still connecting, which destroying the pool does not.
@@ -72,10 +76,13 @@ export class Endpoint {
   }
 
   async send(request: HttpRequest, timeoutMs: number, signal?: AbortSignal): Promise<HttpResponse | Failure> {
-    const authorization = this.#authorization
+    const authorization = request.isAnonymous === true ? null : this.#authorization
     const sent = authorization === null ? request : { ...request, headers: { authorization, ...request.headers } }
+    const sentAt = performance.now()
     const response = await exchange(this.#pool, sent, timeoutMs, signal)
-    if (response.ok) this.#answeredAt = performance.now()
+    if (!response.ok) return response
+    this.#answeredAt = performance.now()
+    this.clock.noteDate(response.headers['date'], sentAt)
     return response
   }
 

@@ -19,6 +19,8 @@ export interface HttpRequest {
   /** Each character of a value is one byte; see `encodeHeader`. */
   readonly headers?: Record<string, string>
   readonly body?: Uint8Array | string | undefined
+  /** The client's token is not sent. */
+  readonly isAnonymous?: boolean
 }
 
 export interface HttpResponse {

@@ -10,16 +10,27 @@ import { keyId } from './context-memory.ts'
 import type { Failure, Operation, Success } from './operations.ts'
 import type { Session } from './session.ts'
 
-/** How many nodes must report a context or a read quorum out of reach before the client does without it. */
-const REPORTS_NEEDED = 2
+/** How many nodes are asked before the client does without a context or a read quorum that is out of reach. */
+const NODES_ASKED_MAX = 3
 
-/** Counts reports that something is out of reach. One node alone may be cut off, so another is asked if time allows. */
-function outOfReach(session: Session, call: Call): () => boolean {
-  let reports = 0
-  return () => {
+/**
+ * Returns a function to call with each failure, which says when to give up on what `isReport` finds out of reach. One
+ * node alone may be cut off, so others are asked first if time allows.
+ */
+function outOfReach(
+  session: Session,
+  call: Call,
+  isReport: (failure: Failure) => boolean,
+): (failure: Failure) => boolean {
+  let asked = 0
+  let wasReported = false
+  return (failure) => {
+    if (failure.fault !== 'cluster') return false
+    wasReported ||= isReport(failure)
     const now = performance.now()
     const usable = session.topology.endpoints.filter((endpoint) => endpoint.isUsable(now)).length
-    return ++reports >= Math.min(REPORTS_NEEDED, usable) || call.deadline - now < call.timeoutMs / 2
+    const hasAskedAll = ++asked >= Math.min(NODES_ASKED_MAX, usable)
+    return wasReported && (hasAskedAll || call.deadline - now < call.timeoutMs * 0.75)
   }
 }
 
@@ -28,23 +39,20 @@ export async function read(session: Session, call: Call, operation: Operation, i
   const id = keyId(operation.bucket, operation.key)
   const preparing = session.settings.prepare(operation.bucket, call)
   if (preparing !== null) await preparing
-  const remembered = recall(session, operation, id)
-  if (isExplicit || remembered === undefined) {
-    const result = await session.execute(call, operation)
-    // This result need not include the remembered context, so it must not take its place.
-    if (remembered === undefined) remember(session, operation, id, result, result.values.length > 0)
-    return result
-  }
-  operation.context = remembered
-  const isOutOfReach = outOfReach(session, call)
-  const result = await session.execute(call, operation, ({ code }) => {
-    const isUseless = code === 'bad-context' || (code === 'context-not-reached' && isOutOfReach())
-    if (!isUseless || operation.context === undefined) return undefined
+  let remembered = recall(session, operation, id)
+  if (!isExplicit) operation.context = remembered
+  const isOutOfReach = outOfReach(session, call, ({ code }) => code === 'context-not-reached')
+  const result = await session.execute(call, operation, (failure) => {
+    if (isExplicit || remembered === undefined) return undefined
+    if (failure.code !== 'bad-context' && !isOutOfReach(failure)) return undefined
     session.contexts.forget(id)
-    operation.context = undefined
+    operation.context = remembered = undefined
     return 'again'
   })
-  remember(session, operation, id, result, result.values.length > 0)
+  // The result may take the place of the remembered context only if it includes it.
+  const current = recall(session, operation, id)
+  if (current === undefined || current === operation.context)
+    remember(session, operation, id, result, result.values.length > 0)
   return result
 }
 
@@ -57,7 +65,7 @@ export async function replace(session: Session, call: Call, operation: Operation
   const isLww = session.settings.known(bucket)?.isLww === true
   const isConditional = operation.ifMatch !== undefined || operation.ifNoneMatch !== undefined
   operation.context = isLww ? undefined : 'latest'
-  const isOutOfReach = outOfReach(session, call)
+  const isOutOfReach = outOfReach(session, call, isReadFailure)
   const result = await session.execute(call, operation, (failure) => {
     if (failure.code === 'too-many-siblings') {
       // Concurrent writers filled the key after this write's read. The next read covers their values.
@@ -69,7 +77,7 @@ export async function replace(session: Session, call: Call, operation: Operation
       operation.context = undefined
       return 'again'
     }
-    if (operation.context !== 'latest' || isConditional || !isReadFailure(failure) || !isOutOfReach()) return undefined
+    if (operation.context !== 'latest' || isConditional || !isOutOfReach(failure)) return undefined
     operation.context = recall(session, operation, id)
     return 'again'
   })

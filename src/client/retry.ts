@@ -8,8 +8,14 @@ import type { Route, Topology } from './topology.ts'
 
 const BACKOFF_MS_MIN = 20
 const BACKOFF_MS_MAX = 1000
-/** An attempt gets a third of the call's timeout, so that two silent nodes do not use it up, but at least this. */
-const ATTEMPT_MS_MIN = 250
+/**
+ * An attempt gets a third of the call's timeout, so that two silent nodes do not use it up, within these bounds. The
+ * upper bound doubles after each attempt that timed out, in case the request needs that long.
+ */
+const ATTEMPT_MS_MIN = 100
+const ATTEMPT_MS_MAX = 5000
+/** Silence for less than this says nothing about a node, so its breaker stays closed. */
+const SILENCE_MS_MIN = 20
 /** A call gives up this long before its deadline, so that its error arrives within its timeout. */
 const MARGIN_MS = 10
 
@@ -32,6 +38,7 @@ export async function withRetries<T extends { readonly ok: true }>(
   let tried: Endpoint[] = []
   let rounds = 0
   let retryAfterMs = 0
+  let attemptMsMax = ATTEMPT_MS_MAX
   for (;;) {
     if (call.stopped !== null) throw call.stopped
     const now = performance.now()
@@ -44,13 +51,13 @@ export async function withRetries<T extends { readonly ok: true }>(
       continue
     }
     const leftMs = call.deadline - now
-    const shareMs = topology.endpoints.length === 1 ? leftMs : Math.max(ATTEMPT_MS_MIN, call.timeoutMs / 3)
+    const isOnlyAddress = topology.endpoints.length === 1
+    const shareMs = isOnlyAddress ? leftMs : Math.min(attemptMsMax, Math.max(ATTEMPT_MS_MIN, call.timeoutMs / 3))
     call.waitingFor = endpoint
     const result = await attempts.send(endpoint, Math.max(1, Math.ceil(Math.min(leftMs, shareMs))))
     call.isWriting = false
     if (!result.ok && result.code === 'timeout' && leftMs <= shareMs) {
-      // A short timeout of one caller says little about the node, so the breaker stays closed.
-      if (leftMs >= ATTEMPT_MS_MIN) endpoint.failed(result)
+      if (leftMs >= SILENCE_MS_MIN && !isOnlyAddress) endpoint.failed(result)
       call.isInDoubt ||= attempts.isWrite && result.outcome === 'unknown'
       throw call.timedOut()
     }
@@ -60,11 +67,14 @@ export async function withRetries<T extends { readonly ok: true }>(
       return result
     }
     if (result === NOT_SENT) continue
+    if (result.code === 'timeout') attemptMsMax *= 2
     call.record(endpoint, result)
     call.isInDoubt ||= attempts.isWrite && result.outcome === 'unknown'
     const isBreakerFault = result.fault === 'node' || result.fault === 'busy'
     if (isBreakerFault) endpoint.failed(result)
-    const step = attempts.onFailure?.(result)
+    const nodeTime = result.code === 'deadline-passed' ? result.problem?.['nowMs'] : undefined
+    if (typeof nodeTime === 'number') endpoint.clock.hasPassed(nodeTime)
+    const step = typeof nodeTime === 'number' ? 'later' : attempts.onFailure?.(result)
     if (step === 'again') tried = []
     else if (step === 'later') await backOff(call, rounds++, 0)
     else if (step === 'fail' || result.fault === 'request') throw call.refused(result)

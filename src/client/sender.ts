@@ -44,8 +44,12 @@ export class Sender {
     const queue = this.#queues.get(endpoint) ?? new NodeQueue(endpoint)
     this.#queues.set(endpoint, queue)
     const bytes = estimatedBytes(operation)
-    const isAlone = !this.#batches || bytes > BATCHED_BYTES_MAX || operation.op === 'touch'
-    return new Promise((resolve) => queue.add({ call, operation, timeoutMs, bytes, resolve, isAlone }))
+    const isAlone = !this.#batches || bytes > BATCHED_BYTES_MAX
+    return new Promise((resolve) => {
+      // Nothing needs to wait for a read whose caller has gone. A write keeps its key until the node has answered.
+      if (operation.op === 'get') call.onStop = () => resolve(NOT_SENT)
+      queue.add({ call, operation, timeoutMs, bytes, resolve, isAlone })
+    })
   }
 }
 

@@ -1,5 +1,6 @@
 // Carries out one operation as an HTTP request of its own. It works with every release of the server.
 
+import { isUint8Array } from 'node:util/types'
 import type { Endpoint } from './endpoint.ts'
 import { decodeHeader, encodeHeader, failureOfResponse, headerOf, type HttpResponse, jsonOf } from './http.ts'
 import {
@@ -28,6 +29,7 @@ export async function sendSingle(endpoint: Endpoint, operation: Operation, timeo
   const deadline = performance.now() + timeoutMs
   const path = `/v1/kv/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}${op === 'touch' ? '/touch' : ''}`
   const headers = headersOf(operation, timeoutMs)
+  if (op !== 'get') headers['quorate-deadline'] = String(endpoint.clock.after(timeoutMs))
   const response = await endpoint.send({ method: METHODS[op], path, headers, body: content?.bytes }, timeoutMs)
   if (!response.ok) return response
   const { status } = response
@@ -130,7 +132,7 @@ async function siblingsOf(
 
 /** The value of a sibling in a 300, a batch or a listing. Null if it was left out. */
 export function bytesOf({ bytes, text, base64 }: Readonly<Record<string, unknown>>): Uint8Array | null {
-  if (bytes instanceof Uint8Array) return bytes
+  if (isUint8Array(bytes)) return bytes
   if (typeof text === 'string') return Buffer.from(text)
   return typeof base64 === 'string' ? Buffer.from(base64, 'base64') : null
 }

@@ -1,18 +1,18 @@
 // Learns the cluster's members and ring, and chooses the address for each attempt.
 //
 // Members advertise addresses that the client may be unable to reach, or at which it finds something else: a private
-// address means another machine on the other side of a NAT. So an address is used only after a probe (`/v1/cluster`) has
+// address means another machine on the other side of a NAT. So an address is used only after a probe (`probes.ts`) has
 // found the client's cluster there. Probes and refreshes run in the background and are started by calls, never by
 // timers, so an idle client does nothing.
 
 import { Endpoint } from './endpoint.ts'
 import { jsonReplyOf } from './http.ts'
-import { type Failure, isRecord, malformed } from './operations.ts'
+import { type ClusterReport, identify, type Member, OTHER_CLUSTER, PROBE_TIMEOUT_MS, reportAt } from './probes.ts'
 import { type Ring, ringOf } from './ring.ts'
 import type { ClientOptions } from './types.ts'
 
-const PROBE_TIMEOUT_MS = 3000
 const REFRESH_MS = 10_000
+const REFRESH_MS_AFTER_FAILURE = 1000
 const REFRESH_MS_MIN = 250
 
 /** What decides where an operation goes. */
@@ -21,20 +21,6 @@ export interface Route {
   readonly key: string
   /** The bucket's replication factor, if it is known. */
   readonly n: number | undefined
-}
-
-interface Member {
-  readonly name: string
-  readonly url: string | null
-}
-
-interface ClusterReport {
-  readonly id: string
-  readonly self: string | null
-  readonly hasBatches: boolean
-  readonly members: readonly Member[]
-  /** Changes when partitions have moved. */
-  readonly layout: string
 }
 
 export class Topology {
@@ -141,25 +127,35 @@ export class Topology {
 
   #probe(endpoint: Endpoint, now: number): void {
     if (!this.discovers || this.#isClosed || this.#probes.has(endpoint)) return
-    if (endpoint.isUsable(now)) {
+    const isRefresh = endpoint.isUsable(now)
+    if (isRefresh) {
       this.#refreshedAt = now
       this.#refreshAt = now + REFRESH_MS
     }
     const probe = async (): Promise<void> => {
-      const reply = jsonReplyOf(await endpoint.send({ method: 'GET', path: '/v1/cluster' }, PROBE_TIMEOUT_MS))
+      const found = await (isRefresh || this.#clusterId === null
+        ? reportAt(endpoint)
+        : identify(endpoint, this.#clusterId))
       this.#probes.delete(endpoint)
       if (this.#isClosed) return
-      const report = reply.ok ? reportOf(reply.json, endpoint.url, this.#options.ca !== undefined) : reply
-      const failure = 'id' in report ? this.#accept(endpoint, report) : report
-      if (failure !== null) endpoint.failed(failure)
+      if ('members' in found) this.#accept(endpoint, found)
+      else if (!found.ok) {
+        endpoint.failed(found)
+        // The member may have left, or may be back at another address.
+        if (endpoint.wasReached)
+          this.#refreshAt = Math.min(this.#refreshAt, this.#refreshedAt + REFRESH_MS_AFTER_FAILURE)
+      } else {
+        endpoint.confirm(found.self, true)
+        this.#index(performance.now())
+      }
     }
     this.#probes.set(endpoint, probe())
   }
 
-  #accept(endpoint: Endpoint, report: ClusterReport): Failure | null {
+  #accept(endpoint: Endpoint, report: ClusterReport): void {
     const now = performance.now()
     if (this.#clusterId !== null && report.id !== this.#clusterId) {
-      if (!this.#isReplaced(endpoint)) return OTHER_CLUSTER
+      if (!this.#isReplaced(endpoint)) return endpoint.failed(OTHER_CLUSTER)
       this.#ringVersion = 0
       this.#rings.clear()
       this.#onNewCluster()
@@ -172,7 +168,6 @@ export class Topology {
     // A node that is still starting may know of no members.
     if (report.members.length > 0) this.#members = report.members
     this.#index(now)
-    return null
   }
 
   /**
@@ -212,39 +207,4 @@ export class Topology {
     this.#isClosed = true
     await Promise.all(this.#endpoints.map((endpoint) => endpoint.close(true)))
   }
-}
-
-const REFUSED = { ok: false, outcome: 'not-applied', fault: 'node' } as const
-const OTHER_CLUSTER: Failure = { ...REFUSED, code: 'other-cluster', message: 'the node belongs to another cluster' }
-const NO_CLUSTER: Failure = { ...REFUSED, code: 'not-ready', message: 'the node is not part of a cluster yet' }
-
-function reportOf(
-  { id, members }: Readonly<Record<string, unknown>>,
-  via: string,
-  hasCa: boolean,
-): ClusterReport | Failure {
-  if (!Array.isArray(members) || !members.every(isRecord)) return malformed('/v1/cluster lists no members')
-  if (typeof id !== 'string') return NO_CLUSTER
-  const self = members.find(({ status }) => status === 'self')
-  return {
-    id,
-    self: self === undefined ? null : String(self['name']),
-    // Feature levels and batches came with the same release.
-    hasBatches: self === undefined || 'featureLevel' in self,
-    members: members.map(({ name, clientAddress, clientUrl }) => ({
-      name: String(name),
-      url: advertisedUrl(clientAddress, hasCa && String(clientUrl).startsWith('https:') ? 'https://' : via),
-    })),
-    layout: JSON.stringify(members.map(({ name, ownedPartitions }) => [name, ownedPartitions])),
-  }
-}
-
-/**
- * An advertised address takes the scheme of the URL that it was learned from, so TLS is never dropped. A client with
- * `ca` also follows a member that has moved to HTTPS.
- */
-function advertisedUrl(address: unknown, via: string): string | null {
-  if (typeof address !== 'string' || address === '') return null
-  const scheme = via.slice(0, via.indexOf('//'))
-  return URL.parse(`${scheme}//${address.replace(/^https?:\/\//, '')}`)?.origin ?? null
 }

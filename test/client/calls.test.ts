@@ -228,6 +228,23 @@ describe('buckets', { timeout: 60_000 }, () => {
     expect(await db.bucketSettings('prefs')).toMatchObject({ conflict: 'lww' })
   })
 
+  test('a deleted bucket is empty, and other clients follow its new settings', async () => {
+    await db.createBucket('reborn', { conflict: 'lww' })
+    await withClients(1, async ([other]) => {
+      const bucket = other!.bucket<number>('reborn')
+      await bucket.set('key', 1)
+      await db.deleteBucket('reborn')
+      expect(await bucket.get('key')).toBeUndefined()
+      await db.createBucket('reborn', { conflict: 'siblings' })
+      for (const value of [2, 3, 4]) await bucket.set('key', value)
+    })
+    expect(await stored('reborn', 'key')).toBe(1)
+    await db.bucket('unconfigured').set('key', 1)
+    expect(await db.listBuckets({ all: true })).toContainEqual(
+      expect.objectContaining({ name: 'unconfigured', configured: false }),
+    )
+  })
+
   test('touch changes only the expiry', async () => {
     await db.createBucket('touched', { conflict: 'lww' })
     const bucket = db.bucket('touched')

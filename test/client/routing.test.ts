@@ -1,0 +1,150 @@
+// Where the client sends its calls: to primaries, in batches, through proxies, and never to another cluster.
+
+import { execFile } from 'node:child_process'
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { once } from 'node:events'
+import { type AddressInfo, connect as dial, createServer } from 'node:net'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import type { DiagnosticsChannel } from 'undici'
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
+import { ChildNode } from '../../src/cli/child-node.ts'
+import { type Client, type ClientOptions, connect } from '../../src/client/index.ts'
+import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+
+vi.setConfig({ testTimeout: 180_000 })
+const patiently = { timeout: 60_000 }
+let cluster: TestCluster
+
+beforeAll(async () => {
+  cluster = await startCluster({ nodes: 3, args: ['--partitions', '64'] })
+}, 120_000)
+
+afterAll(() => cluster?.stop())
+
+const keys = Array.from({ length: 60 }, (_, index) => `key-${index}`)
+
+async function open(url: string | string[], options: ClientOptions = {}): Promise<Client> {
+  const db = await connect(url, { timeout: '60s', ...options })
+  onTestFinished(() => db.close())
+  return db
+}
+
+interface Seen {
+  readonly origin: string
+  readonly path: string
+  readonly hasToken: boolean
+}
+
+/** Records the requests that this process makes from now on. */
+function watchRequests(): Seen[] {
+  const seen: Seen[] = []
+  const record = (message: unknown): void => {
+    const { origin, path, headers } = (message as DiagnosticsChannel.RequestCreateMessage).request
+    seen.push({ origin: String(origin), path, hasToken: String(headers).includes('Bearer') })
+  }
+  subscribe('undici:request:create', record)
+  onTestFinished(() => void unsubscribe('undici:request:create', record))
+  return seen
+}
+
+async function coordinators(db: Client, bucket: string): Promise<string[]> {
+  const results = await db.bucket(bucket).setMany(keys.map((key) => [key, key]))
+  return results.map(({ receipt }) => receipt.node)
+}
+
+test('from one URL the client learns the ring, and sends each call to a primary of its key', async () => {
+  const db = await open(cluster.urls[0])
+  await db.createBucket('single', { n: 1 })
+  const primaries = await Promise.all(
+    keys.map(async (key) => /"(node-\d)"/.exec((await db.request('GET', `/v1/ring/single/${key}`)).text())?.[1]),
+  )
+  expect(new Set(primaries).size).toBe(3)
+  await expect.poll(() => coordinators(db, 'single'), patiently).toEqual(primaries)
+  expect((await db.request('GET', '/readyz', { node: 'node-2' })).json()).toMatchObject({ node: 'node-2' })
+})
+
+test('the calls of one tick are one batch per node, and a lone call is a single request', async () => {
+  const db = await open(cluster.urls)
+  await expect.poll(async () => new Set(await coordinators(db, 'ticks')).size, patiently).toBe(3)
+  await db.bucketSettings('ticks')
+  const bucket = db.bucket('ticks')
+  const seen = watchRequests()
+  await Promise.all(keys.map((key, index) => [bucket.get, bucket.delete][index % 2]!.call(bucket, key)))
+  await bucket.get('lone')
+  const forKeys = seen.filter(({ path }) => /^\/v1\/(?:kv|batch)/.test(path))
+  expect(forKeys.map(({ path }) => path)).toEqual(['/v1/batch', '/v1/batch', '/v1/batch', '/v1/kv/ticks/lone'])
+  expect(new Set(forKeys.map(({ origin }) => origin))).toEqual(new Set(cluster.urls))
+})
+
+test('behind a load balancer, with the advertised addresses out of reach, calls use the given URL', async () => {
+  let connections = 0
+  const balancer = createServer((front) => {
+    const back = dial(cluster.node(connections++ % 3).port, '127.0.0.1')
+    for (const socket of [front, back])
+      socket.on('error', () => {}).on('close', () => [front.destroy(), back.destroy()])
+    front.pipe(back)
+    // The replacement has the same length, and nothing can listen on port 0.
+    const hide = (text: string): string =>
+      text.replace(/(?<="clientAddress":"127\.0\.0\.1:)\d+/g, (port) => '0'.repeat(port.length))
+    back.on('data', (chunk) => front.write(hide(chunk.toString('latin1')), 'latin1'))
+  })
+  await once(balancer.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void balancer.close())
+  const url = `http://127.0.0.1:${(balancer.address() as AddressInfo).port}`
+  const seen = watchRequests()
+  const db = await open(url)
+  await coordinators(db, 'balanced')
+  expect(await db.bucket('balanced').getMany(keys)).toEqual(keys)
+  expect(new Set(seen.filter(({ path }) => path !== '/healthz').map(({ origin }) => origin))).toEqual(new Set([url]))
+})
+
+test.each([
+  ['imported', '--input-type=module', 'const { connect } = await import(process.argv[1])'],
+  ['required', '--input-type=commonjs', 'const { connect } = require(process.argv[1])'],
+])('the client can be %s, and a program exits without closing it', async (how, flag, load) => {
+  const script = `${load}
+    connect(process.argv[2], { timeout: '1h' }).then(async (db) => {
+      await db.bucket('exits').setMany({ a: '${how}', b: 2 })
+      console.log(await db.bucket('exits').get('a'), process.getActiveResourcesInfo().includes('Timeout'))
+    })`
+  const entry = join(import.meta.dirname, '../../src/client/index.ts')
+  // The limit is below the 65 s after which a node closes idle connections, which would also end the program.
+  const run = promisify(execFile)(process.execPath, [flag, '-e', script, entry, cluster.urls[0]], { timeout: 55_000 })
+  expect((await run).stdout).toBe(`${how} false\n`)
+})
+
+test('a node of another cluster at a member’s address gets no call and no token', async () => {
+  const db = await open(cluster.urls[0], { token: 'secret' })
+  await expect.poll(async () => new Set(await coordinators(db, 'ours')).size, patiently).toBe(3)
+  const { name, port, sparePort: peerPort, url } = cluster.node(2)
+  await cluster.kill(2)
+  const addresses = ['--host', '127.0.0.1', '--port', String(port), '--peer-host', '127.0.0.1']
+  const args = ['--name', name, '--memory', ...addresses, '--peer-port', String(peerPort)]
+  const logFile = join(cluster.directory, 'stranger.log')
+  const stranger = new ChildNode({ name, port, peerPort, args, logFile }, process.env, null)
+  onTestFinished(() => stranger.kill())
+  await stranger.ready
+  const seen = watchRequests()
+  const atStranger = (): Seen[] => seen.filter(({ origin }) => origin === url)
+  for (const client of [db, await open(cluster.urls[0], { token: 'secret' })]) {
+    const before = atStranger().length
+    const wasProbedTwice = async (): Promise<boolean> => {
+      expect(await coordinators(client, 'ours')).not.toContain(name)
+      return atStranger().length >= before + 2
+    }
+    await expect.poll(wasProbedTwice, patiently).toBe(true)
+  }
+  expect(atStranger().filter(({ path, hasToken }) => path !== '/healthz' || hasToken)).toEqual([])
+})
+
+test('the client follows its only node when that comes back as a new cluster', async () => {
+  const lone = await startCluster({ nodes: 1, memory: true })
+  onTestFinished(() => lone.stop())
+  const bucket = (await open(lone.urls[0])).bucket('fresh')
+  await bucket.set('key', 1)
+  await lone.restart(0)
+  expect(await bucket.get('key')).toBeUndefined()
+  await bucket.set('key', 2)
+  expect(await bucket.get('key')).toBe(2)
+})

@@ -1,0 +1,67 @@
+// A scripted HTTP server that stands in for a node, for answers that a real one gives only rarely.
+
+import { once } from 'node:events'
+import { createServer, type IncomingHttpHeaders } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { buffer } from 'node:stream/consumers'
+import { onTestFinished } from 'vitest'
+
+export interface Received {
+  readonly method: string
+  readonly path: string
+  readonly headers: IncomingHttpHeaders
+  readonly body: Buffer
+  readonly at: number
+}
+
+export type Answer =
+  | { readonly status: number; readonly headers?: Record<string, string>; readonly body?: unknown }
+  | 'hang'
+  | 'reset'
+
+export interface StubNode {
+  readonly url: string
+  /** The requests for keys and batches. */
+  readonly received: Received[]
+  settings: object
+}
+
+const RECEIPT = 'n=1, required=1, replied=1, hinted=0, durable=0, guarantee="strict", node="stub", ring=1'
+
+export function success(status: number, context: string, body?: unknown): Answer {
+  return { status, headers: { 'quorate-receipt': RECEIPT, 'quorate-context': context, 'quorate-siblings': '1' }, body }
+}
+
+export function problem(
+  status: number,
+  code: string,
+  fields: object = {},
+  headers: Record<string, string> = {},
+): Answer {
+  return { status, headers, body: { code, detail: `detail of ${code}`, ...fields } }
+}
+
+/** The requests for keys get `answers` in order, and the last one from then on. */
+export async function stubNode(...answers: readonly (Answer | ((request: Received) => Answer))[]): Promise<StubNode> {
+  const received: Received[] = []
+  const answerTo = (request: Received): Answer => {
+    if (request.path.startsWith('/v1/buckets/')) return { status: 200, body: node.settings }
+    if (!/^\/v1\/(?:kv|batch)/.test(request.path)) return { status: 200, body: { id: 'stub', members: [] } }
+    const answer = answers[Math.min(received.push(request), answers.length) - 1]!
+    return typeof answer === 'function' ? answer(request) : answer
+  }
+  const server = createServer((request, response) => {
+    const { method = '', url: path = '', headers } = request
+    const respond = (body: Buffer): void => {
+      const answer = answerTo({ method, path, headers, body, at: performance.now() })
+      if (answer === 'reset') request.socket.destroy()
+      else if (answer !== 'hang') response.writeHead(answer.status, answer.headers).end(JSON.stringify(answer.body))
+    }
+    buffer(request).then(respond, () => response.destroy())
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void server.close().closeAllConnections())
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const node: StubNode = { url, received, settings: { n: 1, conflict: 'siblings' } }
+  return node
+}
