@@ -42,11 +42,12 @@ it(
       const undone: string[] = []
       for (const operation of operations) {
         // The seed is fixed because a few seeds generate no valid request for some operation.
-        const conversations = fc.sample(conversationsOf(askedOf(operation)), { numRuns: 12, seed: 3 })
+        const conversations = fc.sample(conversationsOf(askedOf(operation)), { numRuns: 24, seed: 3 })
         const reported = await Promise.all(conversations.map(({ bytes }) => conversation(node.port, [bytes])))
         const received = Buffer.concat(reported.map((one) => one.received)).toString()
-        // The only member cannot leave or be removed, so `quorum-at-risk` counts as reaching the handler.
-        if (!/HTTP\/1\.1 [23]\d\d |"code":"quorum-at-risk"/.test(received))
+        // The only member cannot leave or be removed, and a key or its bucket may not be what an operation needs, so
+        // these problems count as reaching the handler.
+        if (!/HTTP\/1\.1 [23]\d\d |"code":"(?:quorum-at-risk|not-found|touch-unsupported)"/.test(received))
           undone.push(`${operation.method} ${operation.path}`)
       }
       expect(operations.length).toBeGreaterThan(20)

@@ -27,7 +27,11 @@ test.for([
   [BUCKET, '{"sloppy":"no"}', 'sloppy must be true or false (got "no")'],
   [BUCKET, '{"ttlSeconds":0}', 'ttlSeconds must be a number greater than 0 and at most 3155760000, or null (got 0)'],
   [BUCKET, '{"w":4}', "w must be at most the bucket's n, which is 3 (got 4)"],
-  [BUCKET, '{"conflct":1,"n":0}', 'unknown property "conflct" (did you mean conflict?); the valid ones are: n, r, w,'],
+  [
+    BUCKET,
+    '{"conflct":1,"n":0}',
+    'unknown property "conflct" (did you mean conflict?); the valid ones are: preset, n, r, w,',
+  ],
   [BUCKET, '[]', 'the body must be a JSON object (got an array of length 0)'],
   [BUCKET, '', 'the body must be a JSON object (got none)'],
   [BUCKET, '{n: 3}', 'the body is not valid JSON: Expected property name'],

@@ -51,10 +51,22 @@ export function nearlyRight(operations: readonly Operation[]): fc.Arbitrary<Aske
   return fc.oneof(...operations.map((one) => ({ weight: changesMembership(one) ? 1 : 40, arbitrary: askedOf(one) })))
 }
 
+/** The document describes these options in prose only, so their schemas would yield no valid value. */
+const OPTION_VALUES: ReadonlyMap<string, Schema> = new Map<string, Schema>([
+  ...['r', 'w', 'sloppy', 'explain', 'values'].map((name) => [name, { enum: ['1'] }] as const),
+  ['ttl', { enum: ['1h'] }],
+  ['timeout', { enum: ['2s'] }],
+  ['resolve', { enum: ['newest'] }],
+  ['range', { enum: ['bytes=0-0', 'bytes=-1', 'bytes=99-'] }],
+  ['content-encoding', { enum: ['gzip'] }],
+])
+
 export function askedOf({ method, path, parameters = [], requestBody }: Operation): fc.Arbitrary<Asked> {
   const given = (place: string): fc.Arbitrary<readonly [name: string, text: string][]> => {
     const here = parameters.filter((one) => one.in === place)
-    const properties = Object.fromEntries(here.map(({ name, schema }) => [name, schema]))
+    const properties = Object.fromEntries(
+      here.map(({ name, schema }) => [name, OPTION_VALUES.get(name.replace(/^quorate-/, '')) ?? schema]),
+    )
     const required = here.filter((one) => one.required).map(({ name }) => name)
     return record({ properties, required }).map((values) =>
       Object.entries(values).flatMap(([name, value]) =>

@@ -184,7 +184,9 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
       const outcome = await node.deleteBucket(bucket, precondition && ((state) => holds(precondition, state)))
       if (outcome.type === 'precondition-failed')
         return sendProblem(reply, preconditionFailed(request, outcome.current))
-      return outcome.type === 'deleted' ? reply.code(204).send() : sendProblem(reply, problemOfBucketDeletion(outcome))
+      return outcome.type === 'deleted'
+        ? reply.code(204).header('cache-control', 'no-store').send()
+        : sendProblem(reply, problemOfBucketDeletion(outcome))
     },
   )
 }
