@@ -17,6 +17,7 @@ import {
   VALUE_BYTES,
 } from './quorum/measure.ts'
 import { Load, type Servers, startBare, startCluster, startEmpty, together } from './quorum/processes.ts'
+import { costOf, SECURITY_TARGETS, type SecurityCost } from './quorum/security.ts'
 
 const { values: flags } = readArguments(
   {
@@ -35,13 +36,15 @@ const { values: flags } = readArguments(
       'no-ratio': { type: 'boolean', default: false },
       /** Also measures the minimal store in `quorum/empty-store.ts`. */
       empty: { type: 'boolean', default: false },
+      /** Also measures the cost of these security features. */
+      security: { type: 'string', default: '' },
       json: { type: 'boolean', default: false },
       /** A directory for the nodes' CPU profiles. */
       profile: { type: 'string' },
     },
   },
   `npm run bench -- quorum [--rounds N] [--seconds N] [--warm-up N] [--nodes 3,5] [--storage memory,durable] [--only get,put]
-  [--empty] [--no-latency] [--no-ratio] [--json] [--profile DIRECTORY]`,
+  [--security tokens,encryption] [--empty] [--no-latency] [--no-ratio] [--json] [--profile DIRECTORY]`,
 )
 
 const TARGETS: Readonly<Record<string, number>> = { 'get memory': 0.4, 'put memory': 0.4, 'put durable': 0.4 }
@@ -53,6 +56,7 @@ interface Measured {
   readonly storage: string
   readonly comparisons: readonly Comparison[]
   readonly latencies: readonly Latency[]
+  readonly security: readonly SecurityCost[]
 }
 
 const rounds = positive('rounds', flags.rounds)
@@ -61,6 +65,11 @@ const warmUp = positive('warm-up', flags['warm-up'])
 const sizes = flags.nodes.split(',').map((text) => positive('nodes', text))
 const storages = flags.storage.split(',')
 const operations = flags.only.split(',').filter((name): name is Operation => name === 'get' || name === 'put')
+const features = flags.security.split(',').filter((name) => name !== '')
+if (!features.every((name) => Object.hasOwn(SECURITY_TARGETS, name))) {
+  process.stderr.write(`--security takes a list of: ${Object.keys(SECURITY_TARGETS).join(', ')}\n`)
+  process.exit(2)
+}
 
 const running = new Set<Servers | Load>()
 let interrupted = false
@@ -87,9 +96,9 @@ try {
 }
 
 async function measure(nodes: number, storage: string): Promise<Measured> {
-  const cluster = await started(
-    startCluster({ nodes, durable: storage === 'durable', profiles: flags.profile ?? null }),
-  )
+  const start = (args: readonly string[]): Promise<Servers> =>
+    started(startCluster({ nodes, durable: storage === 'durable', profiles: flags.profile ?? null, args }))
+  const cluster = await start([])
   // Each cluster gets a new load process, because the process keeps the contexts that the cluster issued.
   const load = new Load()
   running.add(load)
@@ -108,6 +117,11 @@ async function measure(nodes: number, storage: string): Promise<Measured> {
             (rate.perCpuSecond / bareRate.perCpuSecond).toFixed(3),
         ),
       )
+  const security: SecurityCost[] = []
+  for (const feature of features) {
+    printStatus(`  measuring the cost of ${feature}`)
+    security.push(...(await costOf(feature, { load, baseline: cluster, start, operations, rounds, seconds, warmUp })))
+  }
   const latencies: Latency[] = []
   // The latency target is for N=3 on three nodes. Larger clusters on few cores would mostly measure the scheduler.
   if (!flags['no-latency'] && nodes === Math.min(...sizes)) {
@@ -125,7 +139,7 @@ async function measure(nodes: number, storage: string): Promise<Measured> {
   const done = [load, cluster, bare.one, bare.many, ...(empty ? [empty] : [])]
   for (const one of done) running.delete(one)
   await Promise.all(done.map((one) => one.stop()))
-  return { nodes, storage, comparisons, latencies }
+  return { nodes, storage, comparisons, latencies, security }
 }
 
 function report(measured: readonly Measured[]): void {
@@ -196,7 +210,22 @@ function report(measured: readonly Measured[]): void {
     }
     lines.push('', "Latency at half of the maximum throughput, from each request's scheduled time", table.toString())
   }
+  if (features.length > 0)
+    lines.push('', 'Operations per CPU-second with a feature, relative to those without', securityTable(measured))
   process.stdout.write(`${lines.join('\n')}\n`)
+}
+
+function securityTable(measured: readonly Measured[]): string {
+  const head = ['nodes', 'storage', 'feature', 'operation', 'ratio', 'min', 'max', 'target']
+  const table = new Table({ head, style: { head: [], border: [] } })
+  for (const { nodes, storage, security } of measured) {
+    for (const { feature, operation, ratio, ratios } of security) {
+      const target = 1 - (SECURITY_TARGETS[feature] ?? 0)
+      const figures = [ratio, Math.min(...ratios), Math.max(...ratios)].map((value) => value.toFixed(3))
+      table.push([String(nodes), storage, feature, operation, ...figures, verdict(target, ratio >= target)])
+    }
+  }
+  return table.toString()
 }
 
 function verdict(target: number, met: boolean): string {

@@ -51,7 +51,7 @@ export interface Latency {
 }
 
 /** The defaults for a load plan. */
-const PLAN = {
+export const PLAN: Omit<LoadPlan, 'operation' | 'ports'> = {
   bucket: 'bench',
   connections: CONNECTIONS,
   keys: KEYS,
@@ -61,7 +61,7 @@ const PLAN = {
   ratePerSecond: null,
   contexts: false,
   strict: false,
-} as const
+}
 
 export async function fill(load: Load, servers: Servers): Promise<void> {
   const plan: LoadPlan = { ...PLAN, operation: 'put', ports: servers.ports, contexts: true, strict: true }
@@ -174,7 +174,7 @@ export async function latencyAtHalfLoad(
   return { operation, level, greatestPerSecond, ratePerSecond, result: checked(half, await load.run(half)) }
 }
 
-async function rateOf(load: Load, servers: Servers, plan: LoadPlan): Promise<Rate> {
+export async function rateOf(load: Load, servers: Servers, plan: LoadPlan): Promise<Rate> {
   const from = cpuSeconds(servers.pids)
   const result = checked(plan, await load.run(plan))
   const cpu = cpuSeconds(servers.pids) - from
@@ -197,7 +197,7 @@ function medianRate(rates: readonly Rate[]): Rate {
   }
 }
 
-function median(values: readonly number[]): number {
+export function median(values: readonly number[]): number {
   const sorted = values.toSorted((a, b) => a - b)
   const middle = sorted.length >> 1
   const upper = sorted[middle] ?? Number.NaN

@@ -39,6 +39,8 @@ export async function startCluster(options: {
   readonly durable: boolean
   /** Directory for CPU profiles, or null. */
   readonly profiles: string | null
+  /** Further flags for every node. */
+  readonly args?: readonly string[]
 }): Promise<Servers> {
   const { nodes: count, durable, profiles } = options
   const folder = mkdtempSync(join(tmpdir(), 'quorate-bench-'))
@@ -54,7 +56,7 @@ export async function startCluster(options: {
     const storage = durable ? ['--data', join(folder, name)] : ['--memory']
     const addresses = ['--host', HOST, '--port', String(port), '--peer-host', HOST, '--peer-port', String(peerPort)]
     const cluster = ['--join', others.join(','), '--expect', String(count)]
-    const args = ['--name', name, ...addresses, ...storage, ...cluster]
+    const args = ['--name', name, ...addresses, ...storage, ...cluster, ...(options.args ?? [])]
     return new ChildNode({ name, port, peerPort, args, logFile: join(folder, `${name}.log`) }, env, null)
   })
   const stop = async (): Promise<void> => {
