@@ -13,6 +13,7 @@ const DEPLOY = fileURLToPath(new URL('../../scripts/deploy/', import.meta.url))
 
 interface Service {
   readonly environment: Readonly<Record<string, string | number | null>>
+  readonly secrets?: readonly string[]
   readonly deploy: { readonly resources: { readonly limits: { readonly memory: string } } }
 }
 
@@ -57,6 +58,28 @@ test('in Swarm a node is named after its host, finds the others through DNS, and
   const settings = settingsOf(node as Service)
   expect(settings).toMatchObject({ name: 'host-1.example', zone: 'a', join: ['tasks.quorate:7481'], expect: null })
   expect(settings.secret).toEqual(['key'])
+})
+
+test('in Swarm a node takes tokens and its certificate from secrets, and encrypts every link', () => {
+  const node = servicesOf('swarm/stack.yml')[0] as Service
+  const { authFile, tlsCert, tlsKey, peerEncryption, allowPlainHttp } = settingsOf(node)
+  expect(node.secrets?.map((name) => `/run/secrets/${name}`)).toEqual(
+    expect.arrayContaining([authFile, tlsCert, tlsKey]),
+  )
+  expect([peerEncryption, allowPlainHttp]).toEqual(['required', false])
+})
+
+test('the secure Prometheus configuration adds only a token and TLS', () => {
+  const read = (file: string) =>
+    parse(readFileSync(`${DEPLOY}monitoring/${file}`, 'utf8')) as { scrape_configs: object[] }
+  const secure = read('prometheus-secure.yml')
+  expect(secure).toMatchObject(read('prometheus.yml'))
+  const mounted = servicesOf('monitoring/secure.yml')[0]?.secrets?.map((name) => `/run/secrets/${name}`)
+  expect(secure.scrape_configs[0]).toMatchObject({
+    scheme: 'https',
+    authorization: { credentials_file: mounted?.[0] },
+    tls_config: { ca_file: mounted?.[1] },
+  })
 })
 
 test('with Compose three nodes with different names form a cluster', () => {

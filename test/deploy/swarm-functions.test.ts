@@ -16,12 +16,16 @@ const FAKE_DOCKER = String.raw`
   set -euo pipefail
   : >changes
   for zone in a b c; do echo old@sha256:1 >"quorate-$zone"_node.image; echo completed >"quorate-$zone"_node.state; done
+  QUORATE_CREDENTIALS=.
+  for file in auth.json ca.pem cert.pem key.pem; do echo "$file" >"$file"; done
   sleep() { :; }
   docker() {
     local last
     for last; do :; done
     case "$*" in
       run*) ;;
+      'secret inspect'*) [[ -e $last ]] ;;
+      'secret create'*) cat >"$3" ;;
       *UpdateStatus*) cat "$last.state" ;;
       'service inspect'*) cat "$last.image" ;;
       *)
@@ -91,6 +95,14 @@ test('an upgrade stops at a zone that Swarm rolled back, and can be undone from 
     status: 0,
     targets: ['quorate-a_node', 'quorate-b_node', 'quorate-a_node'],
   })
+})
+
+test('deploy makes a secret of each version of a file, and deploys nothing if one is missing', () => {
+  const { stderr } = run(
+    'deploy a; deploy b; echo changed >auth.json; deploy a; cat quorate-auth-* quorate-key-* | sort >&2',
+  )
+  expect(stderr).toBe('auth.json\nchanged\nkey.pem\n')
+  expect(run('rm key.pem; deploy a')).toMatchObject({ status: 1, changes: [] })
 })
 
 test('a redeployment stops at a zone whose update is paused', () => {

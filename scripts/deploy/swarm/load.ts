@@ -1,7 +1,11 @@
 // The client of try.sh: writes numbered keys through any node until it is stopped, then reads back every acknowledged
 // write.
 
-const origin = 'http://quorate:7480/v1/kv/try/'
+import { setDefaultCACertificates } from 'node:tls'
+
+setDefaultCACertificates([process.env['QUORATE_TLS_CA'] ?? ''])
+const authorization = `Bearer ${process.env['QUORATE_TOKEN']}`
+const origin = 'https://quorate:7480/v1/kv/try/'
 const retries = 20
 const written: number[] = []
 let isStopped = false
@@ -30,14 +34,14 @@ for (let key = 0; !isStopped; key++) {
   const { status } = await ask(key, {
     method: 'PUT',
     body: `value ${key}`,
-    headers: { 'idempotency-key': `try-${key}` },
+    headers: { authorization, 'idempotency-key': `try-${key}` },
   })
   if (status === 201 || status === 204) written.push(key)
   await new Promise((resolve) => setTimeout(resolve, 5))
 }
 const lost: string[] = []
 for (const key of written) {
-  const { status, body } = await ask(key, { headers: { 'quorate-sloppy': '?0' } })
+  const { status, body } = await ask(key, { headers: { authorization, 'quorate-sloppy': '?0' } })
   if (status !== 200 || body !== `value ${key}`) lost.push(`${key}: ${status} ${body.slice(0, 100)}`)
 }
 console.log(`${written.length} writes acknowledged, ${refused} requests sent again, ${lost.length} writes lost`)

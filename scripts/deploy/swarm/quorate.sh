@@ -3,6 +3,9 @@
 #   QUORATE_IMAGE        the image of the nodes and of the `quorate` command
 #   QUORATE_ZONES        the zones, separated by spaces (default: a b c)
 #   QUORATE_STACK_FILE   the stack file (default: stack.yml beside this file)
+#   QUORATE_CREDENTIALS  the directory of auth.json, ca.pem, cert.pem and key.pem
+#   QUORATE_TOKEN        the token of the `quorate` command, with the scope admin
+#   QUORATE_URL          where that command finds the nodes (default: quorate:7480)
 
 : "${QUORATE_STACK_FILE:=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)/stack.yml}"
 
@@ -22,16 +25,46 @@ retry() {
   return "$code"
 }
 
-# quorate ARGUMENT…: runs the Quorate command line against any node.
+# quorate ARGUMENT…: runs the Quorate command line against any node, over HTTPS if there are credentials.
 quorate() {
-  docker run --rm -i --init --network quorate -e QUORATE_URL=http://quorate:7480 "${QUORATE_IMAGE:?export it first}" "$@"
+  local ca=
+  [[ -z ${QUORATE_CREDENTIALS:-} ]] || ca=$(cat "$QUORATE_CREDENTIALS/ca.pem") || return
+  docker run --rm -i --init --network quorate -e QUORATE_URL="${QUORATE_URL:-quorate:7480}" -e QUORATE_TOKEN -e QUORATE_TLS_CA="$ca" \
+    "${QUORATE_IMAGE:?export it first}" "$@"
 }
+
+# token ARGUMENT…: runs `quorate token` on auth.json. The file passes through the container's input and output, so the engine need not
+# be on this machine. The nodes get the changed file at the next `redeploy`.
+token() {
+  local file=${QUORATE_CREDENTIALS:?export it first}/auth.json separator=$'# auth file\n' output
+  output=$({ [[ ! -e $file ]] || cat "$file"; } |
+    docker run --rm -i --network none --log-driver none --entrypoint sh "${QUORATE_IMAGE:?export it first}" -c \
+      'cat >/tmp/auth.json && node /app/dist/main.js token "$@" --auth-file /tmp/auth.json && echo "# auth file" && cat /tmp/auth.json' \
+      sh "$@") || return
+  (umask 077 && printf '%s\n' "${output##*"$separator"}" >"$file.new") && mv "$file.new" "$file" || return
+  printf '%s' "${output%"$separator"*}"
+}
+
+# certificate [NAME…]: issues the nodes' certificate for `quorate` and any further host names, valid for a year. The first call also
+# creates the authority, ca.pem, that clients trust.
+certificate() (
+  local names=DNS:quorate name key=(-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes)
+  for name; do names+=,DNS:$name; done
+  umask 077
+  cd "${QUORATE_CREDENTIALS:?export it first}" || return
+  [[ -e ca.pem ]] || openssl req -x509 "${key[@]}" -days 3650 -subj '/CN=Quorate CA' -addext keyUsage=critical,keyCertSign \
+    -keyout ca-key.pem -out ca.pem || return
+  openssl req -x509 "${key[@]}" -days 365 -subj /CN=quorate -CA ca.pem -CAkey ca-key.pem -addext "subjectAltName=$names" \
+    -addext basicConstraints=CA:FALSE -keyout key.pem -out cert.pem
+)
 
 # deploy ZONE [OPTION…]: creates or updates the stack of one zone, without waiting. The options go to `docker stack deploy`.
 deploy() {
-  local zone=${1:?name a zone}
+  local zone=${1:?name a zone} auth cert key
   shift
+  auth=$(_quorate_secret auth auth.json) && cert=$(_quorate_secret cert cert.pem) && key=$(_quorate_secret key key.pem) || return
   QUORATE_ZONE=$zone QUORATE_IMAGE=${QUORATE_IMAGE:?export it first} \
+    QUORATE_AUTH_SECRET=$auth QUORATE_CERT_SECRET=$cert QUORATE_KEY_SECRET=$key \
     retry docker stack deploy --with-registry-auth -c "$QUORATE_STACK_FILE" "$@" "quorate-$zone"
 }
 
@@ -64,6 +97,15 @@ upgrade() {
     { [[ $state == *completed ]] && _quorate_has_image "$zone" "$target"; } || _quorate_report_failure "$zone" "$state" || return
     quorate cluster --wait || return
   done
+}
+
+# Prints the name of the secret that holds a file of the credentials, and creates the secret if the file has changed.
+_quorate_secret() {
+  local file=${QUORATE_CREDENTIALS:?export it first}/$2 digest name
+  digest=$(sha256sum <"$file") || return
+  name=quorate-$1-${digest:0:12}
+  docker secret inspect "$name" >/dev/null 2>&1 </dev/null || docker secret create "$name" - <"$file" >/dev/null || return
+  echo "$name"
 }
 
 # Prints the state in which the zone's update ends. A service that had nothing to update has no status, which counts as completed.

@@ -1,6 +1,6 @@
 # The nodes of one zone: one on each host whose label `quorate` names the zone. See docs/swarm.md.
 #
-#   QUORATE_ZONE=a QUORATE_EXPECT=5 docker stack deploy --with-registry-auth -c stack.yml quorate-a
+#   source quorate.sh && QUORATE_EXPECT=5 deploy a
 
 services:
   node:
@@ -18,8 +18,13 @@ services:
       # The number of initial members, for the first start only. Without it a node can only join.
       QUORATE_EXPECT: ${QUORATE_EXPECT:-}
       QUORATE_SECRET_FILE: /run/secrets/quorate
+      QUORATE_PEER_ENCRYPTION: ${QUORATE_PEER_ENCRYPTION:-required}
+      QUORATE_AUTH_FILE: /run/secrets/auth
+      QUORATE_TLS_CERT: /run/secrets/tls-cert
+      QUORATE_TLS_KEY: /run/secrets/tls-key
+      QUORATE_ALLOW_PLAIN_HTTP: ${QUORATE_ALLOW_PLAIN_HTTP:-}
       QUORATE_MEMORY_BYTES_MAX: ${QUORATE_MEMORY_BYTES_MAX:-4GiB}
-    secrets: [quorate]
+    secrets: [quorate, auth, tls-cert, tls-key]
     volumes:
       - data:/data
     networks:
@@ -71,3 +76,13 @@ networks:
 secrets:
   quorate:
     external: true
+  # Secrets are immutable, so `deploy` creates one for each version of these files and passes its name.
+  auth:
+    external: true
+    name: ${QUORATE_AUTH_SECRET:-quorate-auth}
+  tls-cert:
+    external: true
+    name: ${QUORATE_CERT_SECRET:-quorate-cert}
+  tls-key:
+    external: true
+    name: ${QUORATE_KEY_SECRET:-quorate-key}

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Follows docs/swarm.md on five hosts with the functions of quorate.sh: it forms a cluster of three nodes, grows it to five, upgrades it and
-# shrinks it to three, while a client keeps writing. It passes if every acknowledged write can be read at the end, and removes what it made.
+# shrinks it to three, while a client keeps writing with a token over TLS. It passes if every acknowledged write can be read at the end, and
+# removes what it made.
 #
 # By default the hosts are privileged docker:dind containers on the local engine; without an engine the script is skipped.
 #
@@ -19,7 +20,7 @@ fi
 [ ${#engines[@]} -eq 0 ] || [ ${#engines[@]} -eq 5 ] || { echo 'TRY_HOSTS must name five engines' >&2; exit 2; }
 
 export QUORATE_IMAGE=quorate:try QUORATE_MEMORY_BYTES_MAX=512MiB QUORATE_MEMORY_LIMIT=1G
-unset QUORATE_ZONES QUORATE_STACK_FILE
+unset QUORATE_ZONES QUORATE_STACK_FILE QUORATE_CREDENTIALS QUORATE_URL QUORATE_PEER_ENCRYPTION QUORATE_ALLOW_PLAIN_HTTP
 source ./quorate.sh
 
 # on N ARGUMENT…: runs the docker client of host N.
@@ -30,7 +31,7 @@ on() {
     command docker -H "${engines[n - 1]}" "$@"
   else
     command docker exec -i -e QUORATE_ZONE -e QUORATE_EXPECT -e QUORATE_IMAGE -e QUORATE_MEMORY_BYTES_MAX -e QUORATE_MEMORY_LIMIT \
-      "quorate-try-$n" docker "$@"
+      -e QUORATE_TOKEN -e QUORATE_AUTH_SECRET -e QUORATE_CERT_SECRET -e QUORATE_KEY_SECRET "quorate-try-$n" docker "$@"
   fi
 }
 # From here on, and in quorate.sh, `docker` is the manager and `command docker` is the local engine.
@@ -60,6 +61,7 @@ until_true() {
 
 clean_up() {
   say 'cleaning up'
+  rm -rf "$QUORATE_CREDENTIALS"
   for n in 1 2 3 4 5; do
     if [ ${#engines[@]} -eq 0 ]; then
       command docker rm -fv "quorate-try-$n"
@@ -81,6 +83,7 @@ for ((n = 1; n <= ${#engines[@]}; n++)); do
     exit 2
   fi
 done
+QUORATE_CREDENTIALS=$(mktemp -d)
 trap clean_up EXIT
 
 # ── five hosts with the image ─────────────────────────────────────────────────────────────────────────────────────────
@@ -99,15 +102,19 @@ fi
 for n in 1 2 3 4 5; do on "$n" tag quorate:try quorate:next; done
 
 docker swarm init --dispatcher-heartbeat 20s ${TRY_ADVERTISE:+--advertise-addr "$TRY_ADVERTISE"} >/dev/null
-token=$(docker swarm join-token -q worker)
+join_token=$(docker swarm join-token -q worker)
 address=$(docker info -f '{{(index .Swarm.RemoteManagers 0).Addr}}')
-for n in 2 3 4 5; do on "$n" swarm join --token "$token" "$address" >/dev/null; done
+for n in 2 3 4 5; do on "$n" swarm join --token "$join_token" "$address" >/dev/null; done
 mapfile -t hosts < <(for n in 1 2 3 4 5; do on "$n" info -f '{{.Name}}'; done)
 zones=(a b c a b)
 
 # ── three nodes ───────────────────────────────────────────────────────────────────────────────────────────────────────
 docker network create --driver overlay --attachable "${network_options[@]}" quorate >/dev/null
 head -c 32 /dev/urandom | base64 | docker secret create quorate - >/dev/null
+certificate
+QUORATE_TOKEN=$(token create --name ops --scope admin)
+export QUORATE_TOKEN
+load_token=$(token create --name load --scope write:try)
 
 label() { retry docker node update --label-add "quorate=${zones[$1 - 1]}" "${hosts[$1 - 1]}" >/dev/null; }
 has_members() {
@@ -120,8 +127,11 @@ has_members() {
 for n in 1 2 3; do label "$n"; done
 for zone in a b c; do QUORATE_EXPECT=3 deploy "$zone" --resolve-image never >/dev/null; done
 until_true 300 'three nodes form a cluster' has_members 3
+[ "$(quorate cluster --json | grep -Eo '"linkEncrypted": ?true' | wc -l)" -eq 2 ] || fail 'encrypting the links'
+[[ $(QUORATE_TOKEN='' quorate cluster 2>&1) == *unauthenticated* ]] || fail 'refusing a client without a token'
 
-docker run -d --name quorate-load --no-healthcheck --network quorate --entrypoint node quorate:try \
+QUORATE_TOKEN=$load_token docker run -d --name quorate-load --no-healthcheck --network quorate -e QUORATE_TOKEN \
+  -e QUORATE_TLS_CA="$(cat "$QUORATE_CREDENTIALS/ca.pem")" --entrypoint node quorate:try \
   --disable-warning=ExperimentalWarning --input-type=module-typescript -e "$(cat load.ts)" >/dev/null
 
 QUORATE_EXPECT='' redeploy --resolve-image never >/dev/null || fail 'removing QUORATE_EXPECT'

@@ -1,0 +1,27 @@
+# prometheus.yml for nodes with tokens and TLS. secure.yml supplies the two secrets.
+
+global:
+  scrape_interval: 15s
+  evaluation_interval: 15s
+
+rule_files:
+  - alerts.yml
+
+scrape_configs:
+  - job_name: quorate
+    scheme: https
+    authorization:
+      credentials_file: /run/secrets/quorate-monitor-token
+    tls_config:
+      ca_file: /run/secrets/quorate-ca
+      # Targets are IP addresses, and the certificate names the cluster.
+      server_name: quorate
+    dns_sd_configs:
+      - names: [tasks.quorate]
+        type: A
+        port: 7480
+        refresh_interval: 10s
+
+  - job_name: prometheus
+    static_configs:
+      - targets: ['localhost:9090']
