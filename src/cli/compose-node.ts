@@ -25,6 +25,7 @@ import {
   reportPermissions,
   warnOfDescriptorShortage,
   warnOfMemoryShortage,
+  warnOfSecretRollout,
   warnOfTokensInPlainText,
   warnOfWeakSecret,
 } from './start-warnings.ts'
@@ -78,6 +79,7 @@ export async function composeNode(
   const addresses = { clients: clients.listening, peers: peers.listening, join: settings.join }
   logger.info({ version, name: settings.name, ...addresses, data: settings.memory ? null : settings.data }, 'starting')
   warnOfWeakSecret(logger, settings.secret, [clients, peers])
+  warnOfSecretRollout(logger, settings)
   warnOfTokensInPlainText(logger, settings, clients)
   warnOfMemoryShortage(logger, settings)
   warnOfDescriptorShortage(logger, descriptors, budget)
@@ -97,7 +99,7 @@ export async function composeNode(
       clientTls: certificate !== null,
       clock: new SystemClock(),
       transport: new SocketTransport(budget.peerConnectionsMax, {
-        secrets: settings.secret,
+        secrets: secretsOf(settings),
         isRequired: settings.peerEncryption === 'required',
       }),
       disk,
@@ -159,6 +161,12 @@ export async function composeNode(
   }
 }
 
+/** Giving a cluster its first secret is a rotation away from the empty one, which stands for having none. */
+function secretsOf({ secret, secretRollout }: Settings): readonly string[] {
+  if (secretRollout === 'off') return secret
+  return secretRollout === 'accept' ? ['', ...secret] : [...secret, '']
+}
+
 function memoryOfProcess(): { resident: number; buffers: number; heap: number } {
   const { rss, arrayBuffers, heapTotal } = memoryUsage()
   return { resident: rss, buffers: arrayBuffers, heap: heapTotal }
@@ -176,7 +184,7 @@ function nodeSettings(settings: Settings): NodeSettings {
     // the number of initial members of a new one.
     expect: settings.expect ?? (join.length === 0 ? 1 : null),
     clusterName: settings.cluster,
-    secrets: settings.secret,
+    secrets: secretsOf(settings),
     limits: {
       ...DEFAULT_LIMITS,
       ...{ siblingsMax, siblingBytesMax, hintBytesMax, bytesMax, diskBytesMax, segmentBytesMax, checkpointBytesMin },

@@ -10,15 +10,19 @@ import { quote } from './terminal-text.ts'
 export interface CredentialFlags {
   readonly token?: string
   readonly tlsCa?: string
+  readonly tlsName?: string
 }
 
 export interface Credentials {
   readonly token?: string
   /** Certificates in PEM form, trusted instead of the system's. */
   readonly ca?: string
+  /** A certificate for this host name is accepted too, whatever the address. */
+  readonly tlsName?: string
 }
 
-export function caPathOf(flags: CredentialFlags, io: CommandIo): string | null {
+/** A path, or the certificates themselves. */
+export function caOf(flags: CredentialFlags, io: CommandIo): string | null {
   return (flags.tlsCa ?? io.env['QUORATE_TLS_CA']) || null
 }
 
@@ -31,8 +35,13 @@ export function credentialsOf(flags: CredentialFlags, io: CommandIo): Credential
       `${source} is not a token: it has a space, or a character outside printable ASCII`,
     )
   }
-  const caPath = caPathOf(flags, io)
-  return { ...(token !== '' && { token }), ...(caPath !== null && { ca: readCa(caPath) }) }
+  const ca = caOf(flags, io)
+  const { tlsName } = flags
+  return {
+    ...(token !== '' && { token }),
+    ...(ca !== null && { ca: ca.includes('-----BEGIN ') ? ca : readCa(ca) }),
+    ...(tlsName && { tlsName }),
+  }
 }
 
 function readCa(path: string): string {

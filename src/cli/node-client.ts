@@ -2,6 +2,7 @@
 // normalization, which could change a key.
 
 import type { IncomingHttpHeaders } from 'node:http'
+import { checkServerIdentity, type PeerCertificate } from 'node:tls'
 import { Agent } from 'undici'
 import type { Credentials } from './credentials.ts'
 import { NoAnswerError } from './exit-status.ts'
@@ -27,9 +28,13 @@ export class NodeClient {
   readonly #agent: Agent
   readonly #authorization: string | undefined
 
-  constructor(url: string, { token, ca }: Credentials = {}) {
+  constructor(url: string, { token, ca, tlsName }: Credentials = {}) {
+    const checkName = (host: string, certificate: PeerCertificate): Error | undefined =>
+      checkServerIdentity(host, certificate) && checkServerIdentity(tlsName ?? host, certificate)
     this.origin = originOf(url)
-    this.#agent = new Agent({ connect: { timeout: CONNECT_TIMEOUT_MS, ...(ca !== undefined && { ca }) } })
+    this.#agent = new Agent({
+      connect: { timeout: CONNECT_TIMEOUT_MS, checkServerIdentity: checkName, ...(ca !== undefined && { ca }) },
+    })
     this.#authorization = token === undefined ? undefined : `Bearer ${token}`
   }
 

@@ -3,7 +3,7 @@
 
 import type { Command } from 'commander'
 import { warn, type CommandIo } from './command-io.ts'
-import { caPathOf, type CredentialFlags, credentialsOf } from './credentials.ts'
+import { caOf, type CredentialFlags, credentialsOf } from './credentials.ts'
 import { CommandError, EXIT } from './exit-status.ts'
 import { originOf, splitAddresses, unusedParts } from './node-address.ts'
 import type { NodeClient } from './node-client.ts'
@@ -26,6 +26,7 @@ export function addNodeFlags(command: Command): Command {
       '--tls-ca <path>',
       'certificates to trust, in PEM form; makes https the default scheme (default: QUORATE_TLS_CA)',
     )
+    .option('--tls-name <host>', "a name to accept in the node's certificate besides the host of --url")
     .option('--json', 'print JSON')
 }
 
@@ -42,7 +43,7 @@ export function urlOf(flags: NodeFlags, io: CommandIo): string {
 export function originsOf(flags: NodeFlags, io: CommandIo): string[] {
   return splitAddresses(urlOf(flags, io)).map((address) => {
     try {
-      const origin = originOf(address, caPathOf(flags, io) === null ? 'http' : 'https')
+      const origin = originOf(address, caOf(flags, io) === null ? 'http' : 'https')
       for (const part of unusedParts(address)) warn(io, `ignoring the ${part} in the URL of ${origin}`)
       return origin
     } catch (error) {

@@ -35,6 +35,15 @@ export function warnOfWeakSecret(
   }
 }
 
+export function warnOfSecretRollout(logger: Logger, { secretRollout }: Settings): void {
+  if (secretRollout === 'off') return
+  const next = secretRollout === 'accept' ? 'with --secret-rollout send' : 'without --secret-rollout'
+  logger.warn(
+    { secretRollout },
+    `peers without the secret are still accepted. Once all nodes run like this one, restart them ${next}`,
+  )
+}
+
 export function warnOfTokensInPlainText(
   logger: Logger,
   { authFile, tlsCert, allowPlainHttp }: Settings,

@@ -21,7 +21,7 @@ export function noAnswer(origin: string, error: unknown): string {
     return `${origin} does not speak TLS; a node without --tls-cert serves plain HTTP, so use ${origin.replace('https:', 'http:')}`
   const message = escapeText(error instanceof Error ? error.message : String(error))
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
-    return `the certificate of ${origin} is not valid for ${hostname} (${message}); give --url a name that it lists`
+    return `the certificate of ${origin} is not valid for ${hostname} (${message}); give a name that it lists to --url or --tls-name`
   if (code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID')
     return `the certificate of ${origin} is not valid now (${message}); renew it, or check this machine's clock`
   if (isUntrusted(code))

@@ -5,6 +5,7 @@
 // may take over an address at any time, so a probe's result also lapses when the last connection closes.
 
 import { setMaxListeners } from 'node:events'
+import { checkServerIdentity, type PeerCertificate } from 'node:tls'
 import { Pool } from 'undici'
 import { exchange, type HttpRequest, type HttpResponse } from './http.ts'
 import { NodeClock } from './node-clock.ts'
@@ -44,7 +45,13 @@ export class Endpoint {
   #failures = 0
   #openUntil = 0
 
-  constructor(url: string, isSeed: boolean, { token, ca, discover = true }: ClientOptions) {
+  /** A certificate for one of `otherHosts` is accepted here too. */
+  constructor(
+    url: string,
+    isSeed: boolean,
+    { token, ca, discover = true }: ClientOptions,
+    otherHosts: readonly string[] = [],
+  ) {
     this.url = url
     this.isSeed = isSeed
     this.hasCa = ca !== undefined
@@ -54,7 +61,14 @@ export class Endpoint {
     const { signal } = this.#closing
     setMaxListeners(0, signal)
     const trusted = ca === undefined ? {} : { ca: [ca].flat().map((pem) => Buffer.from(pem)) }
-    this.#pool = new Pool(url, { allowH2: false, connect: { timeout: CONNECT_TIMEOUT_MS, signal, ...trusted } })
+    const checkName = (host: string, certificate: PeerCertificate): Error | undefined =>
+      otherHosts.some((other) => !checkServerIdentity(other, certificate))
+        ? undefined
+        : checkServerIdentity(host, certificate)
+    this.#pool = new Pool(url, {
+      allowH2: false,
+      connect: { timeout: CONNECT_TIMEOUT_MS, signal, checkServerIdentity: checkName, ...trusted },
+    })
     this.#pool.on('connect', () => {
       if (this.#hasLapsed(performance.now())) this.#isProbed = false
       this.#connections++

@@ -186,11 +186,13 @@ export class Topology {
   #index(now: number): void {
     const before = new Map(this.#endpoints.map((endpoint) => [endpoint.url, endpoint]))
     const after = new Set(this.seeds)
+    // Members advertise IP addresses, which a certificate for the cluster's name does not list.
+    const seedHosts = this.seeds.map(({ url }) => new URL(url).hostname)
     this.#byMember = new Map()
     for (const { name, url } of this.#members) {
       const addresses = this.seeds.filter((seed) => seed.name === name && seed.url !== url)
       if (url !== null) {
-        const advertised = before.get(url) ?? new Endpoint(url, false, this.#options)
+        const advertised = before.get(url) ?? new Endpoint(url, false, this.#options, seedHosts)
         advertised.name ??= name
         if (!before.has(url)) this.#probe(advertised, now)
         before.set(url, advertised)

@@ -49,5 +49,10 @@ export function rulesBroken(settings: Settings): Violation[] {
     'peerEncryption',
     'peerEncryption is required, but there is no secret to encrypt with; set --secret',
   )
+  rule(
+    settings.secretRollout === 'off' || (settings.secret.length > 0 && settings.peerEncryption !== 'required'),
+    'secretRollout',
+    `secretRollout is ${settings.secretRollout}, which needs --secret and --peer-encryption preferred`,
+  )
   return broken
 }

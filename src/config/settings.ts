@@ -16,6 +16,7 @@ export type AddressRole = 'listen' | 'peer' | 'name'
 
 const LOG_LEVELS = ['fatal', 'error', 'warn', 'info', 'debug', 'trace', 'silent'] as const
 const PEER_ENCRYPTIONS = ['preferred', 'required'] as const
+const SECRET_ROLLOUTS = ['off', 'accept', 'send'] as const
 export type LogLevel = (typeof LOG_LEVELS)[number]
 
 const LOG_FORMATS = ['auto', 'json', 'text'] as const
@@ -91,6 +92,7 @@ type SettingsProperties = {
   weight: Type.TNumber
   cluster: Type.TString
   secret: Type.TArray<Type.TString>
+  secretRollout: Type.TUnsafe<(typeof SECRET_ROLLOUTS)[number]>
   peerEncryption: Type.TUnsafe<(typeof PEER_ENCRYPTIONS)[number]>
   authFile: Type.TUnion<[Type.TString, Type.TNull]>
   tlsCert: Type.TUnion<[Type.TString, Type.TNull]>
@@ -189,6 +191,14 @@ function properties(): SettingsProperties {
         'secrets shared by the cluster, which also encrypt peer links: the first one signs, all of them verify',
       expected: 'at most 16 secrets of 1 to 1024 characters each, separated by commas',
     }),
+    secretRollout: Type.Unsafe<(typeof SECRET_ROLLOUTS)[number]>(
+      Type.Enum([...SECRET_ROLLOUTS], {
+        kind: 'enum',
+        default: 'off',
+        description: 'gives a running cluster its first secret: restart all nodes with accept, then send, then off',
+        expected: `one of: ${SECRET_ROLLOUTS.join(', ')}`,
+      }),
+    ),
     peerEncryption: Type.Unsafe<(typeof PEER_ENCRYPTIONS)[number]>(
       Type.Enum([...PEER_ENCRYPTIONS], {
         kind: 'enum',

@@ -11,7 +11,10 @@ import type { Duplex } from 'node:stream'
 import { connect, createServer, type TLSSocket } from 'node:tls'
 
 export interface PeerEncryption {
-  /** The first secret encrypts the connections that this node opens, and any of them those that it accepts. */
+  /**
+   * The first secret encrypts the connections that this node opens, and any of them those that it accepts. An empty
+   * one stands for having no secret.
+   */
   readonly secrets: readonly string[]
   /** Whether plain text is refused. */
   readonly isRequired: boolean

@@ -37,12 +37,15 @@ export class SocketTransport implements Transport {
   readonly #lookups = new Map<string, Promise<readonly LookupAddress[]>>()
   readonly #connectionsMax: number
   readonly #keys: readonly PresharedKey[]
+  /** The key for the connections that this node opens. */
+  readonly #ownKey: PresharedKey | undefined
   readonly #requiresEncryption: boolean
 
   /** `connectionsMax` bounds the connections that a listener holds, upgraded or not. */
   constructor(connectionsMax: number = CONNECTIONS_MAX, encryption: PeerEncryption = NO_ENCRYPTION) {
     this.#connectionsMax = connectionsMax
-    this.#keys = encryption.secrets.map(presharedKeyOf)
+    this.#keys = encryption.secrets.filter((secret) => secret !== '').map(presharedKeyOf)
+    this.#ownKey = encryption.secrets[0] === '' ? undefined : this.#keys[0]
     this.#requiresEncryption = encryption.isRequired
   }
 
@@ -127,7 +130,7 @@ export class SocketTransport implements Transport {
       socket?.destroy()
     }, timeoutMs)
     try {
-      const [key] = this.#keys
+      const key = this.#ownKey
       const headers = key === undefined ? {} : { [ENCRYPTION_HEADER]: key.id }
       const response = await client.upgrade({ path: '/', protocol: PROTOCOL, headers })
       socket = response.socket.on('error', () => {})
@@ -164,7 +167,7 @@ export class SocketTransport implements Transport {
   }
 
   get #plainText(): Connection['encryption'] {
-    return this.#keys.length > 0 ? 'declined' : undefined
+    return this.#ownKey === undefined ? undefined : 'declined'
   }
 
   #find(host: string): Promise<readonly LookupAddress[]> {

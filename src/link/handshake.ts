@@ -57,7 +57,7 @@ export class Handshake {
 
   /**
    * `expected` is the member that the connection was opened for. The first secret signs this side's proof; any of them
-   * verifies the peer's.
+   * verifies the peer's. An empty secret stands for having none, and its proof is empty.
    */
   constructor(
     role: Role,
@@ -163,6 +163,7 @@ export class Handshake {
   }
 
   #prove(secret: string, role: Role): Uint8Array {
+    if (secret === '') return new Uint8Array(0)
     return createHmac('sha256', secret).update(`quorate ${role}\n`).update(this.#transcript).digest()
   }
 }

@@ -5,16 +5,19 @@ import { createHmac, timingSafeEqual } from 'node:crypto'
 import { SEAL_CHARS, type Sealer } from '../core/causality/context-token.ts'
 import { hash64, seedOf } from '../core/hash64.ts'
 
-/** The first secret seals tokens, and any of them verifies. */
+/** The first secret seals tokens, and any of them verifies. An empty one stands for having no secret. */
 export function createSealer(clusterId: () => string, secrets: readonly string[]): Sealer {
   const [first] = secrets
-  if (first === undefined) return new AccidentSealer(clusterId)
+  const withoutSecret = new AccidentSealer(clusterId)
+  if (first === undefined) return withoutSecret
   const seal = (secret: string, bucket: string, key: string, payload: string): string =>
-    createHmac('sha256', `quorate-context:${secret}`)
-      // Length prefixes keep the field boundaries unambiguous.
-      .update(`${clusterId()}\n${bucket.length}:${bucket}\n${key.length}:${key}\n${payload}`)
-      .digest('base64url')
-      .slice(0, SEAL_CHARS)
+    secret === ''
+      ? withoutSecret.seal(bucket, key, payload)
+      : createHmac('sha256', `quorate-context:${secret}`)
+          // Length prefixes keep the field boundaries unambiguous.
+          .update(`${clusterId()}\n${bucket.length}:${bucket}\n${key.length}:${key}\n${payload}`)
+          .digest('base64url')
+          .slice(0, SEAL_CHARS)
   return {
     seal: (bucket, key, payload) => seal(first, bucket, key, payload),
     verify: (bucket, key, payload, given) =>

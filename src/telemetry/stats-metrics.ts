@@ -63,6 +63,11 @@ export function addStatsMetrics(set: MetricSet, stats: Fields): void {
     }
   }
   if (Array.isArray(stats['buckets'])) addBuckets(set, stats['buckets'].map(fieldsOf))
+  const { links } = stats
+  if (Array.isArray(links)) {
+    const unencrypted = links.filter((link) => fieldsOf(link)['encrypted'] !== true).length
+    set.gauge('quorate_links_unencrypted', 'Open peer links that carry plain text.', unencrypted)
+  }
   if (stats['traffic'] === undefined) return
   const traffic = fieldsOf(stats['traffic'])
   addFrames(set, traffic, 'frames', 'quorate_link_frames_total', 'Frames exchanged with peers.')

@@ -61,7 +61,8 @@ describe('precedence', () => {
       list: ['alpha', 'beta'],
       logLevel: ['debug', 'warn'],
       logFormat: ['json', 'text'],
-      enum: ['preferred', 'preferred'],
+      peerEncryption: ['preferred', 'preferred'],
+      secretRollout: ['off', 'off'],
     }
     for (const setting of SETTINGS.filter(
       ({ name }) =>

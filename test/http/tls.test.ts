@@ -98,6 +98,16 @@ test('the command line explains an expired certificate, and one for another name
   ] as const) {
     const { server, caFile, logger } = await start({ pair: await issue(authority, options) })
     expect((await runCli(['hints', '--url', server.address, '--tls-ca', caFile])).stderr).toContain(message)
+    const named = await runCli([
+      'hints',
+      '--url',
+      server.address,
+      '--tls-ca',
+      authority.cert,
+      '--tls-name',
+      'db.example',
+    ])
+    expect(named.status).toBe(options === expired ? 1 : 0)
     expect(logger.text().includes('has expired')).toBe(options === expired)
   }
 })

@@ -60,6 +60,11 @@ test.each<[string, Side, Side, boolean]>([
   ['the third round', { secrets: ['new'] }, { secrets: ['new', 'old'] }, true],
   ['a dialer that cannot encrypt', { secrets: ['old'], mode: 'unable' }, { secrets: ['old'] }, false],
   ['an acceptor that cannot encrypt', { secrets: ['old'] }, { secrets: ['old'], mode: 'unable' }, false],
+  ['the first step of a rollout, dialing', { secrets: ['', 'new'] }, { secrets: [] }, false],
+  ['the first step, accepting', { secrets: [] }, { secrets: ['', 'new'] }, false],
+  ['the second step, dialing', { secrets: ['new', ''] }, { secrets: ['', 'new'] }, true],
+  ['the second step, accepting', { secrets: ['', 'new'] }, { secrets: ['new', ''] }, false],
+  ['the third step', { secrets: ['new', ''] }, { secrets: ['new'], mode: 'required' }, true],
   ['no secret', { secrets: [] }, { secrets: [] }, false],
 ])('nodes link with %s', async (_, dialing, accepting, isEncrypted) => {
   const { dialer, acceptor, proxy } = await pair(dialing, accepting)

@@ -68,3 +68,11 @@ test('a seal depends on the cluster and the first secret, and any listed secret 
   for (const [index, sealer] of [accident, old, both].entries())
     expect(sealer.verify('b', 'k', 'p', seals[index]!)).toBe(false)
 })
+
+test('during the rollout of a first secret, each step accepts the seals of the one before and after', () => {
+  const steps = [[], ['', 'new'], ['new', ''], ['new']].map((secrets) => createSealer(() => 'cluster', secrets))
+  const accepted = steps.map((verifier) =>
+    steps.map((sealer) => Number(verifier.verify('b', 'k', 'p', sealer.seal('b', 'k', 'p')))).join(''),
+  )
+  expect(accepted).toEqual(['1100', '1111', '1111', '0011'])
+})

@@ -67,8 +67,8 @@ export function register(command: Command, io: CommandIo): void {
       const flags = nodeFlags(leave)
       // The leave request must go to the leaving node itself, so its address is looked up first.
       if (member === undefined) return void (await change(leave, io, 'POST', LEAVE, null))
-      const { url, isAsked, isDown } = await locateMember(flags, io, member)
-      await change(leave, io, 'POST', LEAVE, { name: member }, { ...flags, url }).catch((error: unknown) => {
+      const { url, tlsName, isAsked, isDown } = await locateMember(flags, io, member)
+      await change(leave, io, 'POST', LEAVE, { name: member }, { ...flags, url, tlsName }).catch((error: unknown) => {
         throw error instanceof NoAnswerError ? cannotLeave(member, isDown, error) : error
       })
       // Progress is polled from the node at --url. Silence from the leaving node would not prove that it has left.
@@ -162,6 +162,7 @@ async function showMembers(command: Command, io: CommandIo): Promise<void> {
       return
     }
     const members = objectsAt(cluster, 'members')
+    const showsLinks = members.some((member) => member.get('linkEncrypted') === true)
     const rows = members.map((member) => [
       textAt(member, 'name'),
       coloured(textAt(member, 'status') ?? '?', textAt(member, 'reachableFrom') === 'others'),
@@ -173,9 +174,9 @@ async function showMembers(command: Command, io: CommandIo): Promise<void> {
       textAt(member, 'status') === 'self' ? 'now' : formatAge(numberAt(member, 'lastHeartbeatMs')),
       textAt(member, 'storage')?.slice(0, 8) ?? null,
       textAt(member, 'version'),
-      linkOf(member),
+      ...(showsLinks ? [linkOf(member)] : []),
     ])
-    await printTable(io, HEAD, rows)
+    await printTable(io, showsLinks ? [...HEAD, 'link'] : HEAD, rows)
     const id = textAt(cluster, 'id') ?? '?'
     printStatus(
       io,
@@ -211,7 +212,7 @@ async function locateMember(
   flags: NodeFlags,
   io: CommandIo,
   name: string,
-): Promise<{ readonly url: string; readonly isAsked: boolean; readonly isDown: boolean }> {
+): Promise<{ readonly url: string; readonly tlsName: string; readonly isAsked: boolean; readonly isDown: boolean }> {
   const answer = await withNode(flags, io, (node) => node.ask('GET', '/v1/cluster'))
   const cluster = expectJson(answer, 'members', flags.json ?? false)
   const member = findMember(cluster, name)
@@ -219,7 +220,9 @@ async function locateMember(
   // A leaving node reports its own status as `leaving`, not `self`, but only its own heartbeat age is 0.
   const isAsked = textAt(member, 'status') === 'self' || numberAt(member, 'lastHeartbeatMs') === 0
   const url = textAt(member, 'clientUrl') ?? `http://${textAt(member, 'clientAddress') ?? ''}`
-  return { url, isAsked, isDown: !isReachable(member) }
+  // Members advertise IP addresses, which a certificate for the cluster's name does not list.
+  const tlsName = flags.tlsName ?? new URL(answer.origin).hostname
+  return { url, tlsName, isAsked, isDown: !isReachable(member) }
 }
 
 function cannotLeave(member: string, isDown: boolean, cause: NoAnswerError): CommandError {
@@ -286,19 +289,7 @@ function isAwaited(command: Command): boolean {
 const LEAVE = '/v1/cluster/leave'
 const WAIT = 'wait until all data has moved, and show progress'
 
-const HEAD = [
-  'name',
-  'status',
-  'clients',
-  'peers',
-  'zone',
-  'weight',
-  'partitions',
-  'heard',
-  'storage',
-  'version',
-  'link',
-]
+const HEAD = ['name', 'status', 'clients', 'peers', 'zone', 'weight', 'partitions', 'heard', 'storage', 'version']
 
 const COLOURS: Readonly<Record<string, 'red' | 'yellow'>> = {
   unreachable: 'red',

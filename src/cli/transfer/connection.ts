@@ -4,6 +4,7 @@
 import { type Client, createClient, type Method, QuorateError, UnavailableError } from '../../client/index.ts'
 import { expectJson } from '../answers.ts'
 import { type CommandIo, warn } from '../command-io.ts'
+import { type Credentials, credentialsOf } from '../credentials.ts'
 import { CommandError, EXIT, NoAnswerError } from '../exit-status.ts'
 import { decodeHeader } from '../header-text.ts'
 import type { Answer } from '../http-answer.ts'
@@ -45,14 +46,15 @@ export class Connection implements AsyncDisposable {
   /** Fails at once if none of the addresses leads to a node, and warns about those that do not. */
   static async open(flags: NodeFlags, io: CommandIo, retryMs: number): Promise<Connection> {
     const origins = originsOf(flags, io)
+    const credentials = credentialsOf(flags, io)
     const backoff = new Backoff(retryMs)
     for (;;) {
-      const probes = await Promise.all(origins.map(probe))
+      const probes = await Promise.all(origins.map((origin) => probe(origin, credentials)))
       const id = probes.find((one) => 'id' in one)?.id
       const errors = probes.flatMap((one) => ('error' in one ? [one.error] : []))
       if (id !== undefined) {
         for (const { message } of errors) warn(io, message)
-        return new Connection(createClient(origins), id, retryMs)
+        return new Connection(createClient(origins, credentials), id, retryMs)
       }
       if (!probes.some((one) => 'mayPass' in one && one.mayPass) || !(await backoff.wait()))
         throw new CommandError(errors[0]?.status ?? EXIT.failed, errors.map(({ message }) => message).join('\n'))
@@ -106,8 +108,8 @@ export class Connection implements AsyncDisposable {
 
 type Probe = { readonly id: string } | { readonly error: CommandError; readonly mayPass: boolean }
 
-async function probe(origin: string): Promise<Probe> {
-  const node = new NodeClient(origin)
+async function probe(origin: string, credentials: Credentials): Promise<Probe> {
+  const node = new NodeClient(origin, credentials)
   let status = 200
   try {
     const answer = await node.ask('GET', '/v1/cluster', { timeoutMs: TIMEOUT_MS_MIN })
