@@ -11,6 +11,7 @@ import { Cluster } from '../torture/cluster.ts'
 import { MAIN } from '../torture/node-process.ts'
 import { machineLine, megabytes, printStatus, tableOf, verdict, whole } from './parts/report.ts'
 import { inSession, type Session } from './parts/session.ts'
+import { cpuSeconds } from './quorum/processes.ts'
 
 const USAGE = 'npm run bench -- transfer [--records 30000] [--json]'
 const { values: flags } = readArguments(
@@ -23,7 +24,7 @@ const TARGET_PER_SECOND = 5000
 const SCALE = 10
 /** How far the time per record and the memory may grow with the number of records. */
 const GROWTH_MAX = 1.25
-const REPORT_PEAK = 'process.on("exit", () => process.stdout.write(String(process.resourceUsage().maxRSS * 1024)))'
+const REPORT_USAGE = 'process.on("exit", () => process.stdout.write(JSON.stringify(process.resourceUsage())))'
 
 interface Measured {
   readonly step: string
@@ -31,6 +32,8 @@ interface Measured {
   /** As the command reports it, without the start of its process. */
   readonly seconds: number
   readonly peakBytes: number
+  readonly commandCpuSeconds: number
+  readonly nodesCpuSeconds: number
 }
 
 await inSession(async (session) => {
@@ -48,13 +51,17 @@ await inSession(async (session) => {
     return [
       ...[one.step, whole(before.records / before.seconds), whole(rate)],
       hasTarget ? verdict(`>= ${whole(TARGET_PER_SECOND)}`, rate >= TARGET_PER_SECOND) : '',
+      [one.commandCpuSeconds, one.nodesCpuSeconds].map((cpu) => whole((cpu * 1e6) / one.records)).join(' + '),
       `${time.toFixed(1)} ${verdict(`<= ${SCALE * GROWTH_MAX}`, time <= SCALE * GROWTH_MAX)}`,
       `${megabytes(before.peakBytes)}, ${megabytes(one.peakBytes)}`,
       `${memory.toFixed(2)} ${verdict(`<= ${GROWTH_MAX}`, memory <= GROWTH_MAX)}`,
     ]
   })
   const rates = [records, records * SCALE].map((count) => `/s of ${whole(count)}`)
-  const table = tableOf(['command', ...rates, 'target', 'time ratio', 'peak MB', 'memory ratio'], rows)
+  const table = tableOf(
+    ['command', ...rates, 'target', 'CPU µs: CLI + nodes', 'time ratio', 'peak MB', 'memory ratio'],
+    rows,
+  )
   process.stdout.write(
     `${machineLine()}\nRecords of about 100 bytes, on three durable nodes with N=3 and quorums.\n\n${table}\n`,
   )
@@ -74,20 +81,30 @@ async function measure(session: Session, count: number): Promise<Measured[]> {
     `{"key":"user:${at}","value":{"name":"User ${at}","email":"user${at}@example.com","visits":${at % 1000}}}\n`
   writeFileSync(input, Array.from({ length: count }, (_, at) => line(at)).join(''))
   const results: Measured[] = []
+  const pids = cluster.nodes.flatMap(({ pid }) => pid ?? [])
   const run = async (step: string, counter: string, ...words: string[]): Promise<void> => {
     const runtime = [
       '--disable-warning=ExperimentalWarning',
-      `--import=data:text/javascript,${encodeURIComponent(REPORT_PEAK)}`,
+      `--import=data:text/javascript,${encodeURIComponent(REPORT_USAGE)}`,
     ]
+    const cpuBefore = cpuSeconds(pids)
     const child = spawn(process.execPath, [...runtime, MAIN, ...words, '--url', url, '--json', '--quiet'], {
       stdio: ['ignore', 'pipe', 'inherit'],
     })
     session.onEnd(() => void child.kill('SIGKILL'))
     const [output] = await Promise.all([text(child.stdout), once(child, 'close')])
-    const [summary = '', peak] = output.split('\n')
+    const [summary = '', usage = ''] = output.split('\n')
     const figures = (child.exitCode === 0 ? JSON.parse(summary) : {}) as Readonly<Record<string, number>>
     if (figures[counter] !== count) throw new Error(`${step} did not handle ${count} records: ${output}`)
-    results.push({ step, records: count, seconds: figures['seconds'] ?? 0, peakBytes: Number(peak) })
+    const { maxRSS, userCPUTime, systemCPUTime } = JSON.parse(usage) as NodeJS.ResourceUsage
+    results.push({
+      step,
+      records: count,
+      seconds: figures['seconds'] ?? 0,
+      peakBytes: maxRSS * 1024,
+      commandCpuSeconds: (userCPUTime + systemCPUTime) / 1e6,
+      nodesCpuSeconds: cpuSeconds(pids) - cpuBefore,
+    })
     printStatus(`${step} of ${whole(count)}: ${whole(figures['perSecond'] ?? 0)}/s`)
   }
   await run('import', 'created', 'import', input, '--bucket', 'users')

@@ -1,6 +1,7 @@
 // Import, export and restore against real nodes: of this version, and of the latest release.
 
 import { randomBytes } from 'node:crypto'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
@@ -8,8 +9,9 @@ import { checkOut, whyUnavailable } from '../../scripts/release/checkout.ts'
 import { latestRelease } from '../../scripts/release/releases.ts'
 import { Cluster } from '../../scripts/torture/cluster.ts'
 import { until } from '../../scripts/torture/waiting.ts'
+import { issue, newAuthority } from '../certificates.ts'
 import { type Ran, runCli, saying } from '../cli/fake-node.ts'
-import { scratchDirectory } from '../cli/started-node.ts'
+import { scratchDirectory, StartedNode } from '../cli/started-node.ts'
 import { configure, keyUrl, send, storedTexts, storedValues } from './stored-values.ts'
 
 const WITHIN = { timeout: 180_000 }
@@ -206,6 +208,27 @@ test('a node of the release is imported into, exported and backed up', WITHIN, a
   await summary(`backup ${folder}/backup --bucket old`, '', origin)
   await summary(`restore ${folder}/backup`)
   await expectEqual(keys, [origin, 'old'], [url, 'old'])
+})
+
+test('the commands pass on --token and --tls-ca, and a backup refuses to miss buckets', WITHIN, async () => {
+  const folder = scratchDirectory()
+  const authority = await newAuthority()
+  for (const [name, pem] of Object.entries({ ca: authority.cert, ...(await issue(authority)) }))
+    writeFileSync(join(folder, name), pem)
+  const tokenFor = async (name: string, scope: string): Promise<string> =>
+    (await runCli(['token', 'create', '--auth-file', `${folder}/auth`, '--name', name, '--scope', scope])).stdout.trim()
+  const [writer, admin] = [await tokenFor('writer', 'write:b'), await tokenFor('admin', 'admin')]
+  const flags = { 'auth-file': `${folder}/auth`, 'tls-cert': `${folder}/cert`, 'tls-key': `${folder}/key` }
+  const origin = await new StartedNode({ data: `${folder}/data`, ...flags }).ready()
+  const as = (token: string, line: string): Promise<Ran> =>
+    cli(`${line} --token ${token} --tls-ca ${folder}/ca`, '{"key":"k"}', origin)
+  expect(await as(writer, 'import - --bucket b')).toMatchObject({ status: 0 })
+  expect(await as(writer, 'export --bucket b')).toMatchObject({ status: 0, stdout: saying('"key":"k"') })
+  expect(await as(writer, 'import - --bucket other')).toMatchObject({ status: 1, stderr: saying('403') })
+  expect(await as('wrong', 'export --bucket b')).toMatchObject({ status: 1, stderr: saying('401') })
+  expect(await as(writer, `backup ${folder}/backup`)).toMatchObject({ status: 1, stderr: saying('read:*') })
+  expect(await as(admin, `backup ${folder}/backup`)).toMatchObject({ status: 0, stdout: saying('1 key of 1 bucket') })
+  expect(await as(writer, `restore ${folder}/backup`)).toMatchObject({ status: 0, stdout: saying('1 unchanged') })
 })
 
 test('an import survives the death of the only node that it was given, and duplicates nothing', WITHIN, async () => {

@@ -76,7 +76,7 @@ export class BucketWriter {
 
   constructor(connection: Connection, bucket: Bucket, options: WriterOptions) {
     this.#connection = connection
-    this.#store = new KeyStore(connection, bucket.name)
+    this.#store = new KeyStore(connection, bucket.name, bucket.hasDefaultTtl)
     this.#bucket = bucket
     this.#options = options
     this.#policy = options.policy === 'add' && !bucket.hasSiblings ? 'replace' : options.policy
@@ -226,17 +226,13 @@ export class BucketWriter {
     const { ttl } = this.#options
     return values.map((value, at) => ({
       key: job.key,
-      value: this.#leavesExpiryOpen(value) ? { ...value, expiresAtMs: undefined } : value,
+      // `--ttl` also applies to a value that is marked as having no expiry.
+      value: value.expiresAtMs === null && ttl !== undefined ? { ...value, expiresAtMs: undefined } : value,
       ttl,
       idempotencyKey: `${job.id}-${job.values.indexOf(value)}`,
       context: at === 0 ? context : undefined,
       onlyIfAbsent: at === 0 && onlyIfAbsent,
     }))
-  }
-
-  /** "No expiry" yields to `--ttl`. It is sent only if the bucket has a default, because older nodes refuse it. */
-  #leavesExpiryOpen({ expiresAtMs }: Value): boolean {
-    return expiresAtMs === null && (this.#options.ttl !== undefined || !this.#bucket.hasDefaultTtl)
   }
 
   #hasSameExpiry(wanted: Value, { expiresAtMs: held = null }: Value): boolean {

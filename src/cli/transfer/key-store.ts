@@ -56,8 +56,10 @@ const META_PREFIX = 'quorate-meta-'
 export class KeyStore {
   readonly #connection: Connection
   readonly #bucket: string
+  readonly #hasDefaultTtl: boolean
 
-  constructor(connection: Connection, bucket: string) {
+  constructor(connection: Connection, bucket: string, hasDefaultTtl: boolean = true) {
+    this.#hasDefaultTtl = hasDefaultTtl
     this.#connection = connection
     this.#bucket = bucket
   }
@@ -151,8 +153,9 @@ export class KeyStore {
 
   async #writeOne(put: Put, options: Options): Promise<Stored | Failed> {
     const { bytes, contentType, contentEncoding, meta, expiresAtMs } = put.value
-    // A node of release 518542d does not know `none`. The writer leaves the expiry undefined where it need not say so.
-    const ttl = typeof expiresAtMs === 'number' ? (Math.max(1, expiresAtMs - Date.now()) / 1000).toFixed(3) : 'none'
+    // A node without batches does not know `none`, so it is sent only where it makes a difference.
+    const none = this.#hasDefaultTtl ? 'none' : undefined
+    const ttl = typeof expiresAtMs === 'number' ? (Math.max(1, expiresAtMs - Date.now()) / 1000).toFixed(3) : none
     const headers = {
       ...options,
       ...Object.fromEntries(meta.map(([name, value]) => [META_PREFIX + name, value])),
