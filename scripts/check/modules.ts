@@ -16,7 +16,7 @@ export interface AllowedImports {
 export const OPEN_TO_ALL: readonly string[] = ['errors']
 
 const LOWER = ['protocol', 'ports', 'core']
-const ENGINE = ['storage', 'replica', 'coordinator', 'cluster', 'repair', 'link', 'telemetry', ...LOWER]
+const ENGINE = ['storage', 'replica', 'coordinator', 'cache', 'cluster', 'repair', 'link', 'telemetry', ...LOWER]
 
 export const MODULES: Readonly<Record<string, AllowedImports>> = {
   errors: { values: [], packages: [], nodeModules: false },
@@ -32,6 +32,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   replica: { values: ['storage', ...LOWER] },
   cluster: { values: ['link', 'storage', ...LOWER], types: ['telemetry'] },
   coordinator: { values: ['replica', 'link', ...LOWER] },
+  cache: { values: ['coordinator', ...LOWER] },
   repair: { values: ['replica', 'storage', 'link', ...LOWER] },
   node: { values: ENGINE },
   service: {

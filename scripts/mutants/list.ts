@@ -32,6 +32,32 @@ export const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: 'coalesced-read-joins-older-fan-out',
+    guarantee: 'G9, G4',
+    edits: [
+      edit(
+        'cache/read-coalescer.ts',
+        '      lane.queued.push(caller)\n',
+        '      if (!options.context && lane.flying.length > 0) return void lane.flying.push(caller)\n      lane.queued.push(caller)\n',
+      ),
+      edit(
+        'cache/read-coalescer.ts',
+        'for (const group of byDeadline(callers, startedAt)) {',
+        'for (const group of [callers]) {',
+      ),
+      edit(
+        'cache/read-coalescer.ts',
+        'if (lane.flying !== callers) return\n',
+        'if (lane.flying !== callers) return\n      lane.flying = []\n',
+      ),
+    ],
+  },
+  {
+    name: 'local-cache-outlives-write',
+    guarantee: 'G7',
+    edits: [edit('cache/hot-keys.ts', 'if (!this.#cache.isIdle) this.#cache.drop(idOf(options))', '')],
+  },
+  {
     name: 'all-reads-left-to-the-transfer',
     guarantee: 'G9, G12',
     edits: [edit('replica/bootstrap-state.ts', 'lsn <= this.#lastBeforeMove && ', '')],

@@ -39,6 +39,7 @@ export const COMMANDS: readonly CatalogueEntry[] = [
     summary: 'show the hints that a node holds for other nodes',
     load: () => import('./commands/hints.ts'),
   },
+  { name: 'hot-keys', summary: 'show the most requested keys', load: () => import('./commands/hot-keys.ts') },
   { name: 'import', summary: 'load a JSON or CSV file into a bucket', load: () => import('./commands/import.ts') },
   { name: 'export', summary: 'write a bucket as JSON Lines', load: () => import('./commands/export.ts') },
   { name: 'backup', summary: 'save all buckets and their settings', load: () => import('./commands/backup.ts') },

@@ -18,6 +18,8 @@ export interface KeyOptions {
   readonly trace?: string | null
   /** Include each replica's answer in the outcome. */
   readonly explain?: boolean
+  /** A read asks the other primary replicas from a random one on, instead of in preference order. */
+  readonly spread?: boolean
 }
 
 /** If-Match or If-None-Match. `core/causality/key-state-digest.ts` defines how entity tags name versions. */
@@ -77,6 +79,8 @@ export interface Receipt {
   readonly ring: number
   /** DELETE only: the number of live versions that it superseded. */
   readonly superseded?: number
+  /** Set if the answer is from the coordinator's memory: the age of the read that the counts describe. */
+  readonly cachedMs?: number
 }
 
 /** One replica's answer, for `?explain=1`. The role `home` is the public name for a primary replica. */

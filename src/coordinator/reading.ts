@@ -18,7 +18,7 @@ import type { Clock } from '../ports/clock.ts'
 import type { Random } from '../ports/random.ts'
 import type { Explanation } from './explanation.ts'
 import type { Failure, Guarantee } from './operations.ts'
-import { type OtherPrimaries, type Plan, planAgain, receiptOf } from './plan.ts'
+import { type OtherPrimaries, type Plan, planAgain, receiptOf, rotatedPrimaries } from './plan.ts'
 import { readRound, type ReadRoundResult } from './read-round.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import type { WriteAnswer } from './replica-answers.ts'
@@ -169,7 +169,7 @@ function oneRound(
       self: plan.self,
       name: plan.name,
       conflict: plan.settings.conflict,
-      primaries: plan.primaries,
+      primaries: plan.options.spread ? rotatedPrimaries(plan, deps.random.next()) : plan.primaries,
       fallbacks: plan.fallbacks,
       required: plan.r,
       sloppy: plan.sloppy,

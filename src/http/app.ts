@@ -34,6 +34,7 @@ import { batchRoute } from './routes/batch.ts'
 import { bucketRoutes } from './routes/buckets.ts'
 import { clusterRoutes } from './routes/cluster.ts'
 import { memberRoutes } from './routes/members.ts'
+import { hotKeysRoute } from './routes/hot-keys.ts'
 import { keyRoutes } from './routes/keys.ts'
 import { listingRoute } from './routes/listing.ts'
 import { processRoutes } from './routes/process.ts'
@@ -261,6 +262,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     bucketRoutes(scope, node, service)
     clusterRoutes(scope, node, watch.metrics, options.ownCertificate ?? (() => null))
     memberRoutes(scope, node)
+    hotKeysRoute(scope, node, access)
     whoamiRoute(scope, access)
     processRoutes(scope, node, metrics)
     done()

@@ -94,7 +94,7 @@ export type AnswerHeader =
 
 const ALL: Readonly<Record<AnswerHeader, HeaderDoc>> = {
   'Quorate-Receipt': text(
-    'How the request was served, as an RFC 9651 dictionary: n, required, replied, hinted, durable, guarantee ("strict", "sloppy" or "eventual"), node, ring and, on DELETE, superseded.',
+    'How the request was served, as an RFC 9651 dictionary: n, required, replied, hinted, durable, guarantee ("strict", "sloppy" or "eventual"), node, ring and, on DELETE, superseded. An answer from the coordinator’s local cache adds cached, its age in milliseconds.',
   ),
   'Quorate-Context': text(
     'The opaque causal context. Send it with the next write of this key. Absent if there is none.',

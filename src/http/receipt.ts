@@ -6,6 +6,11 @@ import { EXPLAIN_BYTES_MAX } from './limits.ts'
 import { sfList, sfParameterized, sfString } from './structured-fields.ts'
 
 export function formatReceipt(receipt: Receipt): string {
+  const text = formatCounts(receipt)
+  return receipt.cachedMs === undefined ? text : `${text}, cached=${receipt.cachedMs}`
+}
+
+function formatCounts(receipt: Receipt): string {
   const { n, required, replied, hinted, durable, guarantee, node, ring, superseded } = receipt
   if (superseded !== undefined || (n | required | replied | hinted | durable) > 0xf) return receiptText(receipt)
   const kind = guarantee === 'strict' ? 0 : guarantee === 'sloppy' ? 1 : 2

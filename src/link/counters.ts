@@ -26,6 +26,7 @@ class TrafficCounter {
     progress: nothing(),
     placements: nothing(),
     probe: nothing(),
+    rates: nothing(),
     buckets: nothing(),
     uses: nothing(),
   })
@@ -42,6 +43,7 @@ class TrafficCounter {
     progress: nothing(),
     placements: nothing(),
     probe: nothing(),
+    rates: nothing(),
     buckets: nothing(),
     uses: nothing(),
     refused: nothing(),

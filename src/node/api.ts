@@ -11,6 +11,7 @@ import type { BucketState } from '../cluster/bucket-catalog.ts'
 import type { BucketDeletion } from '../cluster/bucket-deletion.ts'
 import type { ReachableFrom } from '../cluster/reachability.ts'
 import type { Coordinator, UpgradeRequired } from '../coordinator/operations.ts'
+import type { KeyRate } from '../protocol/messages.ts'
 
 export interface MemberStatus {
   readonly name: string
@@ -151,6 +152,13 @@ export interface HintStatus {
   }[]
 }
 
+export interface HotKeyReport {
+  /** Hottest first. */
+  readonly keys: readonly KeyRate[]
+  /** The members whose requests are missing from the rates: they did not answer, or have feature level 0. */
+  readonly unreported: readonly string[]
+}
+
 export interface RepairStatus {
   readonly running: boolean
   readonly rounds: number
@@ -261,6 +269,8 @@ export interface NodeApi {
   /** Asks every member for its progress in the current membership change. */
   transfers(): Promise<TransfersStatus>
   hints(): HintStatus
+  /** Asks every member for the keys that were requested most through it. */
+  hotKeys(): Promise<HotKeyReport>
   repairStatus(): RepairStatus
   /** Runs an anti-entropy round with every reachable peer now, and resolves with the status afterwards. */
   repairNow(): Promise<RepairOutcome>

@@ -1,6 +1,7 @@
 // Builds the third layer of a node: the replica service that answers coordinators, and the coordinator that answers
 // clients.
 
+import { HotKeys } from '../cache/hot-keys.ts'
 import { DotAllocator } from '../coordinator/dot-allocator.ts'
 import { KeyCoordinator, type KeyCoordinatorDeps } from '../coordinator/key-coordinator.ts'
 import { list, type ListingDeps } from '../coordinator/listing.ts'
@@ -8,6 +9,7 @@ import { askPrimary, type ListingPrimaries } from '../coordinator/listing-primar
 import type { Coordinator } from '../coordinator/operations.ts'
 import { Replicas } from '../coordinator/replicas.ts'
 import { type FinalizingDeps, onceFinalized } from '../coordinator/bucket-finalization.ts'
+import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import { CoarseClock } from '../link/coarse-clock.ts'
 import type { ListReply } from '../protocol/messages.ts'
 import { listKeys, type ListQuestion } from '../replica/list.ts'
@@ -16,6 +18,7 @@ import { ReplicaService } from '../replica/replica-service.ts'
 import { bucketsHeldHere } from './bucket-listing.ts'
 import type { ControlPlane } from './control-plane.ts'
 import { type HintWriteDeps, keepHint } from './hint-writes.ts'
+import { KEYS_PER_MEMBER_MAX } from './hot-key-report.ts'
 import type { LifecycleHooks } from './lifecycle-hooks.ts'
 import type { NodeOptions } from './options.ts'
 import type { StorageLayer } from './storage-layer.ts'
@@ -23,6 +26,7 @@ import type { StorageLayer } from './storage-layer.ts'
 export interface DataPlane {
   readonly replicas: Replicas
   readonly coordinator: Coordinator
+  readonly hotKeys: HotKeys
   readonly hintWrites: HintWriteDeps
   /** The number of read repairs since the start. */
   readonly readRepairs: () => number
@@ -85,6 +89,17 @@ export function buildDataPlane(
     },
   }
   const keys = new KeyCoordinator(deps)
+  const hotKeys = new HotKeys({
+    clock,
+    nowMs: () => msFromHybrid(hybrid.read(clock.now())),
+    clusterView: clusterViewCache.current,
+    notServing: lifecycle.notServing,
+    read: (options) => keys.get(options),
+    hedgeMs: timings.hedgeMs,
+    memoryBytesMax: options.limits.bytesMax,
+  })
+  buckets.onDeleted((bucket) => hotKeys.bucketDeleted(bucket))
+  below.requests.registerGuarded('rates', () => ({ type: 'rates', keys: hotKeys.hottest(KEYS_PER_MEMBER_MAX) }))
   const primaries: ListingPrimaries = {
     clusterView,
     peers: links,
@@ -99,11 +114,32 @@ export function buildDataPlane(
     generationOf: (bucket) => buckets.generationOf(bucket),
   }
   const coordinator: Coordinator = {
-    get: (given) => counted(onceFinalized(finalizing, given, (options) => keys.get(options), 'read')),
-    put: (given) => counted(onceFinalized(finalizing, given, (options) => keys.put(options))),
-    delete: (given) => counted(onceFinalized(finalizing, given, (options) => keys.delete(options))),
-    touch: (given) => counted(onceFinalized(finalizing, given, (options) => keys.touch(options))),
+    get: (given) => counted(onceFinalized(finalizing, given, (options) => hotKeys.get(options), 'read')),
+    put: (given) =>
+      counted(
+        onceFinalized(
+          finalizing,
+          given,
+          hotKeys.writing((options) => keys.put(options)),
+        ),
+      ),
+    delete: (given) =>
+      counted(
+        onceFinalized(
+          finalizing,
+          given,
+          hotKeys.writing((options) => keys.delete(options)),
+        ),
+      ),
+    touch: (given) =>
+      counted(
+        onceFinalized(
+          finalizing,
+          given,
+          hotKeys.writing((options) => keys.touch(options)),
+        ),
+      ),
     list: (given) => counted(onceFinalized(finalizing, given, (options) => list(listing, options), 'read')),
   }
-  return { replicas, coordinator, hintWrites, readRepairs: () => readRepairs }
+  return { replicas, coordinator, hotKeys, hintWrites, readRepairs: () => readRepairs }
 }

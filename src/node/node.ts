@@ -19,6 +19,7 @@ import type {
   DeleteBucketOutcome,
   DevLinks,
   HintStatus,
+  HotKeyReport,
   KeyPlacement,
   ListedBucket,
   MembersOutcome,
@@ -30,6 +31,7 @@ import type {
   RingStatus,
 } from './api.ts'
 import { listAllBuckets } from './bucket-listing.ts'
+import { hotKeyReport } from './hot-key-report.ts'
 import { NodeLifecycle } from './lifecycle.ts'
 import { planOf, unknownIn, memberThatMustStay } from './member-changes.ts'
 import type { NodeOptions } from './options.ts'
@@ -50,6 +52,7 @@ export class QuorateNode implements NodeApi {
   readonly lifecycle: NodeLifecycle
   readonly #options: NodeOptions
   #traced: Coordinator | null = null
+  #hotKeyPoll: Promise<HotKeyReport> | null = null
 
   constructor(options: NodeOptions) {
     this.#options = options
@@ -178,6 +181,13 @@ export class QuorateNode implements NodeApi {
     return hintStatus(storage.hints.stats(), hintBytesMax, this.nowMs(), (member) => links.reachable(member))
   }
 
+  /** Concurrent callers share one poll, so that they cannot multiply the peer traffic. */
+  hotKeys(): Promise<HotKeyReport> {
+    return (this.#hotKeyPoll ??= hotKeyReport(this.#joined()).finally(() => {
+      this.#hotKeyPoll = null
+    }))
+  }
+
   async transfers(): Promise<TransfersStatus> {
     const { membership } = this.#joined()
     const names = membership.table?.names ?? []
@@ -230,6 +240,7 @@ export class QuorateNode implements NodeApi {
       linkCounters: links.counters,
       replicationLatency: this.lifecycle.replicationLatency,
       repair: repairScheduler.status(),
+      hotKeys: this.#opened().hotKeys.stats,
       clockOffsetMs: this.lifecycle.clockWatch.offsetMs,
       requestsInFlight: this.lifecycle.inFlight,
     })

@@ -2,6 +2,7 @@
 // here: renaming an internal property must not change the response. The other public JSON shapes are the types in
 // `api.ts`.
 
+import type { HotKeyStats } from '../cache/hot-keys.ts'
 import { storedNameOf } from '../core/bucket-generation.ts'
 import type { BucketTable } from '../core/membership/bucket-settings.ts'
 import type { LinkCounters, Traffic } from '../link/counters.ts'
@@ -24,6 +25,7 @@ export interface StatsSources {
   /** Seconds until a write has reached its last primary replica. */
   readonly replicationLatency: LatencyHistogram
   readonly repair: RepairStatus
+  readonly hotKeys: HotKeyStats
   readonly clockOffsetMs: number | null
   readonly requestsInFlight: number
 }
@@ -38,6 +40,7 @@ export function publicStats(sources: StatsSources): Json {
     traffic: trafficJson(sources.linkCounters),
     writes: { toLastHomeSeconds: { bounds, counts, count, sum } },
     repair: sources.repair,
+    hotKeys: hotKeysJson(sources.hotKeys),
     clock: { offsetMs: sources.clockOffsetMs },
     requestsInFlight: sources.requestsInFlight,
   }
@@ -111,6 +114,16 @@ function bucketsJson({ storage, configured, evictor }: StatsSources): Json[] {
       misses,
     }
   })
+}
+
+function hotKeysJson(stats: HotKeyStats): Json {
+  return {
+    keys: stats.keys,
+    hottestPerSecond: stats.hottestPerSecond,
+    coalescedReads: stats.coalescedReads,
+    localCacheHits: stats.localCacheHits,
+    localCacheBytes: stats.localCacheBytes,
+  }
 }
 
 function recoveryJson(recovery: RecoveryReport): Json {

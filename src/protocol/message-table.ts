@@ -174,8 +174,16 @@ const MESSAGES: Table = {
   placements: { code: 13, request: {}, reply: { placements: listOf(BINARY) } },
   buckets: { code: 44, request: {}, reply: { names: listOf(BUCKET), bootstrapping: BOOLEAN } },
   uses: { code: 50, request: { bucket: BUCKET, uses: BINARY }, reply: {} },
+  rates: {
+    code: 60,
+    request: {},
+    reply: {
+      keys: listOf(tuple<KeyRate>({ bucket: BUCKET, key: KEY, readsPerSecond: AMOUNT, writesPerSecond: AMOUNT })),
+    },
+  },
 }
 
+type KeyRate = ReplyOf['rates']['keys'][number]
 type ListPosition = NonNullable<RequestOf['list']['after']>
 type ListedKey = ReplyOf['list']['keys'][number]
 type SyncedRecord = ReplyOf['exchange']['records'][number]

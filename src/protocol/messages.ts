@@ -192,6 +192,11 @@ export interface UsesRequest {
   readonly uses: Uint8Array
 }
 
+/** Asks for the keys that were requested most through the receiver. Feature level 1. */
+export interface RatesRequest {
+  readonly type: 'rates'
+}
+
 export type Request =
   | WriteRequest
   | ReadRequest
@@ -206,6 +211,7 @@ export type Request =
   | PlacementsRequest
   | ProbeRequest
   | UsesRequest
+  | RatesRequest
   | BucketsRequest
 
 // ── replies ──────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -344,6 +350,19 @@ export interface ProbeReply {
   readonly bootstrapping: boolean
 }
 
+export interface KeyRate {
+  readonly bucket: string
+  readonly key: string
+  readonly readsPerSecond: number
+  readonly writesPerSecond: number
+}
+
+export interface RatesReply {
+  readonly type: 'rates'
+  /** Hottest first. Buckets have their plain names, without a generation. */
+  readonly keys: readonly KeyRate[]
+}
+
 export interface BucketsReply {
   readonly type: 'buckets'
   /** Stored names, in order. A node that has too many sends only the first (node/bucket-listing.ts). */
@@ -377,6 +396,7 @@ export type Reply =
   | PlacementsReply
   | ProbeReply
   | UsesReply
+  | RatesReply
   | BucketsReply
   | Refusal
 

@@ -79,7 +79,8 @@ function knowing(context: CausalContext | null): string {
 }
 
 function receiptOf({ receipt }: { readonly receipt: Receipt }): string {
-  const { guarantee, replied, required, n, hinted, durable } = receipt
+  const { guarantee, replied, required, n, hinted, durable, cachedMs } = receipt
+  if (cachedMs !== undefined) return `; cached for ${cachedMs} ms`
   return `; ${guarantee}, ${replied} of ${n} (${required} asked${hinted > 0 ? `, ${hinted} hinted` : ''}${durable > 0 ? `, ${durable} durable` : ''})`
 }
 

@@ -137,6 +137,8 @@ export class KeyHistory {
    * loss.
    */
   quiet = false
+  /** By coordinator: when it last answered a write or a touch. */
+  readonly writtenThrough: Map<string, number> = new Map()
   /** The number of operations in progress. */
   busy = 0
 

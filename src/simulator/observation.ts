@@ -15,6 +15,7 @@ import { checkFreshness, checkNothingToDelete, joinStrictWrite } from './checker
 import { checkTimestamp, checkWritable, checkWriteOrder } from './checkers/write-order.ts'
 import { HintsKept } from './checkers/hints.ts'
 import { checkIntact } from './checkers/intact.ts'
+import { checkCachedRead } from './checkers/local-cache.ts'
 import { checkDrop, checkPlacements } from './checkers/placements.ts'
 import { checkReadReceipt, checkWriteReceipt } from './checkers/receipts.ts'
 import { checkRemoval } from './checkers/removals.ts'
@@ -112,7 +113,8 @@ export class Observation {
 
   read(read: ObservedRead): void {
     const { outcome, key } = read
-    tally(this.#world.operations, `get ${outcome.type} ${outcome.receipt.guarantee}`)
+    const { cachedMs, guarantee } = outcome.receipt
+    tally(this.#world.operations, `get ${outcome.type} ${cachedMs === undefined ? guarantee : 'cached'}`)
     if (outcome.type === 'found') {
       for (const stored of outcome.versions) {
         checkIntact(this.#world, key, stored, 'a read')
@@ -130,10 +132,11 @@ export class Observation {
     }
     if (!this.#world.isWatched) return
     if (outcome.context) key.noteNamed(outcome.context.seen)
-    checkReadReceipt(this.#world, read)
+    const fetched = cachedMs === undefined ? read : checkCachedRead(this.#world, read, cachedMs)
+    checkReadReceipt(this.#world, fetched)
     checkSiblings(this.#world, read)
-    checkContextReached(this.#world, read)
-    checkShownContext(this.#world, read)
+    checkContextReached(this.#world, fetched)
+    checkShownContext(this.#world, fetched)
     checkExpiry(this.#world, read)
     checkTouches(this.#world, read)
     checkFreshness(this.#world, read)

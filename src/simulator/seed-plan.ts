@@ -300,6 +300,9 @@ function bucketsOf(
   if (!memory && random.chance(0.25)) {
     buckets.push({ name: 'volatile', settings: { ...DEFAULT_BUCKET, durability: 'memory', sloppy }, keys: keys('m') })
   }
+  const caching = random.fork('local cache')
+  for (const [i, bucket] of buckets.entries())
+    buckets[i] = { ...bucket, settings: { ...bucket.settings, localCacheMs: caching.pick([0, 30, 1000]) } }
   return buckets
 }
 

@@ -299,6 +299,36 @@ export const STATS_METRICS: readonly StatsMetric[] = [
     help: 'Median distance between the clock of this node and the clocks of its peers.',
   },
   {
+    name: 'quorate_hot_keys',
+    type: 'gauge',
+    field: 'hotKeys.keys',
+    help: 'Keys with at least 16 requests through this node in the last four seconds.',
+  },
+  {
+    name: 'quorate_hottest_key_requests_per_second',
+    type: 'gauge',
+    field: 'hotKeys.hottestPerSecond',
+    help: 'Request rate of the key that is requested most through this node.',
+  },
+  {
+    name: 'quorate_coalesced_reads_total',
+    type: 'counter',
+    field: 'hotKeys.coalescedReads',
+    help: 'Reads that shared the replica requests of another read.',
+  },
+  {
+    name: 'quorate_local_cache_hits_total',
+    type: 'counter',
+    field: 'hotKeys.localCacheHits',
+    help: 'Reads answered from the memory of the coordinator.',
+  },
+  {
+    name: 'quorate_local_cache_bytes',
+    type: 'gauge',
+    field: 'hotKeys.localCacheBytes',
+    help: 'Size of the answers that the coordinator keeps for hot keys.',
+  },
+  {
     name: 'quorate_requests_in_flight',
     type: 'gauge',
     field: 'requestsInFlight',

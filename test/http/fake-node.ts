@@ -418,6 +418,15 @@ export class FakeNode implements NodeApi, Coordinator {
     return { hints: 2, bytes: 300, bytesMax: 1024, targets: [target] }
   }
 
+  hotKeys(): ReturnType<NodeApi['hotKeys']> {
+    const keys = [
+      { bucket: 'carts', key: 'alice\u001b[2J\n', readsPerSecond: 900, writesPerSecond: 1.5 },
+      { bucket: 'secrets', key: 'bob', readsPerSecond: 20, writesPerSecond: 0 },
+      { bucket: 'carts', key: 'carol', readsPerSecond: 0, writesPerSecond: 3 },
+    ]
+    return Promise.resolve({ keys, unreported: ['node-1'] })
+  }
+
   repairStatus(): RepairStatus {
     return {
       running: false,

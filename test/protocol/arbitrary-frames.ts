@@ -78,6 +78,7 @@ export const request: Arbitrary<Request> = fc.oneof(
   fc.record({ type: fc.constant('progress' as const) }),
   fc.record({ type: fc.constant('placements' as const) }),
   fc.record({ type: fc.constant('uses' as const), bucket: fc.constant('pages'), uses: binary }),
+  fc.record({ type: fc.constant('rates' as const) }),
   fc.record({ type: fc.constant('buckets' as const) }),
   fc.record({ type: fc.constant('probe' as const), member: bucket }),
 )
@@ -122,6 +123,10 @@ export const reply: Arbitrary<Reply> = fc.oneof(
   fc.record({ type: fc.constant('tree' as const), digests: fc.array(label, { maxLength: 20 }) }),
   fc.record({ type: fc.constant('handoff' as const), bytesGranted: amount }),
   fc.record({ type: fc.constant('probe' as const), storage: orNull(label), bootstrapping: fc.boolean() }),
+  fc.record({
+    type: fc.constant('rates' as const),
+    keys: fc.array(fc.record({ bucket, key, readsPerSecond: fc.nat().map((n) => n / 4), writesPerSecond: fc.nat() })),
+  }),
   fc.record({ type: fc.constant('buckets' as const), names: fc.array(bucket), bootstrapping: fc.boolean() }),
   fc.record({ type: fc.constant('uses' as const) }),
   fc.record({ type: fc.constant('placements' as const), placements: fc.array(binary, { maxLength: 5 }) }),

@@ -30,6 +30,8 @@ export class Client {
   readonly #repeatable: PutRequest[] = []
   #preferredCoordinator: Host
   #sequence = 0
+  /** These do not count as operations, or they would end a run before it has done much else. */
+  #crowdReads = 0
 
   constructor(world: World, observation: Observation, index: number, strategy: ContextStrategy) {
     this.name = `c${index}`
@@ -43,7 +45,7 @@ export class Client {
   }
 
   get operations(): number {
-    return this.#requests.count
+    return this.#requests.count - this.#crowdReads
   }
 
   async run(until: () => boolean): Promise<void> {
@@ -83,6 +85,7 @@ export class Client {
     if (sides && hot?.key === key && this.#random.chance(0.7)) return this.#acrossSplit(bucket, key, sides)
     if (choice < 0.38) return this.#put(bucket, key)
     if (choice < 0.48 && bucket.settings.conflict === 'lww') return this.#touch(bucket, key)
+    if (choice >= 0.71 && choice < 0.74) return this.#crowd(bucket, key)
     if (choice < 0.74) return this.#get(bucket, key)
     if (choice < 0.83) return this.#delete(bucket, key)
     if (choice < 0.88) return this.#burst(bucket, key)
@@ -208,6 +211,36 @@ export class Client {
     if (!through || key.quiet) return
     await this.#requests.get(key, { ...this.#options(key), ...(context && { context }) }, through)
     if (this.#random.chance(WITNESS_RATE) && !key.quiet) await this.#witness(key, through)
+  }
+
+  /**
+   * Many overlapping reads of one key through one coordinator, which coalesces or caches them, while the key is written.
+   * More reads follow the write's response at once, when a fan-out that missed the write may still be in flight.
+   */
+  async #crowd(bucket: PlannedBucket, name: string): Promise<void> {
+    const { cluster, history } = this.#world
+    const random = this.#random
+    const key = history.of(bucket.name, name)
+    const through = this.#coordinator()
+    if (!through) return
+    const r = key.settings.localCacheMs > 0 && random.chance(0.6) ? 1 : 'quorum'
+    const read = async (afterMs: number): Promise<void> => {
+      const context = random.chance(0.25) ? this.#memory.contextOf(key) : null
+      const timeoutMs = random.chance(0.8) ? 1000 : random.pick([120, 2500])
+      const options = { bucket: key.bucket, key: key.key, r, timeoutMs, explain: random.chance(0.1) } as const
+      await wait(cluster.time, afterMs)
+      if (key.quiet || !through.serving) return
+      this.#crowdReads++
+      await this.#requests.get(key, { ...options, ...(context && { context }) }, through)
+    }
+    const write = async (): Promise<void> => {
+      await wait(cluster.time, random.exponential(4))
+      await (random.chance(0.8) ? this.#put(bucket, name) : this.#delete(bucket, name))
+      await Promise.all([read(0), read(0), r === 1 && read(random.exponential(60))])
+    }
+    const reads = Array.from({ length: r === 1 ? 20 : 10 }, () => read(random.exponential(8)))
+    tally(this.#world.operations, 'crowd of reads')
+    await Promise.all([...reads, write()])
   }
 
   async #delete(bucket: PlannedBucket, name: string): Promise<void> {

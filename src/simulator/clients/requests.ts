@@ -170,6 +170,7 @@ export class Requests {
     if (write) write.open--
     key.busy--
     const observed = { ...before, key, client: this.#client, host: host.name, endedAt: this.#world.cluster.time.now }
+    if (kind !== 'get' && outcome !== null) key.writtenThrough.set(host.name, observed.endedAt)
     if (outcome === null) this.#observation.broken(kind, write, observed.endedAt)
     else if (isFailure(outcome)) this.#observation.failed({ ...observed, kind, write, options, outcome })
     else answered(observed, outcome)

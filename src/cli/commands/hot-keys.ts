@@ -1,0 +1,36 @@
+// `quorate hot-keys`: shows the most requested keys of the cluster.
+
+import type { Command } from 'commander'
+import { expectJson, jsonBody } from '../answers.ts'
+import { printJson, printStatus, warn, type CommandIo } from '../command-io.ts'
+import { printTable } from '../display.ts'
+import { integer } from '../flag-values.ts'
+import { numberAt, objectsAt, textAt, textsAt } from '../json-object.ts'
+import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
+import { quoteIfNeeded } from '../terminal-text.ts'
+
+const LIMIT_MAX = 500
+
+export function register(command: Command, io: CommandIo): void {
+  addNodeFlags(command)
+    .option('--limit <count>', 'show at most this many keys (default: 20)', integer(1, LIMIT_MAX))
+    .action(async ({ limit }: { readonly limit?: number }) => {
+      const { json = false } = nodeFlags(command)
+      await withNode(nodeFlags(command), io, async (node) => {
+        const answer = await node.ask('GET', '/v1/hot-keys', { query: { limit } })
+        const report = expectJson(answer, 'keys', json)
+        if (json) return printJson(io, jsonBody(answer))
+        const rows = objectsAt(report, 'keys').map((rate) => [
+          quoteIfNeeded(textAt(rate, 'bucket') ?? ''),
+          quoteIfNeeded(textAt(rate, 'key') ?? ''),
+          numberAt(rate, 'readsPerSecond')?.toFixed(1),
+          numberAt(rate, 'writesPerSecond')?.toFixed(1),
+        ])
+        if (rows.length > 0) await printTable(io, ['bucket', 'key', 'reads/s', 'writes/s'], rows)
+        else printStatus(io, 'no key was requested in the last few seconds, in the buckets that you may read')
+        const unreported = textsAt(report, 'unreported')
+        if (unreported.length > 0)
+          warn(io, `requests through these members are not counted (unreachable, or older): ${unreported.join(', ')}`)
+      })
+    })
+}
