@@ -5,6 +5,7 @@ import { invalid, timeoutMsOf } from './arguments.ts'
 import { Call } from './call.ts'
 import { ContextMemory } from './context-memory.ts'
 import { ClosedError } from './errors.ts'
+import { HotReads } from './hot-reads.ts'
 import { type HttpRequest, type JsonReply, jsonReplyOf } from './http.ts'
 import { KeyQueues } from './key-queues.ts'
 import type { Operation, Success } from './operations.ts'
@@ -25,6 +26,7 @@ export class Session {
   readonly settings: SettingsCache
   readonly queues: KeyQueues = new KeyQueues()
   readonly #sender: Sender
+  readonly #hotReads = new HotReads()
   readonly #timeoutMs: number
   #calls = 0
   #isContinuing = false
@@ -93,8 +95,9 @@ export class Session {
 
   async execute(call: Call, operation: Operation, onFailure?: Attempts<Success>['onFailure']): Promise<Success> {
     const { op, bucket, key } = operation
+    const isHot = op === 'get' && this.#hotReads.note(bucket, key, performance.now())
     const result = await withRetries<Success>(this.topology, call, {
-      route: { bucket, key, n: this.settings.known(bucket)?.n },
+      route: isHot ? null : { bucket, key, n: this.settings.known(bucket)?.n },
       isWrite: op !== 'get',
       send: (endpoint, timeoutMs) => this.#sender.send(endpoint, call, operation, timeoutMs),
       onFailure,

@@ -102,6 +102,8 @@ export interface BucketOptions<T> extends Omit<CallOptions, 'signal'> {
 
 /** How a node carried out an operation. */
 export interface Receipt {
+  /** Set if the node answered from its local cache: the age of the answer in milliseconds. */
+  readonly cached?: number
   readonly n: number
   readonly required: number
   readonly replied: number

@@ -148,3 +148,20 @@ test('the client follows its only node when that comes back as a new cluster', a
   await bucket.set('key', 2)
   expect(await bucket.get('key')).toBe(2)
 })
+
+test('the reads of a hot key go to all nodes, and the cluster reports the key', async () => {
+  const db = await open(cluster.urls[0] as string)
+  await db.createBucket('popular', { conflict: 'lww' })
+  const bucket = db.bucket<string>('popular')
+  await bucket.set('front-page', 'news')
+  await vi.waitFor(async () => {
+    const nodes = new Set<string | undefined>()
+    for (let read = 0; read < 60; read++) {
+      const entry = await bucket.getEntry('front-page')
+      if (read >= 50) nodes.add(entry?.receipt.node)
+    }
+    expect(nodes.size).toBe(3)
+    const report = (await (await fetch(`${cluster.urls[1]}/v1/hot-keys`)).json()) as { keys: unknown[] }
+    expect(report.keys[0]).toMatchObject({ bucket: 'popular', key: 'front-page' })
+  }, patiently)
+})
