@@ -63,7 +63,7 @@ export class HotKeys {
   }
 
   get(options: GetOptions): Promise<GetOutcome> {
-    const requests = this.#sketch.count(options.bucket, options.key, 'read')
+    const requests = this.#sketch.count(options.bucket, options.key, 'read', options.times)
     if (requests < SHARED_REQUESTS_MIN) return this.#deps.read(options)
     const validity = requests < HOT_REQUESTS_MIN ? null : this.#validityOf(options)
     if (validity === null) return this.#coalescer.get(options)

@@ -40,14 +40,14 @@ export class KeySketch {
     this.#tick = Math.floor(clock.monotonic() / TICK_MS)
   }
 
-  /** Counts one request, and returns the key's requests in the window, this one included. */
-  count(bucket: string, key: string, access: 'read' | 'write'): number {
+  /** Counts requests, and returns the key's requests in the window, these included. */
+  count(bucket: string, key: string, access: 'read' | 'write', times = 1): number {
     this.#advance()
     const { hi, lo } = keyHash(bucket, key)
     const slot = this.#slotOf(lo & (SETS - 1), hi >>> 0)
     const at = (slot * TICKS + (this.#tick & (TICKS - 1))) * 2 + (access === 'read' ? 0 : 1)
-    this.#counts[at] = (this.#counts[at] as number) + 1
-    const total = this.#totalOf(slot) + 1
+    this.#counts[at] = (this.#counts[at] as number) + times
+    const total = this.#totalOf(slot) + times
     this.#totals[slot] = total
     if (total > this.#floor && !this.#names.has(slot)) this.#name(slot, bucket, key)
     return total

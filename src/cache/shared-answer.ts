@@ -19,6 +19,7 @@ export type SharedOptions = Listed<{
   sloppy: 'the same for all'
   spread: 'chosen for the fan-out'
   trace: 'chosen for the fan-out'
+  times: 'per caller'
   timeoutMs: 'per caller'
   explain: 'per caller'
   context: 'per caller'

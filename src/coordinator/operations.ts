@@ -30,6 +30,8 @@ export type Precondition =
 export interface GetOptions extends KeyOptions {
   /** The read must reflect every write in this context. */
   readonly context?: CausalContext
+  /** How many equal reads this one counts as in the key's rate; 1 if omitted. */
+  readonly times?: number
 }
 
 export interface PutOptions extends KeyOptions {

@@ -98,6 +98,7 @@ export class KvService {
     const options: Mutable<GetOptions> = { bucket, key, timeoutMs: 0, trace: null }
     const rejection = this.#prepare(request, options) ?? this.#openContext(request, options)
     if (rejection !== null) return rejection
+    if (request.times !== undefined) options.times = request.times
     const outcome = await grant.coordinator.get(options)
     if (outcome.type !== 'found' && outcome.type !== 'not-found') return outcome
     const context = this.#seal(request, outcome.context)

@@ -45,6 +45,8 @@ export interface KeyRequest extends BucketRequest {
    * request.
    */
   readonly arrivedBeforeDrain?: boolean | undefined
+  /** For a read: how many equal reads of the client it stands for, so that all count towards the key's rate. */
+  readonly times?: number | undefined
 }
 
 export interface DeleteRequest extends KeyRequest {

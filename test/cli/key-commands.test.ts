@@ -227,3 +227,13 @@ it('cluster, ring, hints and repair print plain rows, and the answer itself with
   expect(node.seen.at(-1)?.method).toBe('GET')
   expect(JSON.parse((await cli('hints', '--json')).stdout)).toEqual(bodies['/v1/hints'])
 })
+
+it('hot-keys lists the rates, escapes the keys and names the members that are not counted', async () => {
+  const keys = [{ bucket: 'b', key: 'a\u001b[2J\nb', readsPerSecond: 900.25, writesPerSecond: 0 }]
+  reply = () => ({ status: 200, body: { keys, unreported: ['node-2'] } })
+  const { stdout, stderr } = await cli('hot-keys', '--limit', '5')
+  expect(node.seen.at(-1)?.url).toBe('/v1/hot-keys?limit=5')
+  expect(stdout.split('\n')[1]?.split(/ +/)).toEqual(['b', '"a\\u001b[2J\\nb"', '900.3', '0.0'])
+  expect(stderr).toContain('node-2')
+  expect(JSON.parse((await cli('hot-keys', '--json')).stdout).keys).toEqual(keys)
+})

@@ -187,6 +187,23 @@ test.each(['PUT /v1/kv/mine/k', 'PUT /v1/buckets/mine', 'POST /v1/batch'])(
   },
 )
 
+test('a token sees only the hot keys of buckets that it may read, and monitor sees none', async () => {
+  const keys = ['theirs', 'mine', 'mine'].map((bucket, i) => ({
+    bucket,
+    key: `k${i}`,
+    readsPerSecond: 1,
+    writesPerSecond: 0,
+  }))
+  node.hotKeyReport = { keys, unreported: [] }
+  const seenBy = async (scope: string, query = ''): Promise<unknown> =>
+    JSON.parse((await ask('GET', `/v1/hot-keys${query}`, tokenOf(scope))).text).keys
+  expect(await seenBy('admin')).toEqual(keys)
+  expect(await seenBy('read:mine')).toEqual(keys.slice(1))
+  expect(await seenBy('read:mine', '?limit=1')).toEqual([keys[1]])
+  expect(await seenBy('monitor')).toEqual([])
+  expect((await ask('GET', '/v1/hot-keys?limit=501', tokenOf('admin'))).status).toBe(400)
+})
+
 test('whoami shows the name and scopes of the token', async () => {
   expect(JSON.parse((await ask('GET', '/v1/whoami', tokenOf('write:m*'))).text)).toEqual({
     name: 'write:m*',

@@ -3,7 +3,7 @@
 import type { FastifyInstance } from 'fastify'
 import { Packr } from 'msgpackr'
 import { Compile } from 'typebox/compile'
-import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { QuorateError } from '../../src/errors.ts'
 import { buildHttpApp } from '../../src/http/app.ts'
 import { AccessControl } from '../../src/service/access-control.ts'
@@ -45,6 +45,22 @@ const remove = (key: string, more: Fields = {}): Fields => ({ op: 'delete', buck
 const statuses = (results: readonly Fields[]): unknown[] => results.map(({ status }) => status)
 
 describe('results', () => {
+  test('equal reads of a key share one, but not across a write or with other options', async () => {
+    const reads = vi.spyOn(node.coordinator, 'get')
+    const results = await batch([
+      get('k'),
+      get('k'),
+      put('k'),
+      get('k'),
+      get('other'),
+      get('k'),
+      get('k'),
+      get('k', { r: 1 }),
+    ])
+    expect(statuses(results)).toEqual([404, 404, 201, 200, 404, 200, 200, 200])
+    expect(reads.mock.calls.filter(([{ key }]) => key === 'k').map(([{ times }]) => times)).toEqual([2, 3, undefined])
+  })
+
   test('a read says what the single request says', async () => {
     const value = { text: 'héllo', contentType: 'text/x', contentEncoding: 'gzip', meta: { Colour: 'blü' }, ttl: '1h' }
     const [written, read] = await batch([put('a/b', value), get('a/b')])

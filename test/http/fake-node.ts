@@ -418,13 +418,13 @@ export class FakeNode implements NodeApi, Coordinator {
     return { hints: 2, bytes: 300, bytesMax: 1024, targets: [target] }
   }
 
+  hotKeyReport: Awaited<ReturnType<NodeApi['hotKeys']>> = {
+    keys: [{ bucket: 'b', key: 'k', readsPerSecond: 900, writesPerSecond: 1.5 }],
+    unreported: ['node-1'],
+  }
+
   hotKeys(): ReturnType<NodeApi['hotKeys']> {
-    const keys = [
-      { bucket: 'carts', key: 'alice\u001b[2J\n', readsPerSecond: 900, writesPerSecond: 1.5 },
-      { bucket: 'secrets', key: 'bob', readsPerSecond: 20, writesPerSecond: 0 },
-      { bucket: 'carts', key: 'carol', readsPerSecond: 0, writesPerSecond: 3 },
-    ]
-    return Promise.resolve({ keys, unreported: ['node-1'] })
+    return Promise.resolve(this.hotKeyReport)
   }
 
   repairStatus(): RepairStatus {

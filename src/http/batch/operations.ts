@@ -29,11 +29,12 @@ import {
   RESULT_TOO_LARGE,
   touchResult,
 } from './results.ts'
+import type { SharedRead } from './shared-reads.ts'
 
 export interface Operation {
   readonly request: KeyRequest
   /** Must not refer to the decoded fields, so that those can be freed. */
-  readonly run: (service: KvService, scope: BatchScope) => Promise<Result>
+  readonly run: (service: KvService, scope: BatchScope, shared?: SharedRead) => Promise<Result>
 }
 
 export interface OperationKind {
@@ -55,10 +56,10 @@ export const OPERATIONS: readonly OperationKind[] = [
       const resolves = readResolve(fields, defaults) !== undefined
       return {
         request,
-        run: async (service, scope) =>
+        run: async (service, scope, shared) =>
           scope.space.isExhausted
             ? problemResult(RESULT_TOO_LARGE)
-            : getResult(scope, asked, resolves, await service.get(request)),
+            : getResult(scope, asked, resolves, await (shared?.() ?? service.get(request))),
       }
     },
   },

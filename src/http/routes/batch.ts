@@ -11,6 +11,7 @@ import { type Entry, parseBatch } from '../batch/operations.ts'
 import { ResponseSpace } from '../batch/response-space.ts'
 import { problemResult, type Result, RESULT_TOO_LARGE } from '../batch/results.ts'
 import type { BatchScheduler } from '../batch/scheduler.ts'
+import { sharedReads } from '../batch/shared-reads.ts'
 import type { BodyBudget } from '../body-budget.ts'
 import { EMPTY_BODY, readBody } from '../body.ts'
 import { bodyBudgetExhausted, throwIfRejected } from '../failures.ts'
@@ -97,9 +98,13 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
       const entry = entries[index]
       // As with pipelined requests, what is still waiting when the connection breaks is not carried out.
       if (entry === undefined || entry.operation === null || reply.raw.destroyed) return
+      // Taken out of the map, so that the value is freed after the last read that shares it.
+      const read = shared.get(index)
+      shared.delete(index)
       let result: Result
       try {
-        result = performance.now() > startBy ? problemResult(NOT_STARTED) : await entry.operation.run(service, scope)
+        result =
+          performance.now() > startBy ? problemResult(NOT_STARTED) : await entry.operation.run(service, scope, read)
       } catch (error) {
         result = problemResult(problemOf(error, request))
         if (entry.kind.isWrite && result.status >= 500) result['outcome'] ??= 'unknown'
@@ -115,6 +120,7 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
       if (chain === undefined) chains.set(name, [index])
       else chain.push(index)
     })
+    const shared = sharedReads(service, entries, chains.values())
     await scheduler.run({ chains: [...chains.values()], run, bytesRead: () => space.bytesRead })
     return format.encodeResponse(results)
   }
