@@ -8,6 +8,9 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import type { DiagnosticsChannel } from 'undici'
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
+import { checkOut, whyUnavailable } from '../../scripts/release/checkout.ts'
+import { releases } from '../../scripts/release/releases.ts'
+import { Cluster } from '../../scripts/torture/cluster.ts'
 import { ChildNode } from '../../src/cli/child-node.ts'
 import { type Client, type ClientOptions, connect } from '../../src/client/index.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
@@ -164,4 +167,23 @@ test('the reads of a hot key go to all nodes, and the cluster reports the key', 
     const report = (await (await fetch(`${cluster.urls[1]}/v1/hot-keys`)).json()) as { keys: unknown[] }
     expect(report.keys[0]).toMatchObject({ bucket: 'popular', key: 'front-page' })
   }, patiently)
+})
+
+test('nodes of the first release are discovered, and get single requests', async ({ skip }) => {
+  const [commit = ''] = releases()
+  const why = whyUnavailable(commit)
+  if (why !== null) skip(why)
+  using release = checkOut(commit)
+  await using old = await Cluster.start({ nodes: 2, main: release.main })
+  const seen = watchRequests()
+  const db = await open(old.nodes[0]!.url)
+  await expect.poll(async () => new Set(await coordinators(db, 'old')).size, patiently).toBe(2)
+  const bucket = db.bucket<string>('old', { ttl: '1h', r: 'all', w: 2, sloppy: false })
+  await bucket.update('key-0', (value) => `${value}!`, { meta: { by: 'é' } })
+  await bucket.set('key-1', 'key-1', { expiresAt: Date.now() + 3_600_000 })
+  expect(await bucket.getEntry('key-0')).toMatchObject({ meta: { by: 'é' }, expiresAt: expect.any(Date) as Date })
+  expect([await bucket.delete('key-0'), await bucket.delete('key-0')]).toEqual([true, false])
+  const values = (await Array.fromAsync(bucket.entries())).map(({ value }) => value)
+  expect(values.sort()).toEqual(keys.slice(1).sort())
+  expect(seen.map(({ path }) => path)).not.toContain('/v1/batch')
 })
