@@ -195,6 +195,7 @@ export interface UpgradeRequired {
 
 export interface ListOptions {
   readonly bucket: string
+  readonly trace?: string | null
   readonly prefix: string
   readonly limit: number
   /** An opaque cursor from the previous page, or null for the first page. */

@@ -40,7 +40,7 @@ export async function pageWithValues(
   page: Page,
   beganAtMs: number,
 ): Promise<Buffer | Problem> {
-  const { principal, bucket, r, timeoutMs = OPERATION_TIMEOUT_MS } = request
+  const { principal, bucket, r, trace, timeoutMs = OPERATION_TIMEOUT_MS } = request
   const reads: (Read | undefined)[] = []
   let bytesRead = 0
   let hasFailed = false
@@ -50,7 +50,16 @@ export async function pageWithValues(
     // Listing the keys may have used up the time, and the page must still make progress.
     const readMs = Math.ceil(Math.max(leftMs, timeoutMs / 4))
     // A fallback might say that a key has no value, which would skip it.
-    const options = { principal, bucket, key, r, sloppy: false, timeoutMs: readMs, arrivedBeforeDrain: true }
+    const options = {
+      principal,
+      bucket,
+      key,
+      r,
+      sloppy: false,
+      timeoutMs: readMs,
+      trace,
+      arrivedBeforeDrain: true,
+    }
     let read = itemOf(bucket, key, await service.get(options))
     if (Buffer.isBuffer(read) && !reserve(read.length)) read = NO_ROOM
     if (Buffer.isBuffer(read)) bytesRead += read.length

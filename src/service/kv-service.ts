@@ -181,6 +181,7 @@ export class KvService {
     // The coordinator decodes the cursor, which is a position in its hash space.
     const options: Mutable<ListOptions> = { bucket, prefix, limit, cursor: cursor === '' ? null : cursor, timeoutMs }
     if (r !== undefined) options.r = r
+    if (typeof request.trace === 'string') options.trace = request.trace
     if (request.cursorPerKey === true) options.cursorPerKey = true
     return await grant.coordinator.list(options)
   }

@@ -74,6 +74,7 @@ export interface TouchRequest extends DeleteRequest {
 }
 
 export interface ListRequest extends BucketRequest {
+  readonly trace?: string | null | undefined
   readonly prefix?: string | undefined
   readonly limit?: number | undefined
   /** From the previous page. Undefined or empty starts at the beginning. */

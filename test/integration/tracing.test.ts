@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { SpanStatusCode } from '@opentelemetry/api'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import type { RecordedSpan } from './tracing-sdk.ts'
 
 const CALLER = '00f067aa0ba902b7'
 const SOON = { timeout: 20_000 }
@@ -15,7 +16,7 @@ let cluster: TestCluster
 
 beforeAll(async () => {
   writeFileSync(file, '')
-  const sdk = join(import.meta.dirname, 'tracing-sdk.mjs')
+  const sdk = join(import.meta.dirname, 'tracing-sdk.ts')
   cluster = await startCluster({ nodes: 3, env: { NODE_OPTIONS: `--import "${sdk}"`, SPANS_FILE: file } })
 }, 120_000)
 
@@ -28,8 +29,8 @@ const spans = () =>
   readFileSync(file, 'utf8')
     .split('\n')
     .slice(0, -1)
-    .map((line) => JSON.parse(line))
-const spansOf = (traceId: string) => spans().filter((span) => span.traceId === traceId)
+    .map((line) => JSON.parse(line) as RecordedSpan)
+const spansOf = (traceId?: string) => spans().filter((span) => span.traceId === traceId)
 
 async function send(method: string, path: string, traceId: string | null, flags = '01') {
   const headers = traceId === null ? {} : { traceparent: `00-${traceId}-${CALLER}-${flags}` }
@@ -58,8 +59,13 @@ test.each([
     status: SpanStatusCode.UNSET,
     attributes: { 'quorate.bucket': 'carts', 'quorate.outcome': outcome, 'quorate.replied': 3 },
   })
-  for (const span of replicas()) expect(span.parentId).toBe(operation.spanId)
+  for (const span of replicas()) expect(span.parentId).toBe(operation?.spanId)
   expect(readFileSync(file, 'utf8')).not.toContain('secret')
+})
+
+test('a listing continues the trace too', async () => {
+  expect(await send('GET', '/v1/kv/carts', 'e'.repeat(32))).toBe(200)
+  await expect.poll(() => spansOf('e'.repeat(32)), SOON).toMatchObject([{ name: 'quorate.list', parentId: CALLER }])
 })
 
 test('an unsampled request leaves no span, and one without a traceparent starts a trace', async () => {
@@ -69,7 +75,7 @@ test('an unsampled request leaves no span, and one without a traceparent starts 
   const root = () => spans().find((span) => span.attributes['quorate.bucket'] === 'roots')
   await expect.poll(() => spansOf(root()?.traceId).length, SOON).toBeGreaterThanOrEqual(3)
   expect(root()).toMatchObject({ status: SpanStatusCode.UNSET, attributes: { 'quorate.outcome': 'not-found' } })
-  expect(root().parentId).toBeUndefined()
+  expect(root()?.parentId).toBeUndefined()
   expect(spansOf('c'.repeat(32))).toEqual([])
 })
 

@@ -12,7 +12,7 @@ import { HEADERS } from '../header-schemas.ts'
 import { sendJson } from '../json-reply.ts'
 import { pageWithValues } from '../listing-values.ts'
 import { Refusal, sendProblem } from '../problems.ts'
-import { readFlag, readLevel, readSloppy, readTimeoutMs } from '../request-headers.ts'
+import { readFlag, readLevel, readSloppy, readTimeoutMs, readTrace } from '../request-headers.ts'
 import { BucketPath, ListQuery, type ListQueryShape, PageJson } from '../schemas.ts'
 
 export interface ListingRouteDeps {
@@ -66,7 +66,8 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
       const timeoutMs = readTimeoutMs(headers, query)
       const withValues = readFlag('values', query.values, 'bad-query')
       const { prefix, limit, cursor } = query
-      const listing = { principal, bucket, prefix, limit, cursor, r, timeoutMs, cursorPerKey: withValues }
+      const trace = readTrace(headers)
+      const listing = { principal, bucket, prefix, limit, cursor, r, timeoutMs, trace, cursorPerKey: withValues }
       const outcome = await service.list(listing)
       if (outcome.type === 'rejected') throw refusalOfRejected(outcome)
       if (outcome.type !== 'page') return sendProblem(reply, problemOfListing(outcome))

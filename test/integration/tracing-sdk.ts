@@ -1,0 +1,33 @@
+// A user's SDK setup for the tracing test: it appends every finished span to a file as a line of JSON.
+
+import { appendFileSync } from 'node:fs'
+import { NodeTracerProvider, SimpleSpanProcessor, type SpanExporter } from '@opentelemetry/sdk-trace-node'
+
+export interface RecordedSpan {
+  name: string
+  attributes: Record<string, unknown>
+  status: number
+  traceId: string
+  spanId: string
+  parentId: string | undefined
+}
+
+const exporter: SpanExporter = {
+  export(spans, done) {
+    for (const span of spans) {
+      const { name, attributes, status, parentSpanContext } = span
+      const line: RecordedSpan = {
+        name,
+        attributes,
+        status: status.code,
+        ...span.spanContext(),
+        parentId: parentSpanContext?.spanId,
+      }
+      appendFileSync(process.env['SPANS_FILE']!, `${JSON.stringify(line)}\n`)
+    }
+    done({ code: 0 })
+  },
+  shutdown: () => Promise.resolve(),
+}
+
+new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register()
