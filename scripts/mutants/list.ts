@@ -509,4 +509,45 @@ export const MUTANTS: readonly Mutant[] = [
       ),
     ],
   },
+  {
+    name: 'deletion-acknowledged-early',
+    guarantee: 'G17',
+    edits: [edit('cluster/bucket-deletion.ts', 'next.length > 0;', 'next.length < 0;')],
+  },
+  {
+    name: 'hints-outlive-their-bucket',
+    guarantee: 'G17',
+    edits: [
+      edit('repair/bucket-sweeper.ts', 'this.#isDeleted(hint.bucket) &&', 'false &&'),
+      edit(
+        'node/hint-writes.ts',
+        '  if (isDeleted) return Promise.resolve(true)\n',
+        `  if (isDeleted) {
+    const current = bucketNameOf(bucket) + '\\0gen:' + buckets.generationOf(bucketNameOf(bucket))
+    return sendHint(deps, { ...hint, bucket: current }, budgetMs)
+  }\n`,
+      ),
+    ],
+  },
+  {
+    name: 'old-contexts-count',
+    guarantee: 'G17',
+    edits: [
+      edit(
+        'coordinator/bucket-finalization.ts',
+        "const isForeign = typeof context === 'object' &&",
+        'const isForeign = false &&',
+      ),
+    ],
+  },
+  {
+    name: 'writes-follow-a-deletion',
+    guarantee: 'G17',
+    edits: [edit('coordinator/bucket-finalization.ts', "'write' = 'write',", "'write' = 'read',")],
+  },
+  {
+    name: 'deleted-records-stay',
+    guarantee: 'G17',
+    edits: [edit('repair/bucket-sweeper.ts', 'if (deleted.size === 0) return', 'if (deleted.size >= 0) return')],
+  },
 ]

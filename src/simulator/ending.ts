@@ -60,6 +60,7 @@ export class Ending {
         ? cluster.hosts
         : [0, 1, 2].map((i) => cluster.hosts[(this.#world.plan.seed + i) % cluster.hosts.length])
     for (const host of through) if (host?.serving) await this.#readAll('quorum', host.name)
+    await this.#faults.deletions.judge()
     await this.#observation.durability.finish()
     if (this.#world.isWatched) await checkCorruptionReported(this.#world)
   }

@@ -5,6 +5,7 @@ import { formatDot } from '../core/causality/dot.ts'
 import type { Failure } from '../coordinator/operations.ts'
 import type { Replicas } from '../coordinator/replicas.ts'
 import { checkAvailability } from './checkers/availability.ts'
+import { isRecycled } from './checkers/bucket-deletion.ts'
 import { checkAnsweredContext, checkContextReached, checkSent, checkShownContext } from './checkers/context.ts'
 import { DotsUnique } from './checkers/dots-unique.ts'
 import { PurgeChecker } from './checkers/purge.ts'
@@ -68,6 +69,7 @@ export class Observation {
     const write = replicas.write.bind(replicas)
     replicas.write = (member, outgoing, hintFor, deadlineAt, done) => {
       const { name, keyState, intent } = outgoing
+      if (isRecycled(name.bucket)) return write(member, outgoing, hintFor, deadlineAt, done)
       const [first] = keyState.versions
       if (first?.touch) {
         const key = history.of(name.bucket, name.key)

@@ -77,6 +77,9 @@ const MEMBER_KINDS = ['join', 'leave', 'replace', 'reweigh', 'split-minds', 'spl
 /** Added in some seeds. */
 const BUCKET_KINDS = ['settings'] as const
 
+/** Added in some seeds with anti-entropy, which is all that repairs the deleted bucket's successors. */
+const DELETION_KINDS = ['bucket-deletion', 'bucket-deletion', 'bucket-deletion'] as const
+
 /**
  * Added in more seeds if the cluster has fallbacks, because sloppy availability is checked only on routes that have
  * long been free of faults.
@@ -86,12 +89,19 @@ const LONG_KINDS = ['long-split'] as const
 /** Only in some seeds, because expiry cannot be judged by time after a clock step. */
 const CLOCK_KINDS = ['clock-step', 'all-clocks-step', 'all-clocks-step'] as const
 
-export type FaultKind = (typeof FAULT_KINDS | typeof MEMBER_KINDS | typeof BUCKET_KINDS | typeof CLOCK_KINDS)[number]
+export type FaultKind = (
+  | typeof FAULT_KINDS
+  | typeof MEMBER_KINDS
+  | typeof BUCKET_KINDS
+  | typeof DELETION_KINDS
+  | typeof CLOCK_KINDS
+)[number]
 
 export const EVERY_FAULT_KIND: ReadonlySet<FaultKind> = new Set([
   ...FAULT_KINDS,
   ...MEMBER_KINDS,
   ...BUCKET_KINDS,
+  ...DELETION_KINDS,
   ...CLOCK_KINDS,
 ])
 
@@ -181,6 +191,7 @@ export function planOf(seed: number): SeedPlan {
     ...(areStable ? [] : MEMBER_KINDS),
     ...(hasFallbacks && random.fork('long').chance(0.4) ? LONG_KINDS : []),
     ...(random.fork('buckets').chance(0.3) ? BUCKET_KINDS : []),
+    ...(repairOptions.antiEntropy && random.fork('deletions').chance(0.3) ? DELETION_KINDS : []),
     ...(random.fork('clock steps').chance(0.25) ? CLOCK_KINDS : []),
   ]
   return {

@@ -11,6 +11,7 @@ import type { Observation } from '../observation.ts'
 import type { World } from '../world.ts'
 import { expirySlackMs } from './expiry.ts'
 import { describe, judge } from './inclusion.ts'
+import { isRecycled } from './bucket-deletion.ts'
 import { checkIntact } from './intact.ts'
 
 /** Checks a quorum read made after convergence. */
@@ -68,6 +69,7 @@ export function checkStored(world: World, observation: Observation): void {
     if (!storage) continue
     for (const partition of storage.partitions()) {
       for (const entry of storage.memtable.scan(partition, null)) {
+        if (isRecycled(entry.bucket)) continue
         const key = world.history.of(entry.bucket, entry.key)
         for (const version of decodeRecord(entry.bytes).versions) {
           checkIntact(world, key, version, `${name}'s store`)

@@ -7,6 +7,7 @@ import type { StoredHint } from '../../storage/entries.ts'
 import { primaryKnows, primariesOf, storageOf } from '../holdings.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { isMovingSince, type World } from '../world.ts'
+import { isRecycled } from './bucket-deletion.ts'
 
 interface Seen {
   readonly run: number
@@ -35,7 +36,8 @@ export class HintsKept {
       if (!storage) continue
       const before = this.#seen.get(host.name)
       if (storage.hints.count === 0 && !before?.hints.size) continue
-      const hints = new Map([...storage.hints.all()].map((hint) => [nameOf(hint), hint]))
+      const watched = [...storage.hints.all()].filter(({ bucket }) => !isRecycled(bucket))
+      const hints = new Map(watched.map((hint) => [nameOf(hint), hint]))
       this.#seen.set(host.name, { run: host.starts, hints })
       for (const [name, hint] of before?.hints ?? []) {
         const now = hints.get(name)

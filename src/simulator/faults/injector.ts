@@ -7,6 +7,7 @@ import { wait } from '../virtual-clock.ts'
 import type { World } from '../world.ts'
 import { BucketFaultKinds } from './bucket-faults.ts'
 import { ClockFaultKinds } from './clock-faults.ts'
+import { DeletionFaultKind } from './deletion-fault.ts'
 import { DestructiveFaultKinds } from './destructive-faults.ts'
 import { DiskFaultKinds } from './disk-faults.ts'
 import { LoadFaultKinds } from './load-faults.ts'
@@ -36,12 +37,15 @@ const FIRST_RUN_EXCLUSIVE: ReadonlySet<FaultKind> = new Set(['long-split', 'clon
 const CALMING_MS_MAX = 2000
 
 export class FaultInjector {
+  readonly deletions: DeletionFaultKind
   readonly #context: FaultContext
   readonly #faults: Readonly<Record<FaultKind, Fault>>
 
   constructor(world: World, stability: Stability) {
     this.#context = new FaultContext(world, stability)
-    this.#faults = faultsWith(this.#context)
+    const network = new NetworkFaultKinds(this.#context)
+    this.deletions = new DeletionFaultKind(this.#context, network)
+    this.#faults = faultsWith(this.#context, network, this.deletions)
     // If a host crashes again before it serves, that counts as the same outage.
     const down = new Set<string>()
     world.cluster.onEnd.push(({ name }) => {
@@ -100,10 +104,13 @@ export class FaultInjector {
   }
 }
 
-function faultsWith(context: FaultContext): Readonly<Record<FaultKind, Fault>> {
+function faultsWith(
+  context: FaultContext,
+  network: NetworkFaultKinds,
+  deletions: DeletionFaultKind,
+): Readonly<Record<FaultKind, Fault>> {
   const processes = new ProcessFaultKinds(context)
   const clocks = new ClockFaultKinds(context)
-  const network = new NetworkFaultKinds(context)
   const disks = new DiskFaultKinds(context)
   const destructive = new DestructiveFaultKinds(context)
   const load = new LoadFaultKinds(context)
@@ -162,6 +169,7 @@ function faultsWith(context: FaultContext): Readonly<Record<FaultKind, Fault>> {
     'split-minds': (ms) => members.splitTables(ms),
 
     settings: () => buckets.configure(),
+    'bucket-deletion': (ms) => deletions.deleteBucket(ms),
 
     burst: (ms) => load.burst(ms),
     'hot-key': (ms) => load.hotKey(ms),

@@ -1,0 +1,122 @@
+// Checks G17 on a bucket that is deleted and used again many times. It has its own ledger, because the history of a key
+// does not describe deletions of its bucket. Every write has a unique value and supersedes nothing.
+//
+// A value is *deleted* once a deletion that began after its write began has been acknowledged. The checks are:
+// - A read or listing that begins afterwards does not show it, and no node keeps it for ever.
+// - A context from before an acknowledged deletion makes no read fail and supersedes no value.
+
+import { bucketNameOf } from '../../core/bucket-generation.ts'
+import { decodeRecord } from '../../core/causality/record.ts'
+import type { Version } from '../../core/causality/version.ts'
+import type { GetOutcome } from '../../coordinator/operations.ts'
+import type { World } from '../world.ts'
+
+export const RECYCLED = 'recycled'
+
+/** Whether the stored name is that of a generation of `RECYCLED`, which the other checkers leave out. */
+export function isRecycled(stored: string): boolean {
+  return bucketNameOf(stored) === RECYCLED
+}
+
+interface Write {
+  readonly key: string
+  readonly beganAt: number
+  /** The step at which it was acknowledged as strict in a `siblings` bucket, or Infinity. */
+  strictAt: number
+}
+
+/** What was certain when a read began. */
+export interface ReadStart {
+  readonly at: number
+  /** The values whose writes began before this step were deleted. */
+  readonly deletedBefore: number
+}
+
+export class DeletionLedger {
+  readonly #world: World
+  readonly #writes = new Map<string, Write>()
+  /** Orders the events, several of which may share a simulated instant. */
+  #step = 0
+  #deletedBefore = 0
+  /** Writes that began after this step are not affected by any deletion so far. Infinity if the last is uncertain. */
+  #safeAfter = 0
+
+  constructor(world: World) {
+    this.#world = world
+  }
+
+  /** Returns the value to write. */
+  beginWrite(key: string): string {
+    const value = `${RECYCLED} ${this.#writes.size}`
+    this.#writes.set(value, { key, beganAt: ++this.#step, strictAt: Infinity })
+    return value
+  }
+
+  noteStrict(value: string): void {
+    const write = this.#writes.get(value)
+    if (write) write.strictAt = ++this.#step
+  }
+
+  /** Returns the function to call if the deletion is acknowledged. Deletions must not overlap. */
+  beginDeletion(): () => void {
+    const beganAt = ++this.#step
+    this.#safeAfter = Infinity
+    return () => {
+      this.#deletedBefore = beganAt
+      this.#safeAfter = ++this.#step
+    }
+  }
+
+  beginRead(): ReadStart {
+    return { at: ++this.#step, deletedBefore: this.#deletedBefore }
+  }
+
+  /** The read carried no context, or one from before an acknowledged deletion. `isWhole`: no copy was ever destroyed. */
+  checkRead(start: ReadStart, key: string, host: string, outcome: GetOutcome, isWhole: boolean): void {
+    if (outcome.type === 'context-not-reached')
+      this.#report(`a read of ${key} through ${host} waited for a context of a deleted bucket`)
+    if (outcome.type !== 'found' && outcome.type !== 'not-found') return
+    const shown = outcome.type === 'found' ? valuesOf(outcome.versions) : []
+    for (const value of shown)
+      if (this.#isDeleted(value, start.deletedBefore))
+        this.#report(`a read of ${key} through ${host} shows "${value}", which was deleted with its bucket`)
+    if (!isWhole || outcome.receipt.guarantee !== 'strict') return
+    for (const [value, write] of this.#writes)
+      if (write.key === key && write.beganAt > this.#safeAfter && write.strictAt < start.at && !shown.includes(value))
+        this.#report(`a strict read of ${key} through ${host} lacks "${value}", written after the last deletion`)
+  }
+
+  checkListing({ deletedBefore }: ReadStart, host: string, keys: readonly string[]): void {
+    const writes = [...this.#writes.values()]
+    for (const key of keys)
+      if (!writes.some((write) => write.key === key && write.beganAt > deletedBefore))
+        this.#report(`a listing through ${host} shows ${key}, which was deleted with its bucket`)
+  }
+
+  /** Describes the first deleted value that a node still stores, or returns null. */
+  findLeftover(): string | null {
+    for (const { name, node } of this.#world.cluster.hosts) {
+      const memtable = node?.components?.storage.memtable
+      for (const partition of memtable?.partitions() ?? [])
+        for (const { bucket, bytes } of memtable?.scan(partition, null) ?? []) {
+          const values = isRecycled(bucket) ? valuesOf(decodeRecord(bytes).versions) : []
+          const value = values.find((one) => this.#isDeleted(one, this.#deletedBefore))
+          if (value !== undefined) return `${name} still stores "${value}", which was deleted with its bucket`
+        }
+    }
+    return null
+  }
+
+  #isDeleted(value: string, deletedBefore: number): boolean {
+    return (this.#writes.get(value)?.beganAt ?? 0) < deletedBefore
+  }
+
+  /** A node that runs on an old backup serves the old bucket for as long as it reaches no peer. */
+  #report(what: string): void {
+    if (this.#world.isWatched && this.#world.disksTrusted) this.#world.violations.add('G17', what)
+  }
+}
+
+function valuesOf(versions: readonly Version[]): string[] {
+  return versions.flatMap(({ content }) => (content ? Buffer.from(content.bytes).toString() : []))
+}

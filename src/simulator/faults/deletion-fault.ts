@@ -1,0 +1,161 @@
+// Deletes a bucket at a bad moment, and uses its name again with other settings. One host is cut off from all others
+// except the coordinator of the deletion. The coordinator still reaches every member, so the deletion can succeed while
+// hints are outstanding and writes are in flight. Other faults overlap as they come.
+
+import type { CausalContext } from '../../core/causality/context-token.ts'
+import { QuorateError } from '../../errors.ts'
+import type { QuorateNode } from '../../node/node.ts'
+import { DeletionLedger, isRecycled, RECYCLED } from '../checkers/bucket-deletion.ts'
+import type { SeededRandom } from '../seeded-random.ts'
+import type { Host } from '../simulated-cluster.ts'
+import { wait } from '../virtual-clock.ts'
+import { tally } from '../world.ts'
+import type { FaultContext } from './fault-context.ts'
+import type { NetworkFaultKinds } from './network-faults.ts'
+import { between } from './network-shapes.ts'
+
+const KEYS = ['r0', 'r1', 'r2', 'r3']
+const TIMEOUT_MS = 600
+const ATTEMPTS_MAX = 8
+const PAUSE_MS = 300
+/** How long nodes get to remove the deleted records once the cluster has converged. */
+const SWEEP_MS = 5000
+
+export class DeletionFaultKind {
+  readonly #context: FaultContext
+  readonly #network: NetworkFaultKinds
+  readonly #ledger: DeletionLedger
+  /** The latest context of each key, and the same as of the start of the last acknowledged deletion. */
+  readonly #contexts = new Map<string, CausalContext>()
+  #oldContexts: ReadonlyMap<string, CausalContext> = new Map()
+  #isRunning = false
+
+  constructor(context: FaultContext, network: NetworkFaultKinds) {
+    this.#context = context
+    this.#network = network
+    this.#ledger = new DeletionLedger(context.world)
+  }
+
+  async deleteBucket(durationMs: number): Promise<void> {
+    const { world, time, random } = this.#context
+    const [away, through, ...writers] = random.shuffle(world.cluster.serving)
+    if (this.#isRunning || !away || !through || writers.length === 0) return
+    this.#isRunning = true
+    const detectionMs = world.plan.timings.failureTimeoutMs ?? 0
+    const cuts = between(
+      [away.name],
+      writers.map(({ name }) => name),
+    )
+    const healed = this.#network.cut('bucket-deletion', () => cuts, detectionMs + 2 * TIMEOUT_MS + durationMs)
+    await wait(time, detectionMs)
+    await this.#writeAll(random, writers)
+    const inFlight = this.#writeAll(random, [away, ...writers])
+    await wait(time, random.exponential(5))
+    await this.#delete(through)
+    await this.#readAll(random)
+    const settings = { n: random.pick([2, 3, 5]), conflict: random.pick(['siblings', 'siblings', 'lww'] as const) }
+    await this.#ask(through, (node) => node.putBucket(RECYCLED, settings))
+    // The second write of each key has a context from the deleted bucket, which must not supersede the first.
+    await this.#writeAll(random, [through], new Map())
+    await this.#writeAll(random, [through])
+    await Promise.all([inFlight, healed])
+    await wait(time, 2 * PAUSE_MS)
+    await this.#readAll(random)
+    this.#isRunning = false
+  }
+
+  /** Checks the final state, once the cluster has converged. */
+  async judge(): Promise<void> {
+    const { world, time } = this.#context
+    if (!world.faults.has('bucket-deletion')) return
+    await time.runToCompletion(this.#readAll(world.cluster.random.fork('final reads of a deleted bucket')))
+    await time.runUntilCondition(() => this.#ledger.findLeftover() === null, SWEEP_MS)
+    const leftover = this.#ledger.findLeftover()
+    if (leftover !== null && world.isWatched) world.violations.add('G17', leftover)
+  }
+
+  async #delete(through: Host): Promise<void> {
+    const { cluster, operations, trace } = this.#context.world
+    for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
+      const contexts = new Map(this.#contexts)
+      const hasHints = cluster.hosts.some(({ node }) =>
+        [...(node?.components?.storage.hints.buckets() ?? [])].some(isRecycled),
+      )
+      const acknowledge = this.#ledger.beginDeletion()
+      const { type } = (await this.#ask(through, (node) => node.deleteBucket(RECYCLED))) ?? { type: 'broken' }
+      trace(`the deletion of ${RECYCLED} through ${through.name} is ${type}`)
+      tally(operations, `delete bucket ${type}${type === 'deleted' && hasHints ? ' with hints outstanding' : ''}`)
+      if (type === 'deleted') {
+        this.#oldContexts = contexts
+        return acknowledge()
+      }
+      await wait(this.#context.time, PAUSE_MS)
+    }
+  }
+
+  async #writeAll(random: SeededRandom, hosts: readonly Host[], contexts = this.#oldContexts): Promise<void> {
+    const sloppy = this.#context.world.plan.sloppyAllowed
+    const writes = KEYS.map((key) =>
+      this.#ask(random.pick(hosts), async (node) => {
+        const value = this.#ledger.beginWrite(key)
+        const content = { contentType: 'text/plain', meta: [], bytes: Buffer.from(value) }
+        const context = contexts.get(key)
+        const options = { bucket: RECYCLED, key, content, sloppy, timeoutMs: TIMEOUT_MS, ...(context && { context }) }
+        const outcome = await node.coordinator.put(options)
+        this.#context.world.trace(`${node.name} put "${value}" in ${key}: ${outcome.type}`)
+        if (outcome.type !== 'stored') return
+        this.#contexts.set(key, outcome.context)
+        const keepsSiblings = node.getBucket(RECYCLED).settings.conflict === 'siblings'
+        if (outcome.receipt.guarantee === 'strict' && keepsSiblings) this.#ledger.noteStrict(value)
+      }),
+    )
+    await Promise.all(writes)
+  }
+
+  /** Lists the bucket and reads every key, each through any host. */
+  async #readAll(random: SeededRandom): Promise<void> {
+    const { world, losses } = this.#context
+    const { hosts } = world.cluster
+    const start = this.#ledger.beginRead()
+    const reads = KEYS.map((key) =>
+      this.#ask(random.pick(hosts), async ({ coordinator, name }) => {
+        const context = this.#oldContexts.get(key)
+        const r = random.pick(['one', 'quorum'] as const)
+        const outcome = await coordinator.get({
+          bucket: RECYCLED,
+          key,
+          r,
+          timeoutMs: TIMEOUT_MS,
+          ...(context && { context }),
+        })
+        this.#ledger.checkRead(start, key, name, outcome, losses.isUntouched)
+      }),
+    )
+    const listing = this.#ask(random.pick(hosts), async ({ coordinator, name }) => {
+      const page = await coordinator.list({
+        bucket: RECYCLED,
+        prefix: '',
+        limit: 10,
+        cursor: null,
+        timeoutMs: TIMEOUT_MS,
+      })
+      if (page.type === 'page') this.#ledger.checkListing(start, name, page.keys)
+    })
+    await Promise.all([...reads, listing])
+  }
+
+  /** Returns null if the host does not serve, if its storage fails, or if its process ends before it answers. */
+  async #ask<T>(host: Host, request: (node: QuorateNode) => Promise<T>): Promise<T | null> {
+    const { node } = host
+    if (!node || !host.serving) return null
+    const { promise, resolve, reject } = Promise.withResolvers<T | null>()
+    let isOver = false
+    const watch = (): void => {
+      if (host.node !== node) resolve(null)
+      else if (!isOver) this.#context.time.after(20, watch)
+    }
+    watch()
+    request(node).then(resolve, (error: unknown) => (error instanceof QuorateError ? resolve(null) : reject(error)))
+    return promise.finally(() => (isOver = true))
+  }
+}
