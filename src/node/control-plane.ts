@@ -139,7 +139,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleHook
   membershipChanges.subscribe(({ beginsTransition }) => {
     if (beginsTransition) bootstrap.noteTransition()
   })
-  buckets.onDeleted((bucket) => logger.info({ bucket }, 'a bucket was deleted'))
+  buckets.onDeleted((bucket) => logger.info({ bucket }, 'learned of the deletion of a bucket'))
   reachability.onNews(() => gossip.spreadRumors())
   registerClusterHandlers(requests, { ...built, isRebuilding: () => bootstrap.isOfStorage })
   const hello = {
