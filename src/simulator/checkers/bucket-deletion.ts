@@ -2,10 +2,11 @@
 // does not describe deletions of its bucket. Every write has a unique value and supersedes nothing.
 //
 // A value is *deleted* once a deletion that began after its write began has been acknowledged. The checks are:
-// - A read or listing that begins afterwards does not show it, and no node keeps it for ever.
+// - A read or listing that begins afterwards does not show it.
+// - No node stores it in a later bucket, or keeps it for ever.
 // - A context from before an acknowledged deletion makes no read fail and supersedes no value.
 
-import { bucketNameOf } from '../../core/bucket-generation.ts'
+import { bucketNameOf, parseStoredName } from '../../core/bucket-generation.ts'
 import { decodeRecord } from '../../core/causality/record.ts'
 import type { Version } from '../../core/causality/version.ts'
 import type { GetOutcome } from '../../coordinator/operations.ts'
@@ -93,15 +94,24 @@ export class DeletionLedger {
         this.#report(`a listing through ${host} shows ${key}, which was deleted with its bucket`)
   }
 
-  /** Describes the first deleted value that a node still stores, or returns null. */
-  findLeftover(): string | null {
+  /**
+   * Checks that no deleted value is stored in `generation`, which the last acknowledged deletion began, or a later one.
+   * Reads rarely reveal that, because anti-entropy soon takes such a value for a superseded one.
+   */
+  checkStoredSince(generation: number): void {
+    const leftover = this.findLeftover(generation)
+    if (leftover !== null) this.#report(`${leftover}, in a later bucket of that name`)
+  }
+
+  /** Describes the first deleted value that a node stores in `generationMin` or later, or returns null. */
+  findLeftover(generationMin = 0): string | null {
     for (const { name, node } of this.#world.cluster.hosts) {
       const memtable = node?.components?.storage.memtable
       for (const partition of memtable?.partitions() ?? [])
         for (const { bucket, bytes } of memtable?.scan(partition, null) ?? []) {
-          const values = isRecycled(bucket) ? valuesOf(decodeRecord(bytes).versions) : []
-          const value = values.find((one) => this.#isDeleted(one, this.#deletedBefore))
-          if (value !== undefined) return `${name} still stores "${value}", which was deleted with its bucket`
+          if (!isRecycled(bucket) || parseStoredName(bucket).generation < generationMin) continue
+          const value = valuesOf(decodeRecord(bytes).versions).find((one) => this.#isDeleted(one, this.#deletedBefore))
+          if (value !== undefined) return `${name} still stores the deleted value "${value}"`
         }
     }
     return null

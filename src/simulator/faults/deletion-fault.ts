@@ -18,6 +18,7 @@ const KEYS = ['r0', 'r1', 'r2', 'r3']
 const TIMEOUT_MS = 600
 const ATTEMPTS_MAX = 8
 const PAUSE_MS = 300
+const POLL_MS = 50
 /** How long nodes get to remove the deleted records once the cluster has converged. */
 const SWEEP_MS = 5000
 
@@ -28,6 +29,8 @@ export class DeletionFaultKind {
   /** The latest context of each key, and the same as of the start of the last acknowledged deletion. */
   readonly #contexts = new Map<string, CausalContext>()
   #oldContexts: ReadonlyMap<string, CausalContext> = new Map()
+  /** The generation that the last acknowledged deletion began. */
+  #generation = 0
   #isRunning = false
 
   constructor(context: FaultContext, network: NetworkFaultKinds) {
@@ -53,13 +56,16 @@ export class DeletionFaultKind {
     await wait(time, random.exponential(5))
     await this.#delete(through)
     await this.#readAll(random)
-    const settings = { n: random.pick([2, 3, 5]), conflict: random.pick(['siblings', 'siblings', 'lww'] as const) }
+    const settings = { n: random.pick([2, 3, 3, 5]), conflict: random.pick(['siblings', 'siblings', 'lww'] as const) }
     await this.#ask(through, (node) => node.putBucket(RECYCLED, settings))
     // The second write of each key has a context from the deleted bucket, which must not supersede the first.
     await this.#writeAll(random, [through], new Map())
     await this.#writeAll(random, [through])
     await Promise.all([inFlight, healed])
-    await wait(time, 2 * PAUSE_MS)
+    for (let waitedMs = 0; waitedMs < 2 * PAUSE_MS; waitedMs += POLL_MS) {
+      await wait(time, POLL_MS)
+      this.#ledger.checkStoredSince(this.#generation)
+    }
     await this.#readAll(random)
     this.#isRunning = false
   }
@@ -87,6 +93,7 @@ export class DeletionFaultKind {
       tally(operations, `delete bucket ${type}${type === 'deleted' && hasHints ? ' with hints outstanding' : ''}`)
       if (type === 'deleted') {
         this.#oldContexts = contexts
+        this.#generation = through.node?.components?.buckets.generationOf(RECYCLED) ?? Infinity
         return acknowledge()
       }
       await wait(this.#context.time, PAUSE_MS)

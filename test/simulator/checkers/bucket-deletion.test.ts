@@ -100,4 +100,6 @@ test.each([0, 3])('finds a deleted value that is stored in generation %i', async
   expect(ledger.findLeftover()).toBeNull()
   ledger.beginDeletion()()
   expect(ledger.findLeftover()).toContain('node-1 still stores')
+  ledger.checkStoredSince(3)
+  expect(scene.guarantees).toEqual(generation === 3 ? ['G17'] : [])
 })
