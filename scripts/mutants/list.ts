@@ -472,6 +472,16 @@ export const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: 'eviction-uncovers-an-older-value',
+    guarantee: 'G18',
+    edits: [edit('replica/eviction/marks.ts', 'return this.#marks.get(partition)?.timestamp ?? 0', 'return 0')],
+  },
+  {
+    name: 'evicted-writes-not-synced',
+    guarantee: 'G1, G18',
+    edits: [edit('repair/anti-entropy.ts', 'if (page.evicted) merged +=', 'if (page.evicted && false) merged +=')],
+  },
+  {
     name: 'failed-sync-retried',
     guarantee: 'G1',
     edits: [

@@ -5,6 +5,7 @@ import type { GetOutcome } from '../coordinator/operations.ts'
 import { checkBounds } from './checkers/bounds.ts'
 import { findDivergence, findUncoveredPast } from './checkers/convergence.ts'
 import { checkCorruptionReported } from './checkers/corruption.ts'
+import { checkNoOutdatedCopy } from './checkers/eviction.ts'
 import { checkFinalRead, checkStored } from './checkers/final-state.ts'
 import { describeError } from './describe.ts'
 import type { FaultInjector } from './faults/injector.ts'
@@ -55,6 +56,8 @@ export class Ending {
     const epochs = cluster.hosts[0]?.node?.components?.membership.table?.epochs.current ?? 1
     for (let epoch = 1; epoch < epochs; epoch++) tally(operations, 'end of an actor epoch')
     if (this.#world.isWatched) checkStored(this.#world, this.#observation)
+    if (this.#world.isWatched)
+      for (const key of this.#world.history.keys.values()) checkNoOutdatedCopy(this.#world, key)
     const through =
       cluster.hosts.length <= 3
         ? cluster.hosts

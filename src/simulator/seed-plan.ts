@@ -89,8 +89,12 @@ const LONG_KINDS = ['long-split'] as const
 /** Only in some seeds, because expiry cannot be judged by time after a clock step. */
 const CLOCK_KINDS = ['clock-step', 'all-clocks-step', 'all-clocks-step'] as const
 
+/** Added in the seeds that have a bucket with eviction. */
+const EVICTION_KINDS = ['memory-pressure', 'memory-pressure'] as const
+
 export type FaultKind = (
   | typeof FAULT_KINDS
+  | typeof EVICTION_KINDS
   | typeof MEMBER_KINDS
   | typeof BUCKET_KINDS
   | typeof DELETION_KINDS
@@ -103,6 +107,7 @@ export const EVERY_FAULT_KIND: ReadonlySet<FaultKind> = new Set([
   ...BUCKET_KINDS,
   ...DELETION_KINDS,
   ...CLOCK_KINDS,
+  ...EVICTION_KINDS,
 ])
 
 /** Faults that destroy copies. At most W − 1 of them occur between two completed repairs. */
@@ -181,6 +186,8 @@ export function planOf(seed: number): SeedPlan {
   const repairOptions = repairOptionsOf(random, destructive)
   const sloppyAllowed = repairOptions.handoff && !random.chance(0.15)
   const buckets = bucketsOf(random, nodes, { destructive, sloppyAllowed, memory })
+  // Hints of a bucket with eviction may be dropped, so its replicas converge only through anti-entropy.
+  const caches = repairOptions.antiEntropy ? cacheBucketsOf(random.fork('eviction'), { sloppyAllowed, memory }) : []
   const lossesMax =
     Math.min(...buckets.map(({ settings }) => effectiveQuorum(settings.w, Math.min(settings.n, nodes)))) - 1
   // Membership changes need anti-entropy, which streams the data to new primaries.
@@ -193,6 +200,7 @@ export function planOf(seed: number): SeedPlan {
     ...(random.fork('buckets').chance(0.3) ? BUCKET_KINDS : []),
     ...(repairOptions.antiEntropy && random.fork('deletions').chance(0.3) ? DELETION_KINDS : []),
     ...(random.fork('clock steps').chance(0.25) ? CLOCK_KINDS : []),
+    ...(caches.length > 0 ? EVICTION_KINDS : []),
   ]
   return {
     seed,
@@ -200,7 +208,7 @@ export function planOf(seed: number): SeedPlan {
     partitions: random.pick([8, 16, 32]),
     memory,
     secrets: random.chance(0.2) ? ['old secret of the simulated cluster', 'another one'] : [],
-    buckets,
+    buckets: [...buckets, ...caches],
     repairOptions,
     strategies: [
       'session',
@@ -315,6 +323,21 @@ function bucketsOf(
   for (const [i, bucket] of buckets.entries())
     buckets[i] = { ...bucket, settings: { ...bucket.settings, localCacheMs: caching.pick([0, 30, 1000]) } }
   return buckets
+}
+
+/** Two seeds in five get a bucket with eviction. Its budget holds a few values, or is whatever the others leave. */
+function cacheBucketsOf(random: SeededRandom, given: { sloppyAllowed: boolean; memory: boolean }): PlannedBucket[] {
+  if (!random.chance(0.4)) return []
+  const settings: BucketSettings = {
+    ...DEFAULT_BUCKET,
+    conflict: 'lww',
+    eviction: true,
+    durability: !given.memory && random.chance(0.2) ? 'memory' : 'durable',
+    sloppy: given.sloppyAllowed && random.chance(0.5),
+    maxBytes: random.pick([400, 1500, 8000, null]),
+    staleWhileRevalidateSeconds: random.pick([0, 2]),
+  }
+  return [{ name: 'cache', settings, keys: Array.from({ length: random.integer(3, 9) }, (_, i) => `e${i}`) }]
 }
 
 function faultsOf(

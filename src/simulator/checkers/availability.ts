@@ -59,7 +59,7 @@ export function checkAvailability(world: World, stability: Stability, failure: O
   const r = Math.max(level(options.r, key.settings.r), kind === 'touch' ? w : 0)
   const sloppy = kind !== 'touch' && (options.sloppy ?? key.settings.sloppy)
   const full = outcome.replicas.filter(({ answer }) => answer === FULL).length
-  const hintsFit = world.plan.hintBytesMax > 10_000 && world.plan.bytesMax > 1e6
+  const hintsFit = world.plan.hintBytesMax > 10_000 && world.plan.bytesMax > 1e6 && !key.settings.eviction
   // A node whose storage is full accepts no writes, but the coordinator can still use the others.
   const accepting = (sloppy && hintsFit ? clear.length : present) - full
   const readNeeded =

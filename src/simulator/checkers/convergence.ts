@@ -3,12 +3,15 @@
 // - Each Merkle tree equals one rebuilt from the data.
 // - No hints remain, and no node holds data of a partition for which it is not a primary.
 // - Every node has a link to every other.
+//
+// The records of buckets with eviction may differ; `eviction.ts` checks those.
 
 import { formatDot } from '../../core/causality/dot.ts'
 import { decodeRecord } from '../../core/causality/record.ts'
 import { MerkleTree, LEAVES } from '../../core/merkle/merkle-tree.ts'
 import { leafOfHash } from '../../core/ring/key-hash.ts'
 import { digestOf } from '../../replica/partition-index.ts'
+import type { MemtableEntry } from '../../storage/memtable.ts'
 import type { Storage } from '../../storage/storage.ts'
 import type { World } from '../world.ts'
 
@@ -47,7 +50,7 @@ export function findDivergence(world: World, whole: boolean): string | null {
     const primaries = ring.primaries(partition)
     const [first, ...others] = primaries.map((primary) => ({
       primary,
-      contents: contentsOf(storageAt(world, primary), partition, whole),
+      contents: contentsOf(world, storageAt(world, primary), partition, whole),
     }))
     for (const other of others) {
       if (first && other.contents !== first.contents) {
@@ -58,7 +61,7 @@ export function findDivergence(world: World, whole: boolean): string | null {
     for (const primary of primaries) {
       const components = cluster.host(primary).node?.components
       const kept = components?.indexes.tree(partition).rootHex
-      const anew = recomputedRoot(storageAt(world, primary), partition, ring.partitions)
+      const anew = recomputedRoot(world, storageAt(world, primary), partition, ring.partitions)
       if (kept !== anew) return `partition ${partition}: the tree of ${primary} says ${kept}, its data ${anew}`
     }
   }
@@ -91,9 +94,14 @@ function storageAt(world: World, host: string): Storage {
   return storage
 }
 
-function contentsOf(storage: Storage, partition: number, withClock: boolean): string {
+function lastingRecords({ plan }: World, storage: Storage, partition: number): MemtableEntry[] {
+  const evicting = plan.buckets.filter(({ settings }) => settings.eviction).map(({ name }) => name)
+  return [...storage.memtable.scan(partition, null)].filter(({ bucket }) => !evicting.includes(bucket))
+}
+
+function contentsOf(world: World, storage: Storage, partition: number, withClock: boolean): string {
   const records: string[] = []
-  for (const entry of storage.memtable.scan(partition, null)) {
+  for (const entry of lastingRecords(world, storage, partition)) {
     const { versions, tokenTombstones } = decodeRecord(entry.bytes)
     // A record that holds only a causal past is invisible to clients.
     if (versions.length === 0 && (tokenTombstones.length === 0 || !withClock)) continue
@@ -110,9 +118,9 @@ function contentsOf(storage: Storage, partition: number, withClock: boolean): st
   return `[${records.join(' ')}]${withClock ? storage.clockOf(partition).toString() : ''}`
 }
 
-function recomputedRoot(storage: Storage, partition: number, partitions: number): string {
+function recomputedRoot(world: World, storage: Storage, partition: number, partitions: number): string {
   const tree = new MerkleTree()
-  for (const entry of storage.memtable.scan(partition, null)) {
+  for (const entry of lastingRecords(world, storage, partition)) {
     tree.update(leafOfHash(entry.hash, partitions, LEAVES), null, digestOf(entry.hash, decodeRecord(entry.bytes)))
   }
   return tree.rootHex

@@ -38,7 +38,8 @@ export function checkExpiry(world: World, read: ObservedRead): void {
         `${describe(write)} of ${key.name} is live again after a strict read at ${expiredAt.toFixed(0)} reported it as expired`,
       )
     }
-    if (shown.has(write) || key.expiredAt.has(write)) continue
+    // In a bucket with eviction, a miss does not mean that the value has expired.
+    if (shown.has(write) || key.expiredAt.has(write) || key.settings.eviction) continue
     if (key.conflict === 'lww' && mayHaveLost(key, write)) continue
     // The read had to include the write, did not show it, and no write supersedes it. So the read treated it as
     // expired.

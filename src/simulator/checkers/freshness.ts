@@ -1,5 +1,6 @@
 // Checks G9, and G4 between strict reads: a strict read includes everything from the strict operations that ended
 // before it began. Each key keeps a running join of those operations, and a read takes a snapshot of it when it begins.
+// In a bucket with eviction, a read may miss instead, and a failure is one of G18.
 
 import { formatDot } from '../../core/causality/dot.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
@@ -19,10 +20,11 @@ export function checkFreshness(world: World, read: ObservedRead): void {
     const answer = { versions, seen, startedAt: read.startedAt, endedAt: read.endedAt }
     const { missing, risen } = judge(key, read.strictAtStart, answer, expirySlackMs(world), read.reportedAtStart)
     const what = `a strict read of ${key.name} through ${read.host} (${read.startedAt.toFixed(1)}–${read.endedAt.toFixed(1)})`
-    for (const write of missing) world.violations.add('G9', `${what} misses ${describe(write)}`)
+    const { eviction } = key.settings
+    for (const write of missing) world.violations.add(eviction ? 'G18' : 'G9', `${what} misses ${describe(write)}`)
     for (const { write, by, version } of risen) {
       world.violations.add(
-        'G4',
+        eviction ? 'G18' : 'G4',
         `${what} shows ${describe(write)} as ${formatDot(version.dot)} again, which ${describe(by)} had superseded`,
       )
     }

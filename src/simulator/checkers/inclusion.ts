@@ -1,6 +1,6 @@
 // Decides whether a read's result includes a given set of dots, which most checkers depend on. Each value in the set
 // must be shown, or its absence must be explained by expiry or by a write that superseded it. No value may be shown
-// that a write in the set has superseded.
+// that a write in the set has superseded. In a bucket with eviction, showing nothing is always allowed.
 
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import { type Dot, formatDot } from '../../core/causality/dot.ts'
@@ -36,6 +36,7 @@ export function judge(
   slackMs: number,
   reported: DotSet | null = null,
 ): Judgement {
+  if (key.settings.eviction && answer.versions.length === 0) return { missing: [], risen: [] }
   const shown = new Set(answer.versions.map((version) => key.writeOf(version)))
   const missing = key.writes.filter(
     (write) =>
@@ -100,7 +101,8 @@ function takesPlaceOf(key: KeyHistory, other: WriteRecord, write: WriteRecord): 
 
 /** Whether, in an `lww` bucket, a version with a greater timestamp may have been purged before this one arrived. */
 export function comesLate(key: KeyHistory, { dot, timestamp }: Pick<Version, 'dot' | 'timestamp'>): boolean {
-  if (key.conflict !== 'lww' || key.strict.has(dot)) return false
+  // An eviction mark outlasts the versions that it stands for.
+  if (key.conflict !== 'lww' || key.settings.eviction || key.strict.has(dot)) return false
   const isSpent = ({ kind, ttlMs }: WriteRecord): boolean => kind === 'delete' || ttlMs !== null
   const wasSent = ({ fate }: WriteRecord): boolean => fate !== 'void'
   return key.writes.some(
@@ -151,7 +153,7 @@ function supersedes(
     // write either.
     if (key.conflict === 'lww' && attempt.timestamp > version.timestamp) {
       const haveMet = key.strict.has(version.dot) && !key.late.has(version.dot)
-      if (haveMet || !isGone(other)) return true
+      if (haveMet || key.settings.eviction || !isGone(other)) return true
     }
   }
   return false

@@ -18,7 +18,7 @@ export function expectListed(world: World, bucket: string): ListExpectation[] {
     const overlap =
       effectiveQuorum(key.settings.r, primaries.length) + effectiveQuorum(key.settings.w, primaries.length) >
       primaries.length
-    if (!overlap || key.suspended || !world.disksTrusted) return []
+    if (!overlap || key.settings.eviction || key.suspended || !world.disksTrusted) return []
     const calm = key.writes.every((write) => write.fate === 'acknowledged' && write.open === 0 && write.ttlMs === null)
     const safe = key.conflict === 'siblings' || key.writes.every((write) => write.kind === 'put')
     if (!calm || !safe) return []

@@ -27,6 +27,8 @@ export class PurgeChecker {
     // Skip idempotent writes: a duplicate attempt that meets its token tombstone is dropped at once, before other
     // primaries see it.
     if (!write || write.hasToken || !outcome.version || key.settings.durability === 'memory') return
+    // Eviction needs no proof from other primaries, because it leaves a mark.
+    if (key.settings.eviction) return
     if (write.kind === 'delete' || write.ttlMs !== null) this.#watched.push({ key, write, dot: outcome.version })
   }
 

@@ -50,6 +50,7 @@ function checkHolds(world: World, read: ObservedRead, touch: TouchRecord, shown:
       report(`shows ${describe(write)} with an earlier expiry`)
     return
   }
+  if (key.settings.eviction) return
   if (write.attempts.size > 1 || key.writes.some((other) => other !== write && other.timestamp >= write.timestamp))
     return
   const slackMs = expirySlackMs(world)

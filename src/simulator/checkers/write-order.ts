@@ -90,7 +90,7 @@ function isNotPurged(world: World, key: KeyHistory, write: WriteRecord, timestam
   const mayBePurged = key.writes.some(
     (other) => other.timestamp >= timestamp && (other.kind === 'delete' || other.ttlMs !== null),
   )
-  if (!mayBePurged) return true
+  if (!mayBePurged || key.settings.eviction) return true
   return primariesOf(world.cluster, key).every((primary) => {
     const storage = storageOf(world.cluster.host(primary))
     if (!storage || !write.isIn(storage.clockOf(key.partition))) return true

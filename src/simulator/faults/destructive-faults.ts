@@ -202,6 +202,8 @@ export class DestructiveFaultKinds {
     const { cluster } = this.#context.world
     // A node that is being streamed the partition would treat the lost record as superseded.
     if (cluster.isChanging) return false
+    // No Merkle tree covers a bucket with eviction.
+    if (key.settings.eviction) return false
     if (key.suspended || key.settings.durability === 'memory' || cluster.serving.length < cluster.hosts.length)
       return false
     if (cluster.hosts.some(({ node }) => (node?.components?.storage.hints.get(key).length ?? 0) > 0)) return false

@@ -174,6 +174,7 @@ function faultsWith(
     burst: (ms) => load.burst(ms),
     'hot-key': (ms) => load.hotKey(ms),
     'sibling-flood': (ms) => load.siblingFlood(ms),
+    'memory-pressure': (ms) => load.memoryPressure(ms),
     'huge-values': (ms) => load.hugeValues(ms),
   }
 }
