@@ -446,7 +446,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'expiry-not-recorded',
     guarantee: 'G15',
-    edits: [edit('coordinator/expiry-recorder.ts', 'expired.length === 0 ? read :', 'true ? read :')],
+    edits: [
+      edit(
+        'coordinator/expiry-recorder.ts',
+        'if (expired.length === 0) return read',
+        'if (expired.length >= 0) return read',
+      ),
+    ],
   },
   {
     name: 'hints-only-in-memory',

@@ -31,7 +31,12 @@ export class ExpiryRecorder {
   record(plan: Plan, read: ReadResult): ReadResult | Promise<ReadResult> {
     if (read.guarantee !== 'strict') return read
     const expired = expiredIn(read)
-    return expired.length === 0 ? read : this.#record(plan, read, expired)
+    if (expired.length === 0) return read
+    // A tombstone would destroy a value that lease reads may still be served, so the expiry is not final yet.
+    const staleSinceMs = read.judgedAtMs - plan.settings.staleWhileRevalidateSeconds * 1000
+    if (expired.some((version) => isLive(version, staleSinceMs)) && staleSinceMs < read.judgedAtMs)
+      return { ...read, guarantee: 'eventual' }
+    return this.#record(plan, read, expired)
   }
 
   async #record(plan: Plan, read: ReadResult, expired: readonly Version[]): Promise<ReadResult> {
