@@ -34,10 +34,10 @@ export interface HotKeyStats {
   readonly localCacheBytes: number
 }
 
-/** The requests through this node, within the sketch's window, from which on a key's reads are coalesced and spread. */
+/** The requests through this node, within the sketch's window, from which on a key's reads are coalesced. */
 const SHARED_REQUESTS_MIN = 4
-/** Likewise for a key to count as hot, which admits it to the local cache. */
-export const HOT_REQUESTS_MIN = 16
+/** Likewise for a key to count as hot, which spreads its reads and admits it to the local cache. */
+const HOT_REQUESTS_MIN = 16
 const FAN_OUT_GAP_MS = 2
 const LOCAL_CACHE = { bytesMax: 32 << 20, memoryShareMax: 1 / 64 }
 
@@ -120,6 +120,7 @@ export class HotKeys {
   }
 
   #fanOut(options: GetOptions): Promise<GetOutcome> {
+    if (this.#sketch.count(options.bucket, options.key, 'read', 0) < HOT_REQUESTS_MIN) return this.#deps.read(options)
     const read = (): Promise<GetOutcome> => this.#deps.read({ ...options, spread: true })
     const validity = options.context ? null : this.#validityOf(options)
     return validity === null ? read() : this.#cache.fill(idOf(options), validity, read)

@@ -113,32 +113,16 @@ export function buildDataPlane(
     isFinalized: (bucket) => buckets.isFinalized(bucket),
     generationOf: (bucket) => buckets.generationOf(bucket),
   }
+  const changes = {
+    put: hotKeys.writing(keys.put.bind(keys)),
+    delete: hotKeys.writing(keys.delete.bind(keys)),
+    touch: hotKeys.writing(keys.touch.bind(keys)),
+  }
   const coordinator: Coordinator = {
     get: (given) => counted(onceFinalized(finalizing, given, (options) => hotKeys.get(options), 'read')),
-    put: (given) =>
-      counted(
-        onceFinalized(
-          finalizing,
-          given,
-          hotKeys.writing((options) => keys.put(options)),
-        ),
-      ),
-    delete: (given) =>
-      counted(
-        onceFinalized(
-          finalizing,
-          given,
-          hotKeys.writing((options) => keys.delete(options)),
-        ),
-      ),
-    touch: (given) =>
-      counted(
-        onceFinalized(
-          finalizing,
-          given,
-          hotKeys.writing((options) => keys.touch(options)),
-        ),
-      ),
+    put: (given) => counted(onceFinalized(finalizing, given, changes.put)),
+    delete: (given) => counted(onceFinalized(finalizing, given, changes.delete)),
+    touch: (given) => counted(onceFinalized(finalizing, given, changes.touch)),
     list: (given) => counted(onceFinalized(finalizing, given, (options) => list(listing, options), 'read')),
   }
   return { replicas, coordinator, hotKeys, hintWrites, readRepairs: () => readRepairs }

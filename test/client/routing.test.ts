@@ -56,6 +56,42 @@ async function coordinators(db: Client, bucket: string): Promise<string[]> {
   return results.map(({ receipt }) => receipt.node)
 }
 
+test('the reads of a hot key go to all nodes, and the cluster reports the key', async () => {
+  const db = await open(cluster.urls[0] as string)
+  await db.createBucket('popular', { conflict: 'lww' })
+  const bucket = db.bucket<string>('popular')
+  await bucket.set('front-page', 'news')
+  await vi.waitFor(async () => {
+    const nodes = new Set<string | undefined>()
+    for (let read = 0; read < 60; read++) {
+      const entry = await bucket.getEntry('front-page')
+      if (read >= 50) nodes.add(entry?.receipt.node)
+    }
+    expect(nodes.size).toBe(3)
+    const report = (await (await fetch(`${cluster.urls[1]}/v1/hot-keys`)).json()) as { keys: unknown[] }
+    expect(report.keys[0]).toMatchObject({ bucket: 'popular', key: 'front-page' })
+  }, patiently)
+})
+
+test('nodes of the first release are discovered, and get single requests', async ({ skip }) => {
+  const [commit = ''] = releases()
+  const why = whyUnavailable(commit)
+  if (why !== null) skip(why)
+  using release = checkOut(commit)
+  await using old = await Cluster.start({ nodes: 2, main: release.main })
+  const seen = watchRequests()
+  const db = await open(old.nodes[0]!.url)
+  await expect.poll(async () => new Set(await coordinators(db, 'old')).size, patiently).toBe(2)
+  const bucket = db.bucket<string>('old', { ttl: '1h', r: 'all', w: 2, sloppy: false })
+  await bucket.update('key-0', (value) => `${value}!`, { meta: { by: 'é' } })
+  await bucket.set('key-1', 'key-1', { expiresAt: Date.now() + 3_600_000 })
+  expect(await bucket.getEntry('key-0')).toMatchObject({ meta: { by: 'é' }, expiresAt: expect.any(Date) as Date })
+  expect([await bucket.delete('key-0'), await bucket.delete('key-0')]).toEqual([true, false])
+  const values = (await Array.fromAsync(bucket.entries())).map(({ value }) => value)
+  expect(values.sort()).toEqual(keys.slice(1).sort())
+  expect(seen.map(({ path }) => path)).not.toContain('/v1/batch')
+})
+
 test('from one URL the client learns the ring, and sends each call to a primary of its key', async () => {
   const db = await open(cluster.urls[0])
   await db.createBucket('single', { n: 1 })
@@ -150,40 +186,4 @@ test('the client follows its only node when that comes back as a new cluster', a
   expect(await bucket.get('key')).toBeUndefined()
   await bucket.set('key', 2)
   expect(await bucket.get('key')).toBe(2)
-})
-
-test('the reads of a hot key go to all nodes, and the cluster reports the key', async () => {
-  const db = await open(cluster.urls[0] as string)
-  await db.createBucket('popular', { conflict: 'lww' })
-  const bucket = db.bucket<string>('popular')
-  await bucket.set('front-page', 'news')
-  await vi.waitFor(async () => {
-    const nodes = new Set<string | undefined>()
-    for (let read = 0; read < 60; read++) {
-      const entry = await bucket.getEntry('front-page')
-      if (read >= 50) nodes.add(entry?.receipt.node)
-    }
-    expect(nodes.size).toBe(3)
-    const report = (await (await fetch(`${cluster.urls[1]}/v1/hot-keys`)).json()) as { keys: unknown[] }
-    expect(report.keys[0]).toMatchObject({ bucket: 'popular', key: 'front-page' })
-  }, patiently)
-})
-
-test('nodes of the first release are discovered, and get single requests', async ({ skip }) => {
-  const [commit = ''] = releases()
-  const why = whyUnavailable(commit)
-  if (why !== null) skip(why)
-  using release = checkOut(commit)
-  await using old = await Cluster.start({ nodes: 2, main: release.main })
-  const seen = watchRequests()
-  const db = await open(old.nodes[0]!.url)
-  await expect.poll(async () => new Set(await coordinators(db, 'old')).size, patiently).toBe(2)
-  const bucket = db.bucket<string>('old', { ttl: '1h', r: 'all', w: 2, sloppy: false })
-  await bucket.update('key-0', (value) => `${value}!`, { meta: { by: 'é' } })
-  await bucket.set('key-1', 'key-1', { expiresAt: Date.now() + 3_600_000 })
-  expect(await bucket.getEntry('key-0')).toMatchObject({ meta: { by: 'é' }, expiresAt: expect.any(Date) as Date })
-  expect([await bucket.delete('key-0'), await bucket.delete('key-0')]).toEqual([true, false])
-  const values = (await Array.fromAsync(bucket.entries())).map(({ value }) => value)
-  expect(values.sort()).toEqual(keys.slice(1).sort())
-  expect(seen.map(({ path }) => path)).not.toContain('/v1/batch')
 })
