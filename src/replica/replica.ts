@@ -178,7 +178,9 @@ export class Replica {
         durable: options.durable && this.#storage.durable,
       },
     )
-    return options.durable && !this.#storage.isSynced(lsn) ? this.waits.synced(lsn, result, options.budgetMs) : result
+    // A cache is slowed down to the pace of the disk instead of being refused.
+    const mustWait = options.durable || (cache !== undefined && this.#storage.isBacklogged)
+    return mustWait && !this.#storage.isSynced(lsn) ? this.waits.synced(lsn, result, options.budgetMs) : result
   }
 
   /** The size limit for a hint that grows by merging. A hint must fit in one message. */

@@ -86,6 +86,8 @@ const ALLOCATED_PER_BYTE = 1.1
 /** Eviction keeps the data below this, which leaves a margin in the arena's address space. */
 const EVICTABLE_BYTES_MAX = 12 * 2 ** 30
 
+const BACKLOG_BYTES = 8 << 20
+
 export class Storage {
   /** A UUID. It changes when the directory is wiped, but a copy of the directory has the same one. */
   readonly identity: string
@@ -378,6 +380,11 @@ export class Storage {
       ? memtable.totalBytes * ALLOCATED_PER_BYTE + memtable.totalKeys * INDEX_BYTES_PER_KEY
       : memtable.totalBytes + hints.bytes
     return Math.min(this.#memory.dataBytesTarget, EVICTABLE_BYTES_MAX) - bytes
+  }
+
+  /** Whether the WAL is so far behind that writes which need no fsync should wait for one, or they would fill its queue. */
+  get isBacklogged(): boolean {
+    return this.#pendingBytes > BACKLOG_BYTES
   }
 
   /** While `canEvict` holds, memory does not make the storage full, and the caller must keep `spareBytes` positive. */

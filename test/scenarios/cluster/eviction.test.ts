@@ -6,7 +6,7 @@ import { type BucketSettings, PRESETS } from '../../../src/core/membership/bucke
 import { invariant } from '../../../src/errors.ts'
 import type { CacheBucket } from '../../../src/replica/eviction/cache-bucket.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
-import { KEY, nodeOf, Scenario, type ScenarioOptions } from './scenario.ts'
+import { KEY, MIB, nodeOf, Scenario, type ScenarioOptions } from './scenario.ts'
 
 const BUDGET = 40_000
 const VALUE = 'v'.repeat(350)
@@ -109,6 +109,19 @@ describe('the budget', () => {
     await scenario.until(() => cluster.hosts.every((host) => cacheAt(host).bytes <= BUDGET / 10))
     expect(scenario.records(r0)).toBeGreaterThan(0.08 * FITTING)
   })
+})
+
+test('writes that outrun the disk are slowed down instead of piling up', async () => {
+  const scenario = await begin({ durability: 'memory', maxBytes: 4 * MIB, n: 1, r: 1, w: 1 })
+  const { r0 } = scenario
+  const [primary = ''] = nodeOf(r0).place('kitchen', KEY).preferenceList
+  const host = scenario.cluster.host(primary)
+  host.disk.faults = { ...host.disk.faults, meanMs: 200 }
+  const value = 'v'.repeat(MIB)
+  for (let i = 0; i < 20; i++) {
+    await scenario.write(host, value, { timeoutMs: 60_000 })
+    expect(host.node?.components?.storage.stats.pendingBytes).toBeLessThan(10 * MIB)
+  }
 })
 
 describe('the choice of keys', () => {
