@@ -12,7 +12,7 @@ import { KvService } from '../service/kv-service.ts'
 import { createMetrics } from '../telemetry/metrics.ts'
 import type { RouteLatency } from '../telemetry/latency.ts'
 import { AllowTable } from './allow-table.ts'
-import { documentPermission, refusalOfAccess, SECURITY_SCHEMES } from './authorization.ts'
+import { documentPermission, refusalAfterBody, refusalOfAccess, SECURITY_SCHEMES } from './authorization.ts'
 import { OPERATIONS } from './batch/operations.ts'
 import { BatchScheduler } from './batch/scheduler.ts'
 import { BodyBudget } from './body-budget.ts'
@@ -258,6 +258,8 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   })
   await app.register((scope, _options, done) => {
     takeJsonBody(scope, limits.valueBytesMax)
+    if (access.isEnabled)
+      scope.addHook('preHandler', (request, _reply, next) => next(refusalAfterBody(access, request) ?? undefined))
     listingRoute(scope, { service, responses, scheduler })
     bucketRoutes(scope, node, service)
     clusterRoutes(scope, node, watch.metrics, options.ownCertificate ?? (() => null))

@@ -28,8 +28,7 @@ const UNDECLARED: Permission = 'admin'
 export function refusalOfAccess(access: AccessControl, request: FastifyRequest): Refusal | null {
   request.principal = access.authenticate(access.isEnabled ? bearerToken(request.raw.headers.authorization) : null)
   if (!access.isEnabled) return null
-  const { config, url } = request.routeOptions
-  const permission = url === undefined ? 'authenticated' : (config.permission ?? UNDECLARED)
+  const { url, permission } = routeOf(request)
   const bucket = parameter(request, 'bucket')
   // Only a call that is logged needs a description.
   if (permission !== 'admin' && access.allows(request.principal, permission, bucket)) return null
@@ -40,6 +39,17 @@ export function refusalOfAccess(access: AccessControl, request: FastifyRequest):
     client: request.socket.remoteAddress,
   })
   return rejection === null ? null : refusalOfRejected(rejection)
+}
+
+/** A body may take long to arrive, so a route that does not pass through `KvService` is checked again after it. */
+export function refusalAfterBody(access: AccessControl, request: FastifyRequest): Refusal | null {
+  const isAllowed = access.allows(request.principal, routeOf(request).permission, parameter(request, 'bucket'))
+  return isAllowed ? null : refusalOfAccess(access, request)
+}
+
+function routeOf(request: FastifyRequest): { readonly url: string | undefined; readonly permission: Permission } {
+  const { config, url } = request.routeOptions
+  return { url, permission: url === undefined ? 'authenticated' : (config.permission ?? UNDECLARED) }
 }
 
 function parameter({ params }: FastifyRequest, name: string): string | undefined {
@@ -72,9 +82,9 @@ export function documentPermission(route: RouteOptions): void {
   }
   const refusals = problemDocs('unauthenticated', 'forbidden', 'cross-origin', 'host-not-allowed')
   const declared = typeof schema.response === 'object' ? schema.response : null
-  const response: Record<string, unknown> = { ...declared }
+  const response: Record<string, { readonly headers?: object }> = { ...declared }
   // On a key's routes, every problem response has the same further headers.
-  const { headers: common }: { headers?: object } = { ...(response['403'] ?? {}) }
+  const common = response['403']?.headers
   for (const [status, doc] of Object.entries(refusals))
     response[status] = { ...doc, headers: { ...common, ...doc.headers } }
   route.schema = { ...documented, response, security: [{ token: [] }] }

@@ -1,8 +1,12 @@
 // Tokens and scopes over HTTP. The routes and the batch operations are taken from the OpenAPI document, so new ones are
 // covered without a change here.
 
+import { once } from 'node:events'
+import { connect } from 'node:net'
+import { fastify } from 'fastify'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { hashToken } from '../../src/cli/auth-file.ts'
+import { refusalOfAccess } from '../../src/http/authorization.ts'
 import { createHttpServer, type HttpServer } from '../../src/http/server.ts'
 import { AccessControl } from '../../src/service/access-control.ts'
 import { AUDIT_WINDOW_MS, AuditLog } from '../../src/service/audit-log.ts'
@@ -196,12 +200,44 @@ test('a token sees only the hot keys of buckets that it may read, and monitor se
   }))
   node.hotKeyReport = { keys, unreported: [] }
   const seenBy = async (scope: string, query = ''): Promise<unknown> =>
-    JSON.parse((await ask('GET', `/v1/hot-keys${query}`, tokenOf(scope))).text).keys
+    (JSON.parse((await ask('GET', `/v1/hot-keys${query}`, tokenOf(scope))).text) as { keys: unknown }).keys
   expect(await seenBy('admin')).toEqual(keys)
   expect(await seenBy('read:mine')).toEqual(keys.slice(1))
   expect(await seenBy('read:mine', '?limit=1')).toEqual([keys[1]])
   expect(await seenBy('monitor')).toEqual([])
   expect((await ask('GET', '/v1/hot-keys?limit=501', tokenOf('admin'))).status).toBe(400)
+})
+
+function accessFor(...scopes: string[]): AccessControl {
+  const access = new AccessControl({ hash: hashToken, audit: new AuditLog(recordingLogger(), () => 0) })
+  access.setTokens(scopes.map((scope) => ({ name: scope, hash: hashToken(tokenOf(scope)), scopes: [scope] })))
+  return access
+}
+
+test.each(['/v1/kv/mine/k', '/v1/buckets/mine'])(
+  'a token that is revoked while the body of PUT %s arrives is refused',
+  async (path) => {
+    const access = accessFor('admin')
+    const own = await createHttpServer({ node: new FakeNode(), host: '127.0.0.1', port: 0, logger: null, access })
+    const socket = connect(own.port, '127.0.0.1')
+    const headers = `Host: x\r\nAuthorization: Bearer ${tokenOf('admin')}\r\nContent-Length: 2\r\nExpect: 100-continue`
+    socket.write(`PUT ${path} HTTP/1.1\r\n${headers}\r\n\r\n`)
+    expect(statusOf(String(await once(socket, 'data')))).toBe(100)
+    access.setTokens([])
+    socket.write('{}')
+    expect(statusOf(String(await once(socket, 'data')))).toBe(401)
+    socket.destroy()
+    await own.close(0)
+  },
+)
+
+test('a route that declares no permission requires admin', async () => {
+  const access = accessFor('admin', 'write:*', 'monitor')
+  const app = fastify().get('/new/:bucket', (request) => refusalOfAccess(access, request)?.code ?? 'allowed')
+  const verdict = async (scope: string): Promise<string> =>
+    (await app.inject({ url: '/new/mine', headers: { authorization: `Bearer ${tokenOf(scope)}` } })).body
+  const verdicts = await Promise.all(['nobody', 'write:*', 'monitor', 'admin'].map(verdict))
+  expect(verdicts).toEqual(['unauthenticated', 'forbidden', 'forbidden', 'allowed'])
 })
 
 test('whoami shows the name and scopes of the token', async () => {

@@ -73,14 +73,11 @@ test('the command line works with --tls-ca, and says what is wrong without it or
   expect(await put('--url', server.address)).toMatchObject({ status: 1, stderr: saying(/is not trusted.*--tls-ca/) })
   const plain = server.address.replace('https', 'http')
   expect((await put('--url', plain)).stderr).toContain(`use --url ${server.address}`)
-  await expect(
-    connectClient(plain).then((db) =>
-      db
-        .bucket('b')
-        .get('k')
-        .finally(() => db.close()),
-    ),
-  ).rejects.toMatchObject({ code: 'tls-required' })
+  const read = async (): Promise<unknown> => {
+    await using db = await connectClient(plain)
+    return await db.bucket('b').get('k')
+  }
+  await expect(read()).rejects.toMatchObject({ code: 'tls-required' })
   expect(node.asked).toEqual([])
   expect(await put('--url', `127.0.0.1:${server.port}`, '--tls-ca', caFile)).toMatchObject({ status: 0 })
   const env = { QUORATE_URL: server.address, QUORATE_TLS_CA: caFile }
