@@ -40,7 +40,7 @@ export class BucketSweeper {
     const { storage, replica } = this.#deps
     for (const hint of storage.hints.all()) {
       const isRemoved = this.#isDeleted(hint.bucket) && storage.hints.remove(hint) !== null
-      yield isRemoved ? WORK.removed : WORK.passedOver
+      yield isRemoved ? WORK.swept : WORK.passedOver
     }
     const deleted = new Set(this.#deletedBuckets())
     const isDeleted = (_buffer: Buffer, _at: number, _bytes: number, bucket: string): boolean => deleted.has(bucket)
@@ -49,7 +49,7 @@ export class BucketSweeper {
       if (deleted.size === 0) return
       for (const entry of storage.memtable.scanMatching(partition, EVERY_HASH, isDeleted)) {
         if (entry !== null) replica.remove(partition, entry)
-        yield entry === null ? SIFTED * WORK.passedOver : WORK.removed
+        yield entry === null ? SIFTED * WORK.passedOver : WORK.swept
       }
       yield WORK.partition + (storage.memtable.count(partition) % SIFTED) * WORK.passedOver
     }

@@ -8,7 +8,7 @@ import type { PartitionIndexes } from '../replica/partition-index.ts'
 import type { Replica } from '../replica/replica.ts'
 
 /** Approximate costs, in units of about five microseconds. */
-export const WORK = { record: 1, passedOver: 0.05, pruned: 3, merged: 6, removed: 12, partition: 6 }
+export const WORK = { record: 1, passedOver: 0.05, swept: 2, pruned: 3, merged: 6, removed: 12, partition: 6 }
 
 const TURN = 256
 

@@ -126,16 +126,27 @@ function rankOf({ generation, revision }: BucketEntry): number {
   return generation * REVISIONS + revision
 }
 
+/** The entries of deleted buckets may be many, and they share a few settings objects. */
+const texts = new WeakMap<BucketSettings, string>()
+
+function textOf(settings: BucketSettings): string {
+  let text = texts.get(settings)
+  if (text === undefined)
+    texts.set(settings, (text = JSON.stringify(externalSettings(settings), Object.keys(DEFAULT_BUCKET).sort())))
+  return text
+}
+
 function encodeOne(entry: BucketEntry): Buffer {
   const writer = new ByteWriter()
   writer.varint(rankOf(entry))
-  writer.text(JSON.stringify(externalSettings(entry.settings), Object.keys(DEFAULT_BUCKET).sort()))
+  writer.text(textOf(entry.settings))
   return writer.finish()
 }
 
 function mergeEntries(a: BucketEntry | undefined, b: BucketEntry | undefined): BucketEntry | undefined {
   if (!a || !b) return a ?? b
   if (rankOf(a) !== rankOf(b)) return rankOf(a) > rankOf(b) ? a : b
+  if (textOf(a.settings) === textOf(b.settings)) return a
   // A member that was rolled back to level 0 returns the same revision without its cache settings.
   const hasCacheSettings = cacheSettingIn(a.settings) !== undefined
   if (hasCacheSettings !== (cacheSettingIn(b.settings) !== undefined)) return hasCacheSettings ? a : b
@@ -163,11 +174,14 @@ export function decodeBucketTable(bytes: Uint8Array): BucketTable {
   const reader = new ByteReader(bytes)
   const count = reader.count(3)
   const table = new Map<string, BucketEntry>()
+  const parsed = new Map<string, BucketSettings>()
   for (let i = 0; i < count; i++) {
     const bucket = reader.text()
     const inner = new ByteReader(reader.bytes())
     const rank = inner.varint()
-    const settings = parseSettings(inner.text())
+    const text = inner.text()
+    const settings = parsed.get(text) ?? parseSettings(text)
+    parsed.set(text, settings)
     inner.end()
     table.set(bucket, { generation: Math.floor(rank / REVISIONS), revision: rank % REVISIONS, settings })
   }
