@@ -12,7 +12,7 @@ import {
 } from '../../../src/core/membership/bucket-settings.ts'
 
 const tableOf = (changes: Partial<BucketSettings>): BucketTable =>
-  new Map([['b', { revision: 1, settings: { ...DEFAULT_BUCKET, ...changes } }]])
+  new Map([['b', { generation: 0, revision: 1, settings: { ...DEFAULT_BUCKET, ...changes } }]])
 
 test('a bucket without cache settings has the encoding of level 0', () => {
   const json =
