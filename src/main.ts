@@ -17,10 +17,14 @@ if (major < MAJOR_MIN) {
 } else {
   const args = process.argv.slice(2)
   const { commandOf } = await import('./cli/catalogue.ts')
-  if (commandOf(args) === 'start') {
+  const command = commandOf(args) ?? ''
+  if (command === 'start') {
     const { reexecAsServer, useCompileCache } = await import('./cli/runtime.ts')
     reexecAsServer(process.argv[1] ?? '', args)
     useCompileCache()
+  } else if (['import', 'export', 'backup', 'restore'].includes(command)) {
+    const { keepHeapSmall } = await import('./cli/engine-flags.ts')
+    keepHeapSmall()
   }
   const { run } = await import('./cli/program.ts')
   process.exitCode = await run(args)

@@ -52,11 +52,11 @@ export async function* readBucket(connection: Connection, options: ReaderOptions
     return { ...listed, records, first: inBackground(records.next()) }
   }
   const pages: Promise<Page | null>[] = [pageAt(options.cursor)]
-  const pageAfter = (page: Page | null): Promise<Page> | null => (page?.cursor == null ? null : pageAt(page.cursor))
+  const pageAfter = (page: Page | null): Promise<Page> | null => (page?.cursor ? pageAt(page.cursor) : null)
   for (;;) {
     while (pages.length <= PAGES_AHEAD) pages.push(inBackground(Promise.resolve(pages.at(-1) ?? null).then(pageAfter)))
     const page = await pages.shift()
-    if (page == null) return
+    if (!page) return
     let bytes = 0
     for (let next = await page.first; next.done !== true; next = await page.records.next()) {
       for (const record of next.value) bytes += sizeOf(record)

@@ -89,7 +89,8 @@ async function openInput(file: string, io: CommandIo): Promise<FileHandle> {
     if (found?.isDirectory()) throw new Error('it is a directory')
     if (found?.isFile()) return await open(file, 'r')
     const folder = await mkdtemp(join(tmpdir(), 'quorate-restore-'))
-    const handle = await open(join(folder, 'backup'), 'wx+', 0o600).finally(() => rm(folder, { recursive: true }))
+    const handle = await open(join(folder, 'backup'), 'wx+', 0o600)
+    await rm(folder, { recursive: true })
     await writeFile(handle, found === null ? io.stdin : createReadStream(file))
     return handle
   } catch (error) {

@@ -21,10 +21,9 @@ interface Read {
 
 type Options = Partial<InputOptions> & { readonly chunkBytes?: number }
 
-async function read(input: string | Buffer | Iterable<Buffer>, options: Options = {}): Promise<Read> {
+async function read(input: string | Buffer, options: Options = {}): Promise<Read> {
   const { chunkBytes = 65_536 } = options
   async function* chunks(): AsyncGenerator<Buffer> {
-    if (typeof input !== 'string' && !Buffer.isBuffer(input)) return yield* input
     const bytes = Buffer.from(input)
     for (let at = 0; at < bytes.length; at += chunkBytes) yield bytes.subarray(at, at + chunkBytes)
   }
@@ -200,8 +199,9 @@ describe('JSON', () => {
     '{"key":"b","text":"","expiresAt":"2030-02-30T00:00:00Z"}',
     '{"key":"b","text":"","meta":{"a b":"c"}}',
     '{"key":""}',
+    `{"key":"${'é'.repeat(513)}"}`,
     '{"key":null}',
-  ])('the line %s is reported, and the others are read', async (line) => {
+  ])('a bad line is reported, and the others are read (%$)', async (line) => {
     const good = ['a', 'c', 'd'].map((key) => `{"key":"${key}","value":1}`)
     for (const at of [0, 1, 2, 3]) {
       const result = await read(good.toSpliced(at, 0, line).join('\r\n'), { chunkBytes: 5 })
@@ -261,7 +261,9 @@ describe('JSON', () => {
       values: fc.array(value, { minLength: 1 }),
     })
     await fc.assert(
-      fc.asyncProperty(record, async (one) => void expect((await read(lineOf(one))).records).toEqual([one])),
+      fc.asyncProperty(record, async (one) => {
+        expect((await read(lineOf(one))).records).toEqual([one])
+      }),
     )
     expect((await read('{"key":"bob","siblings":["al"]}')).items).toEqual(['bob={"key":"bob","siblings":["al"]}'])
   })

@@ -1,5 +1,6 @@
 // Turns one item of an import or a backup into a key and its values.
 
+import { KEY_BYTES_MAX } from '../../../service/limits.ts'
 import { isHeaderText } from '../../header-text.ts'
 import { jsonObject, type JsonObject } from '../../json-object.ts'
 import { quote } from '../../terminal-text.ts'
@@ -40,6 +41,7 @@ export function hasKey(item: Item, rule: KeyRule): boolean {
 /** Throws an ItemError. */
 export function toRecord(item: Item, position: number, rule: KeyRule): KeyRecord {
   const key = keyOf(item, position, rule)
+  if (Buffer.byteLength(key) > KEY_BYTES_MAX) throw new ItemError(`its key has more than ${KEY_BYTES_MAX} bytes`)
   if (!key.isWellFormed()) throw new ItemError('its key has an unpaired surrogate, so it is not valid Unicode')
   if (key === '' || key === '.' || key === '..')
     throw new ItemError(key ? `its key cannot be "${key}"` : 'its key is empty')
