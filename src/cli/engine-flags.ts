@@ -1,5 +1,4 @@
-// V8 controls for a process that runs a node: a flag that is set before the node is built, and a forced garbage
-// collection.
+// V8 controls: flags that are set before a node is built or a transfer starts, and a forced garbage collection.
 
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'

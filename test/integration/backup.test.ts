@@ -55,15 +55,20 @@ interface Result extends Partial<Put> {
   readonly siblings?: readonly Result[]
 }
 
-/** Repeats a batch until none of its operations fails for lack of time, which a busy machine can cause. */
+/** Repeats a batch until neither it nor any of its operations fails for lack of time, which a busy machine can cause. */
 async function batch(url: string, ops: readonly object[]): Promise<Result[]> {
   let results: Result[] = []
+  let failure = ''
   const isDone = async (): Promise<boolean> => {
-    const answer = await send('POST', `${url}/v1/batch?timeout=60s`, JSON.stringify({ ops }))
+    const answer = await send('POST', `${url}/v1/batch`, JSON.stringify({ ops })).catch((error: unknown) => {
+      failure = String(error)
+      return null
+    })
+    if (answer === null) return false
     results = (JSON.parse(answer) as { results: Result[] }).results
     return results.every(({ status }) => status < 429)
   }
-  await until('a batch succeeds', isDone, WITHIN_MS)
+  await until(() => `a batch succeeds ${failure}`, isDone, WITHIN_MS)
   return results
 }
 

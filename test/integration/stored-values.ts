@@ -21,7 +21,7 @@ export async function storedValues(
   key: string,
   query: string = '',
 ): Promise<StoredValue[]> {
-  const { statusCode, headers, body } = await request(`${keyUrl(origin, bucket, key)}?r=quorum${query}`)
+  const { statusCode, headers, body } = await request(`${keyUrl(origin, bucket, key)}?r=quorum&timeout=60000${query}`)
   const bytes = Buffer.from(await body.arrayBuffer())
   if (statusCode === 404) return []
   if (statusCode === 200) {
@@ -51,7 +51,11 @@ export async function send(
   body?: string | Buffer,
   headers: Record<string, string> = {},
 ): Promise<string> {
-  const response = await request(url, { method, headers, body: body ?? null })
+  const response = await request(url, {
+    method,
+    headers: { 'quorate-timeout': '60000', ...headers },
+    body: body ?? null,
+  })
   const text = await response.body.text()
   if (response.statusCode >= 300) throw new Error(`${method} ${url}: ${response.statusCode} ${text}`)
   return text

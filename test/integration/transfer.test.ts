@@ -143,6 +143,7 @@ describe('restore into a cluster that has the bucket', WITHIN, () => {
   async function backedUp(bucket: string): Promise<string> {
     const file = join(scratchDirectory(), 'backup')
     await configure(url, bucket, { w: 'all' })
+    await until('all nodes have the settings', () => haveW(bucket, 'all'), WITHIN.timeout)
     for (const key of ['same', 'changed', 'deleted']) await send('PUT', keyUrl(url, bucket, key), 'old')
     await summary(`backup ${file} --bucket ${bucket}`)
     return file
