@@ -10,6 +10,15 @@ const VALUE_BYTES = 4000
 const WITHIN_MS = 120_000
 const EVENTUALLY = { timeout: 60_000, interval: 200 }
 
+/** The fields of the responses that the test reads. */
+interface Body {
+  readonly code: string
+  readonly hints: number
+  readonly keys: readonly string[]
+  readonly buckets: readonly object[]
+  readonly storage: { readonly keys: number; readonly hints: number }
+}
+
 let cluster: TestCluster
 
 beforeAll(async () => void (cluster = await startCluster({ nodes: 3, args: ['--partitions', '32'] })), WITHIN_MS)
@@ -22,7 +31,7 @@ async function ask(node: number, method: string, path: string, body?: object | s
     body: typeof body === 'object' ? JSON.stringify(body) : (body ?? null),
   })
   const text = await response.text()
-  const json = response.headers.get('content-type')?.includes('json') ? JSON.parse(text) : {}
+  const json = JSON.parse(response.headers.get('content-type')?.includes('json') ? text : '{}') as Body
   return { status: response.status, text, json, context: response.headers.get('quorate-context') ?? '' }
 }
 
