@@ -27,9 +27,10 @@ class Refused extends Error {}
 const isRefused = (error: unknown): boolean => error instanceof Refused
 
 const payload: fc.Arbitrary<Draft> = fc
-  .tuple(keyStateDraft, fc.oneof(fc.nat(), fc.maxSafeNat()))
-  .map(([draft, timestamp]): Draft => (builder) => {
-    builder.u8(3)
+  .tuple(keyStateDraft, fc.oneof(fc.nat(), fc.maxSafeNat()), fc.option(fc.nat(300), { freq: 2 }))
+  .map(([draft, timestamp, generation]): Draft => (builder) => {
+    builder.u8(generation === null ? 3 : 4)
+    if (generation !== null) builder.varint(generation)
     builder.varint(timestamp)
     writeDots(builder, draft.actors)
     writeTokens(builder, draft)
@@ -49,7 +50,9 @@ function tokenOf(bytes: Buffer, by: Sealer): string {
 function whyNot(bytes: Buffer): string | null {
   try {
     const reader = new ByteReader(padded(bytes))
-    if (reader.u8() !== 3) return 'format'
+    const format = reader.u8()
+    if (format !== 3 && format !== 4) return 'format'
+    if (format === 4 && reader.varint() === 0) return 'generation'
     if (reader.varint() >= Number.MAX_SAFE_INTEGER - 1) return 'timestamp'
     const seen = DotSet.decode(reader)
     decodeTokenTombstones(reader, seen.actors())
