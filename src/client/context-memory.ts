@@ -7,6 +7,8 @@ const ENTRY_BYTES = 120
 export interface Remembered {
   readonly context: string
   readonly hasValue: boolean
+  /** Whether the receipt that came with the context said `strict`. */
+  readonly isStrict: boolean
 }
 
 export class ContextMemory {

@@ -9,6 +9,7 @@ import type { Call } from './call.ts'
 import { keyId } from './context-memory.ts'
 import type { Failure, Operation, Success } from './operations.ts'
 import type { Session } from './session.ts'
+import { isMajority } from './settings-cache.ts'
 
 /** How many nodes are asked before the client does without a context or a read quorum that is out of reach. */
 const NODES_ASKED_MAX = 3
@@ -40,6 +41,14 @@ export async function read(session: Session, call: Call, operation: Operation, i
   const preparing = session.settings.prepare(operation.bucket, call)
   if (preparing !== null) await preparing
   let remembered = recall(session, operation, id)
+  if (!isExplicit && remembered !== undefined && expectsStrict(session, operation, id)) {
+    const result = await session.execute(call, operation)
+    if (result.receipt.guarantee === 'strict') {
+      if (recall(session, operation, id) === remembered)
+        remember(session, operation, id, result, result.values.length > 0)
+      return result
+    }
+  }
   if (!isExplicit) operation.context = remembered
   const isOutOfReach = outOfReach(session, call, ({ code }) => code === 'context-not-reached')
   const result = await session.execute(call, operation, (failure) => {
@@ -54,6 +63,16 @@ export async function read(session: Session, call: Call, operation: Operation, i
   if (current === undefined || current === operation.context)
     remember(session, operation, id, result, result.values.length > 0)
   return result
+}
+
+/**
+ * A strict read includes every earlier strict result (G9), so it needs no context, which saves the node the work of
+ * checking one. A read that turns out not to be strict is repeated with the context.
+ */
+function expectsStrict(session: Session, { bucket, r }: Operation, id: string): boolean {
+  const settings = session.settings.known(bucket)
+  if (settings === undefined || session.contexts.get(id)?.isStrict !== true) return false
+  return r === undefined ? settings.readsMajority : isMajority(r, settings.n)
 }
 
 /** Replaces whatever is stored. */
@@ -118,7 +137,13 @@ function recall(session: Session, { bucket }: Operation, id: string): string | u
   return session.settings.known(bucket)?.evicts === true ? undefined : session.contexts.get(id)?.context
 }
 
-function remember(session: Session, { bucket }: Operation, id: string, { context }: Success, hasValue: boolean): void {
+function remember(
+  session: Session,
+  { bucket }: Operation,
+  id: string,
+  { context, receipt }: Success,
+  hasValue: boolean,
+): void {
   if (context !== null && session.settings.known(bucket)?.evicts !== true)
-    session.contexts.set(id, { context, hasValue })
+    session.contexts.set(id, { context, hasValue, isStrict: receipt.guarantee === 'strict' })
 }

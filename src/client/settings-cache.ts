@@ -14,6 +14,8 @@ const WAIT_SHARE = 0.1
 
 export interface KnownSettings {
   readonly n: number
+  /** Whether a read asks a majority by default. */
+  readonly readsMajority: boolean
   readonly isLww: boolean
   readonly evicts: boolean
 }
@@ -78,10 +80,14 @@ export class SettingsCache {
     if (reply.ok) await this.#store(cached, reply.json)
   }
 
-  async #store(cached: Cached, { n, conflict, eviction }: Readonly<Record<string, unknown>>): Promise<void> {
+  async #store(cached: Cached, { n, r, conflict, eviction }: Readonly<Record<string, unknown>>): Promise<void> {
     if (typeof n !== 'number') return
-    cached.settings = { n, isLww: conflict === 'lww', evicts: eviction === true }
+    cached.settings = { n, readsMajority: isMajority(r, n), isLww: conflict === 'lww', evicts: eviction === true }
     cached.lookUpAt = performance.now() + FRESH_MS
     await this.#topology.loadRing(n)
   }
+}
+
+export function isMajority(level: unknown, n: number): boolean {
+  return level === 'quorum' || level === 'all' || (typeof level === 'number' && 2 * level > n)
 }

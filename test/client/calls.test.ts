@@ -67,7 +67,7 @@ describe('overwriting', { timeout: 120_000 }, () => {
       await Promise.all(clients.map((client, index) => client.bucket('plain').set(key, index)))
     })
     const bucket = db.bucket<number>('plain')
-    expect(range(count)).toContain(await bucket.get(key))
+    expect(range(count)).toContain(await bucket.get(key, { r: 'all' }))
     await bucket.set(key, -1)
     expect(await stored('plain', key)).toBe(1)
     expect(await bucket.get(key)).toBe(-1)

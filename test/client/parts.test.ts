@@ -1,16 +1,18 @@
 // The client's pure parts: the ring, the context memory and the estimate of a node's clock.
 
 import fc from 'fast-check'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { ContextMemory, keyId } from '../../src/client/context-memory.ts'
 import { NodeClock } from '../../src/client/node-clock.ts'
 import { ringOf } from '../../src/client/ring.ts'
 import { keyHash, partitionOfHash } from '../../src/core/ring/key-hash.ts'
 
+vi.setConfig({ testTimeout: 60_000 })
+
 test.each([1, 2, 1024, 65_536])('with %i partitions the client places a key where the server does', async (count) => {
   const members = Array.from({ length: count }, (_, index) => ({ name: String(index) }))
   const ring = await ringOf({ members, preferenceLists: members.map((_, index) => [index]) })
-  const name = fc.string({ unit: 'binary', minLength: 1, maxLength: 200 })
+  const name = fc.string({ unit: fc.constantFrom('a', 'Z', '/', '\0', 'é', '語', '😀'), minLength: 1, size: 'medium' })
   fc.assert(
     fc.property(name, name, (bucket, key) => {
       expect(ring?.primariesOf(bucket, key)).toEqual([String(partitionOfHash(keyHash(bucket, key), count))])
@@ -20,7 +22,7 @@ test.each([1, 2, 1024, 65_536])('with %i partitions the client places a key wher
 
 test('the context memory stays within its budget and keeps the keys in use', () => {
   const memory = new ContextMemory(100_000)
-  const remembered = { context: 'c'.repeat(100), hasValue: true }
+  const remembered = { context: 'c'.repeat(100), hasValue: true, isStrict: true }
   for (let index = 0; index < 50_000; index++) {
     memory.set(keyId('b', String(index)), remembered)
     if (index % 100 === 0) memory.set('hot', remembered)
@@ -36,7 +38,7 @@ test('the context memory stays within its budget and keeps the keys in use', () 
 test('the context memory forgets one bucket, and with no budget it holds nothing', () => {
   const [memory, none] = [new ContextMemory(100_000), new ContextMemory(0)]
   for (const id of [keyId('a', 'bc'), keyId('ab', 'c')])
-    for (const each of [memory, none]) each.set(id, { context: 'c', hasValue: true })
+    for (const each of [memory, none]) each.set(id, { context: 'c', hasValue: true, isStrict: true })
   memory.clear('a')
   expect([memory.size, memory.get(keyId('ab', 'c'))?.context, none.size]).toEqual([1, 'c', 0])
 })

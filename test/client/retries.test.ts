@@ -41,6 +41,22 @@ describe('contexts', () => {
     expect(sent(node)).toEqual(['GET none', 'PUT latest', 'GET c2', 'GET c3'])
   })
 
+  test('a strict read after a strict result needs no context, and any other read is made with it', async () => {
+    const stale = success(200, 'old', 'stale', 'sloppy')
+    const node = await stubNode(
+      success(204, 'c1'),
+      success(200, 'c2', 1),
+      stale,
+      success(200, 'c3', 1, 'sloppy'),
+      success(200, 'c4', 1),
+    )
+    node.settings = { n: 3, r: 'quorum', conflict: 'siblings' }
+    const bucket = bucketAt(node)
+    await bucket.set('k', 1)
+    for (const r of [undefined, undefined, undefined, 1]) expect(await bucket.get('k', { r })).toBe(1)
+    expect(sent(node)).toEqual(['PUT latest', 'GET none', 'GET none', 'GET c2', 'GET c3', 'GET c4'])
+  })
+
   test.each([problem(503, 'context-not-reached'), problem(400, 'bad-context')])(
     'a remembered context that is refused is forgotten, but a given one is not',
     async (refusal) => {

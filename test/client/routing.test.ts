@@ -105,15 +105,17 @@ test('from one URL the client learns the ring, and sends each call to a primary 
 
 test('the calls of one tick are one batch per node, and a lone call is a single request', async () => {
   const db = await open(cluster.urls)
-  await expect.poll(async () => new Set(await coordinators(db, 'ticks')).size, patiently).toBe(3)
-  await db.bucketSettings('ticks')
   const bucket = db.bucket('ticks')
   const seen = watchRequests()
-  await Promise.all(keys.map((key, index) => [bucket.get, bucket.delete][index % 2]!.call(bucket, key)))
-  await bucket.get('lone')
-  const forKeys = seen.filter(({ path }) => /^\/v1\/(?:kv|batch)/.test(path))
-  expect(forKeys.map(({ path }) => path)).toEqual(['/v1/batch', '/v1/batch', '/v1/batch', '/v1/kv/ticks/lone'])
-  expect(new Set(forKeys.map(({ origin }) => origin))).toEqual(new Set(cluster.urls))
+  const pathsOfRound = async (): Promise<string[]> => {
+    seen.length = 0
+    await Promise.all(keys.map((key, index) => (index % 2 === 0 ? bucket.get(key) : bucket.delete(key))))
+    await bucket.get('lone')
+    const forKeys = seen.filter(({ path }) => /^\/v1\/(?:kv|batch)/.test(path))
+    return forKeys.map(({ origin, path }) => (path === '/v1/batch' ? origin + path : path)).sort()
+  }
+  const batches = cluster.urls.map((url) => `${url}/v1/batch`).sort()
+  await expect.poll(pathsOfRound, patiently).toEqual(['/v1/kv/ticks/lone', ...batches])
 })
 
 test('behind a load balancer, with the advertised addresses out of reach, calls use the given URL', async () => {

@@ -28,8 +28,9 @@ export interface StubNode {
 
 const RECEIPT = 'n=1, required=1, replied=1, hinted=0, durable=0, guarantee="strict", node="stub", ring=1'
 
-export function success(status: number, context: string, body?: unknown): Answer {
-  return { status, headers: { 'quorate-receipt': RECEIPT, 'quorate-context': context, 'quorate-siblings': '1' }, body }
+export function success(status: number, context: string, body?: unknown, guarantee = 'strict'): Answer {
+  const receipt = RECEIPT.replace('strict', guarantee)
+  return { status, headers: { 'quorate-receipt': receipt, 'quorate-context': context, 'quorate-siblings': '1' }, body }
 }
 
 export function problem(
