@@ -50,7 +50,7 @@ export class Call {
   /** The address that the current attempt waits for. */
   waitingFor: Endpoint | null = null
   /** Interrupts what the call is waiting for when it stops. */
-  onStop: (() => void) | null = null
+  onStop: ((error: QuorateError) => void) | null = null
   readonly #spec: CallSpec
   readonly #topology: Topology
   #failures: Map<Endpoint, Failure> | null = null
@@ -98,7 +98,11 @@ export class Call {
   #stop(error: QuorateError): void {
     this.stopped = error
     this.#reject(error)
-    this.onStop?.()
+    this.onStop?.(error)
+  }
+
+  throwIfStopped(): void {
+    if (this.stopped !== null) throw this.stopped
   }
 
   /** Waits for `ms`, or until one of `events` resolves or the call stops. */

@@ -147,14 +147,14 @@ class ClusterClient implements Client {
       { timeout, signal },
       async (call) => {
         const endpoint = node === undefined ? await this.#anyNode(call) : await this.#named(node, call)
-        if (call.stopped !== null) throw call.stopped
+        call.throwIfStopped()
         const cancel = new AbortController()
         call.onStop = () => cancel.abort()
         call.waitingFor = endpoint
         call.isWriting = isWrite
         const response = await endpoint.send(request, call.timeoutMs, cancel.signal)
         if (response.ok) return responseOf(endpoint.url, response, options)
-        if (call.stopped !== null) throw call.stopped
+        call.throwIfStopped()
         endpoint.failed(response)
         call.waitingFor = null
         call.isWriting = false

@@ -15,7 +15,7 @@ export class HotReads {
   /** Counts a read, and returns whether its key is hot. */
   note(bucket: string, key: string, now: number): boolean {
     if (now >= this.#endsAt || this.#counts.size >= KEYS_MAX) {
-      this.#previous = now < this.#endsAt + WINDOW_MS ? this.#counts : new Map()
+      this.#previous = now < this.#endsAt + WINDOW_MS ? this.#counts : new Map<string, number>()
       this.#counts = new Map()
       this.#endsAt = now + WINDOW_MS
     }

@@ -47,11 +47,11 @@ export class KeyQueues {
    * wait for one. If the call stops, the queue moves on without the code's result.
    */
   async whileInCallback<T>(id: string, call: Call, callback: () => T | PromiseLike<T>): Promise<T> {
-    if (call.stopped !== null) throw call.stopped
+    call.throwIfStopped()
     this.#inCallback.add(id)
     try {
       return await new Promise<T>((resolve, reject) => {
-        call.onStop = () => reject(call.stopped)
+        call.onStop = reject
         Promise.resolve(callback()).then(resolve, reject)
       })
     } finally {
@@ -77,7 +77,7 @@ export class KeyQueues {
 async function runShared(group: Waiting[]): Promise<void> {
   for (let last = group.pop(); last !== undefined; last = group.pop()) {
     try {
-      if (last.call.stopped !== null) throw last.call.stopped
+      last.call.throwIfStopped()
       const result = await last.run()
       for (const job of group) job.resolve(result)
       return last.resolve(result)

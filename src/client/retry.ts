@@ -40,7 +40,7 @@ export async function withRetries<T extends { readonly ok: true }>(
   let retryAfterMs = 0
   let attemptMsMax = ATTEMPT_MS_MAX
   for (;;) {
-    if (call.stopped !== null) throw call.stopped
+    call.throwIfStopped()
     const now = performance.now()
     const endpoint = topology.choose(attempts.route, tried, now)
     if (endpoint === null) {

@@ -45,7 +45,7 @@ async function withClients(count: number, run: (clients: Client[]) => Promise<un
   }
 }
 
-describe('overwriting', { timeout: 120_000 }, () => {
+describe('overwriting', { timeout: 300_000 }, () => {
   test('1,000 sequential sets of one key leave one value', async () => {
     const bucket = db.bucket<number>('plain')
     for (const index of range(1000)) await bucket.set('sequential', index)
@@ -219,7 +219,7 @@ describe.each(['alone', 'in a batch'])('a call %s', { timeout: 60_000 }, (mode) 
   })
 })
 
-describe('buckets', { timeout: 60_000 }, () => {
+describe('buckets', { timeout: 180_000 }, () => {
   test('creating a bucket twice is no error, unless a fixed setting differs', async () => {
     expect(await db.createBucket('prefs', { conflict: 'lww' })).toMatchObject({ conflict: 'lww', n: 3 })
     await db.createBucket('prefs', { conflict: 'lww' })

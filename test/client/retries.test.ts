@@ -27,7 +27,9 @@ const bucketAt = (nodes: StubNode | StubNode[], options?: ClientOptions): Bucket
   open(nodes, options).bucket('b')
 const sent = ({ received }: StubNode): string[] =>
   received.map(({ method, headers }) => `${method} ${String(headers['quorate-context'] ?? 'none')}`)
-const until = (condition: () => boolean): Promise<void> => expect.poll(condition, { timeout: 30_000 }).toBe(true)
+const until = async (condition: () => boolean): Promise<void> => {
+  await expect.poll(condition, { timeout: 30_000 }).toBe(true)
+}
 const noReadQuorum = problem(503, 'quorum-not-met', { operation: 'read', outcome: 'not-applied' })
 
 describe('contexts', () => {
@@ -65,7 +67,7 @@ describe('contexts', () => {
       await bucket.get('k')
       expect(await bucket.get('k')).toBe(1)
       expect(sent(node)).toEqual(['GET none', 'GET c1', 'GET none'])
-      await expect(bucket.get('k', { context: 'mine', timeout: 200 })).rejects.toThrow()
+      await expect(bucket.get('k', { context: 'mine', timeout: 200 })).rejects.toThrow("get of 'k'")
       expect(sent(node).slice(3)).not.toContain('GET none')
     },
   )

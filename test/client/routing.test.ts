@@ -6,7 +6,6 @@ import { once } from 'node:events'
 import { type AddressInfo, connect as dial, createServer } from 'node:net'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import type { DiagnosticsChannel } from 'undici'
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { checkOut, whyUnavailable } from '../../scripts/release/checkout.ts'
 import { releases } from '../../scripts/release/releases.ts'
@@ -43,7 +42,8 @@ interface Seen {
 function watchRequests(): Seen[] {
   const seen: Seen[] = []
   const record = (message: unknown): void => {
-    const { origin, path, headers } = (message as DiagnosticsChannel.RequestCreateMessage).request
+    const { origin, path, headers } = (message as { readonly request: Record<'origin' | 'path' | 'headers', string> })
+      .request
     seen.push({ origin: String(origin), path, hasToken: String(headers).includes('Bearer') })
   }
   subscribe('undici:request:create', record)
@@ -57,7 +57,7 @@ async function coordinators(db: Client, bucket: string): Promise<string[]> {
 }
 
 test('the reads of a hot key go to all nodes, and the cluster reports the key', async () => {
-  const db = await open(cluster.urls[0] as string)
+  const db = await open(cluster.urls[0])
   await db.createBucket('popular', { conflict: 'lww' })
   const bucket = db.bucket<string>('popular')
   await bucket.set('front-page', 'news')
@@ -164,7 +164,10 @@ test('a node of another cluster at a member’s address gets no call and no toke
   const args = ['--name', name, '--memory', ...addresses, '--peer-port', String(peerPort)]
   const logFile = join(cluster.directory, 'stranger.log')
   const stranger = new ChildNode({ name, port, peerPort, args, logFile }, process.env, null)
-  onTestFinished(() => stranger.kill())
+  onTestFinished(async () => {
+    await stranger.kill()
+    await cluster.restart(2)
+  }, 120_000)
   await stranger.ready
   const seen = watchRequests()
   const atStranger = (): Seen[] => seen.filter(({ origin }) => origin === url)

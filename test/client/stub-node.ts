@@ -61,7 +61,7 @@ export async function stubNode(...answers: readonly (Answer | ((request: Receive
     buffer(request).then(respond, () => response.destroy())
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')
-  onTestFinished(() => void server.close().closeAllConnections())
+  onTestFinished(() => server.close().closeAllConnections())
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
   const node: StubNode = { url, received, settings: { n: 1, conflict: 'siblings' } }
   return node
