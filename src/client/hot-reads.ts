@@ -1,23 +1,22 @@
-// Notices the keys that this client reads very often. A key's requests normally go to its first primary replica, which
-// saves a hop but lets one hot key overload that node, so the reads of such a key go to all nodes in turn.
+// Notices the keys that take a large share of this client's reads. A key's requests normally go to its first primary
+// replica, which saves a hop but lets one hot key overload that node, so the reads of such a key go to all nodes in turn.
+//
+// The measure is a share and not a rate, because many slow clients overload a node as one fast client does.
 
-const WINDOW_MS = 1000
+const WINDOW_READS = 512
 /** A key is hot from this many reads in one window until the end of the next. */
-const HOT_READS = 20
-/** A window ends early when it has counted this many keys. */
-const KEYS_MAX = 4096
+const HOT_READS = 32
 
 export class HotReads {
   #counts = new Map<string, number>()
   #previous = new Map<string, number>()
-  #endsAt = 0
+  #reads = 0
 
   /** Counts a read, and returns whether its key is hot. */
-  note(bucket: string, key: string, now: number): boolean {
-    if (now >= this.#endsAt || this.#counts.size >= KEYS_MAX) {
-      this.#previous = now < this.#endsAt + WINDOW_MS ? this.#counts : new Map<string, number>()
+  note(bucket: string, key: string): boolean {
+    if (this.#reads++ % WINDOW_READS === 0) {
+      this.#previous = this.#counts
       this.#counts = new Map()
-      this.#endsAt = now + WINDOW_MS
     }
     const id = `${bucket.length}:${bucket}${key}`
     const count = (this.#counts.get(id) ?? 0) + 1

@@ -95,7 +95,7 @@ export class Session {
 
   async execute(call: Call, operation: Operation, onFailure?: Attempts<Success>['onFailure']): Promise<Success> {
     const { op, bucket, key } = operation
-    const isHot = op === 'get' && this.#hotReads.note(bucket, key, performance.now())
+    const isHot = op === 'get' && this.#hotReads.note(bucket, key)
     const result = await withRetries<Success>(this.topology, call, {
       route: isHot ? null : { bucket, key, n: this.settings.known(bucket)?.n },
       isWrite: op !== 'get',

@@ -61,12 +61,10 @@ test('the reads of a hot key go to all nodes, and the cluster reports the key', 
   await db.createBucket('popular', { conflict: 'lww' })
   const bucket = db.bucket<string>('popular')
   await bucket.set('front-page', 'news')
+  for (let read = 0; read < 32; read++) await bucket.get('front-page')
   await vi.waitFor(async () => {
     const nodes = new Set<string | undefined>()
-    for (let read = 0; read < 60; read++) {
-      const entry = await bucket.getEntry('front-page')
-      if (read >= 50) nodes.add(entry?.receipt.node)
-    }
+    for (let read = 0; read < 6; read++) nodes.add((await bucket.getEntry('front-page')).receipt.node)
     expect(nodes.size).toBe(3)
     const report = (await (await fetch(`${cluster.urls[1]}/v1/hot-keys`)).json()) as { keys: unknown[] }
     expect(report.keys[0]).toMatchObject({ bucket: 'popular', key: 'front-page' })
