@@ -34,6 +34,8 @@ const BUCKET = 'bench'
 const SETTINGS = { conflict: 'lww', durability: 'memory', localCacheMs: 100 }
 const KEYS = 20_000
 const VALUE_BYTES = 100
+/** On a busy machine, reads would otherwise time out. */
+const HEADERS = { 'Quorate-Timeout': '60000', 'Quorate-Sloppy': '?0' }
 const RATIO_TARGET = 2
 const RATE_EXAMPLE = 100_000
 const KINDS = [
@@ -56,7 +58,7 @@ await inSession(async (session) => {
   const ports = cluster.nodes.map((node) => node.plan.clientPort)
   const pids = cluster.nodes.map((node) => node.pid ?? 0)
   const loading: LoadPlan = {
-    ...{ operation: 'put', bucket: BUCKET, ports, connections, keys: KEYS, valueBytes: VALUE_BYTES, headers: {} },
+    ...{ operation: 'put', bucket: BUCKET, ports, connections, keys: KEYS, valueBytes: VALUE_BYTES, headers: HEADERS },
     ...{ until: 'each-key-once', ratePerSecond: null, contexts: false, strict: false },
   }
   checked(loading, await load.run(loading))
@@ -64,7 +66,7 @@ await inSession(async (session) => {
   const runs = KINDS.map((kind) => ({ ...kind, rates: [] as number[], requests: [] as number[] }))
   for (let round = 0; round <= rounds; round++) {
     for (const { keys, strict, rates, requests } of runs) {
-      const headers = strict ? {} : { 'Quorate-R': '1' }
+      const headers = strict ? HEADERS : { ...HEADERS, 'Quorate-R': '1' }
       const plan: LoadPlan = { ...loading, operation: 'get', keys, strict, headers, until: { operations } }
       const [requestsBefore, cpuBefore] = [await peerReadsOf(cluster), cpuSeconds(pids)]
       checked(plan, await load.run(plan))

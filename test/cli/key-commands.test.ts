@@ -235,5 +235,5 @@ it('hot-keys lists the rates, escapes the keys and names the members that are no
   expect(node.seen.at(-1)?.url).toBe('/v1/hot-keys?limit=5')
   expect(stdout.split('\n')[1]?.split(/ +/)).toEqual(['b', '"a\\u001b[2J\\nb"', '900.3', '0.0'])
   expect(stderr).toContain('node-2')
-  expect(JSON.parse((await cli('hot-keys', '--json')).stdout).keys).toEqual(keys)
+  expect(JSON.parse((await cli('hot-keys', '--json')).stdout)).toEqual({ keys, unreported: ['node-2'] })
 })
