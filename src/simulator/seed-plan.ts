@@ -90,7 +90,7 @@ const LONG_KINDS = ['long-split'] as const
 const CLOCK_KINDS = ['clock-step', 'all-clocks-step', 'all-clocks-step'] as const
 
 /** Added in the seeds that have a bucket with eviction. */
-const EVICTION_KINDS = ['memory-pressure', 'memory-pressure'] as const
+const EVICTION_KINDS = ['memory-pressure', 'missed-eviction', 'missed-eviction'] as const
 
 export type FaultKind = (
   | typeof FAULT_KINDS

@@ -24,6 +24,8 @@ export interface Load {
   readonly hot?: { readonly bucket: string; readonly key: string }
   /** Most operations are writes without a context. */
   readonly isBlind?: boolean
+  /** All operations are reads. */
+  readonly isReading?: boolean
   /**
    * The network is split between these hosts: a write and a read of the hot key go to one side, then a read to the
    * other.

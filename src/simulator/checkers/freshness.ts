@@ -4,22 +4,24 @@
 
 import { formatDot } from '../../core/causality/dot.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
+import { effectiveQuorum } from '../../core/quorum/level.ts'
 import type { Observed, ObservedRead, ObservedWrite } from '../observed.ts'
 import type { KeyHistory } from '../history.ts'
-import type { World } from '../world.ts'
+import { isMovingSince, type World } from '../world.ts'
 import { expirySlackMs } from './expiry.ts'
 import { comesLate, describe, judge } from './inclusion.ts'
 
 export function checkFreshness(world: World, read: ObservedRead): void {
   const { key, outcome } = read
-  if (outcome.receipt.guarantee !== 'strict') return
+  const isStrict = outcome.receipt.guarantee === 'strict'
+  if (!isStrict && !overlapsWrites(world, read)) return
   const seen = outcome.context ? key.seenBy(outcome.context) : null
   const isTrusted = mustBeFresh(world, read)
   if (isTrusted) {
     const versions = outcome.type === 'found' ? outcome.versions : []
     const answer = { versions, seen, startedAt: read.startedAt, endedAt: read.endedAt }
     const { missing, risen } = judge(key, read.strictAtStart, answer, expirySlackMs(world), read.reportedAtStart)
-    const what = `a strict read of ${key.name} through ${read.host} (${read.startedAt.toFixed(1)}–${read.endedAt.toFixed(1)})`
+    const what = `a ${isStrict ? 'strict' : 'quorum'} read of ${key.name} through ${read.host} (${read.startedAt.toFixed(1)}–${read.endedAt.toFixed(1)})`
     const { eviction } = key.settings
     for (const write of missing) world.violations.add(eviction ? 'G18' : 'G9', `${what} misses ${describe(write)}`)
     for (const { write, by, version } of risen) {
@@ -29,6 +31,7 @@ export function checkFreshness(world: World, read: ObservedRead): void {
       )
     }
   }
+  if (!isStrict) return
   // A context that the client supplied may come from a non-strict operation, so in that case only the shown versions
   // are joined.
   if (outcome.type === 'found') {
@@ -56,6 +59,15 @@ export function checkNothingToDelete(world: World, deletion: ObservedWrite): voi
       'G9',
       `a strict delete of ${key.name} through ${host} found nothing and missed ${describe(write)}`,
     )
+}
+
+/**
+ * In a bucket with eviction: whether the read heard from enough primaries to meet every strict write. It must then be
+ * fresh even if it is not strict, since a read that uncovers an older value usually fails to write that value back.
+ */
+function overlapsWrites(world: World, { key, outcome: { receipt }, startedAt }: ObservedRead): boolean {
+  if (!key.settings.eviction || receipt.hinted > 0 || isMovingSince(world, startedAt)) return false
+  return receipt.replied + effectiveQuorum(key.settings.w, receipt.n) > receipt.n
 }
 
 function mustBeFresh(world: World, { key, startedAt }: Observed): boolean {

@@ -80,6 +80,7 @@ export class Client {
   async #one(): Promise<void> {
     const choice = this.#random.next()
     const { bucket, key } = this.#choose()
+    if (this.#world.load?.isReading) return this.#get(bucket, key)
     if (this.#world.load?.isBlind && this.#random.chance(0.8)) return this.#putBlindly(bucket, key)
     const { sides, hot } = this.#world.load ?? {}
     if (sides && hot?.key === key && this.#random.chance(0.7)) return this.#acrossSplit(bucket, key, sides)

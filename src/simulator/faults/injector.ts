@@ -18,6 +18,7 @@ import { NetworkFaultKinds } from './network-faults.ts'
 import { bridge, isolate, oneWay, ring, split } from './network-shapes.ts'
 import type { Operator } from './operator.ts'
 import { ProcessFaultKinds } from './process-faults.ts'
+import { EvictionFaultKinds } from './eviction-faults.ts'
 import { CloneFaultKind } from './clone-fault.ts'
 
 /** Resolves when the fault has ended. A fault that is not possible right now returns at once and is not counted. */
@@ -33,7 +34,7 @@ const LONG_MS = 6000
  * Almost any concurrent fault prevents or excuses what these kinds test. So the first of each in a seed runs alone:
  * earlier faults get some time to end, and no new ones start.
  */
-const FIRST_RUN_EXCLUSIVE: ReadonlySet<FaultKind> = new Set(['long-split', 'clone'])
+const FIRST_RUN_EXCLUSIVE: ReadonlySet<FaultKind> = new Set(['long-split', 'clone', 'missed-eviction'])
 const CALMING_MS_MAX = 2000
 
 export class FaultInjector {
@@ -116,6 +117,7 @@ function faultsWith(
   const load = new LoadFaultKinds(context)
   const members = new MemberFaultKinds(context, network)
   const buckets = new BucketFaultKinds(context)
+  const eviction = new EvictionFaultKinds(context, network)
   const clones = new CloneFaultKind(context)
   const lossy = { dropFrame: 0.02, duplicateFrame: 0.05, reorderFrame: 0.05, delayMsMax: 80 }
   return {
@@ -174,7 +176,8 @@ function faultsWith(
     burst: (ms) => load.burst(ms),
     'hot-key': (ms) => load.hotKey(ms),
     'sibling-flood': (ms) => load.siblingFlood(ms),
-    'memory-pressure': (ms) => load.memoryPressure(ms),
+    'memory-pressure': (ms) => eviction.memoryPressure(ms),
+    'missed-eviction': () => eviction.missedEviction(),
     'huge-values': (ms) => load.hugeValues(ms),
   }
 }

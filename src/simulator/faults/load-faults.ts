@@ -1,7 +1,6 @@
 // Load faults: bursts, a hot key, floods of blind writes and huge values. Each sets `World.load`, which steers the
-// clients' choices, and resets it when the fault ends. Memory pressure acts on the nodes instead.
+// clients' choices, and resets it when the fault ends.
 
-import { QuorateError } from '../../errors.ts'
 import type { FaultKind } from '../seed-plan.ts'
 import { wait } from '../virtual-clock.ts'
 import type { Load } from '../world.ts'
@@ -10,7 +9,6 @@ import type { FaultContext } from './fault-context.ts'
 /** Longer load faults would slow the run without testing anything more. */
 const DURATION_MS_MAX = 1500
 const FLOOD_MS_MAX = 300
-const EVICTION_INTERVAL_MS = 10
 const HUGE_BYTES = 120_000
 
 export class LoadFaultKinds {
@@ -41,25 +39,6 @@ export class LoadFaultKinds {
     return this.#for('huge-values', Math.min(durationMs, DURATION_MS_MAX), `of ${HUGE_BYTES} bytes`, {
       valueBytes: HUGE_BYTES,
     })
-  }
-
-  /** Some nodes keep evicting, as they would if another bucket grew on them alone. */
-  async memoryPressure(durationMs: number): Promise<void> {
-    const { world, time, random } = this.#context
-    const all = random.shuffle(world.cluster.hosts)
-    const hosts = all.slice(0, Math.max(1, all.length - random.integer(0, 3)))
-    this.#context.note('memory-pressure', `on ${hosts.map(({ name }) => name).join()} for ${durationMs.toFixed(0)}`)
-    for (const until = time.now + durationMs; time.now < until;) {
-      await wait(time, random.exponential(EVICTION_INTERVAL_MS))
-      const { serving, node, process } = random.pick(hosts)
-      if (!serving || process?.paused) continue
-      try {
-        for (const bucket of node?.components?.replica.evictor.buckets ?? []) bucket.evict()
-      } catch (error) {
-        // The storage has failed or is closing.
-        if (!(error instanceof QuorateError)) throw error
-      }
-    }
   }
 
   #someKey(): NonNullable<Load['hot']> {
