@@ -16,7 +16,18 @@ export interface AllowedImports {
 export const OPEN_TO_ALL: readonly string[] = ['errors']
 
 const LOWER = ['protocol', 'ports', 'core']
-const ENGINE = ['storage', 'replica', 'coordinator', 'cache', 'cluster', 'repair', 'link', 'telemetry', ...LOWER]
+const ENGINE = [
+  'storage',
+  'replica',
+  'coordinator',
+  'atomic',
+  'cache',
+  'cluster',
+  'repair',
+  'link',
+  'telemetry',
+  ...LOWER,
+]
 
 export const MODULES: Readonly<Record<string, AllowedImports>> = {
   errors: { values: [], packages: [], nodeModules: false },
@@ -32,6 +43,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   replica: { values: ['storage', ...LOWER] },
   cluster: { values: ['link', 'storage', ...LOWER], types: ['telemetry'] },
   coordinator: { values: ['replica', 'link', ...LOWER] },
+  atomic: { values: ['coordinator', ...LOWER], types: ['replica', 'storage'] },
   cache: { values: ['coordinator', ...LOWER] },
   repair: { values: ['replica', 'storage', 'link', ...LOWER] },
   node: { values: ENGINE },

@@ -25,7 +25,7 @@ export interface LoadPlan {
 export interface OperationStats {
   readonly succeeded: number
   readonly failed: number
-  /** Successes whose receipt gave the `strict` guarantee. */
+  /** Successes whose receipt gave the `strict` or the `linearizable` guarantee. */
   readonly strict: number
   readonly perSecond: number
   /** The latencies of successful operations, or null if there were none. */
@@ -173,7 +173,7 @@ class Recorder {
 
   recordSuccess(ms: number, answer: Answer): void {
     this.#microseconds.record(Math.max(1, Math.round(ms * 1000)))
-    if (receiptOf(answer)?.['guarantee'] === 'strict') this.#strict++
+    if (['strict', 'linearizable'].includes(String(receiptOf(answer)?.['guarantee']))) this.#strict++
   }
 
   stats(seconds: number): OperationStats {

@@ -169,7 +169,7 @@ export interface BucketSettings {
   readonly r: Level
   readonly w: Level
   readonly sloppy: boolean
-  readonly conflict: 'siblings' | 'lww'
+  readonly conflict: 'siblings' | 'lww' | 'atomic'
   readonly durability: 'durable' | 'memory'
   readonly ttlSeconds: number | null
   readonly ttlJitter: number
@@ -179,7 +179,7 @@ export interface BucketSettings {
 
 export interface BucketChanges extends Partial<Omit<BucketSettings, 'ttlSeconds' | 'maxBytes'>> {
   /** Settings to start from. */
-  readonly preset?: 'sessions' | 'cache'
+  readonly preset?: 'sessions' | 'cache' | 'locks'
   readonly ttlSeconds?: Duration | null
   readonly maxBytes?: number | string | null
 }

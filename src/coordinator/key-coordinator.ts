@@ -38,6 +38,8 @@ import type {
   Failure,
   GetOptions,
   GetOutcome,
+  IncrementOptions,
+  IncrementOutcome,
   KeyOptions,
   Precondition,
   PutOptions,
@@ -46,7 +48,7 @@ import type {
   TouchOptions,
   TouchOutcome,
 } from './operations.ts'
-import { baseReadPlan, byPrimaries, type Plan, planFor } from './plan.ts'
+import { baseReadPlan, byPrimaries, defaultLifetimeMs, type Plan, startPlan } from './plan.ts'
 import { type Base, readBase } from './put-base.ts'
 import { QuorumReachability } from './quorum-reachability.ts'
 import { read, readUnderCurrentSettings } from './reading.ts'
@@ -136,7 +138,7 @@ export class KeyCoordinator {
       return this.#stored(started, options, { ...again, attempt, context, isOrderUnknown: false })
     }
     const ttlMs = options.expiresAtMs === undefined ? options.ttlMs : options.expiresAtMs - msFromHybrid(arrivedAt)
-    const lifetimeMs = ttlMs === undefined ? this.#defaultLifetimeMs(plan) : ttlMs
+    const lifetimeMs = ttlMs === undefined ? defaultLifetimeMs(plan.settings, this.#deps.random) : ttlMs
     const draft = { content: options.content, context, token, arrivedAt, lifetimeMs, read: base.read }
     const written = await writeNewVersion(this.#deps, this.#reach, started, draft)
     if (written === 'context-too-large') return { type: written, ...emptyResult(plan, plan.w) }
@@ -226,28 +228,19 @@ export class KeyCoordinator {
     return 'type' in started ? Promise.resolve(started) : this.#touching.touch(started, options, this.#arrival())
   }
 
+  /** Buckets with plain values cannot count: concurrent increments would overwrite each other. */
+  increment(options: IncrementOptions): Promise<IncrementOutcome> {
+    const plan = startPlan(this.#deps, options)
+    if ('type' in plan) return Promise.resolve(plan)
+    const { conflict } = plan.settings
+    return Promise.resolve({ type: 'increment-unsupported', conflict, ...emptyResult(plan, plan.w) })
+  }
+
   // ── steps ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   #start(options: KeyOptions): Started | Failure {
-    const { clusterView: clusterViewOf, notServing, clock } = this.#deps
-    const clusterView = clusterViewOf()
-    const why = notServing()
-    if (!clusterView || why !== null) {
-      const receipt: Receipt = {
-        n: 0,
-        required: 0,
-        replied: 0,
-        hinted: 0,
-        durable: 0,
-        guarantee: 'eventual',
-        node: clusterView?.self ?? '',
-        ring: 0,
-      }
-      return { type: 'not-serving', detail: why ?? 'this node is not part of a cluster yet', receipt }
-    }
-    const plan = planFor(clusterView, options, clock.monotonic())
-    if ('badQuorum' in plan) return { type: 'bad-quorum', detail: plan.badQuorum, receipt: plan.receipt }
-    return { plan, explanation: options.explain ? new Explanation(clock) : null }
+    const plan = startPlan(this.#deps, options)
+    return 'type' in plan ? plan : { plan, explanation: options.explain ? new Explanation(this.#deps.clock) : null }
   }
 
   /** Determines which versions a PUT supersedes, or finds the earlier attempt that it retries. */
@@ -266,11 +259,6 @@ export class KeyCoordinator {
   #arrival(): HybridTime {
     const { clock, clockBoundMs, hybrid } = this.#deps
     return hybrid.tick(clock.now(), 0, clockBoundMs)
-  }
-
-  #defaultLifetimeMs({ settings: { ttlSeconds, ttlJitter } }: Plan): number | null {
-    if (ttlSeconds === null) return null
-    return ttlSeconds * 1000 * (1 - ttlJitter * (ttlJitter > 0 ? this.#deps.random.next() : 0))
   }
 
   async #stored({ explanation }: Started, options: PutOptions, sent: WrittenVersion): Promise<PutOutcome> {

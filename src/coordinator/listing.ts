@@ -14,7 +14,7 @@ import { sleep } from '../ports/clock.ts'
 import type { ListReply, ListRequest } from '../protocol/messages.ts'
 import type { KeyCoordinatorDeps } from './key-coordinator.ts'
 import { ListingCursors, type Position } from './listing-cursor.ts'
-import type { ListOptions, ListOutcome } from './operations.ts'
+import type { GetOptions, GetOutcome, ListOptions, ListOutcome } from './operations.ts'
 import { planFor } from './plan.ts'
 import { shown } from './answers.ts'
 import { read } from './reading.ts'
@@ -22,6 +22,7 @@ import { read } from './reading.ts'
 export interface ListingDeps extends KeyCoordinatorDeps {
   /** Fetches one primary replica's part of a page. Resolves to null on a refusal or without a reply. */
   readonly askPrimary: (member: string, ask: Omit<ListRequest, 'type'>, deadlineAt: number) => Promise<ListReply | null>
+  readonly getAtomic: (options: GetOptions) => Promise<GetOutcome>
 }
 
 type PartitionPage =
@@ -72,9 +73,10 @@ async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOu
   if (after === undefined) return { type: 'bad-cursor' }
   const { settings, version } = clusterView.settingsOf(options.bucket)
   const n = clusterView.ring.effectiveN(settings.n)
-  const required = options.r === undefined ? effectiveQuorum(settings.r, n) : resolveQuorum(options.r, n)
-  if (required === 'bad-quorum')
+  const asked = options.r === undefined ? effectiveQuorum(settings.r, n) : resolveQuorum(options.r, n)
+  if (asked === 'bad-quorum')
     return { type: 'bad-quorum', detail: `R=${options.r} cannot be met: the effective N is ${n}` }
+  const required = settings.conflict === 'atomic' ? effectiveQuorum('quorum', n) : asked
   // Until the bucket's settings are finalized, the placement of its keys is unknown.
   if (version === NOT_FINALIZED)
     return {
@@ -262,6 +264,10 @@ class Listing {
   async #isLive(key: string): Promise<boolean | null> {
     const { bucket } = this.#options
     const timeoutMs = Math.max(1, this.#deadlineAt - this.#deps.clock.monotonic())
+    if (this.#clusterView.settingsOf(bucket).settings.conflict === 'atomic') {
+      const { type } = await this.#deps.getAtomic({ bucket, key, timeoutMs })
+      return type === 'found' || (type === 'not-found' ? false : null)
+    }
     const plan = planFor(
       this.#clusterView,
       { bucket, key, r: this.#required, sloppy: false, timeoutMs },

@@ -34,7 +34,14 @@ export interface GetOptions extends KeyOptions {
   readonly times?: number
 }
 
-export interface PutOptions extends KeyOptions {
+/** In atomic buckets every write takes these. Elsewhere only a PUT takes the first. */
+export interface RetryOptions {
+  readonly idempotencyKey?: string
+  /** If this is a retry under `idempotencyKey`: how long ago the first attempt was sent. */
+  readonly retryAgeMs?: number
+}
+
+export interface PutOptions extends KeyOptions, RetryOptions {
   readonly content: Content
   readonly context?: CausalContext | 'latest'
   readonly precondition?: Precondition
@@ -42,17 +49,16 @@ export interface PutOptions extends KeyOptions {
   readonly ttlMs?: number | null
   /** The expiry in milliseconds since the epoch. It takes precedence over `ttlMs`. */
   readonly expiresAtMs?: number
-  readonly idempotencyKey?: string
   readonly returnRepresentation?: boolean
 }
 
-export interface DeleteOptions extends KeyOptions {
+export interface DeleteOptions extends KeyOptions, RetryOptions {
   /** Defaults to `latest`. */
   readonly context?: CausalContext | 'latest'
   readonly precondition?: Precondition
 }
 
-export interface TouchOptions extends GetOptions {
+export interface TouchOptions extends GetOptions, RetryOptions {
   /** The new time to live, counted from the request. Null removes the expiry. */
   readonly ttlMs: number | null
   /** The new expiry in milliseconds since the epoch. It takes precedence over `ttlMs`. */
@@ -60,7 +66,13 @@ export interface TouchOptions extends GetOptions {
   readonly precondition?: Precondition
 }
 
-export type Guarantee = 'strict' | 'sloppy' | 'eventual'
+export interface IncrementOptions extends KeyOptions, RetryOptions, Pick<PutOptions, 'ttlMs' | 'expiresAtMs'> {
+  /** A signed 64-bit integer. The expiry applies only if the increment creates the key. */
+  readonly by: bigint
+  readonly precondition?: Precondition
+}
+
+export type Guarantee = 'strict' | 'sloppy' | 'eventual' | 'linearizable'
 
 /** Reports how many replicas took part in an operation and which guarantee it achieved. */
 export interface Receipt {
@@ -101,6 +113,8 @@ export interface ExplainEntry {
 interface WithReceipt {
   readonly receipt: Receipt
   readonly explain?: readonly ExplainEntry[]
+  /** In atomic buckets, if the operation found or changed a value: a number that grows with every write of the key. */
+  readonly revision?: number
 }
 
 export type GetOutcome = Found | NotFound | Failure
@@ -158,6 +172,15 @@ export interface Touched extends WithReceipt {
   readonly context: CausalContext
 }
 
+export type IncrementOutcome = Incremented | Failure
+
+export interface Incremented extends WithReceipt {
+  readonly type: 'incremented'
+  readonly value: bigint
+  readonly etag: string | null
+  readonly expiresAtMs: number | null
+}
+
 /** The closed list of ways in which an operation can fail; HTTP maps each to one status. */
 export type Failure =
   | (WithReceipt & { readonly type: 'bad-quorum'; readonly detail: string })
@@ -180,6 +203,11 @@ export type Failure =
   | (WithReceipt & { readonly type: 'clock-ahead' })
   /** `conflict` is the bucket's setting. */
   | (WithReceipt & { readonly type: 'touch-unsupported'; readonly conflict: string })
+  | (WithReceipt & { readonly type: 'increment-unsupported'; readonly conflict: string })
+  | (WithReceipt & { readonly type: 'not-an-integer' })
+  | (WithReceipt & { readonly type: 'integer-overflow' })
+  /** The key may have forgotten an earlier attempt of this write, so its outcome is unknown. This attempt did nothing. */
+  | (WithReceipt & { readonly type: 'retry-too-old' })
   | (WithReceipt & { readonly type: 'not-serving'; readonly detail: string })
   | (WithReceipt & UpgradeRequired)
 
@@ -233,5 +261,6 @@ export interface Coordinator {
   put(options: PutOptions): Promise<PutOutcome>
   delete(options: DeleteOptions): Promise<DeleteOutcome>
   touch(options: TouchOptions): Promise<TouchOutcome>
+  increment(options: IncrementOptions): Promise<IncrementOutcome>
   list(options: ListOptions): Promise<ListOutcome>
 }

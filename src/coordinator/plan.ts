@@ -5,8 +5,10 @@ import type { Level, BucketSettings } from '../core/membership/bucket-settings.t
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import { effectiveQuorum, resolveQuorum } from '../core/quorum/level.ts'
 import type { Ring } from '../core/ring/ring.ts'
+import type { Clock } from '../ports/clock.ts'
+import type { Random } from '../ports/random.ts'
 import type { KeyName } from '../replica/replica.ts'
-import type { KeyOptions, Receipt } from './operations.ts'
+import type { Failure, KeyOptions, Receipt } from './operations.ts'
 
 export interface Plan {
   readonly name: KeyName
@@ -54,6 +56,42 @@ export interface OtherPrimaries {
   readonly w: number
   readonly bucketR: number
   readonly bucketW: number
+}
+
+export interface StartDeps {
+  readonly clusterView: () => ClusterView | null
+  readonly notServing: () => string | null
+  readonly clock: Clock
+}
+
+/** The plan for a request that has just arrived, or why this node cannot run it. */
+export function startPlan(
+  { clusterView: clusterViewOf, notServing, clock }: StartDeps,
+  options: KeyOptions,
+): Plan | Failure {
+  const clusterView = clusterViewOf()
+  const why = notServing()
+  if (!clusterView || why !== null) {
+    const receipt: Receipt = {
+      n: 0,
+      required: 0,
+      replied: 0,
+      hinted: 0,
+      durable: 0,
+      guarantee: 'eventual',
+      node: clusterView?.self ?? '',
+      ring: 0,
+    }
+    return { type: 'not-serving', detail: why ?? 'this node is not part of a cluster yet', receipt }
+  }
+  const plan = planFor(clusterView, options, clock.monotonic())
+  return 'badQuorum' in plan ? { type: 'bad-quorum', detail: plan.badQuorum, receipt: plan.receipt } : plan
+}
+
+/** The lifetime of a value that is written without a TTL; null if it does not expire. */
+export function defaultLifetimeMs({ ttlSeconds, ttlJitter }: BucketSettings, random: Random): number | null {
+  if (ttlSeconds === null) return null
+  return ttlSeconds * 1000 * (1 - ttlJitter * (ttlJitter > 0 ? random.next() : 0))
 }
 
 /** Returns `badQuorum`, with an explanation, if the requested R or W cannot be satisfied. */

@@ -9,8 +9,8 @@ import { encodeDotSet } from '../core/causality/dot-set-bytes.ts'
 import type { HybridTime } from '../core/causality/hybrid-clock.ts'
 import { splitKeyState } from '../core/causality/key-state.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
-import type { Peers } from '../link/peers.ts'
-import type { ReadRequest, RefusalReason, WriteRequest } from '../protocol/messages.ts'
+import type { Peers, RequestOptions } from '../link/peers.ts'
+import type { ReadRequest, RefusalReason, ReplyOf, Request, WriteRequest } from '../protocol/messages.ts'
 import type { Basis, LocalReadResult, ReplicaService } from '../replica/replica-service.ts'
 import {
   failWith,
@@ -116,18 +116,8 @@ export class Replicas {
     budgetMs: number,
     take: (answer: WriteAnswer) => void,
   ): void {
-    this.#peers.ask(
-      member,
-      this.#writeRequest(write, hintFor, basis),
-      { budgetMs, trace: write.trace ?? null },
-      (answer) => {
-        if (answer instanceof Error) return take(lossOf(answer))
-        const { reply, storage } = answer
-        // Handle refusals before the storage check: a member with a new storage announces it in its refusal.
-        if (reply.type === 'refused') return this.#correct(member, reply, budgetMs, take)
-        if (storage !== this.#clusterView().storageOf(member)) return take({ type: 'failed' })
-        take(orLoss(() => remoteWriteAnswer(write, reply)))
-      },
+    this.call(member, this.#writeRequest(write, hintFor, basis), { budgetMs, trace: write.trace ?? null }, (reply) =>
+      take(reply.type === 'write' ? orLoss(() => remoteWriteAnswer(write, reply)) : reply),
     )
   }
 
@@ -197,12 +187,25 @@ export class Replicas {
       membersDigest: basis.membersDigest,
       settingsVersion: basis.settingsVersion,
     }
-    this.#peers.ask(member, request, { budgetMs, trace, time: this.#hybridNow() }, (answer) => {
-      if (answer instanceof Error) return take(lossOf(answer))
+    this.call(member, request, { budgetMs, trace, time: this.#hybridNow() }, (reply, time = 0) =>
+      take(reply.type === 'read' ? orLoss(() => remoteReadAnswer(expect, reply, time)) : reply),
+    )
+  }
+
+  /** Sends one request to another member, without a retry. `done` runs once, possibly synchronously. */
+  call<R extends Request>(
+    member: string,
+    request: R,
+    options: RequestOptions,
+    done: (answer: ReplyOf[R['type']] | Loss, time?: HybridTime) => void,
+  ): void {
+    this.#peers.ask(member, request, options, (answer) => {
+      if (answer instanceof Error) return done(lossOf(answer))
       const { reply, storage, time } = answer
-      if (reply.type === 'refused') return this.#correct(member, reply, budgetMs, take)
-      if (storage !== this.#clusterView().storageOf(member)) return take({ type: 'failed' })
-      take(orLoss(() => remoteReadAnswer(expect, reply, time)))
+      // Handle refusals before the storage check: a member with a new storage announces it in its refusal.
+      if (reply.type === 'refused') return this.#correct(member, reply, options.budgetMs, done)
+      if (storage !== this.#clusterView().storageOf(member)) return done({ type: 'failed' })
+      done(reply, time)
     })
   }
 

@@ -22,7 +22,7 @@ import { watchEventLoop } from './event-loop-watch.ts'
 import { problemOfError } from './failures.ts'
 import { awaitsContinue, IncomingRequest, refusalOnArrival } from './incoming-request.ts'
 import { takeJsonBody } from './json-body.ts'
-import { isKeyTarget, KEY_ROUTE, namesOfTarget, normalTarget, TOUCH_ROUTE } from './key-target.ts'
+import { isKeyTarget, KEY_ROUTE, namesOfTarget, normalTarget } from './key-target.ts'
 import { HTTP_LIMITS, type HttpLimits } from './limits.ts'
 import { answerHalfClosed, keepsAlive } from './node-internals.ts'
 import { emptyReceipt, problemOfFastifyError, refusalReceipt } from './refused-requests.ts'
@@ -247,7 +247,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   app.addSchema(ProblemJson)
   await app.register((scope, _options, done) => {
     const onSent = (request: FastifyRequest, status: number): void =>
-      record(request, request.method === 'POST' ? TOUCH_ROUTE : KEY_ROUTE, status)
+      record(request, (request.method === 'POST' && request.routeOptions.url) || KEY_ROUTE, status)
     keyRoutes(scope, { node, service, bodies, valueBytesMax: limits.valueBytesMax, onSent })
     done()
   })

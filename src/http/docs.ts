@@ -76,6 +76,7 @@ export type AnswerHeader =
   | 'Quorate-Context'
   | 'Quorate-Siblings'
   | 'Quorate-Version'
+  | 'Quorate-Revision'
   | 'Quorate-Expires'
   | 'Quorate-Explain'
   | 'Quorate-Meta-*'
@@ -94,13 +95,16 @@ export type AnswerHeader =
 
 const ALL: Readonly<Record<AnswerHeader, HeaderDoc>> = {
   'Quorate-Receipt': text(
-    'How the request was served, as an RFC 9651 dictionary: n, required, replied, hinted, durable, guarantee ("strict", "sloppy" or "eventual"), node, ring and, on DELETE, superseded. An answer from the coordinator’s local cache adds cached, its age in milliseconds.',
+    'How the request was served, as an RFC 9651 dictionary: n, required, replied, hinted, durable, guarantee ("strict", "sloppy", "eventual" or, in atomic buckets, "linearizable"), node, ring and, on DELETE, superseded. An answer from the coordinator’s local cache adds cached, its age in milliseconds.',
   ),
   'Quorate-Context': text(
     'The opaque causal context. Send it with the next write of this key. Absent if there is none.',
   ),
   'Quorate-Siblings': count('The number of live versions.'),
   'Quorate-Version': text('The version’s identifier (its dot).'),
+  'Quorate-Revision': count(
+    'In atomic buckets: a number that grows with every write of the key, also across a delete. It is below 2^53.',
+  ),
   'Quorate-Expires': text('When the version expires, in RFC 3339 format.'),
   'Quorate-Explain': text('With ?explain=1: each replica’s response, as an RFC 9651 list of at most 4 KiB.'),
   'Quorate-Meta-*': text('The metadata headers that were stored with the value.'),

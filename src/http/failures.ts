@@ -63,7 +63,7 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
       return {
         code: 'quorum-not-met',
         detail:
-          inReach > 0
+          inReach > 0 && inReach < required && outcome === 'not-applied'
             ? `${required} ${wanted} are required, but only ${inReach} of ${replicas.length} replicas ${inReach === 1 ? 'is' : 'are'} reachable; nothing was sent`
             : `${acknowledged} of ${required} required ${wanted} ${came}${fate}`,
         fields: { operation, required, acknowledged, replicas, outcome },
@@ -111,6 +111,30 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
         code: 'touch-unsupported',
         detail: `keys in a bucket with conflict=${failure.conflict} cannot be touched; read the key and write it back with its context and the new TTL, or use a bucket with conflict=lww`,
         fields: { conflict: failure.conflict },
+      }
+    case 'increment-unsupported':
+      return {
+        code: 'increment-unsupported',
+        detail: `keys in a bucket with conflict=${failure.conflict} cannot be incremented, because concurrent increments would overwrite each other; use a bucket with conflict=atomic`,
+        fields: { conflict: failure.conflict },
+      }
+    case 'not-an-integer':
+      return {
+        code: 'not-an-integer',
+        detail:
+          'the stored value is not the decimal text of a signed 64-bit integer, such as 42 or -7; nothing was written',
+      }
+    case 'integer-overflow':
+      return {
+        code: 'integer-overflow',
+        detail: 'the sum would be outside -9223372036854775808 to 9223372036854775807; nothing was written',
+      }
+    case 'retry-too-old':
+      return {
+        code: 'retry-too-old',
+        detail:
+          'the key may have forgotten the first attempt of this write, so it was not applied again; read the key to find out whether it took effect',
+        fields: { outcome: 'unknown' },
       }
     case 'clock-ahead':
       return {

@@ -19,6 +19,7 @@ export type HeaderName =
   | 'quorate-context'
   | 'quorate-ttl'
   | 'quorate-resolve'
+  | 'quorate-retry-age'
   | 'idempotency-key'
   | 'if-match'
   | 'if-none-match'
@@ -77,7 +78,13 @@ export const HEADERS: Readonly<Record<HeaderName, TOptional<TString>>> = {
   ),
   'idempotency-key': header(
     '^(?:[!#-+\\--\\[\\]-~]+|"(?:[ !#-\\[\\]-~]|\\\\["\\\\])+")$',
-    `1..${IDEMPOTENCY_KEY_MAX} characters, quoted (RFC 9651 string) or bare. Requests with the same key within 24 h count as one write.`,
+    `1..${IDEMPOTENCY_KEY_MAX} characters, quoted (RFC 9651 string) or bare. Requests with the same key within 24 h count as one write. In an atomic bucket the window is 5 minutes, or the key’s last 4096 such writes.`,
+  ),
+  'quorate-retry-age': Type.Optional(
+    Type.String({
+      description:
+        'On a retry with an Idempotency-Key in an atomic bucket: the milliseconds since the first attempt was sent. If that may be beyond the window, the retry fails with `retry-too-old` instead of being applied again.',
+    }),
   ),
   'if-match': header(
     TAGS,

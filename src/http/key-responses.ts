@@ -1,12 +1,13 @@
 // Formats the outcome of an operation on a key as an HTTP response. Every response carries the coordinator's receipt.
 
-import type { Failure } from '../coordinator/operations.ts'
+import type { Failure, Incremented } from '../coordinator/operations.ts'
 import { formatDot } from '../core/causality/dot.ts'
 import type { NodeApi } from '../node/api.ts'
 import type { DeletedResult, FoundResult, NotFoundResult, StoredResult, TouchedResult } from '../service/requests.ts'
 import { selectRange } from './byte-range.ts'
 import { formatHttpDate, judgeConditions, whyMalformed, whyPreconditionFailed } from './conditions.ts'
 import { problemOfFailure } from './failures.ts'
+import { jsonInteger } from './increment.ts'
 import { type HttpKeyRequest, keyPath } from './key-target.ts'
 import { multipartSiblings, prefersMultipart } from './multipart-siblings.ts'
 import { type Problem, PROBLEM_TYPE, problemBody, PROBLEMS } from './problems.ts'
@@ -151,12 +152,22 @@ export function touchResponse(
   return { status: 204, headers, body: null }
 }
 
+export function incrementResponse(node: NodeApi, request: HttpKeyRequest, outcome: Incremented | Failure): KeyResponse {
+  const headers = commonHeaders(node, request, outcome)
+  if (outcome.type !== 'incremented') return problemResponse(headers, problemOfFailure(outcome, request.headers))
+  if (outcome.etag !== null) headers.push('etag', `"${outcome.etag}"`)
+  if (outcome.expiresAtMs !== null) headers.push('quorate-expires', new Date(outcome.expiresAtMs).toISOString())
+  headers.push('content-type', 'application/json')
+  return { status: 200, headers, body: Buffer.from(`${JSON.stringify({ value: jsonInteger(outcome.value) })}\n`) }
+}
+
 function commonHeaders(
   node: NodeApi,
   { params }: HttpKeyRequest,
-  outcome: FoundResult | NotFoundResult | StoredResult | DeletedResult | TouchedResult | Failure,
+  outcome: FoundResult | NotFoundResult | StoredResult | DeletedResult | TouchedResult | Incremented | Failure,
 ): HeaderList {
   const headers = ['cache-control', 'no-store', 'quorate-receipt', formatReceipt(outcome.receipt)]
+  if (outcome.revision !== undefined) headers.push('quorate-revision', String(outcome.revision))
   if (outcome.explain !== undefined) {
     const fallbacks = (): readonly string[] => node.place(params.bucket, params.key).fallbacks
     const list = formatExplain(explained(outcome.explain, outcome, fallbacks))

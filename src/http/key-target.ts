@@ -8,6 +8,9 @@ import type { OptionQuery } from './request-headers.ts'
 /** The fastify route, which is also the label of its metrics. */
 export const KEY_ROUTE = '/v1/kv/:bucket/:key'
 export const TOUCH_ROUTE: string = `${KEY_ROUTE}/touch`
+export const INCREMENT_ROUTE: string = `${KEY_ROUTE}/increment`
+/** The last segments of the routes below a key. */
+const ACTIONS: readonly (string | null | undefined)[] = ['touch', 'increment']
 
 export interface KeyParams {
   readonly bucket: string
@@ -26,7 +29,7 @@ export function areNames({ bucket, key }: KeyParams): boolean {
   return checkNames(bucket, key) === null
 }
 
-/** Whether the target has the form of a key's path or of its touch, even if its names are invalid. */
+/** Whether the target has the form of a key's path or of an action on it, even if its names are invalid. */
 export function isKeyTarget(url: string): boolean {
   return keyParts(url) !== null
 }
@@ -35,7 +38,7 @@ export function isKeyTarget(url: string): boolean {
 function keyParts(url: string): readonly (string | null)[] | null {
   const query = url.indexOf('?')
   const [before, v1, kv, ...names] = (query < 0 ? url : url.slice(0, query)).split('/').map(decodePart)
-  const isKey = names.length === 2 || (names.length === 3 && names[2] === 'touch')
+  const isKey = names.length === 2 || (names.length === 3 && ACTIONS.includes(names[2]))
   return before === '' && v1 === 'v1' && kv === 'kv' && isKey ? names : null
 }
 

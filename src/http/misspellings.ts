@@ -14,12 +14,14 @@ const REQUEST_HEADERS = [
   'Quorate-TTL',
   'Quorate-Context',
   'Quorate-Resolve',
+  'Quorate-Retry-Age',
 ]
 /** Accepted and ignored, so that a client may send a response's headers back with a changed value. */
 const RESPONSE_HEADERS = [
   'Quorate-Receipt',
   'Quorate-Siblings',
   'Quorate-Version',
+  'Quorate-Revision',
   'Quorate-Expires',
   'Quorate-Explain',
 ]

@@ -31,6 +31,9 @@ export type ProblemCode =
   | 'context-too-large'
   | 'too-many-siblings'
   | 'touch-unsupported'
+  | 'increment-unsupported'
+  | 'not-an-integer'
+  | 'integer-overflow'
   | 'precondition-failed'
   | 'value-too-large'
   | 'batch-too-large'
@@ -51,6 +54,7 @@ export type ProblemCode =
   | 'context-not-reached'
   | 'clock-ahead'
   | 'deadline-passed'
+  | 'retry-too-old'
   | 'members-unreachable'
   | 'not-ready'
   | 'too-many-connections'
@@ -89,6 +93,9 @@ export const PROBLEMS: Readonly<Record<ProblemCode, ProblemKind>> = {
   'context-too-large': { status: 409, title: 'The causal context would exceed 4 KiB' },
   'too-many-siblings': { status: 409, title: 'The key has too many siblings' },
   'touch-unsupported': { status: 409, title: 'Keys in this bucket cannot be touched' },
+  'increment-unsupported': { status: 409, title: 'Keys in this bucket cannot be incremented' },
+  'not-an-integer': { status: 409, title: 'The value is not a 64-bit integer' },
+  'integer-overflow': { status: 409, title: 'The sum does not fit in 64 bits' },
   'precondition-failed': { status: 412, title: 'A precondition failed' },
   'value-too-large': { status: 413, title: 'The body exceeds the limit' },
   'batch-too-large': { status: 413, title: 'The batch exceeds a limit' },
@@ -109,6 +116,7 @@ export const PROBLEMS: Readonly<Record<ProblemCode, ProblemKind>> = {
   'context-not-reached': { status: 503, title: 'The replicas that answered have not seen the context' },
   'clock-ahead': { status: 503, title: 'A timestamp is too far ahead of the clocks' },
   'deadline-passed': { status: 503, title: 'The request arrived after its deadline' },
+  'retry-too-old': { status: 503, title: 'The outcome of the first attempt is no longer known' },
   'members-unreachable': { status: 503, title: 'Some members are unreachable' },
   'not-ready': { status: 503, title: 'The node is not ready' },
   'too-many-connections': { status: 503, title: 'The node has too many client connections' },

@@ -13,7 +13,7 @@ export function formatReceipt(receipt: Receipt): string {
 function formatCounts(receipt: Receipt): string {
   const { n, required, replied, hinted, durable, guarantee, node, ring, superseded } = receipt
   if (superseded !== undefined || (n | required | replied | hinted | durable) > 0xf) return receiptText(receipt)
-  const kind = guarantee === 'strict' ? 0 : guarantee === 'sloppy' ? 1 : 2
+  const kind = guarantee === 'strict' ? 0 : guarantee === 'sloppy' ? 1 : guarantee === 'eventual' ? 2 : 3
   const numbers = (n << 18) | (required << 14) | (replied << 10) | (hinted << 6) | (durable << 2) | kind
   let known = texts.get(numbers)
   if (known === undefined || known.ring !== ring || known.node !== node) {

@@ -87,6 +87,19 @@ export function readDeadlineMs(headers: IncomingHttpHeaders): number | undefined
   throw badHeader('quorate-deadline', 'a whole number of milliseconds since 1970', text)
 }
 
+export const RETRY_AGE: Pick<Option<number>, 'wanted' | 'parse'> & { readonly parameter: string } = {
+  parameter: 'retryAge',
+  wanted: 'the milliseconds since the first attempt, as a number or with a unit such as 2s',
+  parse: (text: string): number | undefined => (text === '0' ? 0 : durationUpTo(text, 1, TTL_SECONDS_MAX * 1000)),
+}
+
+export function readRetryAgeMs(headers: IncomingHttpHeaders): number | undefined {
+  const text = headers['quorate-retry-age']
+  const ageMs = text === undefined ? undefined : RETRY_AGE.parse(String(text))
+  if (text !== undefined && ageMs === undefined) throw badHeader('quorate-retry-age', RETRY_AGE.wanted, text)
+  return ageMs
+}
+
 export const SLOPPY: Option<boolean> = {
   parameter: 'sloppy',
   header: 'quorate-sloppy',

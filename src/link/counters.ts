@@ -29,6 +29,9 @@ class TrafficCounter {
     rates: nothing(),
     buckets: nothing(),
     uses: nothing(),
+    prepare: nothing(),
+    accept: nothing(),
+    command: nothing(),
   })
   readonly #replies = places<Reply['type']>({
     write: nothing(),
@@ -46,6 +49,9 @@ class TrafficCounter {
     rates: nothing(),
     buckets: nothing(),
     uses: nothing(),
+    prepare: nothing(),
+    accept: nothing(),
+    command: nothing(),
     refused: nothing(),
   })
   readonly #others = places<Exclude<Frame['type'], 'request' | 'reply'>>({

@@ -6,7 +6,14 @@ import { DotAllocator } from '../coordinator/dot-allocator.ts'
 import { KeyCoordinator, type KeyCoordinatorDeps } from '../coordinator/key-coordinator.ts'
 import { list, type ListingDeps } from '../coordinator/listing.ts'
 import { askPrimary, type ListingPrimaries } from '../coordinator/listing-primaries.ts'
-import type { Coordinator } from '../coordinator/operations.ts'
+import type {
+  Coordinator,
+  DeleteOptions,
+  IncrementOptions,
+  KeyOptions,
+  PutOptions,
+  TouchOptions,
+} from '../coordinator/operations.ts'
 import { Replicas } from '../coordinator/replicas.ts'
 import { type FinalizingDeps, onceFinalized } from '../coordinator/bucket-finalization.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
@@ -15,6 +22,7 @@ import type { ListReply } from '../protocol/messages.ts'
 import { listKeys, type ListQuestion } from '../replica/list.ts'
 import { registerReplicaHandlers } from '../replica/peer-handlers.ts'
 import { ReplicaService } from '../replica/replica-service.ts'
+import { type AtomicPlane, buildAtomicPlane } from './atomic-plane.ts'
 import { bucketsHeldHere } from './bucket-listing.ts'
 import type { ControlPlane } from './control-plane.ts'
 import { type HintWriteDeps, keepHint } from './hint-writes.ts'
@@ -27,6 +35,7 @@ export interface DataPlane {
   readonly replicas: Replicas
   readonly coordinator: Coordinator
   readonly hotKeys: HotKeys
+  readonly atomic: AtomicPlane
   readonly hintWrites: HintWriteDeps
   /** The number of read repairs since the start. */
   readonly readRepairs: () => number
@@ -89,12 +98,15 @@ export function buildDataPlane(
     },
   }
   const keys = new KeyCoordinator(deps)
+  const atomic = buildAtomicPlane(deps, service, lifecycle, below)
+  const keysOf = ({ bucket }: KeyOptions): Omit<Coordinator, 'list'> =>
+    buckets.settingsOf(bucket).settings.conflict === 'atomic' ? atomic.coordinator : keys
   const hotKeys = new HotKeys({
     clock,
     nowMs: () => msFromHybrid(hybrid.read(clock.now())),
     clusterView: clusterViewCache.current,
     notServing: lifecycle.notServing,
-    read: (options) => keys.get(options),
+    read: (options) => keysOf(options).get(options),
     hedgeMs: timings.hedgeMs,
     memoryBytesMax: options.limits.bytesMax,
   })
@@ -107,23 +119,29 @@ export function buildDataPlane(
     listHere,
     correctSettings: (member, correction) => pushPull.sync(member, 'settings', correction),
   }
-  const listing: ListingDeps = { ...deps, askPrimary: (...asked) => askPrimary(primaries, ...asked) }
+  const listing: ListingDeps = {
+    ...deps,
+    askPrimary: (...asked) => askPrimary(primaries, ...asked),
+    getAtomic: (options) => atomic.coordinator.get(options),
+  }
   const finalizing: FinalizingDeps = {
     clock,
     isFinalized: (bucket) => buckets.isFinalized(bucket),
     generationOf: (bucket) => buckets.generationOf(bucket),
   }
   const changes = {
-    put: hotKeys.writing(keys.put.bind(keys)),
-    delete: hotKeys.writing(keys.delete.bind(keys)),
-    touch: hotKeys.writing(keys.touch.bind(keys)),
+    put: hotKeys.writing((options: PutOptions) => keysOf(options).put(options)),
+    delete: hotKeys.writing((options: DeleteOptions) => keysOf(options).delete(options)),
+    touch: hotKeys.writing((options: TouchOptions) => keysOf(options).touch(options)),
+    increment: hotKeys.writing((options: IncrementOptions) => keysOf(options).increment(options)),
   }
   const coordinator: Coordinator = {
     get: (given) => counted(onceFinalized(finalizing, given, (options) => hotKeys.get(options), 'read')),
     put: (given) => counted(onceFinalized(finalizing, given, changes.put)),
     delete: (given) => counted(onceFinalized(finalizing, given, changes.delete)),
     touch: (given) => counted(onceFinalized(finalizing, given, changes.touch)),
+    increment: (given) => counted(onceFinalized(finalizing, given, changes.increment)),
     list: (given) => counted(onceFinalized(finalizing, given, (options) => list(listing, options), 'read')),
   }
-  return { replicas, coordinator, hotKeys, hintWrites, readRepairs: () => readRepairs }
+  return { replicas, coordinator, hotKeys, atomic, hintWrites, readRepairs: () => readRepairs }
 }

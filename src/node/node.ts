@@ -112,7 +112,7 @@ export class QuorateNode implements NodeApi {
     const why = this.lifecycle.whyNotServing()
     if (why !== null) return { type: 'not-serving', detail: why }
     const { buckets, featureLevels } = this.#opened()
-    const feature = cacheSettingIn(changes)
+    const feature = changes.conflict === 'atomic' ? 'an atomic bucket' : cacheSettingIn(changes)
     const members = featureLevels.membersBelow(1)
     if (feature !== undefined && members.length > 0) return { type: 'upgrade-required', feature, members }
     return buckets.change(bucket, changes, precondition)

@@ -57,6 +57,7 @@ export function buildRepairLayer(
     budgetMs,
     pageBytes: limits.syncBytesMax,
     ownShareMax: options.repairOptions.ownShareMax,
+    onBallotFloor: (ballot) => below.atomic.ballots.adoptFloor(ballot),
   })
   const logLimiter = new LogRateLimiter(() => clock.monotonic())
   const handoff = new HintDelivery({
@@ -78,6 +79,7 @@ export function buildRepairLayer(
     clockBoundMs: timings.clockBoundMs,
     isClockOff: () => lifecycle.clockWatch.isOff,
     steadyNow: () => lifecycle.steadyTime.now(),
+    onSpentRegister: (name) => below.atomic.sweeper.offer(name),
   })
   const actorRetirement = new ActorRetirement({
     ...repair,
@@ -120,6 +122,7 @@ export function buildRepairLayer(
     syncService: new SyncService(repair, knowsEviction),
     storage,
     handoffBytesMax: limits.handoffBytesMax,
+    ballotFor: (member) => (below.featureLevels.of(member) >= 1 ? below.atomic.ballots.promises.highest : 0),
     progress: () => repairScheduler.progress,
   })
   return { repairScheduler }

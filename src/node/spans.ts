@@ -50,6 +50,7 @@ export function tracedCoordinator(coordinator: Coordinator, tracer: Tracer, node
     put: traced('put', (options) => coordinator.put(options)),
     delete: traced('delete', (options) => coordinator.delete(options)),
     touch: traced('touch', (options) => coordinator.touch(options)),
+    increment: traced('increment', (options) => coordinator.increment(options)),
     list: traced('list', (options) => coordinator.list(options)),
   }
 }

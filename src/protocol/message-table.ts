@@ -3,6 +3,7 @@
 // code is never reused and fields are never reordered; parse(pack(m)) equals m; parsing yields only well-formed
 // messages.
 
+import { ACCEPT, COMMAND, OPTIONAL_BALLOT, PREPARE } from './atomic-layouts.ts'
 import {
   STORED_NAME_BYTES_MAX,
   type Fields,
@@ -130,7 +131,7 @@ const MESSAGES: Table = {
   compare: {
     code: 6,
     request: { digest: LABEL, entries: nullable(BINARY), syncDigest: LABEL },
-    reply: { equal: BOOLEAN, differing: nullable(BINARY) },
+    reply: { equal: BOOLEAN, differing: nullable(BINARY), ballot: OPTIONAL_BALLOT },
   },
   exchange: {
     code: 7,
@@ -181,6 +182,9 @@ const MESSAGES: Table = {
       keys: listOf(tuple<KeyRate>({ bucket: BUCKET, key: KEY, readsPerSecond: AMOUNT, writesPerSecond: AMOUNT })),
     },
   },
+  prepare: { code: 70, ...PREPARE },
+  accept: { code: 71, ...ACCEPT },
+  command: { code: 72, ...COMMAND },
 }
 
 type KeyRate = ReplyOf['rates']['keys'][number]

@@ -4,6 +4,14 @@
 
 import type { Split } from '../core/bytes.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
+import type {
+  AcceptReply,
+  AcceptRequest,
+  CommandReply,
+  CommandRequest,
+  PrepareReply,
+  PrepareRequest,
+} from './atomic-messages.ts'
 
 /** Both sides of a link use the lower of their two protocol versions. */
 export const PROTOCOL_VERSION = 9
@@ -213,6 +221,9 @@ export type Request =
   | UsesRequest
   | RatesRequest
   | BucketsRequest
+  | PrepareRequest
+  | AcceptRequest
+  | CommandRequest
 
 // ── replies ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
@@ -291,6 +302,8 @@ export interface CompareReply {
   readonly equal: boolean
   /** When entries were sent: the partitions that differ, packed with the receiver's digests. */
   readonly differing: Uint8Array | null
+  /** From feature level 1 on: the highest ballot that the receiver knows, if any. A bootstrapping sender promises it. */
+  readonly ballot?: number
 }
 
 export interface SyncReply {
@@ -398,6 +411,9 @@ export type Reply =
   | UsesReply
   | RatesReply
   | BucketsReply
+  | PrepareReply
+  | AcceptReply
+  | CommandReply
   | Refusal
 
 /** Requests and replies by their type. A request is answered by the reply of its own type, or by a `Refusal`. */

@@ -8,7 +8,8 @@
 
 import type { DotSet } from '../core/causality/dot-set.ts'
 import { decodeDotSet, encodeDotSet } from '../core/causality/dot-set-bytes.ts'
-import { EMPTY_KEY_STATE, decodeKeyState } from '../core/causality/key-state.ts'
+import { type Conflict, EMPTY_KEY_STATE, decodeKeyState } from '../core/causality/key-state.ts'
+import { mergeRuleOf } from '../core/membership/bucket-settings.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { beginDiff, continueDiff } from '../core/merkle/diff.ts'
 import { type PartitionId, replicationOf } from '../core/ring/partition.ts'
@@ -35,6 +36,8 @@ export interface AntiEntropyDeps extends SyncServiceDeps {
    * client load.
    */
   readonly ownShareMax: number
+  /** Called while this node is bootstrapping with a peer's highest ballot, before any partition is synced with it. */
+  readonly onBallotFloor?: (ballot: number) => void
 }
 
 export interface RoundOutcome {
@@ -119,6 +122,7 @@ export class AntiEntropy {
     }
     const packed = packEntries(entries)
     const long = await this.#ask(peer, { type: 'compare', digest: digestOf(entries), entries: packed, syncDigest })
+    if (long.ballot !== undefined && this.#deps.bootstrap.isActive) this.#deps.onBallotFloor?.(long.ballot)
     const mismatched = new Set(long.differing ? unpackPartitions(long.differing) : [])
     if (mismatched.size > 0) this.#differed.add(peer)
     else this.#differed.delete(peer)
@@ -402,8 +406,8 @@ export class AntiEntropy {
     return reply
   }
 
-  #conflict(bucket: string): 'siblings' | 'lww' {
-    return this.#clusterView().settingsOf(bucket).settings.conflict
+  #conflict(bucket: string): Conflict {
+    return mergeRuleOf(this.#clusterView().settingsOf(bucket).settings)
   }
 
   #clusterView(): ClusterView {

@@ -10,6 +10,8 @@ export interface RepairHandlerDeps {
   readonly storage: Storage
   /** The most that one handoff request is granted. */
   readonly handoffBytesMax: number
+  /** The highest ballot that this node knows, or 0 if the member could not read it. */
+  readonly ballotFor: (member: string) => number
   readonly progress: () => Omit<ProgressReply, 'type'>
 }
 
@@ -20,8 +22,12 @@ export interface RepairHandlerDeps {
 const FULL_GRANT_DIVISOR = 16
 
 export function registerRepairHandlers(requests: PeerRequests, deps: RepairHandlerDeps): void {
-  const { syncService, storage, handoffBytesMax, progress } = deps
-  requests.registerGuarded('compare', (from, request, budgetMs) => syncService.compare(from, request, budgetMs))
+  const { syncService, storage, handoffBytesMax, progress, ballotFor } = deps
+  requests.registerGuarded('compare', async (from, request, budgetMs) => {
+    const reply = await syncService.compare(from, request, budgetMs)
+    const ballot = ballotFor(from.name)
+    return ballot > 0 ? { ...reply, ballot } : reply
+  })
   requests.registerGuarded('exchange', (from, request, budgetMs) => syncService.sync(from, request, budgetMs))
   requests.registerGuarded('tree', (from, request) => syncService.tree(from, request))
   requests.registerGuarded('handoff', (_from, { pendingBytes }) => {

@@ -4,6 +4,7 @@
 // Invariant: the partition clock is sent once, on the first page. It is durable and was copied before any record was
 // read, so the records cover at least what the clock claims.
 
+import { asCopies } from '../core/atomic/register.ts'
 import { ByteReader, ByteWriter } from '../core/bytes.ts'
 import type { DotSet } from '../core/causality/dot-set.ts'
 import { decodeDotSet, encodeDotSet } from '../core/causality/dot-set-bytes.ts'
@@ -151,7 +152,9 @@ export class SyncService {
       // scan yields.
       const clock = storage.clockOf(partition)
       if (wanted(record, clock, entry) && clusterView()?.settingsOf(entry.bucket).isDeleted !== true) {
-        const keyState = encodeKeyState(keyStateOf(record, clock))
+        const held = keyStateOf(record, clock)
+        const isAtomic = clusterView()?.settingsOf(entry.bucket).settings.conflict === 'atomic'
+        const keyState = encodeKeyState(isAtomic ? asCopies(held) : held)
         records.push({ bucket: entry.bucket, key: entry.key, keyState })
         bytes += keyState.length + entry.key.length
         if (bytes >= request.bytesMax) return { records, next: encodeCursor(entry) }

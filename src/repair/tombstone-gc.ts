@@ -12,11 +12,15 @@
 import { IDEMPOTENCY_WINDOW_MS } from '../core/causality/attempts.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { encodeDotSet } from '../core/causality/dot-set-bytes.ts'
+import { decodeRecord } from '../core/causality/record.ts'
 import { expiryOf } from '../core/causality/steady-record.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { LEAVES } from '../core/merkle/merkle-tree.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import type { DueLeaves } from '../replica/due-leaves.ts'
+import type { Pruned } from '../replica/pruning.ts'
+import type { KeyName } from '../replica/replica.ts'
+import type { MemtableEntry } from '../storage/memtable.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
 import { TimeSlicer, WORK } from './throttle.ts'
 
@@ -26,6 +30,8 @@ export interface TombstoneGcDeps extends SyncServiceDeps {
   readonly isClockOff: () => boolean
   /** Wall time that does not follow a forward step at once. */
   readonly steadyNow: () => number
+  /** Called on every pass for each key of an atomic bucket that is deleted or has expired. */
+  readonly onSpentRegister?: (name: KeyName) => void
 }
 
 /** The inputs to one pass over one partition. */
@@ -138,10 +144,13 @@ export class TombstoneGc {
     }
     for (const entry of storage.memtable.scanMatching(partition, indexes.rangeOf(partition, leaf), needsPruning)) {
       if (entry !== null) {
+        const { conflict } = clusterView.settingsOf(entry.bucket).settings
         const pruned =
-          clusterView.settingsOf(entry.bucket).settings.conflict === 'lww'
-            ? replica.prune(entry, partition, lww.stable, spentBeforeMs, forgetTokensBeforeMs, lww.expiredBeforeMs)
-            : replica.prune(entry, partition, stable, spentBeforeMs, forgetTokensBeforeMs)
+          conflict === 'atomic'
+            ? this.#pruneRegister(entry, partition, criteria)
+            : conflict === 'lww'
+              ? replica.prune(entry, partition, lww.stable, spentBeforeMs, forgetTokensBeforeMs, lww.expiredBeforeMs)
+              : replica.prune(entry, partition, stable, spentBeforeMs, forgetTokensBeforeMs)
         this.#purged += pruned.purged
         if (pruned.isWaiting) due.markWaiting(leaf)
         due.note(leaf, pruned.againAtMs)
@@ -150,6 +159,22 @@ export class TombstoneGc {
       passedOver = 0
     }
     yield passedOver * WORK.passedOver
+  }
+
+  /**
+   * In an atomic bucket only a tombstone is purged, whatever its ballot says about the time. It takes a round to turn a
+   * deleted or expired register into one (atomic/sweeper.ts).
+   */
+  #pruneRegister(entry: MemtableEntry, partition: PartitionId, criteria: PurgeCriteria): Pruned {
+    const { replica, onSpentRegister } = this.#deps
+    const { lww, spentBeforeMs, forgetTokensBeforeMs } = criteria
+    const { bucket, key } = entry
+    const [version] = decodeRecord(entry.bytes).versions
+    if (!version?.content) return replica.prune(entry, partition, lww.stable, Infinity, forgetTokensBeforeMs)
+    const { isWaiting } = replica.prune(entry, partition, lww.stable, -Infinity, forgetTokensBeforeMs)
+    const spentAtMs = version.expiresAtMs ?? Infinity
+    if (spentAtMs < spentBeforeMs) onSpentRegister?.({ partition, bucket, key })
+    return { purged: 0, isWaiting, againAtMs: spentAtMs }
   }
 
   /** Whether the pass must stop after a pause, because it was aborted or its stable set may no longer be valid. */

@@ -108,6 +108,11 @@ export class BootstrapState {
     return (this.#all && !this.#done.has(partition)) || this.leaving.has(partition) || this.#isArriving(partition)
   }
 
+  /** Whether an earlier storage of this node may have held state of the partition that has not been rebuilt yet. */
+  hasLostState(partition: PartitionId): boolean {
+    return this.#all && !this.#done.has(partition)
+  }
+
   #isArriving(partition: PartitionId): boolean {
     const clusterView = this.#clusterView()
     if (!clusterView?.isStreaming || !clusterView.ring.isArriving(partition, clusterView.self)) return false

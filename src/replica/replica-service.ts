@@ -6,7 +6,7 @@
 
 import { DotSet } from '../core/causality/dot-set.ts'
 import { EMPTY_KEY_STATE, mergeKeyStates, type KeyState } from '../core/causality/key-state.ts'
-import type { BucketSettings } from '../core/membership/bucket-settings.ts'
+import { type BucketSettings, mergeRuleOf } from '../core/membership/bucket-settings.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import { replicationOf } from '../core/ring/partition.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
@@ -81,7 +81,7 @@ export class ReplicaService {
       intent,
       durable: durable && settings.durability === 'durable',
       budgetMs,
-      conflict: settings.conflict,
+      conflict: mergeRuleOf(settings),
       mergedAway,
       returnContext: asker === clusterView.self || !primaries.includes(asker),
       isFinalHandoff: intent === 'handoff' && clusterView.ring.isGoing(asker),
@@ -107,7 +107,7 @@ export class ReplicaService {
       return { type: 'refused', reason: 'storage-full' }
     if (!this.#replica.evictor.hasRoomForHint(name, keyState)) return { type: 'refused', reason: 'hints-full' }
     const { hints } = this.#storage
-    const { conflict } = admitted.settings
+    const conflict = mergeRuleOf(admitted.settings)
     let found = NO_PRIOR_STATE
     if (intent === 'client') {
       const held = hints.get(name).find((hint) => hint.target === target)?.keyState ?? EMPTY_KEY_STATE
@@ -144,6 +144,20 @@ export class ReplicaService {
     return localRead instanceof Promise
       ? localRead.then((seen) => localReadResult(seen, missing))
       : localReadResult(localRead, missing)
+  }
+
+  /** Why this node cannot serve the key of an atomic bucket as a primary replica; null if it can. */
+  admitAtomic(name: KeyName, basis: Basis): RefusalReason | null {
+    const admitted = this.#admit(name, basis, true)
+    if (admitted.type === 'refused') return admitted.reason
+    const { ring, self } = admitted.clusterView
+    return ring.isPrimary(name.partition, self) ? null : 'not-home'
+  }
+
+  /** Whether a client's write belongs to an actor that is being retired. */
+  isTooLate(name: KeyName, keyState: KeyState): boolean {
+    const clusterView = this.#clusterView()
+    return clusterView !== null && this.#isTooLate(name, keyState, 'client', clusterView)
   }
 
   /** Resolves with `found` once everything written so far is durable. */
@@ -194,6 +208,7 @@ export class ReplicaService {
   #admit(
     name: KeyName,
     basis: Basis,
+    isAtomic = false,
   ):
     | { type: 'admitted'; clusterView: ClusterView; settings: BucketSettings }
     | { type: 'refused'; reason: RefusalReason } {
@@ -212,6 +227,8 @@ export class ReplicaService {
     ) {
       return { type: 'refused', reason: 'stale-settings' }
     }
+    // An atomic bucket takes no plain reads, writes or hints. Their sender planned them before the bucket was configured.
+    if ((settings.conflict === 'atomic') !== isAtomic) return { type: 'refused', reason: 'stale-settings' }
     // Check that the key belongs to the partition, which also rejects partitions that do not exist. A stored key has
     // passed this check before and never changes partition, so its hash need not be computed.
     if (

@@ -130,6 +130,11 @@ export class Replica {
     return this.#served
   }
 
+  /** Counts a client's request that does not go through `write` or `localRead`. */
+  noteServed(): void {
+    this.#served++
+  }
+
   isBootstrapping(partition: PartitionId): boolean {
     return this.#bootstrap.isBootstrapping(partition)
   }

@@ -7,11 +7,14 @@
 import type {
   DeleteOptions,
   GetOptions,
+  IncrementOptions,
   KeyOptions,
   ListOptions,
   PutOptions,
+  RetryOptions,
   TouchOptions,
 } from '../coordinator/operations.ts'
+import { isInt64 } from '../core/atomic/steps.ts'
 import { withContentEncoding } from '../core/causality/content-encoding.ts'
 import { type CausalContext, openContext, sealContext } from '../core/causality/context-token.ts'
 import { asWritten } from '../core/causality/touch.ts'
@@ -37,11 +40,14 @@ import {
   OPERATION_TIMEOUT_MS_MAX,
   SERVICE_LIMITS,
   type ServiceLimits,
+  TTL_SECONDS_MAX,
 } from './limits.ts'
 import {
   type DeleteRequest,
   type DeleteResult,
   type GetResult,
+  type IncrementRequest,
+  type IncrementResult,
   type KeyRequest,
   type ListRequest,
   type ListResult,
@@ -58,6 +64,7 @@ export type ServiceDeps = Pick<NodeApi, 'coordinator' | 'clusterId' | 'sealer' |
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 
 const BAD_CONTEXT = rejected('bad-context', 'the context is altered, or belongs to another key or cluster')
+const BAD_AMOUNT = rejected('bad-option', 'the amount of an increment must be a signed 64-bit integer')
 const NO_TTL = rejected('bad-option', 'a touch needs a TTL: the new time to live, or none to remove the expiry')
 
 export class KvService {
@@ -113,7 +120,7 @@ export class KvService {
   async put(request: PutRequest): Promise<PutResult> {
     const grant = this.#guard.authorize(request, 'write', 'put')
     if (grant.type === 'rejected') return grant
-    const { bucket, key, content, ttlMs, idempotencyKey } = request
+    const { bucket, key, content, ttlMs } = request
     const options: Mutable<PutOptions> = { bucket, key, timeoutMs: 0, trace: null, content }
     const rejection =
       this.#prepare(request, options) ??
@@ -122,10 +129,9 @@ export class KvService {
       this.#prepareWrite(request, options) ??
       this.#prepareValue(request, options) ??
       checkTtl(ttlMs) ??
-      checkIdempotencyKey(idempotencyKey)
+      prepareRetry(request, options)
     if (rejection !== null) return rejection
     if (ttlMs !== undefined) options.ttlMs = ttlMs
-    if (idempotencyKey !== undefined) options.idempotencyKey = idempotencyKey
     if (request.returnRepresentation === true) options.returnRepresentation = true
     const outcome = await grant.coordinator.put(options)
     return outcome.type === 'stored' ? { ...outcome, context: this.#seal(request, outcome.context) } : outcome
@@ -135,7 +141,8 @@ export class KvService {
     const grant = this.#guard.authorize(request, 'write', 'delete')
     if (grant.type === 'rejected') return grant
     const options: Mutable<DeleteOptions> = { bucket: request.bucket, key: request.key, timeoutMs: 0, trace: null }
-    const rejection = this.#prepare(request, options) ?? this.#prepareWrite(request, options)
+    const rejection =
+      this.#prepare(request, options) ?? this.#prepareWrite(request, options) ?? prepareRetry(request, options)
     if (rejection !== null) return rejection
     const outcome = await grant.coordinator.delete(options)
     return outcome.type === 'deleted' ? { ...outcome, context: this.#seal(request, outcome.context) } : outcome
@@ -151,6 +158,7 @@ export class KvService {
       // A touch always applies to the latest value.
       (request.context === 'latest' ? null : this.#openContext(request, options)) ??
       (ttlMs === undefined && expiresAtMs === undefined ? NO_TTL : checkTtl(ttlMs)) ??
+      prepareRetry(request, options) ??
       (expiresAtMs === undefined ? null : checkExpiry(expiresAtMs, this.#node.nowMs()))
     if (rejection !== null) return rejection
     if (expiresAtMs !== undefined) options.expiresAtMs = expiresAtMs
@@ -158,6 +166,24 @@ export class KvService {
     const outcome = await grant.coordinator.touch(options)
     if (outcome.type !== 'touched' && outcome.type !== 'not-found') return outcome
     return { ...outcome, context: this.#seal(request, outcome.context) }
+  }
+
+  async increment(request: IncrementRequest): Promise<IncrementResult> {
+    const grant = this.#guard.authorize(request, 'write', 'increment')
+    if (grant.type === 'rejected') return grant
+    const { bucket, key, by, ttlMs, expiresAtMs, precondition } = request
+    const options: Mutable<IncrementOptions> = { bucket, key, timeoutMs: 0, trace: null, by }
+    const rejection =
+      this.#prepare(request, options) ??
+      (isInt64(by) ? null : BAD_AMOUNT) ??
+      checkTtl(ttlMs) ??
+      (expiresAtMs === undefined ? null : checkExpiry(expiresAtMs, this.#node.nowMs())) ??
+      prepareRetry(request, options)
+    if (rejection !== null) return rejection
+    if (ttlMs !== undefined) options.ttlMs = ttlMs
+    if (expiresAtMs !== undefined) options.expiresAtMs = expiresAtMs
+    if (precondition !== undefined) options.precondition = precondition
+    return await grant.coordinator.increment(options)
   }
 
   async list(request: ListRequest): Promise<ListResult> {
@@ -242,6 +268,17 @@ export class KvService {
   #seal({ bucket, key }: KeyRequest, context: CausalContext | null): string | null {
     return context === null ? null : sealContext(context, bucket, key, this.#node.sealer)
   }
+}
+
+function prepareRetry({ idempotencyKey, retryAgeMs }: DeleteRequest, options: Mutable<RetryOptions>): Rejected | null {
+  if (idempotencyKey === undefined) return null
+  options.idempotencyKey = idempotencyKey
+  if (retryAgeMs === undefined || retryAgeMs === 0) return checkIdempotencyKey(idempotencyKey)
+  options.retryAgeMs = retryAgeMs
+  return (
+    checkIdempotencyKey(idempotencyKey) ??
+    checkRange('the age of a retry in milliseconds', retryAgeMs, TTL_SECONDS_MAX * 1000)
+  )
 }
 
 function checkTimeout(timeoutMs: number): Rejected | null {

@@ -6,6 +6,7 @@ import type {
   Deleted,
   Failure,
   Found,
+  IncrementOutcome,
   ListOutcome,
   NotFound,
   Precondition,
@@ -51,6 +52,10 @@ export interface KeyRequest extends BucketRequest {
 
 export interface DeleteRequest extends KeyRequest {
   readonly precondition?: Precondition | undefined
+  /** Outside atomic buckets it applies only to a PUT. */
+  readonly idempotencyKey?: string | undefined
+  /** If this is a retry under `idempotencyKey`: how long ago the first attempt was sent. For atomic buckets. */
+  readonly retryAgeMs?: number | undefined
 }
 
 export interface PutRequest extends DeleteRequest {
@@ -61,7 +66,6 @@ export interface PutRequest extends DeleteRequest {
   readonly expiresAtMs?: number | undefined
   /** How `content.bytes` is already encoded, such as `gzip`. `contentEncodingOf` reads it from a stored value. */
   readonly contentEncoding?: string | undefined
-  readonly idempotencyKey?: string | undefined
   /** Whether the outcome includes the versions that are live after the write. */
   readonly returnRepresentation?: boolean | undefined
 }
@@ -71,6 +75,11 @@ export interface TouchRequest extends DeleteRequest {
   readonly ttlMs?: number | null | undefined
   /** As in `PutRequest`. */
   readonly expiresAtMs?: number | undefined
+}
+
+export interface IncrementRequest extends DeleteRequest, Pick<PutRequest, 'ttlMs' | 'expiresAtMs'> {
+  /** A signed 64-bit integer. The expiry applies only if the increment creates the key. */
+  readonly by: bigint
 }
 
 export interface ListRequest extends BucketRequest {
@@ -129,4 +138,5 @@ export type GetResult = FoundResult | NotFoundResult | Failure | Rejected
 export type PutResult = StoredResult | Failure | Rejected
 export type DeleteResult = DeletedResult | Failure | Rejected
 export type TouchResult = TouchedResult | NotFoundResult | Failure | Rejected
+export type IncrementResult = IncrementOutcome | Rejected
 export type ListResult = ListOutcome | Rejected

@@ -21,6 +21,8 @@ import type {
   ListOutcome,
   PutOptions,
   PutOutcome,
+  IncrementOptions,
+  IncrementOutcome,
   Receipt,
   TouchOptions,
   TouchOutcome,
@@ -225,6 +227,21 @@ export class FakeNode implements NodeApi, Coordinator {
         ? etag === null
         : etag !== null && (precondition.etags === '*' || precondition.etags.includes(etag))
     return holds ? null : { etag }
+  }
+
+  increment(options: IncrementOptions): Promise<IncrementOutcome> {
+    this.#begin(options)
+    const reported = this.#reported(options, this.#receipt(options, 'quorum', { durable: 3 }))
+    const { conflict } = this.getBucket(options.bucket).settings
+    if (conflict !== 'atomic') return Promise.resolve({ type: 'increment-unsupported', conflict, ...reported })
+    return Promise.resolve({
+      type: 'incremented',
+      value: options.by,
+      etag: null,
+      expiresAtMs: null,
+      revision: 7,
+      ...reported,
+    })
   }
 
   touch(options: TouchOptions): Promise<TouchOutcome> {

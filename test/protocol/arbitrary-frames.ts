@@ -2,6 +2,7 @@
 
 import fc from 'fast-check'
 import type { Arbitrary } from 'fast-check'
+import { CONDITIONS, OPS, STATUSES } from '../../src/core/atomic/steps.ts'
 import type { Frame, Reply, Request } from '../../src/protocol/messages.ts'
 
 const binary = fc.uint8Array({ maxLength: 40 })
@@ -12,6 +13,15 @@ const bucket = label.filter((text) => text !== '')
 const key = fc.oneof(bucket, fc.constant('ключ'.repeat(100)))
 const hash = fc.bigInt(0n, 2n ** 64n - 1n).map((value) => value.toString(16).padStart(16, '0'))
 const orNull = <T>(arbitrary: Arbitrary<T>): Arbitrary<T | null> => fc.option(arbitrary, { nil: null })
+
+const whole = fc.maxSafeNat().map((n) => Math.floor(n / 4))
+const int64 = fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n)
+const content = fc.record({
+  contentType: label,
+  meta: fc.array(fc.tuple(label, label), { maxLength: 3 }),
+  bytes: binary,
+})
+const atomicAddress = { bucket, key, partition: uint, membersDigest: label, settingsVersion: uint }
 
 export const request: Arbitrary<Request> = fc.oneof(
   fc
@@ -81,6 +91,41 @@ export const request: Arbitrary<Request> = fc.oneof(
   fc.record({ type: fc.constant('rates' as const) }),
   fc.record({ type: fc.constant('buckets' as const) }),
   fc.record({ type: fc.constant('probe' as const), member: bucket }),
+  fc.record({
+    type: fc.constant('prepare' as const),
+    ...atomicAddress,
+    purpose: fc.constantFrom('read' as const, 'propose' as const, 'sweep' as const),
+    ballot: whole,
+    known: whole,
+  }),
+  fc.record({
+    type: fc.constant('accept' as const),
+    ...atomicAddress,
+    ballot: whole,
+    after: orNull(whole),
+    actor: hash,
+    counter: whole,
+    addsData: fc.boolean(),
+    register: orNull(binary),
+  }),
+  fc.record({
+    type: fc.constant('command' as const),
+    ...atomicAddress,
+    steps: fc.array(
+      fc.record({
+        op: fc.constantFrom(...OPS),
+        condition: fc.constantFrom(...CONDITIONS),
+        versions: fc.array(whole, { maxLength: 3 }),
+        content: orNull(content),
+        ttlMs: orNull(whole),
+        expiresAtMs: orNull(whole),
+        by: orNull(int64),
+      }),
+      { maxLength: 3 },
+    ),
+    token: orNull(fc.record({ id: hash, fingerprint: label })),
+    ageMs: whole,
+  }),
 )
 
 export const reply: Arbitrary<Reply> = fc.oneof(
@@ -129,6 +174,36 @@ export const reply: Arbitrary<Reply> = fc.oneof(
   }),
   fc.record({ type: fc.constant('buckets' as const), names: fc.array(bucket), bootstrapping: fc.boolean() }),
   fc.record({ type: fc.constant('uses' as const) }),
+  fc.record({
+    type: fc.constant('prepare' as const),
+    isGranted: fc.boolean(),
+    highest: whole,
+    ballot: whole,
+    isVote: fc.boolean(),
+    register: orNull(binary),
+  }),
+  fc.record({ type: fc.constant('accept' as const), isGranted: fc.boolean(), highest: whole, durable: fc.boolean() }),
+  fc.record({
+    type: fc.constant('command' as const),
+    verdict: fc.constantFrom('done' as const, 'too-old' as const, 'no-quorum' as const),
+    mayApply: fc.boolean(),
+    results: fc.array(
+      fc.record({
+        status: fc.constantFrom(...STATUSES),
+        existed: fc.boolean(),
+        revision: whole,
+        version: whole,
+        writtenAtMs: whole,
+        expiresAtMs: orNull(whole),
+        content: orNull(content),
+        sum: orNull(int64),
+      }),
+      { maxLength: 3 },
+    ),
+    answers: fc.array(fc.record({ node: label, answer: label }), { maxLength: 3 }),
+    granted: uint,
+    durable: uint,
+  }),
   fc.record({ type: fc.constant('placements' as const), placements: fc.array(binary, { maxLength: 5 }) }),
   fc.record({
     type: fc.constant('progress' as const),

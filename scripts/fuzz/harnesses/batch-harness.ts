@@ -17,6 +17,7 @@ const DEFAULTS: Defaults = {
   request: { principal: ANONYMOUS },
   ttlMs: undefined,
   idempotencyKey: undefined,
+  retryAgeMs: undefined,
   meta: [],
   resolve: undefined,
   conditions: {},

@@ -8,6 +8,15 @@ import type { Conflict } from '../causality/key-state.ts'
 /** A replica count: a number, or a name that is resolved against the effective N. */
 export type Level = number | 'one' | 'quorum' | 'all'
 
+/** The values of the setting `conflict`. All but the first two need feature level 1. */
+export const CONFLICT_MODES = ['siblings', 'lww', 'atomic'] as const
+export type ConflictMode = (typeof CONFLICT_MODES)[number]
+
+/** How replicas merge the bucket's records. The timestamp of an atomic key's version is its ballot. */
+export function mergeRuleOf({ conflict }: Pick<BucketSettings, 'conflict'>): Conflict {
+  return conflict === 'atomic' ? 'lww' : conflict
+}
+
 /** The settings of feature level 1. Nodes of level 0 drop them, so they are encoded only where they are in use. */
 export interface CacheSettings {
   /** Whether replicas may drop values to stay within their memory budget. Needs `lww`. */
@@ -28,7 +37,7 @@ export interface BucketSettings extends CacheSettings {
   readonly r: Level
   readonly w: Level
   readonly sloppy: boolean
-  readonly conflict: Conflict
+  readonly conflict: ConflictMode
   readonly durability: 'durable' | 'memory'
   /** Expiry in seconds of a PUT without Quorate-TTL; null for none. */
   readonly ttlSeconds: number | null
@@ -58,12 +67,13 @@ export const DEFAULT_BUCKET: BucketSettings = {
   ...DEFAULT_CACHE,
 }
 
-export type Preset = 'sessions' | 'cache'
+export type Preset = 'sessions' | 'cache' | 'locks'
 
 /** Starting points for common uses. Settings that are given with a preset override it. */
 export const PRESETS: Readonly<Record<Preset, Partial<BucketSettings>>> = {
   sessions: { conflict: 'siblings', durability: 'durable', r: 'quorum', w: 'quorum' },
   cache: { conflict: 'lww', durability: 'memory', eviction: true, r: 1, ttlJitter: 0.1 },
+  locks: { conflict: 'atomic', durability: 'durable', r: 'quorum', w: 'quorum', sloppy: false },
 }
 
 /** Fixed once the bucket is configured or holds keys, because they determine where and how existing data is stored. */
@@ -100,6 +110,10 @@ export function externalSettings(
 
 /** Explains why the settings contradict each other; null if they do not. */
 export function whyContradictory(settings: BucketSettings): string | null {
+  if (settings.conflict === 'atomic' && settings.durability === 'memory')
+    return 'conflict "atomic" needs durability to be durable (got "memory"): a replica must not forget its votes'
+  if (settings.conflict === 'atomic' && settings.localCacheMs > 0)
+    return `conflict "atomic" needs localCacheMs to be 0 (got ${settings.localCacheMs}): a cached read is not linearizable`
   if (settings.eviction)
     return settings.conflict === 'lww' ? null : `eviction needs conflict to be lww (got "${settings.conflict}")`
   const orphan = cacheSettingIn({ ...settings, localCacheMs: DEFAULT_CACHE.localCacheMs })
@@ -214,7 +228,7 @@ function parseSettings(text: string): BucketSettings {
     r: read('r', level),
     w: read('w', level),
     sloppy: read('sloppy', boolean),
-    conflict: read('conflict', (value): value is Conflict => value === 'siblings' || value === 'lww'),
+    conflict: read('conflict', (value): value is ConflictMode => CONFLICT_MODES.some((mode) => mode === value)),
     durability: read('durability', (value): value is 'durable' | 'memory' => value === 'durable' || value === 'memory'),
     ttlSeconds: read('ttlSeconds', (value): value is number | null => value === null || amount(value)),
     ttlJitter: read('ttlJitter', (value): value is number => amount(value) && value <= 1),

@@ -7,7 +7,7 @@ import type { Content } from '../../core/causality/version.ts'
 import type { DeleteRequest, KeyRequest, PutRequest, TouchRequest } from '../../service/requests.ts'
 import { ENTITY_TAGS_WANTED, parseEntityTags } from '../conditions.ts'
 import { Refusal } from '../problems.ts'
-import { type Option, R, readPrecondition, RESOLVE, SLOPPY, TIMEOUT, TTL, W } from '../request-headers.ts'
+import { type Option, R, readPrecondition, RESOLVE, RETRY_AGE, SLOPPY, TIMEOUT, TTL, W } from '../request-headers.ts'
 import { quoted } from '../wording.ts'
 
 export type Fields = Readonly<Record<string, unknown>>
@@ -17,6 +17,7 @@ export interface Defaults {
   readonly request: Omit<KeyRequest, 'bucket' | 'key'>
   readonly ttlMs: number | null | undefined
   readonly idempotencyKey: string | undefined
+  readonly retryAgeMs: number | undefined
   readonly meta: Content['meta']
   readonly resolve: 'newest' | undefined
   readonly conditions: IncomingHttpHeaders
@@ -26,6 +27,7 @@ export interface Defaults {
 export const FIELD_NAMES: ReadonlySet<string> = new Set([
   ...['op', 'bucket', 'key', 'r', 'w', 'sloppy', 'timeout', 'explain', 'context', 'ifMatch', 'ifNoneMatch', 'resolve'],
   ...['text', 'base64', 'bytes', 'contentType', 'contentEncoding', 'meta', 'ttl', 'expiresAt', 'idempotencyKey'],
+  ...['retryAge', 'by'],
 ])
 
 export function isFields(value: unknown): value is Fields {
@@ -63,7 +65,7 @@ function option<T>(
 const EXPLAIN = { ...SLOPPY, parameter: 'explain' }
 
 /** An operation adds its own fields to this object instead of copying it. */
-type ParsedRequest = { -readonly [K in keyof Omit<PutRequest, 'content'>]: PutRequest[K] }
+export type ParsedRequest = { -readonly [K in keyof Omit<PutRequest, 'content'>]: PutRequest[K] }
 
 export function readKeyRequest(fields: Fields, { request }: Defaults): ParsedRequest {
   return {
@@ -120,10 +122,12 @@ function entityTags(name: string, value: unknown): string | undefined {
 export function readWrite(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): DeleteRequest {
   const request = readKeyRequest(fields, defaults)
   request.precondition = readPrecondition(conditions)
+  request.idempotencyKey = optionalText('idempotencyKey', fields['idempotencyKey']) ?? defaults.idempotencyKey
+  request.retryAgeMs = option(RETRY_AGE, fields['retryAge']) ?? defaults.retryAgeMs
   return request
 }
 
-function readExpiringWrite(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): ParsedRequest {
+export function readExpiringWrite(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): ParsedRequest {
   const request: ParsedRequest = readWrite(fields, defaults, conditions)
   request.expiresAtMs = readExpiresAt(fields['expiresAt'])
   if (request.expiresAtMs === undefined) request.ttlMs = readTtl(fields, defaults)
@@ -139,7 +143,6 @@ export function readTouch(fields: Fields, defaults: Defaults, conditions: Incomi
 
 export function readPut(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): PutRequest {
   const request = readExpiringWrite(fields, defaults, conditions)
-  request.idempotencyKey = optionalText('idempotencyKey', fields['idempotencyKey']) ?? defaults.idempotencyKey
   request.contentEncoding = optionalText('contentEncoding', fields['contentEncoding'])
   const content = {
     contentType: optionalText('contentType', fields['contentType']) || 'application/octet-stream',

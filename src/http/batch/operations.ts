@@ -2,6 +2,7 @@
 
 import type { KvService } from '../../service/kv-service.ts'
 import type { KeyRequest } from '../../service/requests.ts'
+import { readAmount } from '../increment.ts'
 import { isNearMiss } from '../misspellings.ts'
 import { Refusal } from '../problems.ts'
 import { quoted } from '../wording.ts'
@@ -12,6 +13,7 @@ import {
   type Fields,
   isFields,
   readConditions,
+  readExpiringWrite,
   readKeyRequest,
   readPut,
   readResolve,
@@ -23,6 +25,7 @@ import {
   type BatchScope,
   deleteResult,
   getResult,
+  incrementResult,
   problemResult,
   putResult,
   type Result,
@@ -96,6 +99,21 @@ export const OPERATIONS: readonly OperationKind[] = [
       return {
         request,
         run: async (service, scope) => touchResult(scope, { request, conditions }, await service.touch(request)),
+      }
+    },
+  },
+  {
+    name: 'increment',
+    isWrite: true,
+    parse: (fields, defaults) => {
+      const conditions = readConditions(fields, defaults)
+      const request = Object.assign(readExpiringWrite(fields, defaults, conditions), {
+        by: readAmount(fields['by'] ?? undefined),
+      })
+      return {
+        request,
+        run: async (service, scope) =>
+          incrementResult(scope, { request, conditions }, await service.increment(request)),
       }
     },
   },

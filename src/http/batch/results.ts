@@ -9,6 +9,7 @@ import type {
   DeleteResult,
   FoundResult,
   GetResult,
+  IncrementResult,
   KeyRequest,
   PutResult,
   Rejected,
@@ -16,6 +17,7 @@ import type {
 } from '../../service/requests.ts'
 import { judgeConditions, whyMalformed, whyPreconditionFailed } from '../conditions.ts'
 import { problemOfFailure, refusalOfRejected } from '../failures.ts'
+import { jsonInteger } from '../increment.ts'
 import { type Problem, PROBLEMS } from '../problems.ts'
 import { explained, formatExplain, formatReceipt } from '../receipt.ts'
 import { describeSiblings, describeVersion, newestOf, onlyLive } from '../version-reply.ts'
@@ -59,9 +61,10 @@ export function withReceipt(
   result: Result,
   { node }: BatchScope,
   { request }: Asked,
-  outcome: Pick<Failure, 'receipt' | 'explain'> & { readonly type: string },
+  outcome: Pick<Failure, 'receipt' | 'explain' | 'revision'> & { readonly type: string },
 ): Result {
   result['receipt'] = formatReceipt(outcome.receipt)
+  if (outcome.revision !== undefined) result['revision'] = outcome.revision
   if (outcome.explain !== undefined) {
     const fallbacks = (): readonly string[] => node.place(request.bucket, request.key).fallbacks
     result['explain'] = formatExplain(explained(outcome.explain, outcome, fallbacks))
@@ -131,6 +134,14 @@ export function touchResult(scope: BatchScope, asked: Asked, outcome: TouchResul
   if (outcome.type !== 'touched') return getResult(scope, asked, false, outcome)
   const result: Result = { status: 204, etag: `"${outcome.etag}"` }
   if (outcome.context !== null) result['context'] = outcome.context
+  if (outcome.expiresAtMs !== null) result['expires'] = new Date(outcome.expiresAtMs).toISOString()
+  return withReceipt(result, scope, asked, outcome)
+}
+
+export function incrementResult(scope: BatchScope, asked: Asked, outcome: IncrementResult): Result {
+  if (outcome.type !== 'incremented') return failureResult(scope, asked, outcome)
+  const result: Result = { status: 200, value: jsonInteger(outcome.value) }
+  if (outcome.etag !== null) result['etag'] = `"${outcome.etag}"`
   if (outcome.expiresAtMs !== null) result['expires'] = new Date(outcome.expiresAtMs).toISOString()
   return withReceipt(result, scope, asked, outcome)
 }

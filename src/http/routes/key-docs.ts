@@ -2,8 +2,8 @@
 
 import type {} from '@fastify/swagger'
 import type { FastifySchema } from 'fastify'
-import { type TProperties, Type } from 'typebox'
-import { type AnswerHeader, COMMON_PROBLEMS, headerDocs, problemDocs, type ResponseDoc } from '../docs.ts'
+import { type TProperties, type TSchema, Type } from 'typebox'
+import { type AnswerHeader, COMMON_PROBLEMS, headerDocs, jsonDoc, problemDocs, type ResponseDoc } from '../docs.ts'
 import { type HeaderName, HEADERS } from '../header-schemas.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import type { ProblemCode } from '../problems.ts'
@@ -74,7 +74,7 @@ const bytes = {
 const SANDBOX: readonly AnswerHeader[] = ['X-Content-Type-Options', 'Content-Security-Policy']
 const empty = (description: string, ...names: readonly AnswerHeader[]): ResponseDoc => ({
   description,
-  headers: headerDocs('Quorate-Receipt', 'Quorate-Explain', ...names),
+  headers: headerDocs('Quorate-Receipt', 'Quorate-Explain', 'Quorate-Revision', ...names),
   type: 'null',
 })
 
@@ -85,6 +85,7 @@ const VALUE_HEADERS = headerDocs(
   'Last-Modified',
   'Quorate-Context',
   'Quorate-Version',
+  'Quorate-Revision',
   'Quorate-Siblings',
   'Quorate-Expires',
   'Quorate-Meta-*',
@@ -159,10 +160,13 @@ export const PUT_SCHEMA: FastifySchema = {
   summary: 'Writes a key',
   operationId: 'putKey',
   description:
-    'Stores the body, of any content type, as a new version. With a context, the write supersedes exactly the versions that the context covers; without one, it is concurrent with all stored versions. Quorate-Meta-* headers are stored with the value; more than 8 KiB of names and values is a 431. Preconditions are best effort between concurrent writers. If-Unmodified-Since is refused.',
+    'Stores the body, of any content type, as a new version. With a context, the write supersedes exactly the versions that the context covers; without one, it is concurrent with all stored versions. Quorate-Meta-* headers are stored with the value; more than 8 KiB of names and values is a 431. Preconditions are best effort between concurrent writers, except in atomic buckets, where they are exact and contexts have no effect. If-Unmodified-Since is refused.',
   params: KeyPath,
   querystring: PutQuery,
-  headers: Type.Object({ ...headers('quorate-ttl', 'idempotency-key', 'content-encoding', 'prefer'), ...META }),
+  headers: Type.Object({
+    ...headers('quorate-ttl', 'idempotency-key', 'quorate-retry-age', 'content-encoding', 'prefer'),
+    ...META,
+  }),
   // The body is declared by content type so that fastify does not validate it: a value may be any bytes.
   body: {
     description: `The value, which may be empty. The default limit is ${HTTP_LIMITS.valueBytesMax} bytes.`,
@@ -176,6 +180,7 @@ export const PUT_SCHEMA: FastifySchema = {
           'Quorate-Receipt',
           'Quorate-Context',
           'Quorate-Version',
+          'Quorate-Revision',
           'Quorate-Siblings',
           'Quorate-Expires',
           'Quorate-Explain',
@@ -200,6 +205,7 @@ export const PUT_SCHEMA: FastifySchema = {
     'too-many-siblings',
     'upgrade-required',
     'idempotency-mismatch',
+    'retry-too-old',
     'unsupported-encoding',
     'meta-too-large',
     'clock-ahead',
@@ -215,7 +221,7 @@ export const DELETE_SCHEMA: FastifySchema = {
     'Supersedes the versions that Quorate-Context covers. Without a context, it supersedes what a read of R primary replicas finds (`latest`). The request is idempotent: if nothing is found, nothing is written. `?sibling=` is refused, as on PUT, because the context selects the versions.',
   params: KeyPath,
   querystring: DeleteQuery,
-  headers: Type.Object(headers()),
+  headers: Type.Object(headers('idempotency-key', 'quorate-retry-age')),
   response: responses(
     {
       204: empty(
@@ -224,6 +230,8 @@ export const DELETE_SCHEMA: FastifySchema = {
         'Quorate-Version',
       ),
     },
+    'idempotency-mismatch',
+    'retry-too-old',
     'clock-ahead',
     'storage-full',
   ),
@@ -237,14 +245,56 @@ export const TOUCH_SCHEMA: FastifySchema = {
     'Gives the live value the TTL in Quorate-TTL or `?ttl=`, one of which is required. The TTL counts from now, and `none` removes the expiry. The value, its metadata and its ETag stay. A touch never undoes a concurrent PUT or DELETE and never revives an expired value. It needs W primary replicas, whatever Quorate-Sloppy says, and is refused in `siblings` buckets.',
   params: KeyPath,
   querystring: PutQuery,
-  headers: Type.Object(headers('quorate-ttl')),
+  headers: Type.Object(headers('quorate-ttl', 'idempotency-key', 'quorate-retry-age')),
   response: responses(
     { 204: empty('The expiry was changed.', 'Quorate-Context', 'Quorate-Expires', 'ETag') },
     'not-found',
     'context-not-reached',
     'touch-unsupported',
+    'idempotency-mismatch',
+    'retry-too-old',
     'upgrade-required',
     'clock-ahead',
+    'storage-full',
+  ),
+}
+
+const int64 = (description: string): TSchema =>
+  Type.Union([Type.Integer(), Type.String({ pattern: '^-?[0-9]{1,19}$' })], {
+    description: `${description} A signed 64-bit integer, as a string beyond 2^53.`,
+  })
+
+export const INCREMENT_SCHEMA: FastifySchema = {
+  tags: ['keys'],
+  summary: 'Adds to the integer of a key',
+  operationId: 'incrementKey',
+  description:
+    'Adds `by` to the value, which is stored as decimal text, and returns the sum. A key without a value counts as 0. Quorate-TTL, or else the bucket’s default, applies only if the increment creates the key. With an Idempotency-Key, a retry through any node counts once and returns the first sum. It is refused in `siblings` and `lww` buckets.',
+  params: KeyPath,
+  querystring: PutQuery,
+  headers: Type.Object(headers('quorate-ttl', 'idempotency-key', 'quorate-retry-age')),
+  body: {
+    content: {
+      'application/json': {
+        schema: Type.Object({ by: Type.Optional(int64('Default: 1.')) }, { additionalProperties: false }),
+      },
+    },
+  },
+  response: responses(
+    {
+      200: jsonDoc(
+        'The sum.',
+        Type.Object({ value: int64('The value after the increment.') }),
+        headerDocs('Quorate-Receipt', 'Quorate-Explain', 'Quorate-Revision', 'Quorate-Expires', 'ETag'),
+      ),
+    },
+    'bad-body',
+    'unknown-property',
+    'increment-unsupported',
+    'not-an-integer',
+    'integer-overflow',
+    'idempotency-mismatch',
+    'retry-too-old',
     'storage-full',
   ),
 }

@@ -1,16 +1,31 @@
-// GET, HEAD, PUT, DELETE and touch of /v1/kv/{bucket}/{key}: each parses the request, calls `KvService` and sends the
+// GET, HEAD, PUT, DELETE, touch and increment of /v1/kv/{bucket}/{key}: each parses the request, calls `KvService` and sends the
 // formatted outcome.
 
 import type { FastifyInstance, FastifyReply, FastifyRequest, onRequestHookHandler } from 'fastify'
 import type { NodeApi } from '../../node/api.ts'
 import type { KvService } from '../../service/kv-service.ts'
-import type { DeleteRequest, KeyRequest, PutRequest, Rejected, TouchRequest } from '../../service/requests.ts'
+import type {
+  DeleteRequest,
+  IncrementRequest,
+  KeyRequest,
+  PutRequest,
+  Rejected,
+  TouchRequest,
+} from '../../service/requests.ts'
 import type { BodyBudget } from '../body-budget.ts'
 import { EMPTY_BODY, readBody } from '../body.ts'
 import { refusalOfRejected, throwIfRejected } from '../failures.ts'
 import { arrivedBeforeDrain } from '../incoming-request.ts'
-import { deleteResponse, getResponse, type KeyResponse, putResponse, touchResponse } from '../key-responses.ts'
-import { type HttpKeyRequest, KEY_ROUTE, type KeyRoute, TOUCH_ROUTE } from '../key-target.ts'
+import { readIncrementBody } from '../increment.ts'
+import {
+  deleteResponse,
+  getResponse,
+  incrementResponse,
+  type KeyResponse,
+  putResponse,
+  touchResponse,
+} from '../key-responses.ts'
+import { type HttpKeyRequest, INCREMENT_ROUTE, KEY_ROUTE, type KeyRoute, TOUCH_ROUTE } from '../key-target.ts'
 import { Refusal } from '../problems.ts'
 import {
   prefersRepresentation,
@@ -22,12 +37,13 @@ import {
   readMeta,
   readPrecondition,
   readResolve,
+  readRetryAgeMs,
   readSloppy,
   readTimeoutMs,
   readTrace,
   readTtlMs,
 } from '../request-headers.ts'
-import { DELETE_SCHEMA, GET_SCHEMA, HEAD_SCHEMA, PUT_SCHEMA, TOUCH_SCHEMA } from './key-docs.ts'
+import { DELETE_SCHEMA, GET_SCHEMA, HEAD_SCHEMA, INCREMENT_SCHEMA, PUT_SCHEMA, TOUCH_SCHEMA } from './key-docs.ts'
 
 declare module 'fastify' {
   interface FastifyRequest {
@@ -89,7 +105,14 @@ export function keyRoutes(app: FastifyInstance, { node, service, bodies, valueBy
     }
   const get = handler(parseGet, (parsed) => service.get(parsed), getResponse)
   const put = handler(parsePut, (parsed) => service.put(parsed), putResponse)
-  const remove = handler(parseWrite, (parsed) => service.delete(parsed), deleteResponse)
+  // Other buckets ignore the Idempotency-Key of a DELETE, even a malformed one.
+  const isAtomic = ({ params, raw }: HttpKeyRequest): boolean =>
+    service.checkReady(arrivedBeforeDrain(raw)) === null && node.getBucket(params.bucket).settings.conflict === 'atomic'
+  const parseDelete = (request: HttpKeyRequest): DeleteRequest =>
+    request.raw.headers['idempotency-key'] !== undefined && isAtomic(request)
+      ? parseRetriable(request)
+      : parseWrite(request)
+  const remove = handler(parseDelete, (parsed) => service.delete(parsed), deleteResponse)
   app.get<KeyRoute>(KEY_ROUTE, { schema: GET_SCHEMA, config: { permission: 'read' }, exposeHeadRoute: false }, get)
   app.head<KeyRoute>(
     KEY_ROUTE,
@@ -100,6 +123,12 @@ export function keyRoutes(app: FastifyInstance, { node, service, bodies, valueBy
   app.delete<KeyRoute>(KEY_ROUTE, { schema: DELETE_SCHEMA, config: { permission: 'write' }, onRequest }, remove)
   const touch = handler(parseTouch, (parsed) => service.touch(parsed), touchResponse)
   app.post<KeyRoute>(TOUCH_ROUTE, { schema: TOUCH_SCHEMA, config: { permission: 'write' }, onRequest }, touch)
+  const increment = handler(parseIncrement, (parsed) => service.increment(parsed), incrementResponse)
+  app.post<KeyRoute>(
+    INCREMENT_ROUTE,
+    { schema: INCREMENT_SCHEMA, config: { permission: 'write' }, onRequest },
+    increment,
+  )
 }
 
 function isRejected(outcome: { readonly type: string }): outcome is Rejected {
@@ -144,8 +173,21 @@ function parseWrite(request: HttpKeyRequest): DeleteRequest {
   return parsed
 }
 
+function parseRetriable(request: HttpKeyRequest): ParsedRequest {
+  const parsed: ParsedRequest = parseWrite(request)
+  parsed.idempotencyKey = readIdempotencyKey(request.raw.headers)
+  parsed.retryAgeMs = readRetryAgeMs(request.raw.headers)
+  return parsed
+}
+
+function parseIncrement(request: HttpKeyRequest): IncrementRequest {
+  const parsed = parseRetriable(request)
+  parsed.ttlMs = readTtlMs(request.raw.headers, request.query)
+  return Object.assign(parsed, { by: readIncrementBody(Buffer.isBuffer(request.body) ? request.body : EMPTY_BODY) })
+}
+
 function parseTouch(request: HttpKeyRequest): TouchRequest {
-  const parsed = parseWrite(request)
+  const parsed = parseRetriable(request)
   const ttlMs = readTtlMs(request.raw.headers, request.query)
   if (ttlMs === undefined)
     throw new Refusal('bad-header', 'a touch needs Quorate-TTL or ?ttl=: a duration, or `none` to remove the expiry')
@@ -161,10 +203,9 @@ function parsePut(request: HttpKeyRequest): PutRequest {
     meta: readMeta(headers),
     bytes: Buffer.isBuffer(request.body) ? request.body : EMPTY_BODY,
   }
-  const parsed: ParsedRequest = parseWrite(request)
+  const parsed = parseRetriable(request)
   parsed.ttlMs = readTtlMs(headers, request.query)
   parsed.contentEncoding = headers['content-encoding']
-  parsed.idempotencyKey = readIdempotencyKey(headers)
   parsed.returnRepresentation = prefersRepresentation(headers)
   return Object.assign(parsed, { content })
 }

@@ -1,0 +1,174 @@
+// The acceptor of every atomic key for which this node is a primary replica. It applies the rules of
+// `core/atomic/paxos.ts` to the stored record and the promises, for local and remote proposers alike.
+//
+// Invariants: nothing is granted or reported before it is durable, and a storage that has lost its state grants and
+// reports nothing until the partition is rebuilt.
+
+import {
+  type AcceptorState,
+  type Ballot,
+  type Held,
+  mayPromise,
+  mayVote,
+  NO_BALLOT,
+  NOTHING_HELD,
+} from '../core/atomic/paxos.ts'
+import { decodeRegister, isCopy, marked, spentAtMsOf } from '../core/atomic/register.ts'
+import { MalformedBytes } from '../core/bytes.ts'
+import { DotSet } from '../core/causality/dot-set.ts'
+import { holds } from '../core/causality/key-state.ts'
+import { decodeRecord } from '../core/causality/record.ts'
+import { NO_META, type Version } from '../core/causality/version.ts'
+import type {
+  AcceptReply,
+  AcceptRequest,
+  AtomicAddress,
+  PrepareReply,
+  PrepareRequest,
+} from '../protocol/atomic-messages.ts'
+import type { RefusalReason } from '../protocol/messages.ts'
+import type { BootstrapState } from '../replica/bootstrap-state.ts'
+import type { KeyName, Replica } from '../replica/replica.ts'
+import type { ReplicaService } from '../replica/replica-service.ts'
+import type { MemtableEntry } from '../storage/memtable.ts'
+import type { Lsn, Storage } from '../storage/storage.ts'
+import type { Ballots } from './ballots.ts'
+
+export interface AcceptorDeps {
+  readonly storage: Storage
+  readonly replica: Replica
+  readonly service: ReplicaService
+  readonly bootstrap: BootstrapState
+  readonly ballots: Ballots
+}
+
+export interface Refused {
+  readonly type: 'refused'
+  readonly reason: RefusalReason
+}
+
+/** A promise rejects if the disk fails or exceeds the budget. The request may then have had its effect. */
+type Answered<Reply> = Reply | Refused | Promise<Reply>
+
+export class Acceptor {
+  /** The keys, by `idOf`, for which this node's proposer has work. */
+  readonly proposing: Set<string> = new Set()
+  readonly #deps: AcceptorDeps
+
+  constructor(deps: AcceptorDeps) {
+    this.#deps = deps
+  }
+
+  /** Why this node cannot act as an acceptor for the request; null if it can. */
+  whyNot(address: AtomicAddress): RefusalReason | null {
+    const { service, bootstrap } = this.#deps
+    return service.admitAtomic(address, address) ?? (bootstrap.hasLostState(address.partition) ? 'not-serving' : null)
+  }
+
+  /** The stored proposal, which may not be durable yet. Its bytes stay valid after later writes. */
+  held({ partition, bucket, key }: KeyName): Held {
+    return heldIn(this.#deps.storage.memtable.get(partition, bucket, key))
+  }
+
+  prepare(request: PrepareRequest, budgetMs: number): Answered<PrepareReply> {
+    const reason = this.whyNot(request)
+    if (reason !== null) return { type: 'refused', reason }
+    const { storage, ballots, replica } = this.#deps
+    const { partition, bucket, key, purpose, ballot, known } = request
+    replica.noteServed()
+    const entry = storage.memtable.peek(partition, bucket, key)
+    const held = heldIn(entry)
+    let lsn = entry?.lsn ?? 0
+    let isGranted = true
+    if (purpose !== 'read') {
+      const id = idOf(request)
+      isGranted = mayPromise(this.#stateOf(id, held), ballot) && !(purpose === 'sweep' && this.proposing.has(id))
+      if (isGranted) lsn = Math.max(lsn, this.#promise(id, ballot))
+    }
+    const register = isGranted && held.register && held.ballot !== known ? Buffer.from(held.register) : null
+    const { highest } = ballots.promises
+    return this.#onceSynced(
+      lsn,
+      {
+        type: 'prepare',
+        isGranted,
+        highest: Math.max(highest, held.ballot),
+        ballot: held.ballot,
+        isVote: held.isVote,
+        register,
+      },
+      budgetMs,
+    )
+  }
+
+  /** Throws `MalformedBytes`. */
+  accept(request: AcceptRequest, budgetMs: number): Answered<AcceptReply> {
+    const { storage, ballots, service, replica } = this.#deps
+    const { partition, bucket, key, ballot, after, register } = request
+    const version = versionOf(request)
+    const seen = DotSet.of(version.dot)
+    const keyState = { versions: [version], seen, tokenTombstones: NO_TOKENS }
+    const reason = this.whyNot(request) ?? (service.isTooLate(request, keyState) ? 'too-late' : null)
+    if (reason !== null) return { type: 'refused', reason }
+    if (request.addsData && storage.isFull) return { type: 'refused', reason: 'storage-full' }
+    replica.noteServed()
+    const id = idOf(request)
+    const state = this.#stateOf(id, heldIn(storage.memtable.peek(partition, bucket, key)))
+    const reply = (isGranted: boolean): AcceptReply => {
+      const highest = Math.max(ballots.promises.highest, state.held)
+      return { type: 'accept', isGranted, highest, durable: isGranted && storage.durable }
+    }
+    if (!mayVote(state, ballot, after)) return reply(false)
+    // The promise outlives a tombstone's record, and keeps older proposals out after the purge.
+    this.#promise(id, ballot)
+    const { record } = replica.mergeSynced({ partition, bucket, key }, keyState, undefined, 'lww')
+    if (record === null || !holds(record.versions, version.dot)) return reply(false)
+    if (register !== null) ballots.promises.settle(id)
+    return this.#onceSynced(storage.lastLsn, reply(true), budgetMs)
+  }
+
+  #stateOf(id: string, held: Held): AcceptorState {
+    return { promised: this.#deps.ballots.promises.of(id), held: held.ballot }
+  }
+
+  #promise(id: string, ballot: Ballot): Lsn {
+    const { ballots } = this.#deps
+    const lsn = ballots.cover(ballot)
+    ballots.promises.promise(id, ballot)
+    return lsn
+  }
+
+  #onceSynced<Reply>(lsn: Lsn, reply: Reply, budgetMs: number): Reply | Promise<Reply> {
+    const { storage, replica } = this.#deps
+    return storage.isSynced(lsn) ? reply : replica.waits.synced(lsn, reply, budgetMs)
+  }
+}
+
+const NO_TOKENS = [] as const
+
+/** Unambiguous whatever characters the names contain. */
+export function idOf({ bucket, key }: Pick<KeyName, 'bucket' | 'key'>): string {
+  return `${bucket.length}:${bucket}${key}`
+}
+
+function heldIn(entry: MemtableEntry | undefined): Held {
+  let held = NOTHING_HELD
+  if (entry === undefined) return held
+  // A record has several versions only if it was merged before this node knew the bucket's settings.
+  for (const { timestamp, content } of decodeRecord(entry.bytes).versions) {
+    if (timestamp > held.ballot)
+      held = { ballot: timestamp, isVote: content === null || !isCopy(content.bytes), register: content?.bytes ?? null }
+  }
+  return held
+}
+
+function versionOf({ ballot, actor, counter, register }: AcceptRequest): Version {
+  if (ballot === NO_BALLOT || counter === 0) throw new MalformedBytes('a proposal without a ballot or a dot')
+  return {
+    dot: { actor, counter },
+    timestamp: ballot,
+    expiresAtMs: register && spentAtMsOf(decodeRegister(register)),
+    token: null,
+    content: register && { contentType: 'application/octet-stream', meta: NO_META, bytes: marked(register, 'vote') },
+  }
+}

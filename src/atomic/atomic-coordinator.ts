@@ -1,0 +1,225 @@
+// The coordinator's operations in atomic buckets. Each becomes a command of one step, and the step's result becomes one of
+// the outcomes in `coordinator/operations.ts`. R, W, `sloppy` and contexts have no effect here.
+
+import { emptyResult } from '../coordinator/answers.ts'
+import type {
+  DeleteOptions,
+  DeleteOutcome,
+  Failure,
+  GetOptions,
+  GetOutcome,
+  IncrementOptions,
+  IncrementOutcome,
+  KeyOptions,
+  Precondition,
+  PutOptions,
+  PutOutcome,
+  Receipt,
+  RetryOptions,
+  TouchOptions,
+  TouchOutcome,
+} from '../coordinator/operations.ts'
+import { idempotencyTokenOf } from '../coordinator/idempotency.ts'
+import { defaultLifetimeMs, type Plan, receiptOf, startPlan } from '../coordinator/plan.ts'
+import { BALLOT_MAX, majorityOf } from '../core/atomic/paxos.ts'
+import { isReadOnly } from '../core/atomic/proposal.ts'
+import { GET, type Step, type StepResult } from '../core/atomic/steps.ts'
+import { EMPTY_CONTEXT } from '../core/causality/context-token.ts'
+import { type Dot, formatDot, parseDot } from '../core/causality/dot.ts'
+import { hybridFromMs } from '../core/causality/hybrid-clock.ts'
+import { type Content, type IdempotencyToken, NO_META, type Version } from '../core/causality/version.ts'
+import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
+import type { Clock } from '../ports/clock.ts'
+import type { Random } from '../ports/random.ts'
+import type { CommandReply } from '../protocol/atomic-messages.ts'
+import type { Router } from './router.ts'
+
+export interface AtomicCoordinatorDeps {
+  readonly clusterView: () => ClusterView | null
+  readonly notServing: () => string | null
+  readonly clock: Clock
+  readonly random: Random
+  readonly router: Router
+}
+
+type Diagnostics = Pick<Failure, 'receipt' | 'explain'>
+
+/** The results of a command, one for each step. */
+export interface Executed {
+  readonly type: 'executed'
+  readonly results: readonly StepResult[]
+  readonly diagnostics: Diagnostics
+}
+
+type Expiry = Pick<PutOptions, 'ttlMs' | 'expiresAtMs'>
+
+export class AtomicCoordinator {
+  readonly #deps: AtomicCoordinatorDeps
+
+  constructor(deps: AtomicCoordinatorDeps) {
+    this.#deps = deps
+  }
+
+  get(options: GetOptions): Promise<GetOutcome> {
+    return this.#one(options, GET, (result, diagnostics) => {
+      if (result.content === null) return { type: 'not-found', context: null, ...diagnostics }
+      const versions = [versionOf(result, result.content)]
+      const { revision } = result
+      return { type: 'found', versions, context: EMPTY_CONTEXT, etag: etagOf(result), revision, ...diagnostics }
+    })
+  }
+
+  put(options: PutOptions): Promise<PutOutcome> {
+    const { content, precondition } = options
+    const step: Step = { ...GET, op: 'put', content, ...conditionOf(precondition), ...this.#expiryOf(options) }
+    return this.#one(options, step, (result, diagnostics) => ({
+      type: 'stored',
+      created: !result.existed,
+      context: EMPTY_CONTEXT,
+      version: dotOf(result.version),
+      siblings: 1,
+      etag: etagOf(result),
+      revision: result.revision,
+      ...(options.returnRepresentation === true && { representation: [versionOf(result, content)] }),
+      ...diagnostics,
+    }))
+  }
+
+  delete(options: DeleteOptions): Promise<DeleteOutcome> {
+    const step: Step = { ...GET, op: 'delete', ...conditionOf(options.precondition) }
+    return this.#one(options, step, ({ existed, revision }, diagnostics) => ({
+      type: 'deleted',
+      version: existed ? dotOf(revision) : null,
+      context: null,
+      ...(existed && { revision }),
+      ...diagnostics,
+      receipt: { ...diagnostics.receipt, superseded: Number(existed) },
+    }))
+  }
+
+  touch(options: TouchOptions): Promise<TouchOutcome> {
+    const step: Step = { ...GET, op: 'touch', ...conditionOf(options.precondition), ...this.#expiryOf(options) }
+    return this.#one<TouchOutcome>(options, step, (result, diagnostics) => {
+      if (result.status === 'absent') return { type: 'not-found', context: null, ...diagnostics }
+      const { revision, expiresAtMs } = result
+      const [version, etag] = [dotOf(revision), etagOf(result)]
+      return { type: 'touched', version, etag, expiresAtMs, context: EMPTY_CONTEXT, revision, ...diagnostics }
+    })
+  }
+
+  increment(options: IncrementOptions): Promise<IncrementOutcome> {
+    const { by, precondition } = options
+    const step: Step = { ...GET, op: 'increment', by, ...conditionOf(precondition), ...this.#expiryOf(options) }
+    return this.#one<IncrementOutcome>(options, step, (result, diagnostics) => {
+      const { status, sum, revision, expiresAtMs } = result
+      if (sum === null) return { type: status === 'overflow' ? 'integer-overflow' : 'not-an-integer', ...diagnostics }
+      return { type: 'incremented', value: sum, etag: etagOf(result), expiresAtMs, revision, ...diagnostics }
+    })
+  }
+
+  /** Runs 1 to `STEPS_MAX` steps as one linearizable operation. Only a single step can have an idempotency key. */
+  async execute(options: KeyOptions & RetryOptions, steps: readonly Step[]): Promise<Executed | Failure> {
+    const plan = startPlan(this.#deps, options)
+    if ('type' in plan) return plan
+    const token = steps.length === 1 ? tokenOf(options, steps[0] as Step) : null
+    const command = { steps, token, ageMs: token === null ? 0 : (options.retryAgeMs ?? 0) }
+    const operation = isReadOnly(command) ? 'read' : 'write'
+    if (plan.settingsVersion === NOT_FINALIZED) return notFinalized(plan, operation)
+    const reply = await this.#deps.router.execute(plan.name, command, plan.deadlineAt, options.trace ?? null)
+    const diagnostics = diagnosticsOf(plan, reply)
+    const outcome = reply.mayApply ? 'unknown' : 'not-applied'
+    switch (reply.verdict) {
+      case 'done':
+        return { type: 'executed', results: reply.results, diagnostics }
+      case 'mismatch':
+        return { type: 'idempotency-mismatch', ...diagnostics }
+      case 'too-old':
+        return { type: 'retry-too-old', ...diagnostics }
+      case 'storage-full':
+        return { type: 'storage-full', outcome, ...diagnostics }
+      case 'no-quorum': {
+        const counts = { required: diagnostics.receipt.required, acknowledged: reply.granted }
+        return { type: 'quorum-not-met', operation, ...counts, replicas: reply.answers, outcome, ...diagnostics }
+      }
+    }
+  }
+
+  async #one<Outcome>(
+    options: KeyOptions & RetryOptions,
+    step: Step,
+    outcomeOf: (result: StepResult, diagnostics: Diagnostics) => Outcome,
+  ): Promise<Outcome | Failure> {
+    const executed = await this.execute(options, [step])
+    if (executed.type !== 'executed') return executed
+    const { results, diagnostics } = executed
+    const result = results[0] as StepResult
+    if (result.status !== 'unmet') return outcomeOf(result, diagnostics)
+    return { type: 'precondition-failed', etag: result.version === 0 ? null : etagOf(result), ...diagnostics }
+  }
+
+  #expiryOf({ bucket, ttlMs, expiresAtMs }: KeyOptions & Expiry): Pick<Step, 'ttlMs' | 'expiresAtMs'> {
+    if (expiresAtMs !== undefined) return { ttlMs: null, expiresAtMs }
+    const { clusterView, random } = this.#deps
+    const settings = ttlMs === undefined ? clusterView()?.settingsOf(bucket).settings : undefined
+    const lifetimeMs = settings ? defaultLifetimeMs(settings, random) : (ttlMs ?? null)
+    return { ttlMs: lifetimeMs === null ? null : Math.ceil(lifetimeMs), expiresAtMs: null }
+  }
+}
+
+/** Clients know a value by the revision that wrote it, in the form of a dot with this actor. */
+const ACTOR = '0000000000000000'
+
+function dotOf(revision: number): Dot {
+  return { actor: ACTOR, counter: revision }
+}
+
+function etagOf({ version }: StepResult): string {
+  return formatDot(dotOf(version))
+}
+
+function versionOf({ version, writtenAtMs, expiresAtMs }: StepResult, content: Content): Version {
+  return { dot: dotOf(version), timestamp: hybridFromMs(writtenAtMs), expiresAtMs, token: null, content }
+}
+
+function conditionOf(precondition: Precondition | undefined): Partial<Step> | undefined {
+  if (precondition === undefined) return undefined
+  if (precondition.type === 'none') return { condition: 'absent' }
+  if (precondition.etags === '*') return { condition: 'exists' }
+  const versions = precondition.etags.flatMap((etag) => {
+    const dot = parseDot(etag)
+    return dot?.actor === ACTOR && dot.counter <= BALLOT_MAX ? [dot.counter] : []
+  })
+  return { condition: 'version', versions }
+}
+
+const NO_CONTENT: Content = { contentType: '', meta: NO_META, bytes: Buffer.alloc(0) }
+
+/** The fingerprint covers the operation and its operand. As in other buckets, it leaves out the TTL and the condition. */
+function tokenOf({ bucket, key, idempotencyKey }: KeyOptions & RetryOptions, step: Step): IdempotencyToken | null {
+  if (idempotencyKey === undefined) return null
+  const content = step.content ?? NO_CONTENT
+  const contentType = `${step.op} ${step.by ?? ''} ${content.contentType}`
+  return idempotencyTokenOf(bucket, key, idempotencyKey, { ...content, contentType })
+}
+
+function diagnosticsOf(plan: Plan, { verdict, granted, durable, answers }: CommandReply): Diagnostics {
+  const guarantee = verdict === 'done' || verdict === 'mismatch' ? 'linearizable' : 'eventual'
+  const receipt: Receipt = receiptOf(plan, majorityOf(plan.n), { replied: granted, hinted: 0, durable, guarantee })
+  if (plan.options.explain !== true) return { receipt }
+  return { receipt, explain: answers.map((entry) => ({ ...entry, role: 'home', versions: [], elapsedMs: 0 })) }
+}
+
+/** The bucket was deleted a moment ago. */
+function notFinalized(plan: Plan, operation: 'read' | 'write'): Failure {
+  const required = majorityOf(plan.n)
+  const replicas = [{ node: plan.self, answer: 'refused:stale-settings' }]
+  const counts = { required, acknowledged: 0 }
+  return {
+    type: 'quorum-not-met',
+    operation,
+    ...counts,
+    replicas,
+    outcome: 'not-applied',
+    ...emptyResult(plan, required),
+  }
+}

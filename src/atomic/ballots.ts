@@ -1,0 +1,52 @@
+// This node's promises, and what makes them durable. Instead of each promise, the catalog holds a ceiling that no promise
+// exceeds, and after a restart the ceiling is the floor. It is raised well ahead, so few promises wait for an fsync.
+//
+// Invariant: a ballot is used or granted only after `cover` has returned an LSN for it and that LSN is synced.
+
+import { type Ballot, BALLOT_MAX, ballotAfter, NO_BALLOT } from '../core/atomic/paxos.ts'
+import { Promises } from '../core/atomic/promises.ts'
+import { hybridFromMs } from '../core/causality/hybrid-clock.ts'
+import type { Lsn, Storage } from '../storage/storage.ts'
+
+/** The catalog key; the value is decimal text. */
+const CEILING = 'ballot-ceiling'
+const CEILING_STEP: Ballot = hybridFromMs(10_000)
+
+export class Ballots {
+  readonly promises: Promises
+  readonly #storage: Storage
+  #ceiling: Ballot
+  #ceilingLsn: Lsn = 0
+  /** A ceiling that is known to be durable. */
+  #durable: Ballot
+
+  constructor(storage: Storage) {
+    this.#storage = storage
+    const stored = storage.catalog(CEILING)
+    this.#ceiling = stored ? Number(Buffer.from(stored).toString()) : NO_BALLOT
+    this.#durable = this.#ceiling
+    this.promises = new Promises(this.#ceiling)
+  }
+
+  /** A ballot above `above` and above all that this node knows. */
+  next(above: Ballot, wallMs: number): Ballot {
+    return ballotAfter(Math.max(above, this.promises.highest), wallMs)
+  }
+
+  /** Returns the LSN from which on a restart cannot forget a promise of this ballot. */
+  cover(ballot: Ballot): Lsn {
+    if (this.#storage.isSynced(this.#ceilingLsn)) this.#durable = this.#ceiling
+    if (ballot + CEILING_STEP / 2 > this.#ceiling) {
+      const ceiling = Math.min(ballot + CEILING_STEP, BALLOT_MAX)
+      this.#ceilingLsn = this.#storage.setCatalog(CEILING, Buffer.from(String(ceiling)))
+      this.#ceiling = ceiling
+    }
+    return ballot <= this.#durable ? 0 : this.#ceilingLsn
+  }
+
+  /** Promises a peer's highest ballot for all keys. The WAL has it before the marker that completes a bootstrap. */
+  adoptFloor(ballot: Ballot): void {
+    this.cover(ballot)
+    this.promises.raiseFloor(ballot)
+  }
+}

@@ -1,0 +1,273 @@
+// One round for one key: the read, prepare and accept phases, each a quorum call to the key's primary replicas.
+//
+// Invariant: all phases of a round carry the same member table digest, and an acceptor with another one refuses. So a
+// promise or vote never counts across a membership change or the replacement of a storage.
+
+import type { DotAllocator } from '../coordinator/dot-allocator.ts'
+import { quorumCall } from '../coordinator/quorum-call.ts'
+import { failWith, type Loss, orLoss } from '../coordinator/replica-answers.ts'
+import type { Replicas } from '../coordinator/replicas.ts'
+import {
+  type Ballot,
+  chosenOf,
+  type Held,
+  isQuorum,
+  majorityOf,
+  NO_BALLOT,
+  NOTHING_HELD,
+} from '../core/atomic/paxos.ts'
+import type { Dot } from '../core/causality/dot.ts'
+import type { ClusterView } from '../core/membership/cluster-view.ts'
+import type { Primaries } from '../core/ring/ring.ts'
+import type { Clock } from '../ports/clock.ts'
+import type {
+  AcceptReply,
+  AcceptRequest,
+  AtomicAddress,
+  CommandReply,
+  PrepareReply,
+  PrepareRequest,
+} from '../protocol/atomic-messages.ts'
+import type { KeyName } from '../replica/replica.ts'
+import type { Acceptor } from './acceptor.ts'
+import type { Ballots } from './ballots.ts'
+
+export interface RoundDeps {
+  readonly clock: Clock
+  readonly acceptor: Acceptor
+  readonly ballots: Ballots
+  readonly replicas: Replicas
+  /** Whether the member is reachable and knows atomic buckets. */
+  readonly canAsk: (member: string) => boolean
+  readonly dotAllocator: DotAllocator
+  /** Counts a write as in progress until the returned function is called. */
+  readonly inProgress: (dot: Dot) => () => void
+  readonly hedgeMs: number
+}
+
+type Answer = PrepareReply | AcceptReply | Loss
+
+/** How the last phase went, for receipts and errors. */
+export type Tally = Pick<CommandReply, 'answers' | 'granted' | 'durable'>
+
+export type Offer = Pick<AcceptRequest, 'ballot' | 'after' | 'addsData' | 'register'>
+
+/** `refused`: no acceptor has the proposal. `unknown`: a later round may adopt it. */
+export type Fate = 'chosen' | 'refused' | 'unknown'
+
+const UNREACHABLE: Loss = { type: 'unreachable' }
+
+export class Round {
+  readonly address: AtomicAddress
+  readonly primaries: Primaries
+  /** The primary replicas of both ring layouts. */
+  readonly acceptors: readonly string[]
+  readonly #deps: RoundDeps
+  readonly #self: string
+  readonly #deadlineAt: number
+  readonly #trace: string | null
+  #answers: ReadonlyMap<string, Answer> | null = null
+  /** The acceptors that the last phase asked, if not all. */
+  #asked: readonly string[] | null = null
+
+  constructor(deps: RoundDeps, view: ClusterView, name: KeyName, deadlineAt: number, trace: string | null) {
+    const { bucket, key, partition } = name
+    const { ring, membersDigest } = view
+    this.#deps = deps
+    this.#self = view.self
+    this.#deadlineAt = deadlineAt
+    this.#trace = trace
+    this.address = { bucket, key, partition, membersDigest, settingsVersion: view.settingsOf(bucket).version }
+    this.primaries = ring.quorumsOf(partition)
+    this.acceptors = ring.primaries(partition)
+  }
+
+  get isQuorumInReach(): boolean {
+    return isQuorum(this.primaries, this.#deps.canAsk)
+  }
+
+  /** Returns the chosen proposal, or null if the acceptors that answer do not agree on one. It changes nothing. */
+  async read(): Promise<Held | null> {
+    const { clock, hedgeMs, canAsk, acceptor } = this.#deps
+    const { primaries, acceptors } = this
+    const isAcceptor = acceptors.includes(this.#self)
+    const own = isAcceptor ? acceptor.held(this.address) : NOTHING_HELD
+    const others = acceptors.filter((member) => member !== this.#self && canAsk(member))
+    const inReach = isAcceptor ? [this.#self, ...others] : others
+    const needed = primaries.others === null && own.isVote ? majorityOf(acceptors.length) : inReach.length
+    const request = this.#prepareRequest('read', NO_BALLOT, own)
+    const asked: string[] = (this.#asked = [])
+    let chosen: Held | null = null
+    this.#answers = await quorumCall<Answer>({
+      clock,
+      hedgeMs,
+      first: inReach.slice(0, needed),
+      reserve: inReach.slice(needed),
+      ask: (member, done) => {
+        asked.push(member)
+        this.#ask(member, request, done)
+      },
+      judge: (answers) => {
+        if (answers.size < needed && primaries.others === null && own.isVote) return 'open'
+        const reports = reportsIn(answers, own)
+        chosen = chosenOf(primaries, reports)
+        return chosen !== null ? 'enough' : isQuorum(primaries, (member) => reports.has(member)) ? 'doubtful' : 'open'
+      },
+    })
+    return chosen
+  }
+
+  /**
+   * Returns what the acceptors that promised hold, or null if they are too few. `own` is what this node holds now.
+   * - `propose` needs a quorum, and `sweep` every acceptor.
+   * - `pair` asks only this node; see `mayVote`.
+   */
+  async prepare(purpose: 'propose' | 'sweep' | 'pair', ballot: Ballot, own: Held): Promise<readonly Held[] | null> {
+    const { clock, hedgeMs } = this.#deps
+    const request = this.#prepareRequest(purpose === 'sweep' ? purpose : 'propose', ballot, own)
+    const first = purpose === 'pair' ? [this.#self] : this.acceptors
+    const isEnough = (answers: ReadonlyMap<string, Answer>): boolean => {
+      const hasPromised = (member: string): boolean => isGranted(answers.get(member))
+      return purpose === 'propose' ? isQuorum(this.primaries, hasPromised) : first.every(hasPromised)
+    }
+    this.#asked = first
+    const answers = (this.#answers = await quorumCall<Answer>({
+      clock,
+      hedgeMs,
+      first,
+      ask: (member, done) => this.#ask(member, request, done),
+      judge: (answers) => (isEnough(answers) ? 'enough' : doubtOf(answers)),
+    }))
+    return isEnough(answers) ? [...reportsIn(answers, own).values()] : null
+  }
+
+  /**
+   * With `after`, the proposal is valid only once another acceptor has voted for it, so this node votes after that one.
+   * Two other votes choose it without waiting for the local fsync.
+   */
+  async accept(offer: Offer): Promise<Fate> {
+    const { clock, hedgeMs, dotAllocator, inProgress } = this.#deps
+    const { acceptors, address } = this
+    const dot = dotAllocator.next(address.partition)
+    const request: AcceptRequest = { type: 'accept', ...address, ...offer, ...dot }
+    const isChosen = (answers: ReadonlyMap<string, Answer>): boolean =>
+      isQuorum(this.primaries, (member) => isGranted(answers.get(member)))
+    let othersLeft = acceptors.length - 1
+    let takeOwn: ((answer: Answer) => void) | null = null
+    const askInPair = (member: string, done: (answer: Answer) => void): void => {
+      if (member === this.#self) return void (takeOwn = done)
+      this.#ask(member, request, (answer) => {
+        const take = isGranted(answer) || --othersLeft === 0 ? takeOwn : null
+        if (take !== null) {
+          takeOwn = null
+          if (isGranted(answer)) this.#ask(this.#self, { ...request, after: null }, take)
+          else take(NOT_ASKED)
+        }
+        done(answer)
+      })
+    }
+    const end = inProgress(dot)
+    this.#asked = null
+    const answers = (this.#answers = await quorumCall<Answer>({
+      clock,
+      hedgeMs,
+      first: [this.#self, ...acceptors.filter((member) => member !== this.#self)],
+      ask: offer.after === null ? (member, done) => this.#ask(member, request, done) : askInPair,
+      judge: (answers) => (isChosen(answers) ? 'enough' : doubtOf(answers)),
+    }))
+    takeOwn = null
+    end()
+    if (isChosen(answers)) return 'chosen'
+    if (![...answers.values()].some(isGranted)) dotAllocator.abandon(address.partition, dot)
+    return acceptors.some((member) => mayHold(answers.get(member))) ? 'unknown' : 'refused'
+  }
+
+  /** Whether acceptors without capacity keep the last phase from a quorum. */
+  get isFull(): boolean {
+    return !isQuorum(this.primaries, (member) => {
+      const answer = this.#answers?.get(member)
+      return answer?.type !== 'refused' || answer.reason !== 'storage-full'
+    })
+  }
+
+  /** Whether the last phase met a higher ballot or a newer proposal, so that another round may well succeed. */
+  get isContended(): boolean {
+    return this.#answers?.values().some((answer) => 'isGranted' in answer && !answer.isGranted) === true
+  }
+
+  get tally(): Tally {
+    let granted = 0
+    let durable = 0
+    const answers = this.acceptors.map((node) => {
+      const answer = this.#answers?.get(node)
+      if (isGranted(answer) && this.primaries.readers.includes(node)) {
+        granted++
+        if (answer?.type === 'accept' && answer.durable) durable++
+      }
+      return { node, answer: answer ? describe(answer) : this.#describeSilent(node) }
+    })
+    return { answers, granted, durable }
+  }
+
+  #describeSilent(member: string): string {
+    if (this.#answers !== null && (this.#asked?.includes(member) ?? true)) return 'in-flight'
+    return this.#deps.canAsk(member) ? 'not-asked' : 'unreachable'
+  }
+
+  #prepareRequest(purpose: PrepareRequest['purpose'], ballot: Ballot, own: Held): PrepareRequest {
+    return { type: 'prepare', ...this.address, purpose, ballot, known: own.ballot }
+  }
+
+  #ask(member: string, request: PrepareRequest | AcceptRequest, done: (answer: Answer) => void): void {
+    const { clock, acceptor, replicas, ballots, canAsk } = this.#deps
+    const budgetMs = this.#deadlineAt - clock.monotonic()
+    if (budgetMs <= 0 || !canAsk(member)) return done(UNREACHABLE)
+    if (member !== this.#self) {
+      return replicas.call(member, request, { budgetMs, trace: this.#trace }, (answer) => {
+        if ('highest' in answer) ballots.promises.observe(answer.highest)
+        done(answer)
+      })
+    }
+    const answer = orLoss(() =>
+      request.type === 'prepare' ? acceptor.prepare(request, budgetMs) : acceptor.accept(request, budgetMs),
+    )
+    if (answer instanceof Promise) void answer.then(done, failWith(done))
+    else done(answer)
+  }
+}
+
+/** This node's own answer to a proposal that no other acceptor has made valid. */
+const NOT_ASKED: Loss = { type: 'unreachable' }
+
+function isGranted(answer: Answer | undefined): boolean {
+  return answer !== undefined && 'isGranted' in answer && answer.isGranted
+}
+
+function mayHold(answer: Answer | undefined): boolean {
+  return answer === undefined || answer.type === 'failed' || isGranted(answer)
+}
+
+function doubtOf(answers: ReadonlyMap<string, Answer>): 'doubtful' | 'open' {
+  for (const answer of answers.values()) {
+    if ('isGranted' in answer ? !answer.isGranted : answer.type === 'refused' && answer.reason === 'stale-members')
+      return 'doubtful'
+  }
+  return 'open'
+}
+
+function reportsIn(answers: ReadonlyMap<string, Answer>, own: Held): ReadonlyMap<string, Held> {
+  const reports = new Map<string, Held>()
+  for (const [member, answer] of answers) {
+    if (answer.type !== 'prepare' || !answer.isGranted) continue
+    const { ballot, isVote, register } = answer
+    reports.set(member, { ballot, isVote, register: ballot === own.ballot ? own.register : register })
+  }
+  return reports
+}
+
+function describe(answer: Answer): string {
+  if (answer === NOT_ASKED) return 'answered'
+  if (answer.type === 'refused') return `refused:${answer.reason}`
+  if (!('isGranted' in answer)) return answer.type
+  return !answer.isGranted ? 'refused:higher-ballot' : answer.type === 'accept' ? 'stored' : 'answered'
+}

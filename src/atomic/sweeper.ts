@@ -1,0 +1,91 @@
+// Removes the registers of deleted and expired keys. Tombstone GC offers them, and the key's first primary replica acts:
+// 1. It has the register written as absent, and waits until the register remembers no result.
+// 2. Every acceptor promises a ballot above the register's revision, and reports a vote for that same register. No older
+//    proposal can be accepted or chosen as a base after that.
+// 3. It proposes a tombstone under that ballot, which tombstone GC purges like any other.
+//
+// A step that fails is repeated when the key is offered again. No timer removes anything.
+
+import { newestOf } from '../core/atomic/paxos.ts'
+import { type Command } from '../core/atomic/proposal.ts'
+import { decodeRegister, type Register } from '../core/atomic/register.ts'
+import { OpenWindow } from '../core/atomic/result-window.ts'
+import type { KeyName } from '../replica/replica.ts'
+import { idOf } from './acceptor.ts'
+import type { Proposer, ProposerDeps } from './proposer.ts'
+import { Round } from './round.ts'
+
+export interface SweeperDeps extends ProposerDeps {
+  readonly isServing: () => boolean
+}
+
+const REWRITE: Command = { steps: [], token: null, ageMs: 0 }
+const BUDGET_MS = 2000
+const WORKERS_MAX = 16
+/** Further keys wait for the next pass of tombstone GC. */
+const OFFERED_MAX = 65_536
+
+export class Sweeper {
+  readonly #deps: SweeperDeps
+  readonly #proposer: Proposer
+  readonly #offered = new Map<string, KeyName>()
+  #workers = 0
+
+  constructor(deps: SweeperDeps, proposer: Proposer) {
+    this.#deps = deps
+    this.#proposer = proposer
+  }
+
+  offer(name: KeyName): void {
+    const { clusterView, background } = this.#deps
+    const { ring, self } = clusterView()
+    if (ring.primaries(name.partition)[0] !== self || this.#offered.size >= OFFERED_MAX) return
+    this.#offered.set(idOf(name), name)
+    if (this.#workers < WORKERS_MAX) background(this.#work())
+  }
+
+  async #work(): Promise<void> {
+    this.#workers++
+    try {
+      // The caller is in the middle of a scan.
+      await Promise.resolve()
+      for (const [id, name] of this.#offered) {
+        this.#offered.delete(id)
+        if (this.#deps.isServing()) await this.#sweep(name)
+      }
+    } finally {
+      this.#workers--
+    }
+  }
+
+  async #sweep(name: KeyName): Promise<void> {
+    const { acceptor, ballots, clock, clusterView, canAsk } = this.#deps
+    const found = acceptor.held(name).register
+    if (found !== null && this.#needsRewrite(decodeRegister(found)))
+      await this.#proposer.submit(name, REWRITE, BUDGET_MS, null)
+    const own = acceptor.held(name)
+    const register = own.register && decodeRegister(own.register)
+    if (register === null || register.value !== null || register.results !== null) return
+    const round = new Round(this.#deps, clusterView(), name, clock.monotonic() + BUDGET_MS, null)
+    if (round.primaries.others !== null || acceptor.whyNot(round.address) !== null || !round.acceptors.every(canAsk))
+      return
+    const ballot = ballots.next(Math.max(own.ballot, register.revision), clock.now())
+    const promised = await round.prepare('sweep', ballot, own)
+    if (promised === null) return
+    const isEverywhere = promised.every((held) => held.isVote && held.ballot === own.ballot)
+    await round.accept({
+      ballot,
+      after: null,
+      addsData: false,
+      register: isEverywhere ? null : newestOf(promised).register,
+    })
+  }
+
+  /** Whether a round would remove the value or the results, or start the clock by which the results age. */
+  #needsRewrite({ value, results, writers }: Register): boolean {
+    const { clock, nowMs, run } = this.#deps
+    if (value !== null) return (value.expiresAtMs ?? Infinity) <= nowMs()
+    if (results === null) return false
+    return writers.at(-1)?.run !== run() || new OpenWindow(results, true, clock.monotonic()).close() === null
+  }
+}

@@ -1,0 +1,61 @@
+// The promises of one acceptor, for all keys. A promise cannot be forgotten, but it may be widened: the floor is a promise
+// for every key. So the table stays small by folding old entries into the floor, and it survives a restart as one number.
+//
+// Invariant: `of(key)` never decreases, except through `settle`, when the stored proposal takes over the promise.
+
+import { type Ballot, NO_BALLOT } from './paxos.ts'
+
+/** The entries in each of the two generations. */
+const GENERATION_KEYS_MAX = 8192
+
+export class Promises {
+  readonly #generationKeysMax: number
+  #floor: Ballot
+  #highest: Ballot
+  #young = new Map<string, Ballot>()
+  #old = new Map<string, Ballot>()
+
+  constructor(floor: Ballot, generationKeysMax: number = GENERATION_KEYS_MAX) {
+    this.#floor = floor
+    this.#highest = floor
+    this.#generationKeysMax = generationKeysMax
+  }
+
+  /** No ballot that this node has promised, voted for or heard of is higher. */
+  get highest(): Ballot {
+    return this.#highest
+  }
+
+  get size(): number {
+    return this.#young.size + this.#old.size
+  }
+
+  of(key: string): Ballot {
+    return Math.max(this.#floor, this.#young.get(key) ?? this.#old.get(key) ?? NO_BALLOT)
+  }
+
+  observe(ballot: Ballot): void {
+    if (ballot > this.#highest) this.#highest = ballot
+  }
+
+  /** `ballot` must be at least `of(key)`. */
+  promise(key: string, ballot: Ballot): void {
+    this.observe(ballot)
+    this.#young.set(key, ballot)
+    if (this.#young.size < this.#generationKeysMax) return
+    for (const folded of this.#old.values()) this.raiseFloor(folded)
+    this.#old = this.#young
+    this.#young = new Map()
+  }
+
+  /** Drops the key's entry, once a register with a ballot of at least `of(key)` is stored. */
+  settle(key: string): void {
+    this.#young.delete(key)
+    this.#old.delete(key)
+  }
+
+  raiseFloor(ballot: Ballot): void {
+    this.observe(ballot)
+    if (ballot > this.#floor) this.#floor = ballot
+  }
+}

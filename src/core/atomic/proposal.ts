@@ -1,0 +1,104 @@
+// Computes a proposal: the register that results from applying a batch of commands to the newest register that a quorum
+// holds, and each command's result. The results count only once the proposal, or one built on it, is chosen.
+//
+// A proposal that failed may still be adopted by a later round, so nothing may simply be applied again. A proposer finds
+// its own earlier proposal in the register's writers, and a client's retry finds its result in the result window.
+
+import type { IdempotencyToken } from '../causality/version.ts'
+import type { Ballot } from './paxos.ts'
+import type { Register } from './register.ts'
+import { OpenWindow, type Remembered } from './result-window.ts'
+import { afterExpiry, applyStep, type Cell, type Step, type StepResult } from './steps.ts'
+
+/** The most steps in one command. */
+export const STEPS_MAX = 1024
+
+export interface Command {
+  readonly steps: readonly Step[]
+  /** Only a command of one step can have a token. */
+  readonly token: IdempotencyToken | null
+  /** How long ago the first attempt with this token began; 0 if this is that attempt. */
+  readonly ageMs: number
+}
+
+/** `mismatch`: the token was used for a different command. `too-old`: an earlier attempt may have been forgotten. */
+export type CommandResult = readonly StepResult[] | 'mismatch' | 'too-old'
+
+export interface Proposal {
+  readonly register: Register
+  /** False if the results also hold without writing the register, provided that its base is chosen. */
+  readonly isChange: boolean
+  /** Whether it has a value that its base lacks. */
+  readonly addsData: boolean
+  readonly results: readonly CommandResult[]
+}
+
+export interface Proposing {
+  readonly run: number
+  readonly ballot: Ballot
+  readonly nowMs: number
+  readonly monotonicMs: number
+}
+
+const WRITERS_MAX = 4
+
+/** `base` is null if the key has no register. */
+export function propose(base: Register | null, commands: readonly Command[], by: Proposing): Proposal {
+  const { run, ballot, nowMs, monotonicMs } = by
+  const writers = base?.writers ?? []
+  const window = new OpenWindow(base?.results ?? null, writers.at(-1)?.run === run, monotonicMs)
+  // A register is removed only under a ballot above its revision, so a new one continues above all earlier revisions.
+  const first: Cell = base ?? { revision: ballot, value: null }
+  let cell = afterExpiry(first, nowMs)
+  let isRemembering = false
+  const apply = (step: Step): StepResult => {
+    const applied = applyStep(cell, step, nowMs)
+    cell = applied.cell
+    return applied.result
+  }
+  const results = commands.map(({ steps, token, ageMs }): CommandResult => {
+    const [step] = steps
+    if (token === null || step === undefined) return steps.map(apply)
+    const earlier = window.find(token, cell.revision)
+    if (earlier !== null) return earlier === 'mismatch' ? earlier : [replayed(earlier, step, cell)]
+    if (!window.covers(ageMs)) return 'too-old'
+    // A failed condition is remembered too. Otherwise a delayed attempt could succeed after its retry reported failure.
+    const result = apply(step)
+    window.add(token, { ...result, number: result.sum ?? BigInt(result.version) })
+    isRemembering = true
+    return [result]
+  })
+  const { revision, value } = cell
+  const others = writers.filter((writer) => writer.run !== run).slice(1 - WRITERS_MAX)
+  return {
+    register: { revision, value, writers: [...others, { run, ballot }], results: window.close() },
+    isChange: isRemembering || cell !== first,
+    addsData: value !== null && value.content !== first.value?.content,
+    results,
+  }
+}
+
+function replayed({ status, existed, revision, number }: Remembered, { op }: Step, { value }: Cell): StepResult {
+  const sum = op === 'increment' && status === 'done' ? number : null
+  const version = sum === null ? Number(number) : revision
+  const current = value?.version === version ? value : null
+  const [writtenAtMs, expiresAtMs] = [current?.writtenAtMs ?? 0, current?.expiresAtMs ?? null]
+  return { status, existed, revision, version, writtenAtMs, expiresAtMs, content: null, sum }
+}
+
+/**
+ * Which of a proposer's earlier proposals for the current batch is in the history of `base`: its ballot, or null if none
+ * is. `unknown` if so many other proposers have written since that the register no longer says. `ballots` are ascending.
+ */
+export function adoptedOf(base: Register | null, run: number, ballots: readonly Ballot[]): Ballot | 'unknown' | null {
+  const [first] = ballots
+  if (base === null || first === undefined) return null
+  const own = base.writers.find((writer) => writer.run === run)
+  if (own !== undefined) return ballots.includes(own.ballot) ? own.ballot : null
+  const [oldest] = base.writers
+  return oldest !== undefined && base.writers.length >= WRITERS_MAX && oldest.ballot > first ? 'unknown' : null
+}
+
+export function isReadOnly({ steps }: Command): boolean {
+  return steps.every(({ op }) => op === 'get')
+}

@@ -1,0 +1,144 @@
+// The register of an atomic key, which a round replaces as a whole, and its encoding. It is stored as the bytes of an
+// ordinary last-writer-wins version whose timestamp is the ballot, so storage and repair treat it like any other value.
+//
+//   flags u8 | revision | writers: count; run 6 B, ballot | [results: clock, monotonic time, entries as bytes]
+//   | [value: revision − version | written at | [expiry] | content type | meta | bytes up to the end]
+
+import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
+import type { KeyState } from '../causality/key-state.ts'
+import { codeOfContentType, type Content, contentTypeOf, NO_META } from '../causality/version.ts'
+import type { Ballot } from './paxos.ts'
+import { RESULT_BYTES, type ResultWindow } from './result-window.ts'
+
+export interface Value {
+  readonly content: Content
+  /** The revision that wrote the content. It is the ETag, so a touch leaves it unchanged. */
+  readonly version: number
+  readonly writtenAtMs: number
+  readonly expiresAtMs: number | null
+}
+
+/** The last proposal of one proposer that is part of the register's history. */
+export interface Writer {
+  /** A random number below `RUNS` that identifies one run of one node. */
+  readonly run: number
+  readonly ballot: Ballot
+}
+
+export interface Register {
+  /** Grows with every change of the value or its expiry. */
+  readonly revision: number
+  /** Null if the key is absent. */
+  readonly value: Value | null
+  /** The latest writers, oldest first. */
+  readonly writers: readonly Writer[]
+  /** Null if no result of an idempotent write is remembered. */
+  readonly results: ResultWindow | null
+}
+
+const RUN_BYTES = 6
+export const RUNS: number = 2 ** (8 * RUN_BYTES)
+
+/** The only part of the bytes that differs between acceptors. */
+const COPY = 1
+const HAS_VALUE = 2
+const EXPIRES = 4
+const HAS_RESULTS = 8
+
+const scratch = new ByteWriter()
+
+export function encodeRegister({ revision, value, writers, results }: Register): Buffer {
+  const writer = scratch
+  writer.begin()
+  writer.u8((value ? HAS_VALUE : 0) | (value && value.expiresAtMs !== null ? EXPIRES : 0) | (results ? HAS_RESULTS : 0))
+  writer.varint(revision)
+  writer.varint(writers.length)
+  for (const { run, ballot } of writers) {
+    writer.fixed(run, RUN_BYTES)
+    writer.varint(ballot)
+  }
+  if (results) {
+    writer.varint(results.clockMs)
+    writer.varint(results.monotonicMs)
+    writer.bytes(results.entries)
+  }
+  if (value) encodeValue(writer, value, revision)
+  return writer.take()
+}
+
+function encodeValue(
+  writer: ByteWriter,
+  { content, version, writtenAtMs, expiresAtMs }: Value,
+  revision: number,
+): void {
+  writer.varint(revision - version)
+  writer.varint(writtenAtMs)
+  if (expiresAtMs !== null) writer.varint(expiresAtMs)
+  const code = codeOfContentType(content.contentType)
+  writer.u8(code + 1)
+  if (code < 0) writer.text(content.contentType)
+  writer.varint(content.meta.length)
+  for (const [name, text] of content.meta) {
+    writer.text(name)
+    writer.text(text)
+  }
+  writer.raw(content.bytes)
+}
+
+/** Throws `MalformedBytes`. The value and the results are views on the input. */
+export function decodeRegister(bytes: Uint8Array): Register {
+  const reader = new ByteReader(bytes)
+  const flags = reader.u8()
+  if (flags > (COPY | HAS_VALUE | EXPIRES | HAS_RESULTS)) throw new MalformedBytes('unknown register flags')
+  const revision = reader.varint()
+  const writers: Writer[] = []
+  for (let left = reader.count(RUN_BYTES + 1); left > 0; left--)
+    writers.push({ run: reader.fixed(RUN_BYTES), ballot: reader.varint() })
+  const results =
+    flags & HAS_RESULTS ? { clockMs: reader.varint(), monotonicMs: reader.varint(), entries: reader.bytes() } : null
+  if (results && results.entries.length % RESULT_BYTES !== 0) throw new MalformedBytes('truncated result')
+  const value = flags & HAS_VALUE ? decodeValue(reader, flags, revision) : null
+  reader.end()
+  return { revision, value, writers, results }
+}
+
+function decodeValue(reader: ByteReader, flags: number, revision: number): Value {
+  const version = revision - reader.varint()
+  if (version < 1) throw new MalformedBytes('version before the first revision')
+  const writtenAtMs = reader.varint()
+  const expiresAtMs = flags & EXPIRES ? reader.varint() : null
+  const code = reader.u8()
+  const contentType = code === 0 ? reader.text() : contentTypeOf(code - 1)
+  if (contentType === undefined) throw new MalformedBytes('unknown content type code')
+  const meta: [string, string][] = []
+  for (let left = reader.count(2); left > 0; left--) meta.push([reader.text(), reader.text()])
+  const content = { contentType, meta: meta.length > 0 ? meta : NO_META, bytes: reader.raw(reader.remaining) }
+  return { content, version, writtenAtMs, expiresAtMs }
+}
+
+/** The expiry of the stored version. From then on, listings skip the key and the sweeper looks at it. */
+export function spentAtMsOf({ value }: Register): number | null {
+  return value === null ? 0 : value.expiresAtMs
+}
+
+export function isCopy(register: Uint8Array): boolean {
+  return ((register[0] ?? 0) & COPY) !== 0
+}
+
+/** The register's bytes, marked as a copy or as a vote. */
+export function marked(register: Uint8Array, as: 'copy' | 'vote'): Uint8Array {
+  if (isCopy(register) === (as === 'copy')) return register
+  const bytes = Buffer.from(register)
+  bytes[0] = (bytes[0] ?? 0) ^ COPY
+  return bytes
+}
+
+/** A key state as anti-entropy sends it. The receiver has not voted for what it gets that way. */
+export function asCopies(keyState: KeyState): KeyState {
+  const versions = keyState.versions.map((version) =>
+    version.content
+      ? { ...version, content: { ...version.content, bytes: marked(version.content.bytes, 'copy') } }
+      : version,
+  )
+  return { ...keyState, versions }
+}

@@ -1,0 +1,158 @@
+// The operations on an atomic key. A command is a list of steps that run together, in order, each under its own condition
+// and with its own result: `[get, put]` returns the value that it replaces.
+//
+// To add an operation, append it to `OPS` and give it an entry in `CHANGES`. A new condition goes into `CONDITIONS` and
+// `HOLDS`. Steps and results travel as they are (protocol/atomic-layouts.ts), so the lists are append-only.
+
+import { type Content, NO_META } from '../causality/version.ts'
+import type { Value } from './register.ts'
+
+export const OPS = ['get', 'put', 'delete', 'touch', 'increment'] as const
+export const CONDITIONS = ['always', 'exists', 'absent', 'version'] as const
+/** Every status but `done` means that the step changed nothing. */
+export const STATUSES = ['done', 'unmet', 'absent', 'not-an-integer', 'overflow'] as const
+
+export type Op = (typeof OPS)[number]
+export type Condition = (typeof CONDITIONS)[number]
+export type Status = (typeof STATUSES)[number]
+
+export interface Step {
+  readonly op: Op
+  readonly condition: Condition
+  /** For the condition `version`: the value must have one of these. */
+  readonly versions: readonly number[]
+  /** For `put`. */
+  readonly content: Content | null
+  /**
+   * The expiry for `put`, `touch`, and an `increment` that creates the key. `ttlMs` counts from the round, and
+   * `expiresAtMs` takes precedence. If both are null, the value does not expire.
+   */
+  readonly ttlMs: number | null
+  readonly expiresAtMs: number | null
+  /** For `increment`. */
+  readonly by: bigint | null
+}
+
+/** Spread this into a step, and set the fields that it needs. */
+export const GET: Step = {
+  op: 'get',
+  condition: 'always',
+  versions: [],
+  content: null,
+  ttlMs: null,
+  expiresAtMs: null,
+  by: null,
+}
+
+/** The key after the step. */
+export interface StepResult {
+  readonly status: Status
+  /** Whether the key had a value before the step. */
+  readonly existed: boolean
+  readonly revision: number
+  /** 0 if the key has no value. */
+  readonly version: number
+  readonly writtenAtMs: number
+  readonly expiresAtMs: number | null
+  /** For `get`. */
+  readonly content: Content | null
+  /** For `increment`. */
+  readonly sum: bigint | null
+}
+
+/** The part of a register that steps read and change. */
+export interface Cell {
+  readonly revision: number
+  readonly value: Value | null
+}
+
+const HOLDS: Readonly<Record<Condition, (value: Value | null, step: Step) => boolean>> = {
+  always: () => true,
+  exists: (value) => value !== null,
+  absent: (value) => value === null,
+  version: (value, { versions }) => value !== null && versions.includes(value.version),
+}
+
+/** Returns the next value, which is the same object if nothing changes, or why the step does not apply. */
+type Change = (value: Value | null, step: Step, at: Moment) => Value | null | Exclude<Status, 'done'>
+
+interface Moment {
+  readonly nowMs: number
+  /** The revision that a change gets. */
+  readonly version: number
+}
+
+const CHANGES: Readonly<Record<Op, Change>> = {
+  get: (value) => value ?? 'absent',
+  put: (_value, step, at) => written(step.content ?? EMPTY, expiryOf(step, at), at),
+  delete: () => null,
+  touch: (value, step, at) => (value === null ? 'absent' : { ...value, expiresAtMs: expiryOf(step, at) }),
+  increment: (value, step, at) => {
+    const before = value === null ? 0n : integerOf(value.content.bytes)
+    if (before === null) return 'not-an-integer'
+    const sum = before + (step.by ?? 0n)
+    if (!isInt64(sum)) return 'overflow'
+    const content = { ...(value?.content ?? EMPTY), bytes: Buffer.from(String(sum), 'latin1') }
+    return written(content, value === null ? expiryOf(step, at) : value.expiresAtMs, at)
+  },
+}
+
+const EMPTY: Content = { contentType: 'text/plain', meta: NO_META, bytes: Buffer.alloc(0) }
+
+function written(content: Content, expiresAtMs: number | null, { nowMs, version }: Moment): Value {
+  return { content, version, writtenAtMs: nowMs, expiresAtMs }
+}
+
+function expiryOf({ ttlMs, expiresAtMs }: Step, { nowMs }: Moment): number | null {
+  return expiresAtMs ?? (ttlMs === null ? null : nowMs + Math.ceil(ttlMs))
+}
+
+/** Removes an expired value. That is a change like any other, so it counts only once its round has succeeded. */
+export function afterExpiry(cell: Cell, nowMs: number): Cell {
+  const expiresAtMs = cell.value?.expiresAtMs ?? Infinity
+  return expiresAtMs <= nowMs ? { revision: cell.revision + 1, value: null } : cell
+}
+
+/** Returns the same cell if the step changes nothing. */
+export function applyStep(
+  before: Cell,
+  step: Step,
+  nowMs: number,
+): { readonly cell: Cell; readonly result: StepResult } {
+  const version = before.revision + 1
+  const next = HOLDS[step.condition](before.value, step)
+    ? CHANGES[step.op](before.value, step, { nowMs, version })
+    : 'unmet'
+  const status = typeof next === 'string' ? next : 'done'
+  const cell = typeof next === 'string' || next === before.value ? before : { revision: version, value: next }
+  const { revision, value } = cell
+  const shown = status === 'done' ? value?.content : undefined
+  const result: StepResult = {
+    status,
+    existed: before.value !== null,
+    revision,
+    version: value?.version ?? 0,
+    writtenAtMs: value?.writtenAtMs ?? 0,
+    expiresAtMs: value?.expiresAtMs ?? null,
+    content: shown && step.op === 'get' ? shown : null,
+    sum: shown && step.op === 'increment' ? integerOf(shown.bytes) : null,
+  }
+  return { cell, result }
+}
+
+export function isInt64(value: bigint): boolean {
+  return BigInt.asIntN(64, value) === value
+}
+
+const INT64_CHARS_MAX = 20
+
+/** Reads a signed 64-bit integer in its shortest decimal form, without a plus sign or spaces. Null for anything else. */
+export function parseInt64(text: string): bigint | null {
+  if (text.length > INT64_CHARS_MAX || !/^(?:0|-?[1-9]\d*)$/.test(text)) return null
+  const value = BigInt(text)
+  return isInt64(value) ? value : null
+}
+
+function integerOf(bytes: Uint8Array): bigint | null {
+  return bytes.length > INT64_CHARS_MAX ? null : parseInt64(String.fromCharCode(...bytes))
+}

@@ -1,0 +1,68 @@
+// Builds the parts of the data plane that serve atomic buckets, and registers their peer requests.
+
+import { Acceptor, type Refused } from '../atomic/acceptor.ts'
+import { AtomicCoordinator } from '../atomic/atomic-coordinator.ts'
+import { Ballots } from '../atomic/ballots.ts'
+import { Proposer } from '../atomic/proposer.ts'
+import { Router } from '../atomic/router.ts'
+import { Sweeper } from '../atomic/sweeper.ts'
+import type { KeyCoordinatorDeps } from '../coordinator/key-coordinator.ts'
+import { RUNS } from '../core/atomic/register.ts'
+import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
+import type { Refusal } from '../protocol/messages.ts'
+import type { ReplicaService } from '../replica/replica-service.ts'
+import type { ControlPlane } from './control-plane.ts'
+import type { LifecycleHooks } from './lifecycle-hooks.ts'
+import type { StorageLayer } from './storage-layer.ts'
+
+export interface AtomicPlane {
+  readonly coordinator: AtomicCoordinator
+  readonly acceptor: Acceptor
+  readonly ballots: Ballots
+  readonly sweeper: Sweeper
+}
+
+export function buildAtomicPlane(
+  shared: KeyCoordinatorDeps,
+  service: ReplicaService,
+  lifecycle: LifecycleHooks,
+  { storage, replica, bootstrap, clusterViewCache, featureLevels, requests }: StorageLayer & ControlPlane,
+): AtomicPlane {
+  const { clock, random, replicas, hybrid } = shared
+  const ballots = new Ballots(storage)
+  const acceptor = new Acceptor({ storage, replica, service, bootstrap, ballots })
+  let run: number | undefined
+  const deps = {
+    ...shared,
+    acceptor,
+    ballots,
+    clusterView: clusterViewCache.required,
+    canAsk: (member: string) => replicas.reachable(member) && featureLevels.of(member) >= 1,
+    run: () => (run ??= Buffer.from(random.bytes(8)).readUIntLE(0, 6) % RUNS),
+    nowMs: () => msFromHybrid(hybrid.read(clock.now())),
+    background: (work: Promise<void>) => lifecycle.background.own(work),
+    isServing: () => lifecycle.notServing() === null,
+  }
+  const proposer = new Proposer(deps)
+  const router = new Router(deps, proposer)
+
+  // A rejection may come after a change, so it must not become a refusal. The link then sends no reply.
+  const corrected = <Reply extends object>(answer: Reply | Refused): Reply | Refusal =>
+    isRefused(answer) ? requests.refuse(answer.reason) : answer
+  requests.registerDirect('prepare', (_from, request, budgetMs) => corrected(acceptor.prepare(request, budgetMs)))
+  requests.registerDirect('accept', (_from, request, budgetMs) => corrected(acceptor.accept(request, budgetMs)))
+  requests.registerDirect('command', (_from, request, budgetMs) =>
+    corrected(router.serveForPeer(request, budgetMs, null)),
+  )
+
+  return {
+    coordinator: new AtomicCoordinator({ ...shared, router }),
+    acceptor,
+    ballots,
+    sweeper: new Sweeper(deps, proposer),
+  }
+}
+
+function isRefused(answer: object): answer is Refused {
+  return 'reason' in answer
+}

@@ -1,0 +1,79 @@
+// The requests and replies of atomic buckets (atomic/README.md). All need feature level 1.
+
+import type { Ballot } from '../core/atomic/paxos.ts'
+import type { Command } from '../core/atomic/proposal.ts'
+import type { StepResult } from '../core/atomic/steps.ts'
+import type { PartitionId } from '../core/ring/partition.ts'
+
+export interface AtomicAddress {
+  readonly bucket: string
+  readonly key: string
+  readonly partition: PartitionId
+  readonly membersDigest: string
+  readonly settingsVersion: number
+}
+
+/** Asks an acceptor for the proposal that it holds and, unless it is a `read`, for a promise. */
+export interface PrepareRequest extends AtomicAddress {
+  readonly type: 'prepare'
+  /** A `sweep` is not granted while the receiver itself is proposing for the key. */
+  readonly purpose: 'read' | 'propose' | 'sweep'
+  readonly ballot: Ballot
+  /** The sender has the register of this ballot, so the reply leaves it out. */
+  readonly known: Ballot
+}
+
+export interface PrepareReply {
+  readonly type: 'prepare'
+  readonly isGranted: boolean
+  /** The highest ballot that the acceptor knows, for any key. */
+  readonly highest: Ballot
+  /** The proposal that the acceptor holds. */
+  readonly ballot: Ballot
+  readonly isVote: boolean
+  /** Null if it is the known one, a tombstone or nothing, and if the promise is not granted. */
+  readonly register: Uint8Array | null
+}
+
+/** Asks an acceptor to vote for a proposal. */
+export interface AcceptRequest extends AtomicAddress {
+  readonly type: 'accept'
+  readonly ballot: Ballot
+  /** See `mayVote`. */
+  readonly after: Ballot | null
+  /** The dot under which the proposal is stored. */
+  readonly actor: string
+  readonly counter: number
+  /** A full acceptor refuses a proposal that adds data. */
+  readonly addsData: boolean
+  /** Null for a tombstone. */
+  readonly register: Uint8Array | null
+}
+
+export interface AcceptReply {
+  readonly type: 'accept'
+  readonly isGranted: boolean
+  readonly highest: Ballot
+  /** Whether the vote is on a disk. */
+  readonly durable: boolean
+}
+
+/** Hands a command to a primary replica, which proposes it together with the others that it has for the key. */
+export interface CommandRequest extends AtomicAddress, Command {
+  readonly type: 'command'
+}
+
+export interface CommandReply {
+  readonly type: 'command'
+  /** See `CommandResult` for `mismatch` and `too-old`. */
+  readonly verdict: 'done' | 'mismatch' | 'too-old' | 'no-quorum' | 'storage-full'
+  /** After `no-quorum` or `storage-full`: an acceptor may hold a proposal with the command. */
+  readonly mayApply: boolean
+  /** One for each step, if the verdict is `done`. */
+  readonly results: readonly StepResult[]
+  /** How the acceptors answered in the last phase. */
+  readonly answers: readonly { readonly node: string; readonly answer: string }[]
+  /** How many of them granted it, and how many of those synced a vote. */
+  readonly granted: number
+  readonly durable: number
+}
