@@ -3,6 +3,7 @@
 
 import { fork } from 'node:child_process'
 import { join } from 'node:path'
+import { runAtomicSeed } from '../src/simulator/atomic/run.ts'
 import { Report } from '../src/simulator/report.ts'
 import { runSeed, type SeedResult } from '../src/simulator/run.ts'
 import { SIMULATE_THESE } from './mutants/copy.ts'
@@ -16,6 +17,8 @@ export interface ManyOptions {
   readonly json: boolean
   /** Runs each seed twice, the second time without checkers, and compares the hashes. */
   readonly verify: boolean
+  /** Runs the workload of atomic buckets instead of the ordinary one. */
+  readonly isAtomic: boolean
 }
 
 /** Seeds starting at `from`, until `count` seeds have run or `simulatedMs` have been simulated. */
@@ -28,6 +31,7 @@ export interface SeedRange {
 interface Task {
   readonly seed: number
   readonly isUnwatched: boolean
+  readonly isAtomic: boolean
 }
 
 interface SeedReport {
@@ -43,7 +47,7 @@ const PROGRESS_EVERY_MS = 10_000
 export function work(): void {
   process.on('message', (task: Task) => {
     const before = process.cpuUsage()
-    void runSeed(task.seed, task).then((result) => {
+    void (task.isAtomic ? runAtomicSeed : runSeed)(task.seed, task).then((result) => {
       const { user, system } = process.cpuUsage(before)
       const reported: SeedReport = { task, result, cpuMs: (user + system) / 1000 }
       process.send?.(reported)
@@ -84,12 +88,13 @@ class SeedRuns {
   /** The next task, or undefined if there are no more. */
   next(): Task | undefined {
     if (this.#isStopped) return undefined
+    const { isAtomic } = this.#options
     const again = this.#again.shift()
-    if (again !== undefined) return { seed: again, isUnwatched: true }
+    if (again !== undefined) return { seed: again, isUnwatched: true, isAtomic }
     if (this.#next >= this.#range.from + this.#range.count || this.#simulatedMs >= this.#range.simulatedMs)
       return undefined
     if (this.#options.verify) this.#again.push(this.#next)
-    return { seed: this.#next++, isUnwatched: false }
+    return { seed: this.#next++, isUnwatched: false, isAtomic }
   }
 
   take({ task, result, cpuMs }: SeedReport): void {
@@ -136,7 +141,7 @@ class SeedRuns {
     if (this.#options.json || this.#results.size === 0) return
     if (process.stderr.isTTY) process.stderr.write('\n')
     const results = [...this.#results.values()].sort((a, b) => a.seed - b.seed)
-    process.stdout.write(new Report(results, SIMULATE_THESE).text)
+    process.stdout.write(new Report(results, commandOf(this.#options.isAtomic)).text)
     const wallMinutes = (performance.now() - this.#begun) / 60_000
     const repeated = this.#options.verify
       ? `; each seed ran twice, the second time without checkers, ${this.#unlike} gave two histories`
@@ -145,6 +150,11 @@ class SeedRuns {
       `${hours(this.#simulatedMs)} in ${wallMinutes.toFixed(1)} minutes (${hours((20 * this.#simulatedMs) / wallMinutes)} in 20), ${whole(this.#events / (this.#cpuMs / 1000))} events per CPU-second${repeated}\n`,
     )
   }
+}
+
+/** The prefix of replay commands. */
+export function commandOf(isAtomic: boolean): string {
+  return isAtomic ? `${SIMULATE_THESE} --atomic` : SIMULATE_THESE
 }
 
 function hours(simulatedMs: number): string {

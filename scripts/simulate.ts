@@ -3,15 +3,16 @@
 
 import { existsSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
+import { runAtomicSeed } from '../src/simulator/atomic/run.ts'
 import { Report } from '../src/simulator/report.ts'
 import { type RunOptions, runSeed } from '../src/simulator/run.ts'
 import { GUARANTEES } from '../src/simulator/violation.ts'
 import { Wiretap } from '../src/simulator/wiretap.ts'
 import { readArguments, refuse, wholeNumber } from './command-line.ts'
 import { CRASH_WORKLOADS, crashEverywhere, crashOnePoint, crashPointNamed } from './crash-points.ts'
-import { runMany, type SeedRange, work } from './many-seeds.ts'
+import { commandOf, runMany, type SeedRange, work } from './many-seeds.ts'
 import { simulateMerge } from './merge.ts'
-import { inMutant, SIMULATE_THESE } from './mutants/copy.ts'
+import { inMutant } from './mutants/copy.ts'
 import { MUTANTS } from './mutants/list.ts'
 import { drawSeed, isDetail, shrinkSeed } from './shrink.ts'
 
@@ -24,6 +25,7 @@ simulate --crash-points [--workload NAME] [--variants N] [--sample N] [--point N
   --hours H      run seeds until H hours have been simulated
   --from N       with --hours: the first seed (default 1)
   --seed N       run one seed and print the hash over all its events
+  --atomic       run the short workload of atomic buckets instead, and check that it is linearizable
   --shrink       with --seed: reduce a failing seed to a minimal scenario and print it
   --html FILE    with --seed: draw the shrunk scenario, or the whole seed: a lane for each client and node, arrows for messages
   --guarantee G  with --shrink: the guarantee to shrink for (default: the first one violated)
@@ -47,7 +49,7 @@ simulate --crash-points [--workload NAME] [--variants N] [--sample N] [--point N
   --point NAME    replay one crash point, by the name that a failure prints
 `
 
-const MANY = ['verify', 'jobs', 'stop-first', 'stop-at', 'json']
+const MANY = ['atomic', 'verify', 'jobs', 'stop-first', 'stop-at', 'json']
 
 /**
  * The modes in order of precedence, each with the options that it accepts. Other options are refused instead of being
@@ -58,8 +60,8 @@ const TAKES: Readonly<Record<string, readonly string[]>> = {
   merge: ['seed', 'seeds'],
   shrink: ['seed', 'html', 'guarantee', 'tries'],
   html: ['seed'],
-  trace: ['seed', 'trace-all'],
-  'trace-all': ['seed'],
+  trace: ['seed', 'trace-all', 'atomic'],
+  'trace-all': ['seed', 'atomic'],
   seed: MANY,
   hours: ['from', ...MANY],
   seeds: MANY,
@@ -86,6 +88,7 @@ async function main(args: readonly string[]): Promise<number> {
         seed: { type: 'string' },
         hours: { type: 'string' },
         from: { type: 'string' },
+        atomic: { type: 'boolean' },
         shrink: { type: 'boolean' },
         html: { type: 'string' },
         guarantee: { type: 'string' },
@@ -151,12 +154,13 @@ async function main(args: readonly string[]): Promise<number> {
     return drawSeed(seed, html)
   }
   if (seed !== null && !values.verify && !values.json)
-    return one(seed, values.trace === true, values['trace-all'] === true)
+    return one(seed, values.trace === true, values['trace-all'] === true, values.atomic === true)
   const isGood = await runMany(rangeOf(seed, values), {
     jobs,
     stopAt: guarantees === null ? (values['stop-first'] ? 'any' : null) : new Set(guarantees),
     json: values.json === true,
     verify: values.verify === true,
+    isAtomic: values.atomic === true,
   })
   return isGood ? 0 : 1
 }
@@ -205,7 +209,7 @@ function mutated(name: string, args: readonly string[]): Promise<number> {
   )
 }
 
-async function one(seed: number, trace: boolean, all: boolean): Promise<number> {
+async function one(seed: number, trace: boolean, all: boolean, isAtomic: boolean): Promise<number> {
   const report = (at: number, what: string): void =>
     void process.stdout.write(`${at.toFixed(2).padStart(10)} ${what}\n`)
   const wiretap = new Wiretap(({ from, to, sentAt, cameAt, kind, text }) => {
@@ -217,8 +221,8 @@ async function one(seed: number, trace: boolean, all: boolean): Promise<number> 
     },
     onWorld: ({ cluster }) => (cluster.network.onDelivered = (delivery) => wiretap.capture(delivery)),
   }
-  const result = await runSeed(seed, trace || all ? runOptions : {})
-  process.stdout.write(new Report([result], SIMULATE_THESE).text)
+  const result = await (isAtomic ? runAtomicSeed : runSeed)(seed, trace || all ? runOptions : {})
+  process.stdout.write(new Report([result], commandOf(isAtomic)).text)
   process.stdout.write(`seed ${seed}: ${result.hash}\n`)
   return result.violations.length > 0 ? 1 : 0
 }

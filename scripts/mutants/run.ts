@@ -81,8 +81,11 @@ async function main(mutants: readonly Mutant[]): Promise<number> {
   )
   const isSoon = names.length > 0 || median <= MEDIAN_MINUTES_MAX
   if (!isSoon) process.stdout.write(`the median is above ${MEDIAN_MINUTES_MAX} minutes\n`)
-  const isClean =
-    flags['no-clean'] || (await unmodifiedSourcesPass(Math.max(from, ...verdicts.map(({ seed }) => seed ?? from))))
+  let isClean = true
+  for (const atomic of flags['no-clean'] ? [] : new Set(mutants.map(isAtomic))) {
+    const seeds = verdicts.filter(({ mutant }) => isAtomic(mutant) === atomic).map(({ seed }) => seed ?? from)
+    if (!(await unmodifiedSourcesPass(Math.max(...seeds), atomic))) isClean = false
+  }
   return good.length === verdicts.length && isSoon && isClean ? 0 : 1
 }
 
@@ -106,6 +109,11 @@ function guaranteesOf(mutant: Mutant): string[] {
   return mutant.guarantee.split(', ')
 }
 
+/** Only the workload of atomic buckets checks G19. */
+function isAtomic(mutant: Mutant): boolean {
+  return guaranteesOf(mutant).includes('G19')
+}
+
 function isGood({ mutant, caught, problem, simulatedMinutes }: Verdict): boolean {
   const isRight = caught.some((guarantee) => guaranteesOf(mutant).includes(guarantee))
   return problem === null && isRight && simulatedMinutes <= MINUTES_MAX
@@ -119,7 +127,7 @@ async function judge(mutant: Mutant, workers: number): Promise<Verdict> {
   const none = { mutant, caught: [], seed: null, simulatedMinutes: 0, problem: null }
   try {
     const broken = guaranteesOf(mutant)
-    const results = await inMutant(root, mutant, (run) => resultsOf(run, last, broken, workers))
+    const results = await inMutant(root, mutant, (run) => resultsOf(run, last, broken, workers, isAtomic(mutant)))
     const first = (result: SeedResult): Violation | undefined =>
       result.violations.find(({ guarantee }) => broken.includes(guarantee))
     const bad = results.find(first)
@@ -142,9 +150,18 @@ async function resultsOf(
   through: number,
   guarantees: readonly string[],
   workers: number,
+  atomic: boolean,
 ): Promise<SeedResult[]> {
   const stop = guarantees.length === 0 ? [] : ['--stop-at', guarantees.join(',')]
-  const args = ['--seeds', `${from}..${through}`, '--jobs', String(workers), ...stop, '--json']
+  const args = [
+    '--seeds',
+    `${from}..${through}`,
+    '--jobs',
+    String(workers),
+    ...stop,
+    '--json',
+    ...(atomic ? ['--atomic'] : []),
+  ]
   const { child, status } = run('scripts/simulate.ts', args, 'pipe')
   let output = ''
   child.stdout?.on('data', (bytes: Buffer) => (output += bytes.toString()))
@@ -158,11 +175,11 @@ async function resultsOf(
   return results
 }
 
-async function unmodifiedSourcesPass(through: number): Promise<boolean> {
-  const results = await inMutant(root, null, (run) => resultsOf(run, through, [], jobs))
+async function unmodifiedSourcesPass(through: number, atomic: boolean): Promise<boolean> {
+  const results = await inMutant(root, null, (run) => resultsOf(run, through, [], jobs, atomic))
   const bad = results.filter(({ violations }) => violations.length > 0)
   process.stdout.write(
-    `the unmodified sources on seeds ${from}..${through}: ${bad.length === 0 ? 'no violation' : `VIOLATIONS in seed ${bad.map(({ seed }) => seed).join(', ')}`}\n`,
+    `the unmodified sources on ${atomic ? 'atomic ' : ''}seeds ${from}..${through}: ${bad.length === 0 ? 'no violation' : `VIOLATIONS in seed ${bad.map(({ seed }) => seed).join(', ')}`}\n`,
   )
   return bad.length === 0
 }

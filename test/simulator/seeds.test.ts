@@ -3,6 +3,7 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { describe, expect, test } from 'vitest'
+import { runAtomicSeed } from '../../src/simulator/atomic/run.ts'
 import { Report } from '../../src/simulator/report.ts'
 import { runSeed } from '../../src/simulator/run.ts'
 
@@ -17,6 +18,14 @@ describe('seeds', () => {
       expect(violations, `npm run simulate -- --seed ${seed} --trace`).toEqual([])
       expect(operationCount).toBeGreaterThanOrEqual(200)
       expect(faultCount).toBeGreaterThanOrEqual(10)
+    }
+  })
+
+  test(`1..${COUNT} of the atomic workload are linearizable`, { timeout: 10_000 * COUNT }, async () => {
+    for (const seed of SEEDS) {
+      const { violations, operationCount } = await runAtomicSeed(seed)
+      expect(violations, `npm run simulate -- --atomic --seed ${seed} --trace`).toEqual([])
+      expect(operationCount).toBeGreaterThanOrEqual(40)
     }
   })
 

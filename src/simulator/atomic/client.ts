@@ -1,0 +1,198 @@
+// A client of the atomic workload. It sends operations through random nodes, retries those that have an idempotency key,
+// and records each with its answer for the linearizability checker.
+
+import type {
+  Coordinator,
+  DeleteOutcome,
+  GetOutcome,
+  IncrementOutcome,
+  Precondition,
+  PutOutcome,
+  TouchOutcome,
+} from '../../coordinator/operations.ts'
+import { QuorateError } from '../../errors.ts'
+import type { Answer, Call, Condition, Expiry, Operation } from '../checkers/linearizability.ts'
+import type { SeededRandom } from '../seeded-random.ts'
+import type { Host } from '../simulated-cluster.ts'
+import { tally, type World } from '../world.ts'
+import { ATOMIC_BUCKET } from './plan.ts'
+
+export interface AtomicKey {
+  readonly name: string
+  /** Whether writes may have idempotency keys. The register then stays for minutes after a delete. */
+  readonly remembers: boolean
+  readonly operations: Operation[]
+  /** The value that some client saw last, for conditional writes. */
+  seen: { readonly etag: string; readonly value: number } | null
+}
+
+type Outcome = GetOutcome | PutOutcome | DeleteOutcome | TouchOutcome | IncrementOutcome
+
+const OPS = [
+  'get',
+  'get',
+  'get',
+  'get',
+  'put',
+  'put',
+  'increment',
+  'increment',
+  'increment',
+  'delete',
+  'delete',
+  'touch',
+] as const
+const TIMEOUTS_MS = [15, 100, 400, 400]
+const TTLS_MS = [null, null, null, 30, 150, 600]
+const ATTEMPTS_MAX = 4
+/** How much later than its timeout a node may answer before the client gives up on it. */
+const LATE_MS = 50
+
+export class AtomicClient {
+  readonly #world: World
+  readonly #name: string
+  readonly #random: SeededRandom
+  #count = 0
+
+  constructor(world: World, name: string) {
+    this.#world = world
+    this.#name = name
+    this.#random = world.cluster.random.fork(`atomic client ${name}`)
+  }
+
+  get random(): SeededRandom {
+    return this.#random
+  }
+
+  /** Runs one operation through `hosts`, by default a random one. Resolves with whether it was answered. */
+  async operate(key: AtomicKey, hosts: () => readonly Host[], plain?: Call['op']): Promise<boolean> {
+    const { cluster, operations, trace } = this.#world
+    const random = this.#random
+    const op = plain ?? random.pick(OPS)
+    const ttlMs = plain ? null : random.pick(TTLS_MS)
+    const amount = random.integer(1, 2 ** 31)
+    const { condition, precondition } = plain || op === 'get' ? ALWAYS : this.#conditionOn(key)
+    const idempotencyKey = key.remembers && op !== 'get' && random.chance(0.6) ? `${this.#name}-${this.#count++}` : null
+    const start = cluster.time.now
+    let answer: Answer | 'unknown' | 'not-applied' = 'not-applied'
+    for (let left = idempotencyKey === null ? 1 : ATTEMPTS_MAX; left > 0 && typeof answer === 'string'; left--) {
+      const host = hosts().length > 0 ? random.pick(hosts()) : null
+      if (!host?.node) break
+      const timeoutMs = plain ? 1000 : random.pick(TIMEOUTS_MS)
+      const options = {
+        ...{ bucket: ATOMIC_BUCKET, key: key.name, timeoutMs, ttlMs },
+        ...(precondition && { precondition }),
+        ...(idempotencyKey !== null && { idempotencyKey, retryAgeMs: Math.ceil(cluster.time.now - start) }),
+      }
+      const outcome = await this.#within(timeoutMs + LATE_MS, send(host.node.coordinator, op, options, amount))
+      const found = outcome === null ? 'unknown' : this.#answerOf(outcome, key, amount)
+      tally(operations, `atomic ${op} ${typeof found === 'string' ? found : outcome?.type}`)
+      trace(
+        `${this.#name} ${op} ${key.name} ${amount} since ${start.toFixed(2)} through ${host.name}: ${JSON.stringify(found)}`,
+      )
+      if (found !== 'not-applied') answer = found
+    }
+    if (answer === 'not-applied') return false
+    const end = answer === 'unknown' ? Infinity : cluster.time.now
+    const expiry = ttlMs === null ? null : this.#expiryOf(start + ttlMs, end + ttlMs)
+    const call: Call =
+      op === 'put'
+        ? { op, condition, value: amount, expiry }
+        : op === 'increment'
+          ? { op, condition, by: amount, expiry }
+          : op === 'touch'
+            ? { op, condition, expiry }
+            : op === 'delete'
+              ? { op, condition }
+              : { op }
+    key.operations.push({ call, start, end, answer: answer === 'unknown' ? null : answer })
+    return answer !== 'unknown'
+  }
+
+  #conditionOn({ seen }: AtomicKey): Conditional {
+    const kind = this.#random.pick(['always', 'always', 'always', 'version', 'version', 'absent', 'exists'] as const)
+    if (kind === 'absent') return { condition: kind, precondition: { type: 'none' } }
+    if (kind === 'exists') return { condition: kind, precondition: { type: 'match', etags: '*' } }
+    if (kind === 'always' || seen === null) return ALWAYS
+    return { condition: { value: seen.value }, precondition: { type: 'match', etags: [seen.etag] } }
+  }
+
+  /** A seed with clock faults may expire a value at any time. */
+  #expiryOf(earliest: number, latest: number): Expiry {
+    const { faults, clockOffsetMsMax } = this.#world.plan
+    const skewMs = faults.includes('clock-step') ? Infinity : 2 * clockOffsetMsMax + 10
+    return { earliest: earliest - skewMs, latest: latest + skewMs }
+  }
+
+  /** Resolves with null if the node does not answer, as after a crash. */
+  #within(limitMs: number, sent: Promise<Outcome>): Promise<Outcome | null> {
+    return new Promise((resolve, reject) => {
+      const timer = this.#world.cluster.time.after(limitMs, () => resolve(null))
+      sent
+        .then(resolve, (error: unknown) => (error instanceof QuorateError ? resolve(null) : reject(error)))
+        .finally(() => timer.cancel())
+    })
+  }
+
+  #answerOf(outcome: Outcome, key: AtomicKey, amount: number): Answer | 'unknown' | 'not-applied' {
+    const answer = answerOf(outcome)
+    if (typeof answer === 'string') return answer
+    const { guarantee, replied, required } = outcome.receipt
+    if (guarantee !== 'linearizable' || replied < Math.min(required, 1))
+      this.#world.violations.add('G19', `a ${outcome.type} has the receipt ${JSON.stringify(outcome.receipt)}`)
+    const value = outcome.type === 'stored' ? amount : answer.value
+    if (value !== undefined && 'etag' in outcome && outcome.etag !== null) key.seen = { etag: outcome.etag, value }
+    return outcome.revision === undefined ? answer : { ...answer, revision: outcome.revision }
+  }
+}
+
+interface Conditional {
+  readonly condition: Condition
+  readonly precondition?: Precondition
+}
+
+const ALWAYS: Conditional = { condition: 'always' }
+
+function send(
+  coordinator: Coordinator,
+  op: Call['op'],
+  options: { readonly bucket: string; readonly key: string; readonly timeoutMs: number; readonly ttlMs: number | null },
+  amount: number,
+): Promise<Outcome> {
+  if (op === 'increment') return coordinator.increment({ ...options, by: BigInt(amount) })
+  if (op !== 'put') return coordinator[op](options)
+  return coordinator.put({
+    ...options,
+    content: { contentType: 'text/plain', meta: [], bytes: Buffer.from(String(amount)) },
+  })
+}
+
+function answerOf(outcome: Outcome): Answer | 'unknown' | 'not-applied' {
+  switch (outcome.type) {
+    case 'found':
+      return { isMet: true, value: Number(Buffer.from(outcome.versions[0]?.content?.bytes ?? []).toString()) }
+    case 'not-found':
+      return { isMet: true, existed: false }
+    case 'stored':
+      return { isMet: true, existed: !outcome.created }
+    case 'deleted':
+      return { isMet: true, existed: outcome.version !== null }
+    case 'touched':
+      return { isMet: true, existed: true }
+    case 'incremented':
+      return { isMet: true, value: Number(outcome.value) }
+    case 'precondition-failed':
+      return { isMet: false, existed: outcome.etag !== null }
+    case 'quorum-not-met':
+    case 'storage-full':
+      return outcome.outcome
+    case 'retry-too-old':
+      return 'unknown'
+    case 'not-serving':
+    case 'increment-unsupported':
+    case 'touch-unsupported':
+      return 'not-applied'
+    default:
+      throw new Error(`an atomic operation ended with ${outcome.type}`)
+  }
+}

@@ -1,0 +1,120 @@
+// Runs one atomic seed: a few clients contend for two keys while the ordinary faults come and go. Afterwards every key is
+// read and deleted through the recovered cluster, its history must be linearizable, and its memory must come back.
+
+import { whyNotLinearizable } from '../checkers/linearizability.ts'
+import { type RunOptions, runSeed, type SeedResult, type Stage } from '../run.ts'
+import type { Host } from '../simulated-cluster.ts'
+import { wait } from '../virtual-clock.ts'
+import { tally, type World } from '../world.ts'
+import { AtomicClient, type AtomicKey } from './client.ts'
+import { ATOMIC_BUCKET, atomicPlanOf } from './plan.ts'
+
+const CLIENTS = 5
+const ACTIVE_MS = 3000
+/** Faults that have not ended by then are cleared. */
+const FAULTS_END_MS = 60_000
+const SWEEP_MS_MAX = 20_000
+/** A key is replaced by a new one at these limits, which keeps the checker's search small. */
+const OPERATIONS_MAX = 80
+const UNKNOWN_MAX = 6
+
+export async function runAtomicSeed(seed: number, options: RunOptions = {}): Promise<SeedResult> {
+  const workload = new Workload()
+  const result = await runSeed(seed, {
+    ...options,
+    plan: atomicPlanOf(seed),
+    work: (stage) => workload.work(stage),
+    afterwards: ({ world }) => workload.finish(world),
+  })
+  return { ...result, operationCount: workload.operationCount }
+}
+
+class Workload {
+  operationCount = 0
+  readonly #keys = new Map<string, AtomicKey>()
+  /** The keys in use. Only the second gets idempotency keys. */
+  readonly #current = [this.#named('a', false), this.#named('b', true)]
+
+  async work({ world, faults }: Stage): Promise<void> {
+    const { time } = world.cluster
+    const until = time.now + ACTIVE_MS
+    const isOver = (): boolean => time.now >= until
+    const clients = Array.from({ length: CLIENTS }, (_, i) =>
+      this.#runClient(world, new AtomicClient(world, `client-${i}`), isOver),
+    )
+    await time.runToCompletion(Promise.all([...clients, faults.run(isOver)]), ACTIVE_MS + FAULTS_END_MS)
+  }
+
+  async #runClient(world: World, client: AtomicClient, isOver: () => boolean): Promise<void> {
+    const { cluster, plan } = world
+    const { random } = client
+    while (!isOver()) {
+      await wait(cluster.time, random.exponential(plan.meanThinkMs))
+      const { hot, sides } = world.load ?? {}
+      this.operationCount++
+      if (hot === undefined || sides === undefined) {
+        await client.operate(this.#keyAt(random.integer(0, this.#current.length)), () => cluster.serving)
+        continue
+      }
+      // The network is split between nodes that disagree on this key's primary replicas.
+      const key = this.#named(hot.key, false)
+      const on = (side: readonly string[]) => (): readonly Host[] =>
+        cluster.serving.filter(({ name }) => side.includes(name))
+      await Promise.all(sides.map((side) => client.operate(key, on(side), 'increment')))
+    }
+  }
+
+  #keyAt(place: number): AtomicKey {
+    const key = this.#current[place] as AtomicKey
+    const unknown = key.operations.filter(({ call, answer }) => answer === null && call.op !== 'get').length
+    if (key.operations.length < OPERATIONS_MAX && unknown < UNKNOWN_MAX) return key
+    return (this.#current[place] = this.#named(`${key.name[0]}${this.#keys.size}`, key.remembers))
+  }
+
+  #named(name: string, remembers: boolean): AtomicKey {
+    const key = this.#keys.get(name) ?? { name, remembers, operations: [], seen: null }
+    this.#keys.set(name, key)
+    return key
+  }
+
+  async finish(world: World): Promise<void> {
+    const { cluster, violations, operations, isWatched } = world
+    const keys = [...this.#keys.values()]
+    const everyKey = (
+      keys: readonly AtomicKey[],
+      ...ops: readonly ('get' | 'delete' | 'increment')[]
+    ): Promise<unknown> =>
+      cluster.time.runToCompletion(
+        Promise.all(
+          keys.map(async (key) => {
+            const client = new AtomicClient(world, `final-${key.name}-${key.operations.length}`)
+            for (const op of ops) {
+              let isAnswered = false
+              for (let left = 3; left > 0 && !isAnswered; left--)
+                isAnswered = await client.operate(key, () => cluster.serving, op)
+              if (!isAnswered) violations.add('G11', `a ${op} of ${key.name} fails after all faults have ended`)
+            }
+          }),
+        ),
+      )
+    await everyKey(keys, 'get', 'delete')
+    const swept = keys.filter(({ remembers }) => !remembers)
+    const isHeld = (): boolean => cluster.hosts.some((host) => swept.some(({ name }) => holds(host, name)))
+    for (const until = cluster.time.now + SWEEP_MS_MAX; isHeld() && cluster.time.now < until;)
+      await cluster.time.runFor(100)
+    if (isHeld()) violations.add('G14', `deleted atomic keys are still stored after ${SWEEP_MS_MAX / 1000} s`)
+    await everyKey(swept, 'increment', 'get')
+    for (const key of keys) {
+      const why = isWatched ? whyNotLinearizable(key.operations) : null
+      tally(operations, 'atomic key checked')
+      if (why !== null) violations.add('G19', `the history of ${key.name} is not linearizable: ${why}`)
+    }
+  }
+}
+
+function holds({ node }: Host, key: string): boolean {
+  const memtable = node?.components?.storage.memtable
+  return (
+    node?.components?.storage.partitions().some((partition) => memtable?.has(partition, ATOMIC_BUCKET, key)) === true
+  )
+}
