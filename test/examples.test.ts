@@ -63,3 +63,13 @@ it('shortens a URL and redirects to it', async () => {
   for (const path of ['/', '/AAAAAAAAAAAA']) expect((await fetch(url + path)).status).toBe(404)
   expect((await shorten('not a URL')).status).toBe(400)
 })
+
+it('asks the slow service once for many requests, and again after a change', async () => {
+  const url = await serve('cache')
+  const get = async (product: string): Promise<unknown> => (await fetch(`${url}/prices/${product}`)).json()
+  for (const body of await Promise.all(Array.from({ length: 20 }, () => get('tea'))))
+    expect(body).toEqual({ price: 3, queries: 1 })
+  expect([await get('cake'), await get('cake')]).toEqual([{ queries: 2 }, { queries: 2 }])
+  expect((await fetch(`${url}/prices/tea/4`, { method: 'PUT' })).status).toBe(204)
+  await expect.poll(() => get('tea'), { timeout: 60_000 }).toEqual({ price: 4, queries: 3 })
+})

@@ -44,7 +44,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   cluster: { values: ['link', 'storage', ...LOWER], types: ['telemetry'] },
   coordinator: { values: ['replica', 'link', ...LOWER] },
   atomic: { values: ['coordinator', ...LOWER], types: ['replica', 'storage'] },
-  cache: { values: ['coordinator', ...LOWER] },
+  cache: { values: ['coordinator', ...LOWER], types: ['link'] },
   repair: { values: ['replica', 'storage', 'link', ...LOWER] },
   node: { values: ENGINE },
   service: {

@@ -483,6 +483,13 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [edit('replica/eviction/marks.ts', 'return this.#marks.get(partition)?.timestamp ?? 0', 'return 0')],
   },
   {
+    name: 'stale-lease-writes',
+    guarantee: 'G18',
+    edits: [
+      edit('coordinator/lease-fill.ts', "if (isVoid(lease, known)) return { type: 'lease-lost', ...nothing }", ''),
+    ],
+  },
+  {
     name: 'evicted-writes-not-synced',
     guarantee: 'G1, G18',
     edits: [edit('repair/anti-entropy.ts', 'if (page.evicted) merged +=', 'if (page.evicted && false) merged +=')],

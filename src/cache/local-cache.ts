@@ -76,7 +76,9 @@ export class LocalCache {
       const outcome = await reading
       // A fallback knows only its hints, so its answer is not worth repeating.
       const isKept = (outcome.type === 'found' || outcome.type === 'not-found') && outcome.receipt.hinted === 0
-      if (isKept && this.#fills.get(id) === reading) this.#store(id, outcome, readAt, validity)
+      // An expired value is not kept either: its bytes would not count against the budget.
+      const isStale = outcome.type === 'not-found' && Boolean(outcome.spent?.content)
+      if (isKept && !isStale && this.#fills.get(id) === reading) this.#store(id, outcome, readAt, validity)
       return outcome
     } finally {
       if (this.#fills.get(id) === reading) this.#fills.delete(id)

@@ -8,6 +8,7 @@ import type {
   BucketOptions,
   BucketSettings,
   CallOptions,
+  ComputeOptions,
   DeleteOptions,
   Duration,
   Entry,
@@ -50,6 +51,17 @@ export interface Bucket<T> {
   getEntry(key: string, options?: GetOptions): Promise<Entry<T>>
   /** Returns the values in the order of the keys. */
   getMany(keys: Iterable<string>, options?: CallOptions): Promise<(T | undefined)[]>
+  /**
+   * Returns the cached value, in a bucket with eviction. On a miss, one caller among all clients runs `compute` and stores
+   * the result, and the others wait for it. A stale value is returned at once and refreshed in the background. `undefined`
+   * is remembered for the bucket's `negativeTtlSeconds`.
+   */
+  getOrCompute(key: string, compute: (key: string) => T | PromiseLike<T>, options?: ComputeOptions): Promise<T>
+  getOrCompute(
+    key: string,
+    compute: (key: string) => T | undefined | PromiseLike<T | undefined>,
+    options?: ComputeOptions,
+  ): Promise<T | undefined>
   /** Replaces what is stored. */
   set(key: string, value: T, options?: SetOptions): Promise<WriteResult>
   /** Sets each key, not atomically. An entry's own options override the common ones. */

@@ -79,6 +79,14 @@ export function ttlMsOf(ttl: Duration | null): number | null {
   throw invalid(`ttl must be a positive number of seconds, a duration such as "1h", or null (got ${shown(ttl)})`)
 }
 
+const LEASE_MS = { min: 100, max: 60_000 }
+
+export function leaseMsOf(lease: Duration): number {
+  const ms = Math.round(millisecondsOf(lease, 1000))
+  if (ms >= LEASE_MS.min && ms <= LEASE_MS.max) return ms
+  throw invalid(`lease must be from 0.1 to 60 seconds, as a number or a duration such as "5s" (got ${shown(lease)})`)
+}
+
 /** A header cannot carry ASCII control characters other than tab (RFC 9110, section 5.5). */
 export function checkHeaderText(what: string, text: unknown): void {
   if (text === undefined) return

@@ -3,7 +3,15 @@
 import { Packr } from 'msgpackr'
 import type { Endpoint } from './endpoint.ts'
 import { failureOfResponse } from './http.ts'
-import { failureOf, isRecord, malformed, NO_VALUES, type Operation, type Result } from './operations.ts'
+import {
+  failureOf,
+  isRecord,
+  type LeaseResult,
+  malformed,
+  NO_VALUES,
+  type Operation,
+  type Result,
+} from './operations.ts'
 import { bytesOf, nodeTimeoutMs, parseReceipt, siblingOf, unquoted } from './single-request.ts'
 
 const MESSAGE_PACK = 'application/msgpack'
@@ -42,7 +50,7 @@ export async function sendBatch(
     const results = isRecord(decoded) ? decoded['results'] : null
     if (!Array.isArray(results) || results.length !== operations.length || !results.every(isRecord))
       return forAll(malformed('it does not have a result for each operation'))
-    return results.map((result, index) => resultOf(result, operations[index]?.op === 'get'))
+    return results.map((result, index) => resultOf(result, operations[index]))
   } catch (error) {
     return forAll(malformed('it is not MessagePack', error))
   }
@@ -64,6 +72,8 @@ function fieldsOf(operation: Operation): Record<string, unknown> {
   if (operation.idempotencyKey !== undefined) fields['idempotencyKey'] = operation.idempotencyKey
   if (operation.ifMatch !== undefined) fields['ifMatch'] = operation.ifMatch
   if (operation.ifNoneMatch !== undefined) fields['ifNoneMatch'] = operation.ifNoneMatch
+  if (operation.leaseMs !== undefined) fields['lease'] = `${operation.leaseMs}ms`
+  if (operation.leaseToken !== undefined) fields['leaseToken'] = operation.leaseToken
   if (content === undefined) return fields
   fields['bytes'] = content.bytes
   fields['contentType'] = content.contentType
@@ -72,7 +82,7 @@ function fieldsOf(operation: Operation): Record<string, unknown> {
   return fields
 }
 
-function resultOf(fields: Readonly<Record<string, unknown>>, isGet: boolean): Result | Alone {
+function resultOf(fields: Readonly<Record<string, unknown>>, operation: Operation | undefined): Result | Alone {
   const { code, context, version, siblings, retryAfter } = fields
   const status = Number(fields['status'])
   if (code === 'result-too-large') return 'alone'
@@ -81,7 +91,7 @@ function resultOf(fields: Readonly<Record<string, unknown>>, isGet: boolean): Re
   const receipt = typeof fields['receipt'] === 'string' ? parseReceipt(fields['receipt']) : null
   if (receipt === null) return malformed('a result has no receipt')
   let values = NO_VALUES
-  if (isGet && status !== 404) {
+  if (operation?.op === 'get' && status !== 404) {
     const items = Array.isArray(siblings) ? siblings.filter(isRecord) : [fields]
     values = items.flatMap((item) => {
       const bytes = bytesOf(item)
@@ -100,5 +110,11 @@ function resultOf(fields: Readonly<Record<string, unknown>>, isGet: boolean): Re
     values,
     siblings: Number(fields['siblingCount'] ?? 0),
     receipt,
+    ...(operation?.leaseMs !== undefined && { lease: leaseOf(fields) }),
   }
+}
+
+function leaseOf({ leaseToken, negative, retryAfter }: Readonly<Record<string, unknown>>): LeaseResult {
+  const token = typeof leaseToken === 'string' ? leaseToken : undefined
+  return { token, isNegative: negative === true, isPending: retryAfter !== undefined }
 }

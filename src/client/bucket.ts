@@ -2,7 +2,7 @@
 // the result.
 
 import type { Bucket } from './api.ts'
-import { checkName, checkOptions, checkQuorum, invalid, shown, timeoutMsOf, ttlMsOf } from './arguments.ts'
+import { checkName, checkOptions, checkQuorum, invalid, leaseMsOf, shown, timeoutMsOf, ttlMsOf } from './arguments.ts'
 import type { Call } from './call.ts'
 import { keyId } from './context-memory.ts'
 import { ConflictError, InvalidRequestError, QuorateError } from './errors.ts'
@@ -15,6 +15,7 @@ import { unquoted } from './single-request.ts'
 import type {
   BucketOptions,
   CallOptions,
+  ComputeOptions,
   DeleteOptions,
   Duration,
   Entry,
@@ -29,11 +30,14 @@ import { expiryOf, Values } from './values.ts'
 
 const CALL = ['r', 'w', 'sloppy', 'timeout', 'signal']
 const VALUE = ['ttl', 'expiresAt', 'meta', 'contentType', 'contentEncoding', ...CALL]
+const COMPUTE = [...VALUE, 'lease', 'onError']
 const GET = ['context', ...CALL]
 const SET = [...VALUE, 'context', 'idempotencyKey', 'ifMatch', 'ifNoneMatch']
 const DELETE = ['context', 'ifMatch', ...CALL]
 const LIST = ['prefix', 'pageSize', ...CALL]
 const BUCKET = ['codec', 'merge', 'ttl', 'r', 'w', 'sloppy', 'timeout']
+
+const LEASE_DEFAULT = '5s'
 
 /** Keys of a page whose values must be fetched are read this many at a time, because the values may be large. */
 const FETCH_GROUP_SIZE = 100
@@ -69,6 +73,32 @@ export class BucketHandle<T> implements Bucket<T> {
       throw invalid(`getMany takes an array of keys (got ${shown(keys)})`)
     checkOptions(options, CALL)
     return this.#session.inGroups([...keys], (key) => this.get(key, options))
+  }
+
+  getOrCompute(key: string, compute: (key: string) => T | PromiseLike<T>, options?: ComputeOptions): Promise<T>
+  async getOrCompute(
+    key: string,
+    compute: (key: string) => T | undefined | PromiseLike<T | undefined>,
+    options: ComputeOptions = {},
+  ): Promise<T | undefined> {
+    const put = { ...this.#operation('put', key, options, COMPUTE), ...expiryOf(options, this.#defaults.ttl) }
+    const { lease = LEASE_DEFAULT, timeout = this.#defaults.timeout, signal, onError } = options
+    if (typeof compute !== 'function') throw invalid(`getOrCompute takes a function (got ${shown(compute)})`)
+    if (onError !== undefined && typeof onError !== 'function')
+      throw invalid(`onError must be a function (got ${shown(onError)})`)
+    this.#session.checkCall(() => `getOrCompute of ${shown(key)} in bucket ${shown(this.name)}`, false, signal)
+    const values = await this.#session.computations.run({
+      get: { ...this.#operation('get', key, options, COMPUTE), leaseMs: leaseMsOf(lease) },
+      put,
+      compute: async () => {
+        const value = await compute(key)
+        return value === undefined ? undefined : this.#values.encode(key, value, options)
+      },
+      timeoutMs: timeout === undefined ? undefined : timeoutMsOf(timeout),
+      signal,
+      onError,
+    })
+    return this.#values.value(key, values)
   }
 
   async set(key: string, value: T, options: SetOptions = {}): Promise<WriteResult> {
@@ -248,8 +278,10 @@ export class BucketHandle<T> implements Bucket<T> {
   ): Promise<Success> {
     const describe = (): string => `${verb} of ${shown(key)} in bucket ${shown(this.name)}`
     const isWrite = op !== 'get'
+    const id = keyId(this.name, key)
+    if (isWrite) this.#session.computations.detach(id)
     return this.#session.call(describe, isWrite, { timeout, signal }, (call) =>
-      this.#session.queues.run(keyId(this.name, key), { call, isWrite, shares, run: () => perform(call) }),
+      this.#session.queues.run(id, { call, isWrite, shares, run: () => perform(call) }),
     )
   }
 }

@@ -11,7 +11,7 @@ export interface Content {
 }
 
 export interface Operation {
-  readonly op: 'get' | 'put' | 'delete' | 'touch'
+  readonly op: 'get' | 'put' | 'delete' | 'touch' | 'renew' | 'release'
   readonly bucket: string
   readonly key: string
   /** A token, or `latest`. A retry may change it. */
@@ -26,6 +26,19 @@ export interface Operation {
   readonly idempotencyKey?: string | undefined
   readonly ifMatch?: string | undefined
   readonly ifNoneMatch?: '*' | undefined
+  /** Makes a get a lease read. For a renewal, the new duration. */
+  readonly leaseMs?: number | undefined
+  /** Whether a lease read should wait at the node for another holder. */
+  readonly waits?: boolean | undefined
+  readonly leaseToken?: string | undefined
+}
+
+/** What a lease read adds to its result. */
+export interface LeaseResult {
+  readonly token: string | undefined
+  readonly isNegative: boolean
+  /** A miss while another caller holds the lease. */
+  readonly isPending: boolean
 }
 
 export type StoredSibling = Sibling<Uint8Array>
@@ -42,6 +55,7 @@ export interface Success {
   /** How many values the key has after a put. */
   readonly siblings: number
   readonly receipt: Receipt
+  readonly lease?: LeaseResult
 }
 
 export interface Failure {

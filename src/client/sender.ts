@@ -44,7 +44,8 @@ export class Sender {
     const queue = this.#queues.get(endpoint) ?? new NodeQueue(endpoint)
     this.#queues.set(endpoint, queue)
     const bytes = estimatedBytes(operation)
-    const isAlone = !this.#batches || bytes > BATCHED_BYTES_MAX
+    const hasNoBatchForm = operation.op === 'renew' || operation.op === 'release' || operation.waits === true
+    const isAlone = !this.#batches || hasNoBatchForm || bytes > BATCHED_BYTES_MAX
     return new Promise((resolve) => {
       // Nothing needs to wait for a read whose caller has gone. A write keeps its key until the node has answered.
       if (operation.op === 'get') call.onStop = () => resolve(NOT_SENT)
@@ -141,8 +142,9 @@ class NodeQueue {
   async #resultsOf(members: readonly Pending[], canBatch: boolean): ReturnType<typeof sendBatch> {
     const [first] = members
     if (first !== undefined && members.length === 1) {
-      // Only a batch can carry an exact expiry.
-      const needsBatch = first.operation.expiresAtMs !== undefined && canBatch && !first.isAlone
+      // Only a batch can carry an exact expiry, or a lease read that does not wait.
+      const needsBatch =
+        (first.operation.expiresAtMs ?? first.operation.leaseMs) !== undefined && canBatch && !first.isAlone
       if (!needsBatch) return [await sendSingle(this.#endpoint, first.operation, first.timeoutMs)]
     }
     const timeouts = members.map(({ timeoutMs }) => timeoutMs)

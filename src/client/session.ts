@@ -3,6 +3,7 @@
 
 import { invalid, timeoutMsOf } from './arguments.ts'
 import { Call } from './call.ts'
+import { Computations } from './computations.ts'
 import { ContextMemory } from './context-memory.ts'
 import { ClosedError } from './errors.ts'
 import { HotReads } from './hot-reads.ts'
@@ -25,6 +26,7 @@ export class Session {
   readonly contexts: ContextMemory
   readonly settings: SettingsCache
   readonly queues: KeyQueues = new KeyQueues()
+  readonly computations: Computations = new Computations(this)
   readonly #sender: Sender
   readonly #hotReads = new HotReads()
   readonly #timeoutMs: number
@@ -47,6 +49,25 @@ export class Session {
     this.settings.forget(bucket)
   }
 
+  checkCall(describe: () => string, isWrite: boolean, signal: AbortSignal | undefined): void {
+    if (this.#closed !== null && !this.#isContinuing) {
+      const outcome = isWrite ? 'not-applied' : undefined
+      throw new ClosedError('closed', `${describe()} failed: the client is closed`, { outcome })
+    }
+    if (signal !== undefined && typeof signal?.addEventListener !== 'function')
+      throw invalid('signal must be an AbortSignal')
+  }
+
+  /** Lets `start` make a call although the client is closing, as part of work that began before. */
+  continuing<T>(start: () => T): T {
+    this.#isContinuing = true
+    try {
+      return start()
+    } finally {
+      this.#isContinuing = false
+    }
+  }
+
   /** Runs `work` under the call's timeout and signal. */
   call<T>(
     describe: () => string,
@@ -54,12 +75,7 @@ export class Session {
     { timeout, signal }: WaitOptions,
     work: (call: Call) => Promise<T>,
   ): Promise<T> {
-    if (this.#closed !== null && !this.#isContinuing) {
-      const outcome = isWrite ? 'not-applied' : undefined
-      throw new ClosedError('closed', `${describe()} failed: the client is closed`, { outcome })
-    }
-    if (signal !== undefined && typeof signal?.addEventListener !== 'function')
-      throw invalid('signal must be an AbortSignal')
+    this.checkCall(describe, isWrite, signal)
     const timeoutMs = timeout === undefined ? this.#timeoutMs : timeoutMsOf(timeout)
     this.#calls++
     return new Call({ describe, isWrite, timeoutMs, signal }, this.topology).run(work, this.#endCall)
@@ -127,6 +143,7 @@ export class Session {
 
   close(): Promise<void> {
     this.#closed ??= (async () => {
+      await this.computations.close()
       if (this.#calls > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve))
       await this.topology.close()
     })()

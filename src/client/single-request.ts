@@ -6,6 +6,7 @@ import { decodeHeader, encodeHeader, failureOfResponse, headerOf, type HttpRespo
 import {
   type Failure,
   isRecord,
+  type LeaseResult,
   malformed,
   NO_META,
   NO_VALUES,
@@ -15,7 +16,10 @@ import {
 } from './operations.ts'
 import type { Receipt } from './types.ts'
 
-const METHODS = { get: 'GET', put: 'PUT', delete: 'DELETE', touch: 'POST' } as const
+const METHODS = { get: 'GET', put: 'PUT', delete: 'DELETE', touch: 'POST', renew: 'POST', release: 'DELETE' } as const
+const SUFFIXES = { get: '', put: '', delete: '', touch: '/touch', renew: '/lease', release: '/lease' } as const
+/** How long a lease read waits at the node before the client asks again. */
+const LEASE_WAIT_MS = 1000
 const META_PREFIX = 'quorate-meta-'
 const NODE_TIMEOUT_MS_MAX = 60_000
 
@@ -27,7 +31,7 @@ export function nodeTimeoutMs(timeoutMs: number): number {
 export async function sendSingle(endpoint: Endpoint, operation: Operation, timeoutMs: number): Promise<Result> {
   const { op, bucket, key, content } = operation
   const deadline = performance.now() + timeoutMs
-  const path = `/v1/kv/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}${op === 'touch' ? '/touch' : ''}`
+  const path = `/v1/kv/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}${SUFFIXES[op]}`
   const headers = headersOf(operation, timeoutMs)
   if (op !== 'get') headers['quorate-deadline'] = String(endpoint.clock.after(timeoutMs))
   const response = await endpoint.send({ method: METHODS[op], path, headers, body: content?.bytes }, timeoutMs)
@@ -57,6 +61,15 @@ export async function sendSingle(endpoint: Endpoint, operation: Operation, timeo
     values,
     siblings: Number(headerOf(response, 'quorate-siblings') ?? 0),
     receipt,
+    ...(operation.leaseMs !== undefined && { lease: leaseOf(response) }),
+  }
+}
+
+function leaseOf(response: HttpResponse): LeaseResult {
+  return {
+    token: headerOf(response, 'quorate-lease-token'),
+    isNegative: headerOf(response, 'quorate-negative') === '?1',
+    isPending: response.status === 404 && headerOf(response, 'retry-after') !== undefined,
   }
 }
 
@@ -73,6 +86,11 @@ function headersOf(operation: Operation, timeoutMs: number): Record<string, stri
   if (idempotencyKey !== undefined) headers['idempotency-key'] = `"${idempotencyKey.replace(/["\\]/g, '\\$&')}"`
   if (ifMatch !== undefined) headers['if-match'] = ifMatch === '*' ? '*' : `"${ifMatch}"`
   if (ifNoneMatch !== undefined) headers['if-none-match'] = ifNoneMatch
+  if (operation.leaseToken !== undefined) headers['quorate-lease-token'] = operation.leaseToken
+  if (operation.leaseMs !== undefined) {
+    headers['quorate-lease'] = `${operation.leaseMs}ms`
+    headers['quorate-timeout'] = String(Math.min(LEASE_WAIT_MS, Math.ceil(timeoutMs / 2)))
+  }
   if (content === undefined) return headers
   headers['content-type'] = encodeHeader(content.contentType)
   if (content.contentEncoding !== undefined) headers['content-encoding'] = encodeHeader(content.contentEncoding)

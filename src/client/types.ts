@@ -52,6 +52,17 @@ export interface ValueOptions extends CallOptions {
   readonly contentEncoding?: string | undefined
 }
 
+/** `timeout` limits each request to the cluster. `signal` also ends the wait for a computation. */
+export interface ComputeOptions extends ValueOptions {
+  /**
+   * How long others wait if this process dies while it computes. The client renews the lease meanwhile. A number is seconds.
+   * Default: 5 s.
+   */
+  readonly lease?: Duration | undefined
+  /** Receives the errors that no caller sees: those of a background refresh, and of storing a computed value. */
+  readonly onError?: ((error: unknown) => void) | undefined
+}
+
 export interface SetOptions extends ValueOptions {
   /**
    * Replace only what this context covers, and keep anything else as siblings. Null is a blind write, which replaces
@@ -175,13 +186,24 @@ export interface BucketSettings {
   readonly ttlJitter: number
   readonly eviction?: boolean
   readonly maxBytes?: number | null
+  readonly staleWhileRevalidateSeconds?: number
+  readonly negativeTtlSeconds?: number
+  readonly localCacheMs?: number
 }
 
-export interface BucketChanges extends Partial<Omit<BucketSettings, 'ttlSeconds' | 'maxBytes'>> {
+export interface BucketChanges extends Partial<
+  Omit<
+    BucketSettings,
+    'ttlSeconds' | 'maxBytes' | 'staleWhileRevalidateSeconds' | 'negativeTtlSeconds' | 'localCacheMs'
+  >
+> {
   /** Settings to start from. */
   readonly preset?: 'sessions' | 'cache' | 'locks'
   readonly ttlSeconds?: Duration | null
   readonly maxBytes?: number | string | null
+  readonly staleWhileRevalidateSeconds?: Duration
+  readonly negativeTtlSeconds?: Duration
+  readonly localCacheMs?: Duration
 }
 
 export interface BucketInfo {

@@ -185,6 +185,7 @@ export function lost(plan: Plan, result: WriteRoundResult, diagnostics: { readon
       case 'too-many-siblings':
       case 'idempotency-mismatch':
       case 'clock-ahead':
+      case 'lease-lost':
         return { type: verdict.reason, ...diagnostics }
       default:
     }

@@ -1,6 +1,6 @@
 // Runs a GET, PUT or DELETE of one key as a sequence of steps: plan, read if needed, allocate a dot, write, and build
 // one of the outcomes in `operations.ts`. This file determines which versions a write supersedes and which context the
-// client gets back. A touch is passed on to `touching.ts`.
+// client gets back. A touch is passed on to `touching.ts`, and a lease holder's write to `lease-fill.ts`.
 //
 // Invariants: the dot is allocated before anything is sent, and a returned context never covers a live version that the
 // client was not shown.
@@ -11,6 +11,7 @@ import { type CausalContext, EMPTY_CONTEXT } from '../core/causality/context-tok
 import { sameDot } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { type HybridTime, msFromHybrid } from '../core/causality/hybrid-clock.ts'
+import type { Lease } from '../core/causality/lease-token.ts'
 import { originOf } from '../core/causality/touch.ts'
 import { isLive, type IdempotencyToken, type Version } from '../core/causality/version.ts'
 import { holds } from '../core/causality/key-state.ts'
@@ -31,6 +32,7 @@ import {
 import { ExpiryRecorder } from './expiry-recorder.ts'
 import { Explanation } from './explanation.ts'
 import { idempotencyTokenOf } from './idempotency.ts'
+import { writeFill, writePlaceholder } from './lease-fill.ts'
 import { writeNewVersion, type WrittenVersion } from './new-version.ts'
 import type {
   DeleteOptions,
@@ -105,7 +107,12 @@ export class KeyCoordinator {
     const duplicates = aliasesOf(versions, found.keyState.versions)
     const outcome: GetOutcome =
       versions.length === 0
-        ? { type: 'not-found', context: context.seen.isEmpty ? null : context, receipt }
+        ? {
+            type: 'not-found',
+            context: context.seen.isEmpty ? null : context,
+            receipt,
+            ...spentIn(plan, found.keyState.versions),
+          }
         : { type: 'found', versions, context, etag: entityTag(versions), aliases: duplicates, receipt }
     return explanation ? { ...outcome, explain: explanation.entries } : outcome
   }
@@ -118,6 +125,7 @@ export class KeyCoordinator {
       const refusal = { type: 'upgrade-required', feature: 'storing a content encoding', members } as const
       if (members.length > 0) return Promise.resolve({ ...refusal, ...emptyResult(started.plan, started.plan.w) })
     }
+    if (options.lease) return this.#fill(started, options, options.lease)
     const arrivedAt = this.#arrival()
     const idempotencyToken =
       options.idempotencyKey === undefined
@@ -137,17 +145,33 @@ export class KeyCoordinator {
       const again = await write(this.#deps, this.#reach, started, attempt)
       return this.#stored(started, options, { ...again, attempt, context, isOrderUnknown: false })
     }
-    const ttlMs = options.expiresAtMs === undefined ? options.ttlMs : options.expiresAtMs - msFromHybrid(arrivedAt)
-    const lifetimeMs = ttlMs === undefined ? defaultLifetimeMs(plan.settings, this.#deps.random) : ttlMs
+    const lifetimeMs = this.#lifetimeMs(plan, options, arrivedAt)
     const draft = { content: options.content, context, token, arrivedAt, lifetimeMs, read: base.read }
     const written = await writeNewVersion(this.#deps, this.#reach, started, draft)
     if (written === 'context-too-large') return { type: written, ...emptyResult(plan, plan.w) }
     return this.#stored(started, options, written)
   }
 
+  reserve(plan: Plan, lease: Lease): Promise<Lease | undefined> {
+    return writePlaceholder(this.#deps, this.#reach, plan, lease)
+  }
+
+  async #fill(started: Started, options: PutOptions, lease: Lease): Promise<PutOutcome> {
+    const lifetimeMs = this.#lifetimeMs(started.plan, options, this.#arrival())
+    const written = await writeFill(this.#deps, this.#reach, started, { lease, content: options.content, lifetimeMs })
+    return 'type' in written ? written : this.#stored(started, options, written)
+  }
+
+  async #fillNegative(started: Started, lease: Lease): Promise<DeleteOutcome> {
+    const lifetimeMs = started.plan.settings.negativeTtlSeconds * 1000 || null
+    const written = await writeFill(this.#deps, this.#reach, started, { lease, content: null, lifetimeMs })
+    return 'type' in written ? written : deleted(started, written, written.heldLive ? 1 : 0)
+  }
+
   async delete(options: DeleteOptions): Promise<DeleteOutcome> {
     const started = this.#start(options)
     if ('type' in started) return started
+    if (options.lease) return this.#fillNegative(started, options.lease)
     const arrivedAt = this.#arrival()
     const { explanation } = started
     const given =
@@ -209,18 +233,7 @@ export class KeyCoordinator {
     const draft = { content: null, context, token: null, arrivedAt, lifetimeMs: null, read: found }
     const written = await writeNewVersion(this.#deps, this.#reach, { plan, explanation }, draft)
     if (written === 'context-too-large') return { type: written, ...emptyResult(plan, plan.w) }
-    const { result, judgedBy } = written
-    const { version } = written.attempt
-    const receipt = receiptOfVersion(written)
-    const explained = explanation && { explain: explanation.entries }
-    if (result.verdict.state === 'lost') return lost(judgedBy, result, { receipt, ...explained })
-    return {
-      type: 'deleted',
-      version: version.dot,
-      context: contextAfter(written.context, version, result),
-      receipt: { ...receipt, superseded },
-      ...explained,
-    }
+    return deleted(started, written, superseded)
   }
 
   touch(options: TouchOptions): Promise<TouchOutcome> {
@@ -259,6 +272,11 @@ export class KeyCoordinator {
   #arrival(): HybridTime {
     const { clock, clockBoundMs, hybrid } = this.#deps
     return hybrid.tick(clock.now(), 0, clockBoundMs)
+  }
+
+  #lifetimeMs({ settings }: Plan, { ttlMs, expiresAtMs }: PutOptions, arrivedAt: HybridTime): number | null {
+    if (expiresAtMs !== undefined) return expiresAtMs - msFromHybrid(arrivedAt)
+    return ttlMs === undefined ? defaultLifetimeMs(settings, this.#deps.random) : ttlMs
   }
 
   async #stored({ explanation }: Started, options: PutOptions, sent: WrittenVersion): Promise<PutOutcome> {
@@ -306,6 +324,25 @@ export class KeyCoordinator {
       representation: versions,
     }
   }
+}
+
+function deleted({ explanation }: Started, written: WrittenVersion, superseded: number): DeleteOutcome {
+  const { result, judgedBy } = written
+  const { version } = written.attempt
+  const receipt = receiptOfVersion(written)
+  const explained = explanation && { explain: explanation.entries }
+  if (result.verdict.state === 'lost') return lost(judgedBy, result, { receipt, ...explained })
+  return {
+    type: 'deleted',
+    version: version.dot,
+    context: contextAfter(written.context, version, result),
+    receipt: { ...receipt, superseded },
+    ...explained,
+  }
+}
+
+function spentIn({ settings }: Plan, [version]: readonly Version[]): { readonly spent: Version } | null {
+  return settings.eviction && version !== undefined && version.expiresAtMs !== null ? { spent: version } : null
 }
 
 function isRefused(written: readonly Written[], { dot }: Version): boolean {

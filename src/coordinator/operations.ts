@@ -3,6 +3,7 @@
 
 import type { CausalContext } from '../core/causality/context-token.ts'
 import type { Dot } from '../core/causality/dot.ts'
+import type { Lease } from '../core/causality/lease-token.ts'
 import type { Content, Version } from '../core/causality/version.ts'
 import type { Level } from '../core/membership/bucket-settings.ts'
 
@@ -50,12 +51,27 @@ export interface PutOptions extends KeyOptions, RetryOptions {
   /** The expiry in milliseconds since the epoch. It takes precedence over `ttlMs`. */
   readonly expiresAtMs?: number
   readonly returnRepresentation?: boolean
+  /** Makes the write a fill. The context, precondition and idempotency key then have no effect. */
+  readonly lease?: Lease
 }
 
 export interface DeleteOptions extends KeyOptions, RetryOptions {
   /** Defaults to `latest`. */
   readonly context?: CausalContext | 'latest'
   readonly precondition?: Precondition
+  /** Writes a negative entry as the lease's fill. The context and precondition then have no effect. */
+  readonly lease?: Lease
+}
+
+export interface LeaseReadOptions extends GetOptions {
+  /** How long the caller would hold the lease. Null for a caller that may not write: it never gets one. */
+  readonly leaseMs: number | null
+}
+
+export interface RenewOptions extends KeyOptions {
+  readonly lease: Lease
+  /** Counted from now. 0 releases the lease. */
+  readonly leaseMs: number
 }
 
 export interface TouchOptions extends GetOptions, RetryOptions {
@@ -134,7 +150,32 @@ export interface NotFound extends WithReceipt {
   readonly type: 'not-found'
   /** Present if the read found a tombstone or an expired version. */
   readonly context: CausalContext | null
+  /** In a bucket with eviction: the expired value or negative entry that the read found. Only lease reads may show it. */
+  readonly spent?: Version
 }
+
+/** What a lease read adds to its answer. */
+export interface LeaseState {
+  /** The caller holds the lease, and should compute the value. */
+  readonly granted?: Lease
+  /** The value has expired, and is within the bucket's stale window. */
+  readonly isStale?: boolean
+  /** A lease holder has reported that the value does not exist. */
+  readonly isNegative?: boolean
+  /**
+   * Present on a miss while another caller may hold the lease. It waits until the read is worth repeating or `signal`
+   * aborts, and resolves with the milliseconds left of the read's timeout: 0 if the caller should give up.
+   */
+  readonly wait?: (signal: AbortSignal) => Promise<number>
+}
+
+export type LeaseReadOutcome = ((Found | NotFound) & { readonly lease: LeaseState }) | Failure
+
+export interface Renewed extends WithReceipt {
+  readonly type: 'renewed'
+}
+
+export type RenewOutcome = Renewed | Failure
 
 export type PutOutcome = Stored | Failure
 
@@ -201,6 +242,9 @@ export type Failure =
   /** The outcome is `unknown` if some replica may have stored the write while the others are full. */
   | (WithReceipt & { readonly type: 'storage-full'; readonly outcome: 'unknown' | 'not-applied' })
   | (WithReceipt & { readonly type: 'clock-ahead' })
+  | (WithReceipt & { readonly type: 'lease-lost' })
+  /** The bucket has no eviction. */
+  | (WithReceipt & { readonly type: 'lease-unsupported' })
   /** `conflict` is the bucket's setting. */
   | (WithReceipt & { readonly type: 'touch-unsupported'; readonly conflict: string })
   | (WithReceipt & { readonly type: 'increment-unsupported'; readonly conflict: string })
@@ -262,5 +306,7 @@ export interface Coordinator {
   delete(options: DeleteOptions): Promise<DeleteOutcome>
   touch(options: TouchOptions): Promise<TouchOutcome>
   increment(options: IncrementOptions): Promise<IncrementOutcome>
+  leaseRead(options: LeaseReadOptions): Promise<LeaseReadOutcome>
+  renewLease(options: RenewOptions): Promise<RenewOutcome>
   list(options: ListOptions): Promise<ListOutcome>
 }

@@ -313,6 +313,7 @@ const FINAL_REFUSALS: ReadonlySet<RefusalReason> = new Set([
   'idempotency-mismatch',
   'clock-ahead',
   'not-live',
+  'lease-lost',
 ])
 
 function explain(answer: WriteAnswer): string {

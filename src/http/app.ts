@@ -247,7 +247,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   app.addSchema(ProblemJson)
   await app.register((scope, _options, done) => {
     const onSent = (request: FastifyRequest, status: number): void =>
-      record(request, (request.method === 'POST' && request.routeOptions.url) || KEY_ROUTE, status)
+      record(request, hasOneRoute(request.method) ? KEY_ROUTE : (request.routeOptions.url ?? KEY_ROUTE), status)
     keyRoutes(scope, { node, service, bodies, valueBytesMax: limits.valueBytesMax, onSent })
     done()
   })
@@ -286,4 +286,9 @@ function pathOf(request: FastifyRequest): string {
   const url = request.raw.url ?? '/'
   const query = url.indexOf('?')
   return query < 0 ? url : url.slice(0, query)
+}
+
+/** These methods need no look at `routeOptions`, which fastify builds on every access. */
+function hasOneRoute(method: string): boolean {
+  return method === 'GET' || method === 'PUT'
 }

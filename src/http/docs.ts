@@ -73,6 +73,9 @@ const count = (description: string): HeaderDoc => ({ type: 'integer', descriptio
 
 export type AnswerHeader =
   | 'Quorate-Receipt'
+  | 'Quorate-Lease-Token'
+  | 'Quorate-Stale'
+  | 'Quorate-Negative'
   | 'Quorate-Context'
   | 'Quorate-Siblings'
   | 'Quorate-Version'
@@ -105,6 +108,11 @@ const ALL: Readonly<Record<AnswerHeader, HeaderDoc>> = {
   'Quorate-Revision': count(
     'In atomic buckets: a number that grows with every write of the key, also across a delete. It is below 2^53.',
   ),
+  'Quorate-Lease-Token': text(
+    'On a lease read: the caller holds the lease, and should compute the value and PUT it with this token.',
+  ),
+  'Quorate-Stale': text('`?1` on a lease read: the value has expired, and is within the stale window of its bucket.'),
+  'Quorate-Negative': text('`?1` on a lease read: a lease holder has reported that the value does not exist.'),
   'Quorate-Expires': text('When the version expires, in RFC 3339 format.'),
   'Quorate-Explain': text('With ?explain=1: each replica’s response, as an RFC 9651 list of at most 4 KiB.'),
   'Quorate-Meta-*': text('The metadata headers that were stored with the value.'),

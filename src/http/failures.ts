@@ -4,7 +4,7 @@ import type { IncomingHttpHeaders } from 'node:http'
 import type { Failure, ListOutcome, UpgradeRequired } from '../coordinator/operations.ts'
 import type { BucketOutcome, DeleteBucketOutcome, MembersOutcome } from '../node/api.ts'
 import { type ErrorCode, QuorateError } from '../errors.ts'
-import type { Rejected, RejectReason } from '../service/requests.ts'
+import type { LeaseResult, Rejected, RejectReason } from '../service/requests.ts'
 import { whyPreconditionFailed } from './conditions.ts'
 import { type Problem, type ProblemCode, Refusal } from './problems.ts'
 import { quoted } from './wording.ts'
@@ -22,6 +22,7 @@ const REJECTIONS: Readonly<Record<RejectReason, ProblemCode>> = {
   'deadline-passed': 'deadline-passed',
   'bad-option': 'bad-request',
   'bad-context': 'bad-context',
+  'bad-lease-token': 'bad-lease-token',
   'bad-metadata': 'bad-header',
   'bad-encoding': 'unsupported-encoding',
   'metadata-too-large': 'meta-too-large',
@@ -136,6 +137,17 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
           'the key may have forgotten the first attempt of this write, so it was not applied again; read the key to find out whether it took effect',
         fields: { outcome: 'unknown' },
       }
+    case 'lease-lost':
+      return {
+        code: 'lease-lost',
+        detail:
+          'the key was written or deleted since the lease was granted, or another caller has taken the lease over; nothing was written. Read the key again',
+      }
+    case 'lease-unsupported':
+      return {
+        code: 'lease-unsupported',
+        detail: 'leases need a bucket with eviction; create one with {"preset": "cache"}, or read without a lease',
+      }
     case 'clock-ahead':
       return {
         code: 'clock-ahead',
@@ -147,6 +159,20 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
     case 'upgrade-required':
       return upgradeRequired(failure)
   }
+}
+
+export function problemOfMiss(lease?: LeaseResult): Problem {
+  const code = 'not-found'
+  if (lease?.isNegative) return { code, detail: 'a lease holder has reported that the value does not exist' }
+  if (lease?.token !== undefined)
+    return { code, detail: 'the key has no live value; compute it and write it with the lease token' }
+  if (lease?.wait)
+    return {
+      code,
+      detail: 'the key has no live value yet, and its lease was not available; read it again',
+      headers: RETRY,
+    }
+  return { code, detail: 'the key has no live value' }
 }
 
 export function upgradeRequired({ feature, members }: UpgradeRequired): Problem {

@@ -5,6 +5,7 @@ import { Type, type TOptional, type TString } from 'typebox'
 import { CONTENT_CODINGS_WANTED } from '../service/content-codings.ts'
 import {
   IDEMPOTENCY_KEY_MAX,
+  LEASE_MS_MAX,
   OPERATION_TIMEOUT_MS,
   OPERATION_TIMEOUT_MS_MAX,
   TTL_SECONDS_MAX,
@@ -20,6 +21,8 @@ export type HeaderName =
   | 'quorate-ttl'
   | 'quorate-resolve'
   | 'quorate-retry-age'
+  | 'quorate-lease'
+  | 'quorate-lease-token'
   | 'idempotency-key'
   | 'if-match'
   | 'if-none-match'
@@ -75,6 +78,15 @@ export const HEADERS: Readonly<Record<HeaderName, TOptional<TString>>> = {
   'quorate-context': header(
     '^[A-Za-z0-9_-]{1,4096}$',
     'The causal context from an earlier response for this key. On PUT and DELETE: the versions that this write supersedes, or `latest`. On GET and HEAD: the writes that the response must reflect.',
+  ),
+  'quorate-lease': Type.Optional(
+    Type.String({
+      description: `How long the caller would hold the lease to compute the value: seconds, or a number with a unit (\`500ms\`, \`10s\`); at most ${LEASE_MS_MAX / 1000} s. It needs a bucket with eviction. A read may then return a token, a stale value or a negative entry, and on a miss it waits for another holder.`,
+    }),
+  ),
+  'quorate-lease-token': header(
+    '^[A-Za-z0-9_-]{1,128}$',
+    'The token from a lease read of this key. A PUT with it fills the key, and a DELETE records that the value does not exist. Both fail with `lease-lost` if the key was written or deleted since the grant.',
   ),
   'idempotency-key': header(
     '^(?:[!#-+\\--\\[\\]-~]+|"(?:[ !#-\\[\\]-~]|\\\\["\\\\])+")$',

@@ -1,7 +1,7 @@
 // The class of the requests that Node's parser creates. It carries what the listening server knew when the request
 // arrived, and it keeps a body of tiny chunks from monopolizing the event loop.
 
-import { IncomingMessage } from 'node:http'
+import { IncomingMessage, type ServerResponse } from 'node:http'
 import { stopReading } from './node-internals.ts'
 import type { Refusal } from './problems.ts'
 
@@ -43,6 +43,22 @@ export class IncomingRequest extends IncomingMessage {
 /** A request made by fastify's `inject` has another class and is never late. */
 export function arrivedBeforeDrain(request: IncomingMessage): boolean {
   return !(request instanceof IncomingRequest && request.isLate)
+}
+
+/**
+ * Aborts when the client has gone. A client that has only closed its sending side looks the same, so a response should
+ * still be sent.
+ */
+export function whileConnected({ socket }: IncomingMessage, response: ServerResponse): AbortSignal {
+  if (socket.destroyed || socket.readableEnded) return AbortSignal.abort()
+  const controller = new AbortController()
+  const abort = (): void => {
+    socket.off('end', abort)
+    controller.abort()
+  }
+  socket.once('end', abort)
+  response.once('close', abort)
+  return controller.signal
 }
 
 export function awaitsContinue(request: IncomingMessage): boolean {

@@ -1,12 +1,19 @@
 // Formats the outcome of an operation on a key as an HTTP response. Every response carries the coordinator's receipt.
 
-import type { Failure, Incremented } from '../coordinator/operations.ts'
+import type { Failure, Incremented, RenewOutcome } from '../coordinator/operations.ts'
 import { formatDot } from '../core/causality/dot.ts'
 import type { NodeApi } from '../node/api.ts'
-import type { DeletedResult, FoundResult, NotFoundResult, StoredResult, TouchedResult } from '../service/requests.ts'
+import type {
+  DeletedResult,
+  FoundResult,
+  LeaseResult,
+  NotFoundResult,
+  StoredResult,
+  TouchedResult,
+} from '../service/requests.ts'
 import { selectRange } from './byte-range.ts'
 import { formatHttpDate, judgeConditions, whyMalformed, whyPreconditionFailed } from './conditions.ts'
-import { problemOfFailure } from './failures.ts'
+import { problemOfFailure, problemOfMiss } from './failures.ts'
 import { jsonInteger } from './increment.ts'
 import { type HttpKeyRequest, keyPath } from './key-target.ts'
 import { multipartSiblings, prefersMultipart } from './multipart-siblings.ts'
@@ -36,15 +43,19 @@ export interface KeyResponse {
 export function getResponse(
   node: NodeApi,
   request: HttpKeyRequest,
-  outcome: FoundResult | NotFoundResult | Failure,
+  outcome: (FoundResult | NotFoundResult | Failure) & { readonly lease?: LeaseResult },
 ): KeyResponse {
   const headers = commonHeaders(node, request, outcome)
+  const { lease } = outcome
+  if (lease?.token !== undefined) headers.push('quorate-lease-token', lease.token)
+  if (lease?.isStale) headers.push('quorate-stale', '?1')
+  if (lease?.isNegative) headers.push('quorate-negative', '?1')
   switch (outcome.type) {
     case 'found':
       return foundResponse(node, request, outcome, headers)
     case 'not-found':
       if (outcome.context !== null) headers.push('quorate-context', outcome.context)
-      return problemResponse(headers, { code: 'not-found', detail: 'the key has no live value' })
+      return problemResponse(headers, problemOfMiss(lease))
     case 'context-too-large':
       return problemResponse(headers, { code: outcome.type, detail: 'the key’s causal context does not fit in 4 KiB' })
     default:
@@ -161,10 +172,16 @@ export function incrementResponse(node: NodeApi, request: HttpKeyRequest, outcom
   return { status: 200, headers, body: Buffer.from(`${JSON.stringify({ value: jsonInteger(outcome.value) })}\n`) }
 }
 
+export function renewResponse(node: NodeApi, request: HttpKeyRequest, outcome: RenewOutcome): KeyResponse {
+  const headers = commonHeaders(node, request, outcome)
+  if (outcome.type !== 'renewed') return problemResponse(headers, problemOfFailure(outcome, request.headers))
+  return { status: 204, headers, body: null }
+}
+
 function commonHeaders(
   node: NodeApi,
   { params }: HttpKeyRequest,
-  outcome: FoundResult | NotFoundResult | StoredResult | DeletedResult | TouchedResult | Incremented | Failure,
+  outcome: FoundResult | NotFoundResult | StoredResult | DeletedResult | TouchedResult | Incremented | RenewOutcome,
 ): HeaderList {
   const headers = ['cache-control', 'no-store', 'quorate-receipt', formatReceipt(outcome.receipt)]
   if (outcome.revision !== undefined) headers.push('quorate-revision', String(outcome.revision))

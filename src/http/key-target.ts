@@ -8,9 +8,10 @@ import type { OptionQuery } from './request-headers.ts'
 /** The fastify route, which is also the label of its metrics. */
 export const KEY_ROUTE = '/v1/kv/:bucket/:key'
 export const TOUCH_ROUTE: string = `${KEY_ROUTE}/touch`
+export const LEASE_ROUTE: string = `${KEY_ROUTE}/lease`
 export const INCREMENT_ROUTE: string = `${KEY_ROUTE}/increment`
 /** The last segments of the routes below a key. */
-const ACTIONS: readonly (string | null | undefined)[] = ['touch', 'increment']
+const ACTIONS: readonly (string | null | undefined)[] = ['touch', 'increment', 'lease']
 
 export interface KeyParams {
   readonly bucket: string

@@ -15,6 +15,8 @@ const REQUEST_HEADERS = [
   'Quorate-Context',
   'Quorate-Resolve',
   'Quorate-Retry-Age',
+  'Quorate-Lease',
+  'Quorate-Lease-Token',
 ]
 /** Accepted and ignored, so that a client may send a response's headers back with a changed value. */
 const RESPONSE_HEADERS = [
@@ -24,6 +26,8 @@ const RESPONSE_HEADERS = [
   'Quorate-Revision',
   'Quorate-Expires',
   'Quorate-Explain',
+  'Quorate-Stale',
+  'Quorate-Negative',
 ]
 const OUR_HEADERS = [...REQUEST_HEADERS, 'Quorate-Forwarded', ...RESPONSE_HEADERS]
 const KNOWN_HEADERS: ReadonlySet<string> = new Set(OUR_HEADERS.map((name) => name.toLowerCase()))

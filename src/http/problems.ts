@@ -12,6 +12,7 @@ export type ProblemCode =
   | 'bad-body'
   | 'bad-quorum'
   | 'bad-context'
+  | 'bad-lease-token'
   | 'bad-cursor'
   | 'tls-required'
   | 'unauthenticated'
@@ -34,7 +35,9 @@ export type ProblemCode =
   | 'increment-unsupported'
   | 'not-an-integer'
   | 'integer-overflow'
+  | 'lease-unsupported'
   | 'precondition-failed'
+  | 'lease-lost'
   | 'value-too-large'
   | 'batch-too-large'
   | 'result-too-large'
@@ -74,6 +77,7 @@ export const PROBLEMS: Readonly<Record<ProblemCode, ProblemKind>> = {
   'bad-body': { status: 400, title: 'The body is malformed' },
   'bad-quorum': { status: 400, title: 'The requested quorum is not within 1..N' },
   'bad-context': { status: 400, title: 'The causal context is invalid or belongs to another key or cluster' },
+  'bad-lease-token': { status: 400, title: 'The lease token is invalid or belongs to another key or cluster' },
   'bad-cursor': { status: 400, title: 'The cursor is invalid or belongs to another bucket or prefix' },
   'tls-required': { status: 400, title: 'This port serves HTTPS, and the request was plain HTTP' },
   unauthenticated: { status: 401, title: 'A valid token is required' },
@@ -96,7 +100,9 @@ export const PROBLEMS: Readonly<Record<ProblemCode, ProblemKind>> = {
   'increment-unsupported': { status: 409, title: 'Keys in this bucket cannot be incremented' },
   'not-an-integer': { status: 409, title: 'The value is not a 64-bit integer' },
   'integer-overflow': { status: 409, title: 'The sum does not fit in 64 bits' },
+  'lease-unsupported': { status: 409, title: 'Leases need a bucket with eviction' },
   'precondition-failed': { status: 412, title: 'A precondition failed' },
+  'lease-lost': { status: 412, title: 'The lease no longer applies' },
   'value-too-large': { status: 413, title: 'The body exceeds the limit' },
   'batch-too-large': { status: 413, title: 'The batch exceeds a limit' },
   'result-too-large': { status: 413, title: 'The result does not fit in the response of its batch' },

@@ -4,7 +4,7 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Precondition } from '../coordinator/operations.ts'
 import type { Level } from '../core/membership/bucket-settings.ts'
-import { IDEMPOTENCY_KEY_MAX, OPERATION_TIMEOUT_MS_MAX, TTL_SECONDS_MAX } from '../service/limits.ts'
+import { IDEMPOTENCY_KEY_MAX, LEASE_MS_MAX, OPERATION_TIMEOUT_MS_MAX, TTL_SECONDS_MAX } from '../service/limits.ts'
 import { ENTITY_TAGS_WANTED, parseEntityTags } from './conditions.ts'
 import { type HeaderName, matchesSchema, type OptionName } from './header-schemas.ts'
 import { BOOLEAN_SPELLINGS, parseBoolean, parseDurationMs, parseLevel } from './option-values.ts'
@@ -121,6 +121,25 @@ export const TTL: Option<number | null> = {
 /** Null: no expiry, whatever the bucket's default. */
 export function readTtlMs(headers: IncomingHttpHeaders, query: OptionQuery = NO_QUERY): number | null | undefined {
   return readOption(TTL, headers, query)
+}
+
+export const LEASE: Omit<Option<number>, 'parameter'> = {
+  header: 'quorate-lease',
+  wanted: `from 0.001 to ${LEASE_MS_MAX / 1000} seconds, as a number or with a unit such as 500ms or 10s`,
+  parse: (text) => durationUpTo(text, 1000, LEASE_MS_MAX),
+}
+
+export function readLeaseMs(headers: IncomingHttpHeaders): number | undefined {
+  const text = headers['quorate-lease']
+  if (text === undefined) return undefined
+  const ms = LEASE.parse(String(text))
+  if (ms === undefined) throw badHeader(LEASE.header, LEASE.wanted, text)
+  return ms
+}
+
+/** The service verifies the token. */
+export function readLeaseToken(headers: IncomingHttpHeaders): string | undefined {
+  return headers['quorate-lease-token']?.toString()
 }
 
 export const RESOLVE: Option<'newest'> = {

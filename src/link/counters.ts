@@ -32,6 +32,7 @@ class TrafficCounter {
     prepare: nothing(),
     accept: nothing(),
     command: nothing(),
+    lease: nothing(),
   })
   readonly #replies = places<Reply['type']>({
     write: nothing(),
@@ -52,6 +53,7 @@ class TrafficCounter {
     prepare: nothing(),
     accept: nothing(),
     command: nothing(),
+    lease: nothing(),
     refused: nothing(),
   })
   readonly #others = places<Exclude<Frame['type'], 'request' | 'reply'>>({

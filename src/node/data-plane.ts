@@ -2,6 +2,8 @@
 // clients.
 
 import { HotKeys } from '../cache/hot-keys.ts'
+import { LeaseTable } from '../cache/lease-table.ts'
+import { Leases } from '../cache/leases.ts'
 import { DotAllocator } from '../coordinator/dot-allocator.ts'
 import { KeyCoordinator, type KeyCoordinatorDeps } from '../coordinator/key-coordinator.ts'
 import { list, type ListingDeps } from '../coordinator/listing.ts'
@@ -36,6 +38,7 @@ export interface DataPlane {
   readonly coordinator: Coordinator
   readonly hotKeys: HotKeys
   readonly atomic: AtomicPlane
+  readonly leases: Leases
   readonly hintWrites: HintWriteDeps
   /** The number of read repairs since the start. */
   readonly readRepairs: () => number
@@ -99,7 +102,7 @@ export function buildDataPlane(
   }
   const keys = new KeyCoordinator(deps)
   const atomic = buildAtomicPlane(deps, service, lifecycle, below)
-  const keysOf = ({ bucket }: KeyOptions): Omit<Coordinator, 'list'> =>
+  const keysOf = ({ bucket }: KeyOptions): Omit<Coordinator, 'list' | 'leaseRead' | 'renewLease'> =>
     buckets.settingsOf(bucket).settings.conflict === 'atomic' ? atomic.coordinator : keys
   const hotKeys = new HotKeys({
     clock,
@@ -112,6 +115,19 @@ export function buildDataPlane(
   })
   buckets.onDeleted((bucket) => hotKeys.bucketDeleted(bucket))
   below.requests.registerGuarded('rates', () => ({ type: 'rates', keys: hotKeys.hottest(KEYS_PER_MEMBER_MAX) }))
+  const table = new LeaseTable({ monotonic, latestTimestamp: (name) => replica.latestTimestamp(name) })
+  below.requests.registerGuarded('lease', (_from, request) => ({ type: 'lease', isTaken: table.handle(request) }))
+  const leases = new Leases({
+    ...deps,
+    clock,
+    clusterView,
+    peers: links,
+    table,
+    nowMs: () => msFromHybrid(hybrid.read(clock.now())),
+    isReady: lifecycle.isReady,
+    reserve: (plan, lease) => keys.reserve(plan, lease),
+    read: (options) => hotKeys.get(options),
+  })
   const primaries: ListingPrimaries = {
     clusterView,
     peers: links,
@@ -129,19 +145,23 @@ export function buildDataPlane(
     isFinalized: (bucket) => buckets.isFinalized(bucket),
     generationOf: (bucket) => buckets.generationOf(bucket),
   }
+  // Only the key coordinator checks leases, and a token may be older than its bucket's conflict mode.
   const changes = {
-    put: hotKeys.writing((options: PutOptions) => keysOf(options).put(options)),
-    delete: hotKeys.writing((options: DeleteOptions) => keysOf(options).delete(options)),
+    put: hotKeys.writing((options: PutOptions) => (options.lease ? keys : keysOf(options)).put(options)),
+    delete: hotKeys.writing((options: DeleteOptions) => (options.lease ? keys : keysOf(options)).delete(options)),
     touch: hotKeys.writing((options: TouchOptions) => keysOf(options).touch(options)),
     increment: hotKeys.writing((options: IncrementOptions) => keysOf(options).increment(options)),
   }
+  const [put, remove] = [leases.ending(changes.put), leases.ending(changes.delete)]
   const coordinator: Coordinator = {
     get: (given) => counted(onceFinalized(finalizing, given, (options) => hotKeys.get(options), 'read')),
-    put: (given) => counted(onceFinalized(finalizing, given, changes.put)),
-    delete: (given) => counted(onceFinalized(finalizing, given, changes.delete)),
+    put: (given) => counted(onceFinalized(finalizing, given, put)),
+    delete: (given) => counted(onceFinalized(finalizing, given, remove)),
     touch: (given) => counted(onceFinalized(finalizing, given, changes.touch)),
     increment: (given) => counted(onceFinalized(finalizing, given, changes.increment)),
+    leaseRead: (given) => counted(onceFinalized(finalizing, given, (options) => leases.read(options), 'read')),
+    renewLease: (given) => counted(onceFinalized(finalizing, given, (options) => leases.renew(options))),
     list: (given) => counted(onceFinalized(finalizing, given, (options) => list(listing, options), 'read')),
   }
-  return { replicas, coordinator, hotKeys, atomic, hintWrites, readRepairs: () => readRepairs }
+  return { replicas, coordinator, hotKeys, leases, atomic, hintWrites, readRepairs: () => readRepairs }
 }

@@ -18,6 +18,8 @@ export interface LifecycleHooks {
   readonly serving: () => boolean
   /** Why clients may not be answered; null if they may. */
   readonly notServing: () => string | null
+  /** Whether new requests are welcome. Unlike `notServing`, it changes as soon as a drain begins. */
+  readonly isReady: () => boolean
   /** Stops the node. */
   readonly fail: (error: QuorateError) => void
   readonly onStorageFailed: (error: Error) => void

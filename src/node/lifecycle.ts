@@ -203,6 +203,7 @@ export class NodeLifecycle {
       serving: () =>
         this.#state !== 'stopped' && this.#failure === null && (this.#state !== 'starting' || this.#isNewPrimary),
       notServing: () => this.whyNotServing(),
+      isReady: () => this.readiness().ready,
       fail: (error) => this.#fail(error),
       onStorageFailed: (error) => this.#fail(diskFailure(error)),
       inFlight: () => this.#inFlight,

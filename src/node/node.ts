@@ -241,6 +241,7 @@ export class QuorateNode implements NodeApi {
       replicationLatency: this.lifecycle.replicationLatency,
       repair: repairScheduler.status(),
       hotKeys: this.#opened().hotKeys.stats,
+      leases: this.#opened().leases.stats,
       clockOffsetMs: this.lifecycle.clockWatch.offsetMs,
       requestsInFlight: this.lifecycle.inFlight,
     })

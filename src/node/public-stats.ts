@@ -3,6 +3,7 @@
 // `api.ts`.
 
 import type { HotKeyStats } from '../cache/hot-keys.ts'
+import type { LeaseStats } from '../cache/leases.ts'
 import { storedNameOf } from '../core/bucket-generation.ts'
 import type { BucketTable } from '../core/membership/bucket-settings.ts'
 import type { LinkCounters, Traffic } from '../link/counters.ts'
@@ -26,6 +27,7 @@ export interface StatsSources {
   readonly replicationLatency: LatencyHistogram
   readonly repair: RepairStatus
   readonly hotKeys: HotKeyStats
+  readonly leases: LeaseStats
   readonly clockOffsetMs: number | null
   readonly requestsInFlight: number
 }
@@ -41,6 +43,7 @@ export function publicStats(sources: StatsSources): Json {
     writes: { toLastHomeSeconds: { bounds, counts, count, sum } },
     repair: sources.repair,
     hotKeys: hotKeysJson(sources.hotKeys),
+    leases: leasesJson(sources.leases),
     clock: { offsetMs: sources.clockOffsetMs },
     requestsInFlight: sources.requestsInFlight,
   }
@@ -123,6 +126,19 @@ function hotKeysJson(stats: HotKeyStats): Json {
     coalescedReads: stats.coalescedReads,
     localCacheHits: stats.localCacheHits,
     localCacheBytes: stats.localCacheBytes,
+  }
+}
+
+function leasesJson(stats: LeaseStats): Json {
+  return {
+    granted: stats.granted,
+    early: stats.early,
+    lost: stats.lost,
+    staleReads: stats.staleReads,
+    negativeReads: stats.negativeReads,
+    waits: stats.waits,
+    waitsRefused: stats.waitsRefused,
+    waiters: stats.waiters,
   }
 }
 

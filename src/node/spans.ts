@@ -51,6 +51,8 @@ export function tracedCoordinator(coordinator: Coordinator, tracer: Tracer, node
     delete: traced('delete', (options) => coordinator.delete(options)),
     touch: traced('touch', (options) => coordinator.touch(options)),
     increment: traced('increment', (options) => coordinator.increment(options)),
+    leaseRead: traced('lease_read', (options) => coordinator.leaseRead(options)),
+    renewLease: traced('renew_lease', (options) => coordinator.renewLease(options)),
     list: traced('list', (options) => coordinator.list(options)),
   }
 }

@@ -49,6 +49,7 @@ const REASONS: readonly RefusalReason[] = [
   'not-serving',
   'too-late',
   'not-live',
+  'lease-lost',
 ]
 
 const BUCKET = textOf(STORED_NAME_BYTES_MAX, 1)
@@ -175,6 +176,19 @@ const MESSAGES: Table = {
   placements: { code: 13, request: {}, reply: { placements: listOf(BINARY) } },
   buckets: { code: 44, request: {}, reply: { names: listOf(BUCKET), bootstrapping: BOOLEAN } },
   uses: { code: 50, request: { bucket: BUCKET, uses: BINARY }, reply: {} },
+  lease: {
+    code: 55,
+    request: {
+      bucket: BUCKET,
+      key: KEY,
+      partition: INTEGER,
+      action: oneOf(['hold', 'confirm', 'check']),
+      id: AMOUNT,
+      leaseMs: INTEGER,
+      fillTimestamp: nullable(AMOUNT),
+    },
+    reply: { isTaken: BOOLEAN },
+  },
   rates: {
     code: 60,
     request: {},

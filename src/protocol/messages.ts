@@ -46,6 +46,7 @@ export type RefusalReason =
   | 'not-serving' // starting, draining, or stopped by a failed disk
   | 'too-late' // the write comes from a retired actor, whose writes are final
   | 'not-live' // the write is a touch, and the receiver holds neither its value nor a later one live
+  | 'lease-lost' // the write is a fill, and the receiver holds or has evicted a version that is as late
 
 // ── requests ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
@@ -205,6 +206,22 @@ export interface RatesRequest {
   readonly type: 'rates'
 }
 
+/** Asks the grantor of a key's lease (cache/lease-table.ts). Feature level 1. */
+export interface LeaseRequest extends KeyAddress {
+  readonly type: 'lease'
+  /**
+   * `hold` takes, renews or releases the lease, unless another holder has it. `confirm` is a `hold` that a release may have
+   * overtaken, so it never takes the lease. `check` changes nothing.
+   */
+  readonly action: 'hold' | 'confirm' | 'check'
+  /** Identifies the holder. */
+  readonly id: number
+  /** How long to hold the lease from now; 0 releases it. */
+  readonly leaseMs: number
+  /** A version or eviction mark that is as late ends the lease. Null while it is not known. */
+  readonly fillTimestamp: number | null
+}
+
 export type Request =
   | WriteRequest
   | ReadRequest
@@ -220,6 +237,7 @@ export type Request =
   | ProbeRequest
   | UsesRequest
   | RatesRequest
+  | LeaseRequest
   | BucketsRequest
   | PrepareRequest
   | AcceptRequest
@@ -384,6 +402,12 @@ export interface BucketsReply {
   readonly bootstrapping: boolean
 }
 
+export interface LeaseReply {
+  readonly type: 'lease'
+  /** Whether another holder has the lease. */
+  readonly isTaken: boolean
+}
+
 export interface UsesReply {
   readonly type: 'uses'
 }
@@ -410,6 +434,7 @@ export type Reply =
   | ProbeReply
   | UsesReply
   | RatesReply
+  | LeaseReply
   | BucketsReply
   | PrepareReply
   | AcceptReply

@@ -432,7 +432,7 @@ export class Replica {
     const lsn = this.#put(name, entry, before ?? EMPTY_RECORD, record, received)
     const cache = record && stored ? this.evictor.of(name.bucket) : undefined
     const at = cache && (entry ?? this.#entry(name))
-    if (record && at) cache.noteStored(name.partition, at.hash.hi, record, entry === undefined)
+    if (record && at) cache.noteStored(name.partition, at.hash.hi, record, before)
     return lsn
   }
 

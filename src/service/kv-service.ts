@@ -7,8 +7,10 @@
 import type {
   DeleteOptions,
   GetOptions,
+  GetOutcome,
   IncrementOptions,
   KeyOptions,
+  LeaseReadOptions,
   ListOptions,
   PutOptions,
   RetryOptions,
@@ -17,6 +19,7 @@ import type {
 import { isInt64 } from '../core/atomic/steps.ts'
 import { withContentEncoding } from '../core/causality/content-encoding.ts'
 import { type CausalContext, openContext, sealContext } from '../core/causality/context-token.ts'
+import { openLease, sealLease } from '../core/causality/lease-token.ts'
 import { asWritten } from '../core/causality/touch.ts'
 import type { NodeApi } from '../node/api.ts'
 import { AccessControl } from './access-control.ts'
@@ -32,8 +35,10 @@ import {
 } from './checks.ts'
 import { CONTENT_CODINGS_WANTED, normalContentEncoding } from './content-codings.ts'
 import { CoordinatorGuard } from './coordinator-guard.ts'
+import { readAndWait } from './lease-reads.ts'
 import {
   CURSOR_CHARS_MAX,
+  LEASE_MS_MAX,
   LIST_LIMIT_DEFAULT,
   LIST_LIMIT_MAX,
   OPERATION_TIMEOUT_MS,
@@ -49,12 +54,16 @@ import {
   type IncrementRequest,
   type IncrementResult,
   type KeyRequest,
+  type LeaseReadRequest,
+  type LeaseReadResult,
   type ListRequest,
   type ListResult,
   type PutRequest,
   type PutResult,
   type Rejected,
   rejected,
+  type RenewRequest,
+  type RenewResult,
   type TouchRequest,
   type TouchResult,
 } from './requests.ts'
@@ -65,6 +74,14 @@ type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 
 const BAD_CONTEXT = rejected('bad-context', 'the context is altered, or belongs to another key or cluster')
 const BAD_AMOUNT = rejected('bad-option', 'the amount of an increment must be a signed 64-bit integer')
+const BAD_LEASE_TOKEN = rejected(
+  'bad-lease-token',
+  'the lease token is altered, or belongs to another key or cluster; send the one from a lease read of this key unchanged',
+)
+const CONDITIONAL_FILL = rejected(
+  'bad-option',
+  'a write with a lease token takes no precondition or idempotency key: it already applies at most once, and only if the key has not changed',
+)
 const NO_TTL = rejected('bad-option', 'a touch needs a TTL: the new time to live, or none to remove the expiry')
 
 export class KvService {
@@ -106,7 +123,51 @@ export class KvService {
     const rejection = this.#prepare(request, options) ?? this.#openContext(request, options)
     if (rejection !== null) return rejection
     if (request.times !== undefined) options.times = request.times
-    const outcome = await grant.coordinator.get(options)
+    return this.#readResult(request, await grant.coordinator.get(options))
+  }
+
+  /** A read with stampede protection. A principal that may not write never gets a lease, which would keep others waiting. */
+  leaseRead(request: LeaseReadRequest): Promise<LeaseReadResult> {
+    const { principal, bucket, key } = request
+    return readAndWait(request, {
+      attempt: (asked) => this.#attemptLeaseRead(asked),
+      release: (leaseToken) => this.renewLease({ principal, bucket, key, leaseToken, leaseMs: 0 }),
+      checkReady: () => this.checkReady(),
+    })
+  }
+
+  async #attemptLeaseRead(request: LeaseReadRequest): Promise<LeaseReadResult> {
+    const grant = this.#guard.authorize(request, 'read', 'get')
+    if (grant.type === 'rejected') return grant
+    const { principal, bucket, key } = request
+    const leaseMs = this.access.allows(principal, 'write', bucket) ? request.leaseMs : null
+    const options: Mutable<LeaseReadOptions> = { bucket, key, timeoutMs: 0, trace: null, leaseMs }
+    const rejection =
+      this.#prepare(request, options) ?? checkLease(request.leaseMs) ?? this.#openContext(request, options)
+    if (rejection !== null) return rejection
+    const outcome = await grant.coordinator.leaseRead(options)
+    if (!('lease' in outcome)) return outcome
+    const result = this.#readResult(request, outcome)
+    if (result.type !== 'found' && result.type !== 'not-found') return result
+    const { granted, ...lease } = outcome.lease
+    return {
+      ...result,
+      lease: granted ? { ...lease, token: sealLease(granted, bucket, key, this.#node.sealer) } : lease,
+    }
+  }
+
+  async renewLease(request: RenewRequest): Promise<RenewResult> {
+    const grant = this.#guard.authorize(request, 'write', 'renew-lease')
+    if (grant.type === 'rejected') return grant
+    const { bucket, key, leaseToken, leaseMs } = request
+    const options: Mutable<KeyOptions> = { bucket, key, timeoutMs: 0, trace: null }
+    const rejection = this.#prepare(request, options) ?? (leaseMs === 0 ? null : checkLease(leaseMs))
+    if (rejection !== null) return rejection
+    const lease = openLease(leaseToken, bucket, key, this.#node.sealer)
+    return lease === null ? BAD_LEASE_TOKEN : await grant.coordinator.renewLease({ ...options, lease, leaseMs })
+  }
+
+  #readResult(request: KeyRequest, outcome: GetOutcome): GetResult {
     if (outcome.type !== 'found' && outcome.type !== 'not-found') return outcome
     const context = this.#seal(request, outcome.context)
     if (context !== null && outcome.type === 'found')
@@ -240,7 +301,16 @@ export class KvService {
     return null
   }
 
+  #prepareFill(request: DeleteRequest, token: string, options: Mutable<DeleteOptions>): Rejected | null {
+    if (request.precondition !== undefined || request.idempotencyKey !== undefined) return CONDITIONAL_FILL
+    const lease = openLease(token, request.bucket, request.key, this.#node.sealer)
+    if (lease === null) return BAD_LEASE_TOKEN
+    options.lease = lease
+    return null
+  }
+
   #prepareWrite(request: DeleteRequest, options: Mutable<DeleteOptions>): Rejected | null {
+    if (request.leaseToken !== undefined) return this.#prepareFill(request, request.leaseToken, options)
     if (request.precondition !== undefined) options.precondition = request.precondition
     if (request.context !== 'latest') return this.#openContext(request, options)
     options.context = 'latest'
@@ -279,6 +349,10 @@ function prepareRetry({ idempotencyKey, retryAgeMs }: DeleteRequest, options: Mu
     checkIdempotencyKey(idempotencyKey) ??
     checkRange('the age of a retry in milliseconds', retryAgeMs, TTL_SECONDS_MAX * 1000)
   )
+}
+
+function checkLease(leaseMs: number): Rejected | null {
+  return checkRange('the lease in milliseconds', leaseMs, LEASE_MS_MAX)
 }
 
 function checkTimeout(timeoutMs: number): Rejected | null {

@@ -23,6 +23,8 @@ export const TTL_SECONDS_MAX = 3_155_760_000
 export const MAX_BYTES_MIN = 1024
 export const LOCAL_CACHE_MS_MAX = 60_000
 
+export { LEASE_MS_MAX } from '../core/causality/lease-token.ts'
+
 export const IDEMPOTENCY_KEY_MAX = 64
 
 /** Keys in one page of a listing. */

@@ -7,9 +7,11 @@ import type {
   Failure,
   Found,
   IncrementOutcome,
+  LeaseState,
   ListOutcome,
   NotFound,
   Precondition,
+  RenewOutcome,
   Stored,
   Touched,
 } from '../coordinator/operations.ts'
@@ -56,6 +58,24 @@ export interface DeleteRequest extends KeyRequest {
   readonly idempotencyKey?: string | undefined
   /** If this is a retry under `idempotencyKey`: how long ago the first attempt was sent. For atomic buckets. */
   readonly retryAgeMs?: number | undefined
+  /** From a lease read. It makes a PUT a fill, and a DELETE a negative entry. */
+  readonly leaseToken?: string | undefined
+}
+
+export interface LeaseReadRequest extends KeyRequest {
+  /** How long the caller would hold the lease. */
+  readonly leaseMs: number
+  /**
+   * Called once if the read has to wait for another holder. Returns a signal that aborts when the caller has gone. Without
+   * it, the read does not wait.
+   */
+  readonly beginWaiting?: (() => AbortSignal) | undefined
+}
+
+export interface RenewRequest extends KeyRequest {
+  readonly leaseToken: string
+  /** Counted from now. 0 releases the lease. */
+  readonly leaseMs: number
 }
 
 export interface PutRequest extends DeleteRequest {
@@ -103,6 +123,7 @@ export type RejectReason =
   | 'deadline-passed'
   | 'bad-option'
   | 'bad-context'
+  | 'bad-lease-token'
   | 'bad-metadata'
   | 'bad-encoding'
   | 'metadata-too-large'
@@ -135,6 +156,10 @@ export type DeletedResult = WithToken<Deleted, string | null>
 export type TouchedResult = WithToken<Touched, string | null>
 
 export type GetResult = FoundResult | NotFoundResult | Failure | Rejected
+/** A miss that still has `wait` gave up while another caller held the lease. */
+export type LeaseResult = Omit<LeaseState, 'granted'> & { readonly token?: string }
+export type LeaseReadResult = ((FoundResult | NotFoundResult) & { readonly lease: LeaseResult }) | Failure | Rejected
+export type RenewResult = RenewOutcome | Rejected
 export type PutResult = StoredResult | Failure | Rejected
 export type DeleteResult = DeletedResult | Failure | Rejected
 export type TouchResult = TouchedResult | NotFoundResult | Failure | Rejected

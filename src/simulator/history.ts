@@ -32,6 +32,8 @@ export class WriteRecord {
   /** The shortest lifetime that the value may have. A touch can lower it. */
   ttlMs: number | null
   isTouched = false
+  /** Whether a lease holder made the write. */
+  isFill = false
   /** The context that the client supplied, or null if the coordinator had to read one. */
   readonly context: DotSet | null
   /** Whether the write has an idempotency key. Each of its attempts then has its own dot. */

@@ -336,6 +336,7 @@ function cacheBucketsOf(random: SeededRandom, given: { sloppyAllowed: boolean; m
     sloppy: given.sloppyAllowed && random.chance(0.5),
     maxBytes: random.pick([400, 1500, 8000, null]),
     staleWhileRevalidateSeconds: random.pick([0, 2]),
+    negativeTtlSeconds: random.fork('negative entries').pick([0, 1]),
   }
   return [{ name: 'cache', settings, keys: Array.from({ length: random.integer(3, 9) }, (_, i) => `e${i}`) }]
 }

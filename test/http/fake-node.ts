@@ -14,6 +14,7 @@ import type {
   DeleteOptions,
   DeleteOutcome,
   ExplainEntry,
+  Failure,
   GetOptions,
   GetOutcome,
   KeyOptions,
@@ -242,6 +243,16 @@ export class FakeNode implements NodeApi, Coordinator {
       revision: 7,
       ...reported,
     })
+  }
+
+  /** The fake has no bucket with eviction. */
+  leaseRead(options: GetOptions): Promise<Failure> {
+    this.#begin(options)
+    return Promise.resolve({ type: 'lease-unsupported', receipt: this.#receipt(options, options.r ?? 'quorum', {}) })
+  }
+
+  renewLease(options: GetOptions): Promise<Failure> {
+    return this.leaseRead(options)
   }
 
   touch(options: TouchOptions): Promise<TouchOutcome> {

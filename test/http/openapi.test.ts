@@ -78,6 +78,7 @@ test('every route and request header is documented', async () => {
     '/v1/kv/{bucket} get',
     '/v1/kv/{bucket}/{key} delete,get,head,put',
     '/v1/kv/{bucket}/{key}/increment post',
+    '/v1/kv/{bucket}/{key}/lease delete,post',
     '/v1/kv/{bucket}/{key}/touch post',
     '/v1/repair get,post',
     '/v1/ring get',

@@ -16,6 +16,7 @@ describe('the examples in the manual', () => {
     ['README.md', 7],
     ['docs/tutorial.md', 40],
     ['docs/capacity.md', 1],
+    ['docs/caching.md', 10],
   ] as const)('print what %s shows', { timeout: 240_000 }, async ([path, stepsMin]) => {
     const markdown = page(path)
     const steps = stepsOf(markdown)

@@ -89,6 +89,16 @@ export const request: Arbitrary<Request> = fc.oneof(
   fc.record({ type: fc.constant('placements' as const) }),
   fc.record({ type: fc.constant('uses' as const), bucket: fc.constant('pages'), uses: binary }),
   fc.record({ type: fc.constant('rates' as const) }),
+  fc.record({
+    type: fc.constant('lease' as const),
+    bucket,
+    key,
+    partition: uint,
+    action: fc.constantFrom('hold' as const, 'check' as const),
+    id: amount,
+    leaseMs: uint,
+    fillTimestamp: orNull(amount),
+  }),
   fc.record({ type: fc.constant('buckets' as const) }),
   fc.record({ type: fc.constant('probe' as const), member: bucket }),
   fc.record({
@@ -204,6 +214,7 @@ export const reply: Arbitrary<Reply> = fc.oneof(
     granted: uint,
     durable: uint,
   }),
+  fc.record({ type: fc.constant('lease' as const), isTaken: fc.boolean() }),
   fc.record({ type: fc.constant('placements' as const), placements: fc.array(binary, { maxLength: 5 }) }),
   fc.record({
     type: fc.constant('progress' as const),

@@ -20,6 +20,8 @@ const DEFAULTS: Defaults = {
   retryAgeMs: undefined,
   meta: [],
   resolve: undefined,
+  leaseMs: undefined,
+  leaseToken: undefined,
   conditions: {},
 }
 

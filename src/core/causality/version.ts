@@ -3,6 +3,7 @@
 
 import { type ByteReader, type ByteWriter, MalformedBytes } from '../bytes.ts'
 import { compareDots, type Dot, type Actor } from './dot.ts'
+import { type Fill, fillOfMeta, metaOfFill } from './fill.ts'
 import type { HybridTime } from './hybrid-clock.ts'
 import { NONE_RETIRED } from './actor.ts'
 import { type ActorList, placeOf } from './actor-list.ts'
@@ -41,6 +42,8 @@ export interface Version {
   readonly content: Content | null
   /** Present if the version only gives an earlier write a new expiry. The timestamp is then that write's. */
   readonly touch?: Touch
+  /** Present if a lease holder wrote the value. A touch does not keep it. */
+  readonly fill?: Fill
 }
 
 /** Whether clients can see the version: it is neither a tombstone nor expired at `nowMs`. */
@@ -106,9 +109,9 @@ const KNOWN_FLAGS = TOMBSTONE | EXPIRES | HAS_TOKEN | META | REPLACES
  * other actor is missing.
  */
 export function encodeVersion(writer: ByteWriter, version: Version, actors: ActorList, retired: Actor): void {
-  const { content, touch } = version
+  const { content, touch, fill } = version
   const own = content?.meta ?? NO_META
-  const meta = touch === undefined ? own : [...own, metaOfTouch(touch)]
+  const meta = touch ? [...own, metaOfTouch(touch)] : fill ? [...own, metaOfFill(fill)] : own
   writer.u8(
     (content === null ? TOMBSTONE : 0) |
       (version.expiresAtMs === null ? 0 : EXPIRES) |
@@ -160,16 +163,18 @@ export function decodeVersion(reader: ByteReader, actors: readonly Actor[], reti
     flags & HAS_TOKEN ? { id: reader.hex(8), fingerprint: reader.hex(4), basis: reader.varint(), replaces } : null
   let content: Content | null = null
   let touch: Touch | undefined
+  let fill: Fill | undefined
   if (!(flags & TOMBSTONE)) {
     const code = reader.u8()
     const contentType = code === 0 ? reader.text() : contentTypeOf(code - 1)
     if (contentType === undefined) throw new MalformedBytes('unknown content type code')
     const meta = flags & META ? decodeMeta(reader) : NO_META
     touch = touchOfMeta(meta.at(-1))
-    content = { contentType, meta: touch ? meta.slice(0, -1) : meta, bytes: reader.bytes() }
+    fill = fillOfMeta(meta.at(-1))
+    content = { contentType, meta: touch || fill ? meta.slice(0, -1) : meta, bytes: reader.bytes() }
   }
   const version = { dot: { actor, counter }, timestamp, expiresAtMs, token, content }
-  return touch ? { ...version, touch } : version
+  return touch ? { ...version, touch } : fill ? { ...version, fill } : version
 }
 
 function decodeMeta(reader: ByteReader): Content['meta'] {

@@ -7,7 +7,18 @@ import type { Content } from '../../core/causality/version.ts'
 import type { DeleteRequest, KeyRequest, PutRequest, TouchRequest } from '../../service/requests.ts'
 import { ENTITY_TAGS_WANTED, parseEntityTags } from '../conditions.ts'
 import { Refusal } from '../problems.ts'
-import { type Option, R, readPrecondition, RESOLVE, RETRY_AGE, SLOPPY, TIMEOUT, TTL, W } from '../request-headers.ts'
+import {
+  LEASE,
+  type Option,
+  R,
+  readPrecondition,
+  RESOLVE,
+  RETRY_AGE,
+  SLOPPY,
+  TIMEOUT,
+  TTL,
+  W,
+} from '../request-headers.ts'
 import { quoted } from '../wording.ts'
 
 export type Fields = Readonly<Record<string, unknown>>
@@ -20,6 +31,8 @@ export interface Defaults {
   readonly retryAgeMs: number | undefined
   readonly meta: Content['meta']
   readonly resolve: 'newest' | undefined
+  readonly leaseMs: number | undefined
+  readonly leaseToken: string | undefined
   readonly conditions: IncomingHttpHeaders
 }
 
@@ -28,6 +41,7 @@ export const FIELD_NAMES: ReadonlySet<string> = new Set([
   ...['op', 'bucket', 'key', 'r', 'w', 'sloppy', 'timeout', 'explain', 'context', 'ifMatch', 'ifNoneMatch', 'resolve'],
   ...['text', 'base64', 'bytes', 'contentType', 'contentEncoding', 'meta', 'ttl', 'expiresAt', 'idempotencyKey'],
   ...['retryAge', 'by'],
+  ...['lease', 'leaseToken'],
 ])
 
 export function isFields(value: unknown): value is Fields {
@@ -62,6 +76,7 @@ function option<T>(
   return parsed
 }
 
+const LEASE_FIELD = { ...LEASE, parameter: 'lease' }
 const EXPLAIN = { ...SLOPPY, parameter: 'explain' }
 
 /** An operation adds its own fields to this object instead of copying it. */
@@ -82,6 +97,10 @@ export function readKeyRequest(fields: Fields, { request }: Defaults): ParsedReq
     explain: option(EXPLAIN, fields['explain']) ?? request.explain,
     context: optionalText('context', fields['context']) ?? request.context,
   }
+}
+
+export function readLease(fields: Fields, defaults: Defaults): number | undefined {
+  return option(LEASE_FIELD, fields['lease']) ?? defaults.leaseMs
 }
 
 export function readResolve(fields: Fields, defaults: Defaults): 'newest' | undefined {
@@ -124,6 +143,7 @@ export function readWrite(fields: Fields, defaults: Defaults, conditions: Incomi
   request.precondition = readPrecondition(conditions)
   request.idempotencyKey = optionalText('idempotencyKey', fields['idempotencyKey']) ?? defaults.idempotencyKey
   request.retryAgeMs = option(RETRY_AGE, fields['retryAge']) ?? defaults.retryAgeMs
+  request.leaseToken = optionalText('leaseToken', fields['leaseToken']) ?? defaults.leaseToken
   return request
 }
 

@@ -15,6 +15,7 @@ import {
   readConditions,
   readExpiringWrite,
   readKeyRequest,
+  readLease,
   readPut,
   readResolve,
   readTouch,
@@ -26,6 +27,7 @@ import {
   deleteResult,
   getResult,
   incrementResult,
+  leaseReadResult,
   problemResult,
   putResult,
   type Result,
@@ -57,6 +59,18 @@ export const OPERATIONS: readonly OperationKind[] = [
       if (request.context === 'latest' && fields['context'] !== 'latest') request.context = undefined
       const asked = { request, conditions: readConditions(fields, defaults) }
       const resolves = readResolve(fields, defaults) !== undefined
+      const leaseMs = readLease(fields, defaults)
+      if (leaseMs !== undefined) {
+        // It does not wait for another holder, because that would hold up the whole batch.
+        const leased = { ...request, leaseMs }
+        return {
+          request: leased,
+          run: async (service, scope) => {
+            if (scope.space.isExhausted) return problemResult(RESULT_TOO_LARGE)
+            return leaseReadResult(scope, asked, await service.leaseRead(leased))
+          },
+        }
+      }
       return {
         request,
         run: async (service, scope, shared) =>

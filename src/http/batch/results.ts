@@ -11,12 +11,14 @@ import type {
   GetResult,
   IncrementResult,
   KeyRequest,
+  LeaseReadResult,
+  LeaseResult,
   PutResult,
   Rejected,
   TouchResult,
 } from '../../service/requests.ts'
 import { judgeConditions, whyMalformed, whyPreconditionFailed } from '../conditions.ts'
-import { problemOfFailure, refusalOfRejected } from '../failures.ts'
+import { problemOfFailure, problemOfMiss, refusalOfRejected } from '../failures.ts'
 import { jsonInteger } from '../increment.ts'
 import { type Problem, PROBLEMS } from '../problems.ts'
 import { explained, formatExplain, formatReceipt } from '../receipt.ts'
@@ -72,12 +74,28 @@ export function withReceipt(
   return result
 }
 
-export function getResult(scope: BatchScope, asked: Asked, resolves: boolean, outcome: GetResult): Result {
+export function getResult(
+  scope: BatchScope,
+  asked: Asked,
+  resolves: boolean,
+  outcome: GetResult,
+  lease?: LeaseResult,
+): Result {
   if (outcome.type === 'found') return withReceipt(foundResult(scope, asked, resolves, outcome), scope, asked, outcome)
   if (outcome.type !== 'not-found') return failureResult(scope, asked, outcome)
-  const result = problemResult({ code: 'not-found', detail: 'the key has no live value' })
+  const result = problemResult(problemOfMiss(lease))
   if (outcome.context !== null) result['context'] = outcome.context
   return withReceipt(result, scope, asked, outcome)
+}
+
+export function leaseReadResult(scope: BatchScope, asked: Asked, outcome: LeaseReadResult): Result {
+  if (!('lease' in outcome)) return failureResult(scope, asked, outcome)
+  const { lease } = outcome
+  const result = getResult(scope, asked, false, outcome, lease)
+  if (lease.token !== undefined) result['leaseToken'] = lease.token
+  if (lease.isStale) result['stale'] = true
+  if (lease.isNegative) result['negative'] = true
+  return result
 }
 
 function foundResult({ space }: BatchScope, asked: Asked, resolves: boolean, found: FoundResult): Result {

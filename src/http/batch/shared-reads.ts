@@ -16,7 +16,9 @@ export function sharedReads(
   const reads = new Map<number, SharedRead>()
   const readAt = (index: number | undefined): KeyRequest | undefined => {
     const entry = index === undefined ? undefined : entries[index]
-    return entry?.kind?.name === 'get' ? entry.operation?.request : undefined
+    const request = entry?.kind?.name === 'get' ? entry.operation?.request : undefined
+    // Only one of several lease reads may get the token.
+    return request && 'leaseMs' in request ? undefined : request
   }
   for (const chain of chains) {
     for (let from = 0, to = 1; to < chain.length; from = to++) {

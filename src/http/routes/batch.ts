@@ -23,6 +23,8 @@ import {
   readDeadlineMs,
   readFlag,
   readIdempotencyKey,
+  readLeaseMs,
+  readLeaseToken,
   readLevel,
   readMeta,
   readResolve,
@@ -177,6 +179,8 @@ function readDefaults({ principal, raw, query }: FastifyRequest<BatchRoute>): De
     idempotencyKey: readIdempotencyKey(headers),
     retryAgeMs: readRetryAgeMs(headers),
     meta: readMeta(headers),
+    leaseMs: readLeaseMs(headers),
+    leaseToken: readLeaseToken(headers),
     resolve: readResolve(headers, query),
     conditions: readDefaultConditions(headers),
   }

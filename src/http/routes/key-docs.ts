@@ -60,7 +60,7 @@ function responses(
 
 /** The headers that a problem response for a key carries besides the receipt, by status. */
 const MORE: Readonly<Record<number, ResponseDoc['headers']>> = {
-  404: headerDocs('Quorate-Context'),
+  404: headerDocs('Quorate-Context', 'Quorate-Lease-Token', 'Quorate-Negative', 'Retry-After'),
   412: headerDocs('ETag'),
   416: headerDocs('Accept-Ranges', 'Content-Range'),
 }
@@ -89,6 +89,8 @@ const VALUE_HEADERS = headerDocs(
   'Quorate-Siblings',
   'Quorate-Expires',
   'Quorate-Meta-*',
+  'Quorate-Lease-Token',
+  'Quorate-Stale',
   'Quorate-Receipt',
   'Quorate-Explain',
   ...SANDBOX,
@@ -134,9 +136,12 @@ const GET_RESPONSES = responses(
       'Last-Modified',
       'Quorate-Context',
       'Quorate-Siblings',
+      'Quorate-Lease-Token',
+      'Quorate-Stale',
       ...SANDBOX,
     ),
   },
+  'lease-unsupported',
   'not-found',
   'context-not-reached',
   'range-not-satisfiable',
@@ -148,7 +153,9 @@ const GET = {
     'Conditional headers and Range apply only if the response would be a 200; they are ignored for a 300 (RFC 9110, section 13.2.1). HEAD ignores Range.',
   params: KeyPath,
   querystring: GetQuery,
-  headers: Type.Object(headers('quorate-resolve', 'if-modified-since', 'if-unmodified-since', 'range', 'if-range')),
+  headers: Type.Object(
+    headers('quorate-resolve', 'quorate-lease', 'if-modified-since', 'if-unmodified-since', 'range', 'if-range'),
+  ),
   response: GET_RESPONSES,
 }
 
@@ -164,7 +171,14 @@ export const PUT_SCHEMA: FastifySchema = {
   params: KeyPath,
   querystring: PutQuery,
   headers: Type.Object({
-    ...headers('quorate-ttl', 'idempotency-key', 'quorate-retry-age', 'content-encoding', 'prefer'),
+    ...headers(
+      'quorate-ttl',
+      'idempotency-key',
+      'quorate-retry-age',
+      'content-encoding',
+      'prefer',
+      'quorate-lease-token',
+    ),
     ...META,
   }),
   // The body is declared by content type so that fastify does not validate it: a value may be any bytes.
@@ -202,6 +216,8 @@ export const PUT_SCHEMA: FastifySchema = {
       ),
       204: empty('Written.', 'Quorate-Context', 'Quorate-Version', 'Quorate-Siblings', 'ETag'),
     },
+    'bad-lease-token',
+    'lease-lost',
     'too-many-siblings',
     'upgrade-required',
     'idempotency-mismatch',
@@ -221,7 +237,7 @@ export const DELETE_SCHEMA: FastifySchema = {
     'Supersedes the versions that Quorate-Context covers. Without a context, it supersedes what a read of R primary replicas finds (`latest`). The request is idempotent: if nothing is found, nothing is written. `?sibling=` is refused, as on PUT, because the context selects the versions.',
   params: KeyPath,
   querystring: DeleteQuery,
-  headers: Type.Object(headers('idempotency-key', 'quorate-retry-age')),
+  headers: Type.Object(headers('idempotency-key', 'quorate-retry-age', 'quorate-lease-token')),
   response: responses(
     {
       204: empty(
@@ -232,6 +248,8 @@ export const DELETE_SCHEMA: FastifySchema = {
     },
     'idempotency-mismatch',
     'retry-too-old',
+    'bad-lease-token',
+    'lease-lost',
     'clock-ahead',
     'storage-full',
   ),
@@ -296,5 +314,35 @@ export const INCREMENT_SCHEMA: FastifySchema = {
     'idempotency-mismatch',
     'retry-too-old',
     'storage-full',
+  ),
+}
+
+const LEASE = { tags: ['keys'], params: KeyPath, querystring: DeleteQuery }
+const LEASE_HEADERS = {
+  'quorate-lease-token': HEADERS['quorate-lease-token'],
+  'quorate-timeout': HEADERS['quorate-timeout'],
+}
+
+export const RENEW_SCHEMA: FastifySchema = {
+  ...LEASE,
+  summary: 'Renews a lease',
+  operationId: 'renewLease',
+  description:
+    'Holds the lease of Quorate-Lease-Token for Quorate-Lease from now; both headers are required. The token stays the same. It fails with `lease-lost` if another caller has taken the lease over.',
+  headers: Type.Object({ ...LEASE_HEADERS, 'quorate-lease': HEADERS['quorate-lease'] }),
+  response: responses({ 204: empty('Renewed.') }, 'bad-lease-token', 'lease-unsupported', 'lease-lost'),
+}
+
+export const RELEASE_SCHEMA: FastifySchema = {
+  ...LEASE,
+  summary: 'Releases a lease',
+  operationId: 'releaseLease',
+  description: 'Gives up the lease of Quorate-Lease-Token without changing the key, so that a waiting read takes over.',
+  headers: Type.Object(LEASE_HEADERS),
+  response: responses(
+    { 204: empty('The token holds no lease.') },
+    'bad-lease-token',
+    'lease-unsupported',
+    'lease-lost',
   ),
 }

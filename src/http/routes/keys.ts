@@ -1,4 +1,4 @@
-// GET, HEAD, PUT, DELETE, touch and increment of /v1/kv/{bucket}/{key}: each parses the request, calls `KvService` and sends the
+// GET, HEAD, PUT and DELETE of /v1/kv/{bucket}/{key}, and the actions below it: each parses the request, calls `KvService` and sends the
 // formatted outcome.
 
 import type { FastifyInstance, FastifyReply, FastifyRequest, onRequestHookHandler } from 'fastify'
@@ -6,16 +6,19 @@ import type { NodeApi } from '../../node/api.ts'
 import type { KvService } from '../../service/kv-service.ts'
 import type {
   DeleteRequest,
+  GetResult,
   IncrementRequest,
   KeyRequest,
+  LeaseReadRequest,
   PutRequest,
   Rejected,
+  RenewRequest,
   TouchRequest,
 } from '../../service/requests.ts'
 import type { BodyBudget } from '../body-budget.ts'
 import { EMPTY_BODY, readBody } from '../body.ts'
 import { refusalOfRejected, throwIfRejected } from '../failures.ts'
-import { arrivedBeforeDrain } from '../incoming-request.ts'
+import { arrivedBeforeDrain, whileConnected } from '../incoming-request.ts'
 import { readIncrementBody } from '../increment.ts'
 import {
   deleteResponse,
@@ -23,9 +26,17 @@ import {
   incrementResponse,
   type KeyResponse,
   putResponse,
+  renewResponse,
   touchResponse,
 } from '../key-responses.ts'
-import { type HttpKeyRequest, INCREMENT_ROUTE, KEY_ROUTE, type KeyRoute, TOUCH_ROUTE } from '../key-target.ts'
+import {
+  type HttpKeyRequest,
+  INCREMENT_ROUTE,
+  KEY_ROUTE,
+  type KeyRoute,
+  LEASE_ROUTE,
+  TOUCH_ROUTE,
+} from '../key-target.ts'
 import { Refusal } from '../problems.ts'
 import {
   prefersRepresentation,
@@ -33,6 +44,8 @@ import {
   readDeadlineMs,
   readFlag,
   readIdempotencyKey,
+  readLeaseMs,
+  readLeaseToken,
   readLevel,
   readMeta,
   readPrecondition,
@@ -43,7 +56,16 @@ import {
   readTrace,
   readTtlMs,
 } from '../request-headers.ts'
-import { DELETE_SCHEMA, GET_SCHEMA, HEAD_SCHEMA, INCREMENT_SCHEMA, PUT_SCHEMA, TOUCH_SCHEMA } from './key-docs.ts'
+import {
+  DELETE_SCHEMA,
+  GET_SCHEMA,
+  HEAD_SCHEMA,
+  INCREMENT_SCHEMA,
+  PUT_SCHEMA,
+  RELEASE_SCHEMA,
+  RENEW_SCHEMA,
+  TOUCH_SCHEMA,
+} from './key-docs.ts'
 
 declare module 'fastify' {
   interface FastifyRequest {
@@ -84,14 +106,14 @@ export function keyRoutes(app: FastifyInstance, { node, service, bodies, valueBy
 
   const handler =
     <Parsed, Outcome extends { readonly type: string }>(
-      parse: (request: HttpKeyRequest) => Parsed,
+      parse: (request: HttpKeyRequest, reply: FastifyReply) => Parsed,
       call: (parsed: Parsed) => Promise<Outcome | Rejected>,
       format: (node: NodeApi, request: HttpKeyRequest, outcome: Outcome) => KeyResponse,
     ) =>
     async (request: HttpKeyRequest, reply: FastifyReply): Promise<void> => {
       let parsed: Parsed
       try {
-        parsed = parse(request)
+        parsed = parse(request, reply)
       } catch (error) {
         // A bad name, or a node that is not ready, is reported before a bad header.
         throwIfRejected(service.admit(request.params.bucket, request.params.key, arrivedBeforeDrain(request.raw)))
@@ -103,7 +125,11 @@ export function keyRoutes(app: FastifyInstance, { node, service, bodies, valueBy
       send(reply, response)
       onSent(request, response.status)
     }
-  const get = handler(parseGet, (parsed) => service.get(parsed), getResponse)
+  const get = handler(
+    parseGet,
+    (parsed): Promise<GetResult> => ('leaseMs' in parsed ? service.leaseRead(parsed) : service.get(parsed)),
+    getResponse,
+  )
   const put = handler(parsePut, (parsed) => service.put(parsed), putResponse)
   // Other buckets ignore the Idempotency-Key of a DELETE, even a malformed one.
   const isAtomic = ({ params, raw }: HttpKeyRequest): boolean =>
@@ -129,6 +155,18 @@ export function keyRoutes(app: FastifyInstance, { node, service, bodies, valueBy
     { schema: INCREMENT_SCHEMA, config: { permission: 'write' }, onRequest },
     increment,
   )
+  const renew = handler(
+    (request) => parseRenewal(request, readLeaseMs(request.raw.headers)),
+    (parsed) => service.renewLease(parsed),
+    renewResponse,
+  )
+  const release = handler(
+    (request) => parseRenewal(request, 0),
+    (parsed) => service.renewLease(parsed),
+    renewResponse,
+  )
+  app.post<KeyRoute>(LEASE_ROUTE, { schema: RENEW_SCHEMA, config: { permission: 'write' }, onRequest }, renew)
+  app.delete<KeyRoute>(LEASE_ROUTE, { schema: RELEASE_SCHEMA, config: { permission: 'write' }, onRequest }, release)
 }
 
 function isRejected(outcome: { readonly type: string }): outcome is Rejected {
@@ -156,10 +194,22 @@ function parseKeyRequest({ principal, params, query, raw }: HttpKeyRequest): Par
   }
 }
 
-function parseGet(request: HttpKeyRequest): KeyRequest {
+function parseGet(request: HttpKeyRequest, reply: FastifyReply): KeyRequest | LeaseReadRequest {
   // The option only shapes the response, but a malformed one is refused whatever the key holds.
   readResolve(request.raw.headers, request.query)
-  return parseKeyRequest(request)
+  const parsed = parseKeyRequest(request)
+  const leaseMs = readLeaseMs(request.raw.headers)
+  return leaseMs === undefined
+    ? parsed
+    : { ...parsed, leaseMs, beginWaiting: () => whileConnected(request.raw, reply.raw) }
+}
+
+function parseRenewal(request: HttpKeyRequest, leaseMs: number | undefined): RenewRequest {
+  const leaseToken = readLeaseToken(request.raw.headers)
+  if (leaseToken === undefined) throw new Refusal('bad-header', 'send the Quorate-Lease-Token from the lease read')
+  if (leaseMs === undefined)
+    throw new Refusal('bad-header', 'a renewal needs Quorate-Lease: the new duration of the lease')
+  return { ...parseKeyRequest(request), leaseToken, leaseMs }
 }
 
 function parseWrite(request: HttpKeyRequest): DeleteRequest {
@@ -170,6 +220,7 @@ function parseWrite(request: HttpKeyRequest): DeleteRequest {
     throw new Refusal('bad-query', detail)
   }
   parsed.precondition = readPrecondition(request.raw.headers)
+  parsed.leaseToken = readLeaseToken(request.raw.headers)
   return parsed
 }
 

@@ -4,6 +4,7 @@
 // exceptions are partitions that leave the node and buckets that are deleted.
 
 import type { DotSet } from '../../core/causality/dot-set.ts'
+import { isPlaceholder } from '../../core/causality/fill.ts'
 import type { KeyState } from '../../core/causality/key-state.ts'
 import { decodeRecord, type KeyRecord, type Merged, mergeIntoRecord } from '../../core/causality/record.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
@@ -112,9 +113,11 @@ export class CacheBucket {
   }
 
   /** Call after a record was stored for a key that had none, or with a new version. */
-  noteStored(partition: PartitionId, hash: number, record: KeyRecord, isNewKey: boolean): void {
+  noteStored(partition: PartitionId, hash: number, record: KeyRecord, before: KeyRecord | undefined): void {
     this.#sweep.note(partition, spentAtMs(record))
-    if (!isNewKey) return void this.policy.use(hash)
+    // A fill that follows its lease's placeholder is the key's first write, not a second use.
+    if (before?.versions.some(isPlaceholder)) return
+    if (before) return void this.policy.use(hash)
     this.policy.add(hash)
     this.policy.weed(this.keys)
   }

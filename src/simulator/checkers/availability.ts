@@ -14,6 +14,7 @@ const REACTION_MS = 4000
 const FINAL_REFUSALS: ReadonlySet<string> = new Set([
   'refused:too-many-siblings',
   'refused:clock-ahead',
+  'refused:lease-lost',
   'refused:idempotency-mismatch',
 ])
 const FULL = 'refused:storage-full'
@@ -67,6 +68,7 @@ export function checkAvailability(world: World, stability: Stability, failure: O
     kind === 'delete' ||
     kind === 'touch' ||
     ('context' in options && options.context === 'latest') ||
+    'lease' in options ||
     'precondition' in options
   const readable = !readNeeded || complete >= r
   const writable = kind === 'get' || accepting >= w

@@ -1,11 +1,12 @@
-// The workload: clients that put, get, delete, touch, retry and list, one operation at a time, each with its own context
-// strategy. Every operation draws from its own random stream, so the shrinker can remove one without changing the
+// The workload: clients that put, get, delete, touch, fill leases, retry and list, one operation at a time, each with its own
+// context strategy. Every operation draws from its own random stream, so the shrinker can remove one without changing the
 // others.
 
 import type { Content } from '../../core/causality/version.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
 import type { KeyOptions, PutOptions } from '../../coordinator/operations.ts'
+import { checkFill } from '../checkers/leases.ts'
 import { type KeyHistory, WriteRecord } from '../history.ts'
 import type { Observation } from '../observation.ts'
 import type { SeededRandom } from '../seeded-random.ts'
@@ -86,6 +87,7 @@ export class Client {
     if (sides && hot?.key === key && this.#random.chance(0.7)) return this.#acrossSplit(bucket, key, sides)
     if (choice < 0.38) return this.#put(bucket, key)
     if (choice < 0.48 && bucket.settings.conflict === 'lww') return this.#touch(bucket, key)
+    if (choice < 0.62 && bucket.settings.eviction) return this.#lease(bucket, key)
     if (choice >= 0.71 && choice < 0.74) return this.#crowd(bucket, key)
     if (choice < 0.74) return this.#get(bucket, key)
     if (choice < 0.83) return this.#delete(bucket, key)
@@ -189,6 +191,7 @@ export class Client {
       context: context === null ? null : (context?.seen ?? EMPTY),
       hasToken: given.idempotencyKey !== undefined,
     })
+    write.isFill = given.lease !== undefined
     key.note(write)
     const { valueBytes } = this.#world.load ?? {}
     const isHuge = valueBytes !== undefined && this.#random.chance(HUGE_RATE)
@@ -274,6 +277,41 @@ export class Client {
     }
     await Promise.all([this.#requests.touch(key, options, through), race()])
     if (!key.quiet) await this.#witness(key, through)
+  }
+
+  /** A lease read and its fill, alone or in a race with a PUT or a DELETE, and then reads of the result. */
+  async #lease(bucket: PlannedBucket, name: string): Promise<void> {
+    const { cluster, history } = this.#world
+    const random = this.#random
+    const key = history.of(bucket.name, name)
+    if (random.chance(0.4)) await this.#delete(bucket, name)
+    const reader = this.#coordinator()
+    if (!reader || key.quiet) return
+    const grant = await this.#requests.leaseRead(
+      key,
+      { ...this.#options(key), leaseMs: random.pick([50, 1000]) },
+      reader,
+    )
+    if (!grant) return
+    const { lease } = grant
+    const fill = async (): Promise<WriteRecord | null> => {
+      await wait(cluster.time, random.exponential(random.pick([3, 100])))
+      const [through] = random.shuffle(cluster.serving)
+      if (!through || key.quiet) return null
+      if (random.chance(0.2)) return this.#requests.delete(key, { ...this.#options(key), lease }, through)
+      const ttlMs = this.#lifetimeMs(0.6)
+      const request = this.#newPut(key, { lease, ...(ttlMs !== undefined && { ttlMs }) })
+      await this.#send(request, through)
+      return request.write
+    }
+    const race = async (): Promise<void> => {
+      const rival = random.pick(['nothing', 'put', 'delete'] as const)
+      await wait(cluster.time, random.exponential(5))
+      if (rival !== 'nothing') await this.perform(rival, bucket, name)
+    }
+    const [filled] = await Promise.all([fill(), race()])
+    if (filled) checkFill(this.#world, key, grant, filled)
+    if (!key.quiet) await this.#witness(key, reader)
   }
 
   /** A put with If-Match on the last ETag seen, or with If-None-Match. */

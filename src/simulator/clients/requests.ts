@@ -8,6 +8,8 @@ import type {
   Failure,
   Found,
   GetOptions,
+  LeaseReadOptions,
+  LeaseReadOutcome,
   ListOutcome,
   NotFound,
   PutOptions,
@@ -16,6 +18,8 @@ import type {
   TouchOptions,
   TouchOutcome,
 } from '../../coordinator/operations.ts'
+import { checkIntact } from '../checkers/intact.ts'
+import type { Grant } from '../checkers/leases.ts'
 import { checkListing, expectListed } from '../checkers/listing.ts'
 import { type KeyHistory, WriteRecord } from '../history.ts'
 import type { Observation } from '../observation.ts'
@@ -84,18 +88,40 @@ export class Requests {
     return answer
   }
 
-  delete(key: KeyHistory, given: DeleteOptions, host: Host): Promise<void> {
+  /** Returns the grant, if the read got one. Only a strict answer is checked as a read: the others may be stale. */
+  async leaseRead(key: KeyHistory, options: LeaseReadOptions, host: Host): Promise<Grant | null> {
+    const start = (coordinator: Coordinator): Promise<LeaseReadOutcome> => coordinator.leaseRead(options)
+    let grant: Grant | null = null
+    await this.#send<Exclude<LeaseReadOutcome, Failure>>(
+      { kind: 'get', key, write: null, options },
+      host,
+      start,
+      (observed, outcome) => {
+        const { granted, isStale } = outcome.lease
+        tally(this.#world.operations, `lease read ${isStale ? 'stale' : outcome.type}${granted ? ' granted' : ''}`)
+        if (granted) grant = { lease: granted, at: observed.endedAt }
+        if (outcome.receipt.guarantee === 'strict') this.#observation.read({ ...observed, options, outcome })
+        else if (outcome.type === 'found')
+          for (const version of outcome.versions) checkIntact(this.#world, key, version, 'a lease read')
+      },
+    )
+    return grant
+  }
+
+  async delete(key: KeyHistory, given: DeleteOptions, host: Host): Promise<WriteRecord> {
     const id = `${this.#client}-x${this.count}`
     const context = given.context === undefined || given.context === 'latest' ? null : given.context.seen
     const startedAt = this.#world.cluster.time.now
     const write = new WriteRecord({ id, kind: 'delete', startedAt, ttlMs: null, context, hasToken: false })
+    write.isFill = given.lease !== undefined
     key.noteAsked(write)
     const options = { ...given, trace: id }
     const start = (coordinator: Coordinator): Promise<Deleted | Failure> => coordinator.delete(options)
-    return this.#send({ kind: 'delete', key, write, options }, host, start, (observed, outcome) => {
+    await this.#send({ kind: 'delete', key, write, options }, host, start, (observed, outcome) => {
       this.#observation.written({ ...observed, write, options, outcome })
       this.#memory.learn(key, outcome.context)
     })
+    return write
   }
 
   async touch(key: KeyHistory, given: TouchOptions, host: Host): Promise<void> {

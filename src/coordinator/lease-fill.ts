@@ -1,0 +1,109 @@
+// Writes a lease holder's result so that it overwrites no write or DELETE that followed the grant (G18). The grantor takes
+// no part in that, so it may crash or be partitioned. Three things protect such a write:
+//
+// 1. The fill's timestamp is fixed at the grant, one clock bound in the past. Every write that begins later beats it,
+//    wherever and in whatever order the two meet. A fill is never reissued above what it lost to.
+// 2. The coordinator first surveys the primaries, and gives up if one has a version that the grant did not see. That
+//    needs no clock, and it covers writes that began long before the grant.
+// 3. A replica refuses a fill if it holds or has evicted anything as late (`replica/write-limits.ts`).
+//
+// The timestamp could be lower still, directly above what the grant saw. But in a full cache the eviction marks advance
+// all the time, and would pass it during nearly every computation. Where they may pass even this timestamp, the grant
+// stores a placeholder: a mark says nothing about a key that the replica holds.
+
+import { parseStoredName } from '../core/bucket-generation.ts'
+import { EMPTY_CONTEXT } from '../core/causality/context-token.ts'
+import { expiryTimestampOf, hybridFromMs, type HybridTime, msFromHybrid } from '../core/causality/hybrid-clock.ts'
+import { isFill } from '../core/causality/fill.ts'
+import { writeKeyState } from '../core/causality/key-state.ts'
+import type { Lease } from '../core/causality/lease-token.ts'
+import type { Content, Version } from '../core/causality/version.ts'
+import { emptyResult } from './answers.ts'
+import type { WrittenVersion } from './new-version.ts'
+import type { Failure } from './operations.ts'
+import { atBucketW, type Plan } from './plan.ts'
+import type { QuorumReachability } from './quorum-reachability.ts'
+import { type Survey, survey } from './survey.ts'
+import { isProvenLatest, latestKnown, replicateIfInFuture, type TimestampDeps } from './timestamps.ts'
+import { type Started, write } from './writing.ts'
+
+export interface FillDraft {
+  readonly lease: Lease
+  /** Null for a negative entry. */
+  readonly content: Content | null
+  /** Without one, a value never expires, and a negative entry has expired already, by every clock. */
+  readonly lifetimeMs: number | null
+}
+
+/** The timestamp for the fill of a lease that is granted at `nowMs`. It stays below that of a write that follows `known`. */
+export function fillTimestampOf(known: Survey, nowMs: number, clockBoundMs: number): HybridTime {
+  return Math.max(latestKnown(known) + 1, hybridFromMs(nowMs - clockBoundMs))
+}
+
+/** Whether the marks trail the clock so closely that they may pass the fill's timestamp before the lease ends. */
+export function needsPlaceholder({ evictedUpTo }: Survey, { timestamp }: Lease, leaseMs: number): boolean {
+  return evictedUpTo > 0 && evictedUpTo + hybridFromMs(leaseMs) >= timestamp
+}
+
+/**
+ * Fills the key with a negative entry that has already expired. Returns the lease for the fill that follows it, or undefined
+ * if the key has changed.
+ */
+export async function writePlaceholder(
+  deps: TimestampDeps,
+  reach: QuorumReachability,
+  plan: Plan,
+  lease: Lease,
+): Promise<Lease | undefined> {
+  const started = { plan: atBucketW(plan), explanation: null }
+  const written = await writeFill(deps, reach, started, { lease, content: null, lifetimeMs: null })
+  if ('type' in written) return written.type === 'lease-lost' ? undefined : lease
+  const { timestamp } = written.attempt.version
+  return { ...lease, basis: timestamp, timestamp: timestamp + 1 }
+}
+
+export async function writeFill(
+  deps: TimestampDeps,
+  reach: QuorumReachability,
+  started: Started,
+  { lease, content, lifetimeMs }: FillDraft,
+): Promise<WrittenVersion | Failure> {
+  const { plan } = started
+  const nothing = emptyResult(plan, plan.w)
+  if (parseStoredName(plan.name.bucket).generation !== lease.generation || !plan.settings.eviction)
+    return { type: 'lease-lost', ...nothing }
+  const nowMs = msFromHybrid(deps.hybrid.read(deps.clock.now()))
+  await reach.enoughToWrite(plan)
+  const known = await survey(deps, plan)
+  if (isVoid(lease, known)) return { type: 'lease-lost', ...nothing }
+  if (known.replied === 0) {
+    const counts = { operation: 'read', required: 1, acknowledged: 0 } as const
+    return { type: 'quorum-not-met', ...counts, replicas: known.answers, outcome: 'not-applied', ...nothing }
+  }
+  await replicateIfInFuture(deps, reach, plan, known)
+  const fill = {
+    computeMs: Math.max(0, nowMs - lease.grantedAtMs),
+    lifetimeMs: Math.max(0, Math.ceil(lifetimeMs ?? 0)),
+  }
+  const version: Version = {
+    dot: deps.dotAllocator.next(plan.name.partition),
+    // The expiry of the old value may have been recorded since the grant.
+    timestamp: Math.max(lease.timestamp, latestKnown(known) + 1),
+    expiresAtMs: lifetimeMs !== null ? nowMs + fill.lifetimeMs : content ? null : 0,
+    token: null,
+    content,
+    ...(content && { fill }),
+  }
+  const attempt = { version, keyState: writeKeyState(version, EMPTY_CONTEXT.seen, []), intent: 'client' } as const
+  const written = await write(deps, reach, started, attempt)
+  const isOrderUnknown = !known.isConclusive || !isProvenLatest(written.judgedBy, written.result)
+  return { ...written, attempt, context: EMPTY_CONTEXT, isOrderUnknown }
+}
+
+/** Whether the key was written since the grant, or may have been, because a replica has evicted something as late. */
+function isVoid({ basis, timestamp }: Lease, { keyState, evictedUpTo }: Survey): boolean {
+  const isExpiry = (version: Version): boolean =>
+    version.content === null && !isFill(version) && version.timestamp === expiryTimestampOf(basis)
+  const isNew = (version: Version): boolean => version.timestamp > basis && !isExpiry(version)
+  return evictedUpTo >= timestamp || keyState.versions.some(isNew)
+}

@@ -1,0 +1,51 @@
+// A lease, and the opaque token in which its holder keeps it. The token has everything that a fill needs, so any node can
+// coordinate the fill, whatever became of the grantor. It is sealed like a context, to one cluster and key.
+
+import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
+import { SEAL_CHARS, type Sealer } from './context-token.ts'
+import type { HybridTime } from './hybrid-clock.ts'
+
+export interface Lease {
+  /** Tells the grantor this holder from others. */
+  readonly id: number
+  /** The generation of the bucket. */
+  readonly generation: number
+  /** The greatest timestamp that a primary replica held for the key at the grant, or 0. A later version voids the lease. */
+  readonly basis: HybridTime
+  /** The timestamp of the fill; see `coordinator/lease-fill.ts`. */
+  readonly timestamp: HybridTime
+  /** In Unix milliseconds. */
+  readonly grantedAtMs: number
+}
+
+export const LEASE_MS_MAX = 60_000
+
+const FORMAT = 1
+const TOKEN = /^[\w-]{16,128}$/
+/** No context has a colon, so neither kind of token passes as the other. */
+const DOMAIN = 'lease:'
+
+export function sealLease(lease: Lease, bucket: string, key: string, sealer: Sealer): string {
+  const writer = new ByteWriter(48)
+  writer.u8(FORMAT)
+  for (const field of [lease.id, lease.generation, lease.basis, lease.timestamp, lease.grantedAtMs])
+    writer.varint(field)
+  const payload = writer.finish().toString('base64url')
+  return payload + sealer.seal(bucket, key, DOMAIN + payload)
+}
+
+/** Returns null if the token is malformed, altered, or sealed for another cluster or key. */
+export function openLease(token: string, bucket: string, key: string, sealer: Sealer): Lease | null {
+  const payload = token.slice(0, -SEAL_CHARS)
+  if (!TOKEN.test(token) || !sealer.verify(bucket, key, DOMAIN + payload, token.slice(-SEAL_CHARS))) return null
+  try {
+    const reader = new ByteReader(Buffer.from(payload, 'base64url'))
+    if (reader.u8() !== FORMAT) return null
+    const next = (): number => reader.varint()
+    const lease = { id: next(), generation: next(), basis: next(), timestamp: next(), grantedAtMs: next() }
+    return reader.remaining === 0 && lease.basis < lease.timestamp ? lease : null
+  } catch (error) {
+    if (error instanceof MalformedBytes) return null
+    throw error
+  }
+}

@@ -1,0 +1,32 @@
+// Alternates the two parts of a lease read: an attempt, which is ordinary work, and a wait for another holder, which is
+// not. Limits on concurrent work apply to each attempt alone, so a waiter holds no slot and its wait is not queue age.
+
+import type { LeaseReadRequest, LeaseReadResult, Rejected } from './requests.ts'
+
+export interface LeaseReadSteps {
+  readonly attempt: (request: LeaseReadRequest) => Promise<LeaseReadResult>
+  readonly release: (token: string) => Promise<unknown>
+  /** Null unless the node has begun to drain, or cannot serve for another reason. */
+  readonly checkReady: () => Rejected | null
+}
+
+export async function readAndWait(request: LeaseReadRequest, steps: LeaseReadSteps): Promise<LeaseReadResult> {
+  let result = await steps.attempt(request)
+  let signal: AbortSignal | undefined
+  while (result.type === 'not-found' && result.lease.wait && request.beginWaiting) {
+    signal ??= request.beginWaiting()
+    const timeoutMs = await result.lease.wait(signal)
+    if (timeoutMs === 0 || signal.aborted) break
+    const rejection = steps.checkReady()
+    if (rejection !== null) return rejection
+    const next = await steps.attempt({ ...request, timeoutMs, deadlineMs: undefined })
+    // The rest of the timeout may have been too short for a read, and the miss is still a true answer.
+    if (next.type === 'quorum-not-met') break
+    if (signal.aborted && 'lease' in next && next.lease.token !== undefined) {
+      await steps.release(next.lease.token)
+      break
+    }
+    result = next
+  }
+  return result
+}
