@@ -9,9 +9,11 @@
 import { effectiveQuorum } from '../core/quorum/level.ts'
 import { fairShares, type RingMember } from '../core/ring/shares.ts'
 import type { Demand } from './demand.ts'
+import { cachedItemBytes, type Eviction } from './eviction.ts'
+import { type HotKey, hotKeyLoad, type Placement, type RequestLoad } from './hot-key.ts'
 import type { NodeLoad } from './machine.ts'
-import type { Cost, CostModel, RequestCost } from './measured.ts'
-import { ringMembersOf, type Safety } from './safety.ts'
+import { costFor, type CostModel, requestCost } from './measured.ts'
+import { copiesLeft, ringMembersOf, type Safety } from './safety.ts'
 import { readTraffic, writeTraffic } from './traffic.ts'
 
 export interface Fleet {
@@ -27,14 +29,14 @@ export interface FleetParams {
   /** How long a failed node may be down before it returns, is replaced or is removed. */
   readonly awaySeconds: number
   readonly costModel: CostModel
+  /** Absent if the bucket keeps every item. */
+  readonly eviction?: Eviction | undefined
+  /** Absent if requests are spread over all keys. */
+  readonly hotKey?: HotKey | undefined
 }
 
 /** The default number of partitions (Q). */
 export const PARTITIONS = 1024
-
-export function costFor(cost: Cost, bytes: number): number {
-  return cost.each + cost.perByte * bytes
-}
 
 /** The fraction of all items that the fullest node stores. */
 export function largestShare(ringMembers: readonly RingMember[], copies: number): number {
@@ -72,34 +74,60 @@ function remainders(sizes: readonly number[], lost: number): readonly (readonly 
   return [...all.values()]
 }
 
-/** Returns the load as a function of demand, so that the shares are computed only once. */
-export function loadOf(fleet: Fleet, params: FleetParams): (demand: Demand) => NodeLoad {
-  const { safety, costModel, isDurable } = params
+export function placementOf({ nodes, zones, copies }: Fleet, safety: Safety): Placement {
+  const effective = Math.min(copies, nodes)
+  return {
+    serving: Math.max(1, nodes - Math.max(safety.loseNodes, safety.loseZones * Math.ceil(nodes / zones))),
+    replicasUp: Math.max(1, copiesLeft(ringMembersOf(nodes, zones), copies, safety)),
+    copies: effective,
+    r: effectiveQuorum(safety.r, effective),
+  }
+}
+
+/**
+ * Returns the load as a function of demand, so that the shares are computed only once. With eviction, the memory load is
+ * that of the items that must fit, and the node stores as many as `memoryBytesMax` holds.
+ */
+export function loadOf(
+  fleet: Fleet,
+  params: FleetParams,
+  memoryBytesMax: number = Infinity,
+): (demand: Demand) => NodeLoad {
+  const { safety, costModel, isDurable, eviction, hotKey } = params
   const share = largestShare(ringMembersOf(fleet.nodes, fleet.zones), fleet.copies)
   const shareAfter = largestShareWithout(fleet, safety.loseNodes)
-  const zoneNodes = Math.ceil(fleet.nodes / fleet.zones)
-  const serving = Math.max(1, fleet.nodes - Math.max(safety.loseNodes, safety.loseZones * zoneNodes))
+  const placement = placementOf(fleet, safety)
   // A node's part of the requests is proportional to its share of the data.
-  const part = (share * fleet.nodes) / Math.min(fleet.copies, fleet.nodes) / serving
+  const part = (share * fleet.nodes) / Math.min(fleet.copies, fleet.nodes) / placement.serving
   return (demand) => {
     const { itemBytes } = demand
     const items = Math.max(share * (demand.items + waitingItems(fleet, demand, params)), shareAfter * demand.items)
+    const bytesEach = eviction ? cachedItemBytes(costModel, itemBytes) : costFor(costModel.memory, itemBytes)
+    const stored = eviction ? Math.min(items, memoryBytesMax / bytesEach) : items
+    const readsPerSecond = demand.readsPerSecond * (1 - (hotKey?.readShare ?? 0))
+    const hotWrites = demand.writesPerSecond * (hotKey?.writeShare ?? 0)
+    const writesPerSecond = demand.writesPerSecond - hotWrites
+    const spread = requestLoad(fleet, { ...demand, readsPerSecond, writesPerSecond }, params, part)
+    const hot = hotKey && hotKeyLoad(hotKey, demand, placement, costModel)
     return {
-      memoryBytes: items * costFor(costModel.memory, itemBytes),
+      memoryBytes: items * bytesEach * (eviction?.fitShareMin ?? 1),
       // Recovery from corruption keeps the corrupt files while it rewrites all live data, which takes one more copy.
-      diskBytes: isDurable ? items * itemBytes * (costModel.diskFactor + 1) : 0,
+      diskBytes: isDurable ? stored * itemBytes * (costModel.diskFactor + 1) : 0,
       diskWritesPerSecond: isDurable
-        ? part * demand.writesPerSecond * fleet.copies * itemBytes * costModel.diskWriteFactor
+        ? (part * writesPerSecond * fleet.copies + hotWrites) * itemBytes * costModel.diskWriteFactor
         : 0,
-      ...requestLoad(fleet, demand, params, part),
+      cores: spread.cores + (hot?.cores ?? 0),
+      networkBytesPerSecond: spread.networkBytesPerSecond + (hot?.networkBytesPerSecond ?? 0),
     }
   }
 }
 
 /**
  * Expired items that pile up while nodes are down: an item is purged only after all its primary replicas have seen it.
+ * A bucket with eviction does not wait for that.
  */
-export function waitingItems(fleet: Fleet, demand: Demand, { safety, awaySeconds }: FleetParams): number {
+export function waitingItems(fleet: Fleet, demand: Demand, { safety, awaySeconds, eviction }: FleetParams): number {
+  if (eviction) return 0
   const shared = safety.loseZones > 0 ? 1 : (safety.loseNodes * (fleet.copies - 1)) / Math.max(1, fleet.nodes - 1)
   return demand.expiriesPerSecond * awaySeconds * Math.min(1, shared)
 }
@@ -109,7 +137,7 @@ function requestLoad(
   { writesPerSecond, readsPerSecond, itemBytes }: Demand,
   { safety, costModel }: FleetParams,
   part: number,
-): Pick<NodeLoad, 'cores' | 'networkBytesPerSecond'> {
+): RequestLoad {
   const { writeCpu, readCpu, frameBytes, clientBytes } = costModel
   const r = effectiveQuorum(safety.r, copies)
   const path = { nodes, copies, itemBytes }
@@ -125,8 +153,4 @@ function requestLoad(
     // Per direction: written values come in and read values go out, while peer traffic is symmetric.
     networkBytesPerSecond: part * (Math.max(writesPerSecond, readsPerSecond) * itemBytes + heads + between),
   }
-}
-
-function requestCost({ once, copy }: RequestCost, copies: number, bytes: number): number {
-  return costFor(once, bytes) + copies * costFor(copy, bytes)
 }

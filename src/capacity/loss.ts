@@ -2,8 +2,10 @@
 // for it, how long a restart, a rebuild or a removal takes, and how much data the other nodes take over.
 
 import { effectiveQuorum } from '../core/quorum/level.ts'
-import { costFor, largestShare, largestShareWithout, PARTITIONS, waitingItems } from './fleet.ts'
+import { HINT_SHARE_MAX } from './eviction.ts'
+import { largestShare, largestShareWithout, PARTITIONS, waitingItems } from './fleet.ts'
 import { HINT_BYTES_MAX } from './machine.ts'
+import { costFor } from './measured.ts'
 import type { Plan, CapacityQuery } from './plan.ts'
 import { ringMembersOf } from './safety.ts'
 
@@ -48,16 +50,17 @@ const HINT_HEAD_BYTES = 100
  */
 export const REPAIR_RATES = { pageBytes: 262_144, pagesAtOnce: 3, restShare: 3, restSecondsMax: 0.3 }
 
-export function lossOfOne({ fleet, demand, load, limits }: Plan, query: CapacityQuery): Loss {
+export function lossOfOne({ fleet, demand, load, limits, cache }: Plan, query: CapacityQuery): Loss {
   const { costModel, isDurable, safety } = query
   const { itemBytes } = demand
   const share = largestShare(ringMembersOf(fleet.nodes, fleet.zones), fleet.copies)
   const shareAfter = largestShareWithout(fleet, 1)
-  const held = share * demand.items
+  const stored = cache?.items ?? demand.items
+  const held = share * stored
   const memory = costFor(costModel.memory, itemBytes)
   const copies = Math.min(fleet.copies, fleet.nodes)
   const fillSeconds = (part: number): Span => {
-    const items = part * demand.items
+    const items = part * stored
     // Even between its pauses, repair shares the CPU and the network with client requests.
     const work = Math.max(
       (items * costFor(costModel.rebuild, itemBytes)) / Math.max(0.1, 1 - load.cores),
@@ -69,7 +72,7 @@ export function lossOfOne({ fleet, demand, load, limits }: Plan, query: Capacity
     return { calm: work + Math.min(REPAIR_RATES.restShare * work, restMost), busy: work + restMost }
   }
   const hintBytes = itemBytes + HINT_HEAD_BYTES
-  const hintSpace = (fleet.nodes - 1) * HINT_BYTES_MAX
+  const hintSpace = (fleet.nodes - 1) * Math.min(HINT_BYTES_MAX, HINT_SHARE_MAX * (cache?.budgetBytes ?? Infinity))
   const one = { ...query, safety: { ...safety, loseNodes: 1, loseZones: 0 }, awaySeconds: 1 }
   const waitingPerSecond = share * waitingItems(fleet, demand, one) * memory
   return {
@@ -78,7 +81,7 @@ export function lossOfOne({ fleet, demand, load, limits }: Plan, query: Capacity
     rebuildBytes: held * itemBytes,
     rebuildSeconds: fillSeconds(share),
     spareNodes: copies - 1 - Math.max(effectiveQuorum(safety.r, copies), effectiveQuorum(safety.w, copies)),
-    removedShare: (shareAfter * demand.items * memory) / limits.memoryBytes,
+    removedShare: stored === 0 ? 0 : (shareAfter * stored * memory) / limits.memoryBytes,
     removedSeconds: fillSeconds(shareAfter - share),
     expiredSeconds: waitingPerSecond === 0 ? null : Math.max(0, limits.memoryBytes - held * memory) / waitingPerSecond,
   }

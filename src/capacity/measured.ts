@@ -52,3 +52,17 @@ export const MEASURED: CostModel = {
   rebuild: { each: 13e-6, perByte: 16e-9 },
   processBytes: 162e6,
 }
+
+/**
+ * Reads of one hot key per CPU-second, as a multiple of strict reads of many keys: when they are coalesced, and when the
+ * local cache answers them. From `npm run bench -- hot-key`.
+ */
+export const HOT_READ_SPEEDUP = { coalesced: 1.7, cached: 2.7 }
+
+export function costFor(cost: Cost, bytes: number): number {
+  return cost.each + cost.perByte * bytes
+}
+
+export function requestCost({ once, copy }: RequestCost, copies: number, bytes: number): number {
+  return costFor(once, bytes) + copies * costFor(copy, bytes)
+}

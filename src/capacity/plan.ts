@@ -3,7 +3,9 @@
 // Invariant: a recommended cluster passes the same check that is applied to an existing one.
 
 import { type Demand, demandIn, type UseCase } from './demand.ts'
-import { type Fleet, loadOf, type FleetParams } from './fleet.ts'
+import { type CacheFit, cacheFitOf } from './eviction.ts'
+import { type Fleet, largestShareWithout, loadOf, type FleetParams, placementOf } from './fleet.ts'
+import { hotKeyRates, type HotKeyRates, hotWriteCost } from './hot-key.ts'
 import { limitsOf, type Machine, type NodeLoad } from './machine.ts'
 import { copiesFor, ringMembersOf, keepsQuorums } from './safety.ts'
 
@@ -35,6 +37,10 @@ export interface Plan {
   readonly keepsQuorums: boolean
   /** Months until a resource exceeds its limit: 0 if one already does, null if none does within ten years. */
   readonly monthsLeft: number | null
+  /** Null without eviction. */
+  readonly cache: CacheFit | null
+  /** Null without a hot key. */
+  readonly hotKey: HotKeyRates | null
 }
 
 /**
@@ -71,8 +77,13 @@ export function planFor(query: CapacityQuery): Answer {
   let enough = Math.ceil(copies / zones)
   // While most nodes hold a copy of every item, adding a node can increase each node's traffic, so search linearly.
   for (; enough * zones < 2 * copies; enough++) if (does(enough)) return planOf(enough)
-  // From here on the load per node falls with every added node, so double the size and then bisect.
   const most = Math.floor(NODES_MAX / zones)
+  // Every added node sends the replicas of a hot key more reads, so the sizes that suffice may lie between two that fail.
+  if ((query.hotKey?.readShare ?? 0) > 0) {
+    for (; enough <= most; enough++) if (does(enough)) return planOf(enough)
+    return { type: 'no-nodes' }
+  }
+  // From here on the load per node falls with every added node, so double the size and then bisect.
   let tooFew = enough - 1
   while (!does(enough)) {
     if (enough >= most) return { type: 'no-nodes' }
@@ -89,25 +100,38 @@ export function planFor(query: CapacityQuery): Answer {
 
 function checked(query: CapacityQuery, fleet: Fleet): Plan {
   const demand = demandIn(query.useCase, query.months)
-  const load = loadOf(fleet, query)(demand)
+  const { eviction, hotKey, safety, costModel } = query
   const limits = limitsFor(query)
+  const load = loadOf(fleet, query, limits.memoryBytes)(demand)
   const { tightest, share } = usage(load, limits)
   return {
     ...{ fleet, demand, load, limits, tightest, fits: share <= 1 },
     keepsQuorums: keepsQuorums(ringMembersOf(fleet.nodes, fleet.zones), fleet.copies, query.safety),
     monthsLeft: monthsLeft(supports(query, fleet)),
+    cache: eviction
+      ? cacheFitOf(demand, largestShareWithout(fleet, safety.loseNodes), limits.memoryBytes, costModel)
+      : null,
+    hotKey: hotKey ? hotKeyRates(hotKey, demand, placementOf(fleet, safety)) : null,
   }
+}
+
+/** The rate at which one key can be written if its replicas do nothing else, in a cluster of any size. */
+export function keyWritesPerSecondMax(query: CapacityQuery, copies: number): number {
+  const limits = limitsFor(query)
+  const each = hotWriteCost(query.useCase.keyBytes + query.useCase.valueBytes, copies, query.costModel)
+  return Math.min(limits.cores / each.cores, limits.networkBytesPerSecond / each.networkBytesPerSecond)
 }
 
 /** Returns a test of whether every resource is within its limit after a given number of months. */
 function supports(query: CapacityQuery, fleet: Fleet): (months: number) => boolean {
-  const load = loadOf(fleet, query)
   const limits = limitsFor(query)
+  const load = loadOf(fleet, query, limits.memoryBytes)
   return (months) => usage(load(demandIn(query.useCase, months)), limits).share <= 1
 }
 
-function limitsFor({ machine, useCase, costModel }: CapacityQuery): NodeLoad {
-  return limitsOf(machine, useCase.valueBytes, costModel)
+function limitsFor({ machine, useCase, costModel, eviction }: CapacityQuery): NodeLoad {
+  const limits = limitsOf(machine, useCase.valueBytes, costModel)
+  return { ...limits, memoryBytes: Math.min(limits.memoryBytes, eviction?.maxBytes ?? Infinity) }
 }
 
 /** Use of a resource as a fraction of its limit. With a limit of 0, the result is 0 or infinite. */

@@ -11,7 +11,7 @@ export interface Alternative {
 }
 
 export function alternativesTo(query: CapacityQuery): readonly Alternative[] {
-  const { useCase, machine, safety, months } = query
+  const { useCase, machine, safety, months, eviction, hotKey } = query
   const changes: (readonly [string, Partial<CapacityQuery>])[] = []
   if (months > 0 && useCase.monthlyGrowth > 0) changes.push(['--months 0', { months: 0 }])
   if (safety.loseZones > 0) changes.push(['--lose-zones 0', { safety: { ...safety, loseZones: 0 } }])
@@ -19,6 +19,16 @@ export function alternativesTo(query: CapacityQuery): readonly Alternative[] {
     const loseNodes = safety.loseNodes - 1
     changes.push([`--lose-nodes ${loseNodes}`, { safety: { ...safety, loseNodes } }])
   }
+  if (eviction) {
+    const fitShareMin = eviction.fitShareMin === 1 ? 0.5 : 1
+    changes.push([`--fit ${fitShareMin * 100}%`, { eviction: { ...eviction, fitShareMin } }])
+  }
+  if (hotKey && hotKey.readShare > 0 && hotKey.localCacheMs === 0)
+    changes.push([
+      '--r 1 --local-cache 100ms',
+      { safety: { ...safety, r: 1 }, hotKey: { ...hotKey, localCacheMs: 100 } },
+    ])
+  if (hotKey && hotKey.writeShare > 0) changes.push(['--hot-writes 0', { hotKey: { ...hotKey, writeShare: 0 } }])
   const { memoryBytes } = machine
   for (const bytes of [memoryBytes / 2, memoryBytes * 2])
     changes.push([`--memory ${sizeOption(bytes)}`, { machine: { ...machine, memoryBytes: bytes } }])

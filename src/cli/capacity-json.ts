@@ -9,7 +9,7 @@ import type { Plan, CapacityQuery } from '../capacity/plan.ts'
 type Json = Record<string, unknown>
 
 export function questionJson(query: CapacityQuery): Json {
-  const { useCase, machine, safety } = query
+  const { useCase, machine, safety, eviction, hotKey } = query
   return {
     useCase: {
       items: useCase.items,
@@ -34,12 +34,16 @@ export function questionJson(query: CapacityQuery): Json {
     safety: { loseNodes: safety.loseNodes, loseZones: safety.loseZones, r: safety.r, w: safety.w },
     isDurable: query.isDurable,
     awaySeconds: query.awaySeconds,
+    eviction: eviction ? { maxBytes: eviction.maxBytes, fitShareMin: eviction.fitShareMin } : null,
+    hotKey: hotKey
+      ? { readShare: hotKey.readShare, writeShare: hotKey.writeShare, localCacheMs: hotKey.localCacheMs }
+      : null,
     figures: costModelJson(query.costModel),
   }
 }
 
 export function planJson(plan: Plan): Json {
-  const { fleet, demand } = plan
+  const { fleet, demand, cache, hotKey } = plan
   return {
     fleet: { nodes: fleet.nodes, zones: fleet.zones, copies: fleet.copies },
     demand: {
@@ -55,6 +59,21 @@ export function planJson(plan: Plan): Json {
     fits: plan.fits,
     keepsQuorums: plan.keepsQuorums,
     monthsLeft: plan.monthsLeft,
+    eviction: cache && {
+      budgetBytes: cache.budgetBytes,
+      allItemsBytes: cache.allItemsBytes,
+      fitShare: cache.share,
+      fitItems: cache.items,
+    },
+    hotKey: hotKey && {
+      readsPerSecond: hotKey.readsPerSecond,
+      writesPerSecond: hotKey.writesPerSecond,
+      replicaReadsPerSecond: {
+        unshared: hotKey.replicaReads.unshared,
+        coalesced: hotKey.replicaReads.coalesced,
+        cached: hotKey.replicaReads.cached,
+      },
+    },
   }
 }
 

@@ -28,6 +28,12 @@ export interface CapacityFlags {
   readonly r?: CapacityQuery['safety']['r']
   readonly w?: CapacityQuery['safety']['w']
   readonly durability?: 'durable' | 'memory'
+  readonly eviction?: boolean
+  readonly maxBytes?: number
+  readonly fit?: number
+  readonly hotReads?: number
+  readonly hotWrites?: number
+  readonly localCache?: number
   readonly nodes?: number
   readonly memory: number
   readonly disk?: number
@@ -70,6 +76,7 @@ const USE_CASES: Readonly<Record<UseCaseName, UseCaseDefaults>> = {
 const DURABILITIES = ['durable', 'memory']
 const VALUE_BYTES_MAX = 16 * 2 ** 20
 const KEY_BYTES_MAX = 1024
+const LOCAL_CACHE_SECONDS_MAX = 60
 
 export function addCapacityFlags(command: Command): Command {
   const option = (flags: string, description: string, parse: (text: string) => unknown, value?: unknown): void => {
@@ -119,6 +126,16 @@ export function addCapacityFlags(command: Command): Command {
       .choices(DURABILITIES)
       .argParser(oneOf(DURABILITIES)),
   )
+  command.option('--eviction', 'the bucket evicts, so its budget bounds the memory instead of the number of items')
+  option('--max-bytes <size>', "the bucket's maxBytes; implies --eviction (default: all memory of a node)", size)
+  option(
+    '--fit <percent>',
+    'share of the items that must fit; implies --eviction (default: 0%, but 100% for a cache without --eviction or --max-bytes)',
+    percentage,
+  )
+  option('--hot-reads <percent>', 'share of all reads that go to the hottest key (default: 0%)', percentage)
+  option('--hot-writes <percent>', 'share of all writes that go to the hottest key (default: 0%)', percentage)
+  option('--local-cache <time>', "the bucket's localCacheMs, such as 100ms; needs --r 1 (default: none)", time)
   option(
     '--nodes <count>',
     'check whether this many nodes suffice, and for how long (default: the fewest that suffice)',
@@ -134,6 +151,22 @@ export function addCapacityFlags(command: Command): Command {
     )
 }
 
+/** A cache evicts, but unless the user asks for a budget, the plan is for a cluster in which it does not have to. */
+function fitsAllByDefault({ useCase, eviction, maxBytes }: CapacityFlags): boolean {
+  return useCase === 'cache' && (eviction ?? maxBytes) === undefined
+}
+
+function evictionOf(flags: CapacityFlags): CapacityQuery['eviction'] {
+  const { useCase, eviction, maxBytes, fit } = flags
+  if (useCase !== 'cache' && (eviction ?? maxBytes ?? fit) === undefined) return undefined
+  return { maxBytes: maxBytes ?? null, fitShareMin: fit ?? (fitsAllByDefault(flags) ? 1 : 0) }
+}
+
+function hotKeyOf({ hotReads = 0, hotWrites = 0, localCache = 0 }: CapacityFlags): CapacityQuery['hotKey'] {
+  if (hotReads + hotWrites === 0) return undefined
+  return { readShare: hotReads, writeShare: hotWrites, localCacheMs: Math.round(localCache * 1000) }
+}
+
 /** Returns the options that were defaulted from the use case, in command-line syntax. */
 export function usualOptions(flags: CapacityFlags): string {
   const { items, valueBytes, writes, reads, lifetimeSeconds } = USE_CASES[flags.useCase]
@@ -146,6 +179,7 @@ export function usualOptions(flags: CapacityFlags): string {
       ['--reads', flags.reads, reads],
     ],
     ...expiry,
+    ...(fitsAllByDefault(flags) ? [['--fit', flags.fit, '100%']] : []),
   ]
   return options
     .filter(([, given]) => given === undefined)
@@ -158,11 +192,19 @@ export function queryOf(flags: CapacityFlags): CapacityQuery {
   const usual = USE_CASES[flags.useCase]
   const writesPerSecond = flags.writes ?? usual.writes
   const lifetimeSeconds = flags.expireAfter ?? usual.lifetimeSeconds
+  const { localCache = 0, r = usual.level } = flags
   const wrong = [
     [(flags.valueSize ?? 0) > VALUE_BYTES_MAX, '--value-size must be at most 16 MiB'],
     [flags.keySize > KEY_BYTES_MAX, '--key-size must be at most 1024 bytes'],
     [flags.peak < 1, '--peak must be at least 1, because it is a multiple of the average'],
     [(flags.creates ?? 0) > writesPerSecond, '--creates must not exceed --writes'],
+    [(flags.maxBytes ?? Infinity) <= (flags.valueSize ?? usual.valueBytes), '--max-bytes must exceed --value-size'],
+    [(flags.fit ?? 0) > 1, '--fit must be at most 100%'],
+    [(flags.hotReads ?? 0) > 1, '--hot-reads must be at most 100%'],
+    [(flags.hotWrites ?? 0) > 1, '--hot-writes must be at most 100%'],
+    [localCache > LOCAL_CACHE_SECONDS_MAX, '--local-cache must be at most 60s; give it a unit, as in 100ms'],
+    [localCache > 0 && r !== 'one' && r !== 1, '--local-cache serves only reads of one replica; add --r 1'],
+    [localCache > 0 && (flags.hotReads ?? 0) === 0, '--local-cache serves only hot keys; add --hot-reads'],
   ] as const
   for (const [isWrong, why] of wrong) if (isWrong) throw new CommandError(EXIT.usage, why)
   return {
@@ -185,10 +227,12 @@ export function queryOf(flags: CapacityFlags): CapacityQuery {
     nodes: flags.nodes ?? null,
     safety: {
       ...{ loseNodes: flags.loseNodes, loseZones: flags.loseZones },
-      ...{ r: flags.r ?? usual.level, w: flags.w ?? usual.level },
+      ...{ r, w: flags.w ?? usual.level },
     },
     isDurable: (flags.durability ?? usual.durability) === 'durable',
     awaySeconds: flags.away,
     costModel: MEASURED,
+    eviction: evictionOf(flags),
+    hotKey: hotKeyOf(flags),
   }
 }

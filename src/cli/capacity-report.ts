@@ -1,9 +1,18 @@
 // Prints a capacity plan: the result, the load on each node, the effects of losing a node, the alternatives, and the
 // commands to start the cluster. The calculations are in `src/capacity`.
 
+import type { CacheFit } from '../capacity/eviction.ts'
+import type { HotKeyRates } from '../capacity/hot-key.ts'
 import type { Loss } from '../capacity/loss.ts'
 import { processBudget } from '../capacity/machine.ts'
-import { type Plan, type CapacityQuery, RESOURCES, type Resource, shareOf } from '../capacity/plan.ts'
+import {
+  type Plan,
+  type CapacityQuery,
+  keyWritesPerSecondMax,
+  RESOURCES,
+  type Resource,
+  shareOf,
+} from '../capacity/plan.ts'
 import { effectiveQuorum } from '../core/quorum/level.ts'
 import { type Alternative, sizeOption } from './capacity-alternatives.ts'
 import { print, printRaw, styled, type CommandIo } from './command-io.ts'
@@ -37,6 +46,14 @@ export async function printPlan(
     ]
   })
   await printTable(io, ['', 'needs', 'has', 'used'], rows)
+  if (plan.cache !== null) {
+    await printHeading(io, 'Eviction')
+    await printFacts(io, cacheFacts(plan.cache))
+  }
+  if (plan.hotKey !== null) {
+    await printHeading(io, 'The hottest key')
+    await printFacts(io, hotKeyFacts(query, plan, plan.hotKey))
+  }
   if (fleet.nodes > 1) {
     await printHeading(io, 'When one node is lost')
     await printFacts(io, lossFacts(plan, loss))
@@ -66,6 +83,36 @@ function answerOf({ useCase, safety }: CapacityQuery, plan: Plan): readonly Fact
     ['requests', `${whole(demand.writesPerSecond)} writes and ${whole(demand.readsPerSecond)} reads per second${peak}`],
     ['limited by', RESOURCE_NAMES[tightest]],
     ['enough for', monthsLeft === 0 ? 'less than the current load' : growth],
+  ]
+}
+
+function cacheFacts({ budgetBytes, allItemsBytes, share, items }: CacheFit): readonly Fact[] {
+  // Rounded down, so that 100 % means that nothing is evicted.
+  const part = share < 0.01 ? 'less than 1 %' : `${Math.floor(share * 100)} %`
+  return [
+    [
+      'budget',
+      `${formatSize(Math.floor(budgetBytes))} per node; all items would take ${formatSize(Math.ceil(allItemsBytes))}`,
+    ],
+    ['fits', share === 1 ? 'all items' : `${part} of the items (${whole(items)}); the rest are evicted`],
+  ]
+}
+
+function hotKeyFacts(query: CapacityQuery, { fleet }: Plan, rates: HotKeyRates): readonly Fact[] {
+  const { unshared, coalesced, cached } = rates.replicaReads
+  const copies = Math.min(fleet.copies, fleet.nodes)
+  const facts: Fact[] = []
+  if (rates.readsPerSecond > 0) {
+    facts.push(
+      ['reads', `${whole(rates.readsPerSecond)} per second, spread over all nodes`],
+      ['coalesced', `each replica answers ${whole(coalesced)} per second instead of ${whole(unshared)}`],
+    )
+    if (cached !== null) facts.push(['local cache', `each replica answers ${whole(cached)} per second`])
+  }
+  const most = `one key takes at most ${whole(keyWritesPerSecondMax(query, copies))} in any cluster`
+  return [
+    ...facts,
+    ['writes', `${whole(rates.writesPerSecond)} per second, all on the same ${count(copies, 'node')}; ${most}`],
   ]
 }
 
@@ -107,9 +154,15 @@ function lossFacts({ fleet }: Plan, loss: Loss): readonly Fact[] {
   return facts
 }
 
-function settingsOf({ machine, isDurable, safety }: CapacityQuery, { fleet }: Plan): string {
+function settingsOf({ machine, isDurable, safety, eviction, hotKey }: CapacityQuery, { fleet }: Plan): string {
   const zone = fleet.zones === 1 ? '' : ' --zone ZONE'
   const settings = [`n=${fleet.copies}`, `r=${safety.r}`, `w=${safety.w}`, ...(isDurable ? [] : ['durability=memory'])]
+  if (eviction) settings.push('conflict=lww', 'eviction=true')
+  if (eviction?.maxBytes)
+    settings.push(
+      `maxBytes=${eviction.maxBytes % 2 ** 20 === 0 ? sizeOption(eviction.maxBytes) : Math.floor(eviction.maxBytes)}`,
+    )
+  if (hotKey?.localCacheMs) settings.push(`localCacheMs=${hotKey.localCacheMs}`)
   const lines = [
     `quorate start --memory-bytes-max ${sizeOption(processBudget(machine))}${zone} …`,
     `quorate bucket NAME ${settings.join(' ')}`,
@@ -160,6 +213,6 @@ export function percent(part: number): string {
   return `${Math.ceil(part * 100)} %`
 }
 
-function whole(value: number): string {
+export function whole(value: number): string {
   return Math.round(value).toLocaleString('en')
 }

@@ -2,14 +2,16 @@
 // tests are skipped where it is not installed.
 
 import { spawnSync } from 'node:child_process'
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { parse } from 'yaml'
 import { Cluster } from '../../scripts/torture/cluster.ts'
 import { STATS_METRICS } from '../../src/telemetry/stats-table.ts'
+import { runCli } from '../cli/fake-node.ts'
 
 const DEPLOY = fileURLToPath(new URL('../../scripts/deploy/', import.meta.url))
+const DOCS = fileURLToPath(new URL('../../docs/', import.meta.url))
 const ALERTS = `${DEPLOY}monitoring/alerts.yml`
 
 interface Rule {
@@ -89,6 +91,40 @@ describe('the first scrape of a node', () => {
     const page = readFileSync(new URL('../../docs/monitoring.md', import.meta.url), 'utf8')
     const own = types.map(([name]) => name).filter((name) => name.startsWith('quorate_') && !deprecated.has(name))
     expect(own.filter((name) => !page.includes(`\`${name}\``))).toEqual([])
+  })
+})
+
+describe('the manual', () => {
+  const runbooks = readFileSync(`${DOCS}runbooks.md`, 'utf8')
+
+  test('names only metrics that a node exports', () => {
+    const known = new Set(types.map(([name]) => name))
+    // A name that ends in an underscore is the start of a pattern.
+    const named = readdirSync(DOCS)
+      .filter((page) => page.endsWith('.md'))
+      .flatMap((page) => readFileSync(DOCS + page, 'utf8').match(/\bquorate_\w*[a-z]\b/g) ?? [])
+    expect(named.length).toBeGreaterThan(100)
+    expect(named.filter((name) => !known.has(name) && !known.has(name.replace(/_(?:bucket|sum|count)$/, '')))).toEqual(
+      [],
+    )
+  })
+
+  test('names only alerts that exist in its runbooks', () => {
+    const named = runbooks.match(/\bQuorate[A-Z]\w+/g) ?? []
+    expect(named.length).toBeGreaterThan(2)
+    expect(named.filter((name) => !rules.some(({ alert }) => alert === name))).toEqual([])
+  })
+
+  test('names only commands and options that exist in its runbooks', { timeout: 120_000 }, async () => {
+    const commands = [...runbooks.matchAll(/`quorate ([a-z][a-z-]*(?: [a-z]+\b)?)([^`]*)`/g)]
+    expect(commands.length).toBeGreaterThan(10)
+    for (const [, command = '', rest = ''] of commands) {
+      const { stdout } = await runCli([...command.split(' '), '--help'])
+      expect(stdout).toContain(`Usage: quorate ${command}`)
+      // A bare `cluster` runs `cluster status`.
+      const help = stdout + (command === 'cluster' ? (await runCli(['cluster', 'status', '--help'])).stdout : '')
+      for (const option of rest.match(/--[a-z-]+/g) ?? []) expect(help).toContain(`${option} `)
+    }
   })
 })
 

@@ -2,12 +2,20 @@
 // the requirements are not met, it prints whatever plan it has and then fails.
 
 import type { Command } from 'commander'
+import { demandIn } from '../../capacity/demand.ts'
 import { lossOfOne } from '../../capacity/loss.ts'
-import { NODES_MAX, type Plan, planFor, type CapacityQuery, shareOf } from '../../capacity/plan.ts'
+import {
+  keyWritesPerSecondMax,
+  NODES_MAX,
+  type Plan,
+  planFor,
+  type CapacityQuery,
+  shareOf,
+} from '../../capacity/plan.ts'
 import { alternativesTo } from '../capacity-alternatives.ts'
 import { lossJson, planJson, questionJson } from '../capacity-json.ts'
 import { addCapacityFlags, type CapacityFlags, queryOf, usualOptions } from '../capacity-query.ts'
-import { lossesOf, percent, printPlan, RESOURCE_NAMES } from '../capacity-report.ts'
+import { lossesOf, percent, printPlan, RESOURCE_NAMES, whole } from '../capacity-report.ts'
 import { printJson, printStatus, type CommandIo } from '../command-io.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
 
@@ -19,7 +27,7 @@ export function register(command: Command, io: CommandIo): void {
       const query = queryOf(flags)
       const answer = planFor(query)
       if (answer.type !== 'plan') {
-        const why = answer.type === 'no-copies' ? whyNoCopies(query) : WHY_NO_NODES
+        const why = answer.type === 'no-copies' ? whyNoCopies(query) : whyNoNodes(query)
         throw new CommandError(
           EXIT.failed,
           why,
@@ -49,7 +57,22 @@ export function register(command: Command, io: CommandIo): void {
     })
 }
 
-const WHY_NO_NODES = `The workload needs more than ${NODES_MAX} nodes, which is untested. Plan with larger machines.`
+function whyNoNodes(query: CapacityQuery): string {
+  const { hotKey, eviction } = query
+  if (hotKey && hotKey.writeShare > 0) {
+    const other = planFor({ ...query, hotKey: { ...hotKey, writeShare: 0 } })
+    if (other.type === 'plan') {
+      const { copies } = other.plan.fleet
+      const writes = hotKey.writeShare * demandIn(query.useCase, query.months).writesPerSecond
+      const most = whole(keyWritesPerSecondMax(query, copies))
+      return `No number of nodes is enough: the hottest key's ${whole(writes)} writes per second all reach the same ${copies} replicas, which take at most ${most} if they do nothing else. Split the key.`
+    }
+  }
+  if (hotKey && planFor({ ...query, hotKey: undefined }).type === 'plan')
+    return `No cluster of up to ${NODES_MAX} nodes serves the hottest key's reads. Plan with --r 1 and a longer --local-cache, a faster --network or a smaller value.`
+  const advice = eviction && eviction.fitShareMin > 0 ? 'a smaller --fit, or a larger budget' : 'larger machines'
+  return `The workload needs more than ${NODES_MAX} nodes, which is untested. Plan with ${advice}.`
+}
 
 function whyNoCopies(query: CapacityQuery): string {
   const { zones, safety } = query

@@ -1,0 +1,91 @@
+// Estimates the load that the hottest key puts on the busiest of its replicas.
+//
+// Reads scale out: clients spread them over all nodes, and each node asks the replicas at a bounded rate. Writes do not:
+// every write reaches all N replicas, and the client sends it through the first of them.
+
+import type { Demand } from './demand.ts'
+import type { NodeLoad } from './machine.ts'
+import { costFor, type CostModel, HOT_READ_SPEEDUP, requestCost } from './measured.ts'
+
+export interface HotKey {
+  /** The fractions of all reads and of all writes that go to the key. */
+  readonly readShare: number
+  readonly writeShare: number
+  /** The bucket's `localCacheMs`; 0 without a local cache. */
+  readonly localCacheMs: number
+}
+
+/** Where the key's requests go in the worst of the tolerated failures. */
+export interface Placement {
+  /** Nodes that are up, and how many of them are replicas of the key. */
+  readonly serving: number
+  readonly replicasUp: number
+  readonly copies: number
+  /** Replicas that answer a read. */
+  readonly r: number
+}
+
+export interface HotKeyRates {
+  readonly readsPerSecond: number
+  readonly writesPerSecond: number
+  /** Read requests per second at each replica: if no read shared one, with coalescing, and with the local cache too. */
+  readonly replicaReads: { readonly unshared: number; readonly coalesced: number; readonly cached: number | null }
+}
+
+export type RequestLoad = Pick<NodeLoad, 'cores' | 'networkBytesPerSecond'>
+
+/** While reads of a key overlap, a node starts rounds of replica requests at least 2 ms apart (`cache/hot-keys.ts`). */
+const ROUNDS_PER_SECOND_MAX = 500
+/** `HOT_READ_SPEEDUP` is relative to a read of this many replicas. */
+const MEASURED_R = 2
+
+export function hotKeyRates(hotKey: HotKey, demand: Demand, { serving, replicasUp, r }: Placement): HotKeyRates {
+  const readsPerSecond = hotKey.readShare * demand.readsPerSecond
+  const perReplica = (roundsMax: number): number =>
+    Math.min(readsPerSecond, serving * roundsMax) * Math.min(1, r / replicasUp)
+  return {
+    readsPerSecond,
+    writesPerSecond: hotKey.writeShare * demand.writesPerSecond,
+    replicaReads: {
+      unshared: perReplica(Infinity),
+      coalesced: perReplica(ROUNDS_PER_SECOND_MAX),
+      cached: hotKey.localCacheMs === 0 ? null : perReplica(roundsPerSecondMax(hotKey, demand)),
+    },
+  }
+}
+
+/** A write drops the cached answer of the node that coordinates it. This assumes the worst, that every node's is dropped. */
+function roundsPerSecondMax({ localCacheMs, writeShare }: HotKey, demand: Demand): number {
+  return Math.min(ROUNDS_PER_SECOND_MAX, 1000 / localCacheMs + writeShare * demand.writesPerSecond)
+}
+
+export function hotKeyLoad(hotKey: HotKey, demand: Demand, placement: Placement, costModel: CostModel): RequestLoad {
+  const { readCpu, frameBytes, clientBytes } = costModel
+  const { itemBytes } = demand
+  const { readsPerSecond, writesPerSecond, replicaReads } = hotKeyRates(hotKey, demand, placement)
+  const coordinated = readsPerSecond / placement.serving
+  const rounds = Math.min(coordinated, roundsPerSecondMax(hotKey, demand))
+  const answered = replicaReads.cached ?? replicaReads.coalesced
+  const speedup = replicaReads.cached === null ? HOT_READ_SPEEDUP.coalesced : HOT_READ_SPEEDUP.cached
+  const write = hotWriteCost(itemBytes, placement.copies, costModel)
+  return {
+    cores:
+      rounds * costFor(readCpu.once, itemBytes) +
+      ((coordinated - rounds) * requestCost(readCpu, MEASURED_R, itemBytes)) / speedup +
+      answered * costFor(readCpu.copy, itemBytes) +
+      writesPerSecond * write.cores,
+    networkBytesPerSecond:
+      coordinated * (itemBytes + clientBytes.read) +
+      answered * (itemBytes + frameBytes.read) +
+      writesPerSecond * write.networkBytesPerSecond,
+  }
+}
+
+/** The load of one write per second on the replica that also coordinates it and sends it to the others. */
+export function hotWriteCost(itemBytes: number, copies: number, costModel: CostModel): RequestLoad {
+  const { writeCpu, frameBytes, clientBytes } = costModel
+  return {
+    cores: requestCost(writeCpu, 1, itemBytes),
+    networkBytesPerSecond: Math.max(itemBytes, (copies - 1) * (itemBytes + frameBytes.write)) + clientBytes.write,
+  }
+}
