@@ -70,12 +70,14 @@ export async function expireAtOnce(keys: number): Promise<MassExpiry> {
   const { coordinator } = nodes[0] as QuorateNode
   const load = async (): Promise<void> => {
     for (let i = 0; i < keys; i++) {
-      const options = { bucket: BUCKET, key: keyOf(i), timeoutMs: TIMEOUT_MS, ttlMs: 5000 + (i % 1000) }
+      const options = { bucket: BUCKET, key: keyOf(i), timeoutMs: TIMEOUT_MS, ttlMs: 3 * TIMEOUT_MS + (i % 1000) }
       await coordinator.put({ ...options, content: SMALL_CONTENT })
       if (i % 10_000 === 0) await wait(cluster.time, 0)
     }
   }
   await cluster.time.runToCompletion(load())
+  // The simulator discards the cancelled timers of all those requests in one turn, which a real node does not.
+  await cluster.time.runFor(TIMEOUT_MS + 1000)
   if (cache.keys !== keys) throw new Error(`${cache.keys} of ${keys} keys were stored`)
   const cpuMs = (): number => {
     const { user, system } = process.threadCpuUsage()
