@@ -33,7 +33,7 @@ export class UseSharing {
     if (bucket.settings.n === 1) return
     if (this.#pending.size === 0) this.#deps.clock.after(BATCH.ms, () => this.#sendAll())
     let counts = this.#pending.get(bucket)
-    if (counts === undefined) this.#pending.set(bucket, (counts = new Map()))
+    if (counts === undefined) this.#pending.set(bucket, (counts = new Map<number, number>()))
     if (counts.set(hash, uses).size >= BATCH.keys) this.#send(bucket, counts)
   }
 

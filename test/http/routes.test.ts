@@ -177,7 +177,8 @@ test.each([
   [{ localCacheMs: -1 }, /localCacheMs/],
 ])('the bucket settings %j are refused with their cause', async (settings, cause) => {
   const { body } = await ask('PUT', '/v1/buckets/refused', settings)
-  expect(body).toMatchObject({ code: 'bad-body', detail: expect.stringMatching(cause) })
+  expect(body['code']).toBe('bad-body')
+  expect(body['detail']).toMatch(cause)
 })
 
 test("the cluster, ring, hints, repair and stats routes return the node's status", async () => {

@@ -145,7 +145,8 @@ describe('the choice of keys', () => {
     expect(await countFound(scenario, r0, expiring.slice(0, 5))).toBe(0)
     expect([scenario.records(r0), cacheAt(r0).bytes]).toEqual([oldest.length + expiring.length, bytes])
     await writeAll(scenario, keysOf('new', 0.4 * FITTING))
-    expect(cacheAt(r0).removals).toMatchObject({ evicted: 0, expired: expect.toSatisfy((count) => count > 0) })
+    expect(cacheAt(r0).removals.evicted).toBe(0)
+    expect(cacheAt(r0).removals.expired).toBeGreaterThan(0)
     await scenario.until(() => scenario.records(r0) === 0.8 * FITTING)
   })
 
