@@ -206,7 +206,7 @@ function diagnosticsOf(plan: Plan, { verdict, granted, durable, answers }: Comma
   const guarantee = verdict === 'done' || verdict === 'mismatch' ? 'linearizable' : 'eventual'
   const receipt: Receipt = receiptOf(plan, majorityOf(plan.n), { replied: granted, hinted: 0, durable, guarantee })
   if (plan.options.explain !== true) return { receipt }
-  return { receipt, explain: answers.map((entry) => ({ ...entry, role: 'home', versions: [], elapsedMs: 0 })) }
+  return { receipt, explain: answers.map((entry) => ({ ...entry, role: 'home', versions: [], elapsedMs: null })) }
 }
 
 /** The bucket was deleted a moment ago. */

@@ -123,7 +123,8 @@ export interface ExplainEntry {
    */
   readonly answer: string
   readonly versions: readonly string[]
-  readonly elapsedMs: number
+  /** Null in atomic buckets, where another node may have asked the replicas. */
+  readonly elapsedMs: number | null
 }
 
 interface WithReceipt {

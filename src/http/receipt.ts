@@ -37,9 +37,7 @@ function receiptText(receipt: Receipt): string {
 }
 
 /** One replica's entry in Quorate-Explain. `elapsedMs` is null if the replica has not responded. */
-export interface ExplainRow extends Omit<ExplainEntry, 'elapsedMs'> {
-  readonly elapsedMs: number | null
-}
+export type ExplainRow = ExplainEntry
 
 const UNANSWERED: readonly string[] = ['in-flight', 'unreachable']
 
