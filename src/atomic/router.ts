@@ -25,11 +25,20 @@ const PAUSE_MS = 25
 const REPLY_MS_MAX = 100
 /** Well below a link's `inboundMax`: a link that stops reading would also hold back the votes that the commands wait for. */
 const FORWARDED_MAX = 1024
+/**
+ * A command that is on its way when a link closes has an unknown outcome. So a draining proposer goes on refusing commands
+ * for a moment, and a node that was refused asks that proposer last for a while.
+ */
+const LINGER_MS = 250
+const AVOID_MS = 2000
 
 export class Router {
   readonly #deps: RouterDeps
   readonly #proposer: Proposer
   #forwarded = 0
+  /** Until when each member is asked last, in monotonic time. */
+  readonly #avoided = new Map<string, number>()
+  #servedPeerAt = -Infinity
   readonly #waiting: (() => void)[] = []
 
   constructor(deps: RouterDeps, proposer: Proposer) {
@@ -49,14 +58,14 @@ export class Router {
       const agreed = isRead && round.isQuorumInReach ? await this.#read(round, command) : null
       if (agreed !== null) return agreed
       let failure: CommandReply | null = null
-      for (const member of round.acceptors) {
+      for (const member of this.#inOrder(round.acceptors)) {
         if (!canAsk(member) || clock.monotonic() >= deadlineAt) continue
         const sent: Command = mayApply
           ? { ...command, ageMs: command.ageMs + Math.ceil(clock.monotonic() - startedAt) }
           : command
         const request: CommandRequest = { type: 'command', ...round.address, ...sent }
         const answer: CommandReply | Loss = await (member === view.self
-          ? this.serve(request, deadlineAt - clock.monotonic(), trace)
+          ? this.#serve(request, deadlineAt - clock.monotonic(), trace)
           : this.#forward(member, request, deadlineAt, trace))
         if (answer.type === 'command' && answer.verdict !== 'no-quorum')
           return mayApply ? { ...answer, mayApply } : answer
@@ -72,14 +81,28 @@ export class Router {
     }
   }
 
+  #inOrder(primaries: readonly string[]): readonly string[] {
+    const avoided = this.#avoided
+    if (avoided.size === 0) return primaries
+    for (const [member, until] of avoided) if (until <= this.#deps.clock.monotonic()) avoided.delete(member)
+    return primaries.toSorted((a, b) => Number(avoided.has(a)) - Number(avoided.has(b)))
+  }
+
+  /** Whether a draining node should wait, because it is proposing or peers have just been forwarding commands to it. */
+  get isNeededByPeers(): boolean {
+    const { acceptor, clock } = this.#deps
+    return acceptor.proposing.size > 0 || clock.monotonic() < this.#servedPeerAt + LINGER_MS
+  }
+
   /** Proposes a command on this node. */
-  serve(request: CommandRequest, budgetMs: number, trace: string | null): Promise<CommandReply> | Refused {
+  #serve(request: CommandRequest, budgetMs: number, trace: string | null): Promise<CommandReply> | Refused {
     const reason = this.#deps.acceptor.whyNot(request)
     return reason === null ? this.#proposer.submit(request, request, budgetMs, trace) : { type: 'refused', reason }
   }
 
-  serveForPeer(request: CommandRequest, budgetMs: number, trace: string | null): Promise<CommandReply> | Refused {
-    return this.serve(request, budgetMs - Math.min(REPLY_MS_MAX, budgetMs / 10), trace)
+  serveForPeer(request: CommandRequest, budgetMs: number): Promise<CommandReply> | Refused {
+    this.#servedPeerAt = this.#deps.clock.monotonic()
+    return this.#serve(request, budgetMs - Math.min(REPLY_MS_MAX, budgetMs / 10), null)
   }
 
   /** Null if the acceptors disagree or the value has expired. Either needs a round. */
@@ -108,6 +131,8 @@ export class Router {
       else resolve({ type: 'unreachable' })
     })
     this.#passTurn()
+    if (answer.type === 'refused' && answer.reason === 'not-serving')
+      this.#avoided.set(member, clock.monotonic() + AVOID_MS)
     const isMalformed =
       answer.type === 'command' && answer.verdict === 'done' && answer.results.length !== request.steps.length
     return isMalformed ? { type: 'failed' } : answer

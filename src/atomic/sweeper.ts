@@ -7,7 +7,7 @@
 // A step that fails is repeated when the key is offered again. No timer removes anything.
 
 import { newestOf } from '../core/atomic/paxos.ts'
-import { type Command } from '../core/atomic/proposal.ts'
+import type { Command } from '../core/atomic/proposal.ts'
 import { decodeRegister, type Register } from '../core/atomic/register.ts'
 import { OpenWindow } from '../core/atomic/result-window.ts'
 import type { KeyName } from '../replica/replica.ts'

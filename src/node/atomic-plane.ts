@@ -19,6 +19,7 @@ export interface AtomicPlane {
   readonly coordinator: AtomicCoordinator
   readonly acceptor: Acceptor
   readonly ballots: Ballots
+  readonly router: Router
   readonly sweeper: Sweeper
 }
 
@@ -51,14 +52,19 @@ export function buildAtomicPlane(
     isRefused(answer) ? requests.refuse(answer.reason) : answer
   requests.registerDirect('prepare', (_from, request, budgetMs) => corrected(acceptor.prepare(request, budgetMs)))
   requests.registerDirect('accept', (_from, request, budgetMs) => corrected(acceptor.accept(request, budgetMs)))
-  requests.registerDirect('command', (_from, request, budgetMs) =>
-    corrected(router.serveForPeer(request, budgetMs, null)),
-  )
+  requests.registerDirect('command', (_from, request, budgetMs) => {
+    // A node that is draining, or whose clock is wrong, leaves proposing to the next primary replica. A leaving one may be
+    // the only one.
+    const view = clusterViewCache.current()
+    if (!lifecycle.isReady() && view?.ring.isGoing(view.self) !== true) return requests.refuse('not-serving')
+    return corrected(router.serveForPeer(request, budgetMs))
+  })
 
   return {
     coordinator: new AtomicCoordinator({ ...shared, router }),
     acceptor,
     ballots,
+    router,
     sweeper: new Sweeper(deps, proposer),
   }
 }

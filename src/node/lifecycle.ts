@@ -174,7 +174,8 @@ export class NodeLifecycle {
     const { clock } = this.#options
     const deadline = clock.monotonic() + deadlineMs
     if (this.#state === 'serving' || this.#state === 'finishing') this.#state = 'draining'
-    while (this.#inFlight > 0 && clock.monotonic() < deadline) await sleep(clock, 10)
+    const isBusy = (): boolean => this.#inFlight > 0 || this.#components?.atomic.router.isNeededByPeers === true
+    while (isBusy() && clock.monotonic() < deadline) await sleep(clock, 10)
     await this.stop()
   }
 

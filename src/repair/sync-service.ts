@@ -11,7 +11,7 @@ import { decodeDotSet, encodeDotSet } from '../core/causality/dot-set-bytes.ts'
 import { contextOf, decodeRecord, type KeyRecord, keyStateOf } from '../core/causality/record.ts'
 import { encodeKeyState } from '../core/causality/key-state.ts'
 import { type Hash64, hash64FromHex, hexOf } from '../core/hash64.ts'
-import type { ClusterView } from '../core/membership/cluster-view.ts'
+import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import { childDigests } from '../core/merkle/diff.ts'
 import { type PartitionId, partitionOf } from '../core/ring/partition.ts'
 import { QuorateError } from '../errors.ts'
@@ -153,7 +153,8 @@ export class SyncService {
       const clock = storage.clockOf(partition)
       if (wanted(record, clock, entry) && clusterView()?.settingsOf(entry.bucket).isDeleted !== true) {
         const held = keyStateOf(record, clock)
-        const isAtomic = clusterView()?.settingsOf(entry.bucket).settings.conflict === 'atomic'
+        const inForce = clusterView()?.settingsOf(entry.bucket)
+        const isAtomic = inForce?.settings.conflict === 'atomic' && inForce.version !== NOT_FINALIZED
         const keyState = encodeKeyState(isAtomic ? asCopies(held) : held)
         records.push({ bucket: entry.bucket, key: entry.key, keyState })
         bytes += keyState.length + entry.key.length

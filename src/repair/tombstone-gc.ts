@@ -14,7 +14,7 @@ import { DotSet } from '../core/causality/dot-set.ts'
 import { encodeDotSet } from '../core/causality/dot-set-bytes.ts'
 import { decodeRecord } from '../core/causality/record.ts'
 import { expiryOf } from '../core/causality/steady-record.ts'
-import type { ClusterView } from '../core/membership/cluster-view.ts'
+import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import { LEAVES } from '../core/merkle/merkle-tree.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import type { DueLeaves } from '../replica/due-leaves.ts'
@@ -144,9 +144,10 @@ export class TombstoneGc {
     }
     for (const entry of storage.memtable.scanMatching(partition, indexes.rangeOf(partition, leaf), needsPruning)) {
       if (entry !== null) {
-        const { conflict } = clusterView.settingsOf(entry.bucket).settings
+        const { settings, version } = clusterView.settingsOf(entry.bucket)
+        const { conflict } = settings
         const pruned =
-          conflict === 'atomic'
+          conflict === 'atomic' && version !== NOT_FINALIZED
             ? this.#pruneRegister(entry, partition, criteria)
             : conflict === 'lww'
               ? replica.prune(entry, partition, lww.stable, spentBeforeMs, forgetTokensBeforeMs, lww.expiredBeforeMs)

@@ -73,6 +73,31 @@ test('2,000 increments count exactly once while nodes are killed and restarted',
   expect(await scenario.shows(scenario.r1)).toEqual(['2000'])
 })
 
+test('a graceful stop of the proposer fails no increment through another node', async () => {
+  const scenario = await beginAtomic({ nodes: 3 })
+  const { r0, r1, cluster } = scenario
+  const types = new Set<string>()
+  const client = async (): Promise<void> => {
+    for (let left = 40; left > 0; left--) types.add((await beginIncrement(r1)).type)
+  }
+  const stopped = wait(cluster.time, 20).then(() => r0.node?.lifecycle.drain(1000))
+  await cluster.time.runToCompletion(Promise.all([client(), client(), client(), stopped]))
+  expect([...types, await scenario.shows(r1)]).toEqual(['incremented', ['120']])
+})
+
+test('a copy from anti-entropy is not a vote, so a read that needs it writes the register once', async () => {
+  const scenario = await beginAtomic({ nodes: 3 })
+  const { r0, r1, r2, cluster } = scenario
+  await scenario.put(r0, 'one')
+  await scenario.kill(r2)
+  await scenario.put(r0, 'two')
+  await scenario.restart(r2)
+  await cluster.time.runFor(5000)
+  await scenario.kill(r0)
+  expect(await scenario.get(r1)).toMatchObject({ type: 'found', receipt: { durable: 2 } })
+  expect(await scenario.get(r2)).toMatchObject({ type: 'found', receipt: { durable: 0 } })
+})
+
 test('a wiped replica does not vote until it is rebuilt', async () => {
   const scenario = await beginAtomic({ nodes: 3 })
   const { r0, r1, r2, cluster } = scenario
