@@ -14,6 +14,7 @@ import { identity } from './scenarios/identity.ts'
 import { kill } from './scenarios/kill.ts'
 import { listing } from './scenarios/listing.ts'
 import { members } from './scenarios/members.ts'
+import { overload } from './scenarios/overload.ts'
 import { partition } from './scenarios/partition.ts'
 import { pause } from './scenarios/pause.ts'
 import { power, powerWithoutFsync } from './scenarios/power.ts'
@@ -47,6 +48,7 @@ const SCENARIOS: ReadonlyMap<string, Entry> = new Map([
   ['idempotency', { scenario: idempotency, seconds: 60, cycles: 0 }],
   ['listing', { scenario: listing, seconds: 0, cycles: 0 }],
   ['hostile', { scenario: hostile, seconds: 0, cycles: 0 }],
+  ['overload', { scenario: overload, seconds: 60, cycles: 0 }],
   ['restart', { scenario: restart, seconds: 40, cycles: 0 }],
   ['upgrade', { scenario: upgrade, seconds: 60, cycles: 0 }],
   ['power', { scenario: power, seconds: 0, cycles: 50 }],

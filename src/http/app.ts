@@ -8,6 +8,7 @@ import swagger from '@fastify/swagger'
 import { fastify, type FastifyBaseLogger, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { NodeApi } from '../node/api.ts'
 import { AccessControl, ANONYMOUS } from '../service/access-control.ts'
+import { Admission } from '../service/admission.ts'
 import { KvService } from '../service/kv-service.ts'
 import { createMetrics } from '../telemetry/metrics.ts'
 import type { RouteLatency } from '../telemetry/latency.ts'
@@ -25,12 +26,13 @@ import { takeJsonBody } from './json-body.ts'
 import { isKeyTarget, KEY_ROUTE, namesOfTarget, normalTarget } from './key-target.ts'
 import { HTTP_LIMITS, type HttpLimits } from './limits.ts'
 import { answerHalfClosed, keepsAlive } from './node-internals.ts'
+import { NODE_EVENT_LOOP, overloadResponder } from './overload.ts'
 import { emptyReceipt, problemOfFastifyError, refusalReceipt } from './refused-requests.ts'
 import { type Problem, PROBLEMS, Refusal, sendProblem } from './problems.ts'
 import { answerConnect, answerParserError } from './raw-errors.ts'
 import { refusalOfHead } from './request-head.ts'
 import { readTrace } from './request-headers.ts'
-import { batchRoute } from './routes/batch.ts'
+import { BATCH_ROUTE, batchRoute } from './routes/batch.ts'
 import { bucketRoutes } from './routes/buckets.ts'
 import { clusterRoutes } from './routes/cluster.ts'
 import { memberRoutes } from './routes/members.ts'
@@ -54,6 +56,8 @@ export interface HttpAppOptions {
   readonly access?: AccessControl | undefined
   /** The certificate that this node presents to clients, if any. */
   readonly ownCertificate?: () => X509Certificate | null
+  /** Front ends on one event loop share it. Absent: this one has its own. */
+  readonly admission?: Admission | undefined
 }
 
 declare module 'fastify' {
@@ -78,9 +82,10 @@ export async function buildHttpApp(options: HttpAppOptions): Promise<FastifyInst
 export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp> {
   const { node, logger, access = new AccessControl(null) } = options
   const limits: HttpLimits = { ...HTTP_LIMITS, ...options.limits }
-  const service = new KvService(node, limits, access)
+  const admission = options.admission ?? new Admission(NODE_EVENT_LOOP)
+  const service = new KvService(node, limits, access, admission)
   const watch = watchEventLoop()
-  const metrics = createMetrics(node, watch.metrics)
+  const metrics = createMetrics(node, watch.metrics, () => admission.stats())
   const allow = new AllowTable()
   const unmatched = metrics.route('*', 'none')
   const bodies = new BodyBudget(limits.bodyBytesMax, limits.smallBodyBytesMax)
@@ -165,6 +170,8 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     if (answerConnect(socket)) countUnmatched(PROBLEMS['method-not-allowed'].status)
   })
 
+  app.server.on('connection', () => admission.shortenTurn())
+
   app.setValidatorCompiler(compileValidator)
   app.setSerializerCompiler(() => JSON.stringify)
   app.setErrorHandler(answerError)
@@ -215,10 +222,17 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     watch.stop()
     done()
   })
+  const sendOverloaded = overloadResponder(node)
+  const shed = (request: FastifyRequest, reply: FastifyReply): void => {
+    sendOverloaded(reply, isKeyTarget(request.url))
+    metrics.countOverloaded()
+    record(request, request.routeOptions.url ?? '', PROBLEMS.overloaded.status)
+  }
   app.addHook('onRequest', (request, reply, done) => {
     request.routedAtMs = performance.now()
     const refusal = refusalOnArrival(request.raw) ?? refusalOfAccess(access, request) ?? refusalOf(request.raw)
     if (refusal !== null) return done(refusal)
+    if (isForService(request) && admission.refusesAll()) return shed(request, reply)
     if (awaitsContinue(request.raw)) reply.raw.writeContinue()
     if (request.is404) answerUnmatched(request, reply)
     else done()
@@ -248,7 +262,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   await app.register((scope, _options, done) => {
     const onSent = (request: FastifyRequest, status: number): void =>
       record(request, hasOneRoute(request.method) ? KEY_ROUTE : (request.routeOptions.url ?? KEY_ROUTE), status)
-    keyRoutes(scope, { node, service, bodies, valueBytesMax: limits.valueBytesMax, onSent })
+    keyRoutes(scope, { node, service, bodies, valueBytesMax: limits.valueBytesMax, onSent, shed })
     done()
   })
   await app.register((scope, _options, done) => {
@@ -281,6 +295,11 @@ function idOf(request: FastifyRequest): string {
 }
 
 const INTERNAL: Problem = { code: 'internal', detail: 'see this node’s log' }
+
+/** Only these routes are subject to admission control, so health checks, metrics and administration always work. */
+function isForService(request: FastifyRequest): boolean {
+  return (request.url.startsWith('/v1/kv/') || pathOf(request) === BATCH_ROUTE) && !request.is404
+}
 
 function pathOf(request: FastifyRequest): string {
   const url = request.raw.url ?? '/'

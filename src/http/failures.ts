@@ -4,6 +4,7 @@ import type { IncomingHttpHeaders } from 'node:http'
 import type { Failure, ListOutcome, UpgradeRequired } from '../coordinator/operations.ts'
 import type { BucketOutcome, DeleteBucketOutcome, MembersOutcome } from '../node/api.ts'
 import { type ErrorCode, QuorateError } from '../errors.ts'
+import { OVERLOADED } from '../service/admission.ts'
 import type { LeaseResult, Rejected, RejectReason } from '../service/requests.ts'
 import { whyPreconditionFailed } from './conditions.ts'
 import { type Problem, type ProblemCode, Refusal } from './problems.ts'
@@ -20,6 +21,7 @@ const REJECTIONS: Readonly<Record<RejectReason, ProblemCode>> = {
   'name-too-long': 'key-too-long',
   'not-ready': 'not-ready',
   'deadline-passed': 'deadline-passed',
+  overloaded: 'overloaded',
   'bad-option': 'bad-request',
   'bad-context': 'bad-context',
   'bad-lease-token': 'bad-lease-token',
@@ -29,7 +31,11 @@ const REJECTIONS: Readonly<Record<RejectReason, ProblemCode>> = {
   'value-too-large': 'value-too-large',
 }
 
+/** An error is expensive to create, and under overload most requests get this one. */
+const SHED = overloaded(OVERLOADED.detail)
+
 export function refusalOfRejected({ reason, detail, nowMs }: Rejected): Refusal {
+  if (reason === 'overloaded') return SHED
   const code = REJECTIONS[reason]
   if (reason === 'unauthenticated')
     return new Refusal(code, `${detail}; send a valid one as "Authorization: Bearer <token>"`, { headers: CHALLENGE })
@@ -316,7 +322,11 @@ export function bodyTooLarge(bytesMax: number): Refusal {
 export function bodyBudgetExhausted(): Refusal {
   const detail =
     'this node is already receiving as many bytes of values as it can buffer; nothing was written, so retry'
-  return new Refusal('overloaded', detail, { headers: RETRY })
+  return overloaded(detail)
+}
+
+function overloaded(detail: string): Refusal {
+  return new Refusal('overloaded', detail, { fields: { outcome: 'not-applied' }, headers: RETRY })
 }
 
 const CODED: Readonly<Record<ErrorCode, ProblemCode>> = {

@@ -2,6 +2,7 @@
 // arrived, and it keeps a body of tiny chunks from monopolizing the event loop.
 
 import { IncomingMessage, type ServerResponse } from 'node:http'
+import type { Caller } from '../service/requests.ts'
 import { stopReading } from './node-internals.ts'
 import type { Refusal } from './problems.ts'
 
@@ -11,7 +12,7 @@ import type { Refusal } from './problems.ts'
  */
 const CHUNKS_PER_TURN = 1024
 
-export class IncomingRequest extends IncomingMessage {
+export class IncomingRequest extends IncomingMessage implements Caller {
   /** Whether its headers arrived after the server began to drain. */
   isLate = false
   /** Set if the listening server has refused the request. The `onRequest` hook sends the response. */
@@ -20,6 +21,11 @@ export class IncomingRequest extends IncomingMessage {
   awaitsContinue = false
   #chunks = 0
   #isYielding = false
+
+  get presence(): Caller['presence'] {
+    const { socket } = this
+    return socket.destroyed ? 'gone' : socket.readableEnded ? 'half-closed' : 'connected'
+  }
 
   /** Node's parser calls this with each chunk of the body, and with null at the end. */
   override push(chunk: Buffer | null, encoding?: BufferEncoding): boolean {
@@ -59,6 +65,10 @@ export function whileConnected({ socket }: IncomingMessage, response: ServerResp
   socket.once('end', abort)
   response.once('close', abort)
   return controller.signal
+}
+
+export function callerOf(request: IncomingMessage): Caller | undefined {
+  return request instanceof IncomingRequest ? request : undefined
 }
 
 export function awaitsContinue(request: IncomingMessage): boolean {

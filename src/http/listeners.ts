@@ -21,6 +21,9 @@ export interface Listeners {
   close(): void
 }
 
+/** Connections that wait to be accepted. Beyond it the kernel drops them, and clients try again only after a second. */
+const BACKLOG = 4096
+
 const LOOPBACK = new BlockList()
 LOOPBACK.addSubnet('127.0.0.0', 8)
 LOOPBACK.addAddress('::1', 'ipv6')
@@ -45,7 +48,7 @@ export async function listen(
   onError: (error: unknown) => void,
 ): Promise<Listeners> {
   // Given a name instead of an address, fastify would open a second HTTP server of its own.
-  await app.listen({ host: first, port: wantedPort })
+  await app.listen({ host: first, port: wantedPort, backlog: BACKLOG })
   app.server.on('error', onError)
   const bound = app.server.address()
   const port = typeof bound === 'object' && bound !== null ? bound.port : wantedPort
@@ -56,7 +59,7 @@ export async function listen(
       app.server.emit('connection', socket)
     })
     try {
-      await once(listener.listen({ host, port }), 'listening')
+      await once(listener.listen({ host, port, backlog: BACKLOG }), 'listening')
       further.push(listener.on('error', onError))
     } catch (error) {
       if (!isUnavailable(error)) onError(error)

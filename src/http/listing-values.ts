@@ -30,6 +30,7 @@ const WINDOW_INITIAL = 4
 const NO_ROOM: Problem = {
   code: 'overloaded',
   detail: 'this node is already sending as many bytes of values as it can buffer; retry',
+  fields: { outcome: 'not-applied' },
   headers: { 'retry-after': '1' },
 }
 
@@ -40,7 +41,7 @@ export async function pageWithValues(
   page: Page,
   beganAtMs: number,
 ): Promise<Buffer | Problem> {
-  const { principal, bucket, r, trace, timeoutMs = OPERATION_TIMEOUT_MS } = request
+  const { principal, caller, bucket, r, trace, timeoutMs = OPERATION_TIMEOUT_MS } = request
   const reads: (Read | undefined)[] = []
   let bytesRead = 0
   let hasFailed = false
@@ -52,6 +53,7 @@ export async function pageWithValues(
     // A fallback might say that a key has no value, which would skip it.
     const options = {
       principal,
+      caller,
       bucket,
       key,
       r,

@@ -7,6 +7,7 @@ import { TLSSocket } from 'node:tls'
 import type { FastifyBaseLogger } from 'fastify'
 import type { NodeApi } from '../node/api.ts'
 import type { AccessControl } from '../service/access-control.ts'
+import type { Admission } from '../service/admission.ts'
 import { assembleHttpApp } from './app.ts'
 import { BATCH_BYTES_MAX } from './batch/limits.ts'
 import { ConnectionLimit } from './connection-limit.ts'
@@ -38,6 +39,8 @@ export interface HttpServerOptions {
   readonly allowedHosts?: readonly string[]
   /** Absent: authentication is off. */
   readonly access?: AccessControl | undefined
+  /** See `HttpAppOptions`. */
+  readonly admission?: Admission | undefined
   /** Null or absent: plain HTTP. */
   readonly tls?: TlsOptions | null
 }
@@ -65,6 +68,7 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
     logger,
     limits,
     access: options.access,
+    admission: options.admission,
     ownCertificate: () => tls?.certificate().leaf ?? null,
     allowedHosts: addresses.isLoopback || allowedHosts.length > 0 ? [host, ...allowedHosts] : null,
   })

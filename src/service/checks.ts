@@ -110,3 +110,17 @@ export function checkIdempotencyKey(key: string | undefined): Rejected | null {
   if (key === undefined || (key.length <= IDEMPOTENCY_KEY_MAX && /^[\x20-\x7e]+$/.test(key))) return null
   return rejected('bad-option', `an idempotency key must be 1 to ${IDEMPOTENCY_KEY_MAX} printable ASCII characters`)
 }
+
+/** Shortens the timeout to the time that is left, or rejects the request if there is none. */
+export function applyDeadline(
+  deadlineMs: number | undefined,
+  clock: { nowMs(): number },
+  options: { timeoutMs: number },
+): Rejected | null {
+  if (deadlineMs === undefined) return null
+  const nowMs = Math.floor(clock.nowMs())
+  if (deadlineMs <= nowMs)
+    return { ...rejected('deadline-passed', 'the deadline had passed on this node’s clock; nothing was done'), nowMs }
+  options.timeoutMs = Math.min(options.timeoutMs, deadlineMs - nowMs)
+  return null
+}

@@ -23,7 +23,9 @@ import { openLease, sealLease } from '../core/causality/lease-token.ts'
 import { asWritten } from '../core/causality/touch.ts'
 import type { NodeApi } from '../node/api.ts'
 import { AccessControl } from './access-control.ts'
+import type { Admission } from './admission.ts'
 import {
+  applyDeadline,
   checkBudget,
   checkContent,
   checkExpiry,
@@ -34,7 +36,7 @@ import {
   checkTtl,
 } from './checks.ts'
 import { CONTENT_CODINGS_WANTED, normalContentEncoding } from './content-codings.ts'
-import { CoordinatorGuard } from './coordinator-guard.ts'
+import { CoordinatorGuard, type GuardDeps } from './coordinator-guard.ts'
 import { readAndWait } from './lease-reads.ts'
 import {
   CURSOR_CHARS_MAX,
@@ -68,7 +70,7 @@ import {
   type TouchResult,
 } from './requests.ts'
 
-export type ServiceDeps = Pick<NodeApi, 'coordinator' | 'clusterId' | 'sealer' | 'readiness' | 'nowMs' | 'getBucket'>
+export type ServiceDeps = GuardDeps & Pick<NodeApi, 'clusterId' | 'sealer'>
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 
@@ -91,13 +93,15 @@ export class KvService {
   readonly #node: Omit<ServiceDeps, 'coordinator'>
   readonly #limits: ServiceLimits
 
+  /** Without `admission`, every operation starts at once. */
   constructor(
     node: ServiceDeps,
     limits: ServiceLimits = SERVICE_LIMITS,
     access: AccessControl = new AccessControl(null),
+    admission: Admission | null = null,
   ) {
     this.access = access
-    this.#guard = new CoordinatorGuard(node, access)
+    this.#guard = new CoordinatorGuard(node, access, admission)
     this.#node = node
     this.#limits = limits
   }
@@ -288,17 +292,8 @@ export class KvService {
     return (
       this.admit(request.bucket, request.key, request.arrivedBeforeDrain) ??
       checkTimeout(timeoutMs) ??
-      this.#applyDeadline(request, options)
+      applyDeadline(request.deadlineMs, this.#node, options)
     )
-  }
-
-  #applyDeadline({ deadlineMs }: KeyRequest, options: Mutable<KeyOptions>): Rejected | null {
-    if (deadlineMs === undefined) return null
-    const nowMs = Math.floor(this.#node.nowMs())
-    if (deadlineMs <= nowMs)
-      return { ...rejected('deadline-passed', 'the deadline had passed on this node’s clock; nothing was done'), nowMs }
-    options.timeoutMs = Math.min(options.timeoutMs, deadlineMs - nowMs)
-    return null
   }
 
   #prepareFill(request: DeleteRequest, token: string, options: Mutable<DeleteOptions>): Rejected | null {

@@ -19,10 +19,23 @@ import type { Content } from '../core/causality/version.ts'
 import type { Level } from '../core/membership/bucket-settings.ts'
 import type { Principal } from './access-control.ts'
 
+/** Who waits for an outcome. All operations of one batch have the same caller. */
+export interface Caller {
+  /** `half-closed`: it has closed its sending side, and may or may not still read. */
+  readonly presence: 'connected' | 'half-closed' | 'gone'
+}
+
 export interface BucketRequest {
   /** From `AccessControl.authenticate`. */
   readonly principal: Principal
   readonly bucket: string
+  /** An operation that has to wait for its turn is dropped if its caller leaves. */
+  readonly caller?: Caller | undefined
+  /**
+   * When the client stops waiting, in milliseconds since the epoch on this node's clock. It shortens the timeout, and a
+   * request that would start later is rejected, because the client may have retried it elsewhere and written again since.
+   */
+  readonly deadlineMs?: number | undefined
 }
 
 /** An option that is undefined takes the bucket's setting or the service's default. */
@@ -32,11 +45,6 @@ export interface KeyRequest extends BucketRequest {
   readonly w?: Level | undefined
   readonly sloppy?: boolean | undefined
   readonly timeoutMs?: number | undefined
-  /**
-   * When the client stops waiting, in milliseconds since the epoch on this node's clock. It shortens the timeout, and a
-   * request that arrives later is rejected, because the client may have retried it elsewhere and written again since.
-   */
-  readonly deadlineMs?: number | undefined
   /** A W3C `traceparent`, passed on to logs and peers. */
   readonly trace?: string | null | undefined
   /** Whether the outcome lists each replica's answer. */
@@ -121,6 +129,7 @@ export type RejectReason =
   | 'name-too-long'
   | 'not-ready'
   | 'deadline-passed'
+  | 'overloaded'
   | 'bad-option'
   | 'bad-context'
   | 'bad-lease-token'

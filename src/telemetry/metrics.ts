@@ -50,15 +50,23 @@ export interface MetricsSource {
   stats(): Record<string, unknown>
 }
 
+export interface AdmissionMetrics {
+  readonly running: number
+  readonly waiting: number
+  readonly oldestWaitMs: number
+  /** By reason. */
+  readonly shed: Readonly<Record<string, number>>
+}
+
 export interface Metrics {
   readonly contentType: string
   /** Returns the latency recorder of one route; the pattern becomes its label. */
   route(method: string, pattern: string): RouteLatency
   /** Counts a request that was refused with 429. */
   countOverloaded(): void
-  /** Returns the text of one scrape. */
   /** Returns the counter of batch results. The series of `operations` exist at zero from the start. */
   batchOperations(operations: readonly string[]): (operation: string, status: number) => void
+  /** Returns the text of one scrape. */
   scrape(): Promise<string>
 }
 
@@ -75,7 +83,11 @@ function initialClasses(pattern: string): readonly number[] {
 }
 
 /** `readProcess` works before the node has started, unlike most of `source`. */
-export function createMetrics(source: MetricsSource, readProcess: (() => ProcessMetrics) | null = null): Metrics {
+export function createMetrics(
+  source: MetricsSource,
+  readProcess: (() => ProcessMetrics) | null = null,
+  readAdmission: (() => AdmissionMetrics) | null = null,
+): Metrics {
   const runtime = new Registry()
   collectDefaultMetrics({ register: runtime })
   const routes: RouteLatency[] = []
@@ -107,6 +119,7 @@ export function createMetrics(source: MetricsSource, readProcess: (() => Process
       ])
       set.gauge('quorate_ready', '1 while this node serves requests.', source.readiness().ready ? 1 : 0)
       addHttp(set, routes, overloaded)
+      if (readAdmission !== null) addAdmission(set, readAdmission())
       set.counter(
         'quorate_batch_operations_total',
         'Operations in batches, by the status class of their result.',
@@ -139,6 +152,17 @@ function addHttp(set: MetricSet, routes: readonly RouteLatency[], overloaded: nu
     routes.flatMap(({ method, route, byClass }) =>
       [...byClass].map(([statusClass, histogram]) => ({ labels: { method, route, class: statusClass }, histogram })),
     ),
+  )
+}
+
+function addAdmission(set: MetricSet, { running, waiting, oldestWaitMs, shed }: AdmissionMetrics): void {
+  set.gauge('quorate_admission_running', 'Admitted operations that have not finished.', running)
+  set.gauge('quorate_admission_waiting', 'Operations that wait for admission.', waiting)
+  set.gauge('quorate_admission_oldest_wait_seconds', 'Age of the oldest waiting operation.', oldestWaitMs / 1000)
+  set.counter(
+    'quorate_admission_shed_total',
+    'Requests and batch operations that admission control refused or dropped.',
+    Object.entries(shed).map(([reason, count]) => [{ reason }, count]),
   )
 }
 

@@ -284,7 +284,7 @@ test('health, readiness and metrics', async () => {
 })
 
 test('unknown routes are 404, known ones without the method 405 with Allow', async () => {
-  for (const url of ['/', '/v1', '/v1/kv', '/v1/kv/b/k/x', '/docs', '/console', '/v1/hot-keys']) {
+  for (const url of ['/', '/v1', '/v1/kv', '/v1/kv/b/k/x', '/docs', '/console']) {
     for (const method of ['GET', 'POST', 'PUT'] as const) {
       const answer = await ask(method, url, method === 'GET' ? undefined : 'x', { 'content-type': 'bad' })
       expect([answer.status, answer.body['code'], answer.type], `${method} ${url}`).toEqual([

@@ -4,6 +4,7 @@
 import { createHistogram, performance } from 'node:perf_hooks'
 import { type Answer, HttpConnection } from './http-connection.ts'
 import type { LoadPlan, LoadResult } from './load-plan.ts'
+import { openLoop } from './open-loop.ts'
 
 const CONTEXT = /\r\nquorate-context: *([\w-]+)/i
 const STRICT = 'guarantee="strict"'
@@ -83,34 +84,12 @@ class LoadRun {
     return Promise.all(perConnection).then(() => {})
   }
 
-  /** Schedules requests at a constant rate regardless of responses, which avoids coordinated omission (Tene). */
   #openLoop(open: readonly HttpConnection[], ratePerSecond: number): Promise<void> {
-    const from = performance.now()
     const { until } = this.#plan
-    const total = until !== 'each-key-once' && 'seconds' in until ? Math.floor(ratePerSecond * until.seconds) : 0
-    const idle = [...open]
-    let sent = 0
-    return new Promise((resolve) => {
-      const dueAt = (): number => from + (sent * 1000) / ratePerSecond
-      const sendDue = (): void => {
-        while (sent < total && dueAt() <= performance.now()) {
-          // Reuse connections in FIFO order, so that the load rotates over all nodes.
-          const connection = idle.shift()
-          if (connection === undefined) return
-          const due = dueAt()
-          sent++
-          this.#send(connection, due, () => {
-            if (!connection.broken) idle.push(connection)
-            if (sent < total) sendDue()
-            else if (idle.length === open.length) resolve()
-          })
-        }
-      }
-      const timer = setInterval(() => {
-        if (sent < total) sendDue()
-        else clearInterval(timer)
-      }, 1)
-    })
+    const seconds = until !== 'each-key-once' && 'seconds' in until ? until.seconds : 0
+    return openLoop({ connections: open, ratePerSecond, seconds }, (connection, dueAt, done) =>
+      this.#send(connection, dueAt, done),
+    )
   }
 
   #send(connection: HttpConnection, dueAt: number, done: () => void): void {

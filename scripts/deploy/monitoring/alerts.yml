@@ -198,6 +198,14 @@ groups:
         annotations:
           summary: '{{ $labels.node }} has used {{ $value | humanizePercentage }} of its disk'
           do: 'Add a node or free disk space on that host.'
+      - alert: QuorateShedding
+        expr: >-
+          (sum by (instance) (rate(quorate_admission_shed_total{reason!="gone"}[5m])) > 1) * on (instance) group_left (node) quorate_build_info
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.node }} refuses {{ $value | humanize }} operations a second because it is overloaded'
+          do: 'Look at the reason label of quorate_admission_shed_total. For cpu, spread the clients or add nodes; for replicas, find the slow member or disk.'
       - alert: QuorateHintsFilling
         expr: >-
           (quorate_hint_bytes / quorate_hint_bytes_max > 0.8) * on (instance) group_left (node) quorate_build_info

@@ -87,6 +87,7 @@ export function readKeyRequest(fields: Fields, { request }: Defaults): ParsedReq
     principal: request.principal,
     bucket: text('bucket', fields['bucket']),
     key: text('key', fields['key']),
+    caller: request.caller,
     arrivedBeforeDrain: request.arrivedBeforeDrain,
     timeoutMs: option(TIMEOUT, fields['timeout']) ?? request.timeoutMs,
     deadlineMs: request.deadlineMs,

@@ -15,7 +15,7 @@ import { sharedReads } from '../batch/shared-reads.ts'
 import type { BodyBudget } from '../body-budget.ts'
 import { EMPTY_BODY, readBody } from '../body.ts'
 import { bodyBudgetExhausted, throwIfRejected } from '../failures.ts'
-import { arrivedBeforeDrain } from '../incoming-request.ts'
+import { arrivedBeforeDrain, callerOf } from '../incoming-request.ts'
 import { type Problem, Refusal } from '../problems.ts'
 import {
   type OptionQuery,
@@ -165,6 +165,7 @@ function readDefaults({ principal, raw, query }: FastifyRequest<BatchRoute>): De
   return {
     request: {
       principal,
+      caller: callerOf(raw),
       arrivedBeforeDrain: arrivedBeforeDrain(raw),
       timeoutMs: readTimeoutMs(headers, query),
       deadlineMs: readDeadlineMs(headers),

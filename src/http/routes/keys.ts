@@ -18,7 +18,7 @@ import type {
 import type { BodyBudget } from '../body-budget.ts'
 import { EMPTY_BODY, readBody } from '../body.ts'
 import { refusalOfRejected, throwIfRejected } from '../failures.ts'
-import { arrivedBeforeDrain, whileConnected } from '../incoming-request.ts'
+import { arrivedBeforeDrain, callerOf, whileConnected } from '../incoming-request.ts'
 import { readIncrementBody } from '../increment.ts'
 import {
   deleteResponse,
@@ -86,9 +86,12 @@ export interface KeyRouteDeps {
   readonly valueBytesMax: number
   /** Called in place of the `onSend` hooks, which do not run for these responses. */
   readonly onSent: (request: FastifyRequest, status: number) => void
+  /** Answers a request that admission control has refused. */
+  readonly shed: (request: FastifyRequest, reply: FastifyReply) => void
 }
 
-export function keyRoutes(app: FastifyInstance, { node, service, bodies, valueBytesMax, onSent }: KeyRouteDeps): void {
+export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
+  const { node, service, bodies, valueBytesMax, onSent, shed } = deps
   app.decorateRequest('valueContentType', '')
   app.decorateRequest('reserveBody', null)
   app.removeAllContentTypeParsers()
@@ -120,7 +123,10 @@ export function keyRoutes(app: FastifyInstance, { node, service, bodies, valueBy
         throw error
       }
       const outcome = await call(parsed)
-      if (isRejected(outcome)) throw refusalOfRejected(outcome)
+      if (isRejected(outcome)) {
+        if (outcome.reason === 'overloaded') return shed(request, reply)
+        throw refusalOfRejected(outcome)
+      }
       const response = format(node, request, outcome)
       send(reply, response)
       onSent(request, response.status)
@@ -182,6 +188,7 @@ function parseKeyRequest({ principal, params, query, raw }: HttpKeyRequest): Par
     principal,
     bucket: params.bucket,
     key: params.key,
+    caller: callerOf(raw),
     arrivedBeforeDrain: arrivedBeforeDrain(raw),
     timeoutMs: readTimeoutMs(headers, query),
     deadlineMs: readDeadlineMs(headers),

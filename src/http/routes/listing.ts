@@ -9,6 +9,7 @@ import type { BodyBudget } from '../body-budget.ts'
 import { COMMON_PROBLEMS, jsonDoc, problemDocs } from '../docs.ts'
 import { problemOfListing, refusalOfRejected, throwIfRejected } from '../failures.ts'
 import { HEADERS } from '../header-schemas.ts'
+import { callerOf } from '../incoming-request.ts'
 import { sendJson } from '../json-reply.ts'
 import { pageWithValues } from '../listing-values.ts'
 import { Refusal, sendProblem } from '../problems.ts'
@@ -67,7 +68,18 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
       const withValues = readFlag('values', query.values, 'bad-query')
       const { prefix, limit, cursor } = query
       const trace = readTrace(headers)
-      const listing = { principal, bucket, prefix, limit, cursor, r, timeoutMs, trace, cursorPerKey: withValues }
+      const listing = {
+        principal,
+        caller: callerOf(request.raw),
+        bucket,
+        prefix,
+        limit,
+        cursor,
+        r,
+        timeoutMs,
+        trace,
+        cursorPerKey: withValues,
+      }
       const outcome = await service.list(listing)
       if (outcome.type === 'rejected') throw refusalOfRejected(outcome)
       if (outcome.type !== 'page') return sendProblem(reply, problemOfListing(outcome))

@@ -1,0 +1,317 @@
+// Admission control: decides when each operation starts, and which are refused because the node is overloaded.
+//
+// A server that starts every request as it reads it has no queue to measure: the backlog sits in socket buffers, each
+// turn of the event loop grows with it, and heartbeats wait as long as clients do. So an operation passes two gates.
+//
+// 1. The CPU. Only so many operations start in one turn of the event loop, and the others wait in a queue. Reading a
+//    request is cheap, so the backlog moves into that queue, where its age shows the event loop's delay. Everything
+//    that is not admitted here (peers' requests, heartbeats, repair, health checks) runs in every turn.
+// 2. The replicas. The operations in progress and their bytes are bounded, so that they fit into the links' queues and
+//    finish before they time out. Operations that wait for a slow replica can fill this shared pool, so each lane (the
+//    operations that need the same replicas) has a small reserve and a queue of its own.
+//
+// Invariants: a refused operation was never started. Delay alone refuses nothing while at most `MODEST_CALLERS` callers
+// have operations here, because callers that wait for their answers slow down with the node. A pause of the process is
+// not queue age.
+
+import { type Caller, type Rejected, rejected } from './requests.ts'
+import { type Times, WaitQueue } from './wait-queue.ts'
+
+export const MODEST_CALLERS = 512
+/** Waiting and running together. */
+export const OPERATIONS_MAX = 16_384
+export const STARTS_PER_TURN = 128
+export const STARTS_PER_SHORT_TURN = 8
+/** The bytes are half of what a link queues. The last operation to enter a pool may exceed them. */
+export const SHARED_POOL: Usage = { operations: 512, bytes: 16 * 1024 * 1024 }
+export const LANE_RESERVE: Usage = { operations: 32, bytes: 1024 * 1024 }
+/** Values up to this size count as operations only, and have lanes of their own, so large ones never hold them up. */
+const SMALL_BYTES = 4096
+const SWEEP_MS = 100
+/** While anything waits, the clock is read at least once per `SWEEP_MS`. The rest of a longer gap was a pause. */
+const GAP_MS_MAX = 2 * SWEEP_MS
+
+export const OVERLOADED: Rejected = rejected(
+  'overloaded',
+  'this node has more requests than it can serve, so this one was not carried out; retry later or on another node',
+)
+
+export interface EventLoop {
+  monotonic(): number
+  after(delayMs: number, callback: () => void): void
+  /** Runs `callback` once, after the pending I/O has been handled. */
+  nextTurn(callback: () => void): void
+}
+
+export interface Work<Outcome> {
+  /** Undefined counts as a caller of its own that never leaves. */
+  readonly caller: Caller | undefined
+  /** The size of the value that it sends to replicas. */
+  readonly bytes: number
+  /** How long it may wait for replicas that are busy with others, or in an overloaded queue. */
+  readonly timeoutMs: number
+  /** Equal for operations that wait for the same replicas. Called only if the shared pool is full. */
+  lane(): string
+  start(hasWaited: boolean): Promise<Outcome | Rejected>
+}
+
+/** `cpu` and `replicas` name the gate whose queue was overloaded. */
+export type ShedReason = 'cpu' | 'replicas' | 'limit' | 'gone'
+
+export interface AdmissionStats {
+  readonly running: number
+  readonly waiting: number
+  readonly oldestWaitMs: number
+  readonly shed: Readonly<Record<ShedReason, number>>
+}
+
+interface Usage {
+  operations: number
+  bytes: number
+}
+
+interface Waiter {
+  readonly work: Work<unknown>
+  /** In running time. */
+  readonly queuedAtMs: number
+  readonly start: (usage: Usage, lane: Lane | null) => void
+  readonly refuse: () => void
+}
+
+interface Lane {
+  readonly name: string
+  readonly usage: Usage
+  readonly queue: WaitQueue<Waiter>
+}
+
+export class Admission {
+  readonly #loop: EventLoop
+  readonly #turnQueue = new WaitQueue<Waiter>()
+  #startsLeft = STARTS_PER_TURN
+  #isTurnScheduled = false
+  #isTurnShort = false
+  readonly #shared: Usage = { operations: 0, bytes: 0 }
+  /** The lanes with running or waiting operations. */
+  readonly #lanes = new Map<string, Lane>()
+  /** The lanes with waiting operations, in the order in which they get the shared pool's next slots. */
+  readonly #blocked = new Set<Lane>()
+  #isSweepScheduled = false
+  /** The number of running and waiting operations of each caller. */
+  readonly #callers = new Map<object, number>()
+  #operations = 0
+  #running = 0
+  readonly #times = { monotonicMs: 0, runningMs: 0 }
+  readonly #shed: Record<ShedReason, number> = { cpu: 0, replicas: 0, limit: 0, gone: 0 }
+
+  constructor(loop: EventLoop) {
+    this.#loop = loop
+  }
+
+  /** True if any operation would be refused now. A front end asks before it spends time on parsing a request. */
+  refusesAll(): boolean {
+    if (this.#operations >= OPERATIONS_MAX) this.#shed.limit++
+    else if (this.#turnQueue.length > 0 && this.#turnQueue.refuses(this.#now(), this.#isModest)) this.#shed.cpu++
+    else return false
+    return true
+  }
+
+  /** Call after accepting a connection. Node accepts one per turn, so long turns would lock out health checks. */
+  shortenTurn(): void {
+    this.#isTurnShort = this.#isTurnScheduled
+  }
+
+  run<Outcome>(work: Work<Outcome>): Promise<Outcome | Rejected> {
+    if (this.refusesAll()) return Promise.resolve(OVERLOADED)
+    this.#enter(work)
+    const hasTurn = this.#startsLeft > 0 && this.#turnQueue.length === 0
+    if (hasTurn) this.#startsLeft--
+    if (hasTurn && fits(work, this.#shared, SHARED_POOL)) return this.#start(work, this.#shared, null, false)
+    return new Promise((resolve) => {
+      const waiter: Waiter = {
+        work,
+        queuedAtMs: this.#now().runningMs,
+        start: (usage, lane) => resolve(this.#start(work, usage, lane, true)),
+        refuse: () => resolve(OVERLOADED),
+      }
+      if (hasTurn) return this.#toReplicas(waiter)
+      this.#turnQueue.push(waiter)
+      this.#scheduleTurn()
+    })
+  }
+
+  stats(): AdmissionStats {
+    const { runningMs } = this.#now()
+    const queues = [this.#turnQueue, ...[...this.#blocked].map(({ queue }) => queue)]
+    return {
+      running: this.#running,
+      waiting: this.#operations - this.#running,
+      oldestWaitMs: Math.max(...queues.map(({ oldest }) => runningMs - (oldest?.queuedAtMs ?? runningMs))),
+      shed: { ...this.#shed },
+    }
+  }
+
+  get #isModest(): boolean {
+    return this.#callers.size <= MODEST_CALLERS
+  }
+
+  #now(): Times {
+    const times = this.#times
+    const monotonicMs = this.#loop.monotonic()
+    times.runningMs += Math.min(GAP_MS_MAX, monotonicMs - times.monotonicMs)
+    times.monotonicMs = monotonicMs
+    return times
+  }
+
+  #scheduleTurn(): void {
+    if (this.#isTurnScheduled) return
+    this.#isTurnScheduled = true
+    this.#loop.nextTurn(() => {
+      this.#isTurnScheduled = false
+      this.#startsLeft = this.#isTurnShort ? STARTS_PER_SHORT_TURN : STARTS_PER_TURN
+      this.#isTurnShort = false
+      const now = this.#now()
+      const isOverloaded = this.#turnQueue.isOverloaded(now) && !this.#isModest
+      while (this.#startsLeft > 0) {
+        const waiter = this.#turnQueue.shift()
+        if (waiter === undefined) return
+        if (this.#dropIfGone(waiter, isOverloaded)) continue
+        if (isOverloaded && hasExpired(waiter, now)) this.#refuse(waiter, 'cpu')
+        else {
+          this.#startsLeft--
+          this.#toReplicas(waiter)
+        }
+      }
+      if (this.#turnQueue.length > 0) this.#scheduleTurn()
+    })
+  }
+
+  #toReplicas(waiter: Waiter): void {
+    const { work } = waiter
+    if (fits(work, this.#shared, SHARED_POOL)) return waiter.start(this.#shared, null)
+    const name = `${work.lane()} ${bytesOf(work) > 0}`
+    const lane = this.#lanes.get(name) ?? { name, usage: { operations: 0, bytes: 0 }, queue: new WaitQueue() }
+    this.#lanes.set(name, lane)
+    if (fits(work, lane.usage, LANE_RESERVE)) return waiter.start(lane.usage, lane)
+    if (lane.queue.refuses(this.#now(), this.#isModest)) return this.#refuse(waiter, 'replicas')
+    lane.queue.push(waiter)
+    this.#blocked.add(lane)
+    this.#scheduleSweep()
+  }
+
+  #start<Outcome>(
+    work: Work<Outcome>,
+    usage: Usage,
+    lane: Lane | null,
+    hasWaited: boolean,
+  ): Promise<Outcome | Rejected> {
+    usage.operations++
+    usage.bytes += bytesOf(work)
+    this.#running++
+    const finish = (): void => {
+      usage.operations--
+      usage.bytes -= bytesOf(work)
+      this.#running--
+      this.#leave(work)
+      if (lane === null) this.#fillSharedPool()
+      else {
+        while (this.#startNext(lane, usage, LANE_RESERVE));
+        this.#tidy(lane)
+      }
+    }
+    let outcome: Promise<Outcome | Rejected>
+    try {
+      outcome = work.start(hasWaited)
+    } catch (error) {
+      outcome = Promise.reject(error)
+    }
+    outcome.then(finish, finish)
+    return outcome
+  }
+
+  /** Round robin: a lane that gets a slot moves to the end of the set, where the loop meets it again. */
+  #fillSharedPool(): void {
+    if (this.#blocked.size === 0) return
+    for (const lane of this.#blocked) {
+      if (this.#shared.operations >= SHARED_POOL.operations) return
+      if (!this.#startNext(lane, this.#shared, SHARED_POOL)) continue
+      this.#blocked.delete(lane)
+      this.#blocked.add(lane)
+      this.#tidy(lane)
+    }
+  }
+
+  /** Takes the lane's oldest operation off its queue, if there is one and the pool has space for it. */
+  #startNext(lane: Lane, usage: Usage, max: Usage): boolean {
+    const waiter = lane.queue.oldest
+    if (waiter === undefined || !fits(waiter.work, usage, max)) return false
+    lane.queue.shift()
+    if (!this.#dropIfGone(waiter, lane.queue.isOverloaded(this.#now())))
+      waiter.start(usage, usage === lane.usage ? lane : null)
+    return true
+  }
+
+  #tidy(lane: Lane): void {
+    if (lane.queue.length > 0) return
+    this.#blocked.delete(lane)
+    if (lane.usage.operations === 0) this.#lanes.delete(lane.name)
+  }
+
+  /** A lane whose replicas do not answer does not move, so a timer ends the waits in it. */
+  #scheduleSweep(): void {
+    if (this.#isSweepScheduled) return
+    this.#isSweepScheduled = true
+    this.#loop.after(SWEEP_MS, () => {
+      this.#isSweepScheduled = false
+      const now = this.#now()
+      for (const lane of this.#blocked) {
+        lane.queue.remove((waiter) => {
+          if (!hasExpired(waiter, now)) return this.#dropIfGone(waiter, lane.queue.isOverloaded(now))
+          this.#refuse(waiter, 'replicas')
+          return true
+        })
+        this.#tidy(lane)
+      }
+      if (this.#blocked.size > 0) this.#scheduleSweep()
+    })
+  }
+
+  /** A caller that has closed only its sending side may still wait for the answer, but has usually given up. */
+  #dropIfGone(waiter: Waiter, isOverloaded: boolean): boolean {
+    const presence = waiter.work.caller?.presence
+    if (presence !== 'gone' && !(presence === 'half-closed' && isOverloaded)) return false
+    this.#refuse(waiter, 'gone')
+    return true
+  }
+
+  #refuse(waiter: Waiter, reason: ShedReason): void {
+    this.#shed[reason]++
+    this.#leave(waiter.work)
+    waiter.refuse()
+  }
+
+  #enter(work: Work<unknown>): void {
+    const caller = work.caller ?? work
+    this.#operations++
+    this.#callers.set(caller, (this.#callers.get(caller) ?? 0) + 1)
+  }
+
+  #leave(work: Work<unknown>): void {
+    const caller = work.caller ?? work
+    const left = (this.#callers.get(caller) ?? 0) - 1
+    this.#operations--
+    if (left > 0) this.#callers.set(caller, left)
+    else this.#callers.delete(caller)
+  }
+}
+
+function bytesOf({ bytes }: Work<unknown>): number {
+  return bytes > SMALL_BYTES ? bytes : 0
+}
+
+function fits(work: Work<unknown>, usage: Usage, max: Usage): boolean {
+  return usage.operations < max.operations && (bytesOf(work) === 0 || usage.bytes < max.bytes)
+}
+
+function hasExpired({ work, queuedAtMs }: Waiter, now: Times): boolean {
+  return now.runningMs - queuedAtMs >= work.timeoutMs
+}

@@ -1,0 +1,202 @@
+// Admission control in virtual time, on a model of an event loop whose turns last as long as the work started in them.
+
+import { beforeEach, expect, test } from 'vitest'
+import {
+  Admission,
+  LANE_RESERVE,
+  MODEST_CALLERS,
+  OPERATIONS_MAX,
+  OVERLOADED,
+  SHARED_POOL,
+  STARTS_PER_SHORT_TURN,
+  STARTS_PER_TURN,
+  type Work,
+} from '../../src/service/admission.ts'
+import type { Caller } from '../../src/service/requests.ts'
+
+const MIB = 2 ** 20
+const NOTHING_SHED = { cpu: 0, replicas: 0, limit: 0, gone: 0 }
+
+class Model {
+  nowMs = 0
+  /** The CPU time of one operation. */
+  costMs = 1
+  started = 0
+  refused = 0
+  longestWaitMs = 0
+  #immediates: (() => void)[] = []
+  #timers: { atMs: number; callback: () => void }[] = []
+  readonly admission: Admission = new Admission({
+    monotonic: () => this.nowMs,
+    after: (delayMs, callback) => void this.#timers.push({ atMs: this.nowMs + delayMs, callback }),
+    nextTurn: (callback) => void this.#immediates.push(callback),
+  })
+
+  /** The operation finishes when `answer` does. */
+  async offer(more: Partial<Work<string>> = {}, answer = Promise.resolve('done')): Promise<unknown> {
+    const offeredAtMs = this.nowMs
+    const start = (): Promise<string> => {
+      this.longestWaitMs = Math.max(this.longestWaitMs, this.nowMs - offeredAtMs)
+      this.nowMs += this.costMs
+      this.started++
+      return answer
+    }
+    const work = { caller: undefined, bytes: 0, timeoutMs: 5000, lane: () => 'a', start, ...more }
+    const outcome = await this.admission.run(work)
+    if (outcome === OVERLOADED) this.refused++
+    return outcome
+  }
+
+  offerMany(count: number, more: Partial<Work<string>> = {}, answer?: Promise<string>): Promise<unknown[]> {
+    return Promise.all(Array.from({ length: count }, () => this.offer(more, answer)))
+  }
+
+  async turn(): Promise<void> {
+    this.nowMs += 1
+    const due = this.#timers.filter(({ atMs }) => atMs <= this.nowMs)
+    this.#timers = this.#timers.filter((timer) => !due.includes(timer))
+    for (const { callback } of due) callback()
+    for (const callback of this.#immediates.splice(0)) callback()
+    await new Promise((resolve) => setImmediate(resolve))
+  }
+
+  /** Each turn reads the requests that arrived during the one before. `pauseMs` stops the process at the start. */
+  async openLoop(perSecond: number, durationMs: number, more: Partial<Work<string>> = {}, pauseMs = 0): Promise<void> {
+    const fromMs = this.nowMs
+    this.nowMs += pauseMs
+    for (let sent = 0; this.nowMs - fromMs < durationMs; await this.turn()) {
+      const due = Math.floor(((this.nowMs - fromMs) * perSecond) / 1000)
+      for (; sent < due; sent++) void this.offer(more)
+    }
+  }
+
+  async drain(): Promise<void> {
+    do await this.turn()
+    while (this.admission.stats().waiting > 0)
+  }
+}
+
+let model: Model
+beforeEach(() => void (model = new Model()))
+
+const stalled = (): PromiseWithResolvers<string> => Promise.withResolvers<string>()
+
+test('three times the capacity is shed with a short queue and full goodput, and shedding ends with it', async () => {
+  await model.openLoop(3000, 6000)
+  const before = model.started
+  model.longestWaitMs = 0
+  await model.openLoop(3000, 10_000)
+  expect(model.started - before).toBeGreaterThan(9000)
+  expect(model.longestWaitMs).toBeLessThan(1000)
+  expect(model.admission.stats().waiting).toBeLessThanOrEqual(MODEST_CALLERS + 1)
+  expect(model.admission.stats().shed).toEqual({ ...NOTHING_SHED, cpu: model.refused })
+  expect(model.refused).toBeGreaterThan(20_000)
+
+  await model.openLoop(700, 1000)
+  const { refused } = model
+  await model.openLoop(700, 5000)
+  await model.drain()
+  expect(model.refused).toBe(refused)
+  expect(model.admission.stats()).toMatchObject({ running: 0, waiting: 0, oldestWaitMs: 0 })
+})
+
+test('the backlog after a pause is not shed at 70 % of the capacity', async () => {
+  await model.openLoop(700, 15_000, {}, 4000)
+  expect(model.longestWaitMs).toBeGreaterThan(2000)
+  expect(model.refused).toBe(0)
+})
+
+test('callers that wait for their answers are never shed, however slow or paused the process is', async () => {
+  model.costMs = 50
+  const call = async (): Promise<void> => {
+    while (model.started < 5000) await model.offer({ timeoutMs: 100 })
+  }
+  const calls = Array.from({ length: MODEST_CALLERS }, call)
+  for (; model.started < 5000; await model.turn()) model.nowMs += 30_000
+  await model.drain()
+  await Promise.all(calls)
+  expect(model.admission.stats().shed).toEqual(NOTHING_SHED)
+})
+
+test('the operations of one caller count once, and yield the event loop', async () => {
+  const caller: Caller = { presence: 'connected' }
+  await model.openLoop(1500, 4000, { caller })
+  const before = model.started
+  await model.turn()
+  expect(model.started - before).toBe(STARTS_PER_TURN)
+  model.admission.shortenTurn()
+  await model.turn()
+  expect(model.started - before).toBe(STARTS_PER_TURN + STARTS_PER_SHORT_TURN)
+  expect(model.refused).toBe(0)
+})
+
+test('the number of operations has a hard limit', async () => {
+  void model.offerMany(OPERATIONS_MAX, { caller: { presence: 'connected' } }, stalled().promise)
+  expect(await model.offer()).toBe(OVERLOADED)
+  expect(model.admission.stats().shed).toEqual({ ...NOTHING_SHED, limit: 1 })
+})
+
+test('an operation whose caller has gone is not started, and a half-closed caller is served', async () => {
+  void model.offerMany(STARTS_PER_TURN)
+  const outcomes = (['gone', 'half-closed'] as const).map((presence) => model.offer({ caller: { presence } }))
+  await model.drain()
+  expect(await Promise.all(outcomes)).toEqual([OVERLOADED, 'done'])
+  expect(model.started).toBe(STARTS_PER_TURN + 1)
+})
+
+test('an overloaded queue drops half-closed callers', async () => {
+  const caller: { presence: Caller['presence'] } = { presence: 'connected' }
+  const fromMs = model.nowMs
+  while (model.refused === 0 && model.nowMs - fromMs < 10_000) {
+    void model.offerMany(3 * STARTS_PER_TURN)
+    void model.offer({ caller })
+    await model.turn()
+  }
+  caller.presence = 'half-closed'
+  await model.drain()
+  expect(model.admission.stats().shed.gone).toBeGreaterThan(0)
+})
+
+test('operations that wait for a slow replica are bounded, and do not hold up other lanes', async () => {
+  model.costMs = 0
+  const replica = stalled()
+  const stuck = model.offerMany(2000, { lane: () => 'slow' }, replica.promise)
+  await model.openLoop(1000, 3000, { lane: () => 'healthy' })
+  const running = SHARED_POOL.operations + LANE_RESERVE.operations
+  expect(model.admission.stats()).toMatchObject({ running, waiting: 2000 - running, shed: NOTHING_SHED })
+  expect(model.longestWaitMs).toBeLessThan(50)
+
+  await model.openLoop(100, 1500, { lane: () => 'slow' })
+  expect(model.admission.stats().shed.replicas).toBeGreaterThan(0)
+  replica.resolve('late')
+  await model.drain()
+  expect(new Set(await stuck)).toEqual(new Set(['late']))
+  expect(model.admission.stats().running).toBe(0)
+})
+
+test('the bytes in flight are bounded, and small values pass the large ones that wait', async () => {
+  const replica = stalled()
+  const large = model.offerMany(100, { bytes: MIB }, replica.promise)
+  expect(model.started).toBe((SHARED_POOL.bytes + LANE_RESERVE.bytes) / MIB)
+  expect(await model.offer({ bytes: 100 })).toBe('done')
+  replica.resolve('done')
+  expect(new Set(await large)).toEqual(new Set(['done']))
+})
+
+test('a wait for busy replicas ends after the timeout, of which a pause is no part', async () => {
+  void model.offerMany(2, { bytes: SHARED_POOL.bytes }, stalled().promise)
+  void model.offer({ bytes: MIB, timeoutMs: 1000 })
+  model.nowMs += 60_000
+  await model.openLoop(0, 500)
+  expect(model.refused).toBe(0)
+  await model.openLoop(0, 700)
+  expect(model).toMatchObject({ started: 2, refused: 1 })
+})
+
+test('an operation that throws gives its slot back', async () => {
+  const start = (): never => {
+    throw new Error('a bug')
+  }
+  await expect(model.offer({ start })).rejects.toThrow('a bug')
+  expect(model.admission.stats()).toMatchObject({ running: 0, waiting: 0 })
+})
