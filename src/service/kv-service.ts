@@ -171,7 +171,7 @@ export class KvService {
     return lease === null ? BAD_LEASE_TOKEN : await grant.coordinator.renewLease({ ...options, lease, leaseMs })
   }
 
-  #readResult(request: KeyRequest, outcome: GetOutcome): GetResult {
+  #readResult(request: KeyRequest, outcome: GetOutcome | Rejected): GetResult {
     if (outcome.type !== 'found' && outcome.type !== 'not-found') return outcome
     const context = this.#seal(request, outcome.context)
     if (context !== null && outcome.type === 'found')
