@@ -2,7 +2,16 @@
 // and `test/integration/transfer.test.ts` what ends up in a real cluster.
 
 import { expect, onTestFinished, test } from 'vitest'
-import { fakeCluster, problem, runCli, type Ran, type Reply, type RunOptions, type Seen } from './fake-node.ts'
+import {
+  fakeCluster,
+  fakeNode,
+  problem,
+  runCli,
+  type Ran,
+  type Reply,
+  type RunOptions,
+  type Seen,
+} from './fake-node.ts'
 
 async function importText(
   reply: (request: Seen) => Reply,
@@ -65,4 +74,31 @@ test('a truncated file is reported after the items before the break are stored',
 test('an ambiguous file is a usage error, and nothing is written', async () => {
   const { status, stderr, puts } = await importText(created, '{"alice":1,"bob":2}')
   expect([status, stderr, puts]).toEqual([2, expect.stringContaining('--entries'), []])
+})
+
+test('a value that expires on its way to the node counts as expired, and its siblings are still written', async () => {
+  const ops: { text: string; ifNoneMatch?: string }[] = []
+  const node = await fakeNode(({ url, body }) => {
+    const settings = { n: 1, r: 1, w: 1, conflict: 'siblings' }
+    if (url !== '/v1/batch')
+      return { status: 200, body: { id: 'c', members: [{ name: 'a' }], preferenceList: ['a'], ...settings } }
+    const batch = (JSON.parse(body.toString()) as { ops: typeof ops }).ops
+    ops.push(...batch)
+    const refusal = { status: 400, code: 'bad-request', detail: 'the expiry must be in the future' }
+    return { status: 200, body: { results: batch.map(({ text }) => (text === 'lasting' ? { status: 201 } : refusal)) } }
+  })
+  onTestFinished(() => node.close())
+  const expiring = (ms: number) => ({ text: 'refused', expiresAt: new Date(Date.now() + ms).toISOString() })
+  const items = [
+    { key: 'brief', ...expiring(4000) },
+    { key: 'first', siblings: [expiring(4000), { text: 'lasting' }] },
+    { key: 'last', siblings: [{ text: 'lasting' }, expiring(4000)] },
+    { key: 'far', ...expiring(3_600_000) },
+  ]
+  const stdin = items.map((item) => JSON.stringify(item)).join('\n')
+  const { stdout, stderr } = await runCli(['import', '-', '--bucket', 'b', '--json', '--url', node.url], { stdin })
+  expect(JSON.parse(stdout)).toMatchObject({ stored: 2, created: 2, expired: 1, failed: 1 })
+  expect(stderr).toContain('key "far"')
+  // The first value of a key to be stored is conditional, even if it takes the place of an expired one.
+  expect(ops.filter(({ text }) => text === 'lasting').map(({ ifNoneMatch }) => ifNoneMatch)).toEqual(['*', '*'])
 })

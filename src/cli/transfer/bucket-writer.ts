@@ -45,6 +45,8 @@ interface Job {
   puts: Put[] | null
   hasRead: boolean
   created: boolean
+  /** The number of values that the key had after the job's latest put; null before the first. */
+  siblings: number | null
   /** Why the last attempt failed, if another one may succeed. */
   failure: Failed | null
   isDone: boolean
@@ -53,7 +55,7 @@ interface Job {
 const BATCHES_IN_FLIGHT = 4
 /** `add` waits while the records that are queued or in flight have this size. */
 const HELD_BYTES_MAX = 32 * 1024 * 1024
-/** How far an expiry that was sent as a TTL may be from the wanted one. */
+/** How far an expiry that was sent as a TTL may be from the wanted one, and a node's clock from this one. */
 const TTL_TOLERANCE_MS = 5_000
 
 export class BucketWriter {
@@ -89,7 +91,7 @@ export class BucketWriter {
     if (values.length === 0) return this.#options.onOutcome({ type: 'expired' }, key, label)
     const bytes = sizeOf(record)
     const id = `${this.#id}-${this.#added++}`
-    const state = { puts: null, hasRead: false, created: false, failure: null, isDone: false }
+    const state = { puts: null, hasRead: false, created: false, siblings: null, failure: null, isDone: false }
     this.#queue.push({ key, label, values, bytes, id, ...state })
     this.#heldBytes += bytes
     // The records that are at hand now should go into one batch.
@@ -210,16 +212,27 @@ export class BucketWriter {
     )
     for (const [at, job] of ready.entries()) {
       const result = results[at]
+      const [put, next, ...rest] = job.puts ?? []
       if (result?.type === 'stored') {
         job.created ||= result.created
-        job.puts?.shift()
-        if (job.puts?.length === 0) this.#end(job, { type: 'written', created: job.created, siblings: result.siblings })
+        job.siblings = result.siblings
+        this.#continue(job, job.puts?.slice(1) ?? [])
+      } else if (put !== undefined && result?.status === 400 && isDue(put.value)) {
+        // A node refuses an expiry that has passed. The next value takes over what this one was to replace.
+        this.#continue(job, next ? [{ ...next, context: put.context, onlyIfAbsent: put.onlyIfAbsent }, ...rest] : [])
       } else if (result?.code === 'precondition-failed') {
         job.puts = null
         // A key that keeps changing between the read and the write must not hold up the batch for ever.
         if (job.hasRead) job.failure = result
       } else if (result !== undefined) this.#fail(job, result)
     }
+  }
+
+  #continue(job: Job, puts: Put[]): void {
+    const { created, siblings } = job
+    job.puts = puts
+    if (puts.length === 0)
+      this.#end(job, siblings === null ? { type: 'expired' } : { type: 'written', created, siblings })
   }
 
   #putsOf(job: Job, values: readonly Value[], context: string | undefined, onlyIfAbsent: boolean): Put[] {
@@ -256,4 +269,8 @@ export class BucketWriter {
     job.isDone = true
     this.#options.onOutcome(outcome, job.key, job.label)
   }
+}
+
+function isDue({ expiresAtMs }: Value): boolean {
+  return (expiresAtMs ?? Infinity) <= Date.now() + TTL_TOLERANCE_MS
 }
