@@ -9,6 +9,7 @@ import { clearTimeout, setTimeout } from 'node:timers'
 import type { Dispatcher } from 'undici'
 import { messageOf } from './errors.ts'
 import { type Failure, failureOf, isRecord } from './operations.ts'
+import { explainTls } from './tls-failures.ts'
 import type { Method } from './types.ts'
 
 const RESPONSE_BYTES_MAX = 256 << 20
@@ -52,7 +53,7 @@ export function exchange(
     const fail = (error: Error): void => {
       const code = 'code' in error && typeof error.code === 'string' ? error.code : 'connection-failed'
       const outcome = started === null ? 'not-applied' : 'unknown'
-      finish({ ok: false, code, message: messageOf(error), outcome, fault: 'node', cause: error })
+      finish({ ok: false, code, message: explainTls(code, messageOf(error)), outcome, fault: 'node', cause: error })
     }
     const end = (code: string, message: string): void => {
       ended = Object.assign(new Error(message), { code })

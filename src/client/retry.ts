@@ -4,6 +4,7 @@
 import type { Call } from './call.ts'
 import type { Endpoint } from './endpoint.ts'
 import type { Failure } from './operations.ts'
+import { isTlsFailure } from './tls-failures.ts'
 import type { Route, Topology } from './topology.ts'
 
 const BACKOFF_MS_MIN = 20
@@ -110,6 +111,14 @@ async function untilUsable(topology: Topology, call: Call, now: number): Promise
   // While a cluster moves to TLS, some addresses are refused. If all are, the URLs are wrong.
   const plainText = endpoints.every(({ lastFailure }) => lastFailure?.code === 'tls-required') && seeds[0]?.lastFailure
   if (plainText) throw call.refused(plainText)
+  const [seed] = seeds
+  const noTls = probes.length === 0 && endpoints.every(({ lastFailure }) => isTlsFailure(lastFailure?.code ?? ''))
+  if (noTls && seed?.lastFailure)
+    throw call.refused({
+      ...seed.lastFailure,
+      code: 'unavailable',
+      message: `${seed.url}: ${seed.lastFailure.message}`,
+    })
   const leftMs = call.deadline - now - MARGIN_MS
   const waitMs = Math.min(...endpoints.map(({ openUntil }) => (openUntil > now ? openUntil - now : Infinity)))
   if (probes.length === 0 && waitMs >= leftMs) throw call.exhausted()

@@ -1,0 +1,17 @@
+// Explains failed TLS handshakes that no retry can cure. OpenSSL's messages say neither the cause nor the remedy.
+
+const UNTRUSTED = /SELF_SIGNED|^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|^CERT_(UNTRUSTED|SIGNATURE_FAILURE)$/
+const NOT_TLS = /^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/
+const INVALID = /^(ERR_TLS_CERT_ALTNAME_INVALID|CERT_HAS_EXPIRED|CERT_NOT_YET_VALID)$/
+
+export function isTlsFailure(code: string): boolean {
+  return UNTRUSTED.test(code) || NOT_TLS.test(code) || INVALID.test(code)
+}
+
+/** Returns the message of any other failure as it is. */
+export function explainTls(code: string, message: string): string {
+  if (NOT_TLS.test(code)) return 'the address does not speak TLS; use http:// for a node without --tls-cert'
+  if (UNTRUSTED.test(code))
+    return `its certificate is not trusted (${message}); pass the certificate of its issuer in the option ca`
+  return INVALID.test(code) ? `its certificate is not valid (${message})` : message
+}
