@@ -9,6 +9,8 @@ export interface Remembered {
   readonly hasValue: boolean
   /** Whether the receipt that came with the context said `strict`. */
   readonly isStrict: boolean
+  /** On the `performance.now()` clock. */
+  readonly at: number
 }
 
 export class ContextMemory {

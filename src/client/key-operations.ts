@@ -13,6 +13,8 @@ import { isMajority } from './settings-cache.ts'
 
 /** How many nodes are asked before the client does without a context or a read quorum that is out of reach. */
 const NODES_ASKED_MAX = 3
+/** The time allowed for an acknowledged write to reach the remaining replicas. */
+const REPLICATION_MS = 1000
 
 /**
  * Returns a function to call with each failure, which says when to give up on what `isReport` finds out of reach. One
@@ -132,18 +134,24 @@ export async function write(session: Session, call: Call, operation: Operation):
   return result
 }
 
-/** An eviction bucket may have dropped what a context names, so it gets none. */
+/**
+ * An eviction bucket may have dropped what a context names, and a read under it would then keep missing. So it gets only
+ * the context of a write, and only while a replica or a node's local cache may still have the value before it.
+ */
 function recall(session: Session, { bucket }: Operation, id: string): string | undefined {
-  return session.settings.known(bucket)?.evicts === true ? undefined : session.contexts.get(id)?.context
+  const settings = session.settings.known(bucket)
+  const remembered = session.contexts.get(id)
+  if (remembered === undefined || settings?.evicts !== true) return remembered?.context
+  return performance.now() - remembered.at < settings.localCacheMs + REPLICATION_MS ? remembered.context : undefined
 }
 
 function remember(
   session: Session,
-  { bucket }: Operation,
+  { op, bucket }: Operation,
   id: string,
   { context, receipt }: Success,
   hasValue: boolean,
 ): void {
-  if (context !== null && session.settings.known(bucket)?.evicts !== true)
-    session.contexts.set(id, { context, hasValue, isStrict: receipt.guarantee === 'strict' })
+  if (context !== null && (op !== 'get' || session.settings.known(bucket)?.evicts !== true))
+    session.contexts.set(id, { context, hasValue, isStrict: receipt.guarantee === 'strict', at: performance.now() })
 }

@@ -18,6 +18,7 @@ export interface KnownSettings {
   readonly readsMajority: boolean
   readonly isLww: boolean
   readonly evicts: boolean
+  readonly localCacheMs: number
 }
 
 interface Cached {
@@ -80,9 +81,18 @@ export class SettingsCache {
     if (reply.ok) await this.#store(cached, reply.json)
   }
 
-  async #store(cached: Cached, { n, r, conflict, eviction }: Readonly<Record<string, unknown>>): Promise<void> {
+  async #store(
+    cached: Cached,
+    { n, r, conflict, eviction, localCacheMs }: Readonly<Record<string, unknown>>,
+  ): Promise<void> {
     if (typeof n !== 'number') return
-    cached.settings = { n, readsMajority: isMajority(r, n), isLww: conflict === 'lww', evicts: eviction === true }
+    cached.settings = {
+      n,
+      readsMajority: isMajority(r, n),
+      isLww: conflict === 'lww',
+      evicts: eviction === true,
+      localCacheMs: Number(localCacheMs ?? 0),
+    }
     cached.lookUpAt = performance.now() + FRESH_MS
     await this.#topology.loadRing(n)
   }

@@ -22,7 +22,7 @@ test.each([1, 2, 1024, 65_536])('with %i partitions the client places a key wher
 
 test('the context memory stays within its budget and keeps the keys in use', () => {
   const memory = new ContextMemory(100_000)
-  const remembered = { context: 'c'.repeat(100), hasValue: true, isStrict: true }
+  const remembered = { context: 'c'.repeat(100), hasValue: true, isStrict: true, at: 0 }
   for (let index = 0; index < 50_000; index++) {
     memory.set(keyId('b', String(index)), remembered)
     if (index % 100 === 0) memory.set('hot', remembered)
@@ -38,7 +38,7 @@ test('the context memory stays within its budget and keeps the keys in use', () 
 test('the context memory forgets one bucket, and with no budget it holds nothing', () => {
   const [memory, none] = [new ContextMemory(100_000), new ContextMemory(0)]
   for (const id of [keyId('a', 'bc'), keyId('ab', 'c')])
-    for (const each of [memory, none]) each.set(id, { context: 'c', hasValue: true, isStrict: true })
+    for (const each of [memory, none]) each.set(id, { context: 'c', hasValue: true, isStrict: true, at: 0 })
   memory.clear('a')
   expect([memory.size, memory.get(keyId('ab', 'c'))?.context, none.size]).toEqual([1, 'c', 0])
 })

@@ -80,16 +80,37 @@ describe('contexts', () => {
     expect(sent(node)).toEqual(['GET none', 'PUT latest', 'PUT c1'])
   })
 
-  test.each([
-    [{ conflict: 'lww' }, 'GET c1'],
-    [{ conflict: 'lww', eviction: true }, 'GET none'],
-  ])('with the settings %j a set is blind and a read is %s', async (settings, read) => {
+  test('in a bucket with eviction, reads send the context of a write for as long as a node may have an older value', async () => {
+    const node = await stubNode(
+      success(200, 'c0', 1),
+      success(200, 'c0', 1),
+      success(204, 'c1'),
+      success(200, 'c2', 1),
+      success(200, 'c2', 1),
+      success(200, 'c2', 1),
+    )
+    node.settings = { n: 1, conflict: 'lww', eviction: true, localCacheMs: 60_000 }
+    const bucket = bucketAt(node)
+    await bucket.get('k')
+    await bucket.get('k')
+    await bucket.set('k', 1)
+    const now = performance.now.bind(performance)
+    const clock = vi.spyOn(performance, 'now')
+    onTestFinished(() => clock.mockRestore())
+    for (const laterMs of [0, 30_000, 62_000]) {
+      clock.mockImplementation(() => now() + laterMs)
+      await bucket.get('k')
+    }
+    expect(sent(node)).toEqual(['GET none', 'GET none', 'PUT none', 'GET c1', 'GET c1', 'GET none'])
+  })
+
+  test('in an lww bucket a set is blind, and a read sends its context', async () => {
     const node = await stubNode(success(204, 'c1'), success(200, 'c2', 1))
-    node.settings = { n: 1, ...settings }
+    node.settings = { n: 1, conflict: 'lww' }
     const bucket = bucketAt(node)
     await bucket.set('k', 1)
     await bucket.get('k')
-    expect(sent(node)).toEqual(['PUT none', read])
+    expect(sent(node)).toEqual(['PUT none', 'GET c1'])
   })
 
   test('an update repeats its write, not its function, after an unknown outcome', async () => {
