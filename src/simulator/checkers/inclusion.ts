@@ -36,7 +36,8 @@ export function judge(
   slackMs: number,
   reported: DotSet | null = null,
 ): Judgement {
-  if (key.settings.eviction && answer.versions.length === 0) return { missing: [], risen: [] }
+  if (key.settings.eviction && answer.versions.every(({ content }) => content === null))
+    return { missing: [], risen: [] }
   const shown = new Set(answer.versions.map((version) => key.writeOf(version)))
   const missing = key.writes.filter(
     (write) =>
