@@ -223,6 +223,17 @@ describe('getOrCompute', () => {
     ])
   })
 
+  test('closing releases the lease of a function that is stuck, whose caller still gets its result', async () => {
+    const db = await connect(cluster.urls, { timeout: '60s' })
+    const stuck = gated()
+    const first = db.bucket<string>('pages').getOrCompute('closed', stuck.compute, { lease: 60 })
+    await stuck.started
+    await db.close()
+    expect((await read(0, 'closed', { 'quorate-timeout': '30s' })).token).not.toBeNull()
+    stuck.resolve('late')
+    expect(await first).toBe('late')
+  })
+
   test('aborts one caller alone, and refuses bad arguments', async () => {
     const bucket = await pages()
     const [slow, leaving] = [gated(), new AbortController()]

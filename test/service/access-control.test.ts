@@ -1,6 +1,6 @@
 // Scopes, the audit log, and the rule that no operation of the service reaches the coordinator unauthorized.
 
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { AccessControl, ANONYMOUS } from '../../src/service/access-control.ts'
 import { AUDIT_WINDOW_MS, AuditLog, REFUSED_LINES_MAX } from '../../src/service/audit-log.ts'
 import { KvService } from '../../src/service/kv-service.ts'
@@ -87,4 +87,19 @@ test('a flood of refusals is counted, and hides no other line', () => {
     { level: 'info', audit: 'administrative', tokenName: 'ops', ...call },
     { audit: 'refused', tokenName: null, suppressed: 1000 - REFUSED_LINES_MAX },
   ])
+})
+
+test('a principal that may only read asks for no lease, and cannot renew one', async () => {
+  const { access } = setUp()
+  access.setTokens([
+    { name: 'app', hash: '#a', scopes: ['write:pages'] },
+    { name: 'reader', hash: '#r', scopes: ['read:pages'] },
+  ])
+  const node = new FakeNode()
+  const leaseRead = vi.spyOn(node.coordinator, 'leaseRead')
+  const service = new KvService(node, SERVICE_LIMITS, access)
+  const by = (token: string) => ({ principal: access.authenticate(token), bucket: 'pages', key: 'k', leaseMs: 1000 })
+  for (const token of ['a', 'r']) await service.leaseRead(by(token))
+  expect(leaseRead.mock.calls.map(([options]) => options.leaseMs)).toEqual([1000, null])
+  expect(await service.renewLease({ ...by('r'), leaseToken: 'any' })).toMatchObject({ reason: 'forbidden' })
 })

@@ -284,7 +284,9 @@ export class Client {
     const { cluster, history } = this.#world
     const random = this.#random
     const key = history.of(bucket.name, name)
-    if (random.chance(0.4)) await this.#delete(bucket, name)
+    const prelude = random.pick(['nothing', 'delete', 'expiry'] as const)
+    if (prelude === 'delete') await this.#delete(bucket, name)
+    if (prelude === 'expiry') await this.#send(this.#newPut(key, { ttlMs: 1 }))
     const reader = this.#coordinator()
     if (!reader || key.quiet) return
     const grant = await this.#requests.leaseRead(
