@@ -16,13 +16,12 @@ if (major < MAJOR_MIN) {
   process.exitCode = 1
 } else {
   const args = process.argv.slice(2)
+  const { reexecAsServer, useCompileCache } = await import('./cli/runtime.ts')
+  useCompileCache()
   const { commandOf } = await import('./cli/catalogue.ts')
   const command = commandOf(args) ?? ''
-  if (command === 'start') {
-    const { reexecAsServer, useCompileCache } = await import('./cli/runtime.ts')
-    reexecAsServer(process.argv[1] ?? '', args)
-    useCompileCache()
-  } else if (['import', 'export', 'backup', 'restore'].includes(command)) {
+  if (command === 'start') reexecAsServer(process.argv[1] ?? '', args)
+  else if (['import', 'export', 'backup', 'restore'].includes(command)) {
     const { keepHeapSmall } = await import('./cli/engine-flags.ts')
     keepHeapSmall()
   }

@@ -1,19 +1,15 @@
-// A minimal client for one node's public HTTP API. It buffers each response whole. Paths are sent without URL
-// normalization, which could change a key.
+// One node as the commands see it. `quorate/client` sends each request once, to this node only; this file turns its
+// errors into the command line's diagnosis of a wrong address.
 
-import type { IncomingHttpHeaders } from 'node:http'
-import { checkServerIdentity, type PeerCertificate } from 'node:tls'
-import { Agent } from 'undici'
+import { type Client, createClient, type Method, QuorateError } from '../client/index.ts'
 import type { Credentials } from './credentials.ts'
 import { NoAnswerError } from './exit-status.ts'
-import { decodeHeader, encodeHeader } from './header-text.ts'
 import type { Answer } from './http-answer.ts'
 import { originOf } from './node-address.ts'
 import { noAnswer } from './wrong-endpoint.ts'
 
 /** Longer than any operation may take (Quorate-Timeout is at most 60 s). */
 const ANSWER_TIMEOUT_MS = 75_000
-const CONNECT_TIMEOUT_MS = 5_000
 
 export interface AskOptions {
   readonly query?: Readonly<Record<string, string | number | undefined>>
@@ -25,68 +21,38 @@ export interface AskOptions {
 
 export class NodeClient {
   readonly origin: string
-  readonly #agent: Agent
-  readonly #authorization: string | undefined
+  readonly #client: Client
+  readonly #closing = new AbortController()
 
-  constructor(url: string, { token, ca, tlsName }: Credentials = {}) {
-    const checkName = (host: string, certificate: PeerCertificate): Error | undefined =>
-      checkServerIdentity(host, certificate) && checkServerIdentity(tlsName ?? host, certificate)
+  constructor(url: string, credentials: Credentials = {}) {
     this.origin = originOf(url)
-    this.#agent = new Agent({
-      connect: { timeout: CONNECT_TIMEOUT_MS, checkServerIdentity: checkName, ...(ca !== undefined && { ca }) },
-    })
-    this.#authorization = token === undefined ? undefined : `Bearer ${token}`
+    this.#client = createClient(this.origin, { ...credentials, discover: false })
   }
 
   /** Throws a NoAnswerError if no HTTP response arrives. */
-  async ask(
-    method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'PATCH' | 'DELETE',
-    path: string,
-    options: AskOptions = {},
-  ): Promise<Answer> {
-    const timeout = options.timeoutMs ?? ANSWER_TIMEOUT_MS
+  async ask(method: Method, path: string, { timeoutMs, ...request }: AskOptions = {}): Promise<Answer> {
+    const options = { ...request, timeout: timeoutMs ?? ANSWER_TIMEOUT_MS, signal: this.#closing.signal }
     try {
-      const response = await this.#agent.request({
+      const { status, headers, body } = await this.#client.request(method, path, options)
+      return {
         origin: this.origin,
-        path: path + queryText(options.query ?? {}),
-        method,
-        headers: given({ ...options.headers, authorization: this.#authorization }),
-        body: options.body ?? null,
-        headersTimeout: timeout,
-        bodyTimeout: timeout,
-      })
-      const body = Buffer.from(await response.body.arrayBuffer())
-      return { origin: this.origin, status: response.statusCode, headers: headerMap(response.headers), body }
+        status,
+        headers: new Map(Object.entries(headers).map(([name, value = '']) => [name, value])),
+        body: Buffer.from(body.buffer, body.byteOffset, body.byteLength),
+      }
     } catch (error) {
-      throw new NoAnswerError(this.origin, noAnswer(this.origin, error))
+      const cause = error instanceof QuorateError ? (error.cause ?? error) : error
+      throw new NoAnswerError(this.origin, noAnswer(this.origin, cause))
     }
   }
 
-  async close(): Promise<void> {
-    await this.#agent.destroy()
+  /** Abandons the requests in flight. */
+  close(): Promise<void> {
+    this.#closing.abort()
+    return this.#client.close()
   }
-}
-
-export function headerMap(headers: IncomingHttpHeaders): Map<string, string> {
-  const map = new Map<string, string>()
-  for (const [name, value] of Object.entries(headers)) {
-    if (value !== undefined) map.set(name, decodeHeader(Array.isArray(value) ? value.join(', ') : value))
-  }
-  return map
 }
 
 export function kvPath(bucket: string, key: string): string {
   return `/v1/kv/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`
-}
-
-function queryText(query: Readonly<Record<string, string | number | undefined>>): string {
-  const parameters = new URLSearchParams()
-  for (const [name, value] of Object.entries(query)) if (value !== undefined) parameters.set(name, String(value))
-  return parameters.size === 0 ? '' : `?${parameters}`
-}
-
-function given(headers: Readonly<Record<string, string | undefined>>): Record<string, string> {
-  const result: Record<string, string> = {}
-  for (const [name, value] of Object.entries(headers)) if (value !== undefined) result[name] = encodeHeader(value)
-  return result
 }

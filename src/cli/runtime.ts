@@ -61,7 +61,7 @@ export function reexecAsServer(script: string, args: readonly string[]): void {
 }
 
 /**
- * Enables the compile cache in a clone, where type stripping takes up to a third of a start's CPU time. The cache is in
+ * Enables the compile cache in a clone, where type stripping takes a third of a command's CPU time. The cache is in
  * `node_modules`, because write access there already allows changing the code; Node's default, the temporary directory,
  * is less protected. `NODE_COMPILE_CACHE` takes precedence. Never throws.
  */

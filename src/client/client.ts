@@ -22,7 +22,7 @@ import type {
   WaitOptions,
 } from './types.ts'
 
-const CLIENT = ['token', 'ca', 'timeout', 'discover', 'batch', 'contextBytesMax']
+const CLIENT = ['token', 'ca', 'tlsName', 'timeout', 'discover', 'batch', 'contextBytesMax']
 const WAIT = ['timeout', 'signal']
 const REQUEST = ['node', 'query', 'headers', 'headerEncoding', 'body', ...WAIT]
 /** How long `connect` waits for the other members after the first has answered. Later probes end in the background. */
@@ -63,10 +63,12 @@ export function createClient(urls: Urls, options: ClientOptions = {}): Client {
 
 function openSession(urls: Urls, options: ClientOptions): Session {
   checkOptions(options, CLIENT)
-  const { token, contextBytesMax } = options
+  const { token, tlsName, contextBytesMax } = options
   // The message must not show the token.
   if (token !== undefined && (typeof token !== 'string' || !/^[\x21-\x7e]+$/.test(token)))
     throw invalid('token must be a string of printable ASCII characters without spaces or line breaks')
+  if (tlsName !== undefined && (typeof tlsName !== 'string' || tlsName === ''))
+    throw invalid(`tlsName must be a host name (got ${shown(tlsName)})`)
   if (contextBytesMax !== undefined && !(contextBytesMax >= 0))
     throw invalid(`contextBytesMax must be a number of bytes (got ${shown(contextBytesMax)})`)
   return new Session(originsOf(urls), { ...options })

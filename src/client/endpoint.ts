@@ -12,7 +12,7 @@ import { NodeClock } from './node-clock.ts'
 import type { Failure } from './operations.ts'
 import type { ClientOptions } from './types.ts'
 
-const CONNECT_TIMEOUT_MS = 3000
+const CONNECT_TIMEOUT_MS = 5000
 const OPEN_MS_MIN = 50
 const OPEN_MS_MAX = 1000
 /** For an advertised address that has never answered, and is probably behind NAT. */
@@ -24,7 +24,6 @@ export class Endpoint {
   readonly url: string
   /** Whether the user gave this address. Otherwise a member advertised it. */
   readonly isSeed: boolean
-  readonly hasCa: boolean
   /** The member that last answered a probe here, or that advertises the address. */
   name: string | null = null
   /** Whether a node of the client's cluster has ever answered here. */
@@ -49,20 +48,20 @@ export class Endpoint {
   constructor(
     url: string,
     isSeed: boolean,
-    { token, ca, discover = true }: ClientOptions,
+    { token, ca, tlsName, discover = true }: ClientOptions,
     otherHosts: readonly string[] = [],
   ) {
     this.url = url
     this.isSeed = isSeed
-    this.hasCa = ca !== undefined
     this.#authorization = token === undefined ? null : `Bearer ${token}`
     this.#needsProbe = discover
     // The signal reaches sockets that are still connecting, which destroying the pool does not.
     const { signal } = this.#closing
     setMaxListeners(0, signal)
     const trusted = ca === undefined ? {} : { ca: [ca].flat().map((pem) => Buffer.from(pem)) }
+    const names = tlsName === undefined ? otherHosts : [tlsName, ...otherHosts]
     const checkName = (host: string, certificate: PeerCertificate): Error | undefined =>
-      otherHosts.some((other) => !checkServerIdentity(other, certificate))
+      names.some((other) => !checkServerIdentity(other, certificate))
         ? undefined
         : checkServerIdentity(host, certificate)
     this.#pool = new Pool(url, {

@@ -9,7 +9,10 @@ export const PROBE_TIMEOUT_MS = 3000
 
 export interface Member {
   readonly name: string
-  readonly url: string | null
+  /** `host:port`, or null if the member advertises none. */
+  readonly address: string | null
+  /** Release 0.1.0 does not say which members serve HTTPS. */
+  readonly hasTls: boolean
 }
 
 export interface ClusterReport {
@@ -38,7 +41,7 @@ const NO_CLUSTER: Failure = { ...REFUSED, code: 'not-ready', message: 'the node 
 /** Asks a node for its cluster and the members. */
 export async function reportAt(endpoint: Endpoint, isAnonymous = false): Promise<ClusterReport | Failure> {
   const reply = jsonReplyOf(await endpoint.send({ method: 'GET', path: '/v1/cluster', isAnonymous }, PROBE_TIMEOUT_MS))
-  return reply.ok ? reportOf(reply.json, endpoint) : reply
+  return reply.ok ? reportOf(reply.json) : reply
 }
 
 /**
@@ -66,10 +69,7 @@ export function fingerprintOf(clusterId: string): string {
   return createHash('sha256').update(clusterId).digest('hex').slice(0, 16)
 }
 
-function reportOf(
-  { id, members }: Readonly<Record<string, unknown>>,
-  { url, hasCa }: Endpoint,
-): ClusterReport | Failure {
+function reportOf({ id, members }: Readonly<Record<string, unknown>>): ClusterReport | Failure {
   if (!Array.isArray(members) || !members.every(isRecord)) return malformed('/v1/cluster lists no members')
   if (typeof id !== 'string') return NO_CLUSTER
   const self = members.find(({ status }) => status === 'self')
@@ -80,18 +80,9 @@ function reportOf(
     hasBatches: self === undefined || 'featureLevel' in self,
     members: members.map(({ name, clientAddress, clientUrl }) => ({
       name: String(name),
-      url: advertisedUrl(clientAddress, hasCa && String(clientUrl).startsWith('https:') ? 'https://' : url),
+      address: typeof clientAddress === 'string' ? clientAddress.replace(/^https?:\/\//, '') : null,
+      hasTls: String(clientUrl).startsWith('https:'),
     })),
     layout: JSON.stringify(members.map(({ name, ownedPartitions }) => [name, ownedPartitions])),
   }
-}
-
-/**
- * An advertised address takes the scheme of the URL that it was learned from, so TLS is never dropped. A client with
- * `ca` also follows a member that has moved to HTTPS.
- */
-function advertisedUrl(address: unknown, via: string): string | null {
-  if (typeof address !== 'string' || address === '') return null
-  const scheme = via.slice(0, via.indexOf('//'))
-  return URL.parse(`${scheme}//${address.replace(/^https?:\/\//, '')}`)?.origin ?? null
 }

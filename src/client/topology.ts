@@ -32,7 +32,7 @@ export class Topology {
   #endpoints: readonly Endpoint[]
   /** By member name: the advertised address, then the seeds at which that member answered. */
   #byMember = new Map<string, readonly Endpoint[]>()
-  #members: readonly Member[] = []
+  #members: readonly { readonly name: string; readonly url: string | null }[] = []
   #clusterId: string | null = null
   #layout = ''
   #ringVersion = 0
@@ -166,8 +166,20 @@ export class Topology {
     if (report.layout !== this.#layout) for (const known of this.#rings.values()) known.isStale = true
     this.#layout = report.layout
     // A node that is still starting may know of no members.
-    if (report.members.length > 0) this.#members = report.members
+    if (report.members.length > 0)
+      this.#members = report.members.map((member) => ({ name: member.name, url: this.#urlOf(member, endpoint) }))
     this.#index(now)
+  }
+
+  /**
+   * An advertised address takes the scheme of the URL that it was learned from, so a client that was given only HTTPS
+   * never drops TLS. A client with `ca` and a plain URL uses the scheme that each member serves: while a cluster moves
+   * to TLS, it needs the members that have not moved yet as well as those that have.
+   */
+  #urlOf({ address, hasTls }: Member, via: Endpoint): string | null {
+    const follows = this.#options.ca !== undefined && this.seeds.some(({ url }) => url.startsWith('http:'))
+    const isSecure = follows ? hasTls : via.url.startsWith('https:')
+    return address === null ? null : (URL.parse(`${isSecure ? 'https' : 'http'}://${address}`)?.origin ?? null)
   }
 
   /**

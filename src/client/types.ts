@@ -11,6 +11,8 @@ export interface ClientOptions {
   readonly token?: string | undefined
   /** PEM certificates to trust for `https` URLs, instead of Node's own. */
   readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[] | undefined
+  /** A host name to accept in a node's certificate, besides the hosts of the given URLs. */
+  readonly tlsName?: string | undefined
   /** The default time limit of a call, retries included. A number is milliseconds. Default: 10 s. */
   readonly timeout?: Duration | undefined
   /** With `false`, the client uses only the given URLs and never asks for members or the ring. */
