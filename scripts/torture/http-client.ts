@@ -16,6 +16,7 @@ export interface CallOptions {
 }
 
 const TIMEOUT_MS = 20_000
+const POOL = { connections: 64, pipelining: 1, keepAliveTimeout: 10_000 }
 
 /** Thrown when a request gets no response. `sent` is false if no connection was made. */
 export class NoAnswer extends Error {
@@ -33,7 +34,16 @@ export class NoAnswer extends Error {
 }
 
 export class HttpClient {
-  readonly #agent: Agent = new Agent({ connections: 64, pipelining: 1, keepAliveTimeout: 10_000 })
+  #agent: Agent = new Agent(POOL)
+  #headers: Readonly<Record<string, string>> = {}
+
+  /** Later requests carry the token and trust the authority. */
+  async useCredentials(token: string, ca: string): Promise<void> {
+    const before = this.#agent
+    this.#agent = new Agent({ ...POOL, connect: { ca } })
+    this.#headers = { authorization: `Bearer ${token}` }
+    await before.close()
+  }
 
   /** Sends a request. Throws `NoAnswer` if there is no response. */
   async call(
@@ -49,7 +59,7 @@ export class HttpClient {
         method,
         headersTimeout: timeoutMs,
         bodyTimeout: timeoutMs,
-        ...(options.headers !== undefined && { headers: options.headers }),
+        headers: { ...this.#headers, ...options.headers },
         ...(options.body !== undefined && { body: options.body }),
       })
       const body = Buffer.from(await response.body.arrayBuffer())

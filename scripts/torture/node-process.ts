@@ -58,10 +58,11 @@ interface Run {
 
 export class NodeProcess {
   readonly plan: NodePlan
-  readonly url: string
   readonly host: string
   /** The entry point that the next start runs. Changing it upgrades or rolls back the node. */
   main: string
+  /** The scheme of `url`. */
+  scheme: 'http' | 'https' = 'http'
   #run: Run | null = null
   #incarnations = 0
   #incarnationBeganAt = 0
@@ -72,7 +73,10 @@ export class NodeProcess {
     this.plan = plan
     this.main = plan.main ?? MAIN
     this.host = plan.host ?? '127.0.0.1'
-    this.url = `http://${this.host}:${plan.clientPort}`
+  }
+
+  get url(): string {
+    return `${this.scheme}://${this.host}:${this.plan.clientPort}`
   }
 
   get name(): string {

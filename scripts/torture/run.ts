@@ -22,7 +22,7 @@ import { reachability } from './scenarios/reachability.ts'
 import { restart } from './scenarios/restart.ts'
 import { wipe } from './scenarios/wipe.ts'
 import { steps } from './scenarios/steps.ts'
-import { upgrade } from './scenarios/upgrade.ts'
+import { upgrade, upgradeNoSecret } from './scenarios/upgrade.ts'
 import type { Scenario } from './verdict.ts'
 
 interface Entry {
@@ -51,6 +51,7 @@ const SCENARIOS: ReadonlyMap<string, Entry> = new Map([
   ['overload', { scenario: overload, seconds: 60, cycles: 0 }],
   ['restart', { scenario: restart, seconds: 40, cycles: 0 }],
   ['upgrade', { scenario: upgrade, seconds: 60, cycles: 0 }],
+  ['upgrade-no-secret', { scenario: upgradeNoSecret, seconds: 60, cycles: 0 }],
   ['power', { scenario: power, seconds: 0, cycles: 50 }],
 ])
 

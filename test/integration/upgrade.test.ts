@@ -1,4 +1,4 @@
-// A rolling upgrade from the latest recorded release, with a rollback on the way.
+// The upgrade guide, followed from the latest recorded release to tokens, TLS and encrypted links, with a rollback on the way.
 
 import { expect, test } from 'vitest'
 import { whyUnavailable } from '../../scripts/release/checkout.ts'
@@ -8,8 +8,9 @@ import { FEATURE_LEVEL } from '../../src/cluster/feature-levels.ts'
 import { atLeast, shortScenario, SCENARIO_WITHIN_MS } from './short-scenario.ts'
 
 test(
-  'a cluster of the release is upgraded node by node under load',
-  { timeout: SCENARIO_WITHIN_MS },
+  'a cluster of the release is upgraded and secured node by node under load, as the guide says',
+  // It starts eleven nodes, one after another.
+  { timeout: 2 * SCENARIO_WITHIN_MS },
   async ({ skip }) => {
     const why = whyUnavailable(latestRelease())
     if (why !== null) skip(why)
@@ -17,6 +18,11 @@ test(
     atLeast(verdict, {
       upgrades: 4,
       rollbacks: 1,
+      restarts: 3,
+      'nodes secured': 3,
+      'features refused': 20,
+      'features used after the upgrade': 5,
+      'writes through quorate/client': 200,
       'crossings between versions': 8,
       'acknowledged writes': 400,
       'strict reads': 100,

@@ -1,24 +1,31 @@
-// A rolling upgrade from the latest recorded release to this working tree under audited load, with one node rolled back
-// on the way. Clients stop choosing a node when it is sent SIGTERM, as behind a load balancer. Only requests already
-// sent to it may fail.
+// Follows docs/upgrading.md under audited load: from the latest recorded release to this working tree with tokens, TLS and
+// encrypted peer links, with one node rolled back on the way. The audited clients stop choosing a node when it is sent
+// SIGTERM, as behind a load balancer, and only requests already sent to it may fail. Through `quorate/client` none may.
 
+import { execFile } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import { promisify } from 'node:util'
+import { issue, newAuthority } from '../../../test/certificates.ts'
 import { checkOut } from '../../release/checkout.ts'
 import { latestRelease, shortName } from '../../release/releases.ts'
 import { Audit } from '../audit.ts'
 import { AuditedClient } from '../audited-client.ts'
 import { Cluster } from '../cluster.ts'
 import { checkEverything } from '../final-check.ts'
-import { kvPath } from '../http-client.ts'
-import { MAIN, type NodeProcess } from '../node-process.ts'
+import { problemCode } from '../http-client.ts'
+import { MAIN, type NodeProcess, WITHOUT_SETTINGS } from '../node-process.ts'
+import { Application } from '../upgrade/application.ts'
+import { checkFeatures, LISTED_BUCKET, LISTED_KEYS, prepareFeatures } from '../upgrade/features.ts'
+import { type Guide, readGuide } from '../upgrade/guide.ts'
 import { type ScenarioOptions, Verdict } from '../verdict.ts'
 import { until } from '../waiting.ts'
 import { Workload } from '../workload.ts'
 
 const WRITES_PER_STAGE_MIN = 40
+const APPLICATION_WRITES_PER_STAGE_MIN = 10
 const WITHIN_MS = 60_000
-const LISTED_BUCKET = 'listed'
-const LISTED_KEYS = ['a', 'b', 'c', 'd', 'e', 'f']
 /** Long enough that nodes do not warn about a short secret. */
 const SECRET = 'a-secret-for-the-upgrade-scenario-only'
 
@@ -28,24 +35,32 @@ interface Levels {
   readonly members: readonly { readonly name: string; readonly featureLevel?: number }[]
 }
 
-export async function upgrade({ seconds, short, random, printStatus }: ScenarioOptions): Promise<Verdict> {
+export function upgrade(options: ScenarioOptions): Promise<Verdict> {
+  return followGuide(options, true)
+}
+
+export function upgradeNoSecret(options: ScenarioOptions): Promise<Verdict> {
+  return followGuide(options, false)
+}
+
+async function followGuide(options: ScenarioOptions, hasSecret: boolean): Promise<Verdict> {
+  const { seconds, short, random, printStatus } = options
   const verdict = new Verdict()
   const commit = latestRelease()
   using release = checkOut(commit)
   await using cluster = await Cluster.start({
     nodes: short ? 3 : 5,
     main: release.main,
-    args: ['--log-level', 'warn', '--secret', SECRET],
+    // A listing visits every partition, and the scenario makes many.
+    args: ['--log-level', 'warn', '--partitions', '64', ...(hasSecret ? ['--secret', SECRET] : [])],
   })
   printStatus(`${cluster.nodes.length} nodes of ${shortName(commit)} are ready; data and logs in ${cluster.folder}`)
+  const guide = readGuide(cluster.folder, hasSecret ? null : SECRET)
+  const credentials = await createCredentials(cluster, guide)
   await cluster.whole()
   const releaseLevel = (await cluster.json<Levels>(cluster.node(0), '/v1/cluster')).featureLevel ?? 0
   verdict.metrics['feature level before'] = releaseLevel
-  for (const key of LISTED_KEYS) {
-    const request = { body: key, headers: { 'quorate-w': 'all' } }
-    const { status } = await cluster.http.call(cluster.node(0).url, 'PUT', kvPath(LISTED_BUCKET, key), request)
-    verdict.hold(status === 201, `put ${LISTED_BUCKET}/${key}: ${status}`)
-  }
+  await prepareFeatures(cluster, verdict)
 
   const client = new AuditedClient(cluster, new Audit(), verdict, 'torture', random)
   client.avoids = (node) => !node.isHealthy
@@ -53,6 +68,26 @@ export async function upgrade({ seconds, short, random, printStatus }: ScenarioO
     if (node.isHealthy) verdict.violate(`a request failed through ${node.name}, which was not restarting: ${what}`)
     else verdict.count('requests that failed in flight to a restarting node')
   }
+  // This application keeps its plain URL to the end, so it has to follow the members to HTTPS.
+  await using follower = new Application('follower', cluster.node(0).url, credentials, verdict)
+  const applications = [follower]
+  const stageMs = short ? 0 : (seconds * 1000) / (guide.rounds.length * cluster.nodes.length + 2)
+  const restart = async (node: NodeProcess, main: string, flags: readonly string[]): Promise<void> => {
+    const step = main === node.main ? 'restart' : main === MAIN ? 'upgrade' : 'rollback'
+    await serveLoad(client, applications, stageMs)
+    const exit = await node.terminate()
+    verdict.hold(exit.code === 0, `${node.name} exited with ${exit.code ?? exit.signal} before its ${step}`)
+    // The node misses writes, so that hints and repair cross between the versions too.
+    await serveLoad(client, applications, 0)
+    node.main = main
+    await cluster.startNodes([node], ...flags)
+    await caughtUp(cluster)
+    verdict.inject(step)
+    verdict.count(`${step}s`)
+    printStatus(`${step} of ${node.name} is done`)
+  }
+
+  const [first = [], ...later] = guide.rounds
   const steps: readonly (readonly [NodeProcess, string])[] = [
     [cluster.node(0), MAIN],
     [cluster.node(1), MAIN],
@@ -60,44 +95,80 @@ export async function upgrade({ seconds, short, random, printStatus }: ScenarioO
     [cluster.node(0), MAIN],
     ...cluster.nodes.slice(2).map((node) => [node, MAIN] as const),
   ]
-  const stageMs = short ? 0 : (seconds * 1000) / (steps.length + 1)
   const workload = new Workload(client, { clients: short ? 1 : 2, paceMs: short ? 20 : 5 })
   workload.begin()
   try {
-    await serveLoad(client, stageMs)
     for (const [node, main] of steps) {
-      const step = main === MAIN ? 'upgrade' : 'rollback'
-      const exit = await node.terminate()
-      verdict.hold(exit.code === 0, `${node.name} exited with ${exit.code ?? exit.signal} before its ${step}`)
-      // The node misses writes, so that hints and repair cross between the versions too.
-      await serveLoad(client, 0)
-      node.main = main
-      await cluster.startNodes([node])
-      await caughtUp(cluster)
-      verdict.inject(step)
-      verdict.count(`${step}s`)
-      printStatus(`${step} of ${node.name} is done`)
+      await restart(node, main, main === MAIN ? first : [])
       await checkLevels(cluster, verdict, releaseLevel)
       const older = cluster.nodes.find((each) => each.main !== MAIN)
       const newer = cluster.nodes.find((each) => each.main === MAIN)
+      if (newer) await checkFeatures(cluster, newer, verdict)
       if (older && newer) {
         await crossVersions(client, older, newer)
         await crossVersions(client, newer, older)
       }
-      await serveLoad(client, stageMs)
     }
+    for (const node of cluster.nodes) node.scheme = 'https'
+    await using moved = new Application('moved', cluster.node(0).url, credentials, verdict)
+    applications.push(moved)
+    for (const flags of later) for (const node of cluster.nodes) await restart(node, MAIN, flags)
+    await serveLoad(client, applications, stageMs)
+    for (const application of applications) await application.finish()
   } finally {
     await workload.end()
   }
+  await checkSecured(cluster, verdict)
   await cluster.quiet()
   await checkEverything(client)
   return verdict
 }
 
-async function serveLoad({ audit }: AuditedClient, atLeastMs: number): Promise<void> {
+/** Creates the guide's files. The harness uses the admin token from then on; the result is for applications. */
+async function createCredentials(cluster: Cluster, guide: Guide): Promise<{ token: string; ca: string }> {
+  const authority = await newAuthority()
+  const { cert, key } = await issue(authority)
+  writeFileSync(join(cluster.folder, 'cert.pem'), cert)
+  writeFileSync(join(cluster.folder, 'key.pem'), key, { mode: 0o600 })
+  let token = ''
+  for (const args of guide.tokenCommands) {
+    const { stdout } = await promisify(execFile)(process.execPath, [MAIN, ...args], { env: WITHOUT_SETTINGS })
+    if (args.includes('admin')) await cluster.http.useCredentials(stdout.trim(), authority.cert)
+    else if (args.some((arg) => arg.startsWith('write:'))) token = stdout.trim()
+  }
+  return { token, ca: authority.cert }
+}
+
+async function serveLoad(
+  { audit, verdict }: AuditedClient,
+  applications: readonly Application[],
+  atLeastMs: number,
+): Promise<void> {
   const enough = audit.acknowledgedCount + WRITES_PER_STAGE_MIN
+  const goals = applications.map((app) => ({ app, writes: app.writes + APPLICATION_WRITES_PER_STAGE_MIN }))
   await delay(atLeastMs)
   await until('clients have written', () => audit.acknowledgedCount >= enough, WITHIN_MS)
+  for (const { app, writes } of goals) {
+    const what = (): string => [`${app.name} has written`, ...verdict.violations].join('\n')
+    await until(what, () => app.writes >= writes, WITHIN_MS)
+  }
+}
+
+/** At the end every node must refuse plain HTTP and unknown tokens, and encrypt all its links. */
+async function checkSecured(cluster: Cluster, verdict: Verdict): Promise<void> {
+  for (const { name, url } of cluster.nodes) {
+    const plain = await cluster.http.call(url.replace('https:', 'http:'), 'GET', '/v1/cluster')
+    verdict.hold(problemCode(plain) === 'tls-required', `${name} answers plain HTTP with ${plain.status}`)
+    const { status } = await cluster.http.call(url, 'GET', '/v1/cluster', { headers: { authorization: 'Bearer no' } })
+    verdict.hold(status === 401, `${name} answers an unknown token with ${status}`)
+    const { members } = await cluster.json<{ members: { linkEncrypted?: unknown }[] }>(
+      cluster.named(name),
+      '/v1/cluster',
+    )
+    const encrypted = members.filter(({ linkEncrypted }) => linkEncrypted === true).length
+    verdict.hold(encrypted === cluster.nodes.length - 1, `${name} has only ${encrypted} encrypted links`)
+    verdict.count('nodes secured')
+  }
 }
 
 /** What an operator waits for between two nodes: all members are reachable and all hints are delivered. */
