@@ -15,13 +15,12 @@
 // not queue age.
 
 import { type Caller, type Rejected, rejected } from './requests.ts'
+import { TurnBudget } from './turn-budget.ts'
 import { type Times, WaitQueue } from './wait-queue.ts'
 
 export const MODEST_CALLERS = 512
 /** Waiting and running together. */
 export const OPERATIONS_MAX = 16_384
-export const STARTS_PER_TURN = 128
-export const STARTS_PER_SHORT_TURN = 8
 /** The bytes are half of what a link queues. The last operation to enter a pool may exceed them. */
 export const SHARED_POOL: Usage = { operations: 512, bytes: 16 * 1024 * 1024 }
 export const LANE_RESERVE: Usage = { operations: 32, bytes: 1024 * 1024 }
@@ -87,9 +86,8 @@ interface Lane {
 export class Admission {
   readonly #loop: EventLoop
   readonly #turnQueue = new WaitQueue<Waiter>()
-  #startsLeft = STARTS_PER_TURN
+  readonly #budget = new TurnBudget()
   #isTurnScheduled = false
-  #isTurnShort = false
   readonly #shared: Usage = { operations: 0, bytes: 0 }
   /** The lanes with running or waiting operations. */
   readonly #lanes = new Map<string, Lane>()
@@ -117,14 +115,14 @@ export class Admission {
 
   /** Call after accepting a connection. Node accepts one per turn, so long turns would lock out health checks. */
   shortenTurn(): void {
-    this.#isTurnShort = this.#isTurnScheduled
+    if (this.#isTurnScheduled) this.#budget.shortenNext()
   }
 
   run<Outcome>(work: Work<Outcome>): Promise<Outcome | Rejected> {
     if (this.refusesAll()) return Promise.resolve(OVERLOADED)
     this.#enter(work)
-    const hasTurn = this.#startsLeft > 0 && this.#turnQueue.length === 0
-    if (hasTurn) this.#startsLeft--
+    const hasTurn = !this.#budget.isSpent && this.#turnQueue.length === 0
+    if (hasTurn) this.#budget.spend()
     if (hasTurn && fits(work, this.#shared, SHARED_POOL)) return this.#start(work, this.#shared, null, false)
     return new Promise((resolve) => {
       const waiter: Waiter = {
@@ -167,22 +165,26 @@ export class Admission {
     this.#isTurnScheduled = true
     this.#loop.nextTurn(() => {
       this.#isTurnScheduled = false
-      this.#startsLeft = this.#isTurnShort ? STARTS_PER_SHORT_TURN : STARTS_PER_TURN
-      this.#isTurnShort = false
-      const now = this.#now()
-      const isOverloaded = this.#turnQueue.isOverloaded(now) && !this.#isModest
-      while (this.#startsLeft > 0) {
-        const waiter = this.#turnQueue.shift()
-        if (waiter === undefined) return
-        if (this.#dropIfGone(waiter, isOverloaded)) continue
-        if (isOverloaded && hasExpired(waiter, now)) this.#refuse(waiter, 'cpu')
-        else {
-          this.#startsLeft--
-          this.#toReplicas(waiter)
-        }
-      }
+      this.#budget.turn(this.#loop.monotonic(), () => this.#startWaiting())
       if (this.#turnQueue.length > 0) this.#scheduleTurn()
     })
+  }
+
+  /** True if operations are left in the queue. */
+  #startWaiting(): boolean {
+    const now = this.#now()
+    const isOverloaded = this.#turnQueue.isOverloaded(now) && !this.#isModest
+    while (!this.#budget.isSpent) {
+      const waiter = this.#turnQueue.shift()
+      if (waiter === undefined) break
+      if (this.#dropIfGone(waiter, isOverloaded)) continue
+      if (isOverloaded && hasExpired(waiter, now)) this.#refuse(waiter, 'cpu')
+      else {
+        this.#budget.spend()
+        this.#toReplicas(waiter)
+      }
+    }
+    return this.#turnQueue.length > 0
   }
 
   #toReplicas(waiter: Waiter): void {

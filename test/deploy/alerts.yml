@@ -229,3 +229,25 @@ tests:
             exp_annotations:
               summary: The clock of host-1 is off by 300ms; at 500ms the node stops serving
               do: Check time synchronization on that host.
+
+  - name: a node sheds load for half an hour, and the clients of another leave early
+    interval: 1m
+    input_series:
+      - series: quorate_admission_shed_total{instance="a", reason="cpu"}
+        values: 0+600x30 18000+0x30
+      - series: quorate_admission_shed_total{instance="b", reason="gone"}
+        values: 0+600x60
+      - series: quorate_build_info{instance="a", node="a"}
+        values: 1x60
+      - series: quorate_build_info{instance="b", node="b"}
+        values: 1x60
+    alert_rule_test:
+      - { alertname: QuorateShedding, eval_time: 5m }
+      - alertname: QuorateShedding
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a, node: a }
+            exp_annotations:
+              summary: a refuses 10 operations a second because it is overloaded
+              do: Look at the reason label of quorate_admission_shed_total. For cpu, spread the clients or add nodes; for replicas, find the slow member or disk.
+      - { alertname: QuorateShedding, eval_time: 40m }

@@ -8,11 +8,10 @@ import {
   OPERATIONS_MAX,
   OVERLOADED,
   SHARED_POOL,
-  STARTS_PER_SHORT_TURN,
-  STARTS_PER_TURN,
   type Work,
 } from '../../src/service/admission.ts'
 import type { Caller } from '../../src/service/requests.ts'
+import { STARTS_MAX, STARTS_MIN, TURN_TARGET_MS } from '../../src/service/turn-budget.ts'
 
 const MIB = 2 ** 20
 const NOTHING_SHED = { cpu: 0, replicas: 0, limit: 0, gone: 0 }
@@ -118,15 +117,21 @@ test('callers that wait for their answers are never shed, however slow or paused
   expect(model.admission.stats().shed).toEqual(NOTHING_SHED)
 })
 
-test('the operations of one caller count once, and yield the event loop', async () => {
-  const caller: Caller = { presence: 'connected' }
-  await model.openLoop(1500, 4000, { caller })
-  const before = model.started
-  await model.turn()
-  expect(model.started - before).toBe(STARTS_PER_TURN)
+test('the operations of one caller count once, and the starts in a turn follow the speed of the machine', async () => {
+  const startsInTurn = async (turnsBefore: number): Promise<number> => {
+    for (let i = 0; i < turnsBefore; i++) await model.turn()
+    const before = model.started
+    await model.turn()
+    return model.started - before
+  }
+  await model.openLoop(3000, 4000, { caller: { presence: 'connected' } })
+  expect(await startsInTurn(0)).toBeCloseTo(TURN_TARGET_MS / model.costMs, -1)
+  model.costMs = 100
+  expect(await startsInTurn(5)).toBe(STARTS_MIN)
+  model.costMs = 0.01
+  expect(await startsInTurn(20)).toBe(STARTS_MAX)
   model.admission.shortenTurn()
-  await model.turn()
-  expect(model.started - before).toBe(STARTS_PER_TURN + STARTS_PER_SHORT_TURN)
+  expect(await startsInTurn(0)).toBe(STARTS_MIN)
   expect(model.refused).toBe(0)
 })
 
@@ -137,18 +142,18 @@ test('the number of operations has a hard limit', async () => {
 })
 
 test('an operation whose caller has gone is not started, and a half-closed caller is served', async () => {
-  void model.offerMany(STARTS_PER_TURN)
+  void model.offerMany(STARTS_MAX)
   const outcomes = (['gone', 'half-closed'] as const).map((presence) => model.offer({ caller: { presence } }))
   await model.drain()
   expect(await Promise.all(outcomes)).toEqual([OVERLOADED, 'done'])
-  expect(model.started).toBe(STARTS_PER_TURN + 1)
+  expect(model.started).toBe(STARTS_MAX + 1)
 })
 
 test('an overloaded queue drops half-closed callers', async () => {
   const caller: { presence: Caller['presence'] } = { presence: 'connected' }
   const fromMs = model.nowMs
   while (model.refused === 0 && model.nowMs - fromMs < 10_000) {
-    void model.offerMany(3 * STARTS_PER_TURN)
+    void model.offerMany(3 * STARTS_MAX)
     void model.offer({ caller })
     await model.turn()
   }

@@ -1,0 +1,41 @@
+// How many operations may start in one turn of the event loop. Many starts per turn share system calls and WAL commits,
+// but every heartbeat and every reply of a replica waits for whole turns. So the number follows the measured length of
+// busy turns, and a slow machine has about as short turns as a fast one.
+
+export const STARTS_MAX = 128
+/** Below this, the fixed cost of a turn would take over. */
+export const STARTS_MIN = 8
+export const TURN_TARGET_MS = 40
+
+export class TurnBudget {
+  #perTurn = STARTS_MAX
+  #left = STARTS_MAX
+  /** When the current turn began, if operations were still waiting at its end. */
+  #busySinceMs: number | null = null
+  #isNextShort = false
+
+  get isSpent(): boolean {
+    return this.#left <= 0
+  }
+
+  spend(): void {
+    this.#left--
+  }
+
+  shortenNext(): void {
+    this.#isNextShort = true
+  }
+
+  /** `startAll` starts waiting operations until the budget is spent, and returns true if some are left. */
+  turn(nowMs: number, startAll: () => boolean): void {
+    if (this.#busySinceMs !== null) {
+      // One turn may be an outlier, such as a garbage collection.
+      const factor = Math.min(1.25, Math.max(0.5, TURN_TARGET_MS / (nowMs - this.#busySinceMs)))
+      this.#perTurn = Math.min(STARTS_MAX, Math.max(STARTS_MIN, Math.round(this.#perTurn * factor)))
+    }
+    const isShort = this.#isNextShort
+    this.#isNextShort = false
+    this.#left = isShort ? STARTS_MIN : this.#perTurn
+    this.#busySinceMs = startAll() && !isShort ? nowMs : null
+  }
+}
