@@ -11,6 +11,7 @@ import { shown } from './arguments.ts'
 import type { Call } from './call.ts'
 import { keyId } from './context-memory.ts'
 import { AbortError, ClosedError, InvalidRequestError } from './errors.ts'
+import { leased } from './key-operations.ts'
 import { LeaseHolder } from './lease-holder.ts'
 import { type Content, NO_META, NO_VALUES, type Operation, type StoredSibling, type Success } from './operations.ts'
 import type { Session } from './session.ts'
@@ -188,7 +189,7 @@ export class Computations {
     if (this.#isClosed) throw new ClosedError('closed', `${describe(operation)} failed: the client is closed`)
     const isWrite = operation.op !== 'get'
     const work = (call: Call): Promise<Success> => {
-      const run = (): Promise<Success> => session.execute(call, operation)
+      const run = (): Promise<Success> => leased(session, call, operation)
       if (!isQueued) return run()
       return session.queues.run(keyId(operation.bucket, operation.key), { call, isWrite, shares: null, run })
     }

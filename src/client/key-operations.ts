@@ -135,6 +135,27 @@ export async function write(session: Session, call: Call, operation: Operation):
 }
 
 /**
+ * A request of `getOrCompute`. Its lease reads include this client's recent writes, so that a deleted value is not
+ * returned, and later reads include its fill. It may run outside the key's queue.
+ */
+export async function leased(session: Session, call: Call, operation: Operation): Promise<Success> {
+  const id = keyId(operation.bucket, operation.key)
+  const before = session.contexts.get(id)
+  if (operation.op === 'get') {
+    const get = { ...operation, context: recall(session, operation, id) }
+    return session.execute(call, get, ({ code }) => {
+      if (get.context === undefined || (code !== 'bad-context' && code !== 'context-not-reached')) return undefined
+      get.context = undefined
+      return 'again'
+    })
+  }
+  const result = await session.execute(call, operation)
+  const isFill = operation.op === 'put' || operation.op === 'delete'
+  if (isFill && session.contexts.get(id) === before) remember(session, operation, id, result, operation.op === 'put')
+  return result
+}
+
+/**
  * An eviction bucket may have dropped what a context names, and a read under it would then keep missing. So it gets only
  * the context of a write, and only while a replica or a node's local cache may still have the value before it.
  */

@@ -234,6 +234,19 @@ describe('getOrCompute', () => {
     expect(await first).toBe('late')
   })
 
+  test("sees the client's own deletes and fills of a hot key, although other nodes have cached it", async () => {
+    await using db = await connect(cluster.urls, { timeout: '60s' })
+    await db.createBucket('hot', { preset: 'cache', localCacheMs: 60_000 })
+    const bucket = db.bucket<number>('hot')
+    for (let round = 0; round < 5; round++) {
+      await bucket.delete('k')
+      for (let at = 0; at < 20; at++) {
+        expect(await bucket.getOrCompute('k', () => round)).toBe(round)
+        expect(await bucket.get('k')).toBe(round)
+      }
+    }
+  })
+
   test('aborts one caller alone, and refuses bad arguments', async () => {
     const bucket = await pages()
     const [slow, leaving] = [gated(), new AbortController()]
