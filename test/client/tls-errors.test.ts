@@ -10,7 +10,7 @@ import { issue, newAuthority } from '../certificates.ts'
 
 async function httpsUrlOf(server: Server): Promise<string> {
   await once(server.listen(0, '127.0.0.1'), 'listening')
-  onTestFinished(() => void server.close().closeAllConnections())
+  onTestFinished(() => server.close().closeAllConnections())
   return `https://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
