@@ -47,7 +47,10 @@ async function drain(): Promise<void> {
   }
 }
 
-const waiting = (count: number): Promise<void> => expect.poll(() => admission.stats().waiting, SOON).toBe(count)
+async function waiting(count: number): Promise<void> {
+  await expect.poll(() => admission.stats().waiting, SOON).toBe(count)
+}
+
 const call = (path: string, init: RequestInit = {}): Promise<Response> => fetch(server.address + path, init)
 const batch = (...keys: string[]): Promise<Response> => {
   const ops = keys.map((key) => ({ op: 'put', bucket: 'b', key, text: 'v' }))
