@@ -26,8 +26,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'core/causality/key-state.ts',
-        "if (conflict === 'lww') return mergeLastWriterWins",
-        'if (conflict) return mergeLastWriterWins',
+        'if (MERGE_POLICIES[conflict].ordersByTimestamp)',
+        'if (conflict)',
       ),
     ],
   },

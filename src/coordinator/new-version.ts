@@ -7,6 +7,7 @@ import { sameDot } from '../core/causality/dot.ts'
 import { type HybridTime, msFromHybrid, timestampAfter } from '../core/causality/hybrid-clock.ts'
 import { compareByTimestamp, type Content, type AttemptToken, type Version } from '../core/causality/version.ts'
 import { type KeyState, writeKeyState } from '../core/causality/key-state.ts'
+import { policyOf } from '../core/causality/merge-policy.ts'
 import { answerContext, fits, isSmall } from './answers.ts'
 import type { Plan } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
@@ -56,7 +57,7 @@ export async function writeNewVersion(
 ): Promise<WrittenVersion | 'context-too-large'> {
   const { plan } = started
   const { read } = draft
-  const isLww = plan.settings.conflict === 'lww'
+  const isLww = policyOf(plan.settings).ordersByTimestamp
   let { context } = draft
   if (isLww && read) context = following(context, latestKnown(read))
   const isFuture = isInFuture(deps, latestTimestampIn(context))

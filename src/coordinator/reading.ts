@@ -11,7 +11,7 @@ import { sameDot } from '../core/causality/dot.ts'
 import { greatestTimestamp, isLive, type Version } from '../core/causality/version.ts'
 import { EMPTY_KEY_STATE, holds, type KeyState } from '../core/causality/key-state.ts'
 import { sameVersions } from '../core/causality/key-state-digest.ts'
-import { mergeRuleOf } from '../core/membership/bucket-settings.ts'
+import { policyOf } from '../core/causality/merge-policy.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { readGuarantee, strictPrimariesNeeded } from '../core/quorum/guarantee.ts'
 import { readVerdict } from '../core/quorum/read-tally.ts'
@@ -169,7 +169,7 @@ function oneRound(
     {
       self: plan.self,
       name: plan.name,
-      conflict: mergeRuleOf(plan.settings),
+      conflict: policyOf(plan.settings).rule,
       primaries: plan.options.spread ? rotatedPrimaries(plan, deps.random.next()) : plan.primaries,
       fallbacks: plan.fallbacks,
       required: plan.r,

@@ -14,6 +14,7 @@ import { DotSet } from '../core/causality/dot-set.ts'
 import { hybridFromMs, type HybridTime, timestampAfter } from '../core/causality/hybrid-clock.ts'
 import { compareByTimestamp, greatestTimestamp, type Version } from '../core/causality/version.ts'
 import { EMPTY_KEY_STATE, mergeKeyStates, type KeyState, writeKeyState } from '../core/causality/key-state.ts'
+import { policyOf } from '../core/causality/merge-policy.ts'
 import { strictPrimariesNeeded } from '../core/quorum/guarantee.ts'
 import type { Plan } from './plan.ts'
 import { readCurrent } from './put-base.ts'
@@ -59,7 +60,7 @@ export async function followFutureContext(
   await replicateIfInFuture(deps, reach, plan, known)
   const stored = latestKnown(known)
   // In `lww` the write would lose to a version that its client has seen and this read has not. The replicas decide.
-  if (stored < context.timestamp && plan.settings.conflict === 'lww' && !includesContext) return context
+  if (stored < context.timestamp && policyOf(plan.settings).ordersByTimestamp && !includesContext) return context
   // If the context's timestamp is greater, its version is purged or will be superseded by its dot: the write need not
   // follow it.
   return {

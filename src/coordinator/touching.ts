@@ -25,6 +25,7 @@ import { baseReadPlan, type Plan } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import { type ReadingDeps, type ReadResult, readUnderCurrentSettings } from './reading.ts'
 import { type Started, write, type WritingDeps } from './writing.ts'
+import { policyOf } from '../core/causality/merge-policy.ts'
 
 export interface TouchDeps extends ReadingDeps, WritingDeps {
   /** The members whose feature level is below the given one. */
@@ -91,7 +92,8 @@ export class Touching {
 
   #refusal(plan: Plan): Failure | null {
     const { conflict } = plan.settings
-    if (conflict !== 'lww') return { type: 'touch-unsupported', conflict, ...emptyResult(plan, plan.w) }
+    if (!policyOf(plan.settings).ordersByTimestamp)
+      return { type: 'touch-unsupported', conflict, ...emptyResult(plan, plan.w) }
     const members = this.#deps.membersBelow(TOUCH_LEVEL)
     if (members.length === 0) return null
     return { type: 'upgrade-required', feature: 'touching a key', members, ...emptyResult(plan, plan.w) }

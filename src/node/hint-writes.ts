@@ -8,7 +8,7 @@ import type { BucketRegistry } from '../cluster/bucket-registry.ts'
 import type { OutgoingWrite } from '../coordinator/replica-answers.ts'
 import type { Replicas } from '../coordinator/replicas.ts'
 import { bucketNameOf } from '../core/bucket-generation.ts'
-import { mergeRuleOf } from '../core/membership/bucket-settings.ts'
+import { policyOf } from '../core/causality/merge-policy.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import { replicationOf } from '../core/ring/partition.ts'
 import { QuorateError } from '../errors.ts'
@@ -37,7 +37,7 @@ export function keepHint(
   if (isDeleted) return
   if (!replica.evictor.hasRoomForHint(name, keyState)) return
   try {
-    storage.hints.add(target, name, mergeRuleOf(settings), keyState, replica.hintBytesMax)
+    storage.hints.add(target, name, policyOf(settings).rule, keyState, replica.hintBytesMax)
   } catch (error) {
     // A storage failure stops the node through its own listener, and no caller waits for this hint.
     if (!(error instanceof QuorateError)) throw error

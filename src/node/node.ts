@@ -41,6 +41,7 @@ import { tracedCoordinator } from './spans.ts'
 import { clusterStatus, hintStatus, keyPlacement, ringStatus } from './status.ts'
 import { progressOf, type PollDeps, withBootstrapping, withBootstrappingReplicas } from './member-poll.ts'
 import type { Components } from './components.ts'
+import { MERGE_POLICIES } from '../core/causality/merge-policy.ts'
 
 /** How long an operator's request waits for this node to become eligible to propose a membership change. */
 const PROPOSE_WITHIN_MS = 5000
@@ -112,7 +113,7 @@ export class QuorateNode implements NodeApi {
     const why = this.lifecycle.whyNotServing()
     if (why !== null) return { type: 'not-serving', detail: why }
     const { buckets, featureLevels } = this.#opened()
-    const feature = changes.conflict === 'atomic' ? 'an atomic bucket' : cacheSettingIn(changes)
+    const feature = (changes.conflict && MERGE_POLICIES[changes.conflict].feature) ?? cacheSettingIn(changes)
     const members = featureLevels.membersBelow(1)
     if (feature !== undefined && members.length > 0) return { type: 'upgrade-required', feature, members }
     return buckets.change(bucket, changes, precondition)

@@ -9,7 +9,7 @@
 import type { DotSet } from '../core/causality/dot-set.ts'
 import { decodeDotSet, encodeDotSet } from '../core/causality/dot-set-bytes.ts'
 import { type Conflict, EMPTY_KEY_STATE, decodeKeyState } from '../core/causality/key-state.ts'
-import { mergeRuleOf } from '../core/membership/bucket-settings.ts'
+import { policyOf } from '../core/causality/merge-policy.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { beginDiff, continueDiff } from '../core/merkle/diff.ts'
 import { type PartitionId, replicationOf } from '../core/ring/partition.ts'
@@ -407,7 +407,7 @@ export class AntiEntropy {
   }
 
   #conflict(bucket: string): Conflict {
-    return mergeRuleOf(this.#clusterView().settingsOf(bucket).settings)
+    return policyOf(this.#clusterView().settingsOf(bucket).settings).rule
   }
 
   #clusterView(): ClusterView {

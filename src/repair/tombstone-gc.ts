@@ -12,6 +12,7 @@
 import { IDEMPOTENCY_WINDOW_MS } from '../core/causality/attempts.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { encodeDotSet } from '../core/causality/dot-set-bytes.ts'
+import { policyOf } from '../core/causality/merge-policy.ts'
 import { decodeRecord } from '../core/causality/record.ts'
 import { expiryOf } from '../core/causality/steady-record.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
@@ -40,7 +41,7 @@ interface PurgeCriteria {
   /** The dots that every primary has seen. */
   readonly stable: DotSet
   readonly spentBeforeMs: number
-  /** The stricter bounds for `lww` buckets. */
+  /** The stricter bounds for buckets whose policy has `purgesAfterPull`. */
   readonly lww: { readonly stable: DotSet; readonly expiredBeforeMs: number }
   readonly clusterView: ClusterView
   readonly forgetTokensBeforeMs: number
@@ -145,11 +146,11 @@ export class TombstoneGc {
     for (const entry of storage.memtable.scanMatching(partition, indexes.rangeOf(partition, leaf), needsPruning)) {
       if (entry !== null) {
         const { settings, version } = clusterView.settingsOf(entry.bucket)
-        const { conflict } = settings
+        const policy = policyOf(settings)
         const pruned =
-          conflict === 'atomic' && version !== NOT_FINALIZED
+          policy.servedBy === 'registers' && version !== NOT_FINALIZED
             ? this.#pruneRegister(entry, partition, criteria)
-            : conflict === 'lww'
+            : policy.purgesAfterPull
               ? replica.prune(entry, partition, lww.stable, spentBeforeMs, forgetTokensBeforeMs, lww.expiredBeforeMs)
               : replica.prune(entry, partition, stable, spentBeforeMs, forgetTokensBeforeMs)
         this.#purged += pruned.purged

@@ -4,6 +4,7 @@
 import type { DotSet } from '../core/causality/dot-set.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import type { Conflict, KeyState } from '../core/causality/key-state.ts'
+import { MERGE_POLICIES } from '../core/causality/merge-policy.ts'
 import { contextOf, type KeyRecord } from '../core/causality/record.ts'
 import { compareByTimestamp, isLive, type Version } from '../core/causality/version.ts'
 
@@ -36,7 +37,7 @@ export function isLostHere(
 ): boolean {
   // Trust an existing record, because the peer may run on an older disk. The exception is `lww`, where each of two
   // replicas may have dropped the version that the other holds.
-  if (record && conflict !== 'lww') return false
+  if (record && !MERGE_POLICIES[conflict].ordersByTimestamp) return false
   const held = record?.versions[0]
   // A tombstone or expired version that was received and is gone was purged here, and `held` came after that.
   if (held) return compareByTimestamp(version, held) > 0 && !(mayBePurged(version) && clock.has(version.dot))

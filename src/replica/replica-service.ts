@@ -6,7 +6,8 @@
 
 import { DotSet } from '../core/causality/dot-set.ts'
 import { EMPTY_KEY_STATE, mergeKeyStates, type KeyState } from '../core/causality/key-state.ts'
-import { type BucketSettings, mergeRuleOf } from '../core/membership/bucket-settings.ts'
+import { policyOf } from '../core/causality/merge-policy.ts'
+import type { BucketSettings } from '../core/membership/bucket-settings.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import { replicationOf } from '../core/ring/partition.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
@@ -81,7 +82,7 @@ export class ReplicaService {
       intent,
       durable: durable && settings.durability === 'durable',
       budgetMs,
-      conflict: mergeRuleOf(settings),
+      conflict: policyOf(settings).rule,
       mergedAway,
       returnContext: asker === clusterView.self || !primaries.includes(asker),
       isFinalHandoff: intent === 'handoff' && clusterView.ring.isGoing(asker),
@@ -107,7 +108,7 @@ export class ReplicaService {
       return { type: 'refused', reason: 'storage-full' }
     if (!this.#replica.evictor.hasRoomForHint(name, keyState)) return { type: 'refused', reason: 'hints-full' }
     const { hints } = this.#storage
-    const conflict = mergeRuleOf(admitted.settings)
+    const conflict = policyOf(admitted.settings).rule
     let found = NO_PRIOR_STATE
     if (intent === 'client') {
       const held = hints.get(name).find((hint) => hint.target === target)?.keyState ?? EMPTY_KEY_STATE

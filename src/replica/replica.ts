@@ -24,6 +24,7 @@ import {
 import { expiryOf } from '../core/causality/steady-record.ts'
 import { greatestTimestamp, isLive, type Version } from '../core/causality/version.ts'
 import type { Conflict, KeyState } from '../core/causality/key-state.ts'
+import { MERGE_POLICIES } from '../core/causality/merge-policy.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import { invariant } from '../errors.ts'
 import { type Clock, sleep } from '../ports/clock.ts'
@@ -325,7 +326,8 @@ export class Replica {
     const clock = this.#storage.clockOf(name.partition)
     // This replica may have purged an expired version slightly before the peer, so allow for clock skew.
     const mayBePurged = mayBePurgedBy(nowMs + skewMs, futureMs)
-    const isPurgedThere = conflict === 'lww' && isPurgedAtPeer(record, keyState, peerClock, mayBePurged)
+    const isPurgedThere =
+      MERGE_POLICIES[conflict].ordersByTimestamp && isPurgedAtPeer(record, keyState, peerClock, mayBePurged)
     const isLost = keyState.versions.some((version) => isLostHere(record, clock, version, conflict, mayBePurged))
     if (isLost || isPurgedThere) {
       if (!clock.isSubsetOf(peerClock)) return false

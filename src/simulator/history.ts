@@ -9,7 +9,8 @@ import { DotSet } from '../core/causality/dot-set.ts'
 import { NONE_RETIRED } from '../core/causality/actor.ts'
 import type { Version } from '../core/causality/version.ts'
 import type { Conflict, KeyState } from '../core/causality/key-state.ts'
-import { type BucketSettings, mergeRuleOf } from '../core/membership/bucket-settings.ts'
+import { policyOf } from '../core/causality/merge-policy.ts'
+import type { BucketSettings } from '../core/membership/bucket-settings.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import type { TouchRecord } from './touch-record.ts'
 import { claimOf } from './values.ts'
@@ -149,7 +150,7 @@ export class KeyHistory {
     this.key = given.key
     this.partition = given.partition
     this.settings = given.settings
-    this.conflict = mergeRuleOf(given.settings)
+    this.conflict = policyOf(given.settings).rule
   }
 
   get name(): string {

@@ -16,10 +16,11 @@ import {
 } from './attempts.ts'
 import { compareDots, type Actor, sameDot } from './dot.ts'
 import { DotSet } from './dot-set.ts'
+import { MERGE_POLICIES, type MergePolicy } from './merge-policy.ts'
 import { compareByTimestamp, decodeVersion, encodeVersion, type Version } from './version.ts'
 
-/** A bucket's conflict resolution: keep concurrent versions as siblings, or let the greatest (timestamp, dot) win. */
-export type Conflict = 'siblings' | 'lww'
+/** How replicas merge versions: keep concurrent ones as siblings, or let the greatest (timestamp, dot) win. */
+export type Conflict = MergePolicy['rule']
 
 export interface KeyState {
   /** In dot order. */
@@ -59,7 +60,8 @@ export function mergeVersions(
   tokenTombstones: { readonly mine: readonly TokenTombstone[]; readonly theirs: readonly TokenTombstone[] },
   conflict: Conflict,
 ): MergeResult {
-  if (conflict === 'lww') return mergeLastWriterWins(mine, mineKnows, theirs, theirsKnow, tokenTombstones)
+  if (MERGE_POLICIES[conflict].ordersByTimestamp)
+    return mergeLastWriterWins(mine, mineKnows, theirs, theirsKnow, tokenTombstones)
   const survivors: Version[] = []
   const superseded: Version[] = []
   for (const version of mine) {

@@ -15,7 +15,8 @@ import { NONE_RETIRED } from './actor.ts'
 import { type ActorList, placeOf, sharedActors } from './actor-list.ts'
 import { Span } from './span.ts'
 import { decodeDot, decodeSteady, encodeSteady, isSteady, looksSteady, STEADY } from './steady-record.ts'
-import { compareByTimestamp, type Version } from './version.ts'
+import { MERGE_POLICIES } from './merge-policy.ts'
+import type { Version } from './version.ts'
 import {
   type TokenTombstone,
   tokenTombstonesOf,
@@ -125,7 +126,7 @@ export function mergeOverwrite(mine: KeyRecord, clock: DotSet, keyState: KeyStat
   if (version.token !== null || keyState.tokenTombstones.length > 0 || mine.tokenTombstones.length > 0) return null
   if (held !== undefined) {
     if (held.token !== null || sameDot(held.dot, version.dot)) return null
-    if (conflict === 'lww' ? compareByTimestamp(version, held) <= 0 : !keyState.seen.has(held.dot)) return null
+    if (!MERGE_POLICIES[conflict].overwrites(version, keyState.seen, held)) return null
   }
   if (clock.has(version.dot) || mine.past.has(version.dot)) return null
   const received = [version.dot]
@@ -157,14 +158,15 @@ export function mergeAny(
   const isOld = ({ dot }: Version): boolean => mineKnows.has(dot) && !holds(mine.versions, dot)
   if (record === undefined && keyState.versions.length > 0 && keyState.versions.every(isOld))
     return refusedAll(keyState)
+  const { ordersByTimestamp } = MERGE_POLICIES[conflict]
   let arriving = keyState.versions
   let surviving = mine.versions
-  if (record === undefined || conflict === 'lww') arriving = arriving.filter((version) => !isOld(version))
-  const isStale = conflict === 'lww' && arriving.length === 0 && keyState.versions.length > 0
+  if (record === undefined || ordersByTimestamp) arriving = arriving.filter((version) => !isOld(version))
+  const isStale = ordersByTimestamp && arriving.length === 0 && keyState.versions.length > 0
   // In `lww` the timestamp decides only among versions that neither side has dropped: a dropped one lost to a greater
   // one, which may have been purged since. If each side has dropped what the other holds, both keep theirs until
   // `Replica.reconcile` picks one.
-  if (alsoSuperseded && conflict === 'lww' && !isStale)
+  if (alsoSuperseded && ordersByTimestamp && !isStale)
     surviving = surviving.filter(({ dot }) => !alsoSuperseded.has(dot) || holds(keyState.versions, dot))
   const { versions, tokenTombstones } = isStale
     ? {

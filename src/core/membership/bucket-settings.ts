@@ -3,19 +3,10 @@
 // associative and idempotent.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
-import type { Conflict } from '../causality/key-state.ts'
+import { CONFLICT_MODES, type ConflictMode } from '../causality/merge-policy.ts'
 
 /** A replica count: a number, or a name that is resolved against the effective N. */
 export type Level = number | 'one' | 'quorum' | 'all'
-
-/** The values of the setting `conflict`. All but the first two need feature level 1. */
-export const CONFLICT_MODES = ['siblings', 'lww', 'atomic'] as const
-export type ConflictMode = (typeof CONFLICT_MODES)[number]
-
-/** How replicas merge the bucket's records. The timestamp of an atomic key's version is its ballot. */
-export function mergeRuleOf({ conflict }: Pick<BucketSettings, 'conflict'>): Conflict {
-  return conflict === 'atomic' ? 'lww' : conflict
-}
 
 /** The settings of feature level 1. Nodes of level 0 drop them, so they are encoded only where they are in use. */
 export interface CacheSettings {

@@ -1,0 +1,56 @@
+// What a bucket's `conflict` setting means to replicas, repair and coordinators. Each mode has one policy, and code
+// asks the policy instead of comparing names.
+
+import type { DotSet } from './dot-set.ts'
+import { compareByTimestamp, type Version } from './version.ts'
+
+/** The values of the setting `conflict`. */
+export const CONFLICT_MODES = ['siblings', 'lww', 'atomic'] as const
+export type ConflictMode = (typeof CONFLICT_MODES)[number]
+
+export interface MergePolicy {
+  /** The mode by whose rule replicas merge versions (`mergeVersions`). Hints record it on disk. */
+  readonly rule: 'siblings' | 'lww'
+  /** Whether `arriving`, whose writer had seen `seen`, replaces `held`. */
+  readonly overwrites: (arriving: Version, seen: DotSet, held: Version) => boolean
+  /** Whether a record keeps only its greatest timestamp, so that a version can lose to a write that never saw it. */
+  readonly ordersByTimestamp: boolean
+  /**
+   * Whether a purge must wait until this replica has pulled the others' records, because a concurrent version on any one
+   * of them could bring the purged value back.
+   */
+  readonly purgesAfterPull: boolean
+  /** What serves the bucket's requests. */
+  readonly servedBy: 'versions' | 'registers'
+  /** Names the mode in an `upgrade-required` refusal. Null if nodes of feature level 0 know it. */
+  readonly feature: string | null
+}
+
+const SIBLINGS: MergePolicy = {
+  rule: 'siblings',
+  overwrites: (_arriving, seen, held) => seen.has(held.dot),
+  ordersByTimestamp: false,
+  purgesAfterPull: false,
+  servedBy: 'versions',
+  feature: null,
+}
+
+const LAST_WRITER_WINS: MergePolicy = {
+  rule: 'lww',
+  overwrites: (arriving, _seen, held) => compareByTimestamp(arriving, held) > 0,
+  ordersByTimestamp: true,
+  purgesAfterPull: true,
+  servedBy: 'versions',
+  feature: null,
+}
+
+export const MERGE_POLICIES: Readonly<Record<ConflictMode, MergePolicy>> = {
+  siblings: SIBLINGS,
+  lww: LAST_WRITER_WINS,
+  // The timestamp of an atomic key's version is its ballot.
+  atomic: { ...LAST_WRITER_WINS, servedBy: 'registers', feature: 'an atomic bucket' },
+}
+
+export function policyOf({ conflict }: { readonly conflict: ConflictMode }): MergePolicy {
+  return MERGE_POLICIES[conflict]
+}
