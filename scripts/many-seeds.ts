@@ -3,10 +3,10 @@
 
 import { fork } from 'node:child_process'
 import { join } from 'node:path'
-import { runAtomicSeed } from '../src/simulator/atomic/run.ts'
 import { Report } from '../src/simulator/report.ts'
-import { runSeed, type SeedResult } from '../src/simulator/run.ts'
+import { type SeedResult } from '../src/simulator/run.ts'
 import { SIMULATE_THESE } from './mutants/copy.ts'
+import { flagsOf, type Workload, WORKLOADS } from '../src/simulator/workloads.ts'
 
 export interface ManyOptions {
   readonly jobs: number
@@ -17,8 +17,7 @@ export interface ManyOptions {
   readonly json: boolean
   /** Runs each seed twice, the second time without checkers, and compares the hashes. */
   readonly verify: boolean
-  /** Runs the workload of atomic buckets instead of the ordinary one. */
-  readonly isAtomic: boolean
+  readonly workload: Workload
 }
 
 /** Seeds starting at `from`, until `count` seeds have run or `simulatedMs` have been simulated. */
@@ -31,7 +30,7 @@ export interface SeedRange {
 interface Task {
   readonly seed: number
   readonly isUnwatched: boolean
-  readonly isAtomic: boolean
+  readonly workload: Workload
 }
 
 interface SeedReport {
@@ -47,7 +46,7 @@ const PROGRESS_EVERY_MS = 10_000
 export function work(): void {
   process.on('message', (task: Task) => {
     const before = process.cpuUsage()
-    void (task.isAtomic ? runAtomicSeed : runSeed)(task.seed, task).then((result) => {
+    void WORKLOADS[task.workload](task.seed, task).then((result) => {
       const { user, system } = process.cpuUsage(before)
       const reported: SeedReport = { task, result, cpuMs: (user + system) / 1000 }
       process.send?.(reported)
@@ -88,13 +87,13 @@ class SeedRuns {
   /** The next task, or undefined if there are no more. */
   next(): Task | undefined {
     if (this.#isStopped) return undefined
-    const { isAtomic } = this.#options
+    const { workload } = this.#options
     const again = this.#again.shift()
-    if (again !== undefined) return { seed: again, isUnwatched: true, isAtomic }
+    if (again !== undefined) return { seed: again, isUnwatched: true, workload }
     if (this.#next >= this.#range.from + this.#range.count || this.#simulatedMs >= this.#range.simulatedMs)
       return undefined
     if (this.#options.verify) this.#again.push(this.#next)
-    return { seed: this.#next++, isUnwatched: false, isAtomic }
+    return { seed: this.#next++, isUnwatched: false, workload }
   }
 
   take({ task, result, cpuMs }: SeedReport): void {
@@ -141,7 +140,7 @@ class SeedRuns {
     if (this.#options.json || this.#results.size === 0) return
     if (process.stderr.isTTY) process.stderr.write('\n')
     const results = [...this.#results.values()].sort((a, b) => a.seed - b.seed)
-    process.stdout.write(new Report(results, commandOf(this.#options.isAtomic)).text)
+    process.stdout.write(new Report(results, commandOf(this.#options.workload)).text)
     const wallMinutes = (performance.now() - this.#begun) / 60_000
     const repeated = this.#options.verify
       ? `; each seed ran twice, the second time without checkers, ${this.#unlike} gave two histories`
@@ -153,8 +152,8 @@ class SeedRuns {
 }
 
 /** The prefix of replay commands. */
-export function commandOf(isAtomic: boolean): string {
-  return isAtomic ? `${SIMULATE_THESE} --atomic` : SIMULATE_THESE
+export function commandOf(workload: Workload): string {
+  return [SIMULATE_THESE, ...flagsOf(workload)].join(' ')
 }
 
 function hours(simulatedMs: number): string {

@@ -3,9 +3,9 @@
 
 import { existsSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
-import { runAtomicSeed } from '../src/simulator/atomic/run.ts'
+import { type Workload, WORKLOADS } from '../src/simulator/workloads.ts'
 import { Report } from '../src/simulator/report.ts'
-import { type RunOptions, runSeed } from '../src/simulator/run.ts'
+import { type RunOptions } from '../src/simulator/run.ts'
 import { GUARANTEES } from '../src/simulator/violation.ts'
 import { Wiretap } from '../src/simulator/wiretap.ts'
 import { readArguments, refuse, wholeNumber } from './command-line.ts'
@@ -26,6 +26,7 @@ simulate --crash-points [--workload NAME] [--variants N] [--sample N] [--point N
   --from N       with --hours: the first seed (default 1)
   --seed N       run one seed and print the hash over all its events
   --atomic       run the short workload of atomic buckets instead, and check that it is linearizable
+  --data-types   run the short workload of counters, sets and maps instead, and check it against the clients' ledger
   --shrink       with --seed: reduce a failing seed to a minimal scenario and print it
   --html FILE    with --seed: draw the shrunk scenario, or the whole seed: a lane for each client and node, arrows for messages
   --guarantee G  with --shrink: the guarantee to shrink for (default: the first one violated)
@@ -49,7 +50,7 @@ simulate --crash-points [--workload NAME] [--variants N] [--sample N] [--point N
   --point NAME    replay one crash point, by the name that a failure prints
 `
 
-const MANY = ['atomic', 'verify', 'jobs', 'stop-first', 'stop-at', 'json']
+const MANY = ['atomic', 'data-types', 'verify', 'jobs', 'stop-first', 'stop-at', 'json']
 
 /**
  * The modes in order of precedence, each with the options that it accepts. Other options are refused instead of being
@@ -60,8 +61,8 @@ const TAKES: Readonly<Record<string, readonly string[]>> = {
   merge: ['seed', 'seeds'],
   shrink: ['seed', 'html', 'guarantee', 'tries'],
   html: ['seed'],
-  trace: ['seed', 'trace-all', 'atomic'],
-  'trace-all': ['seed', 'atomic'],
+  trace: ['seed', 'trace-all', 'atomic', 'data-types'],
+  'trace-all': ['seed', 'atomic', 'data-types'],
   seed: MANY,
   hours: ['from', ...MANY],
   seeds: MANY,
@@ -89,6 +90,7 @@ async function main(args: readonly string[]): Promise<number> {
         hours: { type: 'string' },
         from: { type: 'string' },
         atomic: { type: 'boolean' },
+        'data-types': { type: 'boolean' },
         shrink: { type: 'boolean' },
         html: { type: 'string' },
         guarantee: { type: 'string' },
@@ -154,13 +156,13 @@ async function main(args: readonly string[]): Promise<number> {
     return drawSeed(seed, html)
   }
   if (seed !== null && !values.verify && !values.json)
-    return one(seed, values.trace === true, values['trace-all'] === true, values.atomic === true)
+    return one(seed, values.trace === true, values['trace-all'] === true, workloadOf(values))
   const isGood = await runMany(rangeOf(seed, values), {
     jobs,
     stopAt: guarantees === null ? (values['stop-first'] ? 'any' : null) : new Set(guarantees),
     json: values.json === true,
     verify: values.verify === true,
-    isAtomic: values.atomic === true,
+    workload: workloadOf(values),
   })
   return isGood ? 0 : 1
 }
@@ -209,7 +211,11 @@ function mutated(name: string, args: readonly string[]): Promise<number> {
   )
 }
 
-async function one(seed: number, trace: boolean, all: boolean, isAtomic: boolean): Promise<number> {
+function workloadOf(flags: { readonly atomic?: boolean; readonly 'data-types'?: boolean }): Workload {
+  return flags.atomic === true ? 'atomic' : flags['data-types'] === true ? 'data-types' : 'ordinary'
+}
+
+async function one(seed: number, trace: boolean, all: boolean, workload: Workload): Promise<number> {
   const report = (at: number, what: string): void =>
     void process.stdout.write(`${at.toFixed(2).padStart(10)} ${what}\n`)
   const wiretap = new Wiretap(({ from, to, sentAt, cameAt, kind, text }) => {
@@ -221,8 +227,8 @@ async function one(seed: number, trace: boolean, all: boolean, isAtomic: boolean
     },
     onWorld: ({ cluster }) => (cluster.network.onDelivered = (delivery) => wiretap.capture(delivery)),
   }
-  const result = await (isAtomic ? runAtomicSeed : runSeed)(seed, trace || all ? runOptions : {})
-  process.stdout.write(new Report([result], commandOf(isAtomic)).text)
+  const result = await WORKLOADS[workload](seed, trace || all ? runOptions : {})
+  process.stdout.write(new Report([result], commandOf(workload)).text)
   process.stdout.write(`seed ${seed}: ${result.hash}\n`)
   return result.violations.length > 0 ? 1 : 0
 }

@@ -23,13 +23,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'last-write-wins',
     guarantee: 'G1, G2',
-    edits: [
-      edit(
-        'core/causality/key-state.ts',
-        'if (MERGE_POLICIES[conflict].ordersByTimestamp)',
-        'if (conflict)',
-      ),
-    ],
+    edits: [edit('core/causality/key-state.ts', 'if (MERGE_POLICIES[conflict].ordersByTimestamp)', 'if (conflict)')],
   },
   {
     name: 'coalesced-read-joins-older-fan-out',

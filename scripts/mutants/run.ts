@@ -12,6 +12,7 @@ import type { Violation } from '../../src/simulator/violation.ts'
 import { readArguments, refuse, wholeNumber } from '../command-line.ts'
 import { inMutant, NoLongerFits, type RunScript } from './copy.ts'
 import { type Mutant, MUTANTS } from './list.ts'
+import { flagsOf, type Workload } from '../../src/simulator/workloads.ts'
 
 const USAGE = `npm run mutants [-- [--from SEED] [--seeds COUNT] [--jobs N] [--no-clean] NAME…]
 
@@ -82,9 +83,9 @@ async function main(mutants: readonly Mutant[]): Promise<number> {
   const isSoon = names.length > 0 || median <= MEDIAN_MINUTES_MAX
   if (!isSoon) process.stdout.write(`the median is above ${MEDIAN_MINUTES_MAX} minutes\n`)
   let isClean = true
-  for (const atomic of flags['no-clean'] ? [] : new Set(mutants.map(isAtomic))) {
-    const seeds = verdicts.filter(({ mutant }) => isAtomic(mutant) === atomic).map(({ seed }) => seed ?? from)
-    if (!(await unmodifiedSourcesPass(Math.max(...seeds), atomic))) isClean = false
+  for (const workload of flags['no-clean'] ? [] : new Set(mutants.map(workloadOf))) {
+    const seeds = verdicts.filter(({ mutant }) => workloadOf(mutant) === workload).map(({ seed }) => seed ?? from)
+    if (!(await unmodifiedSourcesPass(Math.max(...seeds), workload))) isClean = false
   }
   return good.length === verdicts.length && isSoon && isClean ? 0 : 1
 }
@@ -109,9 +110,10 @@ function guaranteesOf(mutant: Mutant): string[] {
   return mutant.guarantee.split(', ')
 }
 
-/** Only the workload of atomic buckets checks G19. */
-function isAtomic(mutant: Mutant): boolean {
-  return guaranteesOf(mutant).includes('G19')
+/** G19 and G20 are checked by workloads of their own. */
+function workloadOf(mutant: Mutant): Workload {
+  const broken = guaranteesOf(mutant)
+  return broken.includes('G19') ? 'atomic' : broken.includes('G20') ? 'data-types' : 'ordinary'
 }
 
 function isGood({ mutant, caught, problem, simulatedMinutes }: Verdict): boolean {
@@ -127,7 +129,7 @@ async function judge(mutant: Mutant, workers: number): Promise<Verdict> {
   const none = { mutant, caught: [], seed: null, simulatedMinutes: 0, problem: null }
   try {
     const broken = guaranteesOf(mutant)
-    const results = await inMutant(root, mutant, (run) => resultsOf(run, last, broken, workers, isAtomic(mutant)))
+    const results = await inMutant(root, mutant, (run) => resultsOf(run, last, broken, workers, workloadOf(mutant)))
     const first = (result: SeedResult): Violation | undefined =>
       result.violations.find(({ guarantee }) => broken.includes(guarantee))
     const bad = results.find(first)
@@ -150,18 +152,10 @@ async function resultsOf(
   through: number,
   guarantees: readonly string[],
   workers: number,
-  atomic: boolean,
+  workload: Workload,
 ): Promise<SeedResult[]> {
   const stop = guarantees.length === 0 ? [] : ['--stop-at', guarantees.join(',')]
-  const args = [
-    '--seeds',
-    `${from}..${through}`,
-    '--jobs',
-    String(workers),
-    ...stop,
-    '--json',
-    ...(atomic ? ['--atomic'] : []),
-  ]
+  const args = ['--seeds', `${from}..${through}`, '--jobs', String(workers), ...stop, '--json', ...flagsOf(workload)]
   const { child, status } = run('scripts/simulate.ts', args, 'pipe')
   let output = ''
   child.stdout?.on('data', (bytes: Buffer) => (output += bytes.toString()))
@@ -175,11 +169,11 @@ async function resultsOf(
   return results
 }
 
-async function unmodifiedSourcesPass(through: number, atomic: boolean): Promise<boolean> {
-  const results = await inMutant(root, null, (run) => resultsOf(run, through, [], jobs, atomic))
+async function unmodifiedSourcesPass(through: number, workload: Workload): Promise<boolean> {
+  const results = await inMutant(root, null, (run) => resultsOf(run, through, [], jobs, workload))
   const bad = results.filter(({ violations }) => violations.length > 0)
   process.stdout.write(
-    `the unmodified sources on ${atomic ? 'atomic ' : ''}seeds ${from}..${through}: ${bad.length === 0 ? 'no violation' : `VIOLATIONS in seed ${bad.map(({ seed }) => seed).join(', ')}`}\n`,
+    `the unmodified sources on ${workload} seeds ${from}..${through}: ${bad.length === 0 ? 'no violation' : `VIOLATIONS in seed ${bad.map(({ seed }) => seed).join(', ')}`}\n`,
   )
   return bad.length === 0
 }

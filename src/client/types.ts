@@ -182,7 +182,7 @@ export interface BucketSettings {
   readonly r: Level
   readonly w: Level
   readonly sloppy: boolean
-  readonly conflict: 'siblings' | 'lww' | 'atomic'
+  readonly conflict: 'siblings' | 'lww' | 'atomic' | 'counter' | 'set' | 'map'
   readonly durability: 'durable' | 'memory'
   readonly ttlSeconds: number | null
   readonly ttlJitter: number

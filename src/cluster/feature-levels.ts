@@ -18,6 +18,7 @@ import type { Storage } from '../storage/storage.ts'
  *   It knows the cache settings of buckets, and eviction.
  *   It reports its hot keys.
  *   It knows atomic buckets.
+ *   It knows counter, set and map buckets.
  *   It grants leases and checks fills.
  *   It orders touches by the write that they extend.
  *   It can delete buckets, and list the buckets that it holds keys of.

@@ -36,6 +36,23 @@ export class DotAllocator {
   }
 
   next(partition: PartitionId): Dot {
+    const series = this.#seriesOf(partition)
+    series.counter++
+    return { actor: series.actor, counter: series.counter }
+  }
+
+  /** The dot that `next` will return if it is called before anything is awaited. */
+  peek(partition: PartitionId): Dot {
+    const { actor, counter } = this.#seriesOf(partition)
+    return { actor, counter: counter + 1 }
+  }
+
+  /** Switches the partition to a new actor. */
+  renew(partition: PartitionId): void {
+    this.#series.set(partition, begun(this.#newActor()))
+  }
+
+  #seriesOf(partition: PartitionId): Series {
     if (this.#epochNow() !== this.#epoch) {
       this.#epoch = this.#epochNow()
       this.#actor = this.#newActor()
@@ -43,8 +60,7 @@ export class DotAllocator {
     }
     let series = this.#series.get(partition)
     if (series === undefined) this.#series.set(partition, (series = begun(this.#actor)))
-    series.counter++
-    return { actor: series.actor, counter: series.counter }
+    return series
   }
 
   /**
@@ -56,7 +72,7 @@ export class DotAllocator {
     if (series?.actor !== dot.actor) return
     if (dot.counter !== series.abandoned + 1) series.gaps++
     series.abandoned = dot.counter
-    if (series.gaps >= GAPS_MAX) this.#series.set(partition, begun(this.#newActor()))
+    if (series.gaps >= GAPS_MAX) this.renew(partition)
   }
 
   #newActor(): Actor {

@@ -9,6 +9,7 @@ import { expiryTimestampOf } from '../core/causality/hybrid-clock.ts'
 import { greatestTimestamp, isLive, type Version } from '../core/causality/version.ts'
 import type { KeyState } from '../core/causality/key-state.ts'
 import { keyStateDigest } from '../core/causality/key-state-digest.ts'
+import { isMarker } from '../core/data-types/data-type.ts'
 import { invariant } from '../errors.ts'
 import { writeReceipt } from './answers.ts'
 import { atBucketW, type Plan } from './plan.ts'
@@ -87,7 +88,8 @@ export class ExpiryRecorder {
 
 /** All attempts of an idempotent write expire together, with the earliest. */
 function expiredIn({ keyState, judgedAtMs }: ReadResult): readonly Version[] {
-  const isExpired = (version: Version): boolean => version.content !== null && !isLive(version, judgedAtMs)
+  const isExpired = (version: Version): boolean =>
+    version.content !== null && !isLive(version, judgedAtMs) && !isMarker(version)
   if (!keyState.versions.some(isExpired)) return []
   return writesOf(keyState.versions).flatMap(({ write, attempts }) => (isExpired(write) ? attempts : []))
 }

@@ -16,6 +16,7 @@ import { originOf } from '../core/causality/touch.ts'
 import { isLive, type IdempotencyToken, type Version } from '../core/causality/version.ts'
 import { holds } from '../core/causality/key-state.ts'
 import { entityTag } from '../core/causality/key-state-digest.ts'
+import { isMarker } from '../core/data-types/data-type.ts'
 import type { Written } from '../replica/written.ts'
 import {
   answerContext,
@@ -114,7 +115,9 @@ export class KeyCoordinator {
             ...spentIn(plan, found.keyState.versions),
           }
         : { type: 'found', versions, context, etag: entityTag(versions), aliases: duplicates, receipt }
-    return explanation ? { ...outcome, explain: explanation.entries } : outcome
+    const markers = found.keyState.versions.length > versions.length ? found.keyState.versions.filter(isMarker) : []
+    const whole = outcome.type === 'found' && markers.length > 0 ? { ...outcome, markers } : outcome
+    return explanation ? { ...whole, explain: explanation.entries } : whole
   }
 
   put(options: PutOptions): Promise<PutOutcome> {

@@ -88,6 +88,14 @@ export interface IncrementOptions extends KeyOptions, RetryOptions, Pick<PutOpti
   readonly precondition?: Precondition
 }
 
+/** `add` is for sets and `set` for maps. The removals come first, and with a context take only what it has seen. */
+export interface UpdateOptions extends GetOptions, RetryOptions, Pick<PutOptions, 'ttlMs' | 'expiresAtMs'> {
+  readonly add?: readonly string[] | undefined
+  readonly set?: readonly (readonly [field: string, json: string])[] | undefined
+  readonly remove: readonly string[]
+  readonly precondition?: Precondition
+}
+
 export type Guarantee = 'strict' | 'sloppy' | 'eventual' | 'linearizable'
 
 /** Reports how many replicas took part in an operation and which guarantee it achieved. */
@@ -145,6 +153,8 @@ export interface Found extends WithReceipt {
   readonly etag: string
   /** Maps the ETag of each hidden duplicate attempt to that of the visible one. A client may have received either. */
   readonly aliases?: ReadonlyMap<string, string> | undefined
+  /** The deletion markers next to the versions of a counter, set or map, until they are joined. */
+  readonly markers?: readonly Version[]
 }
 
 export interface NotFound extends WithReceipt {
@@ -223,6 +233,18 @@ export interface Incremented extends WithReceipt {
   readonly expiresAtMs: number | null
 }
 
+export type UpdateOutcome = Updated | Failure
+
+export interface Updated extends WithReceipt {
+  readonly type: 'updated'
+  readonly created: boolean
+  /** The JSON that a GET would return for the updated value. */
+  readonly body: Uint8Array
+  readonly etag: string | null
+  readonly expiresAtMs: number | null
+  readonly context: CausalContext | null
+}
+
 /** The closed list of ways in which an operation can fail; HTTP maps each to one status. */
 export type Failure =
   | (WithReceipt & { readonly type: 'bad-quorum'; readonly detail: string })
@@ -249,6 +271,9 @@ export type Failure =
   /** `conflict` is the bucket's setting. */
   | (WithReceipt & { readonly type: 'touch-unsupported'; readonly conflict: string })
   | (WithReceipt & { readonly type: 'increment-unsupported'; readonly conflict: string })
+  | (WithReceipt & { readonly type: 'put-unsupported' | 'update-unsupported'; readonly conflict: string })
+  /** The size that the set or map would have had. */
+  | (WithReceipt & { readonly type: 'collection-too-large'; readonly elements: number; readonly bytes: number })
   | (WithReceipt & { readonly type: 'not-an-integer' })
   | (WithReceipt & { readonly type: 'integer-overflow' })
   /** The key may have forgotten an earlier attempt of this write, so its outcome is unknown. This attempt did nothing. */
@@ -309,5 +334,6 @@ export interface Coordinator {
   increment(options: IncrementOptions): Promise<IncrementOutcome>
   leaseRead(options: LeaseReadOptions): Promise<LeaseReadOutcome>
   renewLease(options: RenewOptions): Promise<RenewOutcome>
+  update(options: UpdateOptions): Promise<UpdateOutcome>
   list(options: ListOptions): Promise<ListOutcome>
 }

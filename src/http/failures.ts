@@ -9,6 +9,7 @@ import type { LeaseResult, Rejected, RejectReason } from '../service/requests.ts
 import { whyPreconditionFailed } from './conditions.ts'
 import { type Problem, type ProblemCode, Refusal } from './problems.ts'
 import { quoted } from './wording.ts'
+import { COLLECTION_BYTES_MAX, ELEMENTS_MAX } from '../core/data-types/collection.ts'
 
 const RETRY: Readonly<Record<string, string>> = { 'retry-after': '1' }
 /** RFC 6750, section 3. */
@@ -116,14 +117,31 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
     case 'touch-unsupported':
       return {
         code: 'touch-unsupported',
-        detail: `keys in a bucket with conflict=${failure.conflict} cannot be touched; read the key and write it back with its context and the new TTL, or use a bucket with conflict=lww`,
+        detail: `keys in a bucket with conflict=${failure.conflict} cannot be touched; ${INSTEAD_OF_TOUCH[failure.conflict] ?? 'send an update with the new TTL, such as {"remove": []}'}`,
         fields: { conflict: failure.conflict },
       }
     case 'increment-unsupported':
       return {
         code: 'increment-unsupported',
-        detail: `keys in a bucket with conflict=${failure.conflict} cannot be incremented, because concurrent increments would overwrite each other; use a bucket with conflict=atomic`,
+        detail: `keys in a bucket with conflict=${failure.conflict} cannot be incremented; use a bucket with conflict=counter or conflict=atomic`,
         fields: { conflict: failure.conflict },
+      }
+    case 'put-unsupported':
+    case 'update-unsupported': {
+      const { type, conflict } = failure
+      const what = type === 'put-unsupported' ? 'a PUT' : 'this update'
+      const advice = HOW_TO_WRITE[conflict] ?? 'use PUT, or a bucket with conflict=set or conflict=map'
+      return {
+        code: type,
+        detail: `a bucket with conflict=${conflict} does not take ${what}; ${advice}`,
+        fields: { conflict },
+      }
+    }
+    case 'collection-too-large':
+      return {
+        code: 'collection-too-large',
+        detail: `the key would have ${failure.elements} entries and ${failure.bytes} bytes, and the limits are ${ELEMENTS_MAX} entries and ${COLLECTION_BYTES_MAX} bytes; nothing was written, so remove entries or spread them over several keys`,
+        fields: { elementsMax: ELEMENTS_MAX, bytesMax: COLLECTION_BYTES_MAX },
       }
     case 'not-an-integer':
       return {
@@ -356,4 +374,15 @@ export function problemOfError(error: unknown): Problem | null {
     detail: code === 'internal' ? 'see this node’s log' : error.message,
     ...((code === 'overloaded' || code === 'not-ready') && { headers: RETRY }),
   }
+}
+
+const HOW_TO_WRITE: Readonly<Record<string, string>> = {
+  counter: 'POST {"by": 1} to the key’s /increment',
+  set: 'POST {"add": […], "remove": […]} to the key’s /update',
+  map: 'POST {"set": {…}, "remove": […]} to the key’s /update',
+}
+
+const INSTEAD_OF_TOUCH: Readonly<Record<string, string>> = {
+  siblings: 'read the key and write it back with its context and the new TTL, or use a bucket with conflict=lww',
+  counter: 'a counter gets its TTL from the increment that creates it',
 }

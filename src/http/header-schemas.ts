@@ -90,7 +90,7 @@ export const HEADERS: Readonly<Record<HeaderName, TOptional<TString>>> = {
   ),
   'idempotency-key': header(
     '^(?:[!#-+\\--\\[\\]-~]+|"(?:[ !#-\\[\\]-~]|\\\\["\\\\])+")$',
-    `1..${IDEMPOTENCY_KEY_MAX} characters, quoted (RFC 9651 string) or bare. Requests with the same key within 24 h count as one write. In an atomic bucket the window is 5 minutes, or the key’s last 4096 such writes.`,
+    `1..${IDEMPOTENCY_KEY_MAX} characters, quoted (RFC 9651 string) or bare. Requests with the same key within 24 h count as one write. In an atomic bucket the window is 5 minutes, or the key’s last 4096 such writes. A counter remembers its last 2048, and a set or map its last 128.`,
   ),
   'quorate-retry-age': Type.Optional(
     Type.String({

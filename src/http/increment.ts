@@ -44,7 +44,3 @@ function parseJson(text: string): unknown {
     return undefined
   }
 }
-
-export function jsonInteger(value: bigint): number | string {
-  return Number.isSafeInteger(Number(value)) ? Number(value) : String(value)
-}

@@ -2,6 +2,7 @@
 
 import type { Failure, Incremented, RenewOutcome } from '../coordinator/operations.ts'
 import { formatDot } from '../core/causality/dot.ts'
+import { jsonInteger } from '../core/data-types/counter.ts'
 import type { NodeApi } from '../node/api.ts'
 import type {
   DeletedResult,
@@ -10,11 +11,11 @@ import type {
   NotFoundResult,
   StoredResult,
   TouchedResult,
+  UpdatedResult,
 } from '../service/requests.ts'
 import { selectRange } from './byte-range.ts'
 import { formatHttpDate, judgeConditions, whyMalformed, whyPreconditionFailed } from './conditions.ts'
 import { problemOfFailure, problemOfMiss } from './failures.ts'
-import { jsonInteger } from './increment.ts'
 import { type HttpKeyRequest, keyPath } from './key-target.ts'
 import { multipartSiblings, prefersMultipart } from './multipart-siblings.ts'
 import { type Problem, PROBLEM_TYPE, problemBody, PROBLEMS } from './problems.ts'
@@ -178,10 +179,29 @@ export function renewResponse(node: NodeApi, request: HttpKeyRequest, outcome: R
   return { status: 204, headers, body: null }
 }
 
+export function updateResponse(node: NodeApi, request: HttpKeyRequest, outcome: UpdatedResult | Failure): KeyResponse {
+  const headers = commonHeaders(node, request, outcome)
+  if (outcome.type !== 'updated') return problemResponse(headers, problemOfFailure(outcome, request.headers))
+  const { body, context, etag, expiresAtMs } = outcome
+  if (context !== null) headers.push('quorate-context', context)
+  if (etag !== null) headers.push('etag', `"${etag}"`)
+  if (expiresAtMs !== null) headers.push('quorate-expires', new Date(expiresAtMs).toISOString())
+  headers.push('content-type', 'application/json', 'x-content-type-options', 'nosniff')
+  return { status: 200, headers, body: Buffer.from(body.buffer, body.byteOffset, body.length) }
+}
+
 function commonHeaders(
   node: NodeApi,
   { params }: HttpKeyRequest,
-  outcome: FoundResult | NotFoundResult | StoredResult | DeletedResult | TouchedResult | Incremented | RenewOutcome,
+  outcome:
+    | FoundResult
+    | NotFoundResult
+    | StoredResult
+    | DeletedResult
+    | TouchedResult
+    | Incremented
+    | UpdatedResult
+    | RenewOutcome,
 ): HeaderList {
   const headers = ['cache-control', 'no-store', 'quorate-receipt', formatReceipt(outcome.receipt)]
   if (outcome.revision !== undefined) headers.push('quorate-revision', String(outcome.revision))

@@ -10,8 +10,9 @@ export const KEY_ROUTE = '/v1/kv/:bucket/:key'
 export const TOUCH_ROUTE: string = `${KEY_ROUTE}/touch`
 export const LEASE_ROUTE: string = `${KEY_ROUTE}/lease`
 export const INCREMENT_ROUTE: string = `${KEY_ROUTE}/increment`
+export const UPDATE_ROUTE: string = `${KEY_ROUTE}/update`
 /** The last segments of the routes below a key. */
-const ACTIONS: readonly (string | null | undefined)[] = ['touch', 'increment', 'lease']
+const ACTIONS: readonly (string | null | undefined)[] = ['touch', 'increment', 'update', 'lease']
 
 export interface KeyParams {
   readonly bucket: string

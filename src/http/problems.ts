@@ -33,12 +33,15 @@ export type ProblemCode =
   | 'too-many-siblings'
   | 'touch-unsupported'
   | 'increment-unsupported'
+  | 'put-unsupported'
+  | 'update-unsupported'
   | 'not-an-integer'
   | 'integer-overflow'
   | 'lease-unsupported'
   | 'precondition-failed'
   | 'lease-lost'
   | 'value-too-large'
+  | 'collection-too-large'
   | 'batch-too-large'
   | 'result-too-large'
   | 'key-too-long'
@@ -98,12 +101,15 @@ export const PROBLEMS: Readonly<Record<ProblemCode, ProblemKind>> = {
   'too-many-siblings': { status: 409, title: 'The key has too many siblings' },
   'touch-unsupported': { status: 409, title: 'Keys in this bucket cannot be touched' },
   'increment-unsupported': { status: 409, title: 'Keys in this bucket cannot be incremented' },
+  'put-unsupported': { status: 409, title: 'Keys in this bucket cannot be written with PUT' },
+  'update-unsupported': { status: 409, title: 'The update does not fit this bucket' },
   'not-an-integer': { status: 409, title: 'The value is not a 64-bit integer' },
   'integer-overflow': { status: 409, title: 'The sum does not fit in 64 bits' },
   'lease-unsupported': { status: 409, title: 'Leases need a bucket with eviction' },
   'precondition-failed': { status: 412, title: 'A precondition failed' },
   'lease-lost': { status: 412, title: 'The lease no longer applies' },
   'value-too-large': { status: 413, title: 'The body exceeds the limit' },
+  'collection-too-large': { status: 413, title: 'The set or map would exceed a limit' },
   'batch-too-large': { status: 413, title: 'The batch exceeds a limit' },
   'result-too-large': { status: 413, title: 'The result does not fit in the response of its batch' },
   'key-too-long': { status: 414, title: 'The bucket, key or prefix is too long' },

@@ -37,10 +37,20 @@ const bucketJson = Type.Object(
     sloppy: Type.Boolean({
       description: 'Whether fallbacks may replace unreachable primary replicas (sloppy quorum).',
     }),
-    conflict: Type.Union([Type.Literal('siblings'), Type.Literal('lww'), Type.Literal('atomic')], {
-      description:
-        'How concurrent writes are resolved: kept as siblings, last write wins, or ordered by a majority of the primary replicas (`atomic`, which is linearizable). Fixed under the same conditions as `n`.',
-    }),
+    conflict: Type.Union(
+      [
+        Type.Literal('siblings'),
+        Type.Literal('lww'),
+        Type.Literal('atomic'),
+        Type.Literal('counter'),
+        Type.Literal('set'),
+        Type.Literal('map'),
+      ],
+      {
+        description:
+          'How concurrent writes are resolved: kept as siblings, last write wins, ordered by a majority of the primary replicas (`atomic`, which is linearizable), or merged as a `counter`, `set` or `map`. Fixed under the same conditions as `n`.',
+      },
+    ),
     durability: Type.Union([Type.Literal('durable'), Type.Literal('memory')], {
       description: 'Whether values are stored on disk or only in memory. Fixed under the same conditions as `n`.',
     }),

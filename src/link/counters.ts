@@ -32,6 +32,7 @@ class TrafficCounter {
     prepare: nothing(),
     accept: nothing(),
     command: nothing(),
+    increment: nothing(),
     lease: nothing(),
   })
   readonly #replies = places<Reply['type']>({
@@ -53,6 +54,7 @@ class TrafficCounter {
     prepare: nothing(),
     accept: nothing(),
     command: nothing(),
+    increment: nothing(),
     lease: nothing(),
     refused: nothing(),
   })

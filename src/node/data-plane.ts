@@ -15,9 +15,14 @@ import type {
   KeyOptions,
   PutOptions,
   TouchOptions,
+  UpdateOptions,
 } from '../coordinator/operations.ts'
 import { Replicas } from '../coordinator/replicas.ts'
 import { type FinalizingDeps, onceFinalized } from '../coordinator/bucket-finalization.ts'
+import { NONE_RETIRED } from '../core/causality/actor.ts'
+import type { Actor } from '../core/causality/dot.ts'
+import { policyOf } from '../core/causality/merge-policy.ts'
+import { DataTypeCoordinator } from '../data-types/data-type-coordinator.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import { CoarseClock } from '../link/coarse-clock.ts'
 import type { ListReply } from '../protocol/messages.ts'
@@ -39,6 +44,8 @@ export interface DataPlane {
   readonly hotKeys: HotKeys
   readonly atomic: AtomicPlane
   readonly leases: Leases
+  /** The last actor whose retirement a counter has asked for. */
+  readonly wantedRetired: () => Actor
   readonly hintWrites: HintWriteDeps
   /** The number of read repairs since the start. */
   readonly readRepairs: () => number
@@ -102,8 +109,24 @@ export function buildDataPlane(
   }
   const keys = new KeyCoordinator(deps)
   const atomic = buildAtomicPlane(deps, service, lifecycle, below)
-  const keysOf = ({ bucket }: KeyOptions): Omit<Coordinator, 'list' | 'leaseRead' | 'renewLease'> =>
-    buckets.settingsOf(bucket).settings.conflict === 'atomic' ? atomic.coordinator : keys
+  let wantedRetired = NONE_RETIRED
+  const dataTypes = new DataTypeCoordinator(
+    {
+      ...deps,
+      replica,
+      isFull: () => storage.isFull,
+      background: (work) => lifecycle.background.own(work),
+      wantRetired: (actor) => void (wantedRetired = actor > wantedRetired ? actor : wantedRetired),
+    },
+    keys,
+  )
+  below.requests.registerDirect('increment', (_from, request, budgetMs) => {
+    const served = dataTypes.increments.serve(request, budgetMs)
+    return typeof served === 'string' ? below.requests.refuse(served) : served
+  })
+  const servers = { versions: keys, registers: atomic.coordinator, 'data-types': dataTypes }
+  const keysOf = ({ bucket }: KeyOptions): Omit<Coordinator, 'list' | 'update' | 'leaseRead' | 'renewLease'> =>
+    servers[policyOf(buckets.settingsOf(bucket).settings).servedBy]
   const hotKeys = new HotKeys({
     clock,
     nowMs: () => msFromHybrid(hybrid.read(clock.now())),
@@ -151,6 +174,7 @@ export function buildDataPlane(
     delete: hotKeys.writing((options: DeleteOptions) => (options.lease ? keys : keysOf(options)).delete(options)),
     touch: hotKeys.writing((options: TouchOptions) => keysOf(options).touch(options)),
     increment: hotKeys.writing((options: IncrementOptions) => keysOf(options).increment(options)),
+    update: hotKeys.writing((options: UpdateOptions) => dataTypes.update(options)),
   }
   const [put, remove] = [leases.ending(changes.put), leases.ending(changes.delete)]
   const coordinator: Coordinator = {
@@ -161,7 +185,17 @@ export function buildDataPlane(
     increment: (given) => counted(onceFinalized(finalizing, given, changes.increment)),
     leaseRead: (given) => counted(onceFinalized(finalizing, given, (options) => leases.read(options), 'read')),
     renewLease: (given) => counted(onceFinalized(finalizing, given, (options) => leases.renew(options))),
+    update: (given) => counted(onceFinalized(finalizing, given, changes.update)),
     list: (given) => counted(onceFinalized(finalizing, given, (options) => list(listing, options), 'read')),
   }
-  return { replicas, coordinator, hotKeys, leases, atomic, hintWrites, readRepairs: () => readRepairs }
+  return {
+    replicas,
+    coordinator,
+    hotKeys,
+    leases,
+    atomic,
+    hintWrites,
+    wantedRetired: () => wantedRetired,
+    readRepairs: () => readRepairs,
+  }
 }

@@ -87,6 +87,7 @@ export function buildRepairLayer(
     acknowledged: () => membership.epochAcknowledged,
     acknowledge: (digest) => membership.endEpoch(digest),
     isWriting: (last) => writes.isAnyUpTo(last),
+    wantedRetired: below.wantedRetired,
     endedActorsMax: limits.endedActorsMax,
     epochMsMin: timings.epochMsMin,
   })

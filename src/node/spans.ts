@@ -53,6 +53,7 @@ export function tracedCoordinator(coordinator: Coordinator, tracer: Tracer, node
     increment: traced('increment', (options) => coordinator.increment(options)),
     leaseRead: traced('lease_read', (options) => coordinator.leaseRead(options)),
     renewLease: traced('renew_lease', (options) => coordinator.renewLease(options)),
+    update: traced('update', (options) => coordinator.update(options)),
     list: traced('list', (options) => coordinator.list(options)),
   }
 }

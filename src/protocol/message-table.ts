@@ -4,6 +4,7 @@
 // messages.
 
 import { ACCEPT, COMMAND, OPTIONAL_BALLOT, PREPARE } from './atomic-layouts.ts'
+import { INCREMENT } from './increment-messages.ts'
 import {
   STORED_NAME_BYTES_MAX,
   type Fields,
@@ -199,6 +200,7 @@ const MESSAGES: Table = {
   prepare: { code: 70, ...PREPARE },
   accept: { code: 71, ...ACCEPT },
   command: { code: 72, ...COMMAND },
+  increment: { code: 90, ...INCREMENT },
 }
 
 type KeyRate = ReplyOf['rates']['keys'][number]

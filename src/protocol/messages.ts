@@ -12,6 +12,7 @@ import type {
   PrepareReply,
   PrepareRequest,
 } from './atomic-messages.ts'
+import type { IncrementReply, IncrementRequest } from './increment-messages.ts'
 
 /** Both sides of a link use the lower of their two protocol versions. */
 export const PROTOCOL_VERSION = 9
@@ -242,6 +243,7 @@ export type Request =
   | PrepareRequest
   | AcceptRequest
   | CommandRequest
+  | IncrementRequest
 
 // ── replies ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
@@ -439,6 +441,7 @@ export type Reply =
   | PrepareReply
   | AcceptReply
   | CommandReply
+  | IncrementReply
   | Refusal
 
 /** Requests and replies by their type. A request is answered by the reply of its own type, or by a `Refusal`. */

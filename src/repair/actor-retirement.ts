@@ -29,6 +29,8 @@ export interface ActorRetirementDeps extends SyncServiceDeps {
    * is requested.
    */
   readonly endedActorsMax: number
+  /** An actor whose retirement would let a counter shrink. */
+  readonly wantedRetired: () => Actor
   /** The minimum time before this node requests the next epoch. The number of epochs is finite. */
   readonly epochMsMin: number
 }
@@ -101,9 +103,10 @@ export class ActorRetirement {
     return Number(Buffer.from(this.#deps.storage.catalog(SYNCED) ?? '0').toString())
   }
 
-  #isNextWanted({ ring }: ClusterView): boolean {
+  #isNextWanted({ ring, epochBounds }: ClusterView): boolean {
     const { storage, endedActorsMax, epochMsMin, clock } = this.#deps
     if (clock.monotonic() - this.#epochSince < epochMsMin) return false
+    if (this.#deps.wantedRetired() > epochBounds.retired) return true
     const most = EPOCHS_KEPT * ring.members.length + endedActorsMax
     return storage.partitions().some((partition) => storage.clockOf(partition).actorCount > most)
   }

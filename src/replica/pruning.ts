@@ -7,6 +7,7 @@ import type { DotSet } from '../core/causality/dot-set.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import { purge, type KeyRecord, strip } from '../core/causality/record.ts'
 import type { Version } from '../core/causality/version.ts'
+import { isMarker, MARKER_RETENTION_MS } from '../core/data-types/data-type.ts'
 
 export interface Pruned {
   /** The number of versions purged. */
@@ -33,8 +34,10 @@ export function pruneRecord(
   expiredBeforeMs: number = Infinity,
 ): Pruned & { readonly next: KeyRecord | null } {
   const isSpent = (version: Version): boolean => purgeTimeMs(version) < spentBeforeMs
-  const isFinal = (version: Version): boolean =>
-    isSpent(version) && (version.expiresAtMs ?? -Infinity) < expiredBeforeMs
+  // A deletion marker says what is deleted of its siblings, so it stays for as long as they do.
+  const isNeeded = (version: Version): boolean => isMarker(version) && !record.versions.every(isOver)
+  const isOver = (version: Version): boolean => isSpent(version) && (version.expiresAtMs ?? -Infinity) < expiredBeforeMs
+  const isFinal = (version: Version): boolean => isOver(version) && !isNeeded(version)
   const kept = purge(record, clock, stable, isFinal)
   const next = kept && strip(kept, clock, stable, forgetTokensBeforeMs)
   const purged = record.versions.length - (next?.versions.length ?? 0)
@@ -66,7 +69,9 @@ export function stripRecord(
  * replicas purge at different moments, and a later write with a smaller timestamp would win on those that have purged
  * and lose on the others.
  */
-function purgeTimeMs({ content, expiresAtMs, timestamp }: Version): number {
+function purgeTimeMs(version: Version): number {
+  const { content, expiresAtMs, timestamp } = version
   const writtenAtMs = msFromHybrid(timestamp)
+  if (isMarker(version)) return writtenAtMs + MARKER_RETENTION_MS
   return content === null ? writtenAtMs : Math.max(writtenAtMs, expiresAtMs ?? Infinity)
 }

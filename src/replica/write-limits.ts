@@ -16,6 +16,7 @@ import {
 import type { KeyRecord, Merged } from '../core/causality/record.ts'
 import { compareOrigins, greatestTimestamp, isLive, type Version } from '../core/causality/version.ts'
 import type { KeyState } from '../core/causality/key-state.ts'
+import { isMarker } from '../core/data-types/data-type.ts'
 import { GROWTH_MAX } from '../protocol/bounds.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 
@@ -42,7 +43,7 @@ export function reasonToRefuse(
   { wallMs, time }: { readonly wallMs: number; readonly time: HybridTime },
 ): RefusalReason | null {
   if (!merged.stored) return null
-  if (isFull && keyState.versions.some((v) => v.content !== null)) return 'storage-full'
+  if (isFull && keyState.versions.some((v) => v.content !== null && !isMarker(v))) return 'storage-full'
   const had = before?.versions ?? NO_VERSIONS
   const nowMs = msFromHybrid(time)
   const [arriving] = keyState.versions

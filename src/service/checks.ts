@@ -5,6 +5,7 @@ import { TOUCH_META_NAME } from '../core/causality/touch.ts'
 import { CONTENT_ENCODING_NAME } from '../core/causality/content-encoding.ts'
 import { bucketNameOf } from '../core/bucket-generation.ts'
 import type { Content } from '../core/causality/version.ts'
+import { ELEMENT_BYTES_MAX } from '../core/data-types/collection.ts'
 import type { NodeApi } from '../node/api.ts'
 import {
   BUCKET_BYTES_MAX,
@@ -28,6 +29,15 @@ export function checkNames(bucket: string, key?: string): Rejected | null {
 /** Unlike a key, a prefix may be empty, `.` or `..`. */
 export function checkPrefix(prefix: string): Rejected | null {
   return checkText('prefix', prefix, KEY_BYTES_MAX)
+}
+
+/** Checks the elements of a set, or the field names of a map. */
+export function checkElements(names: readonly string[]): Rejected | null {
+  for (const name of names) {
+    const rejection = checkText('set element or map field name', name, ELEMENT_BYTES_MAX)
+    if (rejection !== null) return rejection
+  }
+  return null
 }
 
 function checkName(what: string, name: string, bytesMax: number): Rejected | null {

@@ -15,6 +15,7 @@ import type {
   PutOptions,
   RetryOptions,
   TouchOptions,
+  UpdateOptions,
 } from '../coordinator/operations.ts'
 import { isInt64 } from '../core/atomic/steps.ts'
 import { withContentEncoding } from '../core/causality/content-encoding.ts'
@@ -28,6 +29,7 @@ import {
   applyDeadline,
   checkBudget,
   checkContent,
+  checkElements,
   checkExpiry,
   checkIdempotencyKey,
   checkNames,
@@ -60,6 +62,8 @@ import {
   type LeaseReadResult,
   type ListRequest,
   type ListResult,
+  type UpdateRequest,
+  type UpdateResult,
   type PutRequest,
   type PutResult,
   type Rejected,
@@ -249,6 +253,26 @@ export class KvService {
     if (expiresAtMs !== undefined) options.expiresAtMs = expiresAtMs
     if (precondition !== undefined) options.precondition = precondition
     return await grant.coordinator.increment(options)
+  }
+
+  async update(request: UpdateRequest): Promise<UpdateResult> {
+    const grant = this.#guard.authorize(request, 'write', 'update')
+    if (grant.type === 'rejected') return grant
+    const { bucket, key, add, set, remove, ttlMs, expiresAtMs, precondition } = request
+    const options: Mutable<UpdateOptions> = { bucket, key, timeoutMs: 0, trace: null, add, set, remove }
+    const rejection =
+      this.#prepare(request, options) ??
+      (request.context === 'latest' ? null : this.#openContext(request, options)) ??
+      checkElements([...(add ?? []), ...remove, ...(set ?? []).map(([field]) => field)]) ??
+      checkTtl(ttlMs) ??
+      (expiresAtMs === undefined ? null : checkExpiry(expiresAtMs, this.#node.nowMs())) ??
+      prepareRetry(request, options)
+    if (rejection !== null) return rejection
+    if (ttlMs !== undefined) options.ttlMs = ttlMs
+    if (expiresAtMs !== undefined) options.expiresAtMs = expiresAtMs
+    if (precondition !== undefined) options.precondition = precondition
+    const outcome = await grant.coordinator.update(options)
+    return outcome.type === 'updated' ? { ...outcome, context: this.#seal(request, outcome.context) } : outcome
   }
 
   async list(request: ListRequest): Promise<ListResult> {

@@ -11,6 +11,8 @@ import type {
   ListOutcome,
   NotFound,
   Precondition,
+  Updated,
+  UpdateOptions,
   RenewOutcome,
   Stored,
   Touched,
@@ -110,6 +112,11 @@ export interface IncrementRequest extends DeleteRequest, Pick<PutRequest, 'ttlMs
   readonly by: bigint
 }
 
+/** A TTL replaces the key's expiry. Without one, the bucket's default applies only if the update creates the key. */
+export type UpdateRequest = DeleteRequest &
+  Pick<PutRequest, 'ttlMs' | 'expiresAtMs'> &
+  Pick<UpdateOptions, 'add' | 'set' | 'remove'>
+
 export interface ListRequest extends BucketRequest {
   readonly trace?: string | null | undefined
   readonly prefix?: string | undefined
@@ -173,4 +180,6 @@ export type PutResult = StoredResult | Failure | Rejected
 export type DeleteResult = DeletedResult | Failure | Rejected
 export type TouchResult = TouchedResult | NotFoundResult | Failure | Rejected
 export type IncrementResult = IncrementOutcome | Rejected
+export type UpdatedResult = WithToken<Updated, string | null>
+export type UpdateResult = UpdatedResult | Failure | Rejected
 export type ListResult = ListOutcome | Rejected

@@ -111,7 +111,7 @@ test('every batch operation, with no token, a wrong one and each scope', async (
   const schema = JSON.stringify(routes.find(({ path }) => path === '/v1/batch')?.operation.requestBody)
   const names = JSON.parse(/"op":\{[^}]*"enum":(\[.*?\])/.exec(schema)?.[1] ?? '') as string[]
   expect(names).toEqual(expect.arrayContaining(['get', 'put', 'delete']))
-  const fields: Record<string, object> = { put: { text: 'v' }, touch: { ttl: 60 } }
+  const fields: Record<string, object> = { put: { text: 'v' }, touch: { ttl: 60 }, update: { add: ['a'] } }
   const ops = names.map((op) => ({ op, bucket: 'mine', key: op, ...fields[op] }))
   for (const token of [null, 'wrong']) expect((await ask('POST', '/v1/batch', token, { ops })).status).toBe(401)
   for (const [scope, granted] of Object.entries(GRANTS)) {

@@ -24,6 +24,8 @@ import type {
   PutOutcome,
   IncrementOptions,
   IncrementOutcome,
+  UpdateOptions,
+  UpdateOutcome,
   Receipt,
   TouchOptions,
   TouchOutcome,
@@ -228,6 +230,13 @@ export class FakeNode implements NodeApi, Coordinator {
         ? etag === null
         : etag !== null && (precondition.etags === '*' || precondition.etags.includes(etag))
     return holds ? null : { etag }
+  }
+
+  update(options: UpdateOptions): Promise<UpdateOutcome> {
+    this.#begin(options)
+    const { conflict } = this.getBucket(options.bucket).settings
+    const reported = this.#reported(options, this.#receipt(options, 'quorum', { durable: 0 }))
+    return Promise.resolve({ type: 'update-unsupported', conflict, ...reported })
   }
 
   increment(options: IncrementOptions): Promise<IncrementOutcome> {

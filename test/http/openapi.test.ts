@@ -80,6 +80,7 @@ test('every route and request header is documented', async () => {
     '/v1/kv/{bucket}/{key}/increment post',
     '/v1/kv/{bucket}/{key}/lease delete,post',
     '/v1/kv/{bucket}/{key}/touch post',
+    '/v1/kv/{bucket}/{key}/update post',
     '/v1/repair get,post',
     '/v1/ring get',
     '/v1/ring/{bucket}/{key} get',

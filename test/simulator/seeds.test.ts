@@ -3,6 +3,7 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { describe, expect, test } from 'vitest'
+import { runDataTypeSeed } from '../../src/simulator/data-types/run.ts'
 import { runAtomicSeed } from '../../src/simulator/atomic/run.ts'
 import { Report } from '../../src/simulator/report.ts'
 import { runSeed } from '../../src/simulator/run.ts'
@@ -20,6 +21,18 @@ describe('seeds', () => {
       expect(faultCount).toBeGreaterThanOrEqual(10)
     }
   })
+
+  test(
+    `1..${COUNT} of the workload of counters, sets and maps match the ledger`,
+    { timeout: 10_000 * COUNT },
+    async () => {
+      for (const seed of SEEDS) {
+        const { violations, operationCount } = await runDataTypeSeed(seed)
+        expect(violations, `npm run simulate -- --data-types --seed ${seed} --trace`).toEqual([])
+        expect(operationCount).toBeGreaterThanOrEqual(40)
+      }
+    },
+  )
 
   test(`1..${COUNT} of the atomic workload are linearizable`, { timeout: 10_000 * COUNT }, async () => {
     for (const seed of SEEDS) {

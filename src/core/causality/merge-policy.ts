@@ -5,7 +5,7 @@ import type { DotSet } from './dot-set.ts'
 import { compareByTimestamp, type Version } from './version.ts'
 
 /** The values of the setting `conflict`. */
-export const CONFLICT_MODES = ['siblings', 'lww', 'atomic'] as const
+export const CONFLICT_MODES = ['siblings', 'lww', 'atomic', 'counter', 'set', 'map'] as const
 export type ConflictMode = (typeof CONFLICT_MODES)[number]
 
 export interface MergePolicy {
@@ -21,7 +21,7 @@ export interface MergePolicy {
    */
   readonly purgesAfterPull: boolean
   /** What serves the bucket's requests. */
-  readonly servedBy: 'versions' | 'registers'
+  readonly servedBy: 'versions' | 'registers' | 'data-types'
   /** Names the mode in an `upgrade-required` refusal. Null if nodes of feature level 0 know it. */
   readonly feature: string | null
 }
@@ -44,11 +44,17 @@ const LAST_WRITER_WINS: MergePolicy = {
   feature: null,
 }
 
+/** Replicas keep concurrent states as siblings, and coordinators join them (core/data-types). */
+const DATA_TYPE = { ...SIBLINGS, purgesAfterPull: true, servedBy: 'data-types' } as const
+
 export const MERGE_POLICIES: Readonly<Record<ConflictMode, MergePolicy>> = {
   siblings: SIBLINGS,
   lww: LAST_WRITER_WINS,
   // The timestamp of an atomic key's version is its ballot.
   atomic: { ...LAST_WRITER_WINS, servedBy: 'registers', feature: 'an atomic bucket' },
+  counter: { ...DATA_TYPE, feature: 'a counter bucket' },
+  set: { ...DATA_TYPE, feature: 'a set bucket' },
+  map: { ...DATA_TYPE, feature: 'a map bucket' },
 }
 
 export function policyOf({ conflict }: { readonly conflict: ConflictMode }): MergePolicy {

@@ -40,7 +40,7 @@ export interface Defaults {
 export const FIELD_NAMES: ReadonlySet<string> = new Set([
   ...['op', 'bucket', 'key', 'r', 'w', 'sloppy', 'timeout', 'explain', 'context', 'ifMatch', 'ifNoneMatch', 'resolve'],
   ...['text', 'base64', 'bytes', 'contentType', 'contentEncoding', 'meta', 'ttl', 'expiresAt', 'idempotencyKey'],
-  ...['retryAge', 'by'],
+  ...['retryAge', 'by', 'add', 'set', 'remove'],
   ...['lease', 'leaseToken'],
 ])
 
@@ -208,7 +208,7 @@ function readMeta(value: unknown, inherited: Content['meta']): Content['meta'] {
   return [...inherited.filter(([name]) => !meta.has(name)), ...meta]
 }
 
-function readValue(fields: Fields): Buffer {
+export function readValue(fields: Fields): Buffer {
   const [asText, base64, bytes] = [fields['text'] ?? null, fields['base64'] ?? null, fields['bytes'] ?? null]
   if (Number(asText !== null) + Number(base64 !== null) + Number(bytes !== null) !== 1)
     throw new Refusal('bad-body', 'a put needs its value in exactly one of: text, base64, bytes (MessagePack only)')

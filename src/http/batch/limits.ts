@@ -17,3 +17,6 @@ export const BATCH_OPERATION_BYTES = 512
 
 /** An operation that has not started after this time is not carried out. */
 export const BATCH_START_MS_MAX = 60_000
+
+/** The result of an update includes the value up to this size. */
+export const UPDATED_VALUE_BYTES_MAX = 2048

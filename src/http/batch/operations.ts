@@ -5,6 +5,7 @@ import type { KeyRequest } from '../../service/requests.ts'
 import { readAmount } from '../increment.ts'
 import { isNearMiss } from '../misspellings.ts'
 import { Refusal } from '../problems.ts'
+import { readChanges, readUpdateBody } from '../update.ts'
 import { quoted } from '../wording.ts'
 import {
   badField,
@@ -18,6 +19,7 @@ import {
   readLease,
   readPut,
   readResolve,
+  readValue,
   readTouch,
   readWrite,
 } from './fields.ts'
@@ -31,6 +33,7 @@ import {
   problemResult,
   putResult,
   type Result,
+  updateResult,
   RESULT_TOO_LARGE,
   touchResult,
 } from './results.ts'
@@ -128,6 +131,22 @@ export const OPERATIONS: readonly OperationKind[] = [
         request,
         run: async (service, scope) =>
           incrementResult(scope, { request, conditions }, await service.increment(request)),
+      }
+    },
+  },
+  {
+    name: 'update',
+    isWrite: true,
+    parse: (fields, defaults) => {
+      const conditions = readConditions(fields, defaults)
+      const hasBody = (fields['text'] ?? fields['base64'] ?? fields['bytes'] ?? null) !== null
+      if (hasBody && (fields['add'] ?? fields['set'] ?? fields['remove'] ?? null) !== null)
+        throw new Refusal('bad-body', 'an update takes either add, set and remove, or its JSON body as text, not both')
+      const changes = hasBody ? readUpdateBody(readValue(fields)) : readChanges(fields)
+      const request = Object.assign(readExpiringWrite(fields, defaults, conditions), changes)
+      return {
+        request,
+        run: async (service, scope) => updateResult(scope, { request, conditions }, await service.update(request)),
       }
     },
   },

@@ -15,15 +15,17 @@ import type {
   LeaseResult,
   PutResult,
   Rejected,
+  UpdateResult,
   TouchResult,
 } from '../../service/requests.ts'
+import { jsonInteger } from '../../core/data-types/counter.ts'
 import { judgeConditions, whyMalformed, whyPreconditionFailed } from '../conditions.ts'
 import { problemOfFailure, problemOfMiss, refusalOfRejected } from '../failures.ts'
-import { jsonInteger } from '../increment.ts'
 import { type Problem, PROBLEMS } from '../problems.ts'
 import { explained, formatExplain, formatReceipt } from '../receipt.ts'
 import { describeSiblings, describeVersion, newestOf, onlyLive } from '../version-reply.ts'
 import type { ResponseSpace } from './response-space.ts'
+import { UPDATED_VALUE_BYTES_MAX } from './limits.ts'
 
 export interface Result {
   status: number
@@ -161,5 +163,17 @@ export function incrementResult(scope: BatchScope, asked: Asked, outcome: Increm
   const result: Result = { status: 200, value: jsonInteger(outcome.value) }
   if (outcome.etag !== null) result['etag'] = `"${outcome.etag}"`
   if (outcome.expiresAtMs !== null) result['expires'] = new Date(outcome.expiresAtMs).toISOString()
+  return withReceipt(result, scope, asked, outcome)
+}
+
+/** The update has been applied even if its value does not fit, so the value is left out instead of failing the result. */
+export function updateResult(scope: BatchScope, asked: Asked, outcome: UpdateResult): Result {
+  if (outcome.type !== 'updated') return failureResult(scope, asked, outcome)
+  const { body, created, context, etag, expiresAtMs } = outcome
+  const result: Result = { status: 200, created }
+  if (body.length <= UPDATED_VALUE_BYTES_MAX) Object.assign(result, JSON.parse(Buffer.from(body).toString()))
+  if (context !== null) result['context'] = context
+  if (etag !== null) result['etag'] = `"${etag}"`
+  if (expiresAtMs !== null) result['expires'] = new Date(expiresAtMs).toISOString()
   return withReceipt(result, scope, asked, outcome)
 }

@@ -36,6 +36,13 @@ const OperationJson = Type.Object(
     idempotencyKey: text('As Idempotency-Key, without quotes.'),
     retryAge: numberOrText('As Quorate-Retry-Age.'),
     by: numberOrText('Of an increment: a signed 64-bit integer, as a string beyond 2^53. Default: 1.'),
+    add: Type.Optional(Type.Array(Type.String(), { description: 'Of an update: the elements to add to a set.' })),
+    set: Type.Optional(
+      Type.Record(Type.String(), Type.Unknown(), { description: 'Of an update: the fields to set in a map.' }),
+    ),
+    remove: Type.Optional(
+      Type.Array(Type.String(), { description: 'Of an update: the elements or fields to remove.' }),
+    ),
     ifMatch: text('As If-Match.'),
     ifNoneMatch: text('As If-None-Match.'),
     lease: numberOrText('As Quorate-Lease, but the get does not wait for another holder. A number is seconds.'),
@@ -53,7 +60,13 @@ const ResultJson = Type.Object({
   context: text('As Quorate-Context.'),
   etag: text('As ETag, with its quotes.'),
   revision: count('As Quorate-Revision.'),
-  value: numberOrText('Of an increment: the sum, as a string beyond 2^53.'),
+  value: Type.Optional(
+    Type.Unknown({
+      description:
+        'Of an increment: the sum, as a string beyond 2^53. Of an update: the set or map, if it has at most 2 KiB.',
+    }),
+  ),
+  created: flag('Of an update: whether the key had no value before.'),
   siblingCount: count('As Quorate-Siblings.'),
   ...Type.Partial(Type.Object(VERSION_FIELDS)).properties,
   bytes,

@@ -222,6 +222,7 @@ export const PUT_SCHEMA: FastifySchema = {
     'upgrade-required',
     'idempotency-mismatch',
     'retry-too-old',
+    'put-unsupported',
     'unsupported-encoding',
     'meta-too-large',
     'clock-ahead',
@@ -287,7 +288,7 @@ export const INCREMENT_SCHEMA: FastifySchema = {
   summary: 'Adds to the integer of a key',
   operationId: 'incrementKey',
   description:
-    'Adds `by` to the value, which is stored as decimal text, and returns the sum. A key without a value counts as 0. Quorate-TTL, or else the bucket’s default, applies only if the increment creates the key. With an Idempotency-Key, a retry through any node counts once and returns the first sum. It is refused in `siblings` and `lww` buckets.',
+    'Adds `by` to the value in an `atomic` or `counter` bucket, and returns the sum. A key without a value counts as 0. Quorate-TTL, or else the bucket’s default, applies only if the increment creates the key. With an Idempotency-Key, a retry through any node counts once. An `atomic` bucket stores decimal text and answers a retry with the first sum; a `counter` bucket returns the sum as far as the replicas that it read know it.',
   params: KeyPath,
   querystring: PutQuery,
   headers: Type.Object(headers('quorate-ttl', 'idempotency-key', 'quorate-retry-age')),
@@ -344,5 +345,52 @@ export const RELEASE_SCHEMA: FastifySchema = {
     'bad-lease-token',
     'lease-unsupported',
     'lease-lost',
+  ),
+}
+
+const strings = (description: string): TSchema => Type.Optional(Type.Array(Type.String(), { description }))
+
+export const UPDATE_SCHEMA: FastifySchema = {
+  tags: ['keys'],
+  summary: 'Changes a set or a map',
+  operationId: 'updateKey',
+  description:
+    'Removes elements or fields, and then adds or sets others. A remove takes only what this request’s read, or else Quorate-Context, has seen, so a concurrent add survives. Quorate-TTL replaces the key’s expiry; the bucket’s default applies only if the update creates the key. A set or map has at most 10,000 entries and 256 KiB, and an element or field name at most 1024 bytes.',
+  params: KeyPath,
+  querystring: PutQuery,
+  headers: Type.Object(headers('quorate-ttl', 'idempotency-key')),
+  body: {
+    content: {
+      'application/json': {
+        schema: Type.Object(
+          {
+            add: strings('In a `set` bucket: the elements to add.'),
+            set: Type.Optional(
+              Type.Record(Type.String(), Type.Unknown(), { description: 'In a `map` bucket: the fields to set.' }),
+            ),
+            remove: strings('The elements or fields to remove.'),
+          },
+          { additionalProperties: false },
+        ),
+      },
+    },
+  },
+  response: responses(
+    {
+      200: jsonDoc(
+        'The value after the update.',
+        Type.Object({ value: Type.Unknown({ description: 'A sorted array of strings, or an object.' }) }),
+        headerDocs('Quorate-Receipt', 'Quorate-Explain', 'Quorate-Context', 'Quorate-Expires', 'ETag'),
+      ),
+    },
+    'bad-body',
+    'unknown-property',
+    'update-unsupported',
+    'collection-too-large',
+    'value-too-large',
+    'too-many-siblings',
+    'idempotency-mismatch',
+    'clock-ahead',
+    'storage-full',
   ),
 }

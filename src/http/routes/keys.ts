@@ -14,6 +14,7 @@ import type {
   Rejected,
   RenewRequest,
   TouchRequest,
+  UpdateRequest,
 } from '../../service/requests.ts'
 import type { BodyBudget } from '../body-budget.ts'
 import { EMPTY_BODY, readBody } from '../body.ts'
@@ -28,6 +29,7 @@ import {
   putResponse,
   renewResponse,
   touchResponse,
+  updateResponse,
 } from '../key-responses.ts'
 import {
   type HttpKeyRequest,
@@ -36,6 +38,7 @@ import {
   type KeyRoute,
   LEASE_ROUTE,
   TOUCH_ROUTE,
+  UPDATE_ROUTE,
 } from '../key-target.ts'
 import { Refusal } from '../problems.ts'
 import {
@@ -56,6 +59,7 @@ import {
   readTrace,
   readTtlMs,
 } from '../request-headers.ts'
+import { readUpdateBody } from '../update.ts'
 import {
   DELETE_SCHEMA,
   GET_SCHEMA,
@@ -65,6 +69,7 @@ import {
   RELEASE_SCHEMA,
   RENEW_SCHEMA,
   TOUCH_SCHEMA,
+  UPDATE_SCHEMA,
 } from './key-docs.ts'
 
 declare module 'fastify' {
@@ -161,6 +166,8 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
     { schema: INCREMENT_SCHEMA, config: { permission: 'write' }, onRequest },
     increment,
   )
+  const update = handler(parseUpdate, (parsed) => service.update(parsed), updateResponse)
+  app.post<KeyRoute>(UPDATE_ROUTE, { schema: UPDATE_SCHEMA, config: { permission: 'write' }, onRequest }, update)
   const renew = handler(
     (request) => parseRenewal(request, readLeaseMs(request.raw.headers)),
     (parsed) => service.renewLease(parsed),
@@ -242,6 +249,12 @@ function parseIncrement(request: HttpKeyRequest): IncrementRequest {
   const parsed = parseRetriable(request)
   parsed.ttlMs = readTtlMs(request.raw.headers, request.query)
   return Object.assign(parsed, { by: readIncrementBody(Buffer.isBuffer(request.body) ? request.body : EMPTY_BODY) })
+}
+
+function parseUpdate(request: HttpKeyRequest): UpdateRequest {
+  const parsed = parseRetriable(request)
+  parsed.ttlMs = readTtlMs(request.raw.headers, request.query)
+  return Object.assign(parsed, readUpdateBody(Buffer.isBuffer(request.body) ? request.body : EMPTY_BODY))
 }
 
 function parseTouch(request: HttpKeyRequest): TouchRequest {

@@ -6,6 +6,7 @@ import { formatDot } from '../../core/causality/dot.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import { decodeRecord } from '../../core/causality/record.ts'
 import type { GetOutcome } from '../../coordinator/operations.ts'
+import { isDataType } from '../data-types/plan.ts'
 import { ATOMIC_BUCKET } from '../atomic/plan.ts'
 import type { KeyHistory } from '../history.ts'
 import type { Observation } from '../observation.ts'
@@ -70,7 +71,7 @@ export function checkStored(world: World, observation: Observation): void {
     if (!storage) continue
     for (const partition of storage.partitions()) {
       for (const entry of storage.memtable.scan(partition, null)) {
-        if (isRecycled(entry.bucket) || entry.bucket === ATOMIC_BUCKET) continue
+        if (isRecycled(entry.bucket) || entry.bucket === ATOMIC_BUCKET || isDataType(entry.bucket)) continue
         const key = world.history.of(entry.bucket, entry.key)
         for (const version of decodeRecord(entry.bytes).versions) {
           checkIntact(world, key, version, `${name}'s store`)

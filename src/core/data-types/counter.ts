@@ -1,0 +1,117 @@
+// A counter is the difference of two tallies: all that was added, and what the latest DELETE had seen of it. An increment
+// that is concurrent with a DELETE therefore survives alone, although it carries the whole earlier total.
+
+import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
+import { NONE_RETIRED } from '../causality/actor.ts'
+import { type Dot, sameDot } from '../causality/dot.ts'
+import type { DataType } from './data-type.ts'
+import { type Attempt, EMPTY_TALLY, joinTallies, type Share, sumOf, type Tally } from './tally.ts'
+
+export interface Counter {
+  readonly added: Tally
+  /** Only a DELETE folds this one, since it alone knows that it has seen the whole of a share. */
+  readonly deleted: Tally
+}
+
+export function valueOf({ added, deleted }: Counter): bigint {
+  return sumOf(added) - sumOf(deleted)
+}
+
+/** A JSON number is exact only up to 2^53, so larger integers are strings of digits. */
+export function jsonInteger(value: bigint): number | string {
+  return Number.isSafeInteger(Number(value)) ? Number(value) : String(value)
+}
+
+const FORMAT = 1
+
+export const COUNTER: DataType<Counter> = {
+  empty: { added: EMPTY_TALLY, deleted: EMPTY_TALLY },
+  join: (a, b) => ({ added: joinTallies(a.added, b.added), deleted: joinTallies(a.deleted, b.deleted) }),
+  clear: ({ added }) => ({ added, deleted: added }),
+  isCleared: (counter) => valueOf(counter) === 0n,
+  dotsOf: () => null,
+  render: (counter) => JSON.stringify(jsonInteger(valueOf(counter))),
+  encode: ({ added, deleted }) => {
+    const writer = new ByteWriter()
+    writer.u8(FORMAT)
+    writeTally(writer, added)
+    writeTally(writer, deleted)
+    return writer.finish()
+  },
+  decode: (bytes) => {
+    const reader = new ByteReader(bytes)
+    if (reader.u8() !== FORMAT) throw new MalformedBytes('unknown format of a counter')
+    const counter = { added: readTally(reader), deleted: readTally(reader) }
+    reader.end()
+    return counter
+  },
+}
+
+const IS_DUPLICATE = 1
+const STARTS_SHARE = 2
+
+function writeTally(writer: ByteWriter, { base, shares, attempts }: Tally): void {
+  writer.u8(Number(base.upTo !== NONE_RETIRED))
+  if (base.upTo !== NONE_RETIRED) writer.actor(base.upTo)
+  writeAmount(writer, base.sum)
+  writer.varint(shares.length)
+  for (const { id, revision, total, settled } of shares) {
+    writeDot(writer, id)
+    writer.varint(revision)
+    writeAmount(writer, total)
+    writer.varint(settled)
+  }
+  writer.varint(attempts.length)
+  let previous: Dot | undefined
+  for (const { token, share, revision, amount, atSeconds, isDuplicate } of attempts) {
+    const startsShare = previous === undefined || !sameDot(previous, share)
+    writer.u8((isDuplicate ? IS_DUPLICATE : 0) | (startsShare ? STARTS_SHARE : 0))
+    if (startsShare) writeDot(writer, (previous = share))
+    writer.hex(token, 8)
+    writer.varint(revision)
+    writeAmount(writer, amount)
+    writer.varint(atSeconds)
+  }
+}
+
+function readTally(reader: ByteReader): Tally {
+  const base = { upTo: reader.u8() === 0 ? NONE_RETIRED : reader.actor(), sum: readAmount(reader) }
+  const shares = Array.from({ length: reader.count(12) }, (): Share => {
+    return { id: readDot(reader), revision: reader.varint(), total: readAmount(reader), settled: reader.varint() }
+  })
+  let share: Dot | undefined
+  const attempts = Array.from({ length: reader.count(12) }, (): Attempt => {
+    const flags = reader.u8()
+    if (flags & STARTS_SHARE) share = readDot(reader)
+    if (share === undefined) throw new MalformedBytes('an increment without a share')
+    const [token, revision, amount, atSeconds] = [reader.hex(8), reader.varint(), readAmount(reader), reader.varint()]
+    return { token, share, revision, amount, atSeconds, isDuplicate: (flags & IS_DUPLICATE) !== 0 }
+  })
+  return { base, shares, attempts }
+}
+
+function writeDot(writer: ByteWriter, { actor, counter }: Dot): void {
+  writer.actor(actor)
+  writer.varint(counter)
+}
+
+function readDot(reader: ByteReader): Dot {
+  return { actor: reader.actor(), counter: reader.varint() }
+}
+
+const SMALL = 2n ** 48n
+
+/** 0 and decimal text for a large amount; otherwise 2n for a positive n, and 1 − 2n for the others. */
+function writeAmount(writer: ByteWriter, amount: bigint): void {
+  const isSmall = amount < SMALL && amount > -SMALL
+  writer.varint(!isSmall ? 0 : amount > 0n ? 2 * Number(amount) : 1 - 2 * Number(amount))
+  if (!isSmall) writer.text(String(amount))
+}
+
+function readAmount(reader: ByteReader): bigint {
+  const code = reader.varint()
+  if (code > 0) return BigInt(code % 2 === 0 ? code / 2 : (1 - code) / 2)
+  const digits = reader.text()
+  if (!/^-?\d{1,40}$/.test(digits)) throw new MalformedBytes('an amount that is not an integer')
+  return BigInt(digits)
+}

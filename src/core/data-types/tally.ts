@@ -1,0 +1,152 @@
+// A sum that several nodes add to independently. Each actor keeps a running total, its *share*, and a join takes the
+// newest state of each share, so a state can be delivered any number of times.
+//
+// Two things keep the sum exact and the state small:
+// - A retry may reach another primary replica, which adds it to its own share. The tally therefore lists recent idempotent
+//   increments, and of several attempts only the first in dot order counts.
+// - The shares of retired actors are final, and are folded into a base. A join takes the newer base and never adds two.
+//
+// Invariant: only a share's actor changes it, and only starting from the share's newest state.
+
+import { IDEMPOTENCY_WINDOW_MS } from '../causality/attempts.ts'
+import { NONE_RETIRED } from '../causality/actor.ts'
+import { type Actor, compareDots, type Dot } from '../causality/dot.ts'
+
+/** How many idempotent increments a counter remembers. */
+export const INCREMENTS_REMEMBERED = 2048
+/** Beyond this many, an actor subtracts its duplicates from its share instead of listing them. */
+const DUPLICATES_MAX = 256
+
+export interface Share {
+  /** The dot of the share's first write. An actor starts a new share after the key has expired or was purged. */
+  readonly id: Dot
+  /** The counter of the dot of its latest write. */
+  readonly revision: number
+  /** Includes the duplicates that were added after `settled`. */
+  readonly total: bigint
+  /** The revision up to which duplicates no longer count in `total`. */
+  readonly settled: number
+}
+
+/** One attempt of an idempotent increment. */
+export interface Attempt {
+  /** The hash of the idempotency key: 16 hex digits. */
+  readonly token: string
+  readonly share: Dot
+  readonly revision: number
+  readonly amount: bigint
+  readonly atSeconds: number
+  /** Set once an earlier attempt has been seen, so that this one stays discounted when that one is forgotten. */
+  readonly isDuplicate: boolean
+}
+
+export interface Tally {
+  /** The sum of all shares of the actors up to `upTo`. */
+  readonly base: { readonly upTo: Actor; readonly sum: bigint }
+  /** In the order of their ids, all above `base.upTo`. */
+  readonly shares: readonly Share[]
+  /** By share, revision and token. */
+  readonly attempts: readonly Attempt[]
+}
+
+export const EMPTY_TALLY: Tally = { base: { upTo: NONE_RETIRED, sum: 0n }, shares: [], attempts: [] }
+
+export function joinTallies(a: Tally, b: Tally): Tally {
+  // Two bases with one bound differ only by writes that were never acknowledged.
+  const isLater = a.base.upTo === b.base.upTo ? b.base.sum > a.base.sum : b.base.upTo > a.base.upTo
+  const base = isLater ? b.base : a.base
+  const shares = unite(a.shares, b.shares, compareShares, (x, y) => (y.revision > x.revision ? y : x))
+  const attempts = unite(a.attempts, b.attempts, compareAttempts, (x, y) => (y.isDuplicate ? y : x))
+  return { base, shares: shares.filter(({ id }) => id.actor > base.upTo), attempts }
+}
+
+export function sumOf(tally: Tally): bigint {
+  const duplicates = withDuplicatesMarked(tally.attempts).filter(({ isDuplicate }) => isDuplicate)
+  return tally.shares.reduce((sum, share) => sum + netOf(share, duplicates), tally.base.sum)
+}
+
+/** Adds to the share of the dot's actor. With a `token`, the increment is remembered. */
+export function add(tally: Tally, dot: Dot, amount: bigint, token: string | null, atSeconds: number): Tally {
+  const own = tally.shares.findLast(({ id }) => id.actor === dot.actor) ?? { id: dot, total: 0n, settled: 0 }
+  const share: Share = { ...own, revision: dot.counter, total: own.total + amount }
+  const shares = unite(tally.shares, [share], compareShares, (_, next) => next)
+  if (token === null) return { ...tally, shares }
+  const attempt: Attempt = { token, share: share.id, revision: dot.counter, amount, atSeconds, isDuplicate: false }
+  const at = tally.attempts.findLastIndex((other) => compareAttempts(other, attempt) < 0) + 1
+  return { ...tally, shares, attempts: tally.attempts.toSpliced(at, 0, attempt) }
+}
+
+export function attemptsWith({ attempts }: Tally, token: string, nowSeconds: number): readonly Attempt[] {
+  return attempts.filter((attempt) => attempt.token === token && isRecent(attempt, nowSeconds))
+}
+
+/**
+ * Returns a smaller tally with the same sum. `tally` must include every write of the actors up to `retired`. `writer` is
+ * the dot of the write that will carry the result, if its actor holds the newest state of its own share.
+ */
+export function compact(tally: Tally, retired: Actor, nowSeconds: number, writer: Dot | null): Tally {
+  const marked = withDuplicatesMarked(tally.attempts)
+  const duplicates = marked.filter(({ isDuplicate }) => isDuplicate)
+  const folded = tally.shares.filter(({ id }) => id.actor <= retired)
+  const sum = folded.reduce((total, share) => total + netOf(share, duplicates), tally.base.sum)
+  const shares = tally.shares.slice(folded.length).map((share): Share => {
+    const last = pendingIn(share, duplicates).slice(DUPLICATES_MAX).at(-1)
+    if (share.id.actor !== writer?.actor || last === undefined) return share
+    return { id: share.id, revision: writer.counter, total: netOf(share, duplicates), settled: last.revision }
+  })
+  const pending = new Set(shares.flatMap((share) => pendingIn(share, duplicates)))
+  let recent = marked.filter((attempt) => !attempt.isDuplicate && isRecent(attempt, nowSeconds))
+  if (recent.length > INCREMENTS_REMEMBERED)
+    recent = recent.sort((a, b) => a.atSeconds - b.atSeconds || a.revision - b.revision).slice(-INCREMENTS_REMEMBERED)
+  const kept = new Set(recent)
+  const attempts = marked.filter((attempt) => kept.has(attempt) || pending.has(attempt))
+  return { base: folded.length > 0 ? { upTo: retired, sum } : tally.base, shares, attempts }
+}
+
+function isRecent({ atSeconds }: Attempt, nowSeconds: number): boolean {
+  return Math.abs(nowSeconds - atSeconds) < IDEMPOTENCY_WINDOW_MS / 1000
+}
+
+/** Actors sort by epoch, so the attempt that counts is never folded later than its duplicates. */
+function withDuplicatesMarked(attempts: readonly Attempt[]): readonly Attempt[] {
+  const firsts = new Map<string, Attempt>()
+  return attempts.map((attempt) => {
+    if (attempt.isDuplicate) return attempt
+    const first = firsts.get(attempt.token)
+    if (first?.amount === attempt.amount && isRecent(first, attempt.atSeconds)) return { ...attempt, isDuplicate: true }
+    firsts.set(attempt.token, attempt)
+    return attempt
+  })
+}
+
+/** The duplicates that the share's total includes. */
+function pendingIn({ id, revision, settled }: Share, duplicates: readonly Attempt[]): readonly Attempt[] {
+  return duplicates.filter(
+    (one) => compareDots(one.share, id) === 0 && one.revision > settled && one.revision <= revision,
+  )
+}
+
+function netOf(share: Share, duplicates: readonly Attempt[]): bigint {
+  return pendingIn(share, duplicates).reduce((total, { amount }) => total - amount, share.total)
+}
+
+function compareShares(a: Share, b: Share): number {
+  return compareDots(a.id, b.id)
+}
+
+function compareAttempts(a: Attempt, b: Attempt): number {
+  return (
+    compareDots(a.share, b.share) || a.revision - b.revision || (a.token < b.token ? -1 : Number(a.token > b.token))
+  )
+}
+
+/** Merges two sorted lists. `pick` chooses between items that compare as equal. */
+function unite<T>(a: readonly T[], b: readonly T[], compare: (a: T, b: T) => number, pick: (a: T, b: T) => T): T[] {
+  const united: T[] = []
+  let at = 0
+  for (const mine of a) {
+    while (at < b.length && compare(b[at] as T, mine) < 0) united.push(b[at++] as T)
+    united.push(at < b.length && compare(b[at] as T, mine) === 0 ? pick(mine, b[at++] as T) : mine)
+  }
+  return united.concat(b.slice(at))
+}

@@ -1,0 +1,139 @@
+// The operations on counters, sets and maps, as pure steps from one state to the next. `key-writer.ts` runs them.
+
+import { idempotencyTokenOf } from '../coordinator/idempotency.ts'
+import type { DeleteOptions, IncrementOptions, UpdateOptions } from '../coordinator/operations.ts'
+import { isInt64 } from '../core/atomic/steps.ts'
+import type { Actor } from '../core/causality/dot.ts'
+import type { DotSet } from '../core/causality/dot-set.ts'
+import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
+import { type IdempotencyToken, NO_META } from '../core/causality/version.ts'
+import {
+  type Carrier,
+  change,
+  type Collection,
+  COLLECTION_BYTES_MAX,
+  ELEMENTS_MAX,
+  MAP,
+  recall,
+  remember,
+  SET,
+  sizeOf,
+} from '../core/data-types/collection.ts'
+import { COUNTER, type Counter, valueOf } from '../core/data-types/counter.ts'
+import type { DataType } from '../core/data-types/data-type.ts'
+import { add, attemptsWith, compact } from '../core/data-types/tally.ts'
+import { NONE_RETIRED } from '../core/causality/actor.ts'
+
+/** A data type, with what the coordinator does to its state before each write. */
+export interface Kind<State> extends DataType<State> {
+  readonly name: 'counter' | 'set' | 'map'
+  /** `seen` is what the read has seen. `ownsShare` says that the state includes this node's own record. */
+  readonly prepare: (state: State, seen: DotSet, write: Carrier, ownsShare: boolean) => State
+}
+
+export type Refusal =
+  | { readonly type: 'idempotency-mismatch' | 'integer-overflow' }
+  | { readonly type: 'collection-too-large'; readonly elements: number; readonly bytes: number }
+
+export interface Edit<State> {
+  /** Whether the state shows an earlier attempt of this operation, or of another one under its idempotency key. */
+  readonly recall: (state: State, write: Carrier) => 'same' | 'other' | null
+  /** `exists` says whether the key has a value, before the edit and after it. */
+  readonly apply: (state: State, write: Carrier, exists: boolean) => { state: State; exists: boolean } | Refusal
+  /** Whether the edit fails if its read does. Others go ahead with what is known, which may be nothing. */
+  readonly needsRead: boolean
+  /** Whether the edit adds to this node's share of a counter. */
+  readonly ownsShare: boolean
+  /** Whether a TTL in the request also applies to a key that exists. */
+  readonly renewsExpiry: boolean
+}
+
+export const COUNTERS: Kind<Counter> = {
+  ...COUNTER,
+  name: 'counter',
+  prepare: ({ added, deleted }, seen, write, ownsShare) => ({
+    added: compact(added, seen.retired, secondsOf(write), ownsShare ? write.dot : null),
+    deleted: compact(deleted, NONE_RETIRED, secondsOf(write), null),
+  }),
+}
+
+// The state's own dots alone would leave a gap for every write to another key of the partition.
+const widen = (state: Collection, seen: DotSet): Collection => ({ ...state, seen: state.seen.union(seen) })
+export const SETS: Kind<Collection> = { ...SET, name: 'set', prepare: widen }
+export const MAPS: Kind<Collection> = { ...MAP, name: 'map', prepare: widen }
+
+export function incrementing(options: IncrementOptions): Edit<Counter> {
+  const { by } = options
+  const token = tokenOf(options, '')?.id ?? null
+  return {
+    needsRead: false,
+    ownsShare: true,
+    renewsExpiry: false,
+    recall: ({ added }, write) => {
+      const attempts = token === null ? [] : attemptsWith(added, token, secondsOf(write))
+      if (attempts.length === 0) return null
+      return attempts.some(({ amount }) => amount === by) ? 'same' : 'other'
+    },
+    apply: (counter, write) => {
+      const sum = valueOf(counter) + by
+      // Concurrent increments may have left the range together. The way back stays open.
+      if (!isInt64(sum) && sum > 0n === by > 0n && by !== 0n) return { type: 'integer-overflow' }
+      return { state: { ...counter, added: add(counter.added, write.dot, by, token, secondsOf(write)) }, exists: true }
+    },
+  }
+}
+
+export function updating(options: UpdateOptions): Edit<Collection> {
+  const { remove, set, add: elements = [] } = options
+  const put = set ?? elements.map((element) => [element, ''] as const)
+  const token = tokenOf(options, JSON.stringify([put, remove]))
+  return {
+    needsRead: remove.length > 0,
+    ownsShare: false,
+    renewsExpiry: true,
+    recall: (state, { timestamp }) => token && recall(state, token, timestamp),
+    apply: (before, write, exists) => {
+      if (!exists && put.length === 0 && remove.length > 0) return { state: before, exists }
+      const state = change(before, { put, remove }, write, options.context?.seen ?? null)
+      const size = sizeOf(state)
+      // Concurrent updates may have exceeded a limit together. Only growth is refused.
+      const exceeds = (measure: 'elements' | 'bytes', most: number): boolean =>
+        size[measure] > most && size[measure] > sizeOf(before)[measure]
+      if (exceeds('elements', ELEMENTS_MAX) || exceeds('bytes', COLLECTION_BYTES_MAX))
+        return { type: 'collection-too-large', ...size }
+      return { state: token ? remember(state, token, write.timestamp) : state, exists: true }
+    },
+  }
+}
+
+export function deleting<State>(kind: Kind<State>, { context, precondition }: DeleteOptions): Edit<State> {
+  const scope = typeof context === 'object' && precondition === undefined ? context.seen : null
+  return {
+    needsRead: true,
+    ownsShare: false,
+    renewsExpiry: false,
+    recall: () => null,
+    apply: (before, _write, exists) => {
+      if (!exists) return { state: before, exists }
+      const state = kind.clear(before, scope)
+      return { state, exists: !kind.isCleared(state) }
+    },
+  }
+}
+
+/** The actor that must be retired for a counter to have at most `most` shares. Null if it has no more than that. */
+export function actorToRetire({ added: { shares } }: Counter, most: number): Actor | null {
+  return shares.at(-most - 1)?.id.actor ?? null
+}
+
+function tokenOf(
+  { bucket, key, idempotencyKey }: IncrementOptions | UpdateOptions,
+  body: string,
+): IdempotencyToken | null {
+  if (idempotencyKey === undefined) return null
+  return idempotencyTokenOf(bucket, key, idempotencyKey, { contentType: '', meta: NO_META, bytes: Buffer.from(body) })
+}
+
+function secondsOf({ timestamp }: Carrier): number {
+  return Math.floor(msFromHybrid(timestamp) / 1000)
+}

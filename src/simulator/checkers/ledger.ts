@@ -1,0 +1,64 @@
+// G20: judges the value of a counter, set or map by what the clients sent and were told, without looking at a replica.
+
+/** One increment, add or field write, with all of its attempts. */
+export interface Addition {
+  /** An element or field. All increments of a counter have the same name. */
+  readonly name: string
+  /** Unique within the key. An increment adds 4 to this power, and a field gets it as its value. */
+  readonly id: number
+  readonly start: number
+  /** `safe`: acknowledged by enough replicas to outlive the faults of this run. */
+  fate: 'not-applied' | 'unknown' | 'safe'
+}
+
+/** One remove or DELETE that may have been applied. */
+export interface Removal {
+  /** Null for a DELETE. */
+  readonly name: string | null
+  /** It cannot have seen an addition that started after this time. */
+  sawUntil: number
+  /** The additions that it has certainly seen. Empty unless the removal itself is safe. */
+  saw: readonly Addition[]
+}
+
+export interface Ledger {
+  readonly additions: Addition[]
+  readonly removals: Removal[]
+}
+
+/** The ids of the increments in a counter's value, or a description of why no set of increments gives it. */
+export function incrementsIn(value: bigint): readonly number[] | string {
+  if (value < 0n) return `the value ${value} is negative`
+  const digits = [...value.toString(4)].toReversed().map(Number)
+  const twice = digits.findIndex((digit) => digit > 1)
+  return twice < 0
+    ? digits.flatMap((digit, id) => (digit ? [id] : []))
+    : `increment ${twice} counts ${digits[twice]} times`
+}
+
+/**
+ * What is wrong with a value, or null. `shown` has the names in the value, each with the ids that the value shows for it,
+ * or null if it shows none. Only a final value must reflect every safe operation.
+ */
+export function whyWrong(
+  { additions, removals }: Ledger,
+  shown: ReadonlyMap<string, readonly number[] | null>,
+  judging: { readonly isFinal: boolean; readonly keepsEach: boolean },
+): string | null {
+  const isGone = (addition: Addition): boolean =>
+    addition.fate === 'not-applied' || (judging.isFinal && removals.some(({ saw }) => saw.includes(addition)))
+  for (const [name, ids] of shown) {
+    const candidates = additions.filter((addition) => addition.name === name && !isGone(addition))
+    if (ids === null && candidates.length === 0) return `"${name}" is there, but every add of it was refused or removed`
+    const stray = ids?.find((id) => !candidates.some((addition) => addition.id === id))
+    if (stray !== undefined) return `addition ${stray} to "${name}" is there, but was refused or removed`
+  }
+  if (!judging.isFinal) return null
+  for (const { name, id, start, fate } of additions) {
+    const mayBeRemoved = removals.some((removal) => (removal.name ?? name) === name && removal.sawUntil >= start)
+    const isShown = judging.keepsEach ? shown.get(name)?.includes(id) === true : shown.has(name)
+    if (fate === 'safe' && !mayBeRemoved && !isShown)
+      return `addition ${id} to "${name}" is lost, and no removal saw it`
+  }
+  return null
+}

@@ -1,0 +1,164 @@
+// A client of the workload of counters, sets and maps. It sends operations through random nodes, retries those that have
+// an idempotency key through others, and records each in the key's ledger.
+
+import type { Coordinator, Failure, GetOutcome, KeyOptions, Receipt } from '../../coordinator/operations.ts'
+import { QuorateError } from '../../errors.ts'
+import { type Addition, incrementsIn, type Ledger, type Removal, whyWrong } from '../checkers/ledger.ts'
+import type { SeededRandom } from '../seeded-random.ts'
+import type { Host } from '../simulated-cluster.ts'
+import { tally, type World } from '../world.ts'
+import type { DATA_TYPES } from './plan.ts'
+
+export interface TypedKey extends Ledger {
+  readonly bucket: (typeof DATA_TYPES)[number]
+  readonly key: string
+  /** The additions that ended with their first attempt, so that no other attempt can surface later. */
+  readonly completed: Set<Addition>
+  /** Those that were acknowledged with a strict receipt. */
+  readonly strict: Set<Addition>
+}
+
+type Written = { readonly type: 'incremented' | 'updated' | 'deleted'; readonly receipt: Receipt } | Failure
+
+const NAMES = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']
+const TIMEOUTS_MS = [15, 100, 400, 400]
+/** How much later than its timeout a node may answer before the client gives up on it. */
+const LATE_MS = 50
+
+export class DataTypeClient {
+  readonly random: SeededRandom
+  readonly #world: World
+
+  constructor(world: World, name: string) {
+    this.#world = world
+    this.random = world.cluster.random.fork(`data type client ${name}`)
+  }
+
+  async operate(key: TypedKey): Promise<void> {
+    const choice = this.random.next()
+    if (choice < 0.03) await this.#remove(key, null)
+    else if (choice < 0.3 && key.bucket !== 'counter') await this.#remove(key, this.random.pick(NAMES))
+    else if (choice < 0.4) await this.read(key, null, false)
+    else await this.#add(key)
+  }
+
+  /** Reads through `host`, or a random one, and judges the value. Returns null if the read failed. */
+  async read(
+    key: TypedKey,
+    host: Host | null,
+    isFinal: boolean,
+  ): Promise<{ outcome: GetOutcome; json: string } | null> {
+    const outcome = await this.#send(key, host, (coordinator, options) =>
+      coordinator.get(isFinal ? { ...options, r: 'one', timeoutMs: 1000 } : options),
+    )
+    if (outcome?.type !== 'found' && outcome?.type !== 'not-found') return null
+    const content = outcome.type === 'found' ? outcome.versions[0]?.content : null
+    const json = content ? Buffer.from(content.bytes).toString().trim() : '{}'
+    const shown = shownIn(key, (JSON.parse(json) as { value?: unknown }).value)
+    const why =
+      typeof shown === 'string' ? shown : whyWrong(key, shown, { isFinal, keepsEach: key.bucket === 'counter' })
+    if (why !== null && this.#world.isWatched)
+      this.#world.violations.add('G20', `${key.bucket} ${key.key} is ${json}: ${why}`)
+    return { outcome, json }
+  }
+
+  async #add(key: TypedKey): Promise<void> {
+    const { random } = this
+    const { bucket, additions } = key
+    const name = bucket === 'counter' ? '' : random.pick(NAMES)
+    const id = additions.length
+    const addition: Addition = { name, id, start: this.#world.cluster.time.now, fate: 'unknown' }
+    additions.push(addition)
+    const retry = random.chance(0.7) ? { idempotencyKey: `${id}` } : null
+    let mayApply = false
+    for (let attempt = 1; attempt <= (retry ? 3 : 1); attempt++) {
+      const outcome = await this.#send<Written>(key, null, (coordinator, options) =>
+        bucket === 'counter'
+          ? coordinator.increment({ ...options, ...retry, by: 4n ** BigInt(id) })
+          : coordinator.update({
+              ...options,
+              ...retry,
+              remove: [],
+              ...(bucket === 'set' ? { add: [name] } : { set: [[name, `${id}`]] }),
+            }),
+      )
+      this.#note(key, `add ${name} ${id}`, outcome)
+      mayApply ||= fateOf(outcome) !== 'not-applied'
+      if (outcome === null || fateOf(outcome) !== 'acknowledged') continue
+      if (this.#isSafe(outcome.receipt)) addition.fate = 'safe'
+      if (outcome.receipt.guarantee === 'strict') key.strict.add(addition)
+      // The reply may have been lost, in which case the client retries although the write succeeded.
+      if (retry && random.chance(0.3)) continue
+      if (attempt === 1) key.completed.add(addition)
+      return
+    }
+    if (!mayApply) addition.fate = 'not-applied'
+  }
+
+  /** Reads the key, and removes one name or all under that read's context. A counter is deleted at a strict level. */
+  async #remove(key: TypedKey, name: string | null): Promise<void> {
+    const { time } = this.#world.cluster
+    const isCounter = key.bucket === 'counter'
+    const earlier = [...key.strict].filter(
+      (addition) => key.completed.has(addition) && (name ?? addition.name) === addition.name,
+    )
+    const read = await this.read(key, null, false)
+    if (read?.outcome.type !== 'found') return
+    const { context, receipt } = read.outcome
+    const removal: Removal = { name, sawUntil: isCounter ? Infinity : time.now, saw: [] }
+    key.removals.push(removal)
+    const outcome = await this.#send<Written>(key, null, (coordinator, options) =>
+      name === null
+        ? coordinator.delete(isCounter ? { ...options, r: 'quorum', sloppy: false } : { ...options, context })
+        : coordinator.update({ ...options, context, remove: [name] }),
+    )
+    this.#note(key, `remove ${name ?? 'all'} of ${read.json}`, outcome)
+    if (fateOf(outcome) === 'not-applied') removal.sawUntil = -Infinity
+    if (outcome === null || fateOf(outcome) !== 'acknowledged') return
+    removal.sawUntil = Math.min(removal.sawUntil, time.now)
+    if (this.#isSafe(outcome.receipt) && receipt.guarantee === 'strict') removal.saw = earlier
+  }
+
+  #isSafe({ guarantee }: Receipt): boolean {
+    return guarantee === 'strict' || this.#world.plan.lossesMax === 0
+  }
+
+  #note({ bucket, key }: TypedKey, what: string, outcome: Written | null): void {
+    const { operations, trace } = this.#world
+    tally(operations, `${bucket} ${what.split(' ')[0]} ${fateOf(outcome)}`)
+    trace(`${bucket} ${key} ${what}: ${fateOf(outcome)} ${outcome?.type} ${JSON.stringify(outcome?.receipt)}`)
+  }
+
+  /** Resolves with null if no answer came. */
+  #send<Outcome>(
+    { bucket, key }: TypedKey,
+    through: Host | null,
+    send: (coordinator: Coordinator, options: KeyOptions) => Promise<Outcome>,
+  ): Promise<Outcome | null> {
+    const { serving, time } = this.#world.cluster
+    const node = (through ?? (serving.length > 0 ? this.random.pick(serving) : null))?.node
+    if (!node) return Promise.resolve(null)
+    const timeoutMs = through ? 1000 : this.random.pick(TIMEOUTS_MS)
+    return new Promise((resolve, reject) => {
+      const timer = time.after(timeoutMs + LATE_MS, () => resolve(null))
+      send(node.coordinator, { bucket, key, timeoutMs })
+        .then(resolve, (error: unknown) => (error instanceof QuorateError ? resolve(null) : reject(error)))
+        .finally(() => timer.cancel())
+    })
+  }
+}
+
+function fateOf(outcome: Written | null): 'acknowledged' | 'unknown' | 'not-applied' {
+  if (outcome === null) return 'unknown'
+  if (['incremented', 'updated', 'deleted'].includes(outcome.type)) return 'acknowledged'
+  return 'outcome' in outcome ? outcome.outcome : 'not-applied'
+}
+
+function shownIn({ bucket }: TypedKey, value: unknown): Map<string, readonly number[] | null> | string {
+  if (value === undefined) return new Map()
+  if (bucket === 'set') return new Map((value as string[]).map((name) => [name, null]))
+  if (bucket === 'map')
+    return new Map(Object.entries(value as Record<string, number>).map(([name, id]) => [name, [id]]))
+  const ids = incrementsIn(BigInt(value as number | string))
+  return typeof ids === 'string' ? ids : new Map([['', ids]])
+}

@@ -1,0 +1,61 @@
+// Runs one seed of counters, sets and maps: a few clients share one key of each type while faults come and go. Afterwards
+// every node must show the same value for each key, and that value must match the clients' ledger.
+
+import { type RunOptions, runSeed, type SeedResult, type Stage } from '../run.ts'
+import { wait } from '../virtual-clock.ts'
+import type { World } from '../world.ts'
+import { DataTypeClient, type TypedKey } from './client.ts'
+import { DATA_TYPES, dataTypePlanOf } from './plan.ts'
+
+const CLIENTS = 5
+const ACTIVE_MS = 5000
+/** Faults that have not ended by then are cleared. */
+const FAULTS_END_MS = 60_000
+/** A key is replaced after this many additions, so that a counter's powers of 4 fit in 64 bits. */
+const ADDITIONS_MAX = 31
+
+export async function runDataTypeSeed(seed: number, options: RunOptions = {}): Promise<SeedResult> {
+  const keys: TypedKey[] = []
+  let operationCount = 0
+
+  const keyOf = (bucket: TypedKey['bucket']): TypedKey => {
+    const last = keys.findLast((key) => key.bucket === bucket)
+    if (last !== undefined && last.additions.length < ADDITIONS_MAX) return last
+    const key = { bucket, key: `k${keys.length}`, additions: [], removals: [] }
+    keys.push({ ...key, completed: new Set(), strict: new Set() })
+    return keyOf(bucket)
+  }
+
+  const work = async ({ world, faults }: Stage): Promise<void> => {
+    const { time } = world.cluster
+    const until = time.now + ACTIVE_MS
+    const isOver = (): boolean => time.now >= until
+    const clients = Array.from({ length: CLIENTS }, async (_, i) => {
+      const client = new DataTypeClient(world, `client-${i}`)
+      for (; !isOver(); operationCount++) {
+        await wait(time, client.random.exponential(world.plan.meanThinkMs))
+        await client.operate(keyOf(client.random.pick(DATA_TYPES)))
+      }
+    })
+    await time.runToCompletion(Promise.all([...clients, faults.run(isOver)]), ACTIVE_MS + FAULTS_END_MS)
+  }
+
+  const afterwards = async ({ world }: Stage): Promise<void> => {
+    await world.cluster.time.runToCompletion(Promise.all(keys.map((key) => judge(world, key))))
+  }
+
+  const result = await runSeed(seed, { ...options, plan: dataTypePlanOf(seed), work, afterwards })
+  return { ...result, operationCount }
+}
+
+async function judge(world: World, key: TypedKey): Promise<void> {
+  const { cluster, violations } = world
+  const client = new DataTypeClient(world, `final-${key.key}`)
+  const values = new Set<string>()
+  for (const host of cluster.serving) {
+    const read = await client.read(key, host, true)
+    if (read === null) violations.add('G11', `a read of ${key.bucket} ${key.key} fails after all faults have ended`)
+    else values.add(read.json)
+  }
+  if (values.size > 1) violations.add('G20', `${key.bucket} ${key.key} has not converged: ${[...values].join(' and ')}`)
+}
