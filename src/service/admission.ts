@@ -16,7 +16,7 @@
 
 import { type Caller, type Rejected, rejected } from './requests.ts'
 import { TurnBudget } from './turn-budget.ts'
-import { type Times, WaitQueue } from './wait-queue.ts'
+import { QUEUE_INTERVAL_MS, type Times, WaitQueue } from './wait-queue.ts'
 
 export const MODEST_CALLERS = 512
 /** Waiting and running together. */
@@ -81,6 +81,8 @@ interface Lane {
   readonly name: string
   readonly usage: Usage
   readonly queue: WaitQueue<Waiter>
+  /** In running time: when an operation last left the queue, or 0. */
+  movedAtMs: number
 }
 
 export class Admission {
@@ -191,7 +193,12 @@ export class Admission {
     const { work } = waiter
     if (fits(work, this.#shared, SHARED_POOL)) return waiter.start(this.#shared, null)
     const name = `${work.lane()} ${bytesOf(work) > 0}`
-    const lane = this.#lanes.get(name) ?? { name, usage: { operations: 0, bytes: 0 }, queue: new WaitQueue() }
+    const lane = this.#lanes.get(name) ?? {
+      name,
+      usage: { operations: 0, bytes: 0 },
+      queue: new WaitQueue(),
+      movedAtMs: 0,
+    }
     this.#lanes.set(name, lane)
     if (fits(work, lane.usage, LANE_RESERVE)) return waiter.start(lane.usage, lane)
     if (lane.queue.refuses(this.#now(), this.#isModest)) return this.#refuse(waiter, 'replicas')
@@ -247,8 +254,9 @@ export class Admission {
     const waiter = lane.queue.oldest
     if (waiter === undefined || !fits(waiter.work, usage, max)) return false
     lane.queue.shift()
-    if (!this.#dropIfGone(waiter, lane.queue.isOverloaded(this.#now())))
-      waiter.start(usage, usage === lane.usage ? lane : null)
+    const now = this.#now()
+    lane.movedAtMs = now.runningMs
+    if (!this.#dropIfGone(waiter, lane.queue.isOverloaded(now))) waiter.start(usage, usage === lane.usage ? lane : null)
     return true
   }
 
@@ -258,7 +266,7 @@ export class Admission {
     if (lane.usage.operations === 0) this.#lanes.delete(lane.name)
   }
 
-  /** A lane whose replicas do not answer does not move, so a timer ends the waits in it. */
+  /** A lane whose replicas do not answer does not move, so a timer ends its waits. One that is only slow moves. */
   #scheduleSweep(): void {
     if (this.#isSweepScheduled) return
     this.#isSweepScheduled = true
@@ -267,7 +275,9 @@ export class Admission {
       const now = this.#now()
       for (const lane of this.#blocked) {
         lane.queue.remove((waiter) => {
-          if (!hasExpired(waiter, now)) return this.#dropIfGone(waiter, lane.queue.isOverloaded(now))
+          const isStalled = now.runningMs - lane.movedAtMs >= Math.max(QUEUE_INTERVAL_MS, waiter.work.timeoutMs / 2)
+          if (!hasExpired(waiter, now) || (this.#isModest && !isStalled))
+            return this.#dropIfGone(waiter, lane.queue.isOverloaded(now))
           this.#refuse(waiter, 'replicas')
           return true
         })

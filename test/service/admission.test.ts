@@ -198,6 +198,19 @@ test('a wait for busy replicas ends after the timeout, of which a pause is no pa
   expect(model).toMatchObject({ started: 2, refused: 1 })
 })
 
+test('a modest number of large writes wait beyond their timeout while the replicas make progress', async () => {
+  const answers: (() => void)[] = []
+  const start = (): Promise<string> => new Promise((resolve) => answers.push(() => resolve('done')))
+  const outcomes = model.offerMany(100, { bytes: MIB, timeoutMs: 1000, start })
+  while (answers.length > 0) {
+    await model.openLoop(0, 50)
+    answers.shift()?.()
+    await model.turn()
+  }
+  expect(model.nowMs).toBeGreaterThan(4000)
+  expect(new Set(await outcomes)).toEqual(new Set(['done']))
+})
+
 test('an operation that throws gives its slot back', async () => {
   const start = (): never => {
     throw new Error('a bug')
