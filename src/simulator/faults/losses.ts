@@ -22,6 +22,9 @@ export class Losses {
     this.#world = world
   }
 
+  /** The hosts without a disk that are draining. Their copies are lost although they still serve. */
+  readonly stopping: Set<string> = new Set()
+
   mayLose(host: string): boolean {
     this.tick()
     const { lossesMax } = this.#world.plan
@@ -79,7 +82,7 @@ export class Losses {
     const { cluster, history, trace } = this.#world
     if (this.#lost.size === 0 && this.#suspended.size === 0) return
     const isUp = cluster.hosts.every((host) => host.serving && host.node?.components?.bootstrap.isActive === false)
-    if (!isUp) return
+    if (!isUp || this.stopping.size > 0) return
     for (const key of this.#suspended) {
       if (!this.#isEverywhere(key)) continue
       key.suspended = false

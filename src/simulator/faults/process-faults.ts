@@ -31,9 +31,13 @@ export class ProcessFaultKinds {
     this.#context.note('graceful-stop', `${host.name} for ${durationMs.toFixed(0)}`)
     operator.keepDown(host)
     stability.begin(host.name)
-    if (world.plan.memory) losses.note(host.name)
+    if (world.plan.memory) {
+      losses.note(host.name)
+      losses.stopping.add(host.name)
+    }
     // On a full disk, the node cannot record its clean shutdown.
     await Promise.race([node.lifecycle.drain(500).catch(unlessStorageFailed), wait(time, 1500)])
+    losses.stopping.delete(host.name)
     stability.end(host.name)
     if (host.node === node) this.#context.end(host, 'reset', false)
     await operator.backAfter(host, durationMs)
