@@ -2,6 +2,8 @@
 // the sources. Every `find` text must occur exactly once in its file. The names are values of `simulate --mutant`, so
 // they do not change.
 
+import { ATOMIC_MUTANTS } from './atomic.ts'
+
 export interface Edit {
   readonly file: string
   readonly find: string
@@ -567,4 +569,5 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G17',
     edits: [edit('repair/bucket-sweeper.ts', 'if (deleted.size === 0) return', 'if (deleted.size >= 0) return')],
   },
+  ...ATOMIC_MUTANTS,
 ]

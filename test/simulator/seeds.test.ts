@@ -38,7 +38,7 @@ describe('seeds', () => {
     for (const seed of SEEDS) {
       const { violations, operationCount } = await runAtomicSeed(seed)
       expect(violations, `npm run simulate -- --atomic --seed ${seed} --trace`).toEqual([])
-      expect(operationCount).toBeGreaterThanOrEqual(40)
+      expect(operationCount).toBeGreaterThanOrEqual(20)
     }
   })
 

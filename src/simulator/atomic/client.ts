@@ -26,6 +26,13 @@ export interface AtomicKey {
   seen: { readonly etag: string; readonly value: number } | null
 }
 
+/** An operation without a condition. */
+export interface Plain {
+  readonly op: Call['op']
+  readonly timeoutMs: number
+  readonly ttlMs?: number
+}
+
 type Outcome = GetOutcome | PutOutcome | DeleteOutcome | TouchOutcome | IncrementOutcome
 
 const OPS = [
@@ -64,12 +71,15 @@ export class AtomicClient {
     return this.#random
   }
 
-  /** Runs one operation through `hosts`, by default a random one. Resolves with whether it was answered. */
-  async operate(key: AtomicKey, hosts: () => readonly Host[], plain?: Call['op']): Promise<boolean> {
+  /**
+   * Runs a random operation through one of `hosts`, or else `plain`. Resolves with whether it
+   * was answered.
+   */
+  async operate(key: AtomicKey, hosts: () => readonly Host[], plain?: Plain): Promise<boolean> {
     const { cluster, operations, trace } = this.#world
     const random = this.#random
-    const op = plain ?? random.pick(OPS)
-    const ttlMs = plain ? null : random.pick(TTLS_MS)
+    const op = plain?.op ?? random.pick(OPS)
+    const ttlMs = plain ? (plain.ttlMs ?? null) : random.pick(TTLS_MS)
     const amount = random.integer(1, 2 ** 31)
     const { condition, precondition } = plain || op === 'get' ? ALWAYS : this.#conditionOn(key)
     const idempotencyKey = key.remembers && op !== 'get' && random.chance(0.6) ? `${this.#name}-${this.#count++}` : null
@@ -78,7 +88,7 @@ export class AtomicClient {
     for (let left = idempotencyKey === null ? 1 : ATTEMPTS_MAX; left > 0 && typeof answer === 'string'; left--) {
       const host = hosts().length > 0 ? random.pick(hosts()) : null
       if (!host?.node) break
-      const timeoutMs = plain ? 1000 : random.pick(TIMEOUTS_MS)
+      const timeoutMs = plain?.timeoutMs ?? random.pick(TIMEOUTS_MS)
       const options = {
         ...{ bucket: ATOMIC_BUCKET, key: key.name, timeoutMs, ttlMs },
         ...(precondition && { precondition }),

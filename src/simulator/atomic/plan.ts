@@ -30,7 +30,7 @@ export function atomicPlanOf(seed: number): SeedPlan {
   const moves = random.chance(0.4)
   const nodes = Math.max(n, random.pick(moves ? [3, 4, 5] : [3, 3, 3, 4]))
   const mayLose = n >= 3
-  const memory = mayLose && random.chance(0.12)
+  const memory = mayLose && random.chance(0.2)
   const sometimes = (chance: number, kinds: readonly FaultKind[]): readonly FaultKind[] =>
     random.chance(chance) ? kinds : []
   return {

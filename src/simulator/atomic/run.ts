@@ -6,11 +6,13 @@ import { type RunOptions, runSeed, type SeedResult, type Stage } from '../run.ts
 import type { Host } from '../simulated-cluster.ts'
 import { wait } from '../virtual-clock.ts'
 import { tally, type World } from '../world.ts'
+import { Ambushes } from './ambushes.ts'
 import { AtomicClient, type AtomicKey } from './client.ts'
 import { ATOMIC_BUCKET, atomicPlanOf } from './plan.ts'
 
 const CLIENTS = 5
-const ACTIVE_MS = 3000
+const ACTIVE_MS = 2500
+const AMBUSH_PAUSE_MS = 600
 /** Faults that have not ended by then are cleared. */
 const FAULTS_END_MS = 60_000
 const SWEEP_MS_MAX = 20_000
@@ -42,7 +44,15 @@ class Workload {
     const clients = Array.from({ length: CLIENTS }, (_, i) =>
       this.#runClient(world, new AtomicClient(world, `client-${i}`), isOver),
     )
-    await time.runToCompletion(Promise.all([...clients, faults.run(isOver)]), ACTIVE_MS + FAULTS_END_MS)
+    const client = new AtomicClient(world, 'ambusher')
+    const ambush = async (): Promise<void> => {
+      const ambushes = new Ambushes(world, faults, client)
+      while (!isOver()) {
+        await ambushes.run(this.#named(`quiet-${this.#keys.size}`, false))
+        await wait(time, client.random.exponential(AMBUSH_PAUSE_MS))
+      }
+    }
+    await time.runToCompletion(Promise.all([...clients, ambush(), faults.run(isOver)]), ACTIVE_MS + FAULTS_END_MS)
   }
 
   async #runClient(world: World, client: AtomicClient, isOver: () => boolean): Promise<void> {
@@ -60,7 +70,7 @@ class Workload {
       const key = this.#named(hot.key, false)
       const on = (side: readonly string[]) => (): readonly Host[] =>
         cluster.serving.filter(({ name }) => side.includes(name))
-      await Promise.all(sides.map((side) => client.operate(key, on(side), 'increment')))
+      await Promise.all(sides.map((side) => client.operate(key, on(side), { op: 'increment', timeoutMs: 1000 })))
     }
   }
 
@@ -91,7 +101,7 @@ class Workload {
             for (const op of ops) {
               let isAnswered = false
               for (let left = 3; left > 0 && !isAnswered; left--)
-                isAnswered = await client.operate(key, () => cluster.serving, op)
+                isAnswered = await client.operate(key, () => cluster.serving, { op, timeoutMs: 1000 })
               if (!isAnswered) violations.add('G11', `a ${op} of ${key.name} fails after all faults have ended`)
             }
           }),

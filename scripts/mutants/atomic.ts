@@ -1,0 +1,125 @@
+// The deliberate bugs of atomic buckets. Only `simulate --atomic` can catch them.
+
+import type { Edit, Mutant } from './list.ts'
+
+function edit(file: string, find: string, replace: string): Edit {
+  return { file: `src/${file}`, find, replace }
+}
+
+export const ATOMIC_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'atomic-read-leaves-proposal-open',
+    guarantee: 'G19',
+    edits: [
+      edit(
+        'core/atomic/paxos.ts',
+        'export function chosenOf(primaries: Primaries, reports: ReadonlyMap<string, Held>): Held | null {\n',
+        'export function chosenOf(primaries: Primaries, reports: ReadonlyMap<string, Held>): Held | null {\n  if (isQuorum(primaries, (member) => reports.has(member))) return newestOf(reports.values())\n',
+      ),
+    ],
+  },
+  {
+    name: 'atomic-memory-node-votes-at-once',
+    guarantee: 'G19',
+    edits: [
+      edit(
+        'atomic/acceptor.ts',
+        'bootstrap.hasLostState(address.partition) ?',
+        'this.#deps.storage.durable && bootstrap.hasLostState(address.partition) ?',
+      ),
+    ],
+  },
+  {
+    name: 'atomic-sloppy-quorum',
+    guarantee: 'G19',
+    edits: [
+      edit(
+        'atomic/round.ts',
+        'this.primaries = ring.quorumsOf(partition)',
+        'this.primaries = { ...ring.quorumsOf(partition), readers: ring.quorumsOf(partition).readers.filter(deps.canAsk) }',
+      ),
+    ],
+  },
+  {
+    name: 'atomic-vote-before-sync',
+    guarantee: 'G19',
+    edits: [edit('atomic/acceptor.ts', 'return storage.isSynced(lsn) ? reply :', 'return lsn >= 0 ? reply :')],
+  },
+  {
+    name: 'atomic-wiped-node-votes',
+    guarantee: 'G19',
+    edits: [
+      edit(
+        'atomic/acceptor.ts',
+        'bootstrap.hasLostState(address.partition) ?',
+        '!this.#deps.storage.durable && bootstrap.hasLostState(address.partition) ?',
+      ),
+    ],
+  },
+  {
+    name: 'atomic-one-layout-suffices',
+    guarantee: 'G19',
+    edits: [
+      edit(
+        'core/atomic/paxos.ts',
+        'isMajority(readers, counts) && (others === null || isMajority(others, counts))',
+        'isMajority(readers, counts) || (others !== null && isMajority(others, counts))',
+      ),
+    ],
+  },
+  {
+    name: 'atomic-purge-by-timer',
+    guarantee: 'G19',
+    edits: [
+      edit(
+        'repair/tombstone-gc.ts',
+        '    if (spentAtMs < spentBeforeMs) onSpentRegister?.({ partition, bucket, key })\n',
+        '    if (spentAtMs < spentBeforeMs) replica.remove(partition, entry)\n',
+      ),
+    ],
+  },
+  {
+    name: 'atomic-revision-restarts',
+    guarantee: 'G19',
+    edits: [
+      edit(
+        'core/atomic/proposal.ts',
+        'base ?? { revision: ballot, value: null }',
+        'base ?? { revision: 0, value: null }',
+      ),
+    ],
+  },
+  {
+    name: 'atomic-proposer-applies-again',
+    guarantee: 'G19',
+    edits: [
+      edit(
+        'core/atomic/proposal.ts',
+        'if (base === null || first === undefined) return null',
+        'if (base === null || first !== 0) return null',
+      ),
+    ],
+  },
+  {
+    name: 'atomic-retry-applies-again',
+    guarantee: 'G19',
+    edits: [
+      edit(
+        'core/atomic/proposal.ts',
+        'if (earlier !== null) return earlier',
+        "if (earlier === 'mismatch') return earlier",
+      ),
+    ],
+  },
+  {
+    name: 'atomic-expiry-outside-round',
+    guarantee: 'G19',
+    edits: [
+      edit(
+        'core/atomic/proposal.ts',
+        'isChange: isRemembering || cell !== first,',
+        'isChange: isRemembering || cell.revision !== afterExpiry(first, nowMs).revision,',
+      ),
+    ],
+  },
+]

@@ -1,0 +1,134 @@
+// Faults at the moments that are worst for a consensus protocol, which random timing rarely hits. Each ambush uses a key of
+// its own, so that no other client's write hides the result. The ordinary faults go on meanwhile.
+
+import type { FaultInjector } from '../faults/injector.ts'
+import type { Host } from '../simulated-cluster.ts'
+import { NO_DISK_FAULTS } from '../simulated-disk.ts'
+import { wait } from '../virtual-clock.ts'
+import { tally, type World } from '../world.ts'
+import type { AtomicClient, AtomicKey } from './client.ts'
+import { ATOMIC_BUCKET } from './plan.ts'
+
+const SLOW_DISK_MS = 10
+const CLOCK_STEP_MS = 60_000
+const POLL_MS = 2
+const START_MS_MAX = 1500
+
+export class Ambushes {
+  readonly #world: World
+  readonly #faults: FaultInjector
+  readonly #client: AtomicClient
+
+  constructor(world: World, faults: FaultInjector, client: AtomicClient) {
+    this.#world = world
+    this.#faults = faults
+    this.#client = client
+  }
+
+  run(key: AtomicKey): Promise<void> {
+    const { random } = this.#client
+    if (this.#world.plan.faults.includes('all-clocks-step') && random.chance(0.3)) return this.#expireAndStepBack(key)
+    const kind = random.pick(['lost-votes', 'lost-votes', 'blackout', 'lost-majority-member'] as const)
+    if (kind === 'blackout' && !this.#world.plan.memory) return this.#blackout(key)
+    return kind === 'lost-votes' ? this.#loseVotes(key) : this.#wipeOneOfTwo(key)
+  }
+
+  /** Drops many frames during a write, which may leave its proposal on a minority. Reads follow through every node. */
+  async #loseVotes(key: AtomicKey): Promise<void> {
+    const { network, time } = this.#world.cluster
+    this.#note('lost-votes')
+    for (let left = 3; left > 0; left--) {
+      network.faults = { ...network.faults, dropFrame: 0.4 }
+      const written = this.#client.operate(key, () => this.#world.cluster.serving, { op: 'increment', timeoutMs: 100 })
+      await wait(time, 10)
+      network.faults = { ...network.faults, dropFrame: 0 }
+      await this.#readThrough(key, this.#primariesOf(key))
+      await written
+    }
+  }
+
+  /** Cuts the power of all machines as soon as a write to slow disks is acknowledged. */
+  async #blackout(key: AtomicKey): Promise<void> {
+    const { cluster } = this.#world
+    const slowed = cluster.hosts.filter(({ disk }) => disk.faults.meanMs === NO_DISK_FAULTS.meanMs)
+    for (const { disk } of slowed) disk.faults = { ...disk.faults, meanMs: SLOW_DISK_MS }
+    const isWritten = await this.#client.operate(key, () => cluster.serving, { op: 'increment', timeoutMs: 400 })
+    for (const { disk } of slowed) disk.faults = { ...disk.faults, meanMs: NO_DISK_FAULTS.meanMs }
+    if (!isWritten) return
+    const hosts = cluster.serving.filter((host) => !this.#faults.operator.keepsDown(host))
+    this.#note('blackout')
+    for (const host of hosts) cluster.crash(host, 'reset', true)
+    await Promise.all(hosts.map((host) => this.#faults.operator.backAfter(host, 10)))
+  }
+
+  /** A write reaches a bare majority. One member of it loses its storage, and then the others are cut off. */
+  async #wipeOneOfTwo(key: AtomicKey): Promise<void> {
+    const { cluster, plan } = this.#world
+    const { losses, operator } = this.#faults
+    const [keeper, wiped, behind, ...others] = this.#primariesOf(key)
+    if (!keeper || !wiped || !behind || others.length > 0) return
+    const reunite = this.#cutOff(behind)
+    const isWritten = await this.#client.operate(key, () => [keeper], { op: 'increment', timeoutMs: 100 })
+    const mayWipe =
+      isWritten && plan.lossesMax > 0 && wiped.serving && !operator.keepsDown(wiped) && losses.mayLose(wiped.name)
+    if (!mayWipe) return reunite()
+    this.#note('lost-majority-member')
+    losses.note(wiped.name)
+    cluster.crash(wiped, 'reset', true)
+    wiped.disk.wipe()
+    // Frames that are held on the cut link would still deliver the write.
+    cluster.network.resetBetween(keeper.name, behind.name)
+    reunite()
+    const rejoin = this.#cutOff(keeper, [behind])
+    await operator.backAfter(wiped, 10)
+    for (let waitedMs = 0; !wiped.serving && waitedMs < START_MS_MAX; waitedMs += POLL_MS)
+      await wait(cluster.time, POLL_MS)
+    const release = this.#cutOff(keeper, [wiped])
+    await this.#readThrough(key, [behind, wiped, behind])
+    release()
+    rejoin()
+  }
+
+  /** Reads a value while all clocks are past its expiry, and again after they are corrected. */
+  async #expireAndStepBack(key: AtomicKey): Promise<void> {
+    const { cluster } = this.#world
+    await this.#client.operate(key, () => cluster.serving, { op: 'put', timeoutMs: 100, ttlMs: CLOCK_STEP_MS / 2 })
+    this.#note('expiry-undone')
+    for (const stepMs of [CLOCK_STEP_MS, -CLOCK_STEP_MS]) {
+      cluster.stepAllClocks(stepMs)
+      await this.#readThrough(key, this.#primariesOf(key))
+    }
+  }
+
+  async #readThrough(key: AtomicKey, hosts: readonly Host[]): Promise<void> {
+    for (const host of this.#client.random.shuffle(hosts))
+      await this.#client.operate(key, () => (host.serving ? [host] : []), { op: 'get', timeoutMs: 100 })
+  }
+
+  /** Returns a function that heals the cuts. */
+  #cutOff(host: Host, from: readonly Host[] = this.#world.cluster.hosts): () => void {
+    const { network } = this.#world.cluster
+    const routes = from.flatMap(({ name }): [string, string][] =>
+      name === host.name
+        ? []
+        : [
+            [name, host.name],
+            [host.name, name],
+          ],
+    )
+    for (const route of routes) network.cut(...route)
+    return () => routes.forEach((route) => network.heal(...route))
+  }
+
+  #primariesOf({ name }: AtomicKey): readonly Host[] {
+    const { cluster } = this.#world
+    return (
+      cluster.serving[0]?.node?.place(ATOMIC_BUCKET, name).preferenceList.map((primary) => cluster.host(primary)) ?? []
+    )
+  }
+
+  #note(kind: string): void {
+    tally(this.#world.faults, kind)
+    this.#world.trace(`fault ${kind}`)
+  }
+}
