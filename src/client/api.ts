@@ -16,6 +16,7 @@ import type {
   ListBucketsOptions,
   ListedEntry,
   ListOptions,
+  LockOptions,
   Method,
   NodeResponse,
   RequestOptions,
@@ -38,8 +39,18 @@ export interface Client extends AsyncDisposable {
   listBuckets(options?: ListBucketsOptions): Promise<BucketInfo[]>
   /** Sends one request to one node, without contexts, batching or retries. Any status is a result. */
   request(method: Method, path: string, options?: RequestOptions): Promise<NodeResponse>
-  /** Refuses new calls, waits for those in progress, and closes the connections. */
+  /** Refuses new calls, releases its locks, waits for the calls in progress, and closes the connections. */
   close(): Promise<void>
+}
+
+export interface Lock extends AsyncDisposable {
+  readonly key: string
+  /** Greater than that of every earlier holder. The protected resource should refuse a lower one than it has seen. */
+  readonly fencingToken: number
+  /** Aborts, with a `LockLostError`, when the lock is released, or before it can have passed to another holder. */
+  readonly signal: AbortSignal
+  /** Returns whether the lock was held until now. It never affects another holder. */
+  release(): Promise<boolean>
 }
 
 /** Calls for one key through one client take effect in the order in which they were made. */
@@ -71,16 +82,21 @@ export interface Bucket<T> {
   ): Promise<WriteResult[]>
   /**
    * Reads and merges the key, and writes what `change` returns in place of exactly what was read. Returns the new
-   * value. `change` runs again if the write was refused for too many siblings.
+   * value. In an atomic bucket this is a compare-and-set, and `change` runs again if another write came first. Elsewhere
+   * it runs again only if the write was refused for too many siblings.
    */
   update(
     key: string,
     change: (value: T | undefined, entry: Entry<T>) => T | PromiseLike<T>,
     options?: ValueOptions,
   ): Promise<T>
+  /** Stores the value if the key has none, in an atomic bucket. Returns true for exactly one caller. */
+  create(key: string, value: T, options?: ValueOptions): Promise<boolean>
+  /** Waits until this caller alone holds the key, in an atomic bucket. The lock renews itself and is not reentrant. */
+  lock(key: string, options?: LockOptions): Promise<Lock>
   /** Returns whether there was a value. */
   delete(key: string, options?: DeleteOptions): Promise<boolean>
-  /** Changes only the expiry, in an `lww` bucket. Returns whether there was a value. */
+  /** Changes only the expiry, in an `lww` or atomic bucket. Returns whether there was a value. */
   touch(key: string, ttl: Duration | null, options?: CallOptions): Promise<boolean>
   /** Lists keys in no useful order. A listing is not a snapshot. */
   keys(options?: ListOptions): AsyncIterableIterator<string>

@@ -87,6 +87,21 @@ export function leaseMsOf(lease: Duration): number {
   throw invalid(`lease must be from 0.1 to 60 seconds, as a number or a duration such as "5s" (got ${shown(lease)})`)
 }
 
+const LOCK_TTL_MS = { min: 100, max: 7 * 86_400_000 }
+
+export function lockTtlMsOf(ttl: Duration): number {
+  const ms = Math.round(millisecondsOf(ttl, 1000))
+  if (ms >= LOCK_TTL_MS.min && ms <= LOCK_TTL_MS.max) return ms
+  throw invalid(
+    `the ttl of a lock must be from 100ms to 7d, as seconds or a duration such as "30s" (got ${shown(ttl)})`,
+  )
+}
+
+/** Like a timeout, but it may be 0. */
+export function waitMsOf(timeout: Duration): number {
+  return millisecondsOf(timeout, 1) === 0 ? 0 : timeoutMsOf(timeout)
+}
+
 /** A header cannot carry ASCII control characters other than tab (RFC 9110, section 5.5). */
 export function checkHeaderText(what: string, text: unknown): void {
   if (text === undefined) return
@@ -121,4 +136,18 @@ export function originOf(text: string): string {
   if (url.username + url.password !== '') throw refuse('pass credentials in the token option')
   if (url.pathname + url.search !== '/') throw refuse('leave out the path and query')
   return url.origin
+}
+
+export function tokenOf(name: string, token: unknown): string {
+  if (typeof token === 'string' && /^[\x20-\x7e]+$/.test(token)) return token
+  throw invalid(`${name} must be a string of printable ASCII characters (got ${shown(token)})`)
+}
+
+/** Runs the checks of a write, and marks their errors as `not-applied`. */
+export function beforeWrite<R>(check: () => R): R {
+  try {
+    return check()
+  } catch (error) {
+    throw error instanceof InvalidRequestError ? Object.assign(error, { outcome: 'not-applied' }) : error
+  }
 }

@@ -70,6 +70,7 @@ function fieldsOf(operation: Operation): Record<string, unknown> {
     else fields['ttl'] = `${Math.max(1, aheadMs)}ms`
   }
   if (operation.idempotencyKey !== undefined) fields['idempotencyKey'] = operation.idempotencyKey
+  if (operation.retryAgeMs !== undefined) fields['retryAge'] = operation.retryAgeMs
   if (operation.ifMatch !== undefined) fields['ifMatch'] = operation.ifMatch
   if (operation.ifNoneMatch !== undefined) fields['ifNoneMatch'] = operation.ifNoneMatch
   if (operation.leaseMs !== undefined) fields['lease'] = `${operation.leaseMs}ms`
@@ -107,6 +108,7 @@ function resultOf(fields: Readonly<Record<string, unknown>>, operation: Operatio
     context: typeof context === 'string' ? context : null,
     etag: unquoted(fields['etag']),
     version: typeof version === 'string' ? version : null,
+    revision: Number(fields['revision']) || null,
     values,
     siblings: Number(fields['siblingCount'] ?? 0),
     receipt,

@@ -1,15 +1,28 @@
 // A typed handle on one bucket. It checks arguments, turns each call into an operation in the key's queue, and decodes
 // the result.
 
-import type { Bucket } from './api.ts'
-import { checkName, checkOptions, checkQuorum, invalid, leaseMsOf, shown, timeoutMsOf, ttlMsOf } from './arguments.ts'
+import type { Bucket, Lock } from './api.ts'
+import {
+  beforeWrite,
+  checkName,
+  checkOptions,
+  checkQuorum,
+  invalid,
+  leaseMsOf,
+  lockTtlMsOf,
+  shown,
+  timeoutMsOf,
+  tokenOf,
+  ttlMsOf,
+  waitMsOf,
+} from './arguments.ts'
+import { create } from './atomic.ts'
 import type { Call } from './call.ts'
 import { keyId } from './context-memory.ts'
-import { ConflictError, InvalidRequestError, QuorateError } from './errors.ts'
+import { QuorateError } from './errors.ts'
 import { read, replace, write } from './key-operations.ts'
 import { pages } from './listing.ts'
 import { isRecord, type Operation, type Success } from './operations.ts'
-import { backOff } from './retry.ts'
 import type { Session } from './session.ts'
 import { unquoted } from './single-request.ts'
 import type {
@@ -22,10 +35,12 @@ import type {
   GetOptions,
   ListedEntry,
   ListOptions,
+  LockOptions,
   SetOptions,
   ValueOptions,
   WriteResult,
 } from './types.ts'
+import { update } from './update.ts'
 import { expiryOf, Values } from './values.ts'
 
 const CALL = ['r', 'w', 'sloppy', 'timeout', 'signal']
@@ -34,10 +49,12 @@ const COMPUTE = [...VALUE, 'lease', 'onError']
 const GET = ['context', ...CALL]
 const SET = [...VALUE, 'context', 'idempotencyKey', 'ifMatch', 'ifNoneMatch']
 const DELETE = ['context', 'ifMatch', ...CALL]
+const LOCK = ['ttl', ...CALL]
 const LIST = ['prefix', 'pageSize', ...CALL]
 const BUCKET = ['codec', 'merge', 'ttl', 'r', 'w', 'sloppy', 'timeout']
 
 const LEASE_DEFAULT = '5s'
+const LOCK_TTL_DEFAULT = '30s'
 
 /** Keys of a page whose values must be fetched are read this many at a time, because the values may be large. */
 const FETCH_GROUP_SIZE = 100
@@ -149,24 +166,38 @@ export class BucketHandle<T> implements Bucket<T> {
     const session = this.#session
     const id = keyId(this.name, key)
     let next: T | undefined
-    await this.#enqueue('update', put, options, null, async (call) => {
-      for (let round = 0; ; round++) {
-        const entry = this.#entryOf(key, await read(session, call, this.#operation('get', key, options, VALUE)))
+    await this.#enqueue('update', put, options, null, (call) =>
+      update(session, call, this.#operation('get', key, options, VALUE), put, async (found) => {
+        const entry = this.#entryOf(key, found)
         const value = await session.queues.whileInCallback(id, call, () => change(entry.value, entry))
-        const content = beforeWrite(() => {
+        next = value
+        return beforeWrite(() => {
           if (value === undefined) throw invalid('the function given to update must return the new value', 'bad-value')
           return this.#values.encode(key, value, options)
         })
-        next = value
-        try {
-          return await write(session, call, { ...put, content, context: entry.context ?? undefined })
-        } catch (error) {
-          if (!(error instanceof ConflictError) || error.code !== 'too-many-siblings') throw error
-        }
-        await backOff(call, round, 0)
-      }
-    })
+      }),
+    )
     return next as T
+  }
+
+  async create(key: string, value: T, options: ValueOptions = {}): Promise<boolean> {
+    const put = beforeWrite(() => ({
+      ...this.#operation('put', key, options, VALUE),
+      ...expiryOf(options, this.#defaults.ttl),
+      content: this.#values.encode(key, value, options),
+    }))
+    return (
+      (await this.#enqueue('create', put, options, null, (call) => create(this.#session, call, put, 'create'))) !== null
+    )
+  }
+
+  async lock(key: string, options: LockOptions = {}): Promise<Lock> {
+    const request = beforeWrite(() => {
+      this.#operation('put', key, options, LOCK)
+      const { ttl = this.#defaults.ttl ?? LOCK_TTL_DEFAULT, timeout, signal } = options
+      return { ttlMs: lockTtlMsOf(ttl), waitMs: timeout === undefined ? undefined : waitMsOf(timeout), signal }
+    })
+    return this.#session.locks.acquire({ ...request, bucket: this.name, key, timeout: this.#defaults.timeout })
   }
 
   async delete(key: string, options: DeleteOptions = {}): Promise<boolean> {
@@ -216,8 +247,8 @@ export class BucketHandle<T> implements Bucket<T> {
     return { ...options, r: options.r ?? this.#defaults.r, timeout: options.timeout ?? this.#defaults.timeout }
   }
 
-  #entryOf(key: string, { values, context, etag, receipt }: Success): Entry<T> {
-    return { ...this.#values.resolve(key, values), context, etag, receipt }
+  #entryOf(key: string, { values, context, etag, revision, receipt }: Success): Entry<T> {
+    return { ...this.#values.resolve(key, values), context, etag, revision, receipt }
   }
 
   #read(key: string, options: GetOptions): Promise<Success> {
@@ -225,7 +256,7 @@ export class BucketHandle<T> implements Bucket<T> {
     const { context } = options
     const isExplicit = context !== undefined
     if (isExplicit && context !== null) operation.context = tokenOf('context', context)
-    return this.#enqueue('get', operation, options, isExplicit ? null : sharing(operation), (call) =>
+    return this.#enqueue('get', operation, options, isExplicit ? null : () => sharing(operation), (call) =>
       read(this.#session, call, operation, isExplicit),
     )
   }
@@ -247,16 +278,19 @@ export class BucketHandle<T> implements Bucket<T> {
     }
     const isPlain = context === undefined && (idempotencyKey ?? ifMatch ?? ifNoneMatch) === undefined
     const perform = context === undefined ? replace : write
+    const shares = (): string | null =>
+      this.#session.settings.known(this.name)?.isAtomic === false ? sharing(operation) : null
     return async () => {
       let wasSent = false
-      const result = await this.#enqueue('set', operation, options, isPlain ? sharing(operation) : null, (call) => {
+      const result = await this.#enqueue('set', operation, options, isPlain ? shares : null, (call) => {
         wasSent = true
         return perform(this.#session, call, operation)
       })
-      const { version, etag, status, siblings, receipt } = result
+      const { version, etag, revision, status, siblings, receipt } = result
       // A later set took this one's place. Its context covers a value that this caller has not seen.
-      if (!wasSent) return { context: null, version: null, etag: null, created: false, siblings, receipt }
-      return { context: result.context, version, etag, created: status === 201, siblings, receipt }
+      if (!wasSent)
+        return { context: null, version: null, etag: null, revision: null, created: false, siblings, receipt }
+      return { context: result.context, version, etag, revision, created: status === 201, siblings, receipt }
     }
   }
 
@@ -269,13 +303,13 @@ export class BucketHandle<T> implements Bucket<T> {
     return { op, bucket: this.name, key, r, w: op === 'get' ? undefined : w, sloppy }
   }
 
-  #enqueue(
+  #enqueue<R>(
     verb: string,
     { op, key }: Operation,
     { timeout = this.#defaults.timeout, signal }: CallOptions,
-    shares: string | null,
-    perform: (call: Call) => Promise<Success>,
-  ): Promise<Success> {
+    shares: (() => string | null) | null,
+    perform: (call: Call) => Promise<R>,
+  ): Promise<R> {
     const describe = (): string => `${verb} of ${shown(key)} in bucket ${shown(this.name)}`
     const isWrite = op !== 'get'
     const id = keyId(this.name, key)
@@ -296,20 +330,6 @@ function sharing({ op, r, w, sloppy }: Operation): string {
   return (r ?? w ?? sloppy) === undefined ? op : `${op} ${r} ${w} ${sloppy}`
 }
 
-function tokenOf(name: string, token: unknown): string {
-  if (typeof token === 'string' && /^[\x20-\x7e]+$/.test(token)) return token
-  throw invalid(`${name} must be a string of printable ASCII characters (got ${shown(token)})`)
-}
-
 function etagOf(etag: string | undefined): string | undefined {
   return etag === undefined ? undefined : (unquoted(tokenOf('ifMatch', etag)) ?? undefined)
-}
-
-/** Runs the checks of a write, and marks their errors as `not-applied`. */
-function beforeWrite<R>(check: () => R): R {
-  try {
-    return check()
-  } catch (error) {
-    throw error instanceof InvalidRequestError ? Object.assign(error, { outcome: 'not-applied' }) : error
-  }
 }

@@ -72,6 +72,11 @@ export class ConflictError extends QuorateError {
   override readonly name: string = 'ConflictError'
 }
 
+/** The reason of a lock's signal: the lock was lost or released. */
+export class LockLostError extends QuorateError {
+  override readonly name: string = 'LockLostError'
+}
+
 /** Too few replicas have capacity for the write. */
 export class StorageFullError extends QuorateError {
   override readonly name: string = 'StorageFullError'
@@ -90,6 +95,7 @@ export class ClosedError extends QuorateError {
 export function errorClassOf(status: number): typeof QuorateError {
   if (status === 401 || status === 403) return AuthError
   if (status === 409 || status === 412) return ConflictError
+  if (status === 503) return UnavailableError
   if (status === 507) return StorageFullError
   return status >= 400 && status < 500 ? InvalidRequestError : QuorateError
 }

@@ -1,6 +1,6 @@
 // The entry point `quorate/client`.
 
-export type { Bucket, Client } from './api.ts'
+export type { Bucket, Client, Lock } from './api.ts'
 export { connect, createClient } from './client.ts'
 export {
   AbortError,
@@ -10,6 +10,7 @@ export {
   ConflictError,
   DecodeError,
   InvalidRequestError,
+  LockLostError,
   type Outcome,
   QuorateError,
   StorageFullError,

@@ -85,7 +85,7 @@ export async function replace(session: Session, call: Call, operation: Operation
   if (preparing !== null) await preparing
   const isLww = session.settings.known(bucket)?.isLww === true
   const isConditional = operation.ifMatch !== undefined || operation.ifNoneMatch !== undefined
-  operation.context = isLww ? undefined : 'latest'
+  operation.context = isLww || session.settings.known(bucket)?.isAtomic === true ? undefined : 'latest'
   const isOutOfReach = outOfReach(session, call, isReadFailure)
   const result = await session.execute(call, operation, (failure) => {
     if (failure.code === 'too-many-siblings') {
@@ -173,6 +173,8 @@ function remember(
   { context, receipt }: Success,
   hasValue: boolean,
 ): void {
+  // A linearizable read includes every earlier write, so it needs no context.
+  if (receipt.guarantee === 'linearizable') return
   if (context !== null && (op !== 'get' || session.settings.known(bucket)?.evicts !== true))
     session.contexts.set(id, { context, hasValue, isStrict: receipt.guarantee === 'strict', at: performance.now() })
 }

@@ -4,21 +4,21 @@
 //
 // A busy key would be limited to one call per round trip, so neighbours in its queue share a request where the result is
 // the same: reads share one read, and of several replacing writes only the last is sent. The shared request starts after
-// all of them were made and ends before any of them returns, so the history stays linearizable if it was.
+// all of them were made and ends before any of them returns, so the history stays linearizable if it was. Writes in
+// an atomic bucket do not share, because each has a revision of its own.
 
 import type { Call } from './call.ts'
-import type { Success } from './operations.ts'
 
-export interface Job {
+export interface Job<R> {
   readonly call: Call
   readonly isWrite: boolean
-  /** Neighbours with the same non-null value may share the last one's request. */
-  readonly shares: string | null
-  run(): Promise<Success>
+  /** Neighbours with the same non-null value may share the last one's request. It is asked when their turn comes. */
+  readonly shares: (() => string | null) | null
+  run(): Promise<R>
 }
 
-interface Waiting extends Job {
-  resolve(result: Success): void
+interface Waiting extends Job<unknown> {
+  resolve(result: unknown): void
   reject(error: unknown): void
 }
 
@@ -28,7 +28,7 @@ export class KeyQueues {
   /** The keys whose running job is waiting for the user's code. */
   readonly #inCallback = new Set<string>()
 
-  async run(id: string, job: Job): Promise<Success> {
+  async run<R>(id: string, job: Job<R>): Promise<R> {
     if (!job.isWrite && this.#inCallback.has(id)) return job.run()
     const queue = this.#queues.get(id)
     if (queue !== undefined) return new Promise((resolve, reject) => queue.push({ ...job, resolve, reject }))
@@ -64,8 +64,8 @@ export class KeyQueues {
     while (queue.length > 0) {
       const taken = queue.splice(0)
       for (let from = 0, to = 1; from < taken.length; from = to++) {
-        const shares = taken[from]?.shares ?? null
-        while (shares !== null && taken[to]?.shares === shares) to++
+        const shares = taken[from]?.shares?.() ?? null
+        while (shares !== null && taken[to]?.shares?.() === shares) to++
         await runShared(taken.slice(from, to))
       }
     }

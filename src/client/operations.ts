@@ -23,7 +23,12 @@ export interface Operation {
   /** Null: no expiry. Undefined: the bucket's default. */
   readonly ttlMs?: number | null | undefined
   readonly expiresAtMs?: number | undefined
-  readonly idempotencyKey?: string | undefined
+  /** In an atomic bucket, a write without one gets its own before its first attempt. */
+  idempotencyKey?: string | undefined
+  /** On a retry under an idempotency key: the time since the first attempt. */
+  retryAgeMs?: number | undefined
+  /** A write that may take effect twice, and so needs no idempotency key. */
+  readonly isRepeatable?: boolean | undefined
   readonly ifMatch?: string | undefined
   readonly ifNoneMatch?: '*' | undefined
   /** Makes a get a lease read. For a renewal, the new duration. */
@@ -50,6 +55,8 @@ export interface Success {
   readonly context: string | null
   readonly etag: string | null
   readonly version: string | null
+  /** Null outside atomic buckets. */
+  readonly revision: number | null
   /** The values that a get found. */
   readonly values: readonly StoredSibling[]
   /** How many values the key has after a put. */

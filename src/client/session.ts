@@ -2,6 +2,7 @@
 // JSON request to any node.
 
 import { invalid, timeoutMsOf } from './arguments.ts'
+import { isLinearizable, WriteAttempts } from './atomic.ts'
 import { Call } from './call.ts'
 import { Computations } from './computations.ts'
 import { ContextMemory } from './context-memory.ts'
@@ -9,6 +10,7 @@ import { ClosedError } from './errors.ts'
 import { HotReads } from './hot-reads.ts'
 import { type HttpRequest, type JsonReply, jsonReplyOf } from './http.ts'
 import { KeyQueues } from './key-queues.ts'
+import { Locks } from './locks.ts'
 import type { Operation, Success } from './operations.ts'
 import { type Attempts, withRetries } from './retry.ts'
 import { Sender } from './sender.ts'
@@ -27,6 +29,7 @@ export class Session {
   readonly settings: SettingsCache
   readonly queues: KeyQueues = new KeyQueues()
   readonly computations: Computations = new Computations(this)
+  readonly locks: Locks = new Locks(this)
   readonly #sender: Sender
   readonly #hotReads = new HotReads()
   readonly #timeoutMs: number
@@ -112,12 +115,21 @@ export class Session {
   async execute(call: Call, operation: Operation, onFailure?: Attempts<Success>['onFailure']): Promise<Success> {
     const { op, bucket, key } = operation
     const isHot = op === 'get' && this.#hotReads.note(bucket, key)
+    const write = op === 'get' ? null : new WriteAttempts(this.settings, call, operation)
+    const send: Attempts<Success>['send'] = (endpoint, timeoutMs) => {
+      write?.prepare()
+      return this.#sender.send(endpoint, call, operation, timeoutMs)
+    }
     const result = await withRetries<Success>(this.topology, call, {
       route: isHot ? null : { bucket, key, n: this.settings.known(bucket)?.n },
       isWrite: op !== 'get',
-      send: (endpoint, timeoutMs) => this.#sender.send(endpoint, call, operation, timeoutMs),
-      onFailure,
+      send: (endpoint, timeoutMs) =>
+        write?.needsSettings === true
+          ? write.loadSettings(endpoint, timeoutMs).then((failure) => failure ?? send(endpoint, timeoutMs))
+          : send(endpoint, timeoutMs),
+      onFailure: (failure) => (write?.isFinal(failure) === true ? 'fail' : onFailure?.(failure)),
     })
+    this.settings.noteAtomic(bucket, isLinearizable(result))
     this.topology.noteRingVersion(result.receipt.ring)
     return result
   }
@@ -143,7 +155,8 @@ export class Session {
 
   close(): Promise<void> {
     this.#closed ??= (async () => {
-      await this.computations.close()
+      // Listeners of the locks' signals run at once, and must find the client closed.
+      await Promise.all([this.computations.close(), Promise.resolve().then(() => this.locks.close())])
       if (this.#calls > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve))
       await this.topology.close()
     })()

@@ -1,8 +1,10 @@
-// Caches the bucket settings that decide how the client routes and writes. They only save work: without them a call goes
-// to any node and writes with `latest`, which is right in every bucket.
+// Caches the bucket settings that decide how the client routes and writes. Without them a call goes to any node and
+// writes with `latest`, which is right in every bucket; only the retry of a write must wait for them (see `atomic.ts`).
 
 import type { Call } from './call.ts'
-import { jsonReplyOf } from './http.ts'
+import type { Endpoint } from './endpoint.ts'
+import { type JsonReply, jsonReplyOf } from './http.ts'
+import type { Failure } from './operations.ts'
 import type { Topology } from './topology.ts'
 
 const BUCKETS_MAX = 4096
@@ -17,6 +19,7 @@ export interface KnownSettings {
   /** Whether a read asks a majority by default. */
   readonly readsMajority: boolean
   readonly isLww: boolean
+  readonly isAtomic: boolean
   readonly evicts: boolean
   readonly localCacheMs: number
 }
@@ -55,6 +58,21 @@ export class SettingsCache {
     await this.#store(this.#add(bucket), json)
   }
 
+  /** Asks one node now. Returns a failure only if another attempt may cure it. */
+  async load(bucket: string, endpoint: Endpoint, timeoutMs: number): Promise<Failure | null> {
+    const reply = await ask(endpoint, bucket, timeoutMs)
+    if (reply.ok) void this.learn(bucket, reply.json)
+    return reply.ok || reply.fault === 'request' ? null : reply
+  }
+
+  /** Takes from a receipt whether the bucket is atomic, because it may have been created or deleted since the lookup. */
+  noteAtomic(bucket: string, isAtomic: boolean): void {
+    const cached = this.#buckets.get(bucket)
+    if (cached?.settings === undefined || cached.settings.isAtomic === isAtomic) return
+    cached.settings = { ...cached.settings, isAtomic }
+    cached.lookUpAt = 0
+  }
+
   forget(bucket?: string): void {
     if (bucket === undefined) this.#buckets.clear()
     else this.#buckets.delete(bucket)
@@ -76,8 +94,7 @@ export class SettingsCache {
       endpoint = topology.choose(null, [], performance.now())
     }
     if (endpoint === null) return
-    const path = `/v1/buckets/${encodeURIComponent(bucket)}`
-    const reply = jsonReplyOf(await endpoint.send({ method: 'GET', path }, LOOKUP_TIMEOUT_MS))
+    const reply = await ask(endpoint, bucket, LOOKUP_TIMEOUT_MS)
     if (reply.ok) await this.#store(cached, reply.json)
   }
 
@@ -90,12 +107,18 @@ export class SettingsCache {
       n,
       readsMajority: isMajority(r, n),
       isLww: conflict === 'lww',
+      isAtomic: conflict === 'atomic',
       evicts: eviction === true,
       localCacheMs: Number(localCacheMs ?? 0),
     }
     cached.lookUpAt = performance.now() + FRESH_MS
     await this.#topology.loadRing(n)
   }
+}
+
+async function ask(endpoint: Endpoint, bucket: string, timeoutMs: number): Promise<JsonReply | Failure> {
+  const path = `/v1/buckets/${encodeURIComponent(bucket)}`
+  return jsonReplyOf(await endpoint.send({ method: 'GET', path }, timeoutMs))
 }
 
 export function isMajority(level: unknown, n: number): boolean {

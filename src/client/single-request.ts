@@ -58,6 +58,7 @@ export async function sendSingle(endpoint: Endpoint, operation: Operation, timeo
     context: headerOf(response, 'quorate-context') ?? null,
     etag: unquoted(headerOf(response, 'etag')),
     version: headerOf(response, 'quorate-version') ?? null,
+    revision: Number(headerOf(response, 'quorate-revision')) || null,
     values,
     siblings: Number(headerOf(response, 'quorate-siblings') ?? 0),
     receipt,
@@ -84,6 +85,7 @@ function headersOf(operation: Operation, timeoutMs: number): Record<string, stri
   // Seconds without a unit are the one spelling that every release reads.
   if (ttlMs !== undefined) headers['quorate-ttl'] = ttlMs === null ? 'none' : String(ttlMs / 1000)
   if (idempotencyKey !== undefined) headers['idempotency-key'] = `"${idempotencyKey.replace(/["\\]/g, '\\$&')}"`
+  if (operation.retryAgeMs !== undefined) headers['quorate-retry-age'] = String(operation.retryAgeMs)
   if (ifMatch !== undefined) headers['if-match'] = ifMatch === '*' ? '*' : `"${ifMatch}"`
   if (ifNoneMatch !== undefined) headers['if-none-match'] = ifNoneMatch
   if (operation.leaseToken !== undefined) headers['quorate-lease-token'] = operation.leaseToken

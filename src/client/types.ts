@@ -73,9 +73,9 @@ export interface SetOptions extends ValueOptions {
   readonly context?: string | null | undefined
   /** Makes all writes with this key within 24 hours count as one. It costs a read and some space on the replicas. */
   readonly idempotencyKey?: string | undefined
-  /** An entry's `etag`, or `*` for any value. Best effort between concurrent writers. */
+  /** An entry's `etag`, or `*` for any value. Exact in an atomic bucket, and best effort elsewhere. */
   readonly ifMatch?: string | undefined
-  /** Write only if the key has no value. Best effort between concurrent writers. */
+  /** Write only if the key has no value. Exact in an atomic bucket, and best effort elsewhere. */
   readonly ifNoneMatch?: '*' | undefined
 }
 
@@ -83,6 +83,13 @@ export interface DeleteOptions extends CallOptions {
   /** Delete only what this context covers. Without this option, the call deletes whatever is stored. */
   readonly context?: string | undefined
   readonly ifMatch?: string | undefined
+}
+
+export interface LockOptions extends CallOptions {
+  /** How long the lock outlasts a holder that dies. A number is seconds. Default: the handle's `ttl`, or else 30 s. */
+  readonly ttl?: Duration | undefined
+  /** How long to wait for the lock. A number is milliseconds, and 0 tries once. Default: as long as the cluster answers. */
+  readonly timeout?: Duration | undefined
 }
 
 export interface ListOptions extends CallOptions {
@@ -122,7 +129,7 @@ export interface Receipt {
   readonly replied: number
   readonly hinted: number
   readonly durable: number
-  readonly guarantee: 'strict' | 'sloppy' | 'eventual' | (string & {})
+  readonly guarantee: 'strict' | 'sloppy' | 'eventual' | 'linearizable' | (string & {})
   /** The coordinator's name. */
   readonly node: string
   readonly ring: number
@@ -152,6 +159,8 @@ export interface Entry<T> {
   readonly context: string | null
   /** Without quotes. */
   readonly etag: string | null
+  /** In an atomic bucket, a number that grows with every write of the key. Null elsewhere, and without a value. */
+  readonly revision: number | null
   /** When the last sibling expires. */
   readonly expiresAt: Date | null
   /** The newest sibling's. */
@@ -160,7 +169,7 @@ export interface Entry<T> {
 }
 
 /** An entry of a listing, which always has a value. */
-export interface ListedEntry<T> extends Omit<Entry<T>, 'value' | 'receipt' | 'etag'> {
+export interface ListedEntry<T> extends Omit<Entry<T>, 'value' | 'receipt' | 'etag' | 'revision'> {
   readonly value: T
 }
 
@@ -170,6 +179,8 @@ export interface WriteResult {
   readonly version: string | null
   /** Without quotes. Null if the key has several values. */
   readonly etag: string | null
+  /** Null outside atomic buckets. */
+  readonly revision: number | null
   /** Whether the key had no value. */
   readonly created: boolean
   /** How many values the key has now, as far as the replicas that answered know. */

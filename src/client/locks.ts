@@ -1,0 +1,159 @@
+// Acquires locks, and releases them when the client closes. A lock is a key in an atomic bucket that is created with a
+// TTL; the revision of that write is the fencing token.
+//
+// A waiter polls with reads, which cost no disk write, and tries to create the key only once it is gone.
+
+import { randomUUID } from 'node:crypto'
+import { hostname } from 'node:os'
+import type { Lock } from './api.ts'
+import { shown } from './arguments.ts'
+import { create } from './atomic.ts'
+import type { Call } from './call.ts'
+import { QuorateError, TimeoutError, UnavailableError } from './errors.ts'
+import { type Grant, HeldLock } from './held-lock.ts'
+import type { Success } from './operations.ts'
+import type { Session } from './session.ts'
+import type { Duration } from './types.ts'
+
+const POLL_MS_MIN = 10
+const POLL_MS_MAX = 250
+
+export interface LockRequest {
+  readonly bucket: string
+  readonly key: string
+  readonly ttlMs: number
+  /** How long to wait for the lock. 0: try once. Undefined: as long as the cluster answers. */
+  readonly waitMs: number | undefined
+  /** The time limit of each request. */
+  readonly timeout: Duration | undefined
+  readonly signal: AbortSignal | undefined
+}
+
+interface Waiter extends LockRequest {
+  /** What this caller writes to the key. It is unique, and tells a person who holds the lock. */
+  readonly claim: Buffer
+  /** Aborts once the caller has its answer. */
+  readonly gone: AbortSignal
+  /** The value of the other holder that was seen last. */
+  holder: string | null
+}
+
+export class Locks {
+  readonly #session: Session
+  readonly #held = new Set<HeldLock>()
+  /** These outlast their callers while a write is in flight, so that a lock that is granted too late is released. */
+  readonly #acquiring = new Set<Promise<unknown>>()
+  #isClosing = false
+
+  constructor(session: Session) {
+    this.#session = session
+  }
+
+  async acquire(request: LockRequest): Promise<Lock> {
+    const { waitMs, signal } = request
+    const caller = new AbortController()
+    const claim = Buffer.from(JSON.stringify({ host: hostname(), pid: process.pid, id: randomUUID() }))
+    const waiter: Waiter = { ...request, claim, gone: caller.signal, holder: null }
+    try {
+      return await this.#session.call(describer(waiter), true, { timeout: waitMs || Infinity, signal }, (call) => {
+        const work = this.#wait(call, waiter).finally(() => this.#acquiring.delete(work))
+        this.#acquiring.add(work)
+        return work
+      })
+    } catch (error) {
+      throw error instanceof TimeoutError && waiter.holder !== null ? stillHeld(waiter, error.outcome) : error
+    } finally {
+      caller.abort()
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#isClosing = true
+    await Promise.allSettled([...this.#acquiring, ...[...this.#held].map((lock) => lock.release())])
+  }
+
+  async #wait(call: Call, waiter: Waiter): Promise<Lock> {
+    for (let round = 0; ; round++) {
+      call.throwIfStopped()
+      try {
+        const grant = round === 0 ? await this.#create(call, waiter) : await this.#poll(call, waiter)
+        const lock = grant && (await this.#hold(call, waiter, grant))
+        if (lock !== null) return lock
+      } catch (error) {
+        if (!(error instanceof UnavailableError)) throw error
+        waiter.holder = null
+        call.isInDoubt ||= error.outcome === 'unknown'
+        if (!waiter.waitMs) throw Object.assign(error, { outcome: call.isInDoubt ? 'unknown' : 'not-applied' })
+      }
+      if (waiter.waitMs === 0 && round > 0) throw stillHeld(waiter, 'not-applied')
+      if (round > 0) await call.pause(Math.min(POLL_MS_MAX, POLL_MS_MIN * 2 ** round) * (0.5 + Math.random() / 2))
+    }
+  }
+
+  async #create(outer: Call, waiter: Waiter): Promise<Grant | null> {
+    const { bucket, key, ttlMs, timeout, claim } = waiter
+    const session = this.#session
+    const put = { op: 'put', bucket, key, ttlMs, content: { bytes: claim, contentType: 'application/json' } } as const
+    const sentAt = performance.now()
+    outer.isWriting = true
+    try {
+      const result = await session.call(describer(waiter), true, { timeout }, (call) =>
+        create(session, call, put, 'lock'),
+      )
+      return result && grantOf(waiter, result, sentAt)
+    } finally {
+      outer.isWriting = false
+    }
+  }
+
+  async #poll(outer: Call, waiter: Waiter): Promise<Grant | null> {
+    const { bucket, key, timeout, gone } = waiter
+    const session = this.#session
+    const found = await session.call(describer(waiter), false, { timeout, signal: gone }, (call) =>
+      session.execute(call, { op: 'get', bucket, key }),
+    )
+    const value = found.values[0]?.value
+    if (value === undefined) return this.#create(outer, waiter)
+    // An earlier write of this caller took effect although it seemed to fail. Its lease is unknown, so it is renewed.
+    if (waiter.claim.equals(value)) return grantOf(waiter, found, -Infinity)
+    waiter.holder = Buffer.from(value.subarray(0, 200)).toString()
+    return null
+  }
+
+  /** Returns null, and releases the lock, if it cannot be handed to the caller. */
+  async #hold(call: Call, waiter: Waiter, grant: Grant): Promise<HeldLock | null> {
+    const lock = new HeldLock(this.#session, grant, () => this.#held.delete(lock))
+    const isWanted = (): boolean => call.stopped === null && !this.#isClosing
+    let isHeld = false
+    try {
+      isHeld = isWanted() && (await lock.start(waiter.gone)) && isWanted()
+    } finally {
+      if (isHeld) this.#held.add(lock)
+      else await lock[Symbol.asyncDispose]()
+    }
+    return isHeld ? lock : null
+  }
+}
+
+function describer({ bucket, key }: LockRequest): () => string {
+  return () => `lock of ${shown(key)} in bucket ${shown(bucket)}`
+}
+
+function grantOf({ bucket, key, ttlMs }: LockRequest, { etag, revision }: Success, sentAt: number): Grant {
+  if (etag !== null && revision !== null) return { bucket, key, ttlMs, etag, revision, sentAt }
+  const message = `the response for the lock ${shown(key)} has no ETag or Quorate-Revision; a proxy must pass both on`
+  throw new QuorateError('unexpected-response', message, { outcome: 'unknown' })
+}
+
+function stillHeld({ bucket, key, waitMs, holder }: Waiter, outcome: TimeoutError['outcome']): TimeoutError {
+  const state = waitMs ? `is still held after ${waitMs} ms` : 'is held'
+  const by = holder === null ? 'another caller' : holderName(holder)
+  return new TimeoutError('lock-held', `the lock ${shown(key)} in bucket ${shown(bucket)} ${state} by ${by}`, {
+    outcome,
+  })
+}
+
+function holderName(value: string): string {
+  const [, host, pid] = /^\{"host":"([\w.-]+)","pid":(\d+),/.exec(value) ?? []
+  return host === undefined ? `a value that is not a lock of this client: ${shown(value)}` : `process ${pid} on ${host}`
+}
