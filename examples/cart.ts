@@ -1,14 +1,11 @@
-// A shopping cart that stays writable on both sides of a network partition, and loses no item when it heals.
-// Run it with `npm run example:cart`.
+// A shopping cart that stays writable on both sides of a network partition. When it heals, no item is lost, and no removed
+// item comes back. Run it with `npm run example:cart`.
 
 import { connect } from 'quorate/client'
 import { startCluster } from 'quorate/testing'
 
-type Cart = string[]
-
-// Concurrent carts merge by union. To remove items as well, store a removal as an entry of its own.
-const merge = (carts: Cart[]): Cart => [...new Set(carts.flat())].sort()
-const add = (item: string) => (cart: Cart | undefined) => merge([cart ?? [], [item]])
+/** The quantity of each item. */
+type Cart = Record<string, number>
 
 await using cluster = await startCluster({ nodes: 3 })
 
@@ -16,16 +13,19 @@ await using cluster = await startCluster({ nodes: 3 })
 await using phoneDb = await connect(cluster.node(0).url, { discover: false })
 await using laptopDb = await connect(cluster.node(1).url, { discover: false })
 
-// One replica is enough for a read or a write, so even a lone node keeps serving.
-await phoneDb.createBucket('carts', { r: 'one', w: 'one' })
-const phone = phoneDb.bucket<Cart>('carts', { merge })
-const laptop = laptopDb.bucket<Cart>('carts', { merge })
+// A map merges field by field, and even a lone node keeps serving it.
+await phoneDb.createBucket('carts', { conflict: 'map' })
+const phone = phoneDb.bucket<Cart>('carts')
+const laptop = laptopDb.bucket<Cart>('carts')
 
-await phone.set('alice', ['bread'], { w: 'all' })
+await phone.setFields('alice', { bread: 1, tea: 1 }, { w: 'all' })
 
 await cluster.partition([0], [1, 2])
-console.log('During the partition, the phone has: ', await phone.update('alice', add('milk')))
-console.log('During the partition, the laptop has:', await laptop.update('alice', add('eggs')))
+await phone.setFields('alice', { milk: 2 })
+await phone.removeFields('alice', ['tea'])
+await laptop.setFields('alice', { eggs: 12 })
+console.log('During the partition, the phone has: ', await phone.get('alice'))
+console.log('During the partition, the laptop has:', await laptop.get('alice'))
 
 await cluster.heal()
 console.log('After it heals, the cart has:        ', await phone.get('alice', { r: 'all' }))

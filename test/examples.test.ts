@@ -33,9 +33,13 @@ async function serve(example: string): Promise<string> {
   return url() ?? ''
 }
 
-it('keeps the items that were added to a cart on both sides of a partition', async () => {
+it('keeps what was added to and removed from a cart on both sides of a partition', async () => {
   const { stdout } = await promisify(execFile)('npm', ['run', '-s', 'example:cart'], options)
-  expect(stdout.match(/\[.*\]/g)).toEqual(["[ 'bread', 'milk' ]", "[ 'bread', 'eggs' ]", "[ 'bread', 'eggs', 'milk' ]"])
+  expect(stdout.match(/\{.*\}/g)).toEqual([
+    '{ bread: 1, milk: 2 }',
+    '{ bread: 1, eggs: 12, tea: 1 }',
+    '{ bread: 1, eggs: 12, milk: 2 }',
+  ])
 })
 
 it('logs in, counts visits and logs out', async () => {

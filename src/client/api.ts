@@ -8,6 +8,8 @@ import type {
   BucketOptions,
   BucketSettings,
   CallOptions,
+  ChangeOptions,
+  ChangeResult,
   ComputeOptions,
   DeleteOptions,
   Duration,
@@ -18,7 +20,9 @@ import type {
   ListOptions,
   LockOptions,
   Method,
+  Names,
   NodeResponse,
+  RemoveOptions,
   RequestOptions,
   SetOptions,
   ValueOptions,
@@ -98,6 +102,20 @@ export interface Bucket<T> {
   delete(key: string, options?: DeleteOptions): Promise<boolean>
   /** Changes only the expiry, in an `lww` or atomic bucket. Returns whether there was a value. */
   touch(key: string, ttl: Duration | null, options?: CallOptions): Promise<boolean>
+  /**
+   * Adds `by` (default 1) in a `counter` or `atomic` bucket, exactly once however often it is retried, and returns the sum.
+   * A sum beyond 2^53 is returned as a bigint instead of being rounded.
+   */
+  increment(key: string, by?: number, options?: ChangeOptions): Promise<number>
+  increment(key: string, by: bigint, options?: ChangeOptions): Promise<bigint>
+  /** Adds elements in a `set` bucket. */
+  add(key: string, elements: Names, options?: ChangeOptions): Promise<ChangeResult>
+  /** Removes elements in a `set` bucket. A concurrent `add` wins. */
+  remove(key: string, elements: Names, options?: RemoveOptions): Promise<ChangeResult>
+  /** Sets some fields in a `map` bucket, each to a JSON value, and leaves the others. */
+  setFields(key: string, fields: Partial<T> & object, options?: ChangeOptions): Promise<ChangeResult>
+  /** Removes fields in a `map` bucket. A concurrent `setFields` wins. */
+  removeFields(key: string, fields: Names, options?: RemoveOptions): Promise<ChangeResult>
   /** Lists keys in no useful order. A listing is not a snapshot. */
   keys(options?: ListOptions): AsyncIterableIterator<string>
   entries(options?: ListOptions): AsyncIterableIterator<ListedEntry<T>>

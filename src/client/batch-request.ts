@@ -1,6 +1,7 @@
 // Carries out many operations as one `POST /v1/batch` in MessagePack.
 
 import { Packr } from 'msgpackr'
+import { integerOf } from './data-types.ts'
 import type { Endpoint } from './endpoint.ts'
 import { failureOfResponse } from './http.ts'
 import {
@@ -71,6 +72,7 @@ function fieldsOf(operation: Operation): Record<string, unknown> {
   }
   if (operation.idempotencyKey !== undefined) fields['idempotencyKey'] = operation.idempotencyKey
   if (operation.retryAgeMs !== undefined) fields['retryAge'] = operation.retryAgeMs
+  if (operation.by !== undefined) fields['by'] = operation.by
   if (operation.ifMatch !== undefined) fields['ifMatch'] = operation.ifMatch
   if (operation.ifNoneMatch !== undefined) fields['ifNoneMatch'] = operation.ifNoneMatch
   if (operation.leaseMs !== undefined) fields['lease'] = `${operation.leaseMs}ms`
@@ -110,6 +112,7 @@ function resultOf(fields: Readonly<Record<string, unknown>>, operation: Operatio
     version: typeof version === 'string' ? version : null,
     revision: Number(fields['revision']) || null,
     values,
+    sum: integerOf(fields['value']),
     siblings: Number(fields['siblingCount'] ?? 0),
     receipt,
     ...(operation?.leaseMs !== undefined && { lease: leaseOf(fields) }),

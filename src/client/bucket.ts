@@ -1,6 +1,7 @@
 // A typed handle on one bucket. It checks arguments, turns each call into an operation in the key's queue, and decodes
 // the result.
 
+import { randomUUID } from 'node:crypto'
 import type { Bucket, Lock } from './api.ts'
 import {
   beforeWrite,
@@ -19,8 +20,9 @@ import {
 import { create } from './atomic.ts'
 import type { Call } from './call.ts'
 import { keyId } from './context-memory.ts'
+import { amountOf, fieldsOf, namesOf, updateContent } from './data-types.ts'
 import { QuorateError } from './errors.ts'
-import { read, replace, write } from './key-operations.ts'
+import { change as sendChange, read, replace, write } from './key-operations.ts'
 import { pages } from './listing.ts'
 import { isRecord, type Operation, type Success } from './operations.ts'
 import type { Session } from './session.ts'
@@ -28,6 +30,8 @@ import { unquoted } from './single-request.ts'
 import type {
   BucketOptions,
   CallOptions,
+  ChangeOptions,
+  ChangeResult,
   ComputeOptions,
   DeleteOptions,
   Duration,
@@ -36,6 +40,8 @@ import type {
   ListedEntry,
   ListOptions,
   LockOptions,
+  Names,
+  RemoveOptions,
   SetOptions,
   ValueOptions,
   WriteResult,
@@ -50,6 +56,8 @@ const GET = ['context', ...CALL]
 const SET = [...VALUE, 'context', 'idempotencyKey', 'ifMatch', 'ifNoneMatch']
 const DELETE = ['context', 'ifMatch', ...CALL]
 const LOCK = ['ttl', ...CALL]
+const CHANGE = ['ttl', 'expiresAt', 'idempotencyKey', ...CALL]
+const REMOVE = ['context', ...CHANGE]
 const LIST = ['prefix', 'pageSize', ...CALL]
 const BUCKET = ['codec', 'merge', 'ttl', 'r', 'w', 'sloppy', 'timeout']
 
@@ -221,6 +229,29 @@ export class BucketHandle<T> implements Bucket<T> {
     return result.status !== 404
   }
 
+  increment(key: string, by?: number, options?: ChangeOptions): Promise<number>
+  increment(key: string, by: bigint, options?: ChangeOptions): Promise<bigint>
+  async increment(key: string, by: number | bigint = 1, options: ChangeOptions = {}): Promise<number | bigint> {
+    const { sum = 0 } = await this.#change('increment', key, options, CHANGE, () => ({ by: amountOf(by) }))
+    return typeof by === 'bigint' ? BigInt(sum) : sum
+  }
+
+  add(key: string, elements: Names, options: ChangeOptions = {}): Promise<ChangeResult> {
+    return this.#update(key, options, CHANGE, () => ({ add: namesOf('the elements', elements) }))
+  }
+
+  remove(key: string, elements: Names, options: RemoveOptions = {}): Promise<ChangeResult> {
+    return this.#update(key, options, REMOVE, () => ({ remove: namesOf('the elements', elements) }))
+  }
+
+  setFields(key: string, fields: object, options: ChangeOptions = {}): Promise<ChangeResult> {
+    return this.#update(key, options, CHANGE, () => ({ set: fieldsOf(fields) }))
+  }
+
+  removeFields(key: string, fields: Names, options: RemoveOptions = {}): Promise<ChangeResult> {
+    return this.#update(key, options, REMOVE, () => ({ remove: namesOf('the fields', fields) }))
+  }
+
   async *keys(options: ListOptions = {}): AsyncIterableIterator<string> {
     for await (const page of pages(this.#session, this.name, this.#listOptions(options), false)) yield* page.keys
   }
@@ -239,6 +270,29 @@ export class BucketHandle<T> implements Bucket<T> {
         }
       }
     }
+  }
+
+  async #update(key: string, options: RemoveOptions, known: string[], changes: () => object): Promise<ChangeResult> {
+    const operand = (): Pick<Operation, 'content'> => ({ content: updateContent(changes()) })
+    const { context, receipt } = await this.#change('update', key, options, known, operand)
+    return { context, receipt }
+  }
+
+  #change(
+    op: 'increment' | 'update',
+    key: string,
+    options: RemoveOptions,
+    known: readonly string[],
+    operand: () => Pick<Operation, 'by' | 'content'>,
+  ): Promise<Success> {
+    const operation = beforeWrite(() => ({
+      ...this.#operation(op, key, options, known),
+      ...expiryOf(options, this.#defaults.ttl),
+      ...operand(),
+      context: options.context === undefined ? undefined : tokenOf('context', options.context),
+      idempotencyKey: tokenOf('idempotencyKey', options.idempotencyKey ?? randomUUID()),
+    }))
+    return this.#enqueue(op, operation, options, null, (call) => sendChange(this.#session, call, operation))
   }
 
   #listOptions(options: ListOptions): ListOptions {

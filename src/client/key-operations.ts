@@ -116,6 +116,20 @@ function isReadFailure({ code, problem }: Failure): boolean {
   return code === 'quorum-not-met' && problem?.['operation'] === 'read'
 }
 
+/** An increment or an update. Its idempotency key makes it safe to repeat, and it sends no remembered context. */
+export async function change(session: Session, call: Call, operation: Operation): Promise<Success> {
+  const { bucket, key } = operation
+  const preparing = session.settings.prepare(bucket, call)
+  if (preparing !== null) await preparing
+  const result = await session.execute(call, operation, ({ code }) =>
+    code === 'too-many-siblings' ? 'later' : undefined,
+  )
+  // An earlier context does not include this write, and neither does its claim to be strict.
+  if (result.context === null) session.contexts.forget(keyId(bucket, key))
+  else remember(session, operation, keyId(bucket, key), result, true)
+  return result
+}
+
 /** A put, delete or touch under exactly the operation's context. */
 export async function write(session: Session, call: Call, operation: Operation): Promise<Success> {
   const { op, bucket, key } = operation

@@ -11,7 +11,7 @@ export interface Content {
 }
 
 export interface Operation {
-  readonly op: 'get' | 'put' | 'delete' | 'touch' | 'renew' | 'release'
+  readonly op: 'get' | 'put' | 'delete' | 'touch' | 'increment' | 'update' | 'renew' | 'release'
   readonly bucket: string
   readonly key: string
   /** A token, or `latest`. A retry may change it. */
@@ -29,6 +29,8 @@ export interface Operation {
   retryAgeMs?: number | undefined
   /** A write that may take effect twice, and so needs no idempotency key. */
   readonly isRepeatable?: boolean | undefined
+  /** The digits of an increment's amount. */
+  readonly by?: string
   readonly ifMatch?: string | undefined
   readonly ifNoneMatch?: '*' | undefined
   /** Makes a get a lease read. For a renewal, the new duration. */
@@ -59,6 +61,8 @@ export interface Success {
   readonly revision: number | null
   /** The values that a get found. */
   readonly values: readonly StoredSibling[]
+  /** The value after an increment. */
+  readonly sum?: number | bigint | undefined
   /** How many values the key has after a put. */
   readonly siblings: number
   readonly receipt: Receipt

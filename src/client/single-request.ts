@@ -1,6 +1,7 @@
 // Carries out one operation as an HTTP request of its own. It works with every release of the server.
 
 import { isUint8Array } from 'node:util/types'
+import { integerOf } from './data-types.ts'
 import type { Endpoint } from './endpoint.ts'
 import { decodeHeader, encodeHeader, failureOfResponse, headerOf, type HttpResponse, jsonOf } from './http.ts'
 import {
@@ -16,8 +17,26 @@ import {
 } from './operations.ts'
 import type { Receipt } from './types.ts'
 
-const METHODS = { get: 'GET', put: 'PUT', delete: 'DELETE', touch: 'POST', renew: 'POST', release: 'DELETE' } as const
-const SUFFIXES = { get: '', put: '', delete: '', touch: '/touch', renew: '/lease', release: '/lease' } as const
+const METHODS = {
+  get: 'GET',
+  put: 'PUT',
+  delete: 'DELETE',
+  touch: 'POST',
+  increment: 'POST',
+  update: 'POST',
+  renew: 'POST',
+  release: 'DELETE',
+} as const
+const SUFFIXES = {
+  get: '',
+  put: '',
+  delete: '',
+  touch: '/touch',
+  increment: '/increment',
+  update: '/update',
+  renew: '/lease',
+  release: '/lease',
+} as const
 /** How long a lease read waits at the node before the client asks again. */
 const LEASE_WAIT_MS = 1000
 const META_PREFIX = 'quorate-meta-'
@@ -34,7 +53,8 @@ export async function sendSingle(endpoint: Endpoint, operation: Operation, timeo
   const path = `/v1/kv/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}${SUFFIXES[op]}`
   const headers = headersOf(operation, timeoutMs)
   if (op !== 'get') headers['quorate-deadline'] = String(endpoint.clock.after(timeoutMs))
-  const response = await endpoint.send({ method: METHODS[op], path, headers, body: content?.bytes }, timeoutMs)
+  const body = op === 'increment' ? Buffer.from(JSON.stringify({ by: operation.by })) : content?.bytes
+  const response = await endpoint.send({ method: METHODS[op], path, headers, body }, timeoutMs)
   if (!response.ok) return response
   const { status } = response
   if (status > 300) {
@@ -43,6 +63,9 @@ export async function sendSingle(endpoint: Endpoint, operation: Operation, timeo
   }
   const receipt = parseReceipt(headerOf(response, 'quorate-receipt'))
   if (receipt === null) return malformed('it has no receipt')
+  const json = op === 'increment' ? jsonOf(response) : null
+  const sum = isRecord(json) ? integerOf(json['value']) : undefined
+  if (op === 'increment' && sum === undefined) return malformed('it has no sum')
   let values = op === 'get' && status === 200 ? [valueOf(response)] : NO_VALUES
   if (status === 300) {
     const fetched = await siblingsOf(response, (version) => {
@@ -60,6 +83,7 @@ export async function sendSingle(endpoint: Endpoint, operation: Operation, timeo
     version: headerOf(response, 'quorate-version') ?? null,
     revision: Number(headerOf(response, 'quorate-revision')) || null,
     values,
+    sum,
     siblings: Number(headerOf(response, 'quorate-siblings') ?? 0),
     receipt,
     ...(operation.leaseMs !== undefined && { lease: leaseOf(response) }),

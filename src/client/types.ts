@@ -54,6 +54,17 @@ export interface ValueOptions extends CallOptions {
   readonly contentEncoding?: string | undefined
 }
 
+/** The options of an increment, and of a change to a set or map. An increment's expiry applies only if it creates the key. */
+export interface ChangeOptions extends CallOptions, Pick<ValueOptions, 'ttl' | 'expiresAt'> {
+  /** Calls with the same key count once. Default: a random one, which covers the call's own retries. */
+  readonly idempotencyKey?: string | undefined
+}
+
+export interface RemoveOptions extends ChangeOptions {
+  /** Removes only what the read that returned this context saw. Default: what is stored now. */
+  readonly context?: string | undefined
+}
+
 /** `timeout` limits each request to the cluster. `signal` also ends the wait for a computation. */
 export interface ComputeOptions extends ValueOptions {
   /**
@@ -187,6 +198,11 @@ export interface WriteResult {
   readonly siblings: number
   readonly receipt: Receipt
 }
+
+export type ChangeResult = Pick<WriteResult, 'context' | 'receipt'>
+
+/** The elements of a set, or the names of a map's fields. */
+export type Names = readonly string[] | ReadonlySet<string>
 
 export interface BucketSettings {
   readonly n: number

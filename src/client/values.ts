@@ -4,6 +4,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { checkHeaderName, checkHeaderText, invalid, shown, ttlMsOf } from './arguments.ts'
 import { codecOf } from './codecs.ts'
+import { dataTypeValueOf } from './data-types.ts'
 import { DecodeError, messageOf } from './errors.ts'
 import { type Content, isRecord, NO_META, type Operation, type StoredSibling } from './operations.ts'
 import type { BucketOptions, Codec, Duration, Entry, Merge, Sibling, ValueOptions } from './types.ts'
@@ -67,7 +68,8 @@ export class Values<T> {
 
   #decode(key: string, sibling: StoredSibling): T {
     try {
-      return this.#codec.decode(sibling.value, sibling)
+      const merged = this.#codec === codecOf() ? (dataTypeValueOf(sibling) as T | undefined) : undefined
+      return merged ?? this.#codec.decode(sibling.value, sibling)
     } catch (error) {
       const type = [sibling.contentType, sibling.contentEncoding ?? []].flat().map(shown).join(', ')
       const message = `the value of ${this.#name(key)} (${type}) cannot be decoded: ${shown(messageOf(error))}; use the codec that wrote it, or "bytes"`

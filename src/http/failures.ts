@@ -18,6 +18,7 @@ const CHALLENGE: Readonly<Record<string, string>> = { 'www-authenticate': 'Beare
 const REJECTIONS: Readonly<Record<RejectReason, ProblemCode>> = {
   unauthenticated: 'unauthenticated',
   forbidden: 'forbidden',
+  'bad-element': 'bad-body',
   'bad-name': 'bad-key',
   'name-too-long': 'key-too-long',
   'not-ready': 'not-ready',

@@ -34,8 +34,13 @@ export function checkPrefix(prefix: string): Rejected | null {
 /** Checks the elements of a set, or the field names of a map. */
 export function checkElements(names: readonly string[]): Rejected | null {
   for (const name of names) {
-    const rejection = checkText('set element or map field name', name, ELEMENT_BYTES_MAX)
-    if (rejection !== null) return rejection
+    if (!name.isWellFormed()) return rejected('bad-element', 'an element or field name is not valid Unicode')
+    const bytes = Buffer.byteLength(name)
+    if (bytes > ELEMENT_BYTES_MAX)
+      return rejected(
+        'value-too-large',
+        `an element or field name has at most ${ELEMENT_BYTES_MAX} bytes of UTF-8 (got ${bytes})`,
+      )
   }
   return null
 }

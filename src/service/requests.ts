@@ -133,6 +133,7 @@ export type RejectReason =
   | 'unauthenticated'
   | 'forbidden'
   | 'bad-name'
+  | 'bad-element'
   | 'name-too-long'
   | 'not-ready'
   | 'deadline-passed'

@@ -12,6 +12,7 @@ import { randomBytes } from 'node:crypto'
 import type { Level } from '../../core/membership/bucket-settings.ts'
 import type { Bucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
+import { areEqual, changeOf, whyNotOfType } from './data-types.ts'
 import { type Failed, type Found, KeyStore, type Put } from './key-store.ts'
 import { type KeyRecord, sizeOf, type Value } from './record.ts'
 import { Backoff, isTransient } from './retry.ts'
@@ -89,6 +90,9 @@ export class BucketWriter {
     const { key } = record
     const values = this.#wanted(record.values)
     if (values.length === 0) return this.#options.onOutcome({ type: 'expired' }, key, label)
+    const { dataType } = this.#bucket
+    const reason = dataType && values[0] && whyNotOfType(dataType, values[0])
+    if (reason) return this.#options.onOutcome({ type: 'failed', reason }, key, label)
     const bytes = sizeOf(record)
     const id = `${this.#id}-${this.#added++}`
     const state = { puts: null, hasRead: false, created: false, siblings: null, failure: null, isDone: false }
@@ -196,11 +200,22 @@ export class BucketWriter {
 
   #plan(job: Job, { values: stored, context }: Found): void {
     job.hasRead = true
-    const plan = planWrite(job.values, stored, this.#policy, (wanted, held) => this.#hasSameExpiry(wanted, held))
+    const { dataType } = this.#bucket
+    // No increment changes the expiry of a counter that exists.
+    const hasSameExpiry = (wanted: Value, held: Value): boolean =>
+      dataType === 'counter' || this.#hasSameExpiry(wanted, held)
+    const hasSameContent = dataType ? areEqual.bind(null, dataType) : undefined
+    const plan = planWrite(job.values, stored, this.#policy, hasSameExpiry, hasSameContent)
     if (plan.type !== 'write')
       return this.#end(job, plan.type === 'kept' ? { type: 'kept' } : { type: 'unchanged', siblings: stored.length })
-    const onlyIfAbsent = stored.length === 0 && this.#policy === 'keep'
-    job.puts = this.#putsOf(job, plan.values, plan.replaces ? (context ?? 'latest') : undefined, onlyIfAbsent)
+    const onlyIfAbsent = stored.length === 0 && (this.#policy === 'keep' || dataType !== null)
+    job.puts = this.#putsOf(
+      job,
+      plan.values,
+      plan.replaces ? (context ?? 'latest') : undefined,
+      onlyIfAbsent,
+      stored[0],
+    )
   }
 
   /** Sends one put of each job, so that a sibling is written only after the value that replaces the old ones. */
@@ -214,7 +229,7 @@ export class BucketWriter {
       const result = results[at]
       const [put, next, ...rest] = job.puts ?? []
       if (result?.type === 'stored') {
-        job.created ||= result.created
+        job.created ||= result.created || job.puts?.[0]?.onlyIfAbsent === true
         job.siblings = result.siblings
         this.#continue(job, job.puts?.slice(1) ?? [])
       } else if (put !== undefined && result?.status === 400 && isDue(put.value)) {
@@ -235,7 +250,14 @@ export class BucketWriter {
       this.#end(job, siblings === null ? { type: 'expired' } : { type: 'written', created, siblings })
   }
 
-  #putsOf(job: Job, values: readonly Value[], context: string | undefined, onlyIfAbsent: boolean): Put[] {
+  #putsOf(
+    job: Job,
+    values: readonly Value[],
+    context: string | undefined,
+    onlyIfAbsent: boolean,
+    stored?: Value,
+  ): Put[] {
+    const { dataType } = this.#bucket
     const { ttl } = this.#options
     return values.map((value, at) => ({
       key: job.key,
@@ -245,6 +267,7 @@ export class BucketWriter {
       idempotencyKey: `${job.id}-${job.values.indexOf(value)}`,
       context: at === 0 ? context : undefined,
       onlyIfAbsent: at === 0 && onlyIfAbsent,
+      ...(dataType && { change: changeOf(dataType, value, stored) }),
     }))
   }
 

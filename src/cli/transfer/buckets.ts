@@ -5,6 +5,7 @@ import { expectJson, jsonBody } from '../answers.ts'
 import { CommandError, EXIT } from '../exit-status.ts'
 import { flagAt, jsonObject, type JsonObject, listAt, numberAt, objectsAt, textAt, textsAt } from '../json-object.ts'
 import type { Connection } from './connection.ts'
+import { type DataType, dataTypeOf } from './data-types.ts'
 
 export type Settings = Readonly<Record<string, unknown>>
 
@@ -21,6 +22,7 @@ export interface Bucket {
   /** The number of primary replicas that a key has now: `n`, or fewer in a small cluster. */
   readonly replicas: number
   readonly hasSiblings: boolean
+  readonly dataType: DataType | null
   readonly hasDefaultTtl: boolean
   /** The best level first. Each is enough to see every strict write. */
   readonly readLevels: readonly Level[]
@@ -45,6 +47,7 @@ export async function lookUpBucket(connection: Connection, name: string, node?: 
     settings: Object.fromEntries(settings),
     replicas,
     hasSiblings: textAt(settings, 'conflict') === 'siblings',
+    dataType: dataTypeOf(textAt(settings, 'conflict')),
     hasDefaultTtl: numberAt(settings, 'ttlSeconds') !== null,
     readLevels: readLevelsOf(replicas, levelAt(settings, 'r'), levelAt(settings, 'w')),
   }

@@ -8,6 +8,7 @@ import { jsonObject, type JsonObject, numberAt, objectsAt, textAt } from '../jso
 import { kvPath } from '../node-client.ts'
 import { foreignAnswer, isFromNode } from '../wrong-endpoint.ts'
 import type { Connection, RawAnswer, Request } from './connection.ts'
+import type { Change } from './data-types.ts'
 import { headerOfText, isAscii, textOfHeader, textOrBase64, type Value } from './record.ts'
 
 export interface Failed {
@@ -33,6 +34,8 @@ export interface Put {
   readonly idempotencyKey: string
   readonly context: string | undefined
   readonly onlyIfAbsent: boolean
+  /** In a counter, set or map bucket: what is sent instead of the value, with the value's expiry. */
+  readonly change?: Change
 }
 
 export interface Stored {
@@ -102,7 +105,7 @@ export class KeyStore {
       bytes = 0
     }
     for (const put of puts) {
-      if (!this.keepsExactExpiry(put.value)) continue
+      if (!(put.change ? this.#connection.hasBatches : this.keepsExactExpiry(put.value))) continue
       const op = this.#putOp(put)
       const size = Buffer.byteLength(op) + ELEMENT_BYTES * (12 + put.value.meta.length)
       if (bytes + size > BATCH_BYTES) await flush()
@@ -133,16 +136,20 @@ export class KeyStore {
     return ops.map(() => failed)
   }
 
-  #putOp({ key, value, ttl, idempotencyKey, context, onlyIfAbsent }: Put): string {
+  #putOp({ key, value, ttl, idempotencyKey, context, onlyIfAbsent, change }: Put): string {
     const { contentType, contentEncoding, meta, expiresAtMs } = value
-    return JSON.stringify({
-      op: 'put',
-      bucket: this.#bucket,
-      key,
+    const operand = change?.op === 'increment' ? (JSON.parse(change.body) as object) : change && { text: change.body }
+    const content = operand ?? {
       ...textOrBase64(value.bytes),
       contentType,
       contentEncoding: contentEncoding ?? undefined,
       meta: meta.length === 0 ? undefined : Object.fromEntries(meta.map(([name, text]) => [name, textOfHeader(text)])),
+    }
+    return JSON.stringify({
+      op: change?.op ?? 'put',
+      bucket: this.#bucket,
+      key,
+      ...content,
       expiresAt: expiresAtMs ?? undefined,
       ttl: expiresAtMs === undefined ? ttl : expiresAtMs === null ? 'none' : undefined,
       idempotencyKey,
@@ -166,7 +173,13 @@ export class KeyStore {
       'idempotency-key': put.idempotencyKey,
       'if-none-match': put.onlyIfAbsent ? '*' : undefined,
     }
-    const answer = await this.#send({ method: 'PUT', path: kvPath(this.#bucket, put.key), headers, body: bytes })
+    const { change } = put
+    const path = kvPath(this.#bucket, put.key)
+    const answer = await this.#send(
+      change
+        ? { method: 'POST', path: `${path}/${change.op}`, headers, body: change.body }
+        : { method: 'PUT', path, headers, body: bytes },
+    )
     if ('reason' in answer) return answer
     if (answer.status >= 300 || !isFromNode(answer)) return failureOf(answer)
     const siblings = Number(answer.headers.get('quorate-siblings') ?? 1)

@@ -16,6 +16,7 @@ export function planWrite(
   stored: readonly Value[],
   policy: Policy,
   hasSameExpiry: (wanted: Value, stored: Value) => boolean,
+  hasSameContent: (wanted: Value, stored: Value) => boolean = hasSameBytes,
 ): WritePlan {
   // Siblings may be equal, so each stored value matches only once.
   const others = [...stored]
@@ -34,7 +35,7 @@ export function planWrite(
   return missing.length === 0 ? { type: 'unchanged' } : { type: 'write', values: missing, replaces: false }
 }
 
-function hasSameContent(a: Value, b: Value): boolean {
+function hasSameBytes(a: Value, b: Value): boolean {
   const meta = new Map(b.meta)
   return (
     a.bytes.equals(b.bytes) &&

@@ -1,0 +1,23 @@
+// `quorate incr`: adds to the integer of a key in a counter or atomic bucket, and prints the sum.
+
+import { type Command, InvalidArgumentError } from 'commander'
+import { addChangeFlags, type ChangeFlags, sendChange } from '../change-command.ts'
+import type { CommandIo } from '../command-io.ts'
+
+export function register(command: Command, io: CommandIo): void {
+  addChangeFlags(command, 'expiry if the increment creates the key')
+    .argument('[amount]', 'a whole number, which may be negative (default: 1)', amount)
+    .option('--by <amount>', 'the amount, in place of the argument', amount)
+    .action(async (bucket: string, key: string, given: string | undefined, flags: ChangeFlags & { by?: string }) => {
+      if (given !== undefined && flags.by !== undefined)
+        command.error('give the amount once: as an argument or with --by')
+      const body = JSON.stringify({ by: given ?? flags.by ?? 1 })
+      await sendChange(command, io, { bucket, key, action: 'increment', body })
+    })
+}
+
+function amount(text: string): string {
+  const value = /^[+-]?\d{1,19}$/.test(text) ? BigInt(text) : null
+  if (value !== null && BigInt.asIntN(64, value) === value) return String(value)
+  throw new InvalidArgumentError('Expected a whole number that fits in 64 bits, such as 5 or -1.')
+}
