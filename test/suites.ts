@@ -16,7 +16,7 @@ export const LONG_SUITES: readonly string[] = [
   // Exhaustive sweeps over disk faults, and very large values.
   'test/storage/{crash-in-corruption,crash-in-start,every-disk-fault,failed-sync,leftovers}.test.ts',
   'test/replica/corruption.test.ts',
-  'test/scenarios/cluster/{atomic-faults,wide-siblings}.test.ts',
+  'test/scenarios/cluster/{atomic-faults,data-types,wide-siblings}.test.ts',
   // Sweeps over the moments of a bucket's deletion.
   'test/scenarios/cluster/bucket-deletion.test.ts',
 ]

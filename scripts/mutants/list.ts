@@ -570,4 +570,34 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [edit('repair/bucket-sweeper.ts', 'if (deleted.size === 0) return', 'if (deleted.size >= 0) return')],
   },
   ...ATOMIC_MUTANTS,
+  {
+    name: 'counter-retries-count-twice',
+    guarantee: 'G20',
+    edits: [edit('core/data-types/tally.ts', 'first?.amount === attempt.amount &&', 'first?.amount === 0n &&')],
+  },
+  {
+    name: 'counter-bases-are-summed',
+    guarantee: 'G20',
+    edits: [
+      edit(
+        'core/data-types/tally.ts',
+        'isLater ? b.base : a.base',
+        '{ ...(isLater ? b.base : a.base), sum: a.base.sum + b.base.sum }',
+      ),
+    ],
+  },
+  {
+    name: 'sets-merge-by-union',
+    guarantee: 'G20',
+    edits: [
+      edit('core/data-types/collection.ts', '!b.seen.has(dot) || theirs', '!b.seen.has(dot) || a !== b || theirs'),
+    ],
+  },
+  {
+    name: 'deletion-markers-are-ignored',
+    guarantee: 'G20',
+    edits: [
+      edit('core/data-types/data-type.ts', 'isLive(version, nowMs) || isMarker(version)', 'isLive(version, nowMs)'),
+    ],
+  },
 ]

@@ -27,6 +27,8 @@ import { NONE_RETIRED } from '../core/causality/actor.ts'
 /** A data type, with what the coordinator does to its state before each write. */
 export interface Kind<State> extends DataType<State> {
   readonly name: 'counter' | 'set' | 'map'
+  /** How many edits may share a write. Each takes time in proportion to the state, without yielding. */
+  readonly editsPerWrite: number
   /** `seen` is what the read has seen. `ownsShare` says that the state includes this node's own record. */
   readonly prepare: (state: State, seen: DotSet, write: Carrier, ownsShare: boolean) => State
 }
@@ -51,6 +53,7 @@ export interface Edit<State> {
 export const COUNTERS: Kind<Counter> = {
   ...COUNTER,
   name: 'counter',
+  editsPerWrite: 128,
   prepare: ({ added, deleted }, seen, write, ownsShare) => ({
     added: compact(added, seen.retired, secondsOf(write), ownsShare ? write.dot : null),
     deleted: compact(deleted, NONE_RETIRED, secondsOf(write), null),
@@ -59,8 +62,8 @@ export const COUNTERS: Kind<Counter> = {
 
 // The state's own dots alone would leave a gap for every write to another key of the partition.
 const widen = (state: Collection, seen: DotSet): Collection => ({ ...state, seen: state.seen.union(seen) })
-export const SETS: Kind<Collection> = { ...SET, name: 'set', prepare: widen }
-export const MAPS: Kind<Collection> = { ...MAP, name: 'map', prepare: widen }
+export const SETS: Kind<Collection> = { ...SET, name: 'set', editsPerWrite: 32, prepare: widen }
+export const MAPS: Kind<Collection> = { ...MAP, name: 'map', editsPerWrite: 32, prepare: widen }
 
 export function incrementing(options: IncrementOptions): Edit<Counter> {
   const { by } = options

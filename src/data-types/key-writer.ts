@@ -18,9 +18,9 @@ import { DotSet } from '../core/causality/dot-set.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates, writeKeyState } from '../core/causality/key-state.ts'
 import { entityTag } from '../core/causality/key-state-digest.ts'
-import { compareByTimestamp, isLive, NO_META, type Version } from '../core/causality/version.ts'
+import { compareByTimestamp, isLive, type Version } from '../core/causality/version.ts'
 import type { Carrier } from '../core/data-types/collection.ts'
-import { DELETED_AT_MS, stateOf } from '../core/data-types/data-type.ts'
+import { contentOf, DELETED_AT_MS, stateOf } from '../core/data-types/data-type.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { Edit, Kind } from './edits.ts'
@@ -66,7 +66,6 @@ interface Draft<State> {
   readonly applied: Map<Job<State>, { readonly state: State; readonly existed: boolean }>
 }
 
-const EDITS_PER_WRITE_MAX = 128
 /** The write's own deadline comes first, since its failure says more. */
 const GRACE_MS = 20
 
@@ -117,7 +116,9 @@ export class KeyWriter<State> {
     try {
       for (let first = queue[0]; first !== undefined; first = queue[0]) {
         const { traits } = first
-        const end = queue.findIndex((job, at) => at === EDITS_PER_WRITE_MAX || traits === null || job.traits !== traits)
+        const end = queue.findIndex(
+          (job, at) => at === this.kind.editsPerWrite || traits === null || job.traits !== traits,
+        )
         const jobs = queue.splice(0, end < 0 ? queue.length : Math.max(1, end)).filter(({ isOver }) => !isOver)
         if (jobs.length > 0) await this.#run(jobs)
       }
@@ -157,7 +158,7 @@ export class KeyWriter<State> {
       timestamp: carrier.timestamp,
       expiresAtMs: exists ? expiresAtMs : DELETED_AT_MS,
       token: null,
-      content: { contentType: 'application/octet-stream', meta: NO_META, bytes },
+      content: contentOf(bytes),
     }
     const keyState = writeKeyState(version, known.seen, [])
     const wasExposed = new Set([...applied.keys()].filter(({ isExposed }) => isExposed))

@@ -7,6 +7,7 @@
 import { DotSet } from '../core/causality/dot-set.ts'
 import { EMPTY_KEY_STATE, mergeKeyStates, type KeyState } from '../core/causality/key-state.ts'
 import { policyOf } from '../core/causality/merge-policy.ts'
+import { isForeign } from '../core/data-types/data-type.ts'
 import type { BucketSettings } from '../core/membership/bucket-settings.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import { replicationOf } from '../core/ring/partition.ts'
@@ -77,6 +78,7 @@ export class ReplicaService {
     const { settings, clusterView } = admitted
     const primaries = clusterView.ring.primaries(name.partition)
     if (!primaries.includes(clusterView.self)) return { type: 'refused', reason: 'not-home' }
+    if (isOfOtherMode(settings, keyState, intent)) return { type: 'refused', reason: 'stale-settings' }
     if (this.#isTooLate(name, keyState, intent, clusterView)) return { type: 'refused', reason: 'too-late' }
     return this.#replica.write(name, keyState, {
       intent,
@@ -100,6 +102,7 @@ export class ReplicaService {
     const admitted = this.#admit(name, basis)
     if (admitted.type === 'refused') return admitted
     if (!admitted.clusterView.ring.isPrimary(name.partition, target)) return { type: 'refused', reason: 'not-home' }
+    if (isOfOtherMode(admitted.settings, keyState, intent)) return { type: 'refused', reason: 'stale-settings' }
     // For repair writes, only the primary's clock can show whether the dots are new. It checks that when the hint is
     // delivered.
     if (intent === 'client' && this.#isTooLate(name, keyState, intent, admitted.clusterView))
@@ -240,6 +243,11 @@ export class ReplicaService {
     }
     return { type: 'admitted', clusterView, settings }
   }
+}
+
+/** A PUT may have been planned before its bucket was configured. */
+function isOfOtherMode(settings: BucketSettings, { versions }: KeyState, intent: WriteOptions['intent']): boolean {
+  return intent === 'client' && policyOf(settings).servedBy === 'data-types' && versions.some(isForeign)
 }
 
 const NO_HINTS: LocalRead = { keyState: null, bootstrapping: false, predatesMove: false }

@@ -28,16 +28,16 @@ afterAll(async () => {
 async function send(method: string, path: string, body: string | null = null): Promise<[number, string]> {
   const answer = await fetch(`${cluster.node(0).url}/v1/${path}`, {
     method,
-    headers: { 'quorate-timeout': '60s' },
+    headers: { 'quorate-timeout': '60s', 'content-type': 'application/json' },
     body,
   })
   return [answer.status, (await answer.text()).trim()]
 }
 
 async function cli(...args: readonly string[]): Promise<string> {
-  const { status, stdout, stderr } = await runCli([...args, '--node', cluster.node(1).url])
+  const { status, stdout, stderr } = await runCli([...args, '--url', cluster.node(1).url])
   expect(status, stderr).toBe(0)
-  return String(stdout).trim()
+  return stdout.trim()
 }
 
 test('values keep long numbers and any field name, and appear in listings and batches', LONG, async () => {
@@ -72,7 +72,7 @@ test.each([
   ['POST', 'set/k/update', '{}', 400, 'bad-body'],
   ['POST', 'set/k/update', '{"add": [1]}', 400, 'bad-body'],
   ['POST', 'map/k/update', '{"set": 1}', 400, 'bad-body'],
-  ['POST', 'set/k/update', '{"ad": ["a"]}', 400, 'unknown-property'],
+  ['POST', 'set/k/update', '{"ad": ["a"]}', 422, 'unknown-property'],
   ['POST', 'set/k/update', '{"add": ["\\ud800"]}', 400, 'bad-body'],
   ['POST', 'set/k/update', `{"add": ["${'x'.repeat(1025)}"]}`, 413, 'value-too-large'],
   ['POST', 'map/k/update', `{"set": {"a": ${'['.repeat(100_000)}${']'.repeat(100_000)}}}`, 400, 'bad-body'],

@@ -3,7 +3,7 @@
 
 import type { DotSet } from '../causality/dot-set.ts'
 import { IDEMPOTENCY_WINDOW_MS } from '../causality/attempts.ts'
-import { isLive, type Version } from '../causality/version.ts'
+import { type Content, isLive, type Version } from '../causality/version.ts'
 
 export interface DataType<State> {
   readonly empty: State
@@ -34,10 +34,24 @@ export function isMarker({ content, expiresAtMs }: Version): boolean {
   return expiresAtMs === DELETED_AT_MS && content !== null
 }
 
+/** Clients' metadata names are in lower case, so no PUT can pass for a state. */
+const STATE_META: Content['meta'] = [['S', '']]
+
+export function contentOf(bytes: Uint8Array): Content {
+  return { contentType: 'application/octet-stream', meta: STATE_META, bytes }
+}
+
+/** Whether a version is that of a PUT which began before its bucket became a counter, set or map bucket. */
+export function isForeign({ content }: Version): boolean {
+  return content !== null && content.meta[0]?.[0] !== 'S'
+}
+
 /** Joins the live versions and the markers. An expired version counts as absent. Throws `MalformedBytes`. */
 export function stateOf<State>(type: DataType<State>, versions: readonly Version[], nowMs: number): State {
   const states = versions.flatMap((version) =>
-    version.content && (isLive(version, nowMs) || isMarker(version)) ? [type.decode(version.content.bytes)] : [],
+    version.content && !isForeign(version) && (isLive(version, nowMs) || isMarker(version))
+      ? [type.decode(version.content.bytes)]
+      : [],
   )
   return states.length === 0 ? type.empty : states.reduce((a, b) => type.join(a, b))
 }

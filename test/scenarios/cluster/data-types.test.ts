@@ -5,7 +5,7 @@ import type { UpdateOptions, UpdateOutcome } from '../../../src/coordinator/oper
 import { MARKER_RETENTION_MS } from '../../../src/core/data-types/data-type.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { beginIncrement, BUCKET, increment } from './atomic-helpers.ts'
-import { KEY, nodeOf, Scenario } from './scenario.ts'
+import { configure, KEY, nodeOf, Scenario } from './scenario.ts'
 
 async function valueOf(scenario: Scenario, through: Host, r?: 'all'): Promise<unknown> {
   const [json] = (await scenario.shows(through, r && { r })) ?? []
@@ -193,4 +193,28 @@ test('a map keeps concurrent writes of different fields, and the newest of one f
   })
   await heal(scenario)
   expect(await valueOf(scenario, r1, 'all')).toEqual({ a: 1, b: 2, both: 'newer' })
+})
+
+test('such a bucket cannot be created while a member is below feature level 1', async () => {
+  const scenario = await Scenario.begin({ nodes: 3 })
+  const { r0, r1, cluster } = scenario
+  await scenario.kill(r1)
+  configure(r1, { featureLevel: 0 })
+  await scenario.restart(r1)
+  for (const conflict of ['counter', 'set', 'map'] as const) {
+    const outcome = await cluster.time.runToCompletion(nodeOf(r0).putBucket(BUCKET, { conflict }))
+    expect(outcome).toEqual({ type: 'upgrade-required', feature: `a ${conflict} bucket`, members: [r1.name] })
+  }
+})
+
+test('a PUT that races the creation of a set bucket either prevents it or is refused', async () => {
+  const scenario = await Scenario.begin({ nodes: 4 })
+  const { r0, f, cluster } = scenario
+  for (let step = 0; step < 40; step++) {
+    const bucket = `race-${step}`
+    const created = nodeOf(r0).putBucket(bucket, { conflict: 'set' })
+    await cluster.time.runFor(step / 4)
+    const outcomes = await cluster.time.runToCompletion(Promise.all([created, scenario.beginPut(f, 'a', { bucket })]))
+    expect(outcomes.map(({ type }) => type)).not.toEqual(['ok', 'stored'])
+  }
 })
