@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { createServer, type RequestListener } from 'node:http'
 import { createServer as createSecureServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
+import type { Duplex } from 'node:stream'
 import { beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { type ClientOptions, createClient } from '../../src/client/index.ts'
 import { issue, type KeyPair, newAuthority } from '../certificates.ts'
@@ -17,13 +18,18 @@ beforeAll(async () => {
 /** Two members that answer every request with the member list. Only `moved` serves HTTPS. */
 async function halfMoved(pair: KeyPair) {
   const members: object[] = []
-  const asked = { plain: 0 }
+  const asked = { plain: 0, handshakes: 0 }
   const start = async (name: 'plain' | 'moved'): Promise<string> => {
     const respond: RequestListener = (_request, response) => {
       if (name === 'plain') asked.plain++
       response.end(JSON.stringify({ id: 'cluster', members }))
     }
     const server = name === 'moved' ? createSecureServer(pair, respond) : createServer(respond)
+    if (name === 'plain')
+      server.on('clientError', (error: NodeJS.ErrnoException, socket: Duplex) => {
+        if (error.code?.startsWith('HPE_')) asked.handshakes++
+        socket.destroy()
+      })
     await once(server.listen(0, '127.0.0.1'), 'listening')
     onTestFinished(() => server.close().closeAllConnections())
     return `${name === 'moved' ? 'https' : 'http'}://127.0.0.1:${(server.address() as AddressInfo).port}`
@@ -41,11 +47,12 @@ function open(url: string, options: ClientOptions = {}) {
 }
 
 test('a client with a plain URL follows a member to HTTPS, and keeps the members that have not moved', async () => {
-  const { seed, plain, moved } = await halfMoved(await issue(authority))
+  const { seed, plain, moved, asked } = await halfMoved(await issue(authority))
   const urlOf = open(seed)
   // The client has read the member list through HTTPS once this succeeds.
   await vi.waitFor(async () => expect(await urlOf('moved')).toBe(moved), patiently)
   await vi.waitFor(async () => expect(await urlOf('plain')).toBe(plain), patiently)
+  expect(asked.handshakes).toBe(0)
 })
 
 test('a client with only an HTTPS URL never uses plain HTTP', async () => {
