@@ -146,6 +146,12 @@ class WriteRound {
     this.#conclude()
   }
 
+  /** A touch that misses its value goes on with another read, so a silent replica must not use up its time. */
+  #giveUpEarly(): void {
+    this.#timer?.cancel()
+    this.#timer = this.#deps.clock.after(this.#leftMs() / 4, () => this.#giveUp())
+  }
+
   #ask(member: string, hintFor: string | null): void {
     const { replicas, clock } = this.#deps
     const explanation = this.#explanation
@@ -196,6 +202,7 @@ class WriteRound {
           reason: answer.reason,
           absent: !FINAL_REFUSALS.has(answer.reason),
         })
+        if (answer.reason === 'not-live') this.#giveUpEarly()
         // The primary rejected this particular write. Storing it on a fallback would bypass that rejection.
         if (hintFor === null && FINAL_REFUSALS.has(answer.reason)) return
         break

@@ -23,7 +23,12 @@ interface Delayed {
 }
 
 /** Starts a touch, and returns when it has read the key. Its first write to each replica waits for `release`. */
-async function delayedTouch(scenario: Scenario, through: Host, ttlMs: number | null): Promise<Delayed> {
+async function delayedTouch(
+  scenario: Scenario,
+  through: Host,
+  ttlMs: number | null,
+  timeoutMs = 60_000,
+): Promise<Delayed> {
   const replicas = through.node?.components?.replicas
   invariant(replicas !== undefined, 'the coordinator runs')
   const write = replicas.write.bind(replicas)
@@ -34,7 +39,7 @@ async function delayedTouch(scenario: Scenario, through: Host, ttlMs: number | n
     if (isDelayed) delayed.set(member, () => write(...request))
     else write(...request)
   }
-  const outcome = scenario.beginTouch(through, ttlMs, { timeoutMs: 60_000 })
+  const outcome = scenario.beginTouch(through, ttlMs, { timeoutMs })
   await scenario.until(() => delayed.size === 3)
   return { outcome, release: (...hosts) => hosts.forEach(({ name }) => delayed.get(name)?.()) }
 }
@@ -234,6 +239,16 @@ describe('a touch that has read the value', () => {
     await cluster.time.runFor(1100)
     expect(await finish(scenario, touch)).toMatchObject({ type: 'not-found' })
     expect(await scenario.shows(r0, { r: 'all' })).toBeNull()
+  })
+
+  test('finds it expired although one replica never answers (G11)', async () => {
+    const scenario = await lww()
+    const { r0, r1, f, cluster } = scenario
+    await scenario.write(r0, 'tea', { w: 'all', ttlMs: 1000 })
+    const touch = await delayedTouch(scenario, f, HOUR_MS, 4000)
+    await cluster.time.runFor(1100)
+    touch.release(r0, r1)
+    expect(await cluster.time.runToCompletion(touch.outcome)).toMatchObject({ type: 'not-found' })
   })
 
   test.each([
