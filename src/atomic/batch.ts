@@ -4,7 +4,7 @@
 // the register is checked for the batch's earlier proposals.
 
 import { type Ballot, type Held, isPairQuorum, newestOf } from '../core/atomic/paxos.ts'
-import { adoptedOf, type Command, type CommandResult, type Proposal, propose } from '../core/atomic/proposal.ts'
+import { adoptedOf, aged, type Command, type CommandResult, type Proposal, propose } from '../core/atomic/proposal.ts'
 import { decodeRegister, encodeRegister } from '../core/atomic/register.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { sleep } from '../ports/clock.ts'
@@ -40,8 +40,6 @@ const ROUND_MS = 1000
 const BACKOFF_MS_MAX = 64
 /** The rounds in a row that may fail without meeting a competing proposer. */
 const SETBACKS_MAX = 5
-/** A command that has waited longer may have been retried elsewhere meanwhile. */
-const FRESH_MS = 1000
 
 export class Batch {
   readonly #deps: BatchDeps
@@ -137,10 +135,7 @@ export class Batch {
   #propose({ register }: Held, ballot: Ballot): Proposal {
     const { clock, run, nowMs } = this.#deps
     const monotonicMs = clock.monotonic()
-    const commands = this.#jobs.map(({ command, arrivedAt }) => {
-      const waitedMs = monotonicMs - arrivedAt
-      return command.ageMs === 0 && waitedMs < FRESH_MS ? command : { ...command, ageMs: command.ageMs + waitedMs }
-    })
+    const commands = this.#jobs.map(({ command, arrivedAt }) => aged(command, monotonicMs - arrivedAt))
     return propose(register && decodeRegister(register), commands, { run: run(), ballot, nowMs: nowMs(), monotonicMs })
   }
 

@@ -6,7 +6,7 @@
 
 import type { Loss } from '../coordinator/replica-answers.ts'
 import { NO_BALLOT } from '../core/atomic/paxos.ts'
-import { type Command, isReadOnly, propose } from '../core/atomic/proposal.ts'
+import { aged, type Command, isReadOnly, propose } from '../core/atomic/proposal.ts'
 import { decodeRegister } from '../core/atomic/register.ts'
 import { sleep } from '../ports/clock.ts'
 import type { CommandReply, CommandRequest } from '../protocol/atomic-messages.ts'
@@ -60,9 +60,8 @@ export class Router {
       let failure: CommandReply | null = null
       for (const member of this.#inOrder(round.acceptors)) {
         if (!canAsk(member) || clock.monotonic() >= deadlineAt) continue
-        const sent: Command = mayApply
-          ? { ...command, ageMs: command.ageMs + Math.ceil(clock.monotonic() - startedAt) }
-          : command
+        // After a proposer that may have applied it, even a first attempt is a retry.
+        const sent = aged(mayApply ? { ...command, ageMs: command.ageMs + 1 } : command, clock.monotonic() - startedAt)
         const request: CommandRequest = { type: 'command', ...round.address, ...sent }
         const answer: CommandReply | Loss = await (member === view.self
           ? this.#serve(request, deadlineAt - clock.monotonic(), trace)
@@ -100,9 +99,11 @@ export class Router {
     return reason === null ? this.#proposer.submit(request, request, budgetMs, trace) : { type: 'refused', reason }
   }
 
-  serveForPeer(request: CommandRequest, budgetMs: number): Promise<CommandReply> | Refused {
-    this.#servedPeerAt = this.#deps.clock.monotonic()
-    return this.#serve(request, budgetMs - Math.min(REPLY_MS_MAX, budgetMs / 10), null)
+  /** `sentAtMs` is by the peer's clock. It shows a delay in the network or a pause of this process, up to the clock skew. */
+  serveForPeer(request: CommandRequest, budgetMs: number, sentAtMs: number): Promise<CommandReply> | Refused {
+    const { clock, nowMs } = this.#deps
+    this.#servedPeerAt = clock.monotonic()
+    return this.#serve(aged(request, nowMs() - sentAtMs), budgetMs - Math.min(REPLY_MS_MAX, budgetMs / 10), null)
   }
 
   /** Null if the acceptors disagree or the value has expired. Either needs a round. */
@@ -123,11 +124,13 @@ export class Router {
     trace: string | null,
   ): Promise<CommandReply | Loss> {
     const { clock, replicas } = this.#deps
+    const queuedAt = clock.monotonic()
     if (this.#forwarded < FORWARDED_MAX) this.#forwarded++
     else if (!(await this.#turn(deadlineAt))) return { type: 'unreachable' }
     const budgetMs = deadlineAt - clock.monotonic()
+    const sent = aged(request, clock.monotonic() - queuedAt)
     const answer = await new Promise<CommandReply | Loss>((resolve) => {
-      if (budgetMs > 0) replicas.call(member, request, { budgetMs, trace }, resolve)
+      if (budgetMs > 0) replicas.call(member, sent, { budgetMs, trace }, resolve)
       else resolve({ type: 'unreachable' })
     })
     this.#passTurn()

@@ -52,12 +52,12 @@ export function buildAtomicPlane(
     isRefused(answer) ? requests.refuse(answer.reason) : answer
   requests.registerDirect('prepare', (_from, request, budgetMs) => corrected(acceptor.prepare(request, budgetMs)))
   requests.registerDirect('accept', (_from, request, budgetMs) => corrected(acceptor.accept(request, budgetMs)))
-  requests.registerDirect('command', (_from, request, budgetMs) => {
+  requests.registerDirect('command', (_from, request, budgetMs, sentAt) => {
     // A node that is draining, or whose clock is wrong, leaves proposing to the next primary replica. A leaving one may be
     // the only one.
     const view = clusterViewCache.current()
     if (!lifecycle.isReady() && view?.ring.isGoing(view.self) !== true) return requests.refuse('not-serving')
-    return corrected(router.serveForPeer(request, budgetMs))
+    return corrected(router.serveForPeer(request, budgetMs, msFromHybrid(sentAt)))
   })
 
   return {

@@ -14,7 +14,13 @@ export interface Sender {
   readonly version: number
 }
 
-type Handler<In, Out> = (from: Sender, request: In, budgetMs: number) => Out | Refusal | Promise<Out | Refusal>
+/** `sentAt` is the sender's HLC time. */
+type Handler<In, Out> = (
+  from: Sender,
+  request: In,
+  budgetMs: number,
+  sentAt: number,
+) => Out | Refusal | Promise<Out | Refusal>
 type HandlerOf<Type extends keyof RequestOf> = Handler<RequestOf[Type], ReplyOf[Type]>
 
 export interface PeerRequestDeps {
@@ -45,9 +51,9 @@ export class PeerRequests {
 
   /** The handler runs in every state of the node, also before it belongs to a cluster. */
   register<Type extends keyof RequestOf>(type: Type, handler: HandlerOf<Type>): void {
-    this.registerDirect(type, (from, request, budgetMs) => {
+    this.registerDirect(type, (...asked) => {
       try {
-        return Promise.resolve(handler(from, request, budgetMs)).catch(refusalFor)
+        return Promise.resolve(handler(...asked)).catch(refusalFor)
       } catch (error) {
         return Promise.reject(error).catch(refusalFor)
       }
@@ -59,7 +65,7 @@ export class PeerRequests {
    * member table.
    */
   registerGuarded<Type extends keyof RequestOf>(type: Type, handler: HandlerOf<Type>): void {
-    this.register(type, async (from, request, budgetMs) => this.#guard(request) ?? handler(from, request, budgetMs))
+    this.register(type, async (from, request, ...rest) => this.#guard(request) ?? handler(from, request, ...rest))
   }
 
   assertComplete(): void {
@@ -70,12 +76,12 @@ export class PeerRequests {
   readonly handle = (
     from: Sender,
     request: Request,
-    context: { readonly budgetMs: number },
+    context: { readonly budgetMs: number; readonly time: number },
   ): Reply | Promise<Reply> => {
     const handler = this.#handlers.get(request.type)
     invariant(handler !== undefined, 'every request type has a handler')
     try {
-      return handler(from, request, context.budgetMs)
+      return handler(from, request, context.budgetMs, context.time)
     } catch (error) {
       return refusalFor(error)
     }

@@ -70,6 +70,20 @@ test('a batch holds increments', async () => {
   })
 })
 
+test('a retry in a batch grows older while it waits for the operations before it', async () => {
+  const ops = [undefined, 100].map((retryAge) => ({
+    op: 'increment',
+    bucket: 'hits',
+    key: 'a',
+    idempotencyKey: `try-${retryAge}`,
+    retryAge,
+  }))
+  await app.inject({ method: 'POST', url: '/v1/batch', payload: { ops } })
+  const [retry, first] = node.asked.slice(0, 2).map((options) => Reflect.get(options, 'retryAgeMs') as unknown)
+  expect(first).toBeUndefined()
+  expect(retry).toBeGreaterThan(100)
+})
+
 test('the preset `locks` is atomic, and settings that would break that are refused', async () => {
   const configure = async (payload: object): Promise<unknown> =>
     (await app.inject({ method: 'PUT', url: '/v1/buckets/jobs', payload })).json()

@@ -21,6 +21,15 @@ export interface Command {
   readonly ageMs: number
 }
 
+/** A first attempt that has been held up for longer may have been retried elsewhere meanwhile. */
+const FRESH_MS = 1000
+
+/** The command after a delay. Every wait between the client and the proposal must be counted, or a retry may apply twice. */
+export function aged<Aged extends Command>(command: Aged, waitedMs: number): Aged {
+  if (command.token === null || (command.ageMs === 0 && waitedMs < FRESH_MS)) return command
+  return { ...command, ageMs: command.ageMs + Math.ceil(Math.max(0, waitedMs)) }
+}
+
 /** `mismatch`: the token was used for a different command. `too-old`: an earlier attempt may have been forgotten. */
 export type CommandResult = readonly StepResult[] | 'mismatch' | 'too-old'
 

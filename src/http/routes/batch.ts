@@ -4,6 +4,7 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { NodeApi } from '../../node/api.ts'
 import type { KvService } from '../../service/kv-service.ts'
+import { TTL_SECONDS_MAX } from '../../service/limits.ts'
 import { type Defaults, readDefaultConditions } from '../batch/fields.ts'
 import { type Format, requestFormat, responseFormat } from '../batch/formats.ts'
 import { BATCH_BYTES_MAX, BATCH_OPERATION_BYTES, BATCH_START_MS_MAX } from '../batch/limits.ts'
@@ -82,7 +83,8 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
   ): Promise<Buffer> => {
     const space = new ResponseSpace(format, responses.openFor(reply.raw))
     const scope = { node, space }
-    const startBy = performance.now() + BATCH_START_MS_MAX
+    const arrivedAt = performance.now()
+    const startBy = arrivedAt + BATCH_START_MS_MAX
     const results = Array.from(entries, () => EMPTY_BODY)
     const finish = (index: number, { kind }: Entry, result: Result): void => {
       if (result.status >= 400 && kind?.isWrite !== false) result['outcome'] ??= 'not-applied'
@@ -104,6 +106,7 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
       // Taken out of the map, so that the value is freed after the last read that shares it.
       const read = shared.get(index)
       shared.delete(index)
+      ageRetry(entry.operation.request, performance.now() - arrivedAt)
       let result: Result
       try {
         result =
@@ -150,6 +153,12 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
       return reply.header('cache-control', 'no-store').header('content-type', format.mediaType).send(body)
     },
   )
+}
+
+/** A retry that waits behind other operations may meanwhile be forgotten by its key. */
+function ageRetry(request: { readonly key: string; retryAgeMs?: number | undefined }, waitedMs: number): void {
+  if (request.retryAgeMs)
+    request.retryAgeMs = Math.min(request.retryAgeMs + Math.ceil(waitedMs), TTL_SECONDS_MAX * 1000)
 }
 
 /** Removes the body from the request, so that it can be freed while the operations run. */
