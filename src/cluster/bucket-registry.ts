@@ -3,12 +3,15 @@
 //
 // Invariant: two nodes serve a key together only if they agree on the generation and the settings of its bucket.
 
+import { policyOf } from '../core/causality/merge-policy.ts'
 import { hash64 } from '../core/hash64.ts'
 import {
   type BucketSettings,
   type BucketTable,
+  cacheSettingIn,
   FIXED_SETTINGS,
   FREE_SETTINGS,
+  whyContradictory,
 } from '../core/membership/bucket-settings.ts'
 import { NOT_FINALIZED, type SettingsInForce } from '../core/membership/cluster-view.ts'
 import { type Clock, sleep } from '../ports/clock.ts'
@@ -25,6 +28,7 @@ export type BucketChange =
   | { readonly type: 'ok'; readonly settings: BucketSettings }
   | { readonly type: 'precondition-failed'; readonly current: BucketState }
   | { readonly type: 'bucket-fixed'; readonly property: string }
+  | { readonly type: 'contradictory'; readonly detail: string }
   | { readonly type: 'members-unreachable'; readonly members: readonly string[] }
 
 interface Contended {
@@ -80,6 +84,16 @@ export class BucketRegistry {
 
   get hasDeletions(): boolean {
     return this.#catalog.deletedNames > 0
+  }
+
+  /** Something in the bucket table that a node of feature level 0 would misread; undefined if there is nothing. */
+  get newerFeature(): string | undefined {
+    if (this.hasDeletions) return 'a deleted bucket'
+    for (const { settings } of this.configured.values()) {
+      const feature = policyOf(settings).feature ?? cacheSettingIn(settings)
+      if (feature !== undefined) return feature
+    }
+    return undefined
   }
 
   /** See `ClusterView.settingsOf`. */
@@ -146,19 +160,22 @@ export class BucketRegistry {
       // Checked before every attempt: a change that lost to a concurrent one must not be made again on top of it.
       const current = this.stateOf(bucket)
       if (precondition?.(current) === false) return { type: 'precondition-failed', current }
-      const outcome = await this.#change(bucket, changes)
+      const outcome = await this.#change(bucket, changes, attempt > 1)
       if (outcome.type !== 'contended') return outcome
       if (attempt === ATTEMPTS_MAX) return { type: 'members-unreachable', members: outcome.members }
       await sleep(clock, 1 + (hash64(self, BigInt(attempt)).lo % PAUSE_MS_MAX))
     }
   }
 
-  async #change(bucket: string, changes: Partial<BucketSettings>): Promise<BucketChange | Contended> {
+  async #change(bucket: string, changes: Partial<BucketSettings>, isRetry: boolean): Promise<BucketChange | Contended> {
     const { settings: before, generation, revision } = this.#catalog.entryOf(bucket)
     const settings: BucketSettings = { ...before, ...changes }
     const next = { settings, generation, revision: revision + 1 }
     const fixed = FIXED_SETTINGS.find((property) => settings[property] !== before[property])
     if (fixed !== undefined && revision > 0) return { type: 'bucket-fixed', property: fixed }
+    // The caller has checked the changes only against the settings from before the concurrent change.
+    const detail = isRetry ? whyContradictory(settings) : null
+    if (detail !== null) return { type: 'contradictory', detail }
     const proposer = this.#finalizer.proposerOf(bucket)
     if (proposer !== undefined) return { type: 'contended', members: [proposer] }
     const isDeleted = (): boolean => this.generationOf(bucket) !== generation

@@ -242,6 +242,8 @@ export function problemOfBucket(
         detail: `${outcome.property} cannot change once a bucket is configured or holds keys; use a new bucket, or first delete this one with all its keys (DELETE /v1/buckets/{bucket}, or "quorate bucket NAME --delete")`,
         fields: { property: outcome.property },
       }
+    case 'contradictory':
+      return { code: 'bad-body', detail: outcome.detail }
     case 'members-unreachable':
       return {
         code: 'members-unreachable',

@@ -214,6 +214,8 @@ export type BucketOutcome =
   | { readonly type: 'ok'; readonly settings: BucketSettings }
   | { readonly type: 'precondition-failed'; readonly current: BucketState }
   | { readonly type: 'bucket-fixed'; readonly property: string }
+  /** The changes contradict those of a concurrent request. */
+  | { readonly type: 'contradictory'; readonly detail: string }
   | { readonly type: 'members-unreachable'; readonly members: readonly string[] }
   | { readonly type: 'not-serving'; readonly detail: string }
   | UpgradeRequired

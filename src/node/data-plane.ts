@@ -11,6 +11,8 @@ import { askPrimary, type ListingPrimaries } from '../coordinator/listing-primar
 import type {
   Coordinator,
   DeleteOptions,
+  GetOptions,
+  GetOutcome,
   IncrementOptions,
   KeyOptions,
   PutOptions,
@@ -23,6 +25,7 @@ import { NONE_RETIRED } from '../core/causality/actor.ts'
 import type { Actor } from '../core/causality/dot.ts'
 import { policyOf } from '../core/causality/merge-policy.ts'
 import { DataTypeCoordinator } from '../data-types/data-type-coordinator.ts'
+import { EMPTY_CONTEXT } from '../core/causality/context-token.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import { CoarseClock } from '../link/coarse-clock.ts'
 import type { ListReply } from '../protocol/messages.ts'
@@ -176,9 +179,14 @@ export function buildDataPlane(
     increment: hotKeys.writing((options: IncrementOptions) => keysOf(options).increment(options)),
     update: hotKeys.writing((options: UpdateOptions) => dataTypes.update(options)),
   }
+  // No answer of an atomic bucket includes a context, so a shared read would be repeated for it until the deadline.
+  const get = (options: GetOptions): Promise<GetOutcome> =>
+    hotKeys.get(
+      options.context && keysOf(options) === servers.registers ? { ...options, context: EMPTY_CONTEXT } : options,
+    )
   const [put, remove] = [leases.ending(changes.put), leases.ending(changes.delete)]
   const coordinator: Coordinator = {
-    get: (given) => counted(onceFinalized(finalizing, given, (options) => hotKeys.get(options), 'read')),
+    get: (given) => counted(onceFinalized(finalizing, given, get, 'read')),
     put: (given) => counted(onceFinalized(finalizing, given, put)),
     delete: (given) => counted(onceFinalized(finalizing, given, remove)),
     touch: (given) => counted(onceFinalized(finalizing, given, changes.touch)),
