@@ -46,6 +46,19 @@ export function admission(hello: HelloFrame, known: Known): Admission {
 }
 
 /**
+ * Keeps a node of feature level 0 from joining, or from replacing a member, once the buckets need a higher level. The reason
+ * is one on which such a node exits and prints the detail.
+ */
+export function refusalOfOlderNode(
+  { clusterId, featureLevel = 0 }: HelloFrame,
+  buckets: { readonly newerFeature: string | undefined },
+): Admission | null {
+  const feature = clusterId === null && featureLevel === 0 ? buckets.newerFeature : undefined
+  if (feature === undefined) return null
+  return refused('unknown-member', `the cluster has ${feature}, which needs feature level 1; upgrade this node`)
+}
+
+/**
  * Initial members need distinct names. If two share one, both apply the same tie-break: the lower storage identity
  * stays.
  */

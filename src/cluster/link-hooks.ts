@@ -9,6 +9,7 @@ import type { Clock } from '../ports/clock.ts'
 import { PROTOCOL_VERSION } from '../protocol/messages.ts'
 import type { Storage } from '../storage/storage.ts'
 import type { Logger } from '../telemetry/log.ts'
+import { refusalOfOlderNode } from './admission.ts'
 import type { BucketRegistry } from './bucket-registry.ts'
 import type { PushPullSync } from './push-pull-sync.ts'
 import type { DiskWatermarks } from './disk-watermarks.ts'
@@ -52,7 +53,7 @@ export function attachToLinks(links: PeerLinks, deps: LinkHookDeps): void {
       clusterId: membership.table?.clusterId ?? null,
       table: membership.encoded,
     }),
-    admit: (hello) => membership.admit(hello),
+    admit: (hello) => refusalOfOlderNode(hello, buckets) ?? membership.admit(hello),
     onHello: (hello) => {
       diskWatermarks.meet(hello)
       featureLevels.observe(hello)

@@ -94,3 +94,20 @@ test('an older node lowers the level while it is a member, and a member that lef
   expect(levels(r0).cluster).toBe(FEATURE_LEVEL)
   expect(r0.node?.components?.storage.catalogNames('feature-level/')).toEqual([`feature-level/${scenario.r2.name}`])
 })
+
+test.each([
+  ['an atomic bucket', (host: Host) => nodeOf(host).putBucket('pages', PRESETS.locks)],
+  ['eviction', (host: Host) => nodeOf(host).putBucket('pages', PRESETS.cache)],
+  ['a deleted bucket', (host: Host) => nodeOf(host).deleteBucket('kitchen')],
+])('an older node may not join a cluster that has %s', async (feature, use) => {
+  const scenario = await Scenario.begin({ nodes: 3 })
+  const { cluster, r0 } = scenario
+  await scenario.write(r0, 'tea')
+  await cluster.time.runToCompletion<unknown>(use(r0))
+  const older = cluster.add()
+  configure(older, { featureLevel: 0 })
+  cluster.start(older)
+  await scenario.until(() => older.fatal !== null || older.serving)
+  expect(String(older.fatal)).toContain(`${feature}, which needs feature level 1`)
+  expect(nodeOf(r0).cluster().members).toHaveLength(3)
+})
