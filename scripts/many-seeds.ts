@@ -4,7 +4,7 @@
 import { fork } from 'node:child_process'
 import { join } from 'node:path'
 import { Report } from '../src/simulator/report.ts'
-import { type SeedResult } from '../src/simulator/run.ts'
+import type { SeedResult } from '../src/simulator/run.ts'
 import { SIMULATE_THESE } from './mutants/copy.ts'
 import { flagsOf, type Workload, WORKLOADS } from '../src/simulator/workloads.ts'
 

@@ -29,7 +29,7 @@ export interface Ledger {
 /** The ids of the increments in a counter's value, or a description of why no set of increments gives it. */
 export function incrementsIn(value: bigint): readonly number[] | string {
   if (value < 0n) return `the value ${value} is negative`
-  const digits = [...value.toString(4)].toReversed().map(Number)
+  const digits = Array.from(value.toString(4), Number).toReversed()
   const twice = digits.findIndex((digit) => digit > 1)
   return twice < 0
     ? digits.flatMap((digit, id) => (digit ? [id] : []))
