@@ -229,7 +229,8 @@ export class BucketWriter {
       const result = results[at]
       const [put, next, ...rest] = job.puts ?? []
       if (result?.type === 'stored') {
-        job.created ||= result.created || job.puts?.[0]?.onlyIfAbsent === true
+        // An increment or update answers 200 also when it creates the key.
+        job.created ||= this.#bucket.dataType ? job.puts?.[0]?.onlyIfAbsent === true : result.created
         job.siblings = result.siblings
         this.#continue(job, job.puts?.slice(1) ?? [])
       } else if (put !== undefined && result?.status === 400 && isDue(put.value)) {
