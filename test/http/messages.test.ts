@@ -21,7 +21,7 @@ const BUCKET = 'PUT /v1/buckets/b'
 const PLAN = 'POST /v1/cluster/plan'
 
 test.for([
-  [BUCKET, '{"conflict":"lwww"}', 'conflict must be one of: siblings, lww (got "lwww")'],
+  [BUCKET, '{"conflict":"lwww"}', 'one of: siblings, lww, atomic, counter, set, map (got "lwww")'],
   [BUCKET, '{"r":"most"}', 'r must be an integer from 1 to 15, or one of: one, quorum, all (got "most")'],
   [BUCKET, '{"n":"3"}', 'n must be an integer from 1 to 15 (got "3")'],
   [BUCKET, '{"sloppy":"no"}', 'sloppy must be true or false (got "no")'],
