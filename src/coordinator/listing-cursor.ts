@@ -10,6 +10,16 @@ export interface Position {
   readonly key: string
 }
 
+/** An offset is the first 52 bits of a hash: a position for clients whose cursor must be a number. Keys may share one. */
+export function offsetOf({ hi, lo }: Hash64): number {
+  return hi * 2 ** 20 + (lo >>> 12)
+}
+
+/** The position just before the first key with this offset. */
+export function positionAt(offset: number): Position {
+  return { hash: { hi: Math.floor(offset / 2 ** 20), lo: (offset % 2 ** 20) * 2 ** 12 }, key: '' }
+}
+
 const HASH_CHARS = 16
 /**
  * Length of the checksum of bucket and prefix. It only catches mistakes; a forged cursor merely skips keys in the

@@ -13,7 +13,7 @@ import { partitionId } from '../core/ring/partition.ts'
 import { sleep } from '../ports/clock.ts'
 import type { ListReply, ListRequest } from '../protocol/messages.ts'
 import type { KeyCoordinatorDeps } from './key-coordinator.ts'
-import { ListingCursors, type Position } from './listing-cursor.ts'
+import { ListingCursors, offsetOf, type Position, positionAt } from './listing-cursor.ts'
 import type { GetOptions, GetOutcome, ListOptions, ListOutcome } from './operations.ts'
 import { planFor } from './plan.ts'
 import { shown } from './answers.ts'
@@ -69,7 +69,8 @@ async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOu
   if (!clusterView || why !== null)
     return { type: 'not-serving', detail: why ?? 'this node is not part of a cluster yet' }
   const cursors = new ListingCursors(bucketNameOf(options.bucket), options.prefix)
-  const after = options.cursor === null ? null : cursors.decode(options.cursor)
+  const start = options.fromOffset === undefined ? null : positionAt(options.fromOffset)
+  const after = options.cursor === null ? start : cursors.decode(options.cursor)
   if (after === undefined) return { type: 'bad-cursor' }
   const { settings, version } = clusterView.settingsOf(options.bucket)
   const n = clusterView.ring.effectiveN(settings.n)
@@ -89,6 +90,11 @@ async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOu
   const outcome = await new Listing(deps, clusterView, options, cursors, required, { n: settings.n, version }).run(
     after,
   )
+  if (outcome.type === 'page' && outcome.cursor !== null && start !== null) {
+    const offset = offsetOf((cursors.decode(outcome.cursor) as Position).hash)
+    const keysBefore = outcome.keys.findLastIndex((key) => offsetOf(keyHash(options.bucket, key)) < offset) + 1
+    return { ...outcome, next: { offset, keysBefore } }
+  }
   if (outcome.type !== 'page' || options.cursorPerKey !== true) return outcome
   return { ...outcome, cursors: outcome.keys.map((key) => cursors.encode({ hash: keyHash(options.bucket, key), key })) }
 }

@@ -1,6 +1,7 @@
 // The coordinator's interface: the options and outcomes of every operation. The service layer and the simulator's
 // workload both use these types. Expected failures are returned as values and never thrown.
 
+import type { Step, StepResult } from '../core/atomic/steps.ts'
 import type { CausalContext } from '../core/causality/context-token.ts'
 import type { Dot } from '../core/causality/dot.ts'
 import type { Lease } from '../core/causality/lease-token.ts'
@@ -94,6 +95,10 @@ export interface UpdateOptions extends GetOptions, RetryOptions, Pick<PutOptions
   readonly set?: readonly (readonly [field: string, json: string])[] | undefined
   readonly remove: readonly string[]
   readonly precondition?: Precondition
+}
+
+export interface ExecuteOptions extends KeyOptions {
+  readonly steps: readonly Step[]
 }
 
 export type Guarantee = 'strict' | 'sloppy' | 'eventual' | 'linearizable'
@@ -245,6 +250,12 @@ export interface Updated extends WithReceipt {
   readonly context: CausalContext | null
 }
 
+/** `results` has one entry for each step. `not-atomic`: the bucket has another `conflict`, and nothing was applied. */
+export type ExecuteOutcome =
+  | { readonly type: 'executed'; readonly results: readonly StepResult[] }
+  | { readonly type: 'not-atomic'; readonly conflict: string }
+  | Failure
+
 /** The closed list of ways in which an operation can fail; HTTP maps each to one status. */
 export type Failure =
   | (WithReceipt & { readonly type: 'bad-quorum'; readonly detail: string })
@@ -302,6 +313,8 @@ export interface ListOptions {
   readonly r?: Level
   /** Whether the page has `cursors`, so that the caller can end it early. */
   readonly cursorPerKey?: boolean
+  /** Without a cursor: starts at this offset in hash space (`listing-cursor.ts`), and gives the page a `next`. */
+  readonly fromOffset?: number
 }
 
 export interface Page {
@@ -311,6 +324,8 @@ export interface Page {
   readonly more: boolean
   /** With `cursorPerKey`: for each key, the cursor that continues after it. */
   readonly cursors?: readonly string[]
+  /** With `fromOffset`, unless the listing has ended: the offset to go on from, and how many of `keys` lie before it. */
+  readonly next?: { readonly offset: number; readonly keysBefore: number }
 }
 
 export type ListOutcome =
@@ -332,6 +347,8 @@ export interface Coordinator {
   delete(options: DeleteOptions): Promise<DeleteOutcome>
   touch(options: TouchOptions): Promise<TouchOutcome>
   increment(options: IncrementOptions): Promise<IncrementOutcome>
+  /** Runs steps on a key of an atomic bucket as one linearizable write. */
+  execute(options: ExecuteOptions): Promise<ExecuteOutcome>
   leaseRead(options: LeaseReadOptions): Promise<LeaseReadOutcome>
   renewLease(options: RenewOptions): Promise<RenewOutcome>
   update(options: UpdateOptions): Promise<UpdateOutcome>

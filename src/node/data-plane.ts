@@ -11,6 +11,8 @@ import { askPrimary, type ListingPrimaries } from '../coordinator/listing-primar
 import type {
   Coordinator,
   DeleteOptions,
+  ExecuteOptions,
+  ExecuteOutcome,
   GetOptions,
   GetOutcome,
   IncrementOptions,
@@ -128,7 +130,9 @@ export function buildDataPlane(
     return typeof served === 'string' ? below.requests.refuse(served) : served
   })
   const servers = { versions: keys, registers: atomic.coordinator, 'data-types': dataTypes }
-  const keysOf = ({ bucket }: KeyOptions): Omit<Coordinator, 'list' | 'update' | 'leaseRead' | 'renewLease'> =>
+  const keysOf = ({
+    bucket,
+  }: KeyOptions): Omit<Coordinator, 'list' | 'execute' | 'update' | 'leaseRead' | 'renewLease'> =>
     servers[policyOf(buckets.settingsOf(bucket).settings).servedBy]
   const hotKeys = new HotKeys({
     clock,
@@ -175,6 +179,12 @@ export function buildDataPlane(
   const changes = {
     put: hotKeys.writing((options: PutOptions) => (options.lease ? keys : keysOf(options)).put(options)),
     delete: hotKeys.writing((options: DeleteOptions) => (options.lease ? keys : keysOf(options)).delete(options)),
+    execute: hotKeys.writing(async (options: ExecuteOptions): Promise<ExecuteOutcome> => {
+      const { conflict } = buckets.settingsOf(options.bucket).settings
+      return conflict === 'atomic'
+        ? atomic.coordinator.execute(options, options.steps)
+        : { type: 'not-atomic', conflict }
+    }),
     touch: hotKeys.writing((options: TouchOptions) => keysOf(options).touch(options)),
     increment: hotKeys.writing((options: IncrementOptions) => keysOf(options).increment(options)),
     update: hotKeys.writing((options: UpdateOptions) => dataTypes.update(options)),
@@ -191,6 +201,7 @@ export function buildDataPlane(
     delete: (given) => counted(onceFinalized(finalizing, given, remove)),
     touch: (given) => counted(onceFinalized(finalizing, given, changes.touch)),
     increment: (given) => counted(onceFinalized(finalizing, given, changes.increment)),
+    execute: (given) => counted(onceFinalized(finalizing, given, changes.execute)),
     leaseRead: (given) => counted(onceFinalized(finalizing, given, (options) => leases.read(options), 'read')),
     renewLease: (given) => counted(onceFinalized(finalizing, given, (options) => leases.renew(options))),
     update: (given) => counted(onceFinalized(finalizing, given, changes.update)),

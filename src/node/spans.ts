@@ -51,6 +51,7 @@ export function tracedCoordinator(coordinator: Coordinator, tracer: Tracer, node
     delete: traced('delete', (options) => coordinator.delete(options)),
     touch: traced('touch', (options) => coordinator.touch(options)),
     increment: traced('increment', (options) => coordinator.increment(options)),
+    execute: traced('execute', (options) => coordinator.execute(options)),
     leaseRead: traced('lease_read', (options) => coordinator.leaseRead(options)),
     renewLease: traced('renew_lease', (options) => coordinator.renewLease(options)),
     update: traced('update', (options) => coordinator.update(options)),

@@ -4,6 +4,7 @@ import { FILL_META_NAME } from '../core/causality/fill.ts'
 import { TOUCH_META_NAME } from '../core/causality/touch.ts'
 import { CONTENT_ENCODING_NAME } from '../core/causality/content-encoding.ts'
 import { bucketNameOf } from '../core/bucket-generation.ts'
+import type { Step } from '../core/atomic/steps.ts'
 import type { Content } from '../core/causality/version.ts'
 import { ELEMENT_BYTES_MAX } from '../core/data-types/collection.ts'
 import type { NodeApi } from '../node/api.ts'
@@ -13,6 +14,8 @@ import {
   KEY_BYTES_MAX,
   MAX_BYTES_MIN,
   type ServiceLimits,
+  STEP_BYTES_MAX,
+  STEPS_MAX,
   TTL_SECONDS_MAX,
 } from './limits.ts'
 import { type Rejected, rejected } from './requests.ts'
@@ -119,6 +122,24 @@ export function checkExpiry(expiresAtMs: number, nowMs: number): Rejected | null
   if (Number.isInteger(expiresAtMs) && expiresAtMs > nowMs && expiresAtMs - nowMs <= TTL_SECONDS_MAX * 1000) return null
   const detail = `the expiry must be in the future, by at most 100 years (got ${expiresAtMs} ms since 1970; it is now ${Math.floor(nowMs)})`
   return rejected('bad-option', detail)
+}
+
+/** An expiry may be in the past here, because a condition can compare with it. */
+export function checkSteps(steps: readonly Step[], limits: ServiceLimits, nowMs: number): Rejected | null {
+  let [written, reads] = [0, 0]
+  for (const { op, content, ttlMs, expiresAtMs } of steps) {
+    const rejection =
+      (content && checkContent(content, limits)) ??
+      checkTtl(ttlMs) ??
+      (expiresAtMs === null ? null : checkRange('the expiry', expiresAtMs, Math.ceil(nowMs) + TTL_SECONDS_MAX * 1000))
+    if (rejection !== null) return rejection
+    written += content?.bytes.length ?? 0
+    if (op === 'get') reads++
+  }
+  const readsMax = Math.floor(STEP_BYTES_MAX / limits.valueBytesMax)
+  if (written <= STEP_BYTES_MAX && reads <= readsMax) return checkRange('the number of steps', steps.length, STEPS_MAX)
+  const detail = `one atomic write carries at most ${STEP_BYTES_MAX} bytes and returns the value at most ${readsMax} times`
+  return rejected('value-too-large', detail)
 }
 
 export function checkIdempotencyKey(key: string | undefined): Rejected | null {

@@ -3,6 +3,7 @@
 // coordinator is admitted like the others without being listed here.
 
 import type { Coordinator, KeyOptions } from '../coordinator/operations.ts'
+import type { Step } from '../core/atomic/steps.ts'
 import type { Content } from '../core/causality/version.ts'
 import type { NodeApi } from '../node/api.ts'
 import type { AccessControl } from './access-control.ts'
@@ -29,6 +30,7 @@ export type GuardDeps = Pick<NodeApi, 'coordinator' | 'readiness' | 'nowMs' | 'g
 type Options = Pick<KeyOptions, 'bucket' | 'r' | 'w'> & {
   readonly key?: string
   readonly content?: Content
+  readonly steps?: readonly Step[]
   timeoutMs: number
   retryAgeMs?: number
 }
@@ -72,7 +74,10 @@ export class CoordinatorGuard {
     if (this.#admission === null) return start(false)
     return this.#admission.run({
       caller: request.caller,
-      bytes: options.content?.bytes.length ?? 0,
+      bytes:
+        options.content?.bytes.length ??
+        options.steps?.reduce((sum, step) => sum + (step.content?.bytes.length ?? 0), 0) ??
+        0,
       timeoutMs: options.timeoutMs,
       lane: () => this.#laneOf(permission, options),
       start,

@@ -6,6 +6,7 @@
 
 import type {
   DeleteOptions,
+  ExecuteOptions,
   GetOptions,
   GetOutcome,
   IncrementOptions,
@@ -35,6 +36,7 @@ import {
   checkNames,
   checkPrefix,
   checkRange,
+  checkSteps,
   checkTtl,
 } from './checks.ts'
 import { CONTENT_CODINGS_WANTED, normalContentEncoding } from './content-codings.ts'
@@ -45,6 +47,7 @@ import {
   LEASE_MS_MAX,
   LIST_LIMIT_DEFAULT,
   LIST_LIMIT_MAX,
+  LIST_OFFSETS,
   OPERATION_TIMEOUT_MS,
   OPERATION_TIMEOUT_MS_MAX,
   SERVICE_LIMITS,
@@ -54,6 +57,8 @@ import {
 import {
   type DeleteRequest,
   type DeleteResult,
+  type ExecuteRequest,
+  type ExecuteResult,
   type GetResult,
   type IncrementRequest,
   type IncrementResult,
@@ -275,6 +280,23 @@ export class KvService {
     return outcome.type === 'updated' ? { ...outcome, context: this.#seal(request, outcome.context) } : outcome
   }
 
+  /** Runs several steps on one key of an atomic bucket as one linearizable write. */
+  async execute(request: ExecuteRequest): Promise<ExecuteResult> {
+    const grant = this.#guard.authorize(request, 'write', 'execute')
+    if (grant.type === 'rejected') return grant
+    const limits = this.#limits
+    const steps = request.steps.map((step) =>
+      step.op === 'append' ? { ...step, by: BigInt(limits.valueBytesMax) } : step,
+    )
+    const { bucket, key } = request
+    const options: Mutable<ExecuteOptions> = { bucket, key, timeoutMs: 0, trace: null, steps }
+    return (
+      this.#prepare(request, options) ??
+      checkSteps(steps, limits, this.#node.nowMs()) ??
+      (await grant.coordinator.execute(options))
+    )
+  }
+
   async list(request: ListRequest): Promise<ListResult> {
     const grant = this.#guard.authorize(request, 'read', 'list')
     if (grant.type === 'rejected') return grant
@@ -292,11 +314,14 @@ export class KvService {
       checkRange('the limit', limit, LIST_LIMIT_MAX) ??
       checkTimeout(timeoutMs)
     if (rejection !== null) return rejection
-    if (cursor.length > CURSOR_CHARS_MAX) return { type: 'bad-cursor' }
+    const { fromOffset = 0 } = request
+    const isOffset = Number.isInteger(fromOffset) && fromOffset >= 0 && fromOffset < LIST_OFFSETS
+    if (cursor.length > CURSOR_CHARS_MAX || !isOffset) return { type: 'bad-cursor' }
     // The coordinator decodes the cursor, which is a position in its hash space.
     const options: Mutable<ListOptions> = { bucket, prefix, limit, cursor: cursor === '' ? null : cursor, timeoutMs }
     if (r !== undefined) options.r = r
     if (typeof request.trace === 'string') options.trace = request.trace
+    if (request.fromOffset !== undefined) options.fromOffset = fromOffset
     if (request.cursorPerKey === true) options.cursorPerKey = true
     return await grant.coordinator.list(options)
   }

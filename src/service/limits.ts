@@ -27,7 +27,12 @@ export { LEASE_MS_MAX } from '../core/causality/lease-token.ts'
 
 export const IDEMPOTENCY_KEY_MAX = 64
 
+export { STEPS_MAX } from '../core/atomic/proposal.ts'
+/** The values in the steps of one atomic command, and those in its results. Each must fit into a frame between peers. */
+export const STEP_BYTES_MAX: number = 16 * 1024 * 1024
+
 /** Keys in one page of a listing. */
 export const LIST_LIMIT_DEFAULT = 100
 export const LIST_LIMIT_MAX = 1000
+export const LIST_OFFSETS: number = 2 ** 52
 export const CURSOR_CHARS_MAX = 8192

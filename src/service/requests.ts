@@ -4,6 +4,7 @@
 
 import type {
   Deleted,
+  ExecuteOutcome,
   Failure,
   Found,
   IncrementOutcome,
@@ -17,6 +18,7 @@ import type {
   Stored,
   Touched,
 } from '../coordinator/operations.ts'
+import type { Step } from '../core/atomic/steps.ts'
 import type { Content } from '../core/causality/version.ts'
 import type { Level } from '../core/membership/bucket-settings.ts'
 import type { Principal } from './access-control.ts'
@@ -117,7 +119,14 @@ export type UpdateRequest = DeleteRequest &
   Pick<PutRequest, 'ttlMs' | 'expiresAtMs'> &
   Pick<UpdateOptions, 'add' | 'set' | 'remove'>
 
+export interface ExecuteRequest extends KeyRequest {
+  /** The service sets the greatest length of an `append`. The bucket's default TTL does not apply. */
+  readonly steps: readonly Step[]
+}
+
 export interface ListRequest extends BucketRequest {
+  /** See `ListOptions`. Below `LIST_OFFSETS`. */
+  readonly fromOffset?: number | undefined
   readonly trace?: string | null | undefined
   readonly prefix?: string | undefined
   readonly limit?: number | undefined
@@ -183,4 +192,5 @@ export type TouchResult = TouchedResult | NotFoundResult | Failure | Rejected
 export type IncrementResult = IncrementOutcome | Rejected
 export type UpdatedResult = WithToken<Updated, string | null>
 export type UpdateResult = UpdatedResult | Failure | Rejected
+export type ExecuteResult = ExecuteOutcome | Rejected
 export type ListResult = ListOutcome | Rejected

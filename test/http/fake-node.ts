@@ -11,6 +11,8 @@ import type { Change } from '../../src/core/membership/changes.ts'
 import { type BucketSettings, DEFAULT_BUCKET, type Level } from '../../src/core/membership/bucket-settings.ts'
 import type {
   Coordinator,
+  ExecuteOptions,
+  ExecuteOutcome,
   DeleteOptions,
   DeleteOutcome,
   ExplainEntry,
@@ -237,6 +239,11 @@ export class FakeNode implements NodeApi, Coordinator {
     const { conflict } = this.getBucket(options.bucket).settings
     const reported = this.#reported(options, this.#receipt(options, 'quorum', { durable: 0 }))
     return Promise.resolve({ type: 'update-unsupported', conflict, ...reported })
+  }
+
+  execute(options: ExecuteOptions): Promise<ExecuteOutcome> {
+    this.#begin(options)
+    return Promise.resolve({ type: 'not-atomic', conflict: this.getBucket(options.bucket).settings.conflict })
   }
 
   increment(options: IncrementOptions): Promise<IncrementOutcome> {

@@ -7,8 +7,18 @@
 import { type Content, NO_META } from '../causality/version.ts'
 import type { Value } from './register.ts'
 
-export const OPS = ['get', 'put', 'delete', 'touch', 'increment'] as const
-export const CONDITIONS = ['always', 'exists', 'absent', 'version'] as const
+export const OPS = ['get', 'put', 'delete', 'touch', 'increment', 'replace', 'append', 'measure'] as const
+export const CONDITIONS = [
+  'always',
+  'exists',
+  'absent',
+  'version',
+  'expiring',
+  'lasting',
+  'extends',
+  'shortens',
+  'shortens-expiring',
+] as const
 /** Every status but `done` means that the step changed nothing. */
 export const STATUSES = ['done', 'unmet', 'absent', 'not-an-integer', 'overflow'] as const
 
@@ -21,15 +31,16 @@ export interface Step {
   readonly condition: Condition
   /** For the condition `version`: the value must have one of these. */
   readonly versions: readonly number[]
-  /** For `put`. */
+  /** For `put`, `append`, and `replace`, which is a `put` that keeps the expiry. */
   readonly content: Content | null
   /**
    * The expiry for `put`, `touch`, and an `increment` that creates the key. `ttlMs` counts from the round, and
-   * `expiresAtMs` takes precedence. If both are null, the value does not expire.
+   * `expiresAtMs` takes precedence. If both are null, the value does not expire. The conditions `extends` and
+   * `shortens` compare this expiry with the value's.
    */
   readonly ttlMs: number | null
   readonly expiresAtMs: number | null
-  /** For `increment`. */
+  /** For `increment`, the amount. For `append`, the greatest length that the value may reach. */
   readonly by: bigint | null
 }
 
@@ -56,7 +67,7 @@ export interface StepResult {
   readonly expiresAtMs: number | null
   /** For `get`. */
   readonly content: Content | null
-  /** For `increment`. */
+  /** For `increment`, the new value. For `append` and `measure`, the value's length in bytes. */
   readonly sum: bigint | null
 }
 
@@ -66,11 +77,16 @@ export interface Cell {
   readonly value: Value | null
 }
 
-const HOLDS: Readonly<Record<Condition, (value: Value | null, step: Step) => boolean>> = {
+const HOLDS: Readonly<Record<Condition, (value: Value | null, step: Step, at: Moment) => boolean>> = {
   always: () => true,
   exists: (value) => value !== null,
   absent: (value) => value === null,
   version: (value, { versions }) => value !== null && versions.includes(value.version),
+  expiring: (value) => value !== null && value.expiresAtMs !== null,
+  lasting: (value) => value !== null && value.expiresAtMs === null,
+  extends: (value, step, at) => value !== null && (expiryOf(step, at) ?? Infinity) > (value.expiresAtMs ?? Infinity),
+  shortens: (value, step, at) => value !== null && (expiryOf(step, at) ?? Infinity) < (value.expiresAtMs ?? Infinity),
+  'shortens-expiring': (value, step, at) => HOLDS.expiring(value, step, at) && HOLDS.shortens(value, step, at),
 }
 
 /** Returns the next value, which is the same object if nothing changes, or why the step does not apply. */
@@ -95,6 +111,14 @@ const CHANGES: Readonly<Record<Op, Change>> = {
     const content = { ...(value?.content ?? EMPTY), bytes: Buffer.from(String(sum), 'latin1') }
     return written(content, value === null ? expiryOf(step, at) : value.expiresAtMs, at)
   },
+  replace: (value, step, at) => written(step.content ?? EMPTY, value?.expiresAtMs ?? null, at),
+  append: (value, step, at) => {
+    const [head, tail] = [value?.content ?? EMPTY, step.content ?? EMPTY]
+    if (head.bytes.length + tail.bytes.length > (step.by ?? 0n)) return 'overflow'
+    const content = value === null ? tail : { ...head, bytes: Buffer.concat([head.bytes, tail.bytes]) }
+    return written(content, value?.expiresAtMs ?? null, at)
+  },
+  measure: (value) => value ?? 'absent',
 }
 
 const EMPTY: Content = { contentType: 'text/plain', meta: NO_META, bytes: Buffer.alloc(0) }
@@ -120,7 +144,7 @@ export function applyStep(
   nowMs: number,
 ): { readonly cell: Cell; readonly result: StepResult } {
   const version = before.revision + 1
-  const next = HOLDS[step.condition](before.value, step)
+  const next = HOLDS[step.condition](before.value, step, { nowMs, version })
     ? CHANGES[step.op](before.value, step, { nowMs, version })
     : 'unmet'
   const status = typeof next === 'string' ? next : 'done'
@@ -135,9 +159,14 @@ export function applyStep(
     writtenAtMs: value?.writtenAtMs ?? 0,
     expiresAtMs: value?.expiresAtMs ?? null,
     content: shown && step.op === 'get' ? shown : null,
-    sum: shown && step.op === 'increment' ? integerOf(shown.bytes) : null,
+    sum: shown ? sumOf(step.op, shown) : null,
   }
   return { cell, result }
+}
+
+function sumOf(op: Op, { bytes }: Content): bigint | null {
+  if (op === 'increment') return integerOf(bytes)
+  return op === 'append' || op === 'measure' ? BigInt(bytes.length) : null
 }
 
 export function isInt64(value: bigint): boolean {
