@@ -22,9 +22,9 @@ export interface Share {
   readonly id: Dot
   /** The counter of the dot of its latest write. */
   readonly revision: number
-  /** Includes the duplicates that were added after `settled`. */
+  /** Includes the duplicates that the tally lists. */
   readonly total: bigint
-  /** The revision up to which duplicates no longer count in `total`. */
+  /** The revision that last subtracted the listed duplicates from `total`, and stopped listing them. */
   readonly settled: number
 }
 
@@ -56,8 +56,23 @@ export function joinTallies(a: Tally, b: Tally): Tally {
   const isLater = a.base.upTo === b.base.upTo ? b.base.sum > a.base.sum : b.base.upTo > a.base.upTo
   const base = isLater ? b.base : a.base
   const shares = unite(a.shares, b.shares, compareShares, (x, y) => (y.revision > x.revision ? y : x))
-  const attempts = unite(a.attempts, b.attempts, compareAttempts, (x, y) => (y.isDuplicate ? y : x))
+  const attempts = unite(unsettled(a, b), unsettled(b, a), compareAttempts, (x, y) => (y.isDuplicate ? y : x))
   return { base, shares: shares.filter(({ id }) => id.actor > base.upTo), attempts }
+}
+
+/** The attempts of `mine`, without those that `theirs` has since subtracted from their share. */
+function unsettled(mine: Tally, theirs: Tally): readonly Attempt[] {
+  const ahead = theirs.shares.filter((share) =>
+    mine.shares.some((own) => compareShares(own, share) === 0 && own.settled < share.settled),
+  )
+  if (ahead.length === 0) return mine.attempts
+  const nameOf = ({ share, revision, token }: Attempt): string => `${share.actor} ${revision} ${token}`
+  const listed = new Set(theirs.attempts.map(nameOf))
+  return mine.attempts.filter(
+    (one) =>
+      listed.has(nameOf(one)) ||
+      !ahead.some(({ id, settled }) => compareDots(one.share, id) === 0 && one.revision <= settled),
+  )
 }
 
 export function sumOf(tally: Tally): bigint {
@@ -89,12 +104,14 @@ export function compact(tally: Tally, retired: Actor, nowSeconds: number, writer
   const duplicates = marked.filter(({ isDuplicate }) => isDuplicate)
   const folded = tally.shares.filter(({ id }) => id.actor <= retired)
   const sum = folded.reduce((total, share) => total + netOf(share, duplicates), tally.base.sum)
+  const pending = new Set<Attempt>()
   const shares = tally.shares.slice(folded.length).map((share): Share => {
-    const last = pendingIn(share, duplicates).slice(DUPLICATES_MAX).at(-1)
-    if (share.id.actor !== writer?.actor || last === undefined) return share
-    return { id: share.id, revision: writer.counter, total: netOf(share, duplicates), settled: last.revision }
+    const included = pendingIn(share, duplicates)
+    if (share.id.actor === writer?.actor && included.length > DUPLICATES_MAX)
+      return { id: share.id, revision: writer.counter, total: netOf(share, included), settled: writer.counter }
+    for (const duplicate of included) pending.add(duplicate)
+    return share
   })
-  const pending = new Set(shares.flatMap((share) => pendingIn(share, duplicates)))
   let recent = marked.filter((attempt) => !attempt.isDuplicate && isRecent(attempt, nowSeconds))
   if (recent.length > INCREMENTS_REMEMBERED)
     recent = recent.sort((a, b) => a.atSeconds - b.atSeconds || a.revision - b.revision).slice(-INCREMENTS_REMEMBERED)
@@ -120,10 +137,8 @@ function withDuplicatesMarked(attempts: readonly Attempt[]): readonly Attempt[] 
 }
 
 /** The duplicates that the share's total includes. */
-function pendingIn({ id, revision, settled }: Share, duplicates: readonly Attempt[]): readonly Attempt[] {
-  return duplicates.filter(
-    (one) => compareDots(one.share, id) === 0 && one.revision > settled && one.revision <= revision,
-  )
+function pendingIn({ id, revision }: Share, duplicates: readonly Attempt[]): readonly Attempt[] {
+  return duplicates.filter((one) => compareDots(one.share, id) === 0 && one.revision <= revision)
 }
 
 function netOf(share: Share, duplicates: readonly Attempt[]): bigint {

@@ -144,6 +144,23 @@ describe('a tally', () => {
     expect(sumOf(joinTallies(both, second))).toBe(BigInt(count))
   })
 
+  test('discounts duplicates that it learns of after it has subtracted others', () => {
+    const firsts = (actor: number, parity: number): typeof EMPTY_TALLY => {
+      let tally = EMPTY_TALLY
+      for (let i = 1 + parity; i <= 600; i += 2) tally = add(tally, { actor: hex(actor), counter: i }, 1n, hex(i), 0)
+      return tally
+    }
+    const [a, b, retries] = [firsts(1, 0), firsts(2, 1), tallyOf(3, 600)]
+    const early = compact(joinTallies(a, retries), NONE_RETIRED, 0, { actor: hex(3), counter: 601 })
+    const late = compact(joinTallies(early, b), NONE_RETIRED, 0, { actor: hex(3), counter: 602 })
+    expect(sumOf(joinTallies(early, b))).toBe(600n)
+    expect(late.attempts).toHaveLength(600)
+    for (const older of [retries, early]) {
+      expect(sumOf(joinTallies(older, late))).toBe(600n)
+      expect(sumOf([early, older, b].reduce(joinTallies))).toBe(600n)
+    }
+  })
+
   test('encodes amounts of any size', () => {
     fc.assert(
       fc.property(fc.bigInt(-(2n ** 70n), 2n ** 70n), (amount) => {
