@@ -21,7 +21,7 @@ import {
 } from '../core/data-types/collection.ts'
 import { COUNTER, type Counter, valueOf } from '../core/data-types/counter.ts'
 import type { DataType } from '../core/data-types/data-type.ts'
-import { add, attemptsWith, compact } from '../core/data-types/tally.ts'
+import { add, attemptsWith, compact, mayHaveForgotten } from '../core/data-types/tally.ts'
 import { NONE_RETIRED } from '../core/causality/actor.ts'
 
 /** A data type, with what the coordinator does to its state before each write. */
@@ -34,7 +34,7 @@ export interface Kind<State> extends DataType<State> {
 }
 
 export type Refusal =
-  | { readonly type: 'idempotency-mismatch' | 'integer-overflow' }
+  | { readonly type: 'idempotency-mismatch' | 'integer-overflow' | 'retry-too-old' }
   | { readonly type: 'collection-too-large'; readonly elements: number; readonly bytes: number }
 
 export interface Edit<State> {
@@ -55,8 +55,8 @@ export const COUNTERS: Kind<Counter> = {
   name: 'counter',
   editsPerWrite: 128,
   prepare: ({ added, deleted }, seen, write, ownsShare) => ({
-    added: compact(added, seen.retired, secondsOf(write), ownsShare ? write.dot : null),
-    deleted: compact(deleted, NONE_RETIRED, secondsOf(write), null),
+    added: compact(added, seen.retired, msOf(write), ownsShare ? write.dot : null),
+    deleted: compact(deleted, NONE_RETIRED, msOf(write), null),
   }),
 }
 
@@ -65,7 +65,8 @@ const widen = (state: Collection, seen: DotSet): Collection => ({ ...state, seen
 export const SETS: Kind<Collection> = { ...SET, name: 'set', editsPerWrite: 32, prepare: widen }
 export const MAPS: Kind<Collection> = { ...MAP, name: 'map', editsPerWrite: 32, prepare: widen }
 
-export function incrementing(options: IncrementOptions): Edit<Counter> {
+/** `firstSentMs` is set for a retry: the earliest time at which a node may have applied its first attempt. */
+export function incrementing(options: IncrementOptions, firstSentMs: number | null): Edit<Counter> {
   const { by } = options
   const token = tokenOf(options, '')?.id ?? null
   return {
@@ -73,15 +74,18 @@ export function incrementing(options: IncrementOptions): Edit<Counter> {
     ownsShare: true,
     renewsExpiry: false,
     recall: ({ added }, write) => {
-      const attempts = token === null ? [] : attemptsWith(added, token, secondsOf(write))
+      const attempts = token === null ? [] : attemptsWith(added, token, msOf(write))
       if (attempts.length === 0) return null
       return attempts.some(({ amount }) => amount === by) ? 'same' : 'other'
     },
     apply: (counter, write) => {
+      const isRetry = token !== null && firstSentMs !== null
+      if (isRetry && mayHaveForgotten(counter.added, firstSentMs, msOf(write))) return { type: 'retry-too-old' }
       const sum = valueOf(counter) + by
       // Concurrent increments may have left the range together. The way back stays open.
       if (!isInt64(sum) && sum > 0n === by > 0n && by !== 0n) return { type: 'integer-overflow' }
-      return { state: { ...counter, added: add(counter.added, write.dot, by, token, secondsOf(write)) }, exists: true }
+      const added = add(counter.added, write.dot, by, token, msOf(write), isRetry)
+      return { state: { ...counter, added }, exists: true }
     },
   }
 }
@@ -137,6 +141,6 @@ function tokenOf(
   return idempotencyTokenOf(bucket, key, idempotencyKey, { contentType: '', meta: NO_META, bytes: Buffer.from(body) })
 }
 
-function secondsOf({ timestamp }: Carrier): number {
-  return Math.floor(msFromHybrid(timestamp) / 1000)
+function msOf({ timestamp }: Carrier): number {
+  return Math.floor(msFromHybrid(timestamp))
 }

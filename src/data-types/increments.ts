@@ -41,6 +41,7 @@ export class Increments {
 
   async increment(first: Plan, options: IncrementOptions): Promise<IncrementOutcome> {
     const { clock, clusterView, reachGraceMs, replicas } = this.#deps
+    const startedAt = clock.monotonic()
     const givesUpAt = Math.min(first.deadlineAt, clock.monotonic() + reachGraceMs)
     let mayApply = false
     for (let plan = first; ; plan = planAgain(plan, clusterView())) {
@@ -49,7 +50,9 @@ export class Increments {
       let failure: Failure | null = null
       for (const member of primaries.toSorted((a, b) => Number(b === self) - Number(a === self))) {
         if (!replicas.reachable(member) || clock.monotonic() >= deadlineAt) continue
-        const answer = await (member === self ? this.#here(plan, options) : this.#forward(member, plan, options))
+        const retryAgeMs = (options.retryAgeMs ?? 0) + Math.ceil(clock.monotonic() - startedAt)
+        const attempt: IncrementOptions = mayApply || options.retryAgeMs ? { ...options, retryAgeMs } : options
+        const answer = await (member === self ? this.#here(plan, attempt) : this.#forward(member, plan, attempt))
         if (answer.type === 'failed' || answer.type === 'unreachable' || answer.type === 'refused') {
           answers.set(member, answer.type === 'refused' ? `refused:${answer.reason}` : answer.type)
           mayApply ||= answer.type === 'failed'
@@ -83,7 +86,9 @@ export class Increments {
   }
 
   async #here(plan: Plan, options: IncrementOptions): Promise<IncrementOutcome> {
-    const edited = await this.#writer.submit(plan, options, incrementing(options))
+    const { clock, clockBoundMs } = this.#deps
+    const firstSentMs = options.retryAgeMs === undefined ? null : clock.now() - options.retryAgeMs - clockBoundMs
+    const edited = await this.#writer.submit(plan, options, incrementing(options, firstSentMs))
     if (edited.type !== 'edited') return edited
     const { state, version, etag, receipt, explain } = edited
     const old = actorToRetire(state, SHARES_PER_PRIMARY * plan.n)
@@ -118,6 +123,7 @@ function requestOf(options: IncrementOptions, membersDigest: string, settingsVer
     settingsVersion,
     by,
     idempotencyKey: options.idempotencyKey ?? null,
+    retryAgeMs: options.retryAgeMs ?? null,
     r: options.r ?? null,
     w: options.w ?? null,
     sloppy: options.sloppy ?? null,
@@ -139,6 +145,7 @@ function optionsOf(request: IncrementRequest, timeoutMs: number): IncrementOptio
     timeoutMs,
     explain,
     ...(idempotencyKey !== null && { idempotencyKey }),
+    ...(request.retryAgeMs !== null && { retryAgeMs: request.retryAgeMs }),
     ...(r !== null && { r }),
     ...(w !== null && { w }),
     ...(sloppy !== null && { sloppy }),

@@ -95,7 +95,7 @@ export const HEADERS: Readonly<Record<HeaderName, TOptional<TString>>> = {
   'quorate-retry-age': Type.Optional(
     Type.String({
       description:
-        'On a retry with an Idempotency-Key in an atomic bucket: the milliseconds since the first attempt was sent. If that may be beyond the window, the retry fails with `retry-too-old` instead of being applied again.',
+        'On a retry with an Idempotency-Key in an atomic or counter bucket: the milliseconds since the first attempt was sent. If that may be beyond the window, the retry fails with `retry-too-old` instead of being applied again.',
     }),
   ),
   'if-match': header(

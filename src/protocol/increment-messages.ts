@@ -14,6 +14,7 @@ export interface IncrementRequest {
   readonly settingsVersion: number
   readonly by: bigint
   readonly idempotencyKey: string | null
+  readonly retryAgeMs: number | null
   readonly r: Level | null
   readonly w: Level | null
   readonly sloppy: boolean | null
@@ -37,6 +38,7 @@ export const VERDICTS = [
   'integer-overflow',
   'too-many-siblings',
   'clock-ahead',
+  'retry-too-old',
 ] as const
 
 const GUARANTEES = ['strict', 'sloppy', 'eventual', 'linearizable'] as const
@@ -96,6 +98,7 @@ export const INCREMENT: { readonly request: Layout<IncrementRequest>; readonly r
     settingsVersion: { parse: (fields, at) => integer(fields, at, Number.MAX_SAFE_INTEGER) },
     by: BIG_INTEGER,
     idempotencyKey: nullable(CLIENT_TEXT),
+    retryAgeMs: nullable(AMOUNT),
     r: nullable(LEVEL),
     w: nullable(LEVEL),
     sloppy: nullable(BOOLEAN),

@@ -108,6 +108,7 @@ export const request: Arbitrary<Request> = fc.oneof(
     settingsVersion: whole,
     by: fc.bigInt(-(2n ** 63n), 2n ** 63n),
     idempotencyKey: orNull(hash),
+    retryAgeMs: orNull(whole),
     r: orNull(fc.constantFrom(2, 'all' as const)),
     w: orNull(fc.constantFrom(1, 'quorum' as const)),
     sloppy: orNull(fc.boolean()),

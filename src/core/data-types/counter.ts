@@ -49,6 +49,7 @@ export const COUNTER: DataType<Counter> = {
 
 const IS_DUPLICATE = 1
 const STARTS_SHARE = 2
+const IS_RETRY = 4
 
 function writeTally(writer: ByteWriter, { base, shares, attempts }: Tally): void {
   writer.u8(Number(base.upTo !== NONE_RETIRED))
@@ -63,14 +64,14 @@ function writeTally(writer: ByteWriter, { base, shares, attempts }: Tally): void
   }
   writer.varint(attempts.length)
   let previous: Dot | undefined
-  for (const { token, share, revision, amount, atSeconds, isDuplicate } of attempts) {
+  for (const { token, share, revision, amount, atMs, isRetry, isDuplicate } of attempts) {
     const startsShare = previous === undefined || !sameDot(previous, share)
-    writer.u8((isDuplicate ? IS_DUPLICATE : 0) | (startsShare ? STARTS_SHARE : 0))
+    writer.u8((isDuplicate ? IS_DUPLICATE : 0) | (startsShare ? STARTS_SHARE : 0) | (isRetry ? IS_RETRY : 0))
     if (startsShare) writeDot(writer, (previous = share))
     writer.hex(token, 8)
     writer.varint(revision)
     writeAmount(writer, amount)
-    writer.varint(atSeconds)
+    writer.varint(atMs)
   }
 }
 
@@ -84,8 +85,9 @@ function readTally(reader: ByteReader): Tally {
     const flags = reader.u8()
     if (flags & STARTS_SHARE) share = readDot(reader)
     if (share === undefined) throw new MalformedBytes('an increment without a share')
-    const [token, revision, amount, atSeconds] = [reader.hex(8), reader.varint(), readAmount(reader), reader.varint()]
-    return { token, share, revision, amount, atSeconds, isDuplicate: (flags & IS_DUPLICATE) !== 0 }
+    const [token, revision, amount, atMs] = [reader.hex(8), reader.varint(), readAmount(reader), reader.varint()]
+    const [isRetry, isDuplicate] = [(flags & IS_RETRY) !== 0, (flags & IS_DUPLICATE) !== 0]
+    return { token, share, revision, amount, atMs, isRetry, isDuplicate }
   })
   return { base, shares, attempts }
 }

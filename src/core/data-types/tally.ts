@@ -14,6 +14,8 @@ import { type Actor, compareDots, type Dot } from '../causality/dot.ts'
 
 /** How many idempotent increments a counter remembers. */
 export const INCREMENTS_REMEMBERED = 2048
+/** It also keeps this many retries, because their first attempts may arrive only when a partition heals. */
+const RETRIES_REMEMBERED = 256
 /** Beyond this many, an actor subtracts its duplicates from its share instead of listing them. */
 const DUPLICATES_MAX = 256
 
@@ -35,7 +37,9 @@ export interface Attempt {
   readonly share: Dot
   readonly revision: number
   readonly amount: bigint
-  readonly atSeconds: number
+  readonly atMs: number
+  /** Whether its sender said that an earlier attempt is in doubt. */
+  readonly isRetry: boolean
   /** Set once an earlier attempt has been seen, so that this one stays discounted when that one is forgotten. */
   readonly isDuplicate: boolean
 }
@@ -81,25 +85,38 @@ export function sumOf(tally: Tally): bigint {
 }
 
 /** Adds to the share of the dot's actor. With a `token`, the increment is remembered. */
-export function add(tally: Tally, dot: Dot, amount: bigint, token: string | null, atSeconds: number): Tally {
+export function add(
+  tally: Tally,
+  dot: Dot,
+  amount: bigint,
+  token: string | null,
+  atMs: number,
+  isRetry = false,
+): Tally {
   const own = tally.shares.findLast(({ id }) => id.actor === dot.actor) ?? { id: dot, total: 0n, settled: 0 }
   const share: Share = { ...own, revision: dot.counter, total: own.total + amount }
   const shares = unite(tally.shares, [share], compareShares, (_, next) => next)
   if (token === null) return { ...tally, shares }
-  const attempt: Attempt = { token, share: share.id, revision: dot.counter, amount, atSeconds, isDuplicate: false }
+  const attempt: Attempt = { token, share: share.id, revision: dot.counter, amount, atMs, isRetry, isDuplicate: false }
   const at = tally.attempts.findLastIndex((other) => compareAttempts(other, attempt) < 0) + 1
   return { ...tally, shares, attempts: tally.attempts.toSpliced(at, 0, attempt) }
 }
 
-export function attemptsWith({ attempts }: Tally, token: string, nowSeconds: number): readonly Attempt[] {
-  return attempts.filter((attempt) => attempt.token === token && isRecent(attempt, nowSeconds))
+export function attemptsWith({ attempts }: Tally, token: string, nowMs: number): readonly Attempt[] {
+  return attempts.filter((attempt) => attempt.token === token && isRecent(attempt, nowMs))
+}
+
+/** Whether an increment that was made at `sinceMs` or later may have been forgotten. */
+export function mayHaveForgotten({ attempts }: Tally, sinceMs: number, nowMs: number): boolean {
+  const later = attempts.filter(({ atMs, isDuplicate }) => !isDuplicate && atMs >= sinceMs)
+  return later.length >= INCREMENTS_REMEMBERED || nowMs - sinceMs >= IDEMPOTENCY_WINDOW_MS
 }
 
 /**
  * Returns a smaller tally with the same sum. `tally` must include every write of the actors up to `retired`. `writer` is
  * the dot of the write that will carry the result, if its actor holds the newest state of its own share.
  */
-export function compact(tally: Tally, retired: Actor, nowSeconds: number, writer: Dot | null): Tally {
+export function compact(tally: Tally, retired: Actor, nowMs: number, writer: Dot | null): Tally {
   const marked = withDuplicatesMarked(tally.attempts)
   const duplicates = marked.filter(({ isDuplicate }) => isDuplicate)
   const folded = tally.shares.filter(({ id }) => id.actor <= retired)
@@ -112,16 +129,16 @@ export function compact(tally: Tally, retired: Actor, nowSeconds: number, writer
     for (const duplicate of included) pending.add(duplicate)
     return share
   })
-  let recent = marked.filter((attempt) => !attempt.isDuplicate && isRecent(attempt, nowSeconds))
-  if (recent.length > INCREMENTS_REMEMBERED)
-    recent = recent.sort((a, b) => a.atSeconds - b.atSeconds || a.revision - b.revision).slice(-INCREMENTS_REMEMBERED)
-  const kept = new Set(recent)
+  const recent = marked.filter((attempt) => !attempt.isDuplicate && isRecent(attempt, nowMs))
+  if (recent.length > INCREMENTS_REMEMBERED) recent.sort((a, b) => a.atMs - b.atMs || a.revision - b.revision)
+  const retries = recent.filter(({ isRetry }) => isRetry).slice(-RETRIES_REMEMBERED)
+  const kept = new Set([...recent.slice(-INCREMENTS_REMEMBERED), ...retries])
   const attempts = marked.filter((attempt) => kept.has(attempt) || pending.has(attempt))
   return { base: folded.length > 0 ? { upTo: retired, sum } : tally.base, shares, attempts }
 }
 
-function isRecent({ atSeconds }: Attempt, nowSeconds: number): boolean {
-  return Math.abs(nowSeconds - atSeconds) < IDEMPOTENCY_WINDOW_MS / 1000
+function isRecent({ atMs }: Attempt, nowMs: number): boolean {
+  return Math.abs(nowMs - atMs) < IDEMPOTENCY_WINDOW_MS
 }
 
 /** Actors sort by epoch, so the attempt that counts is never folded later than its duplicates. */
@@ -130,7 +147,7 @@ function withDuplicatesMarked(attempts: readonly Attempt[]): readonly Attempt[] 
   return attempts.map((attempt) => {
     if (attempt.isDuplicate) return attempt
     const first = firsts.get(attempt.token)
-    if (first?.amount === attempt.amount && isRecent(first, attempt.atSeconds)) return { ...attempt, isDuplicate: true }
+    if (first?.amount === attempt.amount && isRecent(first, attempt.atMs)) return { ...attempt, isDuplicate: true }
     firsts.set(attempt.token, attempt)
     return attempt
   })

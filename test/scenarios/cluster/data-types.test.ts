@@ -3,6 +3,7 @@
 import { describe, expect, test } from 'vitest'
 import type { UpdateOptions, UpdateOutcome } from '../../../src/coordinator/operations.ts'
 import { MARKER_RETENTION_MS } from '../../../src/core/data-types/data-type.ts'
+import { INCREMENTS_REMEMBERED } from '../../../src/core/data-types/tally.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { beginIncrement, BUCKET, increment } from './atomic-helpers.ts'
 import { configure, KEY, nodeOf, Scenario } from './scenario.ts'
@@ -21,6 +22,55 @@ async function heal(scenario: Scenario): Promise<void> {
   await scenario.reunite()
   await scenario.untilNoHints()
 }
+
+/** Makes enough idempotent increments to push all earlier ones out of the counter's window. */
+async function flood({ cluster }: Scenario, through: Host): Promise<void> {
+  const sent = Array.from({ length: INCREMENTS_REMEMBERED }, (_, i) =>
+    beginIncrement(through, { idempotencyKey: `flood ${i}` }),
+  )
+  await cluster.time.runToCompletion(Promise.all(sent))
+}
+
+describe('a busy counter', () => {
+  test('remembers its latest increment, whichever primary took it', async () => {
+    const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'counter' } })
+    const { r0, r1, cluster } = scenario
+    await cluster.time.runFor(1010 - (nodeOf(r0).nowMs() % 1000))
+    await flood(scenario, r0)
+    await increment(scenario, r1, { idempotencyKey: 'k' })
+    await increment(scenario, r1, { idempotencyKey: 'k' })
+    expect(await valueOf(scenario, r0, 'all')).toBe(INCREMENTS_REMEMBERED + 1)
+  })
+
+  test('refuses a retry whose first attempt it may have forgotten', async () => {
+    const scenario = await Scenario.begin({ bucket: { conflict: 'counter' } })
+    const { r0, f, cluster } = scenario
+    await increment(scenario, r0, { idempotencyKey: 'k' })
+    await cluster.time.runFor(2000)
+    await flood(scenario, r0)
+    await cluster.time.runFor(2000)
+    for (const through of [r0, f])
+      expect(await increment(scenario, through, { idempotencyKey: 'k', retryAgeMs: 5000 })).toMatchObject({
+        type: 'retry-too-old',
+      })
+    expect(await increment(scenario, f, { idempotencyKey: 'recent', retryAgeMs: 100 })).toMatchObject({
+      value: BigInt(INCREMENTS_REMEMBERED + 2),
+    })
+  })
+
+  test('counts a retry once whose first attempt was cut off for longer than the window', async () => {
+    const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'counter' } })
+    const { r0, r1, cluster } = scenario
+    await scenario.cutOff(r0)
+    await increment(scenario, r0, { idempotencyKey: 'k' })
+    await increment(scenario, r1, { idempotencyKey: 'k', retryAgeMs: 100 })
+    await cluster.time.runFor(2000)
+    await flood(scenario, r1)
+    await increment(scenario, r1)
+    await heal(scenario)
+    expect(await valueOf(scenario, r0, 'all')).toBe(INCREMENTS_REMEMBERED + 2)
+  })
+})
 
 describe('a counter', () => {
   test('sums exactly after a partition, with retries through nodes on both sides', async () => {
