@@ -41,7 +41,8 @@ interface Job {
   readonly label: string
   readonly values: readonly Value[]
   readonly bytes: number
-  readonly id: string
+  /** The start of its puts' idempotency keys. */
+  id: string
   /** What remains to be written, in order. Null if the key must be read first. */
   puts: Put[] | null
   hasRead: boolean
@@ -68,7 +69,7 @@ export class BucketWriter {
   readonly #id = randomBytes(12).toString('base64url')
   readonly #keysInFlight = new Set<string>()
   #queue: Job[] = []
-  #added = 0
+  #ids = 0
   #heldBytes = 0
   #batches = 0
   #readsFirst = false
@@ -94,7 +95,7 @@ export class BucketWriter {
     const reason = dataType && values[0] && whyNotOfType(dataType, values[0])
     if (reason) return this.#options.onOutcome({ type: 'failed', reason }, key, label)
     const bytes = sizeOf(record)
-    const id = `${this.#id}-${this.#added++}`
+    const id = this.#nextId()
     const state = { puts: null, hasRead: false, created: false, siblings: null, failure: null, isDone: false }
     this.#queue.push({ key, label, values, bytes, id, ...state })
     this.#heldBytes += bytes
@@ -112,6 +113,10 @@ export class BucketWriter {
   /** Resolves when every record has its outcome, or was dropped by `stop`. */
   finish(): Promise<void> {
     return this.#until(() => this.#queue.length === 0 && this.#batches === 0)
+  }
+
+  #nextId(): string {
+    return `${this.#id}-${this.#ids++}`
   }
 
   async #until(holds: () => boolean): Promise<void> {
@@ -238,6 +243,8 @@ export class BucketWriter {
         this.#continue(job, next ? [{ ...next, context: put.context, onlyIfAbsent: put.onlyIfAbsent }, ...rest] : [])
       } else if (result?.code === 'precondition-failed') {
         job.puts = null
+        // An atomic key remembers the refusal, and would repeat it for any put with the same idempotency key.
+        if (this.#bucket.isAtomic) job.id = this.#nextId()
         // A key that keeps changing between the read and the write must not hold up the batch for ever.
         if (job.hasRead) job.failure = result
       } else if (result !== undefined) this.#fail(job, result)

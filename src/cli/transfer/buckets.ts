@@ -22,6 +22,7 @@ export interface Bucket {
   /** The number of primary replicas that a key has now: `n`, or fewer in a small cluster. */
   readonly replicas: number
   readonly hasSiblings: boolean
+  readonly isAtomic: boolean
   readonly dataType: DataType | null
   readonly hasDefaultTtl: boolean
   /** The best level first. Each is enough to see every strict write. */
@@ -47,6 +48,7 @@ export async function lookUpBucket(connection: Connection, name: string, node?: 
     settings: Object.fromEntries(settings),
     replicas,
     hasSiblings: textAt(settings, 'conflict') === 'siblings',
+    isAtomic: textAt(settings, 'conflict') === 'atomic',
     dataType: dataTypeOf(textAt(settings, 'conflict')),
     hasDefaultTtl: numberAt(settings, 'ttlSeconds') !== null,
     readLevels: readLevelsOf(replicas, levelAt(settings, 'r'), levelAt(settings, 'w')),
