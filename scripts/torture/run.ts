@@ -5,6 +5,7 @@ import { randomInt } from 'node:crypto'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import { readArguments, wholeNumber } from '../command-line.ts'
 import { type Row, sloppyRate, tableOf } from './report.ts'
+import { atomic } from './scenarios/atomic.ts'
 import { checkpoints } from './scenarios/checkpoints.ts'
 import { disk } from './scenarios/disk.ts'
 import { elastic } from './scenarios/elastic.ts'
@@ -46,6 +47,7 @@ const SCENARIOS: ReadonlyMap<string, Entry> = new Map([
   ['checkpoints', { scenario: checkpoints, seconds: 90, cycles: 0 }],
   ['wipe', { scenario: wipe, seconds: 30, cycles: 0 }],
   ['idempotency', { scenario: idempotency, seconds: 60, cycles: 0 }],
+  ['atomic', { scenario: atomic, seconds: 0, cycles: 30, shortCycles: 2 }],
   ['listing', { scenario: listing, seconds: 0, cycles: 0 }],
   ['hostile', { scenario: hostile, seconds: 0, cycles: 0 }],
   ['overload', { scenario: overload, seconds: 60, cycles: 0 }],
