@@ -13,8 +13,12 @@ vi.setConfig({ testTimeout: 180_000, hookTimeout: 60_000 })
 const options = { cwd: resolve(import.meta.dirname, '..'), env: { ...WITHOUT_SETTINGS, PORT: '0', FORCE_COLOR: '0' } }
 
 /** Starts a server example and returns its URL. */
-async function serve(example: string): Promise<string> {
-  const npm = spawn('npm', ['run', '-s', `example:${example}`], { ...options, detached: true })
+async function serve(example: string, env: object = {}): Promise<string> {
+  const npm = spawn('npm', ['run', '-s', `example:${example}`], {
+    ...options,
+    env: { ...options.env, ...env },
+    detached: true,
+  })
   const closed = once(npm, 'close')
   onTestFinished(async () => {
     // Like Ctrl-C, this signals the whole process group.
@@ -76,4 +80,13 @@ it('asks the slow service once for many requests, and again after a change', asy
   expect([await get('cake'), await get('cake')]).toEqual([{ queries: 2 }, { queries: 2 }])
   expect((await fetch(`${url}/prices/tea/4`, { method: 'PUT' })).status).toBe(204)
   await expect.poll(() => get('tea'), { timeout: 60_000 }).toEqual({ price: 4, queries: 3 })
+})
+
+it('lets exactly five of many concurrent requests through', async () => {
+  const url = await serve('rate-limit', { WINDOW_SECONDS: '3600' })
+  const responses = await Promise.all(Array.from({ length: 20 }, () => fetch(url)))
+  const headersOf = (status: number, name: string): number[] =>
+    responses.filter((one) => one.status === status).map(({ headers }) => Number(headers.get(name)))
+  expect(headersOf(200, 'ratelimit-remaining').toSorted((a, b) => a - b)).toEqual([0, 1, 2, 3, 4])
+  expect(headersOf(429, 'retry-after').filter((seconds) => seconds > 3000)).toHaveLength(15)
 })

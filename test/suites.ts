@@ -7,7 +7,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/adapters/{bucket-creation,keyv,session,unstorage}.test.ts',
   'test/examples.test.ts',
   'test/deploy/image.test.ts',
-  'test/client/{calls,failover,routing}.test.ts',
+  'test/client/{atomic,calls,failover,routing}.test.ts',
   'test/cli/{compile-cache,start-addresses,start-resources}.test.ts',
   // Fuzzing, and runs of many seeds.
   'test/fuzz/{engine,http}.test.ts',

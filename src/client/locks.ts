@@ -146,9 +146,9 @@ function grantOf({ bucket, key, ttlMs }: LockRequest, { etag, revision }: Succes
 }
 
 function stillHeld({ bucket, key, waitMs, holder }: Waiter, outcome: TimeoutError['outcome']): TimeoutError {
-  const state = waitMs ? `is still held after ${waitMs} ms` : 'is held'
+  const waited = waitMs ? `; gave up after ${waitMs} ms` : ''
   const by = holder === null ? 'another caller' : holderName(holder)
-  return new TimeoutError('lock-held', `the lock ${shown(key)} in bucket ${shown(bucket)} ${state} by ${by}`, {
+  return new TimeoutError('lock-held', `the lock ${shown(key)} in bucket ${shown(bucket)} is held by ${by}${waited}`, {
     outcome,
   })
 }

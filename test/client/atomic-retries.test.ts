@@ -1,0 +1,90 @@
+// What the client sends in an atomic bucket when responses are lost, against a scripted node.
+
+import { once } from 'node:events'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { type Bucket, createClient } from '../../src/client/index.ts'
+import { type Answer, problem, type StubNode, stubNode } from './stub-node.ts'
+
+vi.setConfig({ testTimeout: 60_000 })
+
+const RECEIPT = 'n=1, required=1, replied=1, hinted=0, durable=1, guarantee="linearizable", node="stub", ring=1'
+const UNKNOWN = problem(503, 'quorum-not-met', { outcome: 'unknown' })
+const UNMET = problem(412, 'precondition-failed')
+
+function done(status: number, revision: number, body?: unknown): Answer {
+  const headers = { 'quorate-receipt': RECEIPT, etag: `"v${revision}"`, 'quorate-revision': String(revision) }
+  return { status, headers, body }
+}
+
+async function atomicBucket(...answers: Parameters<typeof stubNode>): Promise<[Bucket<number>, StubNode]> {
+  const node = await stubNode(...answers)
+  node.settings = { n: 1, conflict: 'atomic' }
+  const db = createClient(node.url, { discover: false, timeout: '50s' })
+  onTestFinished(() => db.close())
+  return [db.bucket('b'), node]
+}
+
+const sent = ({ received }: StubNode, name: string): unknown[] => received.map(({ headers }) => headers[name])
+
+test.each<[string, (bucket: Bucket<number>) => Promise<unknown>]>([
+  ['create', (bucket) => bucket.create('k', 1)],
+  ['set', (bucket) => bucket.set('k', 1)],
+  ['delete', (bucket) => bucket.delete('k')],
+  ['increment', (bucket) => bucket.increment('k')],
+  ['touch', (bucket) => bucket.touch('k', 5)],
+])('%s retries under one idempotency key and says its age; the next call has another key', async (_, write) => {
+  const [bucket, node] = await atomicBucket('reset', done(200, 1, { value: 1 }))
+  await write(bucket)
+  await write(bucket)
+  const [first, retry, next] = sent(node, 'idempotency-key')
+  expect([typeof first, retry === first, next === first]).toEqual(['string', true, false])
+  expect(sent(node, 'quorate-retry-age')).toEqual([undefined, expect.stringMatching(/^[1-9]\d*$/), undefined])
+})
+
+test('update starts over after a failed condition, even one that a retry reports', async () => {
+  const [bucket, node] = await atomicBucket(done(200, 1, 10), UNKNOWN, UNMET, done(200, 2, 20), done(204, 3))
+  expect(await bucket.update('k', (n = 0) => n + 1)).toBe(21)
+  expect(sent(node, 'if-match')).toEqual([undefined, '"v1"', '"v1"', undefined, '"v2"'])
+  const keys = sent(node, 'idempotency-key')
+  expect([keys[2] === keys[1], keys[4] === keys[1]]).toEqual([true, false])
+})
+
+test('a retry that is too old ends the call with an unknown outcome', async () => {
+  const [bucket, node] = await atomicBucket(UNKNOWN, problem(503, 'retry-too-old', { outcome: 'unknown' }))
+  await expect(bucket.create('k', 1)).rejects.toMatchObject({ code: 'retry-too-old', outcome: 'unknown' })
+  expect(node.received).toHaveLength(2)
+})
+
+test('a write that was sent before the bucket was known to be atomic is not repeated', async () => {
+  const [bucket, node] = await atomicBucket(() => {
+    node.settings = { n: 1, conflict: 'atomic' }
+    return UNKNOWN
+  })
+  node.settings = {}
+  await expect(bucket.set('k', 1)).rejects.toMatchObject({ code: 'unavailable', outcome: 'unknown' })
+  expect(node.received).toHaveLength(1)
+})
+
+test('a lock aborts its signal by its own clock before the TTL has passed, and releases only its own write', async () => {
+  const [bucket, node] = await atomicBucket(({ method }) => (method === 'PUT' ? done(201, 7) : UNMET))
+  const lock = await bucket.lock('k', { ttl: '1h' })
+  const grantedAt = performance.now()
+  const aborted = once(lock.signal, 'abort')
+  const clock = vi.spyOn(performance, 'now').mockReturnValue(grantedAt + 3_600_000 - 500)
+  const isAborted = lock.signal.aborted
+  clock.mockRestore()
+  expect(isAborted).toBe(true)
+  await aborted
+  expect([lock.fencingToken, await lock.release()]).toEqual([7, false])
+  expect(node.received.at(-1)).toMatchObject({ method: 'DELETE', headers: { 'if-match': '"v7"' } })
+})
+
+test('a lock that is granted after its caller has gone is released', async () => {
+  const caller = new AbortController()
+  const [bucket, node] = await atomicBucket(() => {
+    caller.abort()
+    return done(201, 7)
+  })
+  await expect(bucket.lock('k', { signal: caller.signal })).rejects.toMatchObject({ code: 'aborted' })
+  await expect.poll(() => node.received.map(({ method }) => method), { timeout: 50_000 }).toEqual(['PUT', 'DELETE'])
+})
