@@ -94,13 +94,14 @@ export function updating(options: UpdateOptions): Edit<Collection> {
   const { remove, set, add: elements = [] } = options
   const put = set ?? elements.map((element) => [element, ''] as const)
   const token = tokenOf(options, JSON.stringify([put, remove]))
+  const onlyRemoves = put.length === 0 && (remove.length > 0 || (set ?? options.add) === undefined)
   return {
-    needsRead: remove.length > 0,
+    needsRead: remove.length > 0 || onlyRemoves,
     ownsShare: false,
     renewsExpiry: true,
     recall: (state, { timestamp }) => token && recall(state, token, timestamp),
     apply: (before, write, exists) => {
-      if (!exists && put.length === 0 && remove.length > 0) return { state: before, exists }
+      if (!exists && onlyRemoves) return { state: before, exists }
       const state = change(before, { put, remove }, write, options.context?.seen ?? null)
       const size = sizeOf(state)
       // Concurrent updates may have exceeded a limit together. Only growth is refused.

@@ -206,6 +206,26 @@ describe('a set', () => {
     expect(await valueOf(scenario, r0)).toEqual(['b'])
   })
 
+  test('is not created by an update that only removes, even nothing', async () => {
+    const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'set' } })
+    const { r0 } = scenario
+    expect(await update(scenario, r0, { remove: [], ttlMs: 60_000 })).toMatchObject({ created: false })
+    expect(await scenario.shows(r0)).toBeNull()
+    expect(await update(scenario, r0, { add: [] })).toMatchObject({ created: true })
+  })
+
+  test('keeps more adds than a key may have siblings from a side without a primary', async () => {
+    const scenario = await Scenario.begin({ bucket: { conflict: 'set' } })
+    const { r0, f, last } = scenario
+    await update(scenario, r0, { add: ['first'], w: 'all' })
+    await scenario.cutOff(f, last)
+    for (let i = 0; i < 120; i++)
+      expect(await update(scenario, i % 2 ? f : last, { add: [`${i}`] })).toMatchObject({ type: 'updated' })
+    await heal(scenario)
+    expect(await update(scenario, r0, { add: ['last'] })).toMatchObject({ type: 'updated' })
+    expect(await valueOf(scenario, r0, 'all')).toHaveLength(122)
+  })
+
   test('may exceed its limit by a merge, and then only shrinks', async () => {
     const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'set' } })
     const { r0, r1 } = scenario
