@@ -8,11 +8,17 @@ import { DataTypeClient, type TypedKey } from './client.ts'
 import { DATA_TYPES, dataTypePlanOf } from './plan.ts'
 
 const CLIENTS = 5
-const ACTIVE_MS = 5000
+/** There are two phases of this length. */
+const ACTIVE_MS = 2500
+/** Epochs end only while all members can sync, so a calm between the phases lets the first one's actors retire. */
+const CALM_MS_MAX = 3000
+const EPOCHS_TO_RETIRE = 4
 /** Faults that have not ended by then are cleared. */
 const FAULTS_END_MS = 60_000
-/** A key is replaced after this many additions, so that a counter's powers of 4 fit in 64 bits. */
+/** A key takes at most this many additions, so that a counter's powers of 4 fit in 64 bits. */
 const ADDITIONS_MAX = 31
+/** A key is replaced at this many. The rest come later, when the actors of its first writes may be retired. */
+const ADDITIONS_AT_FIRST = 16
 
 export async function runDataTypeSeed(seed: number, options: RunOptions = {}): Promise<SeedResult> {
   const keys: TypedKey[] = []
@@ -20,24 +26,35 @@ export async function runDataTypeSeed(seed: number, options: RunOptions = {}): P
 
   const keyOf = (bucket: TypedKey['bucket']): TypedKey => {
     const last = keys.findLast((key) => key.bucket === bucket)
-    if (last !== undefined && last.additions.length < ADDITIONS_MAX) return last
+    if (last !== undefined && last.additions.length < ADDITIONS_AT_FIRST) return last
     const key = { bucket, key: `k${keys.length}`, additions: [], removals: [] }
     keys.push({ ...key, completed: new Set(), strict: new Set() })
     return keyOf(bucket)
   }
 
-  const work = async ({ world, faults }: Stage): Promise<void> => {
+  const phase = async ({ world, faults }: Stage, number: number): Promise<void> => {
     const { time } = world.cluster
     const until = time.now + ACTIVE_MS
     const isOver = (): boolean => time.now >= until
     const clients = Array.from({ length: CLIENTS }, async (_, i) => {
-      const client = new DataTypeClient(world, `client-${i}`)
+      const client = new DataTypeClient(world, `client-${number}-${i}`)
       for (; !isOver(); operationCount++) {
         await wait(time, client.random.exponential(world.plan.meanThinkMs))
-        await client.operate(keyOf(client.random.pick(DATA_TYPES)))
+        const open = keys.filter(({ additions }) => additions.length < ADDITIONS_MAX)
+        const revisits = open.length > 0 && client.random.chance(number === 1 ? 0.05 : 0.6)
+        await client.operate(revisits ? client.random.pick(open) : keyOf(client.random.pick(DATA_TYPES)))
       }
     })
     await time.runToCompletion(Promise.all([...clients, faults.run(isOver)]), ACTIVE_MS + FAULTS_END_MS)
+  }
+
+  const work = async (stage: Stage): Promise<void> => {
+    const { cluster } = stage.world
+    const epochNow = (): number => cluster.serving[0]?.node?.components?.membership.table?.epochs.current ?? 0
+    await phase(stage, 1)
+    const epoch = epochNow() + EPOCHS_TO_RETIRE
+    await cluster.time.runUntilCondition(() => epochNow() >= epoch, CALM_MS_MAX)
+    await phase(stage, 2)
   }
 
   const afterwards = async ({ world }: Stage): Promise<void> => {
