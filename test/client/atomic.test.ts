@@ -175,7 +175,7 @@ describe('locks', () => {
   })
 
   test('a lock renews itself, and notices that its key was taken', async () => {
-    const lock = await atomic.lock('renewed', { ttl: '9s' })
+    const lock = await atomic.lock('renewed', { ttl: '15s' })
     await expect.poll(async () => (await atomic.getEntry('renewed')).revision, POLL).toBeGreaterThan(lock.fencingToken)
     await atomic.set('renewed', 'taken')
     await expect.poll((): unknown => lock.signal.reason, POLL).toBeInstanceOf(LockLostError)

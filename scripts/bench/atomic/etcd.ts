@@ -1,0 +1,103 @@
+// Three etcd members with default durability, and callers that use gRPC. etcd's JSON gateway would be easier to call, but
+// it translates each request inside the server, and that CPU time would count against etcd.
+
+import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { type ClientHttp2Session, connect } from 'node:http2'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { freePorts } from '../../torture/ports.ts'
+import { until } from '../../torture/waiting.ts'
+import type { Session } from '../parts/session.ts'
+import type { Caller, Store } from './store.ts'
+
+const READY_MS = 60_000
+/** A busy machine must not cause elections. */
+const ELECTION_MS = 5000
+
+/** The version line, or null if etcd is not on the PATH. */
+export function etcdVersion(): string | null {
+  const { stdout, status } = spawnSync('etcd', ['--version'], { encoding: 'utf8' })
+  return status === 0 ? (stdout.split('\n')[0] ?? '') : null
+}
+
+export async function startEtcd(session: Session, callers: number): Promise<Store> {
+  const folder = session.folder(tmpdir())
+  const members = (await freePorts(3)).map(({ client, peer }, at) => ({
+    name: `etcd-${at}`,
+    clientUrl: `http://127.0.0.1:${client}`,
+    peerUrl: `http://127.0.0.1:${peer}`,
+  }))
+  const pids = members.map(({ name, clientUrl, peerUrl }) => {
+    const args = [
+      ...['--name', name, '--data-dir', join(folder, name), '--election-timeout', String(ELECTION_MS)],
+      ...['--listen-client-urls', clientUrl, '--advertise-client-urls', clientUrl],
+      ...['--listen-peer-urls', peerUrl, '--initial-advertise-peer-urls', peerUrl],
+      ...['--initial-cluster', members.map((member) => `${member.name}=${member.peerUrl}`).join()],
+    ]
+    const child = spawn('etcd', args, { stdio: 'ignore' })
+    const exited = once(child, 'exit')
+    // Unlike a Quorate node, etcd does not exit with its parent.
+    process.once('exit', () => child.kill('SIGKILL'))
+    session.onEnd(() => {
+      child.kill('SIGKILL')
+      return exited
+    })
+    return child.pid ?? 0
+  })
+  const isHealthy = (url: string): Promise<boolean> =>
+    fetch(`${url}/health`, { signal: AbortSignal.timeout(2000) }).then(
+      async (response) => (await response.text()).includes('"true"'),
+      () => false,
+    )
+  for (const { name, clientUrl } of members)
+    await until(`${name} is healthy`, () => isHealthy(clientUrl), READY_MS, 200)
+  // Like etcd's own client, all callers of a member share one connection. Its errors reach them through their streams.
+  const connections = members.map(({ clientUrl }) => connect(clientUrl).on('error', () => {}))
+  session.onEnd(() => connections.forEach((connection) => connection.destroy()))
+  return {
+    pids,
+    callers: Array.from({ length: callers }, (_, at) => callerOf(connections[at % 3] as ClientHttp2Session)),
+  }
+}
+
+function callerOf(connection: ClientHttp2Session): Caller {
+  return {
+    async put(key, value) {
+      await call(connection, 'Put', [field(1, Buffer.from(key)), field(2, value)])
+    },
+    async get(key, expected) {
+      const response = await call(connection, 'Range', [field(1, Buffer.from(key))])
+      if (!response.includes(expected)) throw new Error(`etcd returned a wrong value for ${key}`)
+    },
+  }
+}
+
+/** A length-delimited Protocol Buffers field. Its length must fit in one byte of a varint. */
+function field(number: number, bytes: Buffer): Buffer {
+  if (bytes.length > 127) throw new RangeError(`a field has at most 127 bytes (got ${bytes.length})`)
+  return Buffer.concat([Buffer.of((number << 3) | 2, bytes.length), bytes])
+}
+
+function call(connection: ClientHttp2Session, method: string, fields: readonly Buffer[]): Promise<Buffer> {
+  // A gRPC message follows a compression flag and its length.
+  const message = Buffer.concat([Buffer.alloc(5), ...fields])
+  message.writeUInt32BE(message.length - 5, 1)
+  const headers = { ':method': 'POST', ':path': `/etcdserverpb.KV/${method}`, 'content-type': 'application/grpc' }
+  return new Promise((resolve, reject) => {
+    const chunks: Buffer[] = []
+    let ending: Readonly<Record<string, unknown>> = {}
+    const onHeaders = (received: typeof ending): void => void (ending = received)
+    connection
+      .request({ ...headers, te: 'trailers' })
+      .on('response', onHeaders)
+      .on('trailers', onHeaders)
+      .on('data', (chunk: Buffer) => chunks.push(chunk))
+      .on('error', reject)
+      .on('close', () => {
+        if (ending['grpc-status'] === '0') resolve(Buffer.concat(chunks))
+        else reject(new Error(`etcd refused a ${method}: ${JSON.stringify(ending)}`))
+      })
+      .end(message)
+  })
+}
