@@ -86,7 +86,7 @@ describe('a context token', () => {
       })
     // The format, a one-byte timestamp and two counts take four bytes; two zeros pad them to six.
     expect(openContext(token(3, 7, [0, 0]), 'b', 'k', sealer)).toEqual({ ...EMPTY_CONTEXT, timestamp: 7 })
-    expect(openContext(token(4, 7, [0, 0]), 'b', 'k', sealer)).toBeNull()
+    expect(openContext(token(5, 7, [0, 0]), 'b', 'k', sealer)).toBeNull()
     for (const rest of [[], [0], [0, 1], [1, 0], [0, 0, 0, 0, 0]])
       expect(openContext(token(3, 7, rest), 'b', 'k', sealer), String(rest)).toBeNull()
     expect(openContext(token(3, Number.MAX_SAFE_INTEGER - 2, [0]), 'b', 'k', sealer)).not.toBeNull()
