@@ -31,8 +31,12 @@ export function fieldsOf(fields: unknown): object {
   if (!isRecord(object) || Symbol.iterator in object)
     throw invalid(`the fields must be an object (got ${shown(fields)})`)
   const absent = Object.keys(object).find((name) => object[name] === undefined)
-  if (absent === undefined) return object
-  throw invalid(`the field ${shown(absent)} is undefined; use removeFields to remove a field`, 'bad-value')
+  if (absent !== undefined)
+    throw invalid(`the field ${shown(absent)} is undefined; use removeFields to remove a field`, 'bad-value')
+  // JSON.stringify would leave such a field out.
+  const foreign = Object.keys(object).find((name) => ['function', 'symbol'].includes(typeof object[name]))
+  if (foreign === undefined) return object
+  throw invalid(`the field ${shown(foreign)} is a ${typeof object[foreign]}, which JSON cannot hold`, 'bad-value')
 }
 
 /** An update travels as JSON also in a MessagePack batch, so that it means the same either way. */
