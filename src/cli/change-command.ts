@@ -4,6 +4,7 @@ import type { Command } from 'commander'
 import { expectJson } from './answers.ts'
 import { type CommandIo, print, printJson } from './command-io.ts'
 import { headerText, ttl } from './flag-values.ts'
+import { parseKeepingDigits } from './json-object.ts'
 import { addKeyFlags, type KeyFlags, keyHeaders, keyQuery } from './key-flags.ts'
 import { answerFacts, reportWrite } from './key-report.ts'
 import { kvPath } from './node-client.ts'
@@ -45,7 +46,8 @@ export async function sendChange(
     }
     const answer = await node.ask('POST', `${kvPath(bucket, key)}/${action}`, { query: keyQuery(flags), headers, body })
     reportWrite(io, answer, flags, json)
-    const value = expectJson(answer, 'value', json).get('value')
+    expectJson(answer, 'value', json)
+    const { value } = parseKeepingDigits(answer.body.toString()) as { value: unknown }
     if (json) await printJson(io, { ...answerFacts(answer), value })
     else await print(io, `${typeof value === 'string' ? value : JSON.stringify(value)}\n`)
   })

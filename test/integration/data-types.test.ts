@@ -98,6 +98,7 @@ test.each([true, false])('the client counts and edits, with batch=%s', LONG, asy
   await each((key) => carts.removeFields(key, ['tea']))
   expect([await tags.get(keys[0]!), await carts.get(keys[1]!)]).toEqual([['b'], { milk: { litres: 2 } }])
   await expect(tags.add('k', 'ab' as never)).rejects.toMatchObject({ outcome: 'not-applied' })
+  await expect(carts.setFields('k', { total: () => 1 })).rejects.toThrow('is a function')
   await expect(tags.increment('k', 0.5)).rejects.toThrow('safe integer')
 })
 
@@ -107,6 +108,7 @@ test('the CLI increments and updates', LONG, async () => {
   expect(await cli('update', 'set', 'cli', '--add', 'b', '--add', 'a')).toBe('["a","b"]')
   expect(await cli('update', 'map', 'cli', '--set', 'n=2', '--set', 's=a=b')).toBe('{"n":2,"s":"a=b"}')
   expect(await cli('update', 'map', 'cli', '{"remove": ["n"]}')).toBe('{"s":"a=b"}')
+  expect(await cli('update', 'map', 'long', '--set', 'n=12345678901234567891')).toBe('{"n":12345678901234567891}')
 })
 
 test('a backup restores the same values however often it is loaded, and an import replaces them', LONG, async () => {

@@ -1,6 +1,7 @@
 // Brings records into counter, set and map buckets, which take no PUT. A record states the whole value, so what is sent is
 // the difference from the stored one: loading a file twice does not double a counter.
 
+import { parseKeepingDigits } from '../json-object.ts'
 import type { Value } from './record.ts'
 
 export type DataType = 'counter' | 'set' | 'map'
@@ -46,16 +47,11 @@ export function changeOf(type: DataType, wanted: Value, stored: Value | undefine
   return { op: 'update', body: `{${type === 'set' ? `"add":[${entries}]` : `"set":{${entries}}`},"remove":${remove}}` }
 }
 
-const { rawJSON } = JSON as unknown as { rawJSON: (text: string) => object }
-
 function entriesOf(type: DataType, { bytes, contentType, contentEncoding }: Value): Entries | null {
   const isExport = contentType.startsWith(TYPE_PARAMETER)
   if (contentEncoding !== null || (isExport && contentType !== TYPE_PARAMETER + type)) return null
   try {
-    // Numbers keep their digits.
-    const json: unknown = JSON.parse(bytes.toString(), (_name, item: unknown, context?: { source: string }) =>
-      typeof item === 'number' && context ? rawJSON(context.source) : item,
-    )
+    const json = parseKeepingDigits(bytes.toString())
     const value = isExport ? (json as { value: unknown }).value : json
     const text = JSON.stringify(value)
     if (type === 'counter')
