@@ -31,8 +31,8 @@ COPY package.json LICENSE ./
 RUN mkdir /data && chown node:node /data
 USER node
 VOLUME /data
-# 7480: clients (HTTP or HTTPS). 7481: peers; never expose it to the internet.
-EXPOSE 7480 7481
+# 7480: clients (HTTP or HTTPS). 7481: peers; never expose it to the internet. 7482: Redis clients, with QUORATE_RESP_PORT=7482.
+EXPOSE 7480 7481 7482
 STOPSIGNAL SIGTERM
 # Healthy means that the node is alive and has replayed its write-ahead log, so peers can reach it. It must not mean "has joined": a
 # scheduler that publishes a node only once it is healthy would wait forever. The start period covers the longest recovery (about 200,000

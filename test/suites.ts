@@ -6,6 +6,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/release/**/*.test.ts',
   'test/adapters/{bucket-creation,keyv,session,unstorage}.test.ts',
   'test/examples.test.ts',
+  'test/resp/{clients,cluster,differential,security}.test.ts',
   'test/deploy/image.test.ts',
   'test/client/{atomic,calls,failover,routing}.test.ts',
   'test/cli/{compile-cache,start-addresses,start-resources}.test.ts',

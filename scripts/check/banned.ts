@@ -33,6 +33,7 @@ const INSTEAD: Readonly<Record<Kind, string>> = {
 const EXEMPT: Readonly<Record<string, readonly Kind[]>> = {
   io: ['time', 'randomness', 'timer', 'device'],
   http: ['time', 'randomness', 'timer', 'device'],
+  resp: ['time', 'timer', 'device'],
   cli: ['time', 'randomness', 'timer', 'device'],
   adapters: ['time', 'timer'],
   testing: ['time', 'randomness', 'timer', 'device'],

@@ -56,10 +56,11 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
     nodeModules: false,
   },
   http: { values: ['service', 'node', 'config', 'telemetry', 'protocol', 'core'], types: ['coordinator'] },
+  resp: { values: ['service', 'core'], types: ['node', 'coordinator', 'telemetry'], packages: [] },
   io: { values: ['ports'] },
   adapters: { values: ['client'], packages: ['express-session'] },
   testing: { values: ['cli'], packages: ['undici'] },
   client: { values: [], packages: ['undici', 'msgpackr', 'xxhash-wasm'] },
   simulator: { values: ['node', 'coordinator', 'replica', 'storage', 'telemetry', ...LOWER] },
-  cli: { values: ['client', 'node', 'http', 'service', 'io', 'config', 'telemetry', 'capacity', 'core'] },
+  cli: { values: ['client', 'node', 'http', 'resp', 'service', 'io', 'config', 'telemetry', 'capacity', 'core'] },
 }

@@ -2,6 +2,7 @@
 #
 #   docker compose -p quorate -f scripts/deploy/compose.yml up -d --build --wait
 #   curl -i -X PUT http://127.0.0.1:7480/v1/kv/greetings/hello -d 'good day'
+#   redis-cli -p 7482 incr visits
 #
 # A node that is stopped or killed keeps its data in its volume. Prometheus and Grafana: monitoring/monitoring.yml.
 
@@ -27,6 +28,7 @@ x-node: &node
 
 x-settings: &settings # tasks.quorate resolves to all nodes, and is looked up repeatedly.
   QUORATE_JOIN: tasks.quorate
+  QUORATE_RESP_PORT: 7482
   QUORATE_SECRET: ${QUORATE_SECRET:-}
   QUORATE_MEMORY_BYTES_MAX: ${QUORATE_MEMORY_BYTES_MAX:-1GiB}
 
@@ -38,17 +40,17 @@ services:
     build: ../..
     environment: { <<: *settings, QUORATE_NAME: node-0, QUORATE_EXPECT: 3 }
     volumes: [node-0:/data]
-    ports: [127.0.0.1:7480:7480]
+    ports: [127.0.0.1:7480:7480, 127.0.0.1:7482:7482]
   node-1:
     <<: *node
     environment: { <<: *settings, QUORATE_NAME: node-1, QUORATE_EXPECT: 3 }
     volumes: [node-1:/data]
-    ports: [127.0.0.1:7490:7480]
+    ports: [127.0.0.1:7490:7480, 127.0.0.1:7492:7482]
   node-2:
     <<: *node
     environment: { <<: *settings, QUORATE_NAME: node-2, QUORATE_EXPECT: 3 }
     volumes: [node-2:/data]
-    ports: [127.0.0.1:7500:7480]
+    ports: [127.0.0.1:7500:7480, 127.0.0.1:7502:7482]
 
 volumes:
   node-0:

@@ -8,6 +8,7 @@ import { FRAME_HARNESSES } from './harnesses/frame-harnesses.ts'
 import { headerHarness } from './harnesses/header-harness.ts'
 import { LINK_HARNESSES } from './harnesses/link-harnesses.ts'
 import { RECORD_HARNESSES } from './harnesses/record-harnesses.ts'
+import { respHarness } from './harnesses/resp-harness.ts'
 
 export const TARGETS: Readonly<Record<Target['name'], Target>> = {
   frames: {
@@ -56,7 +57,9 @@ export const TARGETS: Readonly<Record<Target['name'], Target>> = {
       'src/http/key-target.ts',
       'src/http/batch/prescan.ts',
       'src/http/batch/fields.ts',
+      'src/resp/parser.ts',
+      'src/resp/inline.ts',
     ],
-    harnesses: [...CONTEXT_HARNESSES, headerHarness, batchHarness],
+    harnesses: [...CONTEXT_HARNESSES, headerHarness, batchHarness, respHarness],
   },
 }

@@ -25,7 +25,7 @@ export async function freeBasePort(nodes: number): Promise<number> {
   const first = Math.floor(Math.random() * places)
   for (let place = 0; place < places; place++) {
     const base = LOWEST + ((first + place) % places) * span
-    const wanted = Array.from({ length: nodes }, (_, index) => [base + 10 * index, base + 10 * index + 1]).flat()
+    const wanted = Array.from({ length: nodes }, (_, index) => [0, 1, 2].map((at) => base + 10 * index + at)).flat()
     if ((await portsInUse(HOST, wanted)).length === 0) return base
   }
   throw new Error(`no free ports for ${nodes} nodes between ${LOWEST} and ${HIGHEST}`)

@@ -11,10 +11,10 @@ const PROJECT = resolve(import.meta.dirname, '../..')
 const HOST = '127.0.0.1'
 /** The five nodes of `npm start` and the two that the tutorial adds. */
 const NODES = 7
-/** In the page, node i has the client port `READER_PORT + STEP * i`, and the next port for its peers. */
+/** In the page, node i has the client port `READER_PORT + STEP * i`, and the next two for peers and Redis clients. */
 const READER_PORT = 7480
 const STEP = 10
-const SPAN = STEP * (NODES - 1) + 1
+const SPAN = STEP * (NODES - 1) + 2
 
 const NODE = `exec '${process.execPath}' --disable-warning=ExperimentalWarning '${join(PROJECT, 'src/main.ts')}'`
 export const START = 'npm ci && npm start'
@@ -37,7 +37,7 @@ export class Stage {
   }
 
   static async open(): Promise<Stage> {
-    const ports = Array.from({ length: NODES }, (_, index) => [STEP * index, STEP * index + 1]).flat()
+    const ports = Array.from({ length: NODES }, (_, index) => [0, 1, 2].map((at) => STEP * index + at)).flat()
     for (let attempt = 0; attempt < 100; attempt++) {
       const basePort = 20_000 + 50 * Math.floor(Math.random() * 120)
       const taken = await portsInUse(

@@ -1,11 +1,11 @@
 // The composition root. Builds a running node from its settings, in dependency order: logger, disk, operating system
-// ports, node, HTTP server. Everything that was opened is closed in reverse order, also after a failure.
+// ports, node, servers. Everything that was opened is closed in reverse order, also after a failure.
 
 import type { Configuration } from '../config/resolve.ts'
 import type { Settings } from '../config/settings.ts'
-import { CONNECTION_DESCRIPTORS_EXTRA, HTTP_LIMITS } from '../http/limits.ts'
+import { NODE_EVENT_LOOP } from '../http/overload.ts'
 import { createHttpServer } from '../http/server.ts'
-import { descriptorBudget, processDescriptors } from '../io/descriptor-budget.ts'
+import { processDescriptors } from '../io/descriptor-budget.ts'
 import { FileDisk } from '../io/file-disk.ts'
 import type { LineWriter } from '../io/line-writer.ts'
 import { explainingListen } from '../io/listen-address.ts'
@@ -14,12 +14,15 @@ import { SocketTransport } from '../io/socket-transport.ts'
 import { endOfTurn, SystemClock } from '../io/system-clock.ts'
 import { QuorateNode } from '../node/node.ts'
 import { DEFAULT_REPAIR_OPTIONS, DEFAULT_LIMITS, DEFAULT_TIMINGS, type NodeOptions } from '../node/options.ts'
+import type { RespServer } from '../resp/server.ts'
+import { Admission } from '../service/admission.ts'
 import { createLogger } from '../telemetry/logger.ts'
 import { openTelemetryTracer } from '../telemetry/open-telemetry.ts'
 import { memoryUsage } from '../telemetry/process-memory.ts'
 import { collectGarbage } from './engine-flags.ts'
 import { nodeAddresses } from './node-addresses.ts'
 import { readableLog } from './readable-log.ts'
+import { connectionBudgets, listenForRedis } from './redis-port.ts'
 import { loadSecurity, type NodeSecurity } from './node-security.ts'
 import {
   reportPermissions,
@@ -73,7 +76,7 @@ export async function composeNode(
   log.onDropped = (lines, cause) =>
     logger.warn({ lines, cause }, 'log lines were dropped while the log could not be written')
   const descriptors = processDescriptors()
-  const budget = descriptorBudget(descriptors, HTTP_LIMITS.connectionsMax, CONNECTION_DESCRIPTORS_EXTRA)
+  const { budget, respConnectionsMax } = connectionBudgets(descriptors, settings)
   const { clients, peers } = await nodeAddresses(settings)
 
   const addresses = { clients: clients.listening, peers: peers.listening, join: settings.join }
@@ -87,6 +90,7 @@ export async function composeNode(
   const disk = settings.memory || settings.data === null ? null : await FileDisk.open(settings.data)
   if (disk !== null) reportPermissions(logger, disk.permissions)
   let security: NodeSecurity | undefined
+  let resp: RespServer | null = null
   try {
     security = await loadSecurity(settings, logger)
     const { access, certificate } = security
@@ -120,12 +124,16 @@ export async function composeNode(
     const isRestricted = clients.isLoopback || settings.allowedHosts.length > 0
     const allowedHosts = isRestricted ? [clients.advertisedHost, ...settings.allowedHosts] : []
     const tls = certificate && { certificate, allowsPlainHttp: settings.allowPlainHttp }
+    const admission = new Admission(NODE_EVENT_LOOP)
+    const respLimits = { ...limits, connectionsMax: respConnectionsMax }
+    resp = await listenForRedis(settings, { node, logger, limits: respLimits, access, admission }, tls)
     const http = await explainingListen(
       clients,
-      createHttpServer({ node, host, port, logger, limits, allowedHosts, access, tls }),
+      createHttpServer({ node, host, port, logger, limits, allowedHosts, access, admission, tls }),
     )
-    let closed: Promise<void> | null = null
-    const closeHttp = (withinMs: number): Promise<void> => (closed ??= http.close(withinMs))
+    let closed: Promise<unknown> | null = null
+    const closeServers = (withinMs: number): Promise<unknown> =>
+      (closed ??= Promise.all([http.close(withinMs), resp?.close(withinMs)]))
     return {
       clientUrl: http.address,
       start: () => explainingListen(peers, node.lifecycle.start()),
@@ -134,17 +142,17 @@ export async function composeNode(
         const closingMs = Math.min(CLOSING_MS, deadlineMs / 2)
         const requestsEndAt = performance.now() + deadlineMs - closingMs
         node.lifecycle.finish()
-        const isFinished = await http.finish(deadlineMs - closingMs)
+        const finished = await Promise.all([http.finish(deadlineMs - closingMs), resp?.finish(deadlineMs - closingMs)])
         // Writes may still be running after their clients have left. This call completes the rounds that run out of
         // time, so that each request gets a response.
         await node.lifecycle.drain(Math.max(0, requestsEndAt - performance.now()))
-        await closeHttp(closingMs / 2)
-        return isFinished
+        await closeServers(closingMs / 2)
+        return !finished.includes(false)
       },
       isWaitingForSpace: () => node.lifecycle.components?.storage.capacity.exceeded.log === true,
       async stop() {
         security?.stop()
-        await closeHttp(LAST_ANSWERS_MS)
+        await closeServers(LAST_ANSWERS_MS)
         try {
           await node.lifecycle.stop()
         } finally {
@@ -156,6 +164,7 @@ export async function composeNode(
     }
   } catch (error) {
     security?.stop()
+    await resp?.close(0)
     await disk?.close()
     throw error
   }

@@ -15,6 +15,15 @@ export function rulesBroken(settings: Settings): Violation[] {
     'peerPort',
     `port and peerPort are both ${port}: clients and nodes need a port each`,
   )
+  const { respPort } = settings
+  rule(
+    !respPort || (respPort !== port && (respPort !== peerPort || settings.host !== settings.peerHost)),
+    'respPort',
+    `respPort is ${respPort}, which is also ${respPort === port ? 'port' : 'peerPort'}: Redis clients need a port of their own`,
+  )
+  const databases = settings.respDatabases.map((entry) => Number.parseInt(entry, 10))
+  const repeated = databases.find((database, index) => databases.indexOf(database) < index)
+  rule(repeated === undefined, 'respDatabases', `respDatabases maps database ${repeated} more than once`)
   for (const address of settings.join) {
     const joinPort = Number(address.slice(address.lastIndexOf(':') + 1))
     rule(joinPort >= 1 && joinPort <= 65_535, 'join', `join: "${address}" has no port from 1 to 65535`)

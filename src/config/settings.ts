@@ -81,6 +81,9 @@ type SettingsProperties = {
   host: Type.TString
   port: Type.TInteger
   allowedHosts: Type.TArray<Type.TString>
+  respPort: Type.TUnion<[Type.TInteger, Type.TNull]>
+  respDatabases: Type.TArray<Type.TString>
+  respLooseMulti: Type.TBoolean
   peerHost: Type.TString
   peerPort: Type.TInteger
   advertise: Type.TUnion<[Type.TString, Type.TNull]>
@@ -135,6 +138,20 @@ function properties(): SettingsProperties {
       description: 'further host names that browsers may use for this node; *.example.com covers subdomains',
       expected: 'a list of at most 100 host names, such as db.example.com, *.example.com or *',
     }),
+    respPort: Type.Union([Type.Integer({ minimum: 0, maximum: 65_535 }), Type.Null()], {
+      kind: 'integer',
+      default: null,
+      description: 'port to listen on for Redis clients (default: off)',
+      expected: 'a port from 0 to 65535, where 0 picks a free one',
+    }),
+    respDatabases: Type.Array(Type.String({ pattern: '^(0|[1-9][0-9]{0,3})=.+$' }), {
+      kind: 'list',
+      default: [],
+      maxItems: 1000,
+      description: 'buckets of Redis databases, such as 0=cache,1=locks; any other database n is the bucket redis-n',
+      expected: 'a list of at most 1000 entries such as 0=cache,1=locks, with database numbers up to 9999',
+    }),
+    respLooseMulti: switched('run a Redis MULTI that cannot be atomic as a plain batch, instead of refusing it'),
     peerHost: listenAddress('address to listen on for other nodes'),
     peerPort: port('port to listen on for other nodes', 7481),
     advertise: nullableText(

@@ -2,11 +2,12 @@
 // that does not reaches the HTTP server as it is, so that a plain request can be answered: with an error that says to
 // use HTTPS, or normally while clients are being moved over.
 //
+// The Redis port uses it in the same way.
+//
 // Each handshake uses the certificate that is current when it starts, so replacing it affects no open connection.
 
 import type { X509Certificate } from 'node:crypto'
-import type { Server } from 'node:http'
-import type { Socket } from 'node:net'
+import type { Server, Socket } from 'node:net'
 import { createServer } from 'node:tls'
 
 export interface ServerCertificate {

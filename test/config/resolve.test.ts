@@ -59,6 +59,7 @@ describe('precedence', () => {
       duration: ['3 s', '4s'],
       boolean: ['true', 'false'],
       list: ['alpha', 'beta'],
+      respDatabases: ['0=alpha', '0=beta'],
       logLevel: ['debug', 'warn'],
       logFormat: ['json', 'text'],
       peerEncryption: ['preferred', 'preferred'],

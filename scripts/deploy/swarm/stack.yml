@@ -23,6 +23,10 @@ services:
       QUORATE_TLS_CERT: /run/secrets/tls-cert
       QUORATE_TLS_KEY: /run/secrets/tls-key
       QUORATE_ALLOW_PLAIN_HTTP: ${QUORATE_ALLOW_PLAIN_HTTP:-}
+      # Redis clients use the same tokens and certificate as HTTP clients.
+      QUORATE_RESP_PORT: 7482
+      QUORATE_RESP_DATABASES: ${QUORATE_RESP_DATABASES:-}
+      QUORATE_RESP_LOOSE_MULTI: ${QUORATE_RESP_LOOSE_MULTI:-}
       QUORATE_MEMORY_BYTES_MAX: ${QUORATE_MEMORY_BYTES_MAX:-4GiB}
     secrets: [quorate, auth, tls-cert, tls-key]
     volumes:

@@ -46,7 +46,7 @@ export function register(command: Command, io: CommandIo): void {
     .option('--nodes <count>', 'how many nodes', integer(1, 64), 5)
     .option(
       '--base-port <port>',
-      'client port of node 0; node i uses this port + 10·i, and the next port for peers',
+      'client port of node 0; node i uses this port + 10·i, the next port for peers, and the one after that for Redis clients',
       integer(1, PORT_MAX),
       7480,
     )
@@ -61,7 +61,7 @@ export function register(command: Command, io: CommandIo): void {
     .action(async (startOptions: readonly string[], flags: DevFlags) => {
       if (flags.memory && flags.data !== undefined)
         throw new CommandError(EXIT.usage, 'give --data or --memory, not both')
-      if (flags.basePort + PORT_STEP * (flags.nodes - 1) + 1 > PORT_MAX) {
+      if (flags.basePort + PORT_STEP * (flags.nodes - 1) + 2 > PORT_MAX) {
         throw new CommandError(
           EXIT.usage,
           `${flags.nodes} nodes starting at port ${flags.basePort} need ports beyond ${PORT_MAX}`,
@@ -132,14 +132,25 @@ function plans(folder: string, flags: DevFlags, startOptions: readonly string[])
     const storage = flags.memory ? ['--memory'] : ['--data', join(folder, name)]
     const addresses = ['--host', HOST, '--port', String(port), '--peer-host', HOST, '--peer-port', String(port + 1)]
     const cluster = others.length > 0 ? ['--join', others.join(','), '--expect', String(flags.nodes)] : []
-    const args = ['--name', name, ...addresses, ...storage, ...cluster, '--dev', ...sharing, ...startOptions]
+    const args = [
+      '--name',
+      name,
+      ...addresses,
+      '--resp-port',
+      String(port + 2),
+      ...storage,
+      ...cluster,
+      '--dev',
+      ...sharing,
+      ...startOptions,
+    ]
     // The log file is outside the data directory, which only the storage engine may write to.
     return { name, port, peerPort: port + 1, args, logFile: join(folder, `${name}.log`) }
   })
 }
 
 async function runCluster(nodePlans: readonly ChildNodePlan[], io: CommandIo, flags: DevFlags): Promise<void> {
-  const ports = nodePlans.flatMap((plan) => [plan.port, plan.peerPort])
+  const ports = nodePlans.flatMap((plan) => [plan.port, plan.peerPort, plan.port + 2])
   const taken = await portsInUse(HOST, ports)
   if (taken.length > 0) {
     throw new CommandError(
@@ -234,6 +245,7 @@ function tryNext(
   const authFile = settingOf(last?.plan.args ?? [], '--auth-file', env['QUORATE_AUTH_FILE'])
   const certificate = settingOf(last?.plan.args ?? [], '--tls-cert', env['QUORATE_TLS_CERT'])
   const curl = `curl${certificate === null ? '' : ` --cacert ${quoted(certificate)}`}${authFile === null ? '' : ' -H "Authorization: Bearer $QUORATE_TOKEN"'}`
+  const redis = `redis-cli${certificate === null ? '' : ` --tls --cacert ${quoted(certificate)}`}${authFile === null ? '' : ' -a "$QUORATE_TOKEN"'}`
   const killing =
     nodes.length > 2
       ? `  kill -9 ${last?.pid}   # kills ${last?.plan.name}; reads and writes still work\n`
@@ -243,6 +255,7 @@ function tryNext(
     `  ${curl} -i -X PUT ${url(0)}/v1/kv/greetings/hello -d 'good day'\n` +
     `  ${curl} -i ${url(1)}/v1/kv/greetings/hello   # through another node\n` +
     `  ${curl} -s ${url(0)}/v1/ring/greetings/hello   # which nodes store it\n` +
+    `  ${redis} -p ${(nodes[0]?.plan.port ?? 0) + 2} incr visits   # the Redis protocol\n` +
     `${killing}Ctrl-C stops the cluster.\n`
   )
 }

@@ -1,0 +1,68 @@
+// The commands on the existence and expiry of keys.
+
+import { type Condition, GET, type Step } from '../../core/atomic/steps.ts'
+import type { Result } from '../key-operation.ts'
+import { ReplyError } from '../reply.ts'
+import { expiryOf, integerOf, keyOf, quoted, type TimeUnit, wordOf } from './arguments.ts'
+import type { KeyCommand } from './command.ts'
+import { DELETE, MEASURE, onKey, PERSIST, reading, writing } from './plans.ts'
+
+/** Runs `step` on every key, and counts those that existed. */
+function countingKeys(step: Step): KeyCommand['plan'] {
+  return ([, ...keys]) => ({
+    operations: keys.map((key) => ({ key: keyOf(key), steps: [step] })),
+    reply: (results) => results.filter(({ existed }) => existed).length,
+  })
+}
+
+function changedKeys({ status, existed }: Result): number {
+  return Number(status === 'done' && existed)
+}
+
+function conditionOf(options: readonly Buffer[]): Condition {
+  const unknown = options.find((option) => !['nx', 'xx', 'gt', 'lt'].includes(wordOf(option)))
+  if (unknown !== undefined) throw new ReplyError(`ERR Unsupported option ${quoted(unknown)}`)
+  const given = new Set(options.map((option) => wordOf(option)))
+  if (given.has('nx') && given.size > 1)
+    throw new ReplyError('ERR NX and XX, GT or LT options at the same time are not compatible')
+  if (given.has('gt') && given.has('lt'))
+    throw new ReplyError('ERR GT and LT options at the same time are not compatible')
+  if (given.has('nx')) return 'lasting'
+  if (given.has('gt')) return 'extends'
+  if (given.has('lt')) return given.has('xx') ? 'shortens-expiring' : 'shortens'
+  return given.has('xx') ? 'expiring' : 'always'
+}
+
+function expiring(unit: TimeUnit): KeyCommand {
+  return writing(-3, (words, shared) => {
+    const condition = conditionOf(words.slice(3))
+    const { fields, isPast } = expiryOf(integerOf(words[2]), unit, words, shared)
+    const feature = words[3] && `${wordOf(words[0]).toUpperCase()} with ${wordOf(words[3]).toUpperCase()}`
+    return onKey(words, [{ ...GET, op: isPast ? 'delete' : 'touch', condition, ...fields }], changedKeys, feature)
+  })
+}
+
+function timeToLive(unitMs: number): KeyCommand {
+  return reading(2, (words, { node }) =>
+    onKey(words, [MEASURE], ({ existed, expiresAtMs }) => {
+      if (!existed) return -2
+      return expiresAtMs === null ? -1 : Math.round(Math.max(0, expiresAtMs - node.nowMs()) / unitMs)
+    }),
+  )
+}
+
+const del: KeyCommand = { ...writing(-2, countingKeys(DELETE)), keyStep: 1 }
+
+export const KEY_COMMANDS: Readonly<Record<string, KeyCommand>> = {
+  del,
+  unlink: del,
+  exists: { ...reading(-2, countingKeys(MEASURE)), keyStep: 1 },
+  type: reading(2, (words) => onKey(words, [MEASURE], ({ existed }) => ({ status: existed ? 'string' : 'none' }))),
+  expire: expiring('ex'),
+  pexpire: expiring('px'),
+  expireat: expiring('exat'),
+  pexpireat: expiring('pxat'),
+  persist: writing(2, (words) => onKey(words, [PERSIST], changedKeys)),
+  ttl: timeToLive(1000),
+  pttl: timeToLive(1),
+}

@@ -1,0 +1,129 @@
+// The commands that list a whole database. A SCAN cursor is an offset in hash space, so it holds no state and works
+// through any node. It is below 2^53, because some clients keep it in a floating-point number.
+
+import type { Page } from '../../coordinator/operations.ts'
+import { checkPrefix } from '../../service/checks.ts'
+import { LIST_LIMIT_MAX, LIST_OFFSETS } from '../../service/limits.ts'
+import type { ListRequest } from '../../service/requests.ts'
+import { unusable } from '../databases.ts'
+import { runOperations } from '../execution.ts'
+import { errorOf, errorOfRejected, PartlyApplied, REPLY_TOO_LARGE } from '../failures.ts'
+import { Glob } from '../glob.ts'
+import { ARGUMENT_OVERHEAD_BYTES } from '../limits.ts'
+import type { Words } from '../parser.ts'
+import { asReply, OK, type Reply, ReplyError } from '../reply.ts'
+import { integerOf, SYNTAX, wordOf } from './arguments.ts'
+import type { Execution, ScanCommand } from './command.ts'
+import { DELETE } from './plans.ts'
+
+const EVERY_KEY = new Glob(Buffer.from('*'))
+const COUNT_DEFAULT = 10
+
+async function pageOf(
+  { shared, target }: Execution,
+  glob: Glob,
+  at: Pick<ListRequest, 'cursor' | 'fromOffset' | 'limit'>,
+): Promise<Page> {
+  const { databases, service } = shared
+  const { bucket, principal, caller } = target
+  if (caller.presence === 'gone') throw new ReplyError('ERR the connection is closed')
+  await databases.open(bucket, principal, 'read')
+  const prefix = checkPrefix(glob.prefix) === null ? glob.prefix : ''
+  const page = await service.list({ ...target, prefix, ...at })
+  if (page.type !== 'page') throw errorOf(page)
+  if (page.keys.length > 0 && databases.modeOf(bucket) === 'absent') throw unusable(bucket, 'siblings')
+  return page
+}
+
+async function* pagesOf(execution: Execution, glob: Glob): AsyncGenerator<readonly string[]> {
+  for (let cursor: string | null = ''; cursor !== null;) {
+    const page: Page = await pageOf(execution, glob, { cursor, limit: LIST_LIMIT_MAX })
+    yield page.keys.filter((key) => glob.matches(key))
+    cursor = page.cursor
+  }
+}
+
+async function scan(words: Words, execution: Execution): Promise<Reply> {
+  const cursor = wordOf(words[1])
+  if (!/^\d{1,20}$/.test(cursor) || BigInt(cursor) >= 2n ** 64n) throw new ReplyError('ERR invalid cursor')
+  let [glob, count, type] = [EVERY_KEY, COUNT_DEFAULT, 'string']
+  for (let at = 2; at < words.length; at += 2) {
+    const [option, value] = [wordOf(words[at]), words[at + 1]]
+    if (value === undefined) throw SYNTAX
+    if (option === 'match') glob = new Glob(value)
+    else if (option === 'type') type = wordOf(value)
+    else if (option === 'count' && integerOf(value) > 0n) count = Number(integerOf(value))
+    else throw SYNTAX
+  }
+  const fromOffset = Math.min(Number(cursor), LIST_OFFSETS - 1)
+  // A page ends before its last key, which gives the next cursor. If all its keys share one offset, a larger page follows.
+  for (const limit of [Math.min(count + 1, LIST_LIMIT_MAX), LIST_LIMIT_MAX]) {
+    const { keys, next } = await pageOf(execution, glob, { fromOffset, limit })
+    if (type !== 'string') return ['0', []]
+    if (next === undefined || next.offset > fromOffset)
+      return [String(next?.offset ?? 0), keys.slice(0, next?.keysBefore).filter((key) => glob.matches(key))]
+  }
+  throw new ReplyError(`ERR SCAN cannot pass ${LIST_LIMIT_MAX} keys with the same hash; use KEYS`)
+}
+
+async function keys(words: Words, execution: Execution): Promise<Reply> {
+  const found: string[] = []
+  for await (const page of pagesOf(execution, new Glob(words[1] as Buffer))) {
+    for (const key of page) if (!execution.hold(Buffer.byteLength(key) + ARGUMENT_OVERHEAD_BYTES)) throw REPLY_TOO_LARGE
+    found.push(...page)
+  }
+  return found
+}
+
+async function dbsize(_words: Words, execution: Execution): Promise<Reply> {
+  let count = 0
+  for await (const page of pagesOf(execution, EVERY_KEY)) count += page.length
+  return count
+}
+
+/** Deletes the keys one by one. Of several buckets, it leaves out those that are not in use as databases. */
+async function flush(words: Words, execution: Execution, buckets: readonly string[]): Promise<Reply> {
+  if (words.length > 2 || (words.length === 2 && !['sync', 'async'].includes(wordOf(words[1])))) throw SYNTAX
+  const { shared, target } = execution
+  const { service, databases } = shared
+  const isOne = buckets.length === 1
+  const used = buckets.filter((bucket) => isOne || ['atomic', 'lww'].includes(databases.conflictOf(bucket) ?? ''))
+  let rejection = service.checkReady()
+  for (const bucket of used)
+    rejection ??= service.access.authorize(target.principal, 'write', { operation: 'flush', bucket })
+  if (rejection !== null) throw errorOfRejected(rejection)
+  let hasDeleted = false
+  try {
+    for (const bucket of used) {
+      const there = { ...execution, target: { ...target, bucket } }
+      for await (const page of pagesOf(there, EVERY_KEY)) {
+        await runOperations(
+          page.map((key) => ({ key, steps: [DELETE] })),
+          there,
+        )
+        hasDeleted ||= page.length > 0
+      }
+    }
+  } catch (error) {
+    throw hasDeleted && !(error instanceof PartlyApplied) ? new PartlyApplied(asReply(error)) : error
+  }
+  return OK
+}
+
+export const SCAN_COMMANDS: Readonly<Record<string, ScanCommand>> = {
+  scan: { kind: 'scan', access: 'readonly', arity: -2, run: scan },
+  keys: { kind: 'scan', access: 'readonly', arity: 2, run: keys },
+  dbsize: { kind: 'scan', access: 'readonly', arity: 1, run: dbsize },
+  flushdb: {
+    kind: 'scan',
+    access: 'write',
+    arity: -1,
+    run: (words, execution) => flush(words, execution, [execution.target.bucket]),
+  },
+  flushall: {
+    kind: 'scan',
+    access: 'write',
+    arity: -1,
+    run: (words, execution) => flush(words, execution, [...execution.shared.databases.buckets.values()]),
+  },
+}

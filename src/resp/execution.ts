@@ -1,0 +1,64 @@
+// Runs the operations of a plan. Those of a command with few keys enter their queues at once, which orders them among
+// the connection's other commands. A command with more keys runs in groups, so it needs the connection to itself.
+
+import type { Execution, Plan, Shared } from './commands/command.ts'
+import { PartlyApplied, REPLY_TOO_LARGE, UnknownOutcome } from './failures.ts'
+import { isRead, type Result } from './key-operation.ts'
+import type { KeyOperation } from './key-queues.ts'
+import { GROUP_KEYS_MAX, WINDOW_BYTES } from './limits.ts'
+import { asReply, type Reply } from './reply.ts'
+
+/** A command that does not answer at once. */
+export interface Job {
+  /** Its share of `WINDOW_OPERATIONS` and of `WINDOW_BYTES`, while it runs. */
+  readonly operations: number
+  readonly reservedBytes: number
+  /** Whether no other command of the connection may run at the same time. */
+  readonly isExclusive: boolean
+  readonly run: (execution: Execution) => Promise<Reply>
+}
+
+export function exclusiveJob(run: Job['run']): Job {
+  return { operations: 1, reservedBytes: 0, isExclusive: true, run }
+}
+
+export function groupSizeOf({ limits }: Shared): number {
+  return Math.min(GROUP_KEYS_MAX, Math.ceil(WINDOW_BYTES / limits.valueBytesMax))
+}
+
+export function jobOf({ operations, reply }: Plan, shared: Shared): Job {
+  const run: Job['run'] = async (execution) => reply(await runOperations(operations, execution))
+  if (operations.length > groupSizeOf(shared)) return exclusiveJob(run)
+  let gets = 0
+  for (const { steps } of operations) for (const { op } of steps) if (op === 'get') gets++
+  return { operations: operations.length, reservedBytes: gets * shared.limits.valueBytesMax, isExclusive: false, run }
+}
+
+/** Resolves with the results of all steps in order. After a failure, no further group starts. */
+export async function runOperations(
+  operations: readonly KeyOperation[],
+  execution: Execution,
+): Promise<readonly Result[]> {
+  const { queues, target, shared, hold } = execution
+  const results: Result[] = []
+  const size = groupSizeOf(shared)
+  for (let start = 0; start < operations.length; start += size) {
+    const group = operations.slice(start, start + size)
+    const outcomes = await Promise.allSettled(group.map((operation) => queues.submit(target, operation)))
+    const errors = outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [asReply(outcome.reason)] : []))
+    const error = errors.find((one) => one instanceof UnknownOutcome) ?? errors[0]
+    const isWrite = group.some(({ steps }) => !steps.every(isRead))
+    if (error !== undefined)
+      throw isWrite && (start > 0 || errors.length < group.length) ? new PartlyApplied(error) : error
+    const steps = group.flatMap((operation) => operation.steps)
+    const values = outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? outcome.value : []))
+    for (const [at, result] of values.entries()) {
+      // A shared read also brings the value to steps that only measure it, and they must not keep it alive.
+      const content = steps[at]?.op === 'get' ? result.content : null
+      results.push(content === result.content ? result : { ...result, content })
+      if (content !== null && !hold(content.bytes.length))
+        throw isWrite ? new PartlyApplied(REPLY_TOO_LARGE) : REPLY_TOO_LARGE
+    }
+  }
+  return results
+}

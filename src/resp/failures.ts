@@ -1,0 +1,83 @@
+// Maps the service's outcomes to error replies. The code tells a client what happened to its write: `UNKNOWN` means that
+// it may take effect, and every other code that it did not. `TRYAGAIN` means that a retry can succeed.
+
+import type { Failure } from '../coordinator/operations.ts'
+import type { BucketOutcome } from '../node/api.ts'
+import type { ExecuteResult, ListResult, Rejected } from '../service/requests.ts'
+import { REPLY_BYTES_MAX } from './limits.ts'
+import { ReplyError } from './reply.ts'
+
+export const NO_AUTH: ReplyError = new ReplyError('NOAUTH Authentication required.')
+export const REPLY_TOO_LARGE: ReplyError = new ReplyError(
+  `ERR the reply would exceed ${REPLY_BYTES_MAX} bytes; ask for fewer keys at a time, for example with SCAN`,
+)
+
+export class UnknownOutcome extends ReplyError {
+  readonly why: string
+
+  constructor(why: string) {
+    super(`UNKNOWN the outcome is unknown, so the write may or may not take effect: ${why}`)
+    this.why = why
+  }
+}
+
+/** For a command that has changed some of its keys, or may have. */
+export class PartlyApplied extends ReplyError {
+  constructor(cause: ReplyError) {
+    const why = cause instanceof UnknownOutcome ? cause.why : cause.message
+    super(
+      `UNKNOWN the outcome is unknown, because the command may have changed some of its keys; one failed with: ${why}`,
+    )
+  }
+}
+
+export function tryAgain(why: string): ReplyError {
+  return new ReplyError(`TRYAGAIN ${why}`)
+}
+
+export function errorOfRejected({ reason, detail }: Rejected): ReplyError {
+  if (reason === 'unauthenticated') return NO_AUTH
+  if (reason === 'forbidden') return new ReplyError(`NOPERM ${detail}`)
+  if (reason === 'not-ready') return tryAgain(`this node is not ready: ${detail}`)
+  return reason === 'overloaded' ? tryAgain(detail) : new ReplyError(`ERR ${detail}`)
+}
+
+type Unsuccessful =
+  | Failure
+  | Exclude<ExecuteResult | ListResult | BucketOutcome, { readonly type: 'executed' | 'page' | 'ok' }>
+
+export function errorOf(outcome: Unsuccessful): ReplyError {
+  switch (outcome.type) {
+    case 'rejected':
+      return errorOfRejected(outcome)
+    case 'quorum-not-met': {
+      const why = `no quorum: ${outcome.acknowledged} of ${outcome.required} required replicas answered`
+      if ('outcome' in outcome && outcome.outcome === 'unknown') return new UnknownOutcome(why)
+      return tryAgain(`${why}; nothing was written`)
+    }
+    case 'storage-full': {
+      const why = 'too few replicas have capacity for this write; reads and deletes still work'
+      return outcome.outcome === 'unknown' ? new UnknownOutcome(why) : new ReplyError(`OOM ${why}`)
+    }
+    case 'not-serving':
+      return tryAgain(`this node is not ready: ${outcome.detail}`)
+    case 'clock-ahead':
+      return tryAgain('the key has a timestamp that is too far in the future; nothing was written')
+    case 'not-atomic':
+      return tryAgain(
+        `the bucket was just deleted or replaced, and now has conflict=${outcome.conflict}; nothing was written`,
+      )
+    case 'members-unreachable':
+      return tryAgain(
+        `the first use of a database creates its bucket, which needs every member; these are unreachable: ${outcome.members.join(', ')}`,
+      )
+    case 'upgrade-required':
+      return new ReplyError(
+        `ERR ${outcome.feature} needs a newer version of Quorate on every member; upgrade these first: ${outcome.members.join(', ')}`,
+      )
+    case 'bad-quorum':
+      return new ReplyError(`ERR ${outcome.detail}`)
+    default:
+      return new ReplyError(`ERR the cluster refused the command (${outcome.type}); nothing was written`)
+  }
+}

@@ -1,0 +1,47 @@
+// The limits of the Redis-protocol front end. Those that apply to every protocol are in service/limits.ts.
+
+const KIB = 1024
+const MIB = 1024 * KIB
+
+/** An inline command, or a line that announces a length. */
+export const LINE_BYTES_MAX: number = 64 * KIB
+/** A greater announced length is a protocol error. It is Redis's own limit. */
+export const BULK_BYTES_MAX: number = 512 * MIB
+/** The words of one command, its name included. */
+export const ARGUMENTS_MAX: number = 128 * KIB
+/** One command, and all commands of a transaction. Each word counts `ARGUMENT_OVERHEAD_BYTES` more than its length. */
+export const COMMAND_BYTES_MAX: number = 32 * MIB
+export const ARGUMENT_OVERHEAD_BYTES = 100
+/** Until a client has authenticated, it can send only as much as `HELLO` needs. */
+export const UNAUTHENTICATED_ARGUMENTS_MAX = 10
+export const UNAUTHENTICATED_BULK_BYTES_MAX: number = 16 * KIB
+
+export const TRANSACTION_COMMANDS_MAX = 10_000
+export const PATTERN_BYTES_MAX: number = 4 * KIB
+/** The values or keys in one reply. */
+export const REPLY_BYTES_MAX: number = 64 * MIB
+
+/** The key operations of one connection that have started and whose replies are not written yet. */
+export const WINDOW_OPERATIONS = 256
+/**
+ * A connection starts no command while its running commands and unsent replies take this much. A read counts as a value
+ * of the largest size until it ends. It is large because some clients write a whole pipeline before they read.
+ */
+export const WINDOW_BYTES: number = 32 * MIB
+/** The keys of one command that are in progress together. */
+export const GROUP_KEYS_MAX = 32
+
+export interface RespLimits {
+  readonly valueBytesMax: number
+  readonly connectionsMax: number
+  /** What all connections together hold in commands and replies. Beyond it, the one that holds the most is closed. */
+  readonly bufferedBytesMax: number
+  /** How long a connection may make no progress while it has unsent replies, half a command, or no valid token. */
+  readonly stalledMs: number
+}
+
+export const RESP_LIMITS: Omit<RespLimits, 'valueBytesMax'> = {
+  connectionsMax: 10_000,
+  bufferedBytesMax: 256 * MIB,
+  stalledMs: 90_000,
+}

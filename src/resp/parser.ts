@@ -1,0 +1,201 @@
+// Splits a client's bytes into commands: arrays of bulk strings, or inline lines.
+//
+// Invariants: the commands do not depend on how the bytes are cut into chunks. Memory grows with the bytes that have
+// arrived and never with an announced length. A command that is well-formed but too large is skipped, so the connection
+// stays usable.
+
+import { splitInline } from './inline.ts'
+import {
+  ARGUMENT_OVERHEAD_BYTES,
+  ARGUMENTS_MAX,
+  BULK_BYTES_MAX,
+  COMMAND_BYTES_MAX,
+  LINE_BYTES_MAX,
+  UNAUTHENTICATED_ARGUMENTS_MAX,
+  UNAUTHENTICATED_BULK_BYTES_MAX,
+} from './limits.ts'
+
+/** The stream cannot be read any further. */
+export class ProtocolError extends Error {}
+/** The client speaks HTTP or TLS. A web page can make a browser send either, with commands in the body. */
+export class ForeignProtocol extends ProtocolError {}
+
+export type Words = readonly [Buffer, ...Buffer[]]
+
+export type Parsed =
+  | { readonly type: 'command'; readonly words: Words; readonly bytes: number }
+  | { readonly type: 'too-large'; readonly detail: string }
+
+const [LF, CR, ASTERISK, DOLLAR, TLS_HANDSHAKE] = [10, 13, 42, 36, 22]
+const NOTHING: Buffer = Buffer.alloc(0)
+const COUNT_MAX = 2 ** 31 - 1
+const REQUEST_LINE = /^\S+ \S+ HTTP\/\d(?:\.\d)?$/
+const HTTP_LINE = /^(?:post |host:)/i
+
+export class Parser {
+  readonly #valueBytesMax: number
+  #chunk = NOTHING
+  #at = 0
+  /** The start of a line or bulk string that continues in a later chunk. */
+  #partial = NOTHING
+  #partialBytes = 0
+  #words: Buffer[] = []
+  #wordBytes = 0
+  #wordsLeft = 0
+  /** The bytes that the current bulk string still lacks, or null if its length comes next. */
+  #bulkLeft: number | null = null
+  /** Why the current command is being skipped. */
+  #excess: string | null = null
+  #isFirstLine = true
+
+  constructor(valueBytesMax: number) {
+    this.#valueBytesMax = valueBytesMax
+  }
+
+  get heldBytes(): number {
+    return this.#chunk.length + this.#partial.length + this.#wordBytes
+  }
+
+  get hasUnreadInput(): boolean {
+    return this.#at < this.#chunk.length
+  }
+
+  get isInsideCommand(): boolean {
+    return this.#wordsLeft > 0 || this.#partialBytes > 0
+  }
+
+  push(chunk: Buffer): void {
+    this.#chunk = this.hasUnreadInput ? Buffer.concat([this.#chunk.subarray(this.#at), chunk]) : chunk
+    this.#at = 0
+  }
+
+  /** Null if more bytes are needed. Throws `ProtocolError`. */
+  next(isAuthenticated: boolean): Parsed | null {
+    while (this.hasUnreadInput) {
+      if (this.#bulkLeft !== null && this.#bulkLeft > 0) {
+        this.#readBulk(this.#bulkLeft)
+        continue
+      }
+      const line = this.#readLine()
+      if (line === null) break
+      if (this.#bulkLeft === 0) {
+        if (line.length > 0) throw new ProtocolError('a bulk string is longer than announced')
+        this.#bulkLeft = null
+        if (--this.#wordsLeft === 0) return this.#take()
+      } else if (this.#wordsLeft > 0) this.#startBulk(line, isAuthenticated)
+      else {
+        this.#startCommand(line, isAuthenticated)
+        if (this.#words.length > 0) return this.#take()
+      }
+    }
+    this.#chunk = NOTHING
+    this.#at = 0
+    return null
+  }
+
+  #startCommand(line: Buffer, isAuthenticated: boolean): void {
+    const isFirstLine = this.#isFirstLine
+    this.#isFirstLine = false
+    if (line[0] !== ASTERISK) {
+      const text = line.toString('latin1')
+      if (HTTP_LINE.test(text) || (isFirstLine && REQUEST_LINE.test(text))) throw new ForeignProtocol('HTTP')
+      const words = splitInline(text)
+      if (words === null) throw new ProtocolError('unbalanced quotes in request')
+      for (const word of words) this.#addWord(Buffer.from(word, 'latin1'))
+      return
+    }
+    const count = lengthIn(line)
+    if (count === null || count > COUNT_MAX) throw new ProtocolError('invalid multibulk length')
+    if (!isAuthenticated && count > UNAUTHENTICATED_ARGUMENTS_MAX)
+      throw new ProtocolError('unauthenticated multibulk length')
+    if (count > ARGUMENTS_MAX) this.#skip(`a command has at most ${ARGUMENTS_MAX} words (got ${count})`)
+    this.#wordsLeft = Math.max(0, count)
+  }
+
+  #startBulk(line: Buffer, isAuthenticated: boolean): void {
+    if (line[0] !== DOLLAR) throw new ProtocolError(`expected '$', got '${line.toString('latin1', 0, 1) || ' '}'`)
+    const length = lengthIn(line)
+    if (length === null || length < 0 || length > BULK_BYTES_MAX) throw new ProtocolError('invalid bulk length')
+    if (!isAuthenticated && length > UNAUTHENTICATED_BULK_BYTES_MAX)
+      throw new ProtocolError('unauthenticated bulk length')
+    if (length > Math.max(this.#valueBytesMax, LINE_BYTES_MAX))
+      this.#skip(`an argument is too large: a value has at most ${this.#valueBytesMax} bytes (got ${length})`)
+    else if (this.#wordBytes + length > COMMAND_BYTES_MAX)
+      this.#skip(`a command has at most ${COMMAND_BYTES_MAX} bytes`)
+    this.#bulkLeft = length
+    if (length === 0 && this.#excess === null) this.#addWord(NOTHING)
+  }
+
+  #readBulk(left: number): void {
+    const piece = this.#chunk.subarray(this.#at, this.#at + left)
+    this.#at += piece.length
+    this.#bulkLeft = left - piece.length
+    if (this.#excess !== null) return
+    // The word is a copy, so that it does not keep the whole chunk alive.
+    this.#keep(piece, this.#partialBytes + left)
+    if (this.#bulkLeft === 0) this.#addWord(this.#takePartial())
+  }
+
+  /** Without its line break. */
+  #readLine(): Buffer | null {
+    if (this.#isFirstLine && this.#partialBytes === 0 && this.#chunk[this.#at] === TLS_HANDSHAKE)
+      throw new ForeignProtocol('TLS')
+    const end = this.#chunk.indexOf(LF, this.#at)
+    let line = this.#chunk.subarray(this.#at, end < 0 ? undefined : end)
+    this.#at += line.length + (end < 0 ? 0 : 1)
+    if (this.#partialBytes + line.length > LINE_BYTES_MAX) {
+      const first = this.#partialBytes > 0 ? this.#partial[0] : line[0]
+      const kind =
+        this.#wordsLeft > 0 ? 'bulk count string' : first === ASTERISK ? 'mbulk count string' : 'inline request'
+      throw new ProtocolError(`too big ${kind}`)
+    }
+    if (end < 0 || this.#partialBytes > 0) {
+      this.#keep(line, LINE_BYTES_MAX)
+      if (end < 0) return null
+      line = this.#takePartial()
+    }
+    return line[line.length - 1] === CR ? line.subarray(0, -1) : line
+  }
+
+  #keep(piece: Buffer, capacityMax: number): void {
+    const needed = this.#partialBytes + piece.length
+    if (needed > this.#partial.length) {
+      const grown = Buffer.allocUnsafe(Math.min(capacityMax, 2 * needed))
+      this.#partial.copy(grown, 0, 0, this.#partialBytes)
+      this.#partial = grown
+    }
+    this.#partial.set(piece, this.#partialBytes)
+    this.#partialBytes = needed
+  }
+
+  #takePartial(): Buffer {
+    const whole = this.#partial.subarray(0, this.#partialBytes)
+    this.#partial = NOTHING
+    this.#partialBytes = 0
+    return whole
+  }
+
+  #addWord(word: Buffer): void {
+    this.#words.push(word)
+    this.#wordBytes += word.length + ARGUMENT_OVERHEAD_BYTES
+  }
+
+  #skip(why: string): void {
+    this.#excess ??= why
+    this.#words = []
+    this.#wordBytes = 0
+  }
+
+  #take(): Parsed {
+    const [words, bytes, detail] = [this.#words as [Buffer], this.#wordBytes, this.#excess]
+    this.#words = []
+    this.#wordBytes = 0
+    this.#excess = null
+    return detail === null ? { type: 'command', words, bytes } : { type: 'too-large', detail }
+  }
+}
+
+function lengthIn(line: Buffer): number | null {
+  const digits = line.toString('latin1', 1)
+  return /^(?:0|-?[1-9]\d{0,17})$/.test(digits) ? Number(digits) : null
+}

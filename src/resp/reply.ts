@@ -1,0 +1,62 @@
+// Replies as values, and their encoding in RESP2 and RESP3.
+
+export type Protocol = 2 | 3
+
+/** An error reply. Its text starts with a code such as `ERR`. Commands throw it, and an array can contain it. */
+export class ReplyError extends Error {}
+
+/** A string or bytes are a bulk string, and a number is an integer. */
+export type Reply =
+  | null
+  | number
+  | bigint
+  | string
+  | Uint8Array
+  | ReplyError
+  | readonly Reply[]
+  | { readonly status: string }
+  /** Text for people, which RESP3 marks as such. */
+  | { readonly verbatim: string }
+  | { readonly map: Readonly<Record<string, Reply>> }
+
+export const OK: Reply = { status: 'OK' }
+
+export function encodeReply(reply: Reply, protocol: Protocol): Buffer {
+  const parts: Uint8Array[] = []
+  let text = ''
+  const add = (item: Reply): void => {
+    if (item === null) text += protocol === 3 ? '_\r\n' : '$-1\r\n'
+    else if (typeof item === 'number' || typeof item === 'bigint') text += `:${item}\r\n`
+    else if (typeof item === 'string') text += `$${Buffer.byteLength(item)}\r\n${item}\r\n`
+    else if (item instanceof Uint8Array) {
+      parts.push(Buffer.from(`${text}$${item.length}\r\n`), item)
+      text = '\r\n'
+    }
+    // An error may quote the client's input, in which a line break would start another reply.
+    else if (item instanceof ReplyError) text += `-${item.message.replaceAll(/\p{Cc}/gu, ' ')}\r\n`
+    else if ('status' in item) text += `+${item.status}\r\n`
+    else if ('verbatim' in item) {
+      if (protocol === 2) add(item.verbatim)
+      else text += `=${Buffer.byteLength(item.verbatim) + 4}\r\ntxt:${item.verbatim}\r\n`
+    } else if (isArray(item)) {
+      text += `*${item.length}\r\n`
+      for (const element of item) add(element)
+    } else {
+      const entries = Object.entries(item.map)
+      text += protocol === 3 ? `%${entries.length}\r\n` : `*${2 * entries.length}\r\n`
+      for (const entry of entries) for (const element of entry) add(element)
+    }
+  }
+  add(reply)
+  return parts.length === 0 ? Buffer.from(text) : Buffer.concat([...parts, Buffer.from(text)])
+}
+
+function isArray(reply: Reply): reply is readonly Reply[] {
+  return Array.isArray(reply)
+}
+
+/** Returns a thrown `ReplyError` as the reply, and rethrows anything else. */
+export function asReply(error: unknown): ReplyError {
+  if (error instanceof ReplyError) return error
+  throw error
+}

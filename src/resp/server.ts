@@ -1,0 +1,167 @@
+// The listening server of the Redis protocol: binds the port, limits connections and their memory, and drains at shutdown.
+
+import { once } from 'node:events'
+import { createServer, type Server, type Socket } from 'node:net'
+import { TLSSocket } from 'node:tls'
+import { QuorateError } from '../errors.ts'
+import type { NodeApi } from '../node/api.ts'
+import type { AccessControl } from '../service/access-control.ts'
+import type { Admission } from '../service/admission.ts'
+import { KvService } from '../service/kv-service.ts'
+import { SERVICE_LIMITS } from '../service/limits.ts'
+import type { Logger } from '../telemetry/log.ts'
+import type { Shared } from './commands/command.ts'
+import { Connection, type ConnectionHooks, LINGER_MS } from './connection.ts'
+import { Databases } from './databases.ts'
+import { UnknownOutcome } from './failures.ts'
+import { RESP_LIMITS, type RespLimits } from './limits.ts'
+
+export interface RespServerOptions {
+  readonly node: NodeApi
+  /** IP addresses. Only the first must be usable. */
+  readonly hosts: readonly string[]
+  /** 0 picks a free port. */
+  readonly port: number
+  readonly logger: Pick<Logger, 'warn' | 'error'>
+  readonly access: AccessControl
+  readonly admission: Admission
+  /** Entries of the form `number=bucket`. */
+  readonly databases: readonly string[]
+  readonly isMultiLoose: boolean
+  readonly limits?: Partial<RespLimits>
+  /** Null without TLS. `terminate` gives a server's listeners decrypted sockets, and returns a function that cuts them. */
+  readonly tls: { readonly terminate: (server: Server) => () => void; readonly allowsPlainText: boolean } | null
+}
+
+export interface RespServer {
+  readonly port: number
+  /**
+   * Stops listening, and closes each connection once its commands are answered. Resolves with false if some are not
+   * after `withinMs`.
+   */
+  finish(withinMs: number): Promise<boolean>
+  /** Like `finish`, and then cuts the remaining connections. */
+  close(withinMs: number): Promise<void>
+}
+
+/** Connections beyond the limit that are kept open for a moment to receive an error. */
+export const SURPLUS_CONNECTIONS_MAX = 32
+const BACKLOG = 4096
+const KEEP_ALIVE_MS = 300_000
+const LOG_INTERVAL_MS = 60_000
+
+export async function createRespServer(options: RespServerOptions): Promise<RespServer> {
+  const { node, logger, admission, tls } = options
+  const limits: RespLimits = { ...RESP_LIMITS, valueBytesMax: SERVICE_LIMITS.valueBytesMax, ...options.limits }
+  const service = new KvService(
+    node,
+    { ...SERVICE_LIMITS, valueBytesMax: limits.valueBytesMax },
+    options.access,
+    admission,
+  )
+  const connections = new Set<Connection>()
+  const shared = {
+    node,
+    service,
+    databases: new Databases(node, service, options.databases),
+    limits,
+    isMultiLoose: options.isMultiLoose,
+    port: options.port,
+    connections: () => connections.size,
+  } satisfies Shared
+
+  const loggedAt = new Map<string, number>()
+  const log = (level: 'warn' | 'error', fields: object, message: string): void => {
+    if (performance.now() < (loggedAt.get(message) ?? -Infinity) + LOG_INTERVAL_MS) return
+    loggedAt.set(message, performance.now())
+    logger[level](fields, message)
+  }
+  let heldBytes = 0
+  const hooks: ConnectionHooks = {
+    onHeld: (deltaBytes) => {
+      heldBytes += deltaBytes
+      if (deltaBytes < 0) return
+      while (heldBytes > limits.bufferedBytesMax) {
+        const largest = connections.values().reduce((most, one) => (one.heldBytes > most.heldBytes ? one : most))
+        log(
+          'warn',
+          { bytes: largest.heldBytes },
+          'closing the Redis connection that buffers the most, to stay within the limit',
+        )
+        largest.destroy()
+      }
+    },
+    onError: (err) => {
+      if (err instanceof QuorateError) return new UnknownOutcome(err.message)
+      log('error', { err }, 'a Redis command failed unexpectedly')
+      return new UnknownOutcome("an internal error occurred; see this node's log")
+    },
+  }
+
+  let lastId = 0
+  let isDraining = false
+  const accept = (socket: Socket): void => {
+    admission.shortenTurn()
+    if (isDraining) return void socket.destroy()
+    if (tls !== null && !tls.allowsPlainText && !(socket instanceof TLSSocket))
+      return turnAway(socket, 'this node uses TLS; connect with rediss:// or redis-cli --tls')
+    if (connections.size >= limits.connectionsMax) {
+      log(
+        'warn',
+        { connectionsMax: limits.connectionsMax },
+        'turning Redis clients away: the connection limit is reached',
+      )
+      return turnAway(socket, 'max number of clients reached')
+    }
+    const connection = new Connection(++lastId, socket, shared, hooks)
+    connections.add(connection)
+    socket.once('close', () => connections.delete(connection))
+  }
+
+  const listeners: { readonly server: Server; readonly cut: (() => void) | undefined }[] = []
+  for (const host of options.hosts) {
+    const server = createServer(
+      { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS },
+      accept,
+    )
+    server.maxConnections = limits.connectionsMax + SURPLUS_CONNECTIONS_MAX
+    const cut = tls?.terminate(server)
+    try {
+      await once(server.listen({ host, port: shared.port, backlog: BACKLOG }), 'listening')
+    } catch (error) {
+      if (listeners.length === 0) throw error
+      // Hosts files list `::1` even where IPv6 is turned off.
+      continue
+    }
+    server.on('error', (err) => log('warn', { err }, 'the Redis port could not accept connections'))
+    shared.port = (server.address() as { port: number }).port
+    listeners.push({ server, cut })
+  }
+
+  const finish = async (withinMs: number): Promise<boolean> => {
+    if (!isDraining) for (const { server } of listeners) server.close()
+    isDraining = true
+    for (const connection of connections) connection.finish()
+    const outcome = Promise.withResolvers<boolean>()
+    const timer = setTimeout(() => outcome.resolve(false), withinMs)
+    void Promise.all([...connections].map(({ finished }) => finished)).then(() => outcome.resolve(true))
+    return outcome.promise.finally(() => clearTimeout(timer))
+  }
+  return {
+    port: shared.port,
+    finish,
+    close: async (withinMs) => {
+      await finish(withinMs)
+      for (const connection of connections) connection.destroy()
+      for (const { cut } of listeners) cut?.()
+    },
+  }
+}
+
+function turnAway(socket: Socket, why: string): void {
+  socket
+    .on('error', () => socket.destroy())
+    .resume()
+    .end(`-ERR ${why}\r\n`)
+  setTimeout(() => socket.destroy(), LINGER_MS).unref()
+}

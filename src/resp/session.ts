@@ -1,0 +1,95 @@
+// The state of one client, and the dispatch of its commands. A command changes that state at once, when it is read, so
+// later commands of a pipeline see the change while earlier ones are still running.
+
+import { ANONYMOUS } from '../service/access-control.ts'
+import type { Caller } from '../service/requests.ts'
+import { QUOTED_BYTES_MAX, quoted, wordOf, wrongArity } from './commands/arguments.ts'
+import type { ClientState, Shared } from './commands/command.ts'
+import { hasArity } from './commands/server.ts'
+import { COMMANDS } from './commands/table.ts'
+import { exclusiveJob, type Job, jobOf } from './execution.ts'
+import { NO_AUTH } from './failures.ts'
+import type { Parsed, Words } from './parser.ts'
+import { asReply, OK, type Reply, ReplyError } from './reply.ts'
+import { Transaction } from './transaction.ts'
+
+/** `isLast`: the connection closes after the reply. `bytes` is the size of the job's commands. */
+export type Action = { readonly reply: Reply; readonly isLast?: true } | { readonly job: Job; readonly bytes: number }
+
+export class Session {
+  readonly client: ClientState
+  readonly #shared: Shared
+  #transaction: Transaction | null = null
+
+  constructor(id: number, caller: Caller, shared: Shared) {
+    const target = { principal: ANONYMOUS, bucket: shared.databases.buckets.get(0) as string, caller }
+    this.client = { id, target, database: 0, protocol: 2, name: null }
+    this.#shared = shared
+  }
+
+  /** False again once the token is revoked. */
+  get isAuthenticated(): boolean {
+    return this.#shared.service.access.allows(this.client.target.principal, 'authenticated')
+  }
+
+  get heldBytes(): number {
+    return this.#transaction?.heldBytes ?? 0
+  }
+
+  accept(parsed: Parsed): Action {
+    if (parsed.type === 'too-large') return this.#refuse(new ReplyError(`ERR ${parsed.detail}`))
+    const { words, bytes } = parsed
+    const name = wordOf(words[0])
+    const command = COMMANDS.get(name)
+    if (command === undefined) return this.#refuse(unknownCommand(words))
+    if (!hasArity(words, command.arity)) return this.#refuse(wrongArity(name), name)
+    if (!('isOpen' in command) && !this.isAuthenticated) {
+      // The refusal belongs in the audit log.
+      this.#shared.service.access.authorize(this.client.target.principal, 'authenticated', {
+        operation: 'redis-command',
+      })
+      return this.#refuse(NO_AUTH, name)
+    }
+    try {
+      if (command.kind === 'control') return this.#control(name)
+      if (this.#transaction !== null) return { reply: this.#transaction.add(command, words, bytes) }
+      if (command.kind === 'local') return { reply: command.run(words, this.client, this.#shared) }
+      if (command.kind === 'scan') return { job: exclusiveJob((execution) => command.run(words, execution)), bytes }
+      return { job: jobOf(command.plan(words, this.#shared), this.#shared), bytes }
+    } catch (error) {
+      return { reply: asReply(error) }
+    }
+  }
+
+  /** A command that is refused before it could be queued aborts the transaction. */
+  #refuse(reply: ReplyError, name?: string): Action {
+    this.#transaction?.abort()
+    if (name !== 'exec') return { reply }
+    this.#transaction = null
+    return {
+      reply: new ReplyError(`EXECABORT Transaction discarded because of: ${reply.message.replace(/^ERR /, '')}`),
+    }
+  }
+
+  #control(name: string): Action {
+    if (name === 'quit') return { reply: OK, isLast: true }
+    const transaction = this.#transaction
+    if (name === 'multi') {
+      if (transaction !== null) throw new ReplyError('ERR MULTI calls can not be nested')
+      this.#transaction = new Transaction(this.client, this.#shared)
+      return { reply: OK }
+    }
+    if (transaction === null) throw new ReplyError(`ERR ${name.toUpperCase()} without MULTI`)
+    this.#transaction = null
+    return name === 'exec' ? { job: transaction.exec(), bytes: transaction.heldBytes } : { reply: OK }
+  }
+}
+
+function unknownCommand([name, ...words]: Words): ReplyError {
+  let shown = ''
+  for (const word of words) {
+    if (shown.length >= QUOTED_BYTES_MAX) break
+    shown += `'${quoted(word, QUOTED_BYTES_MAX - shown.length)}' `
+  }
+  return new ReplyError(`ERR unknown command '${quoted(name)}', with args beginning with: ${shown}`)
+}

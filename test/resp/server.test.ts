@@ -1,0 +1,85 @@
+// The limits of the Redis port as a whole, and outcomes that a real cluster rarely has, with a fake node.
+
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { QuorateError } from '../../src/errors.ts'
+import { NODE_EVENT_LOOP } from '../../src/http/overload.ts'
+import type { RespLimits } from '../../src/resp/limits.ts'
+import { createRespServer } from '../../src/resp/server.ts'
+import { AccessControl } from '../../src/service/access-control.ts'
+import { Admission, OVERLOADED } from '../../src/service/admission.ts'
+import { SILENT_LOGGER } from '../../src/telemetry/log.ts'
+import { FakeNode } from '../http/fake-node.ts'
+import { CLOSED, RawClient } from './raw-client.ts'
+
+async function serve(limits: Partial<RespLimits> = {}) {
+  const node = new FakeNode()
+  await node.putBucket('redis-0', { conflict: 'lww' })
+  const admission = new Admission(NODE_EVENT_LOOP)
+  const server = await createRespServer({
+    ...{ node, admission, limits, hosts: ['127.0.0.1'], port: 0, logger: SILENT_LOGGER },
+    ...{ access: new AccessControl(null), databases: [], isMultiLoose: false, tls: null },
+  })
+  onTestFinished(() => server.close(0))
+  return { node, admission, server, connect: () => RawClient.connect(server.port) }
+}
+
+it('turns away connections beyond the limit', async () => {
+  const { connect } = await serve({ connectionsMax: 1 })
+  using first = await connect()
+  expect(await first.send('PING')).toBe('+PONG')
+  using second = await connect()
+  expect(await second.next()).toBe('-ERR max number of clients reached')
+})
+
+it('closes the connection that holds the most when all together hold too much', async () => {
+  const { connect } = await serve({ bufferedBytesMax: 500_000 })
+  using modest = await connect()
+  using greedy = await connect()
+  expect(await modest.pipeline('MULTI', 'PING')).toEqual(['+OK', '+QUEUED'])
+  greedy.socket.write(`*2\r\n$4\r\nECHO\r\n$1000000\r\n${'x'.repeat(900_000)}`)
+  await greedy.closed
+  expect(await modest.send('EXEC')).toEqual(['*1', '+PONG'])
+})
+
+it('closes a connection that stalls inside a command', async () => {
+  const { connect } = await serve({ stalledMs: 20 })
+  using client = await connect()
+  client.socket.write('*2\r\n$4\r\nEC')
+  expect(await client.next()).toBe(CLOSED)
+})
+
+it('runs other keys while one waits, replies in order, and finishes them in a drain', async () => {
+  const { node, server, connect } = await serve()
+  const put = node.put.bind(node)
+  const gate = Promise.withResolvers<void>()
+  const started: string[] = []
+  vi.spyOn(node, 'put').mockImplementation(async (options) => {
+    started.push(options.key)
+    if (options.key === 'slow') await gate.promise
+    return put(options)
+  })
+  using client = await connect()
+  const replies = client.pipeline('SET slow 1', 'SET slow 2', 'SET quick 3', 'ECHO last')
+  await vi.waitFor(() => expect(started).toEqual(['slow', 'quick']), { timeout: 60_000 })
+  const finished = server.finish(60_000)
+  gate.resolve()
+  expect([await replies, await finished, await client.next()]).toEqual([['+OK', '+OK', '+OK', '$last'], true, CLOSED])
+})
+
+it('says whether a failed write may have taken effect', async () => {
+  const { node, admission, connect } = await serve()
+  using client = await connect()
+  vi.spyOn(admission, 'run').mockResolvedValueOnce(OVERLOADED)
+  expect(await client.send('SET', 'a', 1)).toMatch(/^-TRYAGAIN .*not carried out/)
+  vi.spyOn(admission, 'run').mockResolvedValueOnce(OVERLOADED)
+  expect(await client.send('MSET', 'a', 1, 'b', 2)).toMatch(/^-UNKNOWN .*some of its keys/)
+  vi.spyOn(node, 'put').mockResolvedValueOnce({
+    type: 'quorum-not-met',
+    outcome: 'unknown',
+    required: 2,
+    acknowledged: 1,
+  } as never)
+  expect(await client.send('SET', 'a', 1)).toMatch(/^-UNKNOWN .*1 of 2/)
+  vi.spyOn(node, 'put').mockRejectedValueOnce(new QuorateError('closed', 'the node has stopped'))
+  expect(await client.send('SET', 'a', 1)).toMatch(/^-UNKNOWN .*has stopped/)
+})
