@@ -46,6 +46,8 @@ import type { StorageLayer } from './storage-layer.ts'
 export interface DataPlane {
   readonly replicas: Replicas
   readonly coordinator: Coordinator
+  /** The part of `coordinator` that serves `siblings` and `lww` buckets, below the coalescing of reads. */
+  readonly keyCoordinator: KeyCoordinator
   readonly hotKeys: HotKeys
   readonly atomic: AtomicPlane
   readonly leases: Leases
@@ -210,6 +212,7 @@ export function buildDataPlane(
   return {
     replicas,
     coordinator,
+    keyCoordinator: keys,
     hotKeys,
     leases,
     atomic,

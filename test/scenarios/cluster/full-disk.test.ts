@@ -8,6 +8,8 @@ import { nodeOf, Scenario } from './scenario.ts'
 const REPAIR = { antiEntropy: false, handoff: false, readAllRate: 1 }
 const KITCHEN = { bucket: 'kitchen', key: 'kettle', timeoutMs: 300, r: 2 } as const
 
+const uncoalesced = (host: Parameters<typeof nodeOf>[0]) => nodeOf(host).components!.keyCoordinator
+
 /** Returns a cluster in which read repair has merged the key on r0, which cannot write it to disk. */
 async function unsyncedAtR0(): Promise<Scenario> {
   const scenario = await Scenario.begin({ nodes: 3, repairOptions: REPAIR })
@@ -26,7 +28,7 @@ async function unsyncedAtR0(): Promise<Scenario> {
 test('peer reads that wait for the disk release their link slots when they time out', async () => {
   const scenario = await unsyncedAtR0()
   const { r0, r1, cluster } = scenario
-  const gets = Array.from({ length: 200 }, () => nodeOf(r1).coordinator.get(KITCHEN))
+  const gets = Array.from({ length: 200 }, () => uncoalesced(r1).get(KITCHEN))
   const places = (): number => r0.node?.components?.links.status().reduce((sum, { inbound }) => sum + inbound, 0) ?? 0
   await scenario.until(() => places() >= 200)
   for (const { type } of await cluster.time.runToCompletion(Promise.all(gets))) expect(type).toBe('found')
@@ -41,7 +43,7 @@ test('local reads that time out leave no waiters behind', async () => {
   const { r0, cluster } = scenario
   // Wait for the read repair to time out first.
   await scenario.until(() => r0.node?.components?.replica.waits.count === 0)
-  const gets = Array.from({ length: 200 }, () => nodeOf(r0).coordinator.get({ ...KITCHEN, r: 3 }))
+  const gets = Array.from({ length: 200 }, () => uncoalesced(r0).get({ ...KITCHEN, r: 3 }))
   await scenario.until(() => r0.node?.components?.replica.waits.count === 200)
   for (const { type } of await cluster.time.runToCompletion(Promise.all(gets))) expect(type).toBe('quorum-not-met')
   await scenario.until(() => r0.node?.components?.replica.waits.count === 0)
