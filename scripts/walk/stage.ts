@@ -124,7 +124,7 @@ export class Stage {
     }
     return printed
       .replaceAll('\r\n', '\n')
-      .replaceAll(/(?<=127\.0\.0\.1:)\d+/g, shift)
+      .replaceAll(/(?<=127\.0\.0\.1:|redis-cli -p )\d+/g, shift)
       .split('\n')
   }
 }
