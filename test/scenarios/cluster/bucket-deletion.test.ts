@@ -49,10 +49,11 @@ async function listed({ cluster }: Scenario, through: Host): Promise<readonly st
 /** Waits until the replicas agree, and the given number of records is all that they hold. */
 async function untilConverged(scenario: Scenario, records: number): Promise<void> {
   const { cluster } = scenario
+  const world = { cluster, plan: { buckets: [] } } as unknown as World
   const held = (): number => cluster.hosts.reduce((sum, host) => sum + componentsOf(host).storage.memtable.totalKeys, 0)
-  const isConverged = (): boolean => findDivergence({ cluster } as World, true) === null && held() === records
+  const isConverged = (): boolean => findDivergence(world, true) === null && held() === records
   for (let left = 200; left > 0 && !isConverged(); left--) await cluster.time.runFor(200)
-  expect([findDivergence({ cluster } as World, true), held()]).toEqual([null, records])
+  expect([findDivergence(world, true), held()]).toEqual([null, records])
 }
 
 test.each([{}, { n: 5, conflict: 'lww' }, { n: 1, durability: 'memory' }] as const)(
