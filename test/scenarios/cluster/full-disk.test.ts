@@ -2,13 +2,14 @@
 // others must still be served.
 
 import { expect, test } from 'vitest'
+import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { NO_DISK_FAULTS } from '../../../src/simulator/simulated-disk.ts'
-import { nodeOf, Scenario } from './scenario.ts'
+import { Scenario } from './scenario.ts'
 
 const REPAIR = { antiEntropy: false, handoff: false, readAllRate: 1 }
 const KITCHEN = { bucket: 'kitchen', key: 'kettle', timeoutMs: 300, r: 2 } as const
 
-const uncoalesced = (host: Parameters<typeof nodeOf>[0]) => nodeOf(host).components!.keyCoordinator
+const uncoalesced = (host: Host) => host.node!.components!.keyCoordinator
 
 /** Returns a cluster in which read repair has merged the key on r0, which cannot write it to disk. */
 async function unsyncedAtR0(): Promise<Scenario> {
