@@ -31,6 +31,16 @@ it(`a node survives fuzzed requests and answers them correctly, seed ${SEED}`, {
     expect(lines.join('\n')).toContain(`${kind}: `)
 })
 
+// The only member cannot leave or be removed, a key or its bucket may not be what an operation needs, and a lease token
+// cannot be made up. These problems therefore count as reaching the handler.
+const PAST_VALIDATION = new Set([
+  'quorum-at-risk',
+  'not-found',
+  'touch-unsupported',
+  'update-unsupported',
+  'bad-lease-token',
+])
+
 it(
   'generated requests get past validation for every operation in the OpenAPI document',
   { timeout: 120_000 },
@@ -45,10 +55,9 @@ it(
         const conversations = fc.sample(conversationsOf(askedOf(operation)), { numRuns: 24, seed: 3 })
         const reported = await Promise.all(conversations.map(({ bytes }) => conversation(node.port, [bytes])))
         const received = Buffer.concat(reported.map((one) => one.received)).toString()
-        // The only member cannot leave or be removed, and a key or its bucket may not be what an operation needs, so
-        // these problems count as reaching the handler.
-        if (!/HTTP\/1\.1 [23]\d\d |"code":"(?:quorum-at-risk|not-found|touch-unsupported)"/.test(received))
-          undone.push(`${operation.method} ${operation.path}`)
+        const codes = new Set(received.match(/(?<="code":")[\w-]+/g))
+        if (!/HTTP\/1\.1 [23]\d\d /.test(received) && codes.isDisjointFrom(PAST_VALIDATION))
+          undone.push(`${operation.method} ${operation.path}: ${[...codes].join(', ')}`)
       }
       expect(operations.length).toBeGreaterThan(20)
       expect(undone).toEqual([])

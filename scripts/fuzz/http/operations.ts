@@ -106,9 +106,9 @@ function exactly(schema: Schema): fc.Arbitrary<unknown> {
     case 'array':
       return fc.array(nearly(schema.items ?? {}), { minLength: schema.minItems ?? 0, maxLength: schema.maxItems ?? 20 })
     case 'string':
-      // Use few names so that requests collide. `node-0` is a member that exists.
+      // Use few names so that requests collide. `node-0` is a member that exists, and `5s` a valid duration.
       return schema.pattern === undefined
-        ? fc.constantFrom('node-0', 'node-0', 'b', 'x'.repeat(maxLength))
+        ? fc.constantFrom('node-0', 'node-0', 'b', '5s', 'x'.repeat(maxLength))
         : fc.stringMatching(new RegExp(schema.pattern))
     case 'integer':
       return fc.integer({ min, max })
