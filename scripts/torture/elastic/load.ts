@@ -76,7 +76,8 @@ export class SteadyLoad {
     return (count * 1000) / (performance.now() - from)
   }
 
-  begin(ratePerSecond: number): void {
+  /** A request that is due while `inProgressMax` others are in progress is skipped. */
+  begin(ratePerSecond: number, inProgressMax: number = Infinity): void {
     const from = performance.now()
     let sent = 0
     this.#timer = setInterval(() => {
@@ -84,6 +85,7 @@ export class SteadyLoad {
       for (; ; sent++) {
         const due = from + (sent * 1000) / ratePerSecond
         if (due > now) break
+        if (this.#inProgress.size >= inProgressMax) continue
         const request = this.#one().then(() => this.latencies.note(due, performance.now() - due))
         this.#inProgress.add(request)
         void request.finally(() => this.#inProgress.delete(request))

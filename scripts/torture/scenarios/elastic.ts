@@ -19,6 +19,7 @@ import { type ScenarioOptions, Verdict } from '../verdict.ts'
 
 const LOAD_SHARE = 0.4
 const CONCURRENCY = 32
+const SHORT_IN_PROGRESS_MAX = 8
 /** A p99 above this means that requests are queueing and the cluster is not keeping up. */
 const KEEPING_UP_MS = 50
 const STEP_MS = 8000
@@ -160,7 +161,8 @@ class Service {
 
   async open(ratePerSecond: number): Promise<void> {
     await this.#load.fill(CONCURRENCY)
-    this.#load.begin(ratePerSecond)
+    // A fixed rate may exceed what a shared machine can serve, and an unbounded queue would then time requests out.
+    this.#load.begin(ratePerSecond, this.#judgesLatency ? Infinity : SHORT_IN_PROGRESS_MAX)
   }
 
   /** Stops the load, waits for convergence and checks every key. */
