@@ -98,7 +98,8 @@ describe('the manual', () => {
   const runbooks = readFileSync(`${DOCS}runbooks.md`, 'utf8')
 
   test('names only metrics that a node exports', () => {
-    const known = new Set(types.map(([name]) => name))
+    // `quorate_version` is a field of the Redis protocol's INFO reply.
+    const known = new Set([...types.map(([name]) => name), 'quorate_version'])
     // A name that ends in an underscore is the start of a pattern.
     const named = readdirSync(DOCS)
       .filter((page) => page.endsWith('.md'))
