@@ -15,24 +15,18 @@ import type { BatchScheduler } from '../batch/scheduler.ts'
 import { sharedReads } from '../batch/shared-reads.ts'
 import type { BodyBudget } from '../body-budget.ts'
 import { EMPTY_BODY, readBody } from '../body.ts'
+import { readCommonOptions } from '../common-options.ts'
 import { bodyBudgetExhausted, throwIfRejected } from '../failures.ts'
-import { arrivedBeforeDrain, callerOf } from '../incoming-request.ts'
+import { arrivedBeforeDrain } from '../incoming-request.ts'
 import { type Problem, Refusal } from '../problems.ts'
 import {
   type OptionQuery,
-  readContextToken,
-  readDeadlineMs,
-  readFlag,
   readIdempotencyKey,
   readLeaseMs,
   readLeaseToken,
-  readLevel,
   readMeta,
   readResolve,
   readRetryAgeMs,
-  readSloppy,
-  readTimeoutMs,
-  readTrace,
   readTtlMs,
 } from '../request-headers.ts'
 import type { RequestSchema } from '../schema-mismatch.ts'
@@ -169,22 +163,11 @@ function takeEntries(request: FastifyRequest<BatchRoute>, format: Format): reado
   return parseBatch(body.length === 0 ? undefined : format.decode(body), defaults)
 }
 
-function readDefaults({ principal, raw, query }: FastifyRequest<BatchRoute>): Defaults {
-  const { headers } = raw
+function readDefaults(request: FastifyRequest<BatchRoute>): Defaults {
+  const { query } = request
+  const { headers } = request.raw
   return {
-    request: {
-      principal,
-      caller: callerOf(raw),
-      arrivedBeforeDrain: arrivedBeforeDrain(raw),
-      timeoutMs: readTimeoutMs(headers, query),
-      deadlineMs: readDeadlineMs(headers),
-      trace: readTrace(headers),
-      r: readLevel(headers, 'quorate-r', query),
-      w: readLevel(headers, 'quorate-w', query),
-      sloppy: readSloppy(headers, query),
-      explain: readFlag('explain', query.explain, 'bad-query'),
-      context: readContextToken(headers),
-    },
+    request: readCommonOptions(request),
     ttlMs: readTtlMs(headers, query),
     idempotencyKey: readIdempotencyKey(headers),
     retryAgeMs: readRetryAgeMs(headers),

@@ -18,8 +18,9 @@ import type {
 } from '../../service/requests.ts'
 import type { BodyBudget } from '../body-budget.ts'
 import { EMPTY_BODY, readBody } from '../body.ts'
+import { readCommonOptions } from '../common-options.ts'
 import { refusalOfRejected, throwIfRejected } from '../failures.ts'
-import { arrivedBeforeDrain, callerOf, whileConnected } from '../incoming-request.ts'
+import { arrivedBeforeDrain, whileConnected } from '../incoming-request.ts'
 import { readIncrementBody } from '../increment.ts'
 import {
   deleteResponse,
@@ -43,20 +44,13 @@ import {
 import { Refusal } from '../problems.ts'
 import {
   prefersRepresentation,
-  readContextToken,
-  readDeadlineMs,
-  readFlag,
   readIdempotencyKey,
   readLeaseMs,
   readLeaseToken,
-  readLevel,
   readMeta,
   readPrecondition,
   readResolve,
   readRetryAgeMs,
-  readSloppy,
-  readTimeoutMs,
-  readTrace,
   readTtlMs,
 } from '../request-headers.ts'
 import { readUpdateBody } from '../update.ts'
@@ -189,23 +183,9 @@ function isRejected(outcome: { readonly type: string }): outcome is Rejected {
 /** A write adds its fields to the object of `parseKeyRequest` instead of copying it. */
 type ParsedRequest = { -readonly [K in keyof PutRequest]?: PutRequest[K] } & KeyRequest
 
-function parseKeyRequest({ principal, params, query, raw }: HttpKeyRequest): ParsedRequest {
-  const { headers } = raw
-  return {
-    principal,
-    bucket: params.bucket,
-    key: params.key,
-    caller: callerOf(raw),
-    arrivedBeforeDrain: arrivedBeforeDrain(raw),
-    timeoutMs: readTimeoutMs(headers, query),
-    deadlineMs: readDeadlineMs(headers),
-    trace: readTrace(headers),
-    r: readLevel(headers, 'quorate-r', query),
-    w: readLevel(headers, 'quorate-w', query),
-    sloppy: readSloppy(headers, query),
-    explain: readFlag('explain', query.explain, 'bad-query'),
-    context: readContextToken(headers),
-  }
+function parseKeyRequest(request: HttpKeyRequest): ParsedRequest {
+  const { bucket, key } = request.params
+  return Object.assign(readCommonOptions(request), { bucket, key })
 }
 
 function parseGet(request: HttpKeyRequest, reply: FastifyReply): KeyRequest | LeaseReadRequest {
