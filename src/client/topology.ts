@@ -184,7 +184,7 @@ export class Topology {
 
   /**
    * Whether the cluster behind the given URLs was created anew, as one that keeps its data in memory is by a restart.
-   * That takes a seed that used to lead to the old cluster, and no address at which the old cluster may still answer.
+   * This requires a seed that led to the old cluster, and that the old cluster cannot answer at any known address.
    */
   #isReplaced(endpoint: Endpoint): boolean {
     const isGone = ({ lastFailure, wasReached, isSeed }: Endpoint): boolean =>

@@ -12,7 +12,7 @@ const LOCK_RETRY_MS = 20
 
 /**
  * `change` gets null if the file does not exist; if it throws, nothing changes. A new file has mode 0600. An existing
- * one keeps its mode and owner, so that whoever reads it still can, and a symbolic link to it stays a link.
+ * one keeps its mode and owner, so that its readers keep their access, and a symbolic link to it stays a link.
  */
 export async function replaceFile(path: string, change: (content: Buffer | null) => string): Promise<void> {
   const target = (await unlessMissing(realpath(path))) ?? path

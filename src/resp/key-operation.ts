@@ -9,7 +9,7 @@ import { errorOf } from './failures.ts'
 
 export type Result = Pick<StepResult, 'status' | 'existed' | 'expiresAtMs' | 'content' | 'sum'>
 
-/** Who runs a command, and on which database. A connection has a new one after each AUTH and SELECT. */
+/** The principal and database that a command runs with. A connection has a new one after each AUTH and SELECT. */
 export interface Target {
   readonly principal: Principal
   readonly bucket: string

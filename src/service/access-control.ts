@@ -8,7 +8,7 @@ import type { AuditLog, Call } from './audit-log.ts'
 import { type Rejected, rejected } from './requests.ts'
 import { type Permission, Scopes } from './scopes.ts'
 
-/** Who sent a request. */
+/** The authenticated sender of a request. */
 export interface Principal {
   /** The token's name when it was presented. Null if the client presented no valid token. */
   readonly name: string | null

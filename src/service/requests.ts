@@ -23,7 +23,7 @@ import type { Content } from '../core/causality/version.ts'
 import type { Level } from '../core/membership/bucket-settings.ts'
 import type { Principal } from './access-control.ts'
 
-/** Who waits for an outcome. All operations of one batch have the same caller. */
+/** The party that waits for an outcome. All operations of one batch have the same caller. */
 export interface Caller {
   /** `half-closed`: it has closed its sending side, and may or may not still read. */
   readonly presence: 'connected' | 'half-closed' | 'gone'

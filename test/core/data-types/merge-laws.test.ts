@@ -127,7 +127,7 @@ describe('a tally', () => {
     return tally
   }
 
-  test('folds retired shares once, whoever folds them and whatever arrives later', () => {
+  test('folds retired shares once, on any node and whatever arrives later', () => {
     const [a, b, c] = [tallyOf(1, 3), tallyOf(2, 5), tallyOf(3, 6)]
     const early = compact(joinTallies(a, c), hex(1), 0, null)
     const late = compact(joinTallies(a, b), hex(2), 0, null)

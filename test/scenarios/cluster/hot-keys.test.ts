@@ -167,7 +167,7 @@ describe('the local cache', () => {
       expect(await s.shows(s.f, options)).toEqual(['coffee'])
     await pass(s, 2000)
     expect(await s.shows(s.f)).toEqual(['coffee'])
-    expect((await s.get(s.f, { context: coffee })).receipt.cachedMs).toBeDefined()
+    expect((await s.get(s.f, { context: coffee })).receipt.cachedMs).toBeLessThan(2000)
   })
 
   test('is not used unless the bucket asks for it', async () => {
