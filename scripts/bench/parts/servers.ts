@@ -7,6 +7,7 @@ import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import { TOOLS_ENV } from '../../../test/resp/tools.ts'
 import { NodeProcess } from '../../torture/node-process.ts'
 import { freePorts } from '../../torture/ports.ts'
 import { until } from '../../torture/waiting.ts'
@@ -160,17 +161,20 @@ export class RedisServer implements Server {
 
   /** The Redis version line, or null if Redis is not installed. */
   static version(): string | null {
-    const { stdout, status } = spawnSync('redis-server', ['--version'], { encoding: 'utf8' })
+    const { stdout, status } = spawnSync('redis-server', ['--version'], { encoding: 'utf8', env: redisEnvironment() })
     return status === 0 ? stdout.trim() : null
   }
 
-  /** Starts Redis with its default settings, except that persistence is off. */
-  static async start(session: Session): Promise<RedisServer> {
+  /** Starts Redis with its default settings and `args`, which turn persistence off unless they are given. */
+  static async start(
+    session: Session,
+    args: readonly string[] = ['--save', '', '--appendonly', 'no'],
+  ): Promise<RedisServer> {
     const [ports] = await freePorts(1)
     if (ports === undefined) throw new Error('no ports')
     const dir = session.folder(tmpdir())
-    const settings = ['--port', String(ports.client), '--bind', '127.0.0.1', '--save', '', '--appendonly', 'no']
-    const child = spawn('redis-server', [...settings, '--dir', dir, '--daemonize', 'no'], { stdio: 'ignore' })
+    const settings = ['--port', String(ports.client), '--bind', '127.0.0.1', '--dir', dir, '--daemonize', 'no']
+    const child = spawn('redis-server', [...settings, ...args], { stdio: 'ignore', env: redisEnvironment() })
     const server = new RedisServer(child, ports.client)
     // Unlike a Quorate node, Redis does not exit with its parent.
     const onExit = (): void => void child.kill('SIGKILL')
@@ -216,8 +220,13 @@ export class RedisServer implements Server {
   }
 }
 
+/** An installed Redis comes first, and then the one that `.ci/run` has unpacked. */
+function redisEnvironment(): NodeJS.ProcessEnv {
+  return spawnSync('redis-server', ['--version']).status === 0 ? process.env : TOOLS_ENV
+}
+
 /** Sends an inline command and returns the first line of the reply. */
-function redisReports(port: number, command: string): Promise<string> {
+export function redisReports(port: number, command: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host: '127.0.0.1', port }, () => socket.write(`${command}\r\n`))
     let received = ''

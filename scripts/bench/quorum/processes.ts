@@ -7,6 +7,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { ChildNode } from '../../../src/cli/child-node.ts'
 import type { BareAnswers, LoadPlan, LoadResult } from './load-plan.ts'
 
@@ -17,19 +18,24 @@ export interface Servers {
   stop(): Promise<void>
 }
 
+export interface Cluster extends Servers {
+  /** The ports for Redis clients, which are open only with the option `resp`. */
+  readonly respPorts: readonly number[]
+}
+
 const HOST = '127.0.0.1'
 const STOP_WITHIN_MS = 15_000
 /** USER_HZ, which is 100 on every Linux platform that Node.js supports. */
 const TICKS_PER_SECOND = 100
 
-/** The total user and system CPU time of these processes, over all their threads. */
+/** The total user and system CPU time of these processes, over all their threads and the children that have exited. */
 export function cpuSeconds(pids: readonly number[]): number {
   let ticks = 0
   for (const pid of pids) {
     // The command name may contain spaces and parentheses, so count fields from its end. utime is field 14 in proc(5).
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-    ticks += Number(fields[11]) + Number(fields[12])
+    for (const field of fields.slice(11, 15)) ticks += Number(field)
   }
   return ticks / TICKS_PER_SECOND
 }
@@ -41,10 +47,15 @@ export async function startCluster(options: {
   readonly profiles: string | null
   /** Further flags for every node. */
   readonly args?: readonly string[]
-}): Promise<Servers> {
-  const { nodes: count, durable, profiles } = options
+  readonly resp?: boolean
+  /** Another checkout of Quorate to run the nodes from. */
+  readonly checkout?: string | undefined
+}): Promise<Cluster> {
+  const { nodes: count, durable, profiles, checkout } = options
+  const Node = checkout === undefined ? ChildNode : await childNodeOf(checkout)
   const folder = mkdtempSync(join(tmpdir(), 'quorate-bench-'))
-  const ports = await freePorts(2 * count)
+  const ports = await freePorts(3 * count)
+  const respPorts = ports.splice(2 * count)
   const env = {
     ...process.env,
     ...(profiles !== null && { NODE_OPTIONS: `--cpu-prof --cpu-prof-dir=${profiles} --cpu-prof-interval=500` }),
@@ -56,8 +67,9 @@ export async function startCluster(options: {
     const storage = durable ? ['--data', join(folder, name)] : ['--memory']
     const addresses = ['--host', HOST, '--port', String(port), '--peer-host', HOST, '--peer-port', String(peerPort)]
     const cluster = ['--join', others.join(','), '--expect', String(count)]
+    if (options.resp) addresses.push('--resp-port', String(respPorts[index]))
     const args = ['--name', name, ...addresses, ...storage, ...cluster, ...(options.args ?? [])]
-    return new ChildNode({ name, port, peerPort, args, logFile: join(folder, `${name}.log`) }, env, null)
+    return new Node({ name, port, peerPort, args, logFile: join(folder, `${name}.log`) }, env, null)
   })
   const stop = async (): Promise<void> => {
     await Promise.all(nodes.map((node) => node.stop(STOP_WITHIN_MS)))
@@ -70,7 +82,13 @@ export async function startCluster(options: {
     await stop()
     throw new Error(`the cluster did not start:\n${logs}`, { cause: error })
   }
-  return { ports: nodes.map((node) => node.plan.port), pids: nodes.map((node) => node.pid ?? 0), stop }
+  return { ports: nodes.map((node) => node.plan.port), respPorts, pids: nodes.map((node) => node.pid ?? 0), stop }
+}
+
+/** A checkout's own launcher gives its nodes the V8 flags and allocator settings that they were released with. */
+async function childNodeOf(checkout: string): Promise<typeof ChildNode> {
+  const url = pathToFileURL(join(checkout, 'src/cli/child-node.ts'))
+  return ((await import(url.href)) as { ChildNode: typeof ChildNode }).ChildNode
 }
 
 export async function startBare(valueBytes: number, headers: BareAnswers): Promise<Servers> {

@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { freePorts } from '../../torture/ports.ts'
 import { until } from '../../torture/waiting.ts'
 import type { Session } from '../parts/session.ts'
-import type { Caller, Store } from './store.ts'
+import type { Caller, Store } from './workload.ts'
 
 const READY_MS = 60_000
 /** A busy machine must not cause elections. */
@@ -57,19 +57,19 @@ export async function startEtcd(session: Session, callers: number): Promise<Stor
   session.onEnd(() => connections.forEach((connection) => connection.destroy()))
   return {
     pids,
+    depth: 1,
     callers: Array.from({ length: callers }, (_, at) => callerOf(connections[at % 3] as ClientHttp2Session)),
   }
 }
 
 function callerOf(connection: ClientHttp2Session): Caller {
-  return {
-    async put(key, value) {
-      await call(connection, 'Put', [field(1, Buffer.from(key)), field(2, value)])
-    },
-    async get(key, expected) {
-      const response = await call(connection, 'Range', [field(1, Buffer.from(key))])
-      if (!response.includes(expected)) throw new Error(`etcd returned a wrong value for ${key}`)
-    },
+  return (operation, [{ key, value }]) => {
+    const keyField = field(1, Buffer.from(key))
+    const fields = operation === 'put' ? [keyField, field(2, value)] : [keyField]
+    return async () => {
+      const response = await call(connection, operation === 'put' ? 'Put' : 'Range', fields)
+      if (operation === 'get' && !response.includes(value)) throw new Error(`${key} has a wrong value`)
+    }
   }
 }
 

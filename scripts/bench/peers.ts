@@ -1,0 +1,106 @@
+// The peers benchmark: reads and writes per CPU-second of Quorate's front ends, a bare fastify server, etcd and Redis,
+// under one workload. Every row has servers of its own, and the rows take turns, so that a slow period of the machine
+// affects all of them alike.
+
+import { existsSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { readArguments, refuse, wholeNumber } from '../command-line.ts'
+import { KEY_BYTES, VALUE_BYTES } from './parts/key-space.ts'
+import { machineLine, printStatus, whole } from './parts/report.ts'
+import { inSession } from './parts/session.ts'
+import { type Row, rowOfCheckout, ROWS } from './peers/rows.ts'
+import { type Result, tablesOf } from './peers/tables.ts'
+import { KEYS_PER_CALLER, OPERATIONS, Workload } from './peers/workload.ts'
+
+const USAGE = `npm run bench -- peers [--only ROW,…] [--seconds 2] [--rounds 3] [--warm-up 8] [--callers 64] [--against CHECKOUT]
+  [--profile DIRECTORY]
+
+The rows are: ${ROWS.map(({ name }) => name).join(', ')}`
+const { values: flags } = readArguments(
+  {
+    options: {
+      only: { type: 'string' },
+      /** The length of each run. */
+      seconds: { type: 'string', default: '2' },
+      rounds: { type: 'string', default: '3' },
+      /** The longest warm-up of each row and operation, in seconds. */
+      'warm-up': { type: 'string', default: '8' },
+      callers: { type: 'string', default: '64' },
+      /** Adds the row `http` with nodes from this checkout. */
+      against: { type: 'string' },
+      /** Gets a folder of CPU profiles for each row of Quorate. */
+      profile: { type: 'string' },
+    },
+  },
+  USAGE,
+)
+const seconds = wholeNumber('seconds', flags.seconds, 1, USAGE)
+const roundCount = wholeNumber('rounds', flags.rounds, 1, USAGE)
+const warmUpSeconds = wholeNumber('warm-up', flags['warm-up'], 0, USAGE)
+const callers = wholeNumber('callers', flags.callers, 1, USAGE)
+const rows = chosenRows()
+
+/** Each run follows an unmeasured one of this share of its length, because the servers were idle until then. */
+const LEAD_IN_SHARE = 0.15
+
+await inSession(async (session) => {
+  const results: Result[] = []
+  const running: (Result & { readonly workload: Workload })[] = []
+  for (const row of rows) {
+    if (row.program?.version() === null) {
+      results.push({ row, rounds: null })
+      continue
+    }
+    printStatus(`${row.name}: starting and warming up`)
+    const profiles = flags.profile === undefined ? null : resolve(flags.profile, row.name)
+    const workload = await naming(row, async () => {
+      const loaded = await Workload.load(await row.start({ session, callers, profiles }))
+      const cold = await loaded.warmUp(row.program ? Math.min(1, warmUpSeconds) : warmUpSeconds)
+      if (!row.program && cold.length > 0) printStatus(`  ${cold.join(' and ')} may need a longer --warm-up`)
+      return loaded
+    })
+    const result = { row, rounds: { get: [], put: [] }, workload }
+    results.push(result)
+    running.push(result)
+  }
+
+  for (let round = 1; round <= roundCount; round++) {
+    for (const operation of OPERATIONS) {
+      for (const { row, rounds, workload } of running) {
+        const rate = await naming(row, async () => {
+          await workload.run(operation, seconds * LEAD_IN_SHARE)
+          return workload.run(operation, seconds)
+        })
+        rounds?.[operation].push(rate)
+        printStatus(`round ${round}, ${operation}, ${row.name}: ${whole(rate.perCpuSecond)} per CPU-second`)
+      }
+    }
+  }
+
+  const versions = new Set(rows.flatMap(({ program }) => program?.version() ?? []))
+  const lines = [
+    `${[machineLine(), ...versions].join(', ')}.`,
+    `${callers} callers, ${whole(callers * KEYS_PER_CALLER)} keys of ${KEY_BYTES} bytes, ${VALUE_BYTES}-byte values; ` +
+      `medians of ${roundCount} × ${seconds} s.`,
+  ]
+  process.stdout.write(`${lines.join('\n')}\n\n${tablesOf(results)}\n`)
+})
+
+function chosenRows(): Row[] {
+  const names = flags.only?.split(',')
+  const unknown = names?.find((name) => !ROWS.some((row) => row.name === name))
+  if (unknown !== undefined) refuse(`--only takes names of rows (got "${unknown}")`, USAGE)
+  const chosen = ROWS.filter(({ name, isExtra }) => names?.includes(name) ?? !isExtra)
+  if (flags.against === undefined) return chosen
+  if (!['src/cli/child-node.ts', 'node_modules'].every((path) => existsSync(join(flags.against ?? '', path))))
+    refuse(`--against takes a checkout of Quorate in which "npm ci" has run (got "${flags.against}")`, USAGE)
+  // It runs next to the row that it is compared with.
+  return [rowOfCheckout(resolve(flags.against)), ...chosen]
+}
+
+/** Puts the row's name in front of an error's message. */
+function naming<T>({ name }: Row, work: () => Promise<T>): Promise<T> {
+  return work().catch((error: unknown) => {
+    throw new Error(`${name}: ${error instanceof Error ? error.message : String(error)}`, { cause: error })
+  })
+}
