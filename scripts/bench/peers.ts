@@ -12,8 +12,8 @@ import { type Row, rowOfCheckout, ROWS } from './peers/rows.ts'
 import { type Result, tablesOf } from './peers/tables.ts'
 import { KEYS_PER_CALLER, OPERATIONS, Workload } from './peers/workload.ts'
 
-const USAGE = `npm run bench -- peers [--only ROW,…] [--seconds 2] [--rounds 3] [--warm-up 8] [--callers 64] [--against CHECKOUT]
-  [--profile DIRECTORY]
+const USAGE = `npm run bench -- peers [--only ROW,…] [--seconds 2] [--rounds 3] [--warm-up 60000] [--callers 64]
+  [--against CHECKOUT] [--profile DIRECTORY]
 
 The rows are: ${ROWS.map(({ name }) => name).join(', ')}`
 const { values: flags } = readArguments(
@@ -23,8 +23,8 @@ const { values: flags } = readArguments(
       /** The length of each run. */
       seconds: { type: 'string', default: '2' },
       rounds: { type: 'string', default: '3' },
-      /** The longest warm-up of each row and operation, in seconds. */
-      'warm-up': { type: 'string', default: '8' },
+      /** Warm-up operations of each kind for each row. */
+      'warm-up': { type: 'string', default: '60000' },
       callers: { type: 'string', default: '64' },
       /** Adds the row `http` with nodes from this checkout. */
       against: { type: 'string' },
@@ -36,12 +36,14 @@ const { values: flags } = readArguments(
 )
 const seconds = wholeNumber('seconds', flags.seconds, 1, USAGE)
 const roundCount = wholeNumber('rounds', flags.rounds, 1, USAGE)
-const warmUpSeconds = wholeNumber('warm-up', flags['warm-up'], 0, USAGE)
+const warmUp = wholeNumber('warm-up', flags['warm-up'], 0, USAGE)
 const callers = wholeNumber('callers', flags.callers, 1, USAGE)
 const rows = chosenRows()
 
 /** Each run follows an unmeasured one of this share of its length, because the servers were idle until then. */
 const LEAD_IN_SHARE = 0.15
+/** etcd and Redis have no JIT, and get this share of the warm-up. */
+const NATIVE_WARM_UP_SHARE = 0.1
 
 await inSession(async (session) => {
   const results: Result[] = []
@@ -55,8 +57,7 @@ await inSession(async (session) => {
     const profiles = flags.profile === undefined ? null : resolve(flags.profile, row.name)
     const workload = await naming(row, async () => {
       const loaded = await Workload.load(await row.start({ session, callers, profiles }))
-      const cold = await loaded.warmUp(row.program ? Math.min(1, warmUpSeconds) : warmUpSeconds)
-      if (!row.program && cold.length > 0) printStatus(`  ${cold.join(' and ')} may need a longer --warm-up`)
+      await loaded.warmUp(row.program ? warmUp * NATIVE_WARM_UP_SHARE : warmUp)
       return loaded
     })
     const result = { row, rounds: { get: [], put: [] }, workload }

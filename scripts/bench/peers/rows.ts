@@ -68,6 +68,7 @@ export const ROWS: readonly Row[] = [
     name: 'http-atomic',
     title: 'Quorate, HTTP, `atomic`',
     guarantee: LINEARIZABLE,
+    isExtra: true,
     start: (setup) => overHttp(setup, 'atomic', 'none'),
   },
   { name: 'fastify', title: 'Bare fastify', guarantee: 'None: one process that stores nothing', start: bareFastify },

@@ -35,7 +35,7 @@ export function tablesOf(results: readonly Result[]): string {
       const ratio = ratioOf(result, base, operation)
       // The first table has the ratios to its bases.
       const figure = bases.includes(base) ? '' : ` (${ratio.toFixed(2)})`
-      return `${target[operation]} times: ${ratio >= target[operation] ? 'met' : 'missed'}${figure}`
+      return `Ratio ${target[operation]}, ${ratio >= target[operation] ? 'met' : 'missed'}${figure}`
     })
     return [[result.row.title, base.row.title, ...cells]]
   })

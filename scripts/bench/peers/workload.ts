@@ -37,9 +37,10 @@ export interface Rate {
 export const KEYS_PER_CALLER = 160
 /** A run fails if its last calls take longer than this. */
 const LATE_MS_MAX = 120_000
-/** The JIT counts as warm after this many seconds in a row that do not beat the best rate by `WARM_GAIN`. */
-const WARM_SECONDS = 2
-const WARM_GAIN = 1.05
+/** The time allowed for each call, on average, in a run of a fixed number of calls. */
+const CALL_SECONDS_MAX = 1
+/** Reads and writes alternate during the warm-up, so that neither undoes the optimizations for the other. */
+const WARM_UP_PASSES = 4
 
 export class Workload {
   readonly #store: Store
@@ -53,12 +54,7 @@ export class Workload {
   /** Writes every key once. */
   static async load(store: Store): Promise<Workload> {
     const workload = new Workload(store)
-    await inTime(
-      0,
-      workload.#cycles.map(async ({ put }) => {
-        for (let keys = 0; keys < KEYS_PER_CALLER; keys += store.depth) await put()
-      }),
-    )
+    await workload.#repeat('put', KEYS_PER_CALLER / store.depth)
     return workload
   }
 
@@ -67,18 +63,21 @@ export class Workload {
     return measure(this.#store, calls, seconds)
   }
 
-  /** Runs the operations in turn, a second at a time, until none gets cheaper. Returns those that still did. */
-  async warmUp(secondsMax: number): Promise<Operation[]> {
-    let cold = OPERATIONS.map((operation) => ({ operation, best: 0, steadySeconds: 0 }))
-    for (let second = 0; second < secondsMax && cold.length > 0; second++) {
-      for (const state of cold) {
-        const { perCpuSecond } = await this.run(state.operation, 1)
-        state.steadySeconds = perCpuSecond > state.best * WARM_GAIN ? 0 : state.steadySeconds + 1
-        state.best = Math.max(state.best, perCpuSecond)
-      }
-      cold = cold.filter(({ steadySeconds }) => steadySeconds < WARM_SECONDS)
+  /** V8 optimizes a function by the number of its calls, so the warm-up is a number of operations of each kind. */
+  async warmUp(operations: number): Promise<void> {
+    const calls = Math.ceil(operations / WARM_UP_PASSES / this.#cycles.length / this.#store.depth)
+    for (let pass = 0; pass < WARM_UP_PASSES; pass++) {
+      for (const operation of OPERATIONS) await this.#repeat(operation, calls)
     }
-    return cold.map(({ operation }) => operation)
+  }
+
+  #repeat(operation: Operation, calls: number): Promise<void> {
+    return inTime(
+      calls * CALL_SECONDS_MAX,
+      this.#cycles.map(async (cycle) => {
+        for (let done = 0; done < calls; done++) await cycle[operation]()
+      }),
+    )
   }
 }
 
@@ -105,7 +104,7 @@ export async function measure(
 
 async function inTime(seconds: number, loops: readonly Promise<void>[]): Promise<void> {
   if ((await within(seconds * 1000 + LATE_MS_MAX, Promise.all(loops))) === null)
-    throw new Error(`a call got no reply within ${LATE_MS_MAX / 1000} s`)
+    throw new Error(`calls were still unanswered ${LATE_MS_MAX / 1000} s after the run should have ended`)
 }
 
 /** A key alternates between two values, so every write changes it, and a read notices if the last write was lost. */
