@@ -8,9 +8,10 @@ import { readArguments, refuse, wholeNumber } from '../command-line.ts'
 import { KEY_BYTES, VALUE_BYTES } from './parts/key-space.ts'
 import { machineLine, printStatus, whole } from './parts/report.ts'
 import { inSession } from './parts/session.ts'
+import { Turns } from './peers/turns.ts'
 import { type Row, rowOfCheckout, ROWS } from './peers/rows.ts'
 import { type Result, tablesOf } from './peers/tables.ts'
-import { KEYS_PER_CALLER, OPERATIONS, Workload } from './peers/workload.ts'
+import { KEYS_PER_CALLER } from './peers/workload.ts'
 
 const USAGE = `npm run bench -- peers [--only ROW,…] [--seconds 2] [--rounds 3] [--warm-up 60000] [--callers 64]
   [--against CHECKOUT] [--profile DIRECTORY]
@@ -40,42 +41,23 @@ const warmUp = wholeNumber('warm-up', flags['warm-up'], 0, USAGE)
 const callers = wholeNumber('callers', flags.callers, 1, USAGE)
 const rows = chosenRows()
 
-/** Each run follows an unmeasured one of this share of its length, because the servers were idle until then. */
-const LEAD_IN_SHARE = 0.15
-/** etcd and Redis have no JIT, and get this share of the warm-up. */
-const NATIVE_WARM_UP_SHARE = 0.1
-
 await inSession(async (session) => {
   const results: Result[] = []
-  const running: (Result & { readonly workload: Workload })[] = []
+  const turns = new Turns()
   for (const row of rows) {
-    if (row.program?.version() === null) {
-      results.push({ row, rounds: null })
-      continue
+    if (row.program?.version() === null) results.push({ row, rounds: null })
+    else {
+      printStatus(`starting ${row.name}`)
+      const profiles = flags.profile === undefined ? null : resolve(flags.profile, row.name)
+      results.push({ row, rounds: await turns.add(row, { session, callers, profiles }) })
     }
-    printStatus(`${row.name}: starting and warming up`)
-    const profiles = flags.profile === undefined ? null : resolve(flags.profile, row.name)
-    const workload = await naming(row, async () => {
-      const loaded = await Workload.load(await row.start({ session, callers, profiles }))
-      await loaded.warmUp(row.program ? warmUp * NATIVE_WARM_UP_SHARE : warmUp)
-      return loaded
-    })
-    const result = { row, rounds: { get: [], put: [] }, workload }
-    results.push(result)
-    running.push(result)
   }
-
+  printStatus('warming up')
+  await turns.warmUp(warmUp)
   for (let round = 1; round <= roundCount; round++) {
-    for (const operation of OPERATIONS) {
-      for (const { row, rounds, workload } of running) {
-        const rate = await naming(row, async () => {
-          await workload.run(operation, seconds * LEAD_IN_SHARE)
-          return workload.run(operation, seconds)
-        })
-        rounds?.[operation].push(rate)
-        printStatus(`round ${round}, ${operation}, ${row.name}: ${whole(rate.perCpuSecond)} per CPU-second`)
-      }
-    }
+    await turns.round(seconds, ({ name }, operation, { perCpuSecond }) =>
+      printStatus(`round ${round}, ${operation}, ${name}: ${whole(perCpuSecond)} per CPU-second`),
+    )
   }
 
   const versions = new Set(rows.flatMap(({ program }) => program?.version() ?? []))
@@ -97,11 +79,4 @@ function chosenRows(): Row[] {
     refuse(`--against takes a checkout of Quorate in which "npm ci" has run (got "${flags.against}")`, USAGE)
   // It runs next to the row that it is compared with.
   return [rowOfCheckout(resolve(flags.against)), ...chosen]
-}
-
-/** Puts the row's name in front of an error's message. */
-function naming<T>({ name }: Row, work: () => Promise<T>): Promise<T> {
-  return work().catch((error: unknown) => {
-    throw new Error(`${name}: ${error instanceof Error ? error.message : String(error)}`, { cause: error })
-  })
 }

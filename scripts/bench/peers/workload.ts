@@ -39,8 +39,6 @@ export const KEYS_PER_CALLER = 160
 const LATE_MS_MAX = 120_000
 /** The time allowed for each call, on average, in a run of a fixed number of calls. */
 const CALL_SECONDS_MAX = 1
-/** Reads and writes alternate during the warm-up, so that neither undoes the optimizations for the other. */
-const WARM_UP_PASSES = 4
 
 export class Workload {
   readonly #store: Store
@@ -54,7 +52,7 @@ export class Workload {
   /** Writes every key once. */
   static async load(store: Store): Promise<Workload> {
     const workload = new Workload(store)
-    await workload.#repeat('put', KEYS_PER_CALLER / store.depth)
+    await workload.repeat('put', KEYS_PER_CALLER * store.callers.length)
     return workload
   }
 
@@ -63,15 +61,9 @@ export class Workload {
     return measure(this.#store, calls, seconds)
   }
 
-  /** V8 optimizes a function by the number of its calls, so the warm-up is a number of operations of each kind. */
-  async warmUp(operations: number): Promise<void> {
-    const calls = Math.ceil(operations / WARM_UP_PASSES / this.#cycles.length / this.#store.depth)
-    for (let pass = 0; pass < WARM_UP_PASSES; pass++) {
-      for (const operation of OPERATIONS) await this.#repeat(operation, calls)
-    }
-  }
-
-  #repeat(operation: Operation, calls: number): Promise<void> {
+  /** Runs at least this many operations. */
+  repeat(operation: Operation, operations: number): Promise<void> {
+    const calls = Math.ceil(operations / this.#cycles.length / this.#store.depth)
     return inTime(
       calls * CALL_SECONDS_MAX,
       this.#cycles.map(async (cycle) => {
