@@ -44,7 +44,7 @@ test('a run prints a row of figures for each store, and says how to get a missin
 }, 180_000)
 
 test.each(['--only memcached', '--against /no/such/checkout'])('%s is a usage error', async (args) => {
-  const stderr = expect.stringContaining(`(got "${args.split(' ')[1]}")`)
+  const stderr: unknown = expect.stringContaining(`(got "${args.split(' ')[1]}")`)
   await expect(peers(args)).rejects.toMatchObject({ code: 2, stderr })
 })
 
