@@ -19,6 +19,7 @@ import { Admission } from '../service/admission.ts'
 import { createLogger } from '../telemetry/logger.ts'
 import { openTelemetryTracer } from '../telemetry/open-telemetry.ts'
 import { memoryUsage } from '../telemetry/process-memory.ts'
+import { TrafficMeter } from '../telemetry/traffic.ts'
 import { collectGarbage } from './engine-flags.ts'
 import { nodeAddresses } from './node-addresses.ts'
 import { readableLog } from './readable-log.ts'
@@ -94,6 +95,7 @@ export async function composeNode(
   try {
     security = await loadSecurity(settings, logger)
     const { access, certificate } = security
+    const traffic = new TrafficMeter()
     const node = new QuorateNode({
       ...nodeSettings(settings),
       version,
@@ -110,6 +112,7 @@ export async function composeNode(
       random: new OsRandom(),
       logger,
       ...(tracer !== null && { tracer }),
+      traffic,
       schedule: endOfTurn,
       processMemory: memoryOfProcess,
       collectGarbage,
@@ -126,10 +129,10 @@ export async function composeNode(
     const tls = certificate && { certificate, allowsPlainHttp: settings.allowPlainHttp }
     const admission = new Admission(NODE_EVENT_LOOP)
     const respLimits = { ...limits, connectionsMax: respConnectionsMax }
-    resp = await listenForRedis(settings, { node, logger, limits: respLimits, access, admission }, tls)
+    resp = await listenForRedis(settings, { node, logger, limits: respLimits, access, admission, traffic }, tls)
     const http = await explainingListen(
       clients,
-      createHttpServer({ node, host, port, logger, limits, allowedHosts, access, admission, tls }),
+      createHttpServer({ node, host, port, logger, limits, allowedHosts, access, admission, traffic, tls }),
     )
     let closed: Promise<unknown> | null = null
     const closeServers = (withinMs: number): Promise<unknown> =>

@@ -10,9 +10,14 @@ import { explainingListen } from '../io/listen-address.ts'
 import { RESP_LIMITS } from '../resp/limits.ts'
 import { createRespServer, SURPLUS_CONNECTIONS_MAX, type RespServer, type RespServerOptions } from '../resp/server.ts'
 import { checkNames } from '../service/checks.ts'
+import { RouteLatency } from '../telemetry/latency.ts'
 import type { Logger } from '../telemetry/log.ts'
+import type { TrafficMeter } from '../telemetry/traffic.ts'
 
-type Deps = Pick<RespServerOptions, 'node' | 'limits' | 'access' | 'admission'> & { readonly logger: Logger }
+type Deps = Pick<RespServerOptions, 'node' | 'limits' | 'access' | 'admission'> & {
+  readonly logger: Logger
+  readonly traffic: TrafficMeter
+}
 
 /** Divides the descriptors for clients. The Redis port gets what HTTP does not need, and at least a quarter. */
 export function connectionBudgets(
@@ -39,6 +44,8 @@ export async function listenForRedis(
     if (rejection !== null)
       throw new QuorateError('config', `--resp-databases, database ${Number.parseInt(entry, 10)}: ${rejection.detail}`)
   }
+  const latency = new RouteLatency('RESP', '*', [])
+  deps.traffic.include('redis', latency)
   const { first, others } = await resolveListenAddresses(host)
   const server = await explainingListen(
     { host, port, hostFlag: '--host', portFlag: '--resp-port' },
@@ -47,6 +54,7 @@ export async function listenForRedis(
       hosts: [first, ...others],
       port,
       databases,
+      onServed: (isFailed, ms) => latency.observe(isFailed ? 500 : 200, ms),
       isMultiLoose: settings.respLooseMulti,
       tls: tls && {
         terminate: (listener) => terminateTls(listener, tls, HTTP_LIMITS.headersTimeoutMs),

@@ -16,7 +16,7 @@ import type { Storage } from '../storage/storage.ts'
  * - 1: advertises its level, and accepts frames that hold the siblings of more than three replicas.
  *   It returns the content encoding of a value.
  *   It knows the cache settings of buckets, and eviction.
- *   It reports its hot keys.
+ *   It reports its hot keys and its vital signs.
  *   It knows atomic buckets.
  *   It knows counter, set and map buckets.
  *   It grants leases and checks fills.

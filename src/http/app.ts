@@ -12,6 +12,7 @@ import { Admission } from '../service/admission.ts'
 import { KvService } from '../service/kv-service.ts'
 import { createMetrics } from '../telemetry/metrics.ts'
 import type { RouteLatency } from '../telemetry/latency.ts'
+import { type TrafficKind, TrafficMeter } from '../telemetry/traffic.ts'
 import { AllowTable } from './allow-table.ts'
 import { documentPermission, refusalAfterBody, refusalOfAccess, SECURITY_SCHEMES } from './authorization.ts'
 import { OPERATIONS } from './batch/operations.ts'
@@ -25,8 +26,11 @@ import { awaitsContinue, IncomingRequest, refusalOnArrival } from './incoming-re
 import { takeJsonBody } from './json-body.ts'
 import { isKeyTarget, KEY_ROUTE, namesOfTarget, normalTarget } from './key-target.ts'
 import { HTTP_LIMITS, type HttpLimits } from './limits.ts'
+import { MemberPorts } from './member-ports.ts'
 import { answerHalfClosed, keepsAlive } from './node-internals.ts'
 import { NODE_EVENT_LOOP, overloadResponder } from './overload.ts'
+import { type BuiltFiles, builtFiles } from './pages/built-files.ts'
+import { isBrowserAtRoot, pageRoutes, redirect } from './pages/routes.ts'
 import { emptyReceipt, problemOfFastifyError, refusalReceipt } from './refused-requests.ts'
 import { type Problem, PROBLEMS, Refusal, sendProblem } from './problems.ts'
 import { answerConnect, answerParserError } from './raw-errors.ts'
@@ -35,10 +39,13 @@ import { readTrace } from './request-headers.ts'
 import { BATCH_ROUTE, batchRoute } from './routes/batch.ts'
 import { bucketRoutes } from './routes/buckets.ts'
 import { clusterRoutes } from './routes/cluster.ts'
+import { devLinksRoutes } from './routes/dev-links.ts'
+import { devRelayRoute } from './routes/dev-relay.ts'
 import { memberRoutes } from './routes/members.ts'
 import { hotKeysRoute } from './routes/hot-keys.ts'
 import { keyRoutes } from './routes/keys.ts'
 import { listingRoute } from './routes/listing.ts'
+import { overviewRoute } from './routes/overview.ts'
 import { processRoutes } from './routes/process.ts'
 import { whoamiRoute } from './routes/whoami.ts'
 import { ProblemJson } from './schemas.ts'
@@ -58,6 +65,10 @@ export interface HttpAppOptions {
   readonly ownCertificate?: () => X509Certificate | null
   /** Front ends on one event loop share it. Absent: this one has its own. */
   readonly admission?: Admission | undefined
+  /** The node's meter, to which this front end adds its requests. */
+  readonly traffic?: TrafficMeter | undefined
+  /** Where the console's files are. Absent: in this installation's `dist`. */
+  readonly pages?: BuiltFiles
 }
 
 declare module 'fastify' {
@@ -80,7 +91,7 @@ export async function buildHttpApp(options: HttpAppOptions): Promise<FastifyInst
 }
 
 export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp> {
-  const { node, logger, access = new AccessControl(null) } = options
+  const { node, logger, access = new AccessControl(null), traffic = new TrafficMeter() } = options
   const limits: HttpLimits = { ...HTTP_LIMITS, ...options.limits }
   const admission = options.admission ?? new Admission(NODE_EVENT_LOOP)
   const service = new KvService(node, limits, access, admission)
@@ -95,6 +106,10 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   const refusalOf = (request: IncomingMessage): Refusal | null =>
     refusalOnArrival(request) ?? refusalOfHead(request) ?? guard.refusalOf(request)
 
+  const countOverloaded = (): void => {
+    metrics.countOverloaded()
+    traffic.countShed()
+  }
   const problemOf = (error: unknown, request: FastifyRequest): Problem => {
     const problem =
       error instanceof Refusal ? error : (problemOfFastifyError(error) ?? problemOfError(error) ?? INTERNAL)
@@ -107,7 +122,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   }
   const answerError = (error: unknown, request: FastifyRequest, reply: FastifyReply): FastifyReply => {
     const problem = problemOf(error, request)
-    if (problem.code === 'overloaded') metrics.countOverloaded()
+    if (problem.code === 'overloaded') countOverloaded()
     // Fastify closes the connection after a body error, but the reset could destroy the response, so the body is
     // drained instead. The header is replaced, not removed: after a removal Node would not close the connection of a
     // client that has half-closed it.
@@ -183,7 +198,12 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   app.addHook('onRoute', ({ url, method }) => {
     allow.add(url, method)
     const byMethod = latencies.get(url) ?? new Map<string, RouteLatency>()
-    for (const one of [method].flat()) byMethod.set(one, metrics.route(one, url))
+    for (const one of [method].flat()) {
+      const latency = metrics.route(one, url)
+      const kind = trafficKindOf(one, url)
+      if (kind !== null) traffic.include(kind, latency)
+      byMethod.set(one, latency)
+    }
     latencies.set(url, byMethod)
   })
   const logsRequests = logger !== null && (logger.level === 'debug' || logger.level === 'trace')
@@ -225,11 +245,12 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   const sendOverloaded = overloadResponder(node)
   const shed = (request: FastifyRequest, reply: FastifyReply): void => {
     sendOverloaded(reply, isKeyTarget(request.url))
-    metrics.countOverloaded()
+    countOverloaded()
     record(request, request.routeOptions.url ?? '', PROBLEMS.overloaded.status)
   }
   app.addHook('onRequest', (request, reply, done) => {
     request.routedAtMs = performance.now()
+    if (isBrowserAtRoot(request.raw) && refusalOf(request.raw) === null) return void redirect(reply, 'console')
     const refusal = refusalOnArrival(request.raw) ?? refusalOfAccess(access, request) ?? refusalOf(request.raw)
     if (refusal !== null) return done(refusal)
     if (isForService(request) && admission.refusesAll()) return shed(request, reply)
@@ -266,7 +287,11 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     done()
   })
   await app.register((scope, _options, done) => {
-    const onResult = metrics.batchOperations(OPERATIONS.map(({ name }) => name))
+    const countOperation = metrics.batchOperations(OPERATIONS.map(({ name }) => name))
+    const onResult = (operation: string, status: number): void => {
+      countOperation(operation, status)
+      traffic.countBatchResult(status)
+    }
     batchRoute(scope, { node, service, bodies, responses, scheduler, problemOf, onResult })
     done()
   })
@@ -276,11 +301,19 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
       scope.addHook('preHandler', (request, _reply, next) => next(refusalAfterBody(access, request) ?? undefined))
     listingRoute(scope, { service, responses, scheduler })
     bucketRoutes(scope, node, service)
-    clusterRoutes(scope, node, watch.metrics, options.ownCertificate ?? (() => null))
+    clusterRoutes(scope, node, watch.metrics)
+    overviewRoute(scope, node)
     memberRoutes(scope, node)
     hotKeysRoute(scope, node, access)
     whoamiRoute(scope, access)
     processRoutes(scope, node, metrics)
+    pageRoutes(scope, options.pages ?? builtFiles(), logger)
+    if (node.devLinks !== null) {
+      const ports = new MemberPorts(options.ownCertificate ?? (() => null))
+      scope.addHook('onClose', () => ports.close())
+      devLinksRoutes(scope, node, node.devLinks, ports)
+      devRelayRoute(scope, node, ports)
+    }
     done()
   })
   await app.ready()
@@ -299,6 +332,12 @@ const INTERNAL: Problem = { code: 'internal', detail: 'see this node’s log' }
 /** Only these routes are subject to admission control, so health checks, metrics and administration always work. */
 function isForService(request: FastifyRequest): boolean {
   return (request.url.startsWith('/v1/kv/') || pathOf(request) === BATCH_ROUTE) && !request.is404
+}
+
+function trafficKindOf(method: string, route: string): TrafficKind | null {
+  if (route === BATCH_ROUTE) return 'batches'
+  if (!route.startsWith('/v1/kv/')) return null
+  return method === 'GET' || method === 'HEAD' ? 'reads' : 'writes'
 }
 
 function pathOf(request: FastifyRequest): string {

@@ -8,6 +8,7 @@ import type { FastifyBaseLogger } from 'fastify'
 import type { NodeApi } from '../node/api.ts'
 import type { AccessControl } from '../service/access-control.ts'
 import type { Admission } from '../service/admission.ts'
+import type { TrafficMeter } from '../telemetry/traffic.ts'
 import { assembleHttpApp } from './app.ts'
 import { BATCH_BYTES_MAX } from './batch/limits.ts'
 import { ConnectionLimit } from './connection-limit.ts'
@@ -41,6 +42,8 @@ export interface HttpServerOptions {
   readonly access?: AccessControl | undefined
   /** See `HttpAppOptions`. */
   readonly admission?: Admission | undefined
+  /** See `HttpAppOptions`. */
+  readonly traffic?: TrafficMeter | undefined
   /** Null or absent: plain HTTP. */
   readonly tls?: TlsOptions | null
 }
@@ -69,6 +72,7 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
     limits,
     access: options.access,
     admission: options.admission,
+    traffic: options.traffic,
     ownCertificate: () => tls?.certificate().leaf ?? null,
     allowedHosts: addresses.isLoopback || allowedHosts.length > 0 ? [host, ...allowedHosts] : null,
   })

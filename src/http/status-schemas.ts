@@ -91,21 +91,20 @@ const clusterJson = Type.Object({
   ...changeJson,
 })
 
+const progressJson = Type.Object({
+  open: Type.Integer({ description: 'Incoming partitions that are not complete yet.' }),
+  done: Type.Integer({ description: 'Partitions completed since the last membership change began.' }),
+  keys: Type.Integer({ description: 'Keys received with those partitions.' }),
+  bytes: count,
+  leaving: Type.Integer({ description: 'Partitions that are being removed from the node.' }),
+})
+
 const transfersJson = Type.Object({
   ...changeJson,
   nodes: Type.Array(
     Type.Object({
       node: Type.String(),
-      progress: orNull(
-        Type.Object({
-          open: Type.Integer({ description: 'Incoming partitions that are not complete yet.' }),
-          done: Type.Integer({ description: 'Partitions completed since the last membership change began.' }),
-          keys: Type.Integer({ description: 'Keys received with those partitions.' }),
-          bytes: count,
-          leaving: Type.Integer({ description: 'Partitions that are being removed from the node.' }),
-        }),
-        'Null if the node did not respond.',
-      ),
+      progress: orNull(progressJson, 'Null if the node did not respond.'),
     }),
   ),
 })
@@ -217,6 +216,7 @@ void ((shown: Static<typeof repairDoneJson>): RepairOutcome => shown)
 
 export const ClusterJson: TSchema = clusterJson
 export const MemberPlanJson: TSchema = memberPlanJson
+export const ProgressJson: TSchema = progressJson
 export const TransfersJson: TSchema = transfersJson
 export const RingJson: TSchema = ringJson
 export const PlacementJson: TSchema = placementJson

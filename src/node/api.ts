@@ -12,6 +12,7 @@ import type { BucketDeletion } from '../cluster/bucket-deletion.ts'
 import type { ReachableFrom } from '../cluster/reachability.ts'
 import type { Coordinator, UpgradeRequired } from '../coordinator/operations.ts'
 import type { KeyRate } from '../protocol/messages.ts'
+import type { Vitals } from '../protocol/vitals-messages.ts'
 
 export interface MemberStatus {
   readonly name: string
@@ -159,6 +160,19 @@ export interface HotKeyReport {
   readonly unreported: readonly string[]
 }
 
+export interface MemberReport {
+  readonly name: string
+  /** Null if the member did not answer, or has feature level 0. */
+  readonly vitals: Vitals | null
+  /** Null if the member did not answer. */
+  readonly progress: Progress | null
+}
+
+export interface Overview {
+  readonly cluster: ClusterStatus
+  readonly reports: readonly MemberReport[]
+}
+
 export interface RepairStatus {
   readonly running: boolean
   readonly rounds: number
@@ -273,6 +287,8 @@ export interface NodeApi {
   hints(): HintStatus
   /** Asks every member for the keys that were requested most through it. */
   hotKeys(): Promise<HotKeyReport>
+  /** Asks every reachable member for its vital signs. */
+  overview(): Promise<Overview>
   repairStatus(): RepairStatus
   /** Runs an anti-entropy round with every reachable peer now, and resolves with the status afterwards. */
   repairNow(): Promise<RepairOutcome>

@@ -2,10 +2,12 @@
 // Invariant: composing sends and serves nothing; the lifecycle starts and stops what is built here.
 
 import type { ClusterView } from '../core/membership/cluster-view.ts'
+import type { VitalsReply } from '../protocol/vitals-messages.ts'
 import { buildControlPlane, type ControlPlane } from './control-plane.ts'
 import { buildDataPlane, type DataPlane } from './data-plane.ts'
 import type { LifecycleHooks } from './lifecycle-hooks.ts'
 import type { NodeOptions } from './options.ts'
+import { ownVitals } from './overview.ts'
 import { buildRepairLayer, type RepairLayer } from './repair-layer.ts'
 import { openStorageLayer, type StorageLayer } from './storage-layer.ts'
 
@@ -13,6 +15,7 @@ import { openStorageLayer, type StorageLayer } from './storage-layer.ts'
 export interface Components extends StorageLayer, ControlPlane, DataPlane, RepairLayer {
   /** Throws a `cluster` error until the node has joined a cluster. */
   readonly clusterView: () => ClusterView
+  readonly vitals: () => VitalsReply
 }
 
 export async function openComponents(options: NodeOptions, lifecycle: LifecycleHooks): Promise<Components> {
@@ -20,6 +23,12 @@ export async function openComponents(options: NodeOptions, lifecycle: LifecycleH
   const control = buildControlPlane(options, lifecycle, storage)
   const data = buildDataPlane(options, lifecycle, { ...storage, ...control })
   const repair = buildRepairLayer(options, lifecycle, { ...storage, ...control, ...data })
+  const layers = { ...storage, ...control, ...data, ...repair }
+  const vitals = (): VitalsReply => ownVitals(options, lifecycle, layers)
+  // A member that does not serve answers too, so that the operator learns why.
+  control.requests.register('vitals', () =>
+    storage.clusterViewCache.current() === null ? control.requests.refuse('not-serving') : vitals(),
+  )
   control.requests.assertComplete()
-  return { ...storage, ...control, ...data, ...repair, clusterView: storage.clusterViewCache.required }
+  return { ...layers, clusterView: storage.clusterViewCache.required, vitals }
 }

@@ -24,6 +24,7 @@ import type {
   ListedBucket,
   MembersOutcome,
   NodeApi,
+  Overview,
   Readiness,
   RepairOutcome,
   RepairStatus,
@@ -35,6 +36,7 @@ import { hotKeyReport } from './hot-key-report.ts'
 import { NodeLifecycle } from './lifecycle.ts'
 import { planOf, unknownIn, memberThatMustStay } from './member-changes.ts'
 import type { NodeOptions } from './options.ts'
+import { overviewOf } from './overview.ts'
 import { publicStats } from './public-stats.ts'
 import { createSealer } from './sealer.ts'
 import { tracedCoordinator } from './spans.ts'
@@ -54,6 +56,7 @@ export class QuorateNode implements NodeApi {
   readonly #options: NodeOptions
   #traced: Coordinator | null = null
   #hotKeyPoll: Promise<HotKeyReport> | null = null
+  #overviewPoll: Promise<Overview> | null = null
 
   constructor(options: NodeOptions) {
     this.#options = options
@@ -186,6 +189,13 @@ export class QuorateNode implements NodeApi {
   hotKeys(): Promise<HotKeyReport> {
     return (this.#hotKeyPoll ??= hotKeyReport(this.#joined()).finally(() => {
       this.#hotKeyPoll = null
+    }))
+  }
+
+  /** Shares its poll, like `hotKeys`. */
+  overview(): Promise<Overview> {
+    return (this.#overviewPoll ??= overviewOf(this.#joined(), () => this.cluster()).finally(() => {
+      this.#overviewPoll = null
     }))
   }
 

@@ -10,6 +10,7 @@ import type { Transport } from '../ports/transport.ts'
 import { OWN_SHARE_MAX } from '../repair/throttle.ts'
 import type { Logger } from '../telemetry/log.ts'
 import type { Tracer } from '../telemetry/tracer.ts'
+import type { TrafficMeter } from '../telemetry/traffic.ts'
 
 export interface NodeOptions {
   readonly name: string
@@ -47,6 +48,8 @@ export interface NodeOptions {
   readonly logger: Logger
   /** If omitted, no spans are created, and a client's `traceparent` is passed on to peers unchanged. */
   readonly tracer?: Tracer
+  /** Counts the requests of the node's front ends. If omitted, the node reports no traffic. */
+  readonly traffic?: TrafficMeter
   /** Schedules the write that batches the frames of one event loop turn. The default uses no timers. */
   readonly schedule?: Schedule
   /** Reports the process's memory use in bytes. If omitted, only live data is counted. */

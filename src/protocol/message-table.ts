@@ -34,6 +34,7 @@ import {
   tuple,
 } from './layout.ts'
 import type { RefusalReason, Reply, ReplyOf, Request, RequestOf, WriteReply, WriteRequest } from './messages.ts'
+import { VITALS } from './vitals-messages.ts'
 
 // Enumerations travel as their position in these lists: append only.
 export const INTENTS: readonly WriteRequest['intent'][] = ['client', 'repair', 'handoff']
@@ -197,6 +198,7 @@ const MESSAGES: Table = {
       keys: listOf(tuple<KeyRate>({ bucket: BUCKET, key: KEY, readsPerSecond: AMOUNT, writesPerSecond: AMOUNT })),
     },
   },
+  vitals: { code: 64, ...VITALS },
   prepare: { code: 70, ...PREPARE },
   accept: { code: 71, ...ACCEPT },
   command: { code: 72, ...COMMAND },

@@ -13,6 +13,7 @@ import type {
   PrepareRequest,
 } from './atomic-messages.ts'
 import type { IncrementReply, IncrementRequest } from './increment-messages.ts'
+import type { VitalsReply, VitalsRequest } from './vitals-messages.ts'
 
 /** Both sides of a link use the lower of their two protocol versions. */
 export const PROTOCOL_VERSION = 9
@@ -238,6 +239,7 @@ export type Request =
   | ProbeRequest
   | UsesRequest
   | RatesRequest
+  | VitalsRequest
   | LeaseRequest
   | BucketsRequest
   | PrepareRequest
@@ -436,6 +438,7 @@ export type Reply =
   | ProbeReply
   | UsesReply
   | RatesReply
+  | VitalsReply
   | LeaseReply
   | BucketsReply
   | PrepareReply

@@ -7,6 +7,7 @@ import type { Socket } from 'node:net'
 import type { Caller } from '../service/requests.ts'
 import type { Shared } from './commands/command.ts'
 import type { Job } from './execution.ts'
+import { isFailure } from './failures.ts'
 import type { Target } from './key-operation.ts'
 import { KeyQueues } from './key-queues.ts'
 import { REPLY_BYTES_MAX, WINDOW_BYTES, WINDOW_OPERATIONS } from './limits.ts'
@@ -19,6 +20,8 @@ export interface ConnectionHooks {
   readonly onHeld: (deltaBytes: number) => void
   /** Gets an error that no command expects, and returns the reply to that command. */
   readonly onError: (error: unknown) => ReplyError
+  /** Reports a command that has run. It has failed if the cluster is at fault, as with a 5xx status. */
+  readonly onServed?: ((isFailed: boolean, elapsedMs: number) => void) | undefined
 }
 
 /** The place of one reply in the output. */
@@ -170,12 +173,14 @@ export class Connection implements Caller {
       this.#schedule()
       return true
     }
+    const startedAt = performance.now()
     let reply: Reply
     try {
       reply = await job.run({ shared: this.#shared, target, queues: this.#queues, hold })
     } catch (error) {
       reply = error instanceof ReplyError ? error : this.#hooks.onError(error)
     }
+    this.#hooks.onServed?.(isFailure(reply), performance.now() - startedAt)
     this.#running--
     this.#isExclusive = false
     this.#bytes -= commandBytes + replyBytes

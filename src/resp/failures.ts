@@ -5,7 +5,7 @@ import type { Failure } from '../coordinator/operations.ts'
 import type { BucketOutcome } from '../node/api.ts'
 import type { ExecuteResult, ListResult, Rejected } from '../service/requests.ts'
 import { REPLY_BYTES_MAX } from './limits.ts'
-import { ReplyError } from './reply.ts'
+import { type Reply, ReplyError } from './reply.ts'
 
 export const NO_AUTH: ReplyError = new ReplyError('NOAUTH Authentication required.')
 export const REPLY_TOO_LARGE: ReplyError = new ReplyError(
@@ -33,6 +33,11 @@ export class PartlyApplied extends ReplyError {
 
 export function tryAgain(why: string): ReplyError {
   return new ReplyError(`TRYAGAIN ${why}`)
+}
+
+/** Whether the reply is an error for which the client is not to blame. */
+export function isFailure(reply: Reply): boolean {
+  return reply instanceof ReplyError && /^(?:TRYAGAIN|UNKNOWN|OOM) /.test(reply.message)
 }
 
 export function errorOfRejected({ reason, detail }: Rejected): ReplyError {

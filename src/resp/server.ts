@@ -29,6 +29,7 @@ export interface RespServerOptions {
   readonly databases: readonly string[]
   readonly isMultiLoose: boolean
   readonly limits?: Partial<RespLimits>
+  readonly onServed?: ConnectionHooks['onServed']
   /** Null without TLS. `terminate` gives a server's listeners decrypted sockets, and returns a function that cuts them. */
   readonly tls: { readonly terminate: (server: Server) => () => void; readonly allowsPlainText: boolean } | null
 }
@@ -78,6 +79,7 @@ export async function createRespServer(options: RespServerOptions): Promise<Resp
   }
   let heldBytes = 0
   const hooks: ConnectionHooks = {
+    onServed: options.onServed,
     onHeld: (deltaBytes) => {
       heldBytes += deltaBytes
       if (deltaBytes < 0) return

@@ -471,6 +471,14 @@ export class FakeNode implements NodeApi, Coordinator {
     return Promise.resolve(this.hotKeyReport)
   }
 
+  overview(): ReturnType<NodeApi['overview']> {
+    const cluster = this.cluster()
+    return Promise.resolve({
+      cluster,
+      reports: cluster.members.map(({ name }) => ({ name, vitals: null, progress: null })),
+    })
+  }
+
   repairStatus(): RepairStatus {
     return {
       running: false,

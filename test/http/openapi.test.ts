@@ -69,10 +69,12 @@ test('every route and request header is documented', async () => {
     '/v1/cluster get',
     '/v1/cluster/leave post',
     '/v1/cluster/members/{member} patch',
+    '/v1/cluster/members/{member}/leave post',
     '/v1/cluster/members/{member}/remove post',
     '/v1/cluster/members/{member}/replace post',
     '/v1/cluster/plan post',
-    '/v1/dev/links put',
+    '/v1/dev/links get,put',
+    '/v1/dev/relay/{member} post',
     '/v1/hints get',
     '/v1/hot-keys get',
     '/v1/kv/{bucket} get',
@@ -81,6 +83,7 @@ test('every route and request header is documented', async () => {
     '/v1/kv/{bucket}/{key}/lease delete,post',
     '/v1/kv/{bucket}/{key}/touch post',
     '/v1/kv/{bucket}/{key}/update post',
+    '/v1/overview get',
     '/v1/repair get,post',
     '/v1/ring get',
     '/v1/ring/{bucket}/{key} get',
@@ -113,7 +116,12 @@ test('every route that can fail with quorum-at-risk documents it', async () => {
     post?.responses['409']?.description.includes('`quorum-at-risk`'),
   )
   const member = '/v1/cluster/members/{member}'
-  expect(refusable.map(([path]) => path).sort()).toEqual(['/v1/cluster/leave', `${member}/remove`, `${member}/replace`])
+  expect(refusable.map(([path]) => path).sort()).toEqual([
+    '/v1/cluster/leave',
+    `${member}/leave`,
+    `${member}/remove`,
+    `${member}/replace`,
+  ])
 })
 
 test('the conditional headers are documented for GET and HEAD', async () => {

@@ -284,7 +284,7 @@ test('health, readiness and metrics', async () => {
 })
 
 test('unknown routes are 404, known ones without the method 405 with Allow', async () => {
-  for (const url of ['/', '/v1', '/v1/kv', '/v1/kv/b/k/x', '/docs', '/console']) {
+  for (const url of ['/', '/v1', '/v1/kv', '/v1/kv/b/k/x', '/consoles']) {
     for (const method of ['GET', 'POST', 'PUT'] as const) {
       const answer = await ask(method, url, method === 'GET' ? undefined : 'x', { 'content-type': 'bad' })
       expect([answer.status, answer.body['code'], answer.type], `${method} ${url}`).toEqual([
@@ -301,7 +301,7 @@ test('unknown routes are 404, known ones without the method 405 with Allow', asy
     ['DELETE', '/v1/kv/b', 'GET, HEAD'],
     ['POST', '/v1/buckets/b', 'DELETE, GET, HEAD, PUT'],
     ['PUT', '/v1/repair', 'GET, HEAD, POST'],
-    ['GET', '/v1/dev/links', 'PUT'],
+    ['POST', '/v1/dev/links', 'GET, HEAD, PUT'],
     ['POST', '/metrics', 'GET, HEAD'],
   ]
   for (const [method, url, allow] of allowed) {

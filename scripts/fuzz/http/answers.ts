@@ -11,7 +11,7 @@ export interface Answers {
   readonly wrong: string | null
 }
 
-const GOOD = [200, 201, 204, 206, 300, 304]
+const GOOD = [200, 201, 204, 206, 300, 302, 304]
 const MAY_BE = new Set([...GOOD, ...Object.values(PROBLEMS).map(({ status }) => status)])
 MAY_BE.delete(500)
 

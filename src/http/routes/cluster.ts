@@ -1,10 +1,8 @@
-// The routes that report on the cluster (members, ring, key placement, hints, transfers, anti-entropy, statistics), the
-// one that starts a repair round, and the dev-mode route that injects link faults.
+// The routes that report on the cluster (members, ring, key placement, hints, transfers, anti-entropy, statistics), and
+// the one that starts a repair round.
 
-import type { X509Certificate } from 'node:crypto'
 import type {} from '@fastify/swagger'
 import type { FastifyInstance, FastifySchema } from 'fastify'
-import { Type } from 'typebox'
 import type { NodeApi } from '../../node/api.ts'
 import { checkNames } from '../../service/checks.ts'
 import type { ProcessMetrics } from '../../telemetry/process-metrics.ts'
@@ -12,10 +10,8 @@ import { COMMON_PROBLEMS, jsonDoc, problemDocs, type ResponseDoc } from '../docs
 import { throwIfRejected } from '../failures.ts'
 import { sendJson } from '../json-reply.ts'
 import type { KeyParams } from '../key-target.ts'
-import { checkPairs, FORWARDED, forwardToMembers } from '../member-links.ts'
 import type { ProblemCode } from '../problems.ts'
-import { readFlag } from '../request-headers.ts'
-import { DevLinksJson, type DevLinksShape, KeyPath, LinksSetJson, RingQuery, type RingQueryShape } from '../schemas.ts'
+import { KeyPath, RingQuery, type RingQueryShape } from '../schemas.ts'
 import {
   ClusterJson,
   HintsJson,
@@ -41,12 +37,7 @@ function schema(
   }
 }
 
-export function clusterRoutes(
-  app: FastifyInstance,
-  node: NodeApi,
-  ofProcess: () => ProcessMetrics,
-  ownCertificate: () => X509Certificate | null,
-): void {
+export function clusterRoutes(app: FastifyInstance, node: NodeApi, ofProcess: () => ProcessMetrics): void {
   app.get(
     '/v1/cluster',
     {
@@ -152,44 +143,5 @@ export function clusterRoutes(
       schema: schema('getStats', 'Shows statistics by area', jsonDoc('The data of /metrics, as JSON.', StatsJson)),
     },
     (_request, reply) => sendJson(reply, { ...node.stats(), process: ofProcess() }),
-  )
-  const setLinks = node.devLinks
-  if (setLinks === null) return
-  app.put<{ Body: DevLinksShape }>(
-    '/v1/dev/links',
-    {
-      config: { permission: 'admin' },
-      schema: {
-        ...schema(
-          'setLinks',
-          'Cuts or slows peer links, for experiments',
-          jsonDoc('The state of the links.', LinksSetJson),
-          'unsupported-media-type',
-          'unsupported-encoding',
-          'bad-body',
-          'unknown-property',
-        ),
-        description:
-          'Applies to the whole cluster. The receiving node forwards the request, with its token, to all other members and waits up to a second. `unreached` lists the members that did not confirm, because they are unreachable or not in dev mode; they keep their previous state. A link is cut as soon as either end applies the change. A pair that names a non-member, or one member twice, is refused, and nothing changes on any node.',
-        headers: Type.Object({
-          [FORWARDED]: Type.Optional(Type.String({ description: '`?1` applies the change to this node only.' })),
-        }),
-        body: DevLinksJson,
-      },
-    },
-    async (request, reply) => {
-      const { cut, delayMs, dropRate } = request.body
-      const isForwarded = readFlag(FORWARDED, request.headers[FORWARDED], 'bad-header')
-      const links = { cut: cut ?? [], delayMs: delayMs ?? 0, dropRate: dropRate ?? 0 }
-      checkPairs(
-        links,
-        node.cluster().members.map(({ name }) => name),
-      )
-      setLinks(links)
-      const unreached = isForwarded
-        ? []
-        : await forwardToMembers(node, links, request.headers.authorization, ownCertificate())
-      return sendJson(reply, { ...links, unreached })
-    },
   )
 }

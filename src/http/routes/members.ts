@@ -160,6 +160,32 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
       return change(reply, [{ type: 'leave', name: node.name }], true)
     },
   )
+  app.post<OfMember>(
+    '/v1/cluster/members/:member/leave',
+    {
+      config: { permission: 'admin' },
+      schema: {
+        ...schema(
+          'leaveMember',
+          'Makes a member hand off its data, leave the cluster and exit',
+          'quorum-at-risk',
+          'members-unreachable',
+        ),
+        params: MemberPath,
+        body: Type.Union([Type.Object({}, only), Type.Null()]),
+      },
+    },
+    ({ params: { member } }, reply) => {
+      // The change would wait for the member, and hold up every later change.
+      if (node.cluster().members.some(({ name, status }) => name === member && status === 'unreachable'))
+        throw new Refusal(
+          'members-unreachable',
+          `${member} is unreachable, so it cannot hand off its data; start it again, or remove it if it is gone for good`,
+          { fields: { members: [member], outcome: 'not-applied' }, headers: { 'retry-after': '1' } },
+        )
+      return change(reply, [{ type: 'leave', name: member }], true)
+    },
+  )
   app.post<OfMember & { Body: Static<typeof removeBody> }>(
     '/v1/cluster/members/:member/remove',
     {

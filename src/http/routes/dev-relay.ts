@@ -1,0 +1,117 @@
+// POST /v1/dev/relay/{member} (dev mode only): makes one request on a key through another member. A page may talk only
+// to the node that served it, so the console's playground needs this to write on both sides of a partition.
+//
+// The caller chooses no address, path or header name. It is a POST even for reads, so the browser guard checks its
+// origin, and the member's response comes back inside JSON, so a browser never interprets it.
+
+import type {} from '@fastify/swagger'
+import type { FastifyInstance } from 'fastify'
+import { type Static, Type } from 'typebox'
+import type { NodeApi } from '../../node/api.ts'
+import { checkNames } from '../../service/checks.ts'
+import { COMMON_PROBLEMS, jsonDoc, problemDocs } from '../docs.ts'
+import { throwIfRejected, unknownMember } from '../failures.ts'
+import { sendJson } from '../json-reply.ts'
+import { keyPath } from '../key-target.ts'
+import { ANSWER_BYTES_MAX, type MemberPorts } from '../member-ports.ts'
+import { Refusal } from '../problems.ts'
+
+const TEXT_CHARS_MAX = 65_536
+const RELAYS_MAX = 64
+/** Longer than the member's own timeout of 5 s, so that its error arrives. */
+const WITHIN_MS = 8000
+const RETURNED_HEADERS = ['content-type', 'quorate-receipt', 'quorate-explain', 'quorate-context', 'quorate-siblings']
+
+const level = Type.Optional(
+  Type.Union([Type.Integer({ minimum: 1, maximum: 15 }), Type.Enum(['one', 'quorum', 'all'])]),
+)
+const RelayJson = Type.Object(
+  {
+    method: Type.Enum(['GET', 'PUT', 'DELETE']),
+    bucket: Type.String({ minLength: 1, maxLength: 255 }),
+    key: Type.String({ minLength: 1, maxLength: 1024 }),
+    text: Type.Optional(Type.String({ maxLength: TEXT_CHARS_MAX, description: 'The value of a PUT, as text/plain.' })),
+    context: Type.Optional(
+      Type.String({ pattern: '^[!-~]+$', maxLength: 8192, 'x-expected': 'a context from a response, or "latest"' }),
+    ),
+    r: level,
+    w: level,
+    sloppy: Type.Optional(Type.Boolean()),
+  },
+  { additionalProperties: false },
+)
+const RelayedJson = Type.Object({
+  status: Type.Integer(),
+  headers: Type.Object(
+    {},
+    { additionalProperties: Type.String(), description: `Only ${RETURNED_HEADERS.join(', ')}.` },
+  ),
+  text: Type.String({ description: 'The body, decoded as UTF-8.' }),
+  truncated: Type.Boolean({ description: `Whether the body was cut at ${ANSWER_BYTES_MAX} bytes.` }),
+})
+
+export function devRelayRoute(app: FastifyInstance, node: NodeApi, ports: MemberPorts): void {
+  let running = 0
+  app.post<{ Params: { readonly member: string }; Body: Static<typeof RelayJson> }>(
+    '/v1/dev/relay/:member',
+    {
+      config: { permission: 'admin' },
+      schema: {
+        tags: ['dev'],
+        operationId: 'relay',
+        summary: 'Reads, writes or deletes a key through another member',
+        description: `Sends the request, with its token and \`explain\`, to the member’s client port and waits up to ${WITHIN_MS / 1000} s. A node relays at most ${RELAYS_MAX} requests at a time.`,
+        params: Type.Object({ member: Type.String({ minLength: 1, maxLength: 63 }) }),
+        body: RelayJson,
+        response: {
+          200: jsonDoc('The member’s response, whatever its status.', RelayedJson),
+          ...problemDocs(
+            ...COMMON_PROBLEMS,
+            'unsupported-media-type',
+            'unsupported-encoding',
+            'bad-body',
+            'bad-quorum',
+            'unknown-property',
+            'bad-key',
+            'key-too-long',
+            'unknown-member',
+            'members-unreachable',
+          ),
+        },
+      },
+    },
+    async ({ params, body, headers: { authorization } }, reply) => {
+      const { method, bucket, key, text, context, r, w, sloppy } = body
+      throwIfRejected(checkNames(bucket, key))
+      const member = node.cluster().members.find(({ name }) => name === params.member)
+      if (!member) throw unknownMember(params.member)
+      if (running >= RELAYS_MAX)
+        throw new Refusal('overloaded', `this node is already relaying ${RELAYS_MAX} requests; retry later`, {
+          headers: { 'retry-after': '1' },
+        })
+      running++
+      const answer = await ports
+        .ask(member, {
+          method,
+          path: `${keyPath(bucket, key)}?explain=1`,
+          headers: {
+            authorization,
+            'content-type': method === 'PUT' ? 'text/plain; charset=utf-8' : undefined,
+            'quorate-context': context,
+            'quorate-r': r?.toString(),
+            'quorate-w': w?.toString(),
+            'quorate-sloppy': sloppy?.toString(),
+          },
+          body: method === 'PUT' ? (text ?? '') : undefined,
+          withinMs: WITHIN_MS,
+        })
+        .finally(() => running--)
+      if (answer === null)
+        throw new Refusal('members-unreachable', `${member.name} did not answer at ${member.clientUrl}`, {
+          fields: { members: [member.name], outcome: method === 'GET' ? 'not-applied' : 'unknown' },
+        })
+      const headers = Object.fromEntries(RETURNED_HEADERS.map((name) => [name, answer.headers[name]]))
+      return sendJson(reply, { ...answer, headers })
+    },
+  )
+}

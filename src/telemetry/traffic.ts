@@ -1,0 +1,53 @@
+// Totals of the client requests that one node has served, over all its front ends. It sums the front ends' own latency
+// histograms when it is read, so a request costs nothing more here.
+
+import { LatencyRecorder, type RouteLatency } from './latency.ts'
+
+export type TrafficKind = 'reads' | 'writes' | 'batches' | 'redis'
+
+/** Counted since the process started. */
+export interface TrafficTotals extends Readonly<Record<TrafficKind, number>> {
+  /** Requests and batch operations that ended with a 5xx status, or with its equivalent in the Redis protocol. */
+  readonly failed: number
+  /** HTTP requests and batch operations that were refused because of overload. */
+  readonly shed: number
+  /** The requests in each bucket of `TRAFFIC_BOUNDS`, and last those above all bounds. Not cumulative. */
+  readonly latency: readonly number[]
+}
+
+/** In seconds. Members exchange counts without their bounds, so a change needs a new feature level. */
+export const TRAFFIC_BOUNDS: readonly number[] = new LatencyRecorder().bounds
+
+export class TrafficMeter {
+  readonly #sources: (readonly [TrafficKind, RouteLatency])[] = []
+  #failedOperations = 0
+  #shed = 0
+
+  include(kind: TrafficKind, latency: RouteLatency): void {
+    this.#sources.push([kind, latency])
+  }
+
+  countShed(): void {
+    this.#shed++
+  }
+
+  /** A batch is a 200 even if its operations fail. */
+  countBatchResult(status: number): void {
+    if (status >= 500) this.#failedOperations++
+    else if (status === 429) this.#shed++
+  }
+
+  totals(): TrafficTotals {
+    const latency = [0, ...TRAFFIC_BOUNDS.map(() => 0)]
+    const totals = { reads: 0, writes: 0, batches: 0, redis: 0, failed: this.#failedOperations, shed: this.#shed }
+    for (const [kind, { byClass }] of this.#sources) {
+      for (const [statusClass, { count, counts }] of byClass) {
+        if (count === 0) continue
+        totals[kind] += count
+        if (statusClass === '5xx') totals.failed += count
+        for (const [index, inBucket] of counts.entries()) latency[index] = (latency[index] ?? 0) + inBucket
+      }
+    }
+    return { ...totals, latency }
+  }
+}
