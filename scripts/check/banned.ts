@@ -38,6 +38,7 @@ const EXEMPT: Readonly<Record<string, readonly Kind[]>> = {
   adapters: ['time', 'timer'],
   testing: ['time', 'randomness', 'timer', 'device'],
   client: ['time', 'randomness', 'timer', 'device'],
+  console: ['time', 'randomness', 'timer', 'device'],
   simulator: ['timer', 'device'],
 }
 

@@ -61,6 +61,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   adapters: { values: ['client'], packages: ['express-session'] },
   testing: { values: ['cli'], packages: ['undici'] },
   client: { values: [], packages: ['undici', 'msgpackr', 'xxhash-wasm'] },
+  console: { values: [], packages: ['preact', 'uplot'], nodeModules: false },
   simulator: { values: ['node', 'coordinator', 'replica', 'storage', 'telemetry', ...LOWER] },
   cli: { values: ['client', 'node', 'http', 'resp', 'service', 'io', 'config', 'telemetry', 'capacity', 'core'] },
 }

@@ -239,7 +239,8 @@ function tryNext(
   memory: boolean,
   { env }: CommandIo,
 ): string {
-  const url = (index: number): string => quoted(readyLines[index % nodes.length]?.split(' ')[2] ?? '')
+  const origin = (index: number): string => readyLines[index % nodes.length]?.split(' ')[2] ?? ''
+  const url = (index: number): string => quoted(origin(index))
   const last = nodes.at(-1)
   const kept = memory ? 'in memory only' : `in ${shortPath(resolve(last?.plan.logFile ?? '', '..'))}`
   const authFile = settingOf(last?.plan.args ?? [], '--auth-file', env['QUORATE_AUTH_FILE'])
@@ -256,7 +257,8 @@ function tryNext(
     `  ${curl} -i ${url(1)}/v1/kv/greetings/hello   # through another node\n` +
     `  ${curl} -s ${url(0)}/v1/ring/greetings/hello   # which nodes store it\n` +
     `  ${redis} -p ${(nodes[0]?.plan.port ?? 0) + 2} incr visits   # the Redis protocol\n` +
-    `${killing}Ctrl-C stops the cluster.\n`
+    `${killing}\nConsole:       ${origin(0)}/console\nAPI reference: ${origin(0)}/docs\n` +
+    `Ctrl-C stops the cluster.\n`
   )
 }
 

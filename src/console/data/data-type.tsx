@@ -1,0 +1,133 @@
+// A counter, set or map. These are changed by operations instead of a PUT.
+
+import { useMemo, useState } from 'preact/hooks'
+import type { KeyApi, Version } from '../api/keys.ts'
+import { useAction } from '../state/hooks.ts'
+import { Form, TextField } from '../ui/form.tsx'
+import { counted, formatCount } from '../ui/format.ts'
+import { Icon } from '../ui/icon.tsx'
+import { Empty, Failure } from '../ui/parts.tsx'
+import { Visible } from '../ui/text.tsx'
+import { indented, isJson, textOf } from './bytes.ts'
+import { Facts } from './value-view.tsx'
+
+const SHOWN_MAX = 100
+const VALUE_CHARS_MAX = 2000
+
+interface Props {
+  readonly api: KeyApi
+  readonly type: 'counter' | 'set' | 'map'
+  readonly version: Version | undefined
+  readonly isWritable: boolean
+  readonly onWritten: () => void
+}
+
+export function DataTypeView({ api, type, version, isWritable, onWritten }: Props) {
+  const [name, setName] = useState('')
+  const [value, setValue] = useState(type === 'counter' ? '1' : '')
+  const [filter, setFilter] = useState('')
+  const action = useAction()
+  const json = useMemo(() => (version?.content && textOf(version.content.head)) ?? null, [version])
+  const entries = useMemo(() => (json === null || type === 'counter' ? [] : entriesOf(json, type)), [json, type])
+  const matching = entries.filter(([one]) => one.includes(filter))
+
+  const post = async (route: string, body: string): Promise<void> => {
+    await api.write('POST', { headers: { 'content-type': 'application/json' }, body }, route)
+    onWritten()
+  }
+  const submit = async (): Promise<void> => {
+    if (type === 'counter') {
+      if (!/^[+-]?\d+$/.test(value.trim())) throw new Error('The amount must be a whole number.')
+      const by = BigInt(value)
+      return post('/increment', JSON.stringify({ by: Number.isSafeInteger(Number(by)) ? Number(by) : String(by) }))
+    }
+    // The typed JSON is sent as it is, which keeps the digits of long numbers.
+    const field = `{"set":{${JSON.stringify(name)}:${isJson(value) ? value : JSON.stringify(value)}}}`
+    await post('/update', type === 'set' ? JSON.stringify({ add: [name] }) : field)
+    setName('')
+    setValue('')
+  }
+  return (
+    <>
+      {json === null && <Empty title="This key has no value">{isWritable && 'The first change creates it.'}</Empty>}
+      {json !== null && type === 'counter' && (
+        <output class="counter">
+          {BigInt((JSON.parse(json) as { value: number | string }).value).toLocaleString('en')}
+        </output>
+      )}
+      {json !== null && type !== 'counter' && (
+        <>
+          <div class="row spread">
+            <h3>{counted(entries.length, type === 'set' ? 'element' : 'field')}</h3>
+            {(entries.length > 10 || filter !== '') && (
+              <input
+                type="search"
+                class="short"
+                aria-label="Filter"
+                placeholder="Filter"
+                value={filter}
+                onInput={(e) => setFilter(e.currentTarget.value)}
+              />
+            )}
+          </div>
+          <ul class="entries mono">
+            {matching.slice(0, SHOWN_MAX).map(([one, text]) => (
+              <li key={one}>
+                <Visible text={one} />
+                {type === 'map' && (
+                  <Visible text={text.length > VALUE_CHARS_MAX ? `${text.slice(0, VALUE_CHARS_MAX)}…` : text} />
+                )}
+                {isWritable && (
+                  <button
+                    type="button"
+                    class="quiet"
+                    aria-label={`Remove ${one}`}
+                    title="Remove"
+                    onClick={() => action.run(() => post('/update', JSON.stringify({ remove: [one] })))}
+                  >
+                    <Icon name="close" />
+                  </button>
+                )}
+              </li>
+            ))}
+          </ul>
+          {matching.length > SHOWN_MAX && (
+            <small>{formatCount(matching.length - SHOWN_MAX)} more. Filter to find them.</small>
+          )}
+        </>
+      )}
+      {isWritable && (
+        <Form class="row entry" onSubmit={() => action.run(submit)}>
+          {type !== 'counter' && (
+            <TextField label={type === 'set' ? 'Element' : 'Field'} value={name} onChange={setName} required />
+          )}
+          {type !== 'set' && (
+            <TextField
+              label={type === 'map' ? 'Value, as JSON or text' : 'Amount, which may be negative'}
+              value={value}
+              onChange={setValue}
+            />
+          )}
+          <button class="primary" disabled={action.isBusy}>
+            {type === 'map' ? 'Set' : 'Add'}
+          </button>
+        </Form>
+      )}
+      <Failure error={action.error} />
+      {version && <Facts version={version} />}
+    </>
+  )
+}
+
+/** A map's values are cut from the indented text, because parsing them would round long numbers. */
+function entriesOf(json: string, type: 'set' | 'map'): (readonly [name: string, json: string])[] {
+  if (type === 'set') return (JSON.parse(json) as { value: string[] }).value.map((element) => [element, ''])
+  const fields = indented(json)
+    .replace(/\n {2}\}\n\}\s*$/, '')
+    .split(/,?\n {4}(?=")/)
+    .slice(1)
+  return fields.map((field) => {
+    const name = /^"[^"\\]*(?:\\.[^"\\]*)*"/.exec(field)?.[0] ?? '""'
+    return [JSON.parse(name) as string, field.slice(name.length + 2).replace(/\n */g, ' ')]
+  })
+}

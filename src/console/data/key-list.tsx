@@ -1,0 +1,168 @@
+// The keys of a bucket, by prefix. It holds one page at a time, so the size of the bucket does not matter.
+
+import { useState } from 'preact/hooks'
+import { ApiError, request, segment } from '../api/http.ts'
+import { useDebounced, useLoad } from '../state/hooks.ts'
+import { go, hrefOf } from '../state/route.ts'
+import { Dialog, Form, TextField } from '../ui/form.tsx'
+import { byName, counted } from '../ui/format.ts'
+import { Icon } from '../ui/icon.tsx'
+import { Card, Empty, Failure, Loading } from '../ui/parts.tsx'
+import { Visible } from '../ui/text.tsx'
+
+const PAGE_KEYS = 100
+/** The node may return a short page while more keys follow. This many requests try to fill one. */
+const REQUESTS_MAX = 10
+
+interface Page {
+  readonly keys: readonly string[]
+  readonly cursor: string | null
+  readonly more: boolean
+}
+
+interface Props {
+  readonly bucket: string
+  readonly current: string | undefined
+  readonly isWritable: boolean
+  /** The list is loaded again when this changes. */
+  readonly writes: number
+}
+
+export function KeyList({ bucket, current, isWritable, writes }: Props) {
+  const [typed, setTyped] = useState('')
+  const prefix = useDebounced(typed)
+  const [paging, setPaging] = useState({ prefix, cursors: [] as string[] })
+  const [isLenient, setLenient] = useState(false)
+  const [newKey, setNewKey] = useState<string | null>(null)
+  const cursors = paging.prefix === prefix ? paging.cursors : []
+  const {
+    value: page,
+    error,
+    reload,
+  } = useLoad(
+    (signal) => readPage(bucket, prefix, cursors.at(-1) ?? null, isLenient, signal),
+    [prefix, cursors.at(-1), isLenient, writes],
+  )
+  const open = (key: string): void => {
+    setNewKey(null)
+    go({ screen: 'data', bucket, key })
+  }
+  const actions = (
+    <>
+      <button type="button" class="quiet" aria-label="Reload the keys" title="Reload" onClick={reload}>
+        <Icon name="reload" />
+      </button>
+      {isWritable && (
+        <button type="button" aria-label="New key" onClick={() => setNewKey(typed)}>
+          <Icon name="plus" /> New
+        </button>
+      )}
+    </>
+  )
+  return (
+    <Card title="Keys" actions={actions}>
+      <Form onSubmit={() => typed !== '' && open(typed)}>
+        <input
+          type="search"
+          aria-label="Key prefix"
+          placeholder="Prefix, or a key and Enter"
+          autocapitalize="off"
+          spellcheck={false}
+          value={typed}
+          onInput={(event) => setTyped(event.currentTarget.value)}
+        />
+      </Form>
+      <Failure error={error} retry={reload}>
+        {error instanceof ApiError && error.code === 'quorum-not-met' && !isLenient && (
+          <button type="button" class="link" onClick={() => setLenient(true)}>
+            List from one replica
+          </button>
+        )}
+      </Failure>
+      {!page && !error && <Loading what="keys" />}
+      {page?.keys.length === 0 && (
+        <Empty
+          title={
+            page.more || cursors.length > 0
+              ? 'No keys on this page'
+              : prefix
+                ? 'No key has this prefix'
+                : 'This bucket is empty'
+          }
+        />
+      )}
+      <ul class="list mono">
+        {page?.keys.map((key) => (
+          <li key={key}>
+            <a href={hrefOf({ screen: 'data', bucket, key })} aria-current={key === current ? 'true' : undefined}>
+              <Visible text={key} />
+            </a>
+          </li>
+        ))}
+      </ul>
+      {page?.more || cursors.length > 0 ? (
+        <>
+          <div class="row spread">
+            <button
+              type="button"
+              disabled={cursors.length === 0}
+              onClick={() => setPaging({ prefix, cursors: cursors.slice(0, -1) })}
+            >
+              Previous
+            </button>
+            <span class="note">Page {cursors.length + 1}</span>
+            <button
+              type="button"
+              disabled={page?.more === false}
+              onClick={() => page?.cursor && setPaging({ prefix, cursors: [...cursors, page.cursor] })}
+            >
+              Next
+            </button>
+          </div>
+          <small>Pages follow the keys’ hashes, not the alphabet.</small>
+        </>
+      ) : (
+        page && page.keys.length > 0 && <small>{counted(page.keys.length, 'key')}</small>
+      )}
+      {isLenient && <small>Listed from one replica, so recent writes may be missing.</small>}
+      {newKey !== null && (
+        <Dialog title="New key" onClose={() => setNewKey(null)}>
+          <Form onSubmit={() => open(newKey)}>
+            <TextField
+              label="Key"
+              value={newKey}
+              onChange={setNewKey}
+              required
+              autofocus
+              hint="Any text of up to 1024 bytes."
+            />
+            <footer>
+              <button class="primary">Continue</button>
+            </footer>
+          </Form>
+        </Dialog>
+      )}
+    </Card>
+  )
+}
+
+async function readPage(
+  bucket: string,
+  prefix: string,
+  from: string | null,
+  isLenient: boolean,
+  signal: AbortSignal,
+): Promise<Page> {
+  let page: Page = { keys: [], cursor: from, more: true }
+  for (let requests = 0; page.more && page.keys.length < PAGE_KEYS && requests < REQUESTS_MAX; requests++) {
+    const query = [
+      `limit=${PAGE_KEYS - page.keys.length}`,
+      ...(prefix === '' ? [] : [`prefix=${encodeURIComponent(prefix.toWellFormed())}`]),
+      ...(page.cursor === null ? [] : [`cursor=${encodeURIComponent(page.cursor)}`]),
+      ...(isLenient ? ['r=1'] : []),
+    ]
+    const next = await request<Page>(`v1/kv/${segment(bucket)}?${query.join('&')}`, { signal })
+    page = { ...next, keys: [...page.keys, ...next.keys] }
+  }
+  return { ...page, keys: page.keys.toSorted(byName) }
+}

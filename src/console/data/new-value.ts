@@ -1,0 +1,39 @@
+// The request that writes a value. A PUT replaces everything, so what is to stay must be sent again.
+
+import { type KeyApi, metaHeaders, type Version } from '../api/keys.ts'
+
+export interface NewValue {
+  readonly headers: Readonly<Record<string, string>>
+  readonly body: BodyInit
+}
+
+/** A version again, with its type, encoding, metadata and expiry. */
+export async function copyOf(api: KeyApi, version: Version): Promise<NewValue> {
+  const { head } = await api.content(version)
+  return { headers: headersOf(version, remainingTtl(version)), body: head }
+}
+
+/** An empty `ttl` stands for the bucket's default. */
+export function headersOf(
+  { contentType, contentEncoding, meta }: Pick<Version, 'contentType' | 'contentEncoding' | 'meta'>,
+  ttl: string,
+): Record<string, string> {
+  const names = meta.map(([name]) => name.toLowerCase())
+  if (names.some((name) => !/^[\w!#$%&'*+.^`|~-]+$/.test(name)))
+    throw new Error('A metadata name needs letters, digits or hyphens, and no spaces.')
+  if (new Set(names).size < names.length) throw new Error('Two metadata entries have the same name.')
+  if (/[^ -\xff]/.test(contentType + ttl)) throw new Error('The content type and the TTL must be Latin-1 text.')
+  return {
+    'content-type': contentType || 'application/octet-stream',
+    ...(contentEncoding !== null && { 'content-encoding': contentEncoding }),
+    ...(ttl !== '' && { 'quorate-ttl': ttl }),
+    ...metaHeaders(meta),
+  }
+}
+
+/** The TTL with which a new write expires when `version` does. */
+export function remainingTtl({ expiresMs }: Version): string {
+  if (expiresMs === null) return 'none'
+  if (expiresMs <= Date.now()) throw new Error('The value has expired meanwhile. Choose another expiry.')
+  return `${Math.ceil(expiresMs - Date.now())}ms`
+}

@@ -1,0 +1,185 @@
+// The Data screen: buckets, the keys of one bucket, and one key. A narrow screen shows only the innermost of the three.
+
+import { useState } from 'preact/hooks'
+import { ApiError, errorOf, request, segment, send } from '../api/http.ts'
+import { isAdmin, mayRead, mayWrite } from '../api/scopes.ts'
+import type { Bucket, Identity, Settings } from '../api/types.ts'
+import { useLoad } from '../state/hooks.ts'
+import { go, hrefOf, type Route } from '../state/route.ts'
+import { formatSpan } from '../ui/format.ts'
+import { Icon } from '../ui/icon.tsx'
+import { Empty, Failure, Loading } from '../ui/parts.tsx'
+import { Visible } from '../ui/text.tsx'
+import { BucketDialog } from './bucket-dialog.tsx'
+import { BucketList, type Listing } from './bucket-list.tsx'
+import { DeleteBucketDialog } from './delete-bucket.tsx'
+import { KeyList } from './key-list.tsx'
+import { KeyView } from './key-view.tsx'
+import { kindOf, KINDS } from './modes.ts'
+
+export function DataScreen({ route: { bucket, key }, identity }: { route: Route; identity: Identity }) {
+  const listing = useLoad(listBuckets, [])
+  const [isCreating, setCreating] = useState(false)
+  /** Counts the creations, so that a bucket that is already open is loaded again. */
+  const [created, setCreated] = useState(0)
+  const create = isAdmin(identity) ? () => setCreating(true) : undefined
+  return (
+    <div class={`data ${key && bucket ? 'at-key' : bucket ? 'at-bucket' : 'at-top'}`}>
+      <BucketList listing={listing} current={bucket} identity={identity} onCreate={create} />
+      {bucket === undefined ? (
+        <section class="card welcome">
+          <h1>Choose a bucket</h1>
+          <p class="note">A bucket’s mode decides what happens when two clients write one key at the same time.</p>
+          <dl class="modes">
+            {Object.values(KINDS).map(({ title, does, suits }) => (
+              <div>
+                <dt>{title}</dt>
+                <dd>
+                  {does} <small>{suits}</small>
+                </dd>
+              </div>
+            ))}
+          </dl>
+        </section>
+      ) : mayRead(identity, bucket) ? (
+        <BucketView
+          key={`${created} ${bucket}`}
+          bucket={bucket}
+          keyName={key}
+          identity={identity}
+          onChanged={listing.reload}
+        />
+      ) : (
+        <Empty title="This token may not read that bucket">
+          <a href="#/data">Choose another</a>
+        </Empty>
+      )}
+      {isCreating && (
+        <BucketDialog
+          onClose={() => setCreating(false)}
+          onSaved={(name) => {
+            setCreating(false)
+            setCreated(created + 1)
+            listing.reload()
+            go({ screen: 'data', bucket: name })
+          }}
+        />
+      )}
+    </div>
+  )
+}
+
+function BucketView(props: { bucket: string; keyName: string | undefined; identity: Identity; onChanged: () => void }) {
+  const { bucket, keyName, identity, onChanged } = props
+  const state = useLoad((signal) => readBucket(bucket, signal), [bucket])
+  const [dialog, setDialog] = useState<'settings' | 'delete' | null>(null)
+  const [writes, setWrites] = useState(0)
+  const back = (
+    <a class="back" href={hrefOf({ screen: 'data', bucket: keyName && bucket })}>
+      <Icon name="back" /> {keyName ? 'Keys' : 'Buckets'}
+    </a>
+  )
+  if (!state.value)
+    return (
+      <div class="stack">
+        {back}
+        {state.error ? <Failure error={state.error} retry={state.reload} /> : <Loading what="the bucket" />}
+      </div>
+    )
+  const { settings } = state.value
+  const { title, does } = KINDS[kindOf(settings)]
+  const isWritable = mayWrite(identity, bucket)
+  const close = (): void => setDialog(null)
+  return (
+    <div class="stack">
+      {back}
+      <header class="heading spread">
+        <div>
+          <h1>
+            <Visible text={bucket} /> <span class="tag">{title}</span>{' '}
+            {!isWritable && <span class="tag">Read-only</span>}
+          </h1>
+          <p class="note">
+            {does} {inWords(settings)}
+          </p>
+        </div>
+        {isAdmin(identity) && (
+          <div class="row">
+            <button type="button" onClick={() => setDialog('settings')}>
+              Settings…
+            </button>
+            <button type="button" class="danger" onClick={() => setDialog('delete')}>
+              Delete bucket…
+            </button>
+          </div>
+        )}
+      </header>
+      <div class="browser">
+        <KeyList bucket={bucket} current={keyName} isWritable={isWritable} writes={writes} />
+        {keyName === undefined ? (
+          <div class="card placeholder">
+            <Empty title="Choose a key">You will see its value, its siblings and what each replica answered.</Empty>
+          </div>
+        ) : (
+          <KeyView
+            key={keyName}
+            bucket={bucket}
+            name={keyName}
+            settings={settings}
+            isWritable={isWritable}
+            onKeysChanged={() => {
+              setWrites((count) => count + 1)
+              onChanged()
+            }}
+          />
+        )}
+      </div>
+      {dialog === 'settings' && (
+        <BucketDialog
+          existing={{ name: bucket, ...state.value }}
+          onClose={close}
+          onSaved={() => {
+            close()
+            state.reload()
+            onChanged()
+          }}
+        />
+      )}
+      {dialog === 'delete' && (
+        <DeleteBucketDialog
+          bucket={bucket}
+          onClose={close}
+          onDeleted={() => {
+            onChanged()
+            go({ screen: 'data' })
+          }}
+        />
+      )}
+    </div>
+  )
+}
+
+function inWords({ n, r, w, sloppy, durability, ttlSeconds }: Settings): string {
+  const facts = [`N ${n}`, `R ${r}`, `W ${w}`, sloppy ? 'sloppy' : 'no fallbacks', durability]
+  return [...facts, ...(ttlSeconds === null ? [] : [`TTL ${formatSpan(1000 * ttlSeconds)}`])].join(' · ')
+}
+
+/** The complete list needs most members, and all of them upgraded. The configured buckets are always known. */
+async function listBuckets(signal: AbortSignal): Promise<Listing> {
+  try {
+    const { buckets, more } = await request<{ buckets: Bucket[]; more: boolean }>('v1/buckets?all=true', { signal })
+    return { buckets, isComplete: !more }
+  } catch (error) {
+    if (!(error instanceof ApiError) || !['upgrade-required', 'members-unreachable'].includes(error.code)) throw error
+    return { ...(await request<{ buckets: Bucket[] }>('v1/buckets', { signal })), isComplete: false }
+  }
+}
+
+async function readBucket(name: string, signal: AbortSignal): Promise<{ settings: Settings; etag: string }> {
+  const response = await send(`v1/buckets/${segment(name)}`, { signal })
+  if (!response.ok) throw await errorOf(response)
+  return {
+    settings: (await response.json()) as Settings,
+    etag: response.headers.get('etag')?.replace(/^W\//, '') ?? '*',
+  }
+}

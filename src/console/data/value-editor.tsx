@@ -1,0 +1,190 @@
+// Edits a value with its type, expiry and metadata. Bytes that the user does not touch are written back unchanged.
+
+import { useState } from 'preact/hooks'
+import { type Bytes, type KeyApi, type Version, WHOLE_BYTES_MAX } from '../api/keys.ts'
+import { asError, useAction, useLoad } from '../state/hooks.ts'
+import { Form, Segments, SelectField, TextField } from '../ui/form.tsx'
+import { formatBytes } from '../ui/format.ts'
+import { Icon } from '../ui/icon.tsx'
+import { Failure, Loading, Notice } from '../ui/parts.tsx'
+import { Visible } from '../ui/text.tsx'
+import { bestFormat, type Format, FORMATS, fromEditable, toEditable } from './bytes.ts'
+import { headersOf, type NewValue, remainingTtl } from './new-value.ts'
+
+const TYPES: Readonly<Record<Format, string>> = {
+  Text: 'text/plain; charset=utf-8',
+  JSON: 'application/json',
+  Hex: 'application/octet-stream',
+}
+
+interface Props {
+  readonly api: KeyApi
+  /** The version to start from. Null starts empty. */
+  readonly base: Version | null
+  readonly onSave: (value: NewValue) => Promise<void>
+  readonly onCancel?: () => void
+}
+
+/** `text` is what the text area shows, and `bytes` what it stood for before the user typed. */
+interface Draft {
+  readonly format: Format
+  readonly text: string
+  readonly bytes: Bytes
+  readonly isTyped: boolean
+}
+
+export function ValueEditor(props: Props) {
+  const { api, base } = props
+  const { value, error, reload } = useLoad(
+    async () =>
+      base
+        ? (base.content ?? api.content(base, { from: 0, length: WHOLE_BYTES_MAX }))
+        : { head: new Uint8Array(), size: 0 },
+    [],
+  )
+  if (!value) return error ? <Failure error={error} retry={reload} /> : <Loading what="the value" />
+  return <Editor {...props} original={value.size <= WHOLE_BYTES_MAX ? value.head : null} />
+}
+
+/** `original` is null if the value is too large to edit here. */
+function Editor({ api, base, original, onSave, onCancel }: Props & { original: Bytes | null }) {
+  const [draft, setDraft] = useState(() => original && firstDraft(original))
+  const [formatError, setFormatError] = useState<Error>()
+  const [file, setFile] = useState<File | null>(null)
+  const [type, setType] = useState(base?.contentType ?? null)
+  const [expiry, setExpiry] = useState(base ? (base.expiresMs === null ? 'none' : 'keep') : '')
+  const [ttl, setTtl] = useState('1h')
+  const [meta, setMeta] = useState(base?.meta ?? [])
+  const action = useAction()
+  const contentType = type ?? (file ? file.type || TYPES.Hex : TYPES[draft?.format ?? 'Text'])
+
+  const switchTo = (format: Format): void => {
+    try {
+      // Text that is not JSON yet can still be shown in another format.
+      if (draft)
+        setDraft(draftOf(bytesOf({ ...draft, format: draft.format === 'JSON' ? 'Text' : draft.format }), format))
+      setFormatError(undefined)
+    } catch (error) {
+      setFormatError(asError(error))
+    }
+  }
+  const save = async (): Promise<void> => {
+    const edited = draft && bytesOf(draft)
+    const isReplaced = file !== null || edited !== original
+    const time = expiry === 'keep' && base ? remainingTtl(base) : expiry === 'ttl' ? ttl.trim() : expiry
+    const entries = meta.filter(([name, value]) => name !== '' || value !== '')
+    const headers = headersOf(
+      { contentType, contentEncoding: isReplaced ? null : (base?.contentEncoding ?? null), meta: entries },
+      time,
+    )
+    await onSave({ headers, body: file ?? edited ?? (base ? (await api.content(base)).head : '') })
+  }
+  const setEntry = (index: number, name: string, value: string): void => setMeta(meta.with(index, [name, value]))
+  return (
+    <Form onSubmit={() => action.run(save)}>
+      <div class="row spread">
+        {draft && !file ? (
+          <Segments label="Edit as" options={FORMATS} value={draft.format} onChange={switchTo} />
+        ) : (
+          <span />
+        )}
+        <label class="button quiet">
+          Use a file…
+          <input type="file" class="unseen" onChange={(event) => setFile(event.currentTarget.files?.[0] ?? null)} />
+        </label>
+      </div>
+      <Failure error={formatError} />
+      {file ? (
+        <Notice tone="info">
+          The value will be the file <Visible text={file.name} /> ({formatBytes(file.size)}).{' '}
+          <button type="button" class="link" onClick={() => setFile(null)}>
+            Undo
+          </button>
+        </Notice>
+      ) : draft ? (
+        <textarea
+          class="value"
+          aria-label="Value"
+          rows={8}
+          spellcheck={false}
+          value={draft.text}
+          onInput={(event) => setDraft({ ...draft, text: event.currentTarget.value, isTyped: true })}
+        />
+      ) : (
+        <Notice tone="info">
+          A value above {formatBytes(WHOLE_BYTES_MAX)} cannot be typed over here. It stays as it is, unless you replace
+          it with a file.
+        </Notice>
+      )}
+      {base?.contentEncoding && (
+        <Notice tone="warn">If you change the value, it is stored without its {base.contentEncoding} encoding.</Notice>
+      )}
+      <div class="fields">
+        <TextField label="Content type" value={contentType} onChange={setType} />
+        <SelectField
+          label="Expires"
+          value={expiry}
+          onChange={setExpiry}
+          options={[
+            ...(base && base.expiresMs !== null ? [['keep', 'As before'] as const] : []),
+            ['', 'By the bucket’s default'],
+            ['none', 'Never'],
+            ['ttl', 'After a TTL'],
+          ]}
+        />
+        {expiry === 'ttl' && (
+          <TextField label="TTL" value={ttl} onChange={setTtl} required hint="Such as 90s, 5m or 7d." />
+        )}
+      </div>
+      {meta.map(([name, value], index) => (
+        <div class="row entry">
+          <TextField label="Metadata name" value={name} onChange={(text) => setEntry(index, text, value)} />
+          <TextField label="Metadata value" value={value} onChange={(text) => setEntry(index, name, text)} />
+          <button
+            type="button"
+            class="quiet"
+            aria-label={`Remove the metadata ${name}`}
+            onClick={() => setMeta(meta.toSpliced(index, 1))}
+          >
+            <Icon name="close" />
+          </button>
+        </div>
+      ))}
+      <Failure error={action.error} />
+      <div class="row spread">
+        <button type="button" class="quiet" onClick={() => setMeta([...meta, ['', '']])}>
+          <Icon name="plus" /> Add metadata
+        </button>
+        <div class="row">
+          {onCancel && (
+            <button type="button" onClick={onCancel}>
+              Cancel
+            </button>
+          )}
+          <button class="primary" disabled={action.isBusy}>
+            {action.isBusy ? 'Saving…' : 'Save'}
+          </button>
+        </div>
+      </div>
+    </Form>
+  )
+}
+
+function firstDraft(bytes: Bytes): Draft {
+  try {
+    return draftOf(bytes, bestFormat(bytes, false))
+  } catch {
+    return draftOf(bytes, 'Hex')
+  }
+}
+
+function draftOf(bytes: Bytes, format: Format): Draft {
+  return { format, text: toEditable(bytes, format), bytes, isTyped: false }
+}
+
+function bytesOf({ format, text, bytes, isTyped }: Draft): Bytes {
+  if (isTyped) return fromEditable(text, format, bytes)
+  // This only checks the text, which may have been typed in another format.
+  if (format === 'JSON') fromEditable(text, format, bytes)
+  return bytes
+}

@@ -1,0 +1,144 @@
+// Shows the plan of a membership change, and starts the change once the user confirms that plan.
+
+import { useState } from 'preact/hooks'
+import { request, segment } from '../api/http.ts'
+import type { Member, Plan } from '../api/types.ts'
+import { MemberName } from '../overview/member-state.tsx'
+import type { Snapshot } from '../state/feed.ts'
+import { useAction, useDebounced, useLoad } from '../state/hooks.ts'
+import { CheckField, Dialog, Form, TextField } from '../ui/form.tsx'
+import { byName, counted, formatCount, formatShare, listed } from '../ui/format.ts'
+import { Bar, Empty, Failure, Loading, Notice, Table } from '../ui/parts.tsx'
+
+export interface Change {
+  readonly kind: 'leave' | 'remove' | 'weight'
+  readonly member: Member
+}
+
+interface Props {
+  readonly change: Change
+  readonly snapshot: Snapshot
+  readonly onClose: () => void
+  readonly onStarted: () => void
+}
+
+export function ChangeDialog({ change: { kind, member }, snapshot, onClose, onStarted }: Props) {
+  const { name } = member
+  const [typed, setTyped] = useState(String(member.weight))
+  const [confirmation, setConfirmation] = useState('')
+  const [isForced, setForced] = useState(false)
+  const action = useAction()
+  const planned = useDebounced(typed)
+  const weight = Number(planned)
+  const isValid = weight >= 0.01 && weight <= 100
+  const isPlannable = kind !== 'weight' || (isValid && weight !== member.weight)
+  // A plan depends on who is a member and who is reachable.
+  const basis = snapshot.cluster.members.map((one) => `${one.name} ${one.status === 'unreachable'}`).join()
+  const plan = useLoad(
+    async (signal) => {
+      const json = kind === 'weight' ? { set: [{ name, weight }] } : { [kind]: [name] }
+      return isPlannable ? request<Plan>('v1/cluster/plan', { method: 'POST', json, signal }) : null
+    },
+    [planned, basis],
+  )
+  const needsForce = kind === 'remove' && plan.value?.needsForce === true
+  const isConfirmed = kind !== 'remove' || (confirmation === name && (isForced || !needsForce))
+  const isReady = Boolean(plan.value) && typed === planned && isConfirmed && !action.isBusy
+  const isRunning = snapshot.cluster.members.some(
+    (one) => one.name === name && ['here', 'others'].includes(one.reachableFrom),
+  )
+
+  const start = async (): Promise<void> => {
+    const path = `v1/cluster/members/${segment(name)}`
+    if (kind === 'weight') await request(path, { method: 'PATCH', json: { weight } })
+    else await request(`${path}/${kind}`, { method: 'POST', json: needsForce ? { force: true } : {} })
+    onStarted()
+  }
+  const title = { leave: `Let ${name} leave`, remove: `Remove ${name}`, weight: `Change the weight of ${name}` }[kind]
+  return (
+    <Dialog title={title} onClose={onClose}>
+      <Form onSubmit={() => isReady && action.run(start)}>
+        {kind === 'weight' && (
+          <TextField
+            label="Weight"
+            value={typed}
+            onChange={setTyped}
+            autofocus
+            hint="From 0.01 to 100. Twice the weight means twice the data."
+          />
+        )}
+        {kind === 'leave' && <p>{name} hands off its data to the other members, and then its process exits.</p>}
+        {kind === 'remove' && (
+          <p>The other members rebuild the replicas of {name}. Writes that only it holds are lost.</p>
+        )}
+        {kind === 'leave' && name === snapshot.node && (
+          <Notice tone="warn">{name} serves this page, so you will have to open the console on another member.</Notice>
+        )}
+        {kind === 'remove' && isRunning && (
+          <Notice tone="warn">{name} is still running. Let it leave instead, so that it hands off its data.</Notice>
+        )}
+        <Failure error={plan.error} retry={plan.reload} />
+        {plan.value === undefined && !plan.error && <Loading what="the plan" />}
+        {plan.value === null && (
+          <Empty title={isValid ? 'Enter another weight to see the plan' : 'A weight is a number from 0.01 to 100'} />
+        )}
+        {plan.value && <PlanView plan={plan.value} snapshot={snapshot} />}
+        {needsForce && (
+          <CheckField
+            label="Force the removal"
+            hint="The missing members are dead, and I accept that acknowledged writes may be lost."
+            value={isForced}
+            onChange={setForced}
+          />
+        )}
+        {kind === 'remove' && (
+          <TextField label={`Type ${name} to confirm`} value={confirmation} onChange={setConfirmation} />
+        )}
+        <Failure error={action.error} />
+        <footer>
+          <button type="button" onClick={onClose}>
+            Cancel
+          </button>
+          <button class={kind === 'remove' ? 'primary danger' : 'primary'} disabled={!isReady}>
+            {action.isBusy ? 'Starting…' : 'Confirm and start'}
+          </button>
+        </footer>
+      </Form>
+    </Dialog>
+  )
+}
+
+function PlanView({ plan, snapshot }: { plan: Plan; snapshot: Snapshot }) {
+  const most = Math.max(1, ...plan.members.flatMap(({ before, after }) => [before, after]))
+  return (
+    <section class="stack" aria-label="Plan">
+      <h3>{`${formatCount(plan.homesMoved)} of ${counted(plan.homes, 'partition replica')} will move (${formatShare(plan.homesMoved, plan.homes)})`}</h3>
+      <Table label="Partition replicas by member" head={['Member', '>Now', '>After', '>Change', 'Share after']}>
+        <tbody>
+          {plan.members
+            .toSorted((a, b) => byName(a.name, b.name))
+            .map(({ name, before, after }) => (
+              <tr key={name}>
+                <th scope="row">
+                  <MemberName snapshot={snapshot} name={name} />
+                </th>
+                <td class="number">{before}</td>
+                <td class="number">{after}</td>
+                <td class="number">
+                  {after === before ? '' : `${after > before ? '+' : '−'}${Math.abs(after - before)}`}
+                </td>
+                <td class="wide">
+                  <Bar share={after / most} label={`Share of ${name} after the change`} />
+                </td>
+              </tr>
+            ))}
+        </tbody>
+      </Table>
+      {plan.quorumsAtRisk > 0 ? (
+        <Notice tone="bad">{`Without ${listed(plan.away)}, ${counted(plan.quorumsAtRisk, 'partition')} would have too few replicas, and acknowledged writes may be lost.`}</Notice>
+      ) : (
+        <Notice tone="ok">Every partition keeps its quorum during the change.</Notice>
+      )}
+    </section>
+  )
+}

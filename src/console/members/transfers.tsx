@@ -1,0 +1,59 @@
+// The progress of a membership change or a rebuild: its step, and each member's partitions.
+
+import { changeInWords } from '../overview/health.ts'
+import type { Snapshot } from '../state/feed.ts'
+import { counted, formatBytes, listed } from '../ui/format.ts'
+import { Bar, Empty, Status } from '../ui/parts.tsx'
+
+const STEPS = ['Stream', 'Cut over', 'Clean up']
+
+export function isMoving({ cluster, reports }: Snapshot): boolean {
+  return cluster.change !== null || reports.some(({ progress }) => progress && progress.open + progress.leaving > 0)
+}
+
+export function Transfers({ snapshot }: { snapshot: Snapshot }) {
+  if (!isMoving(snapshot)) return <Empty title="No data is moving" />
+  const { change } = snapshot.cluster
+  const isReceiving = snapshot.reports.some(({ progress }) => progress?.open)
+  const current = change ? (change.step === 'gathering' ? 0 : 1) : isReceiving ? 0 : 2
+  return (
+    <>
+      <ol class="row steps">
+        {STEPS.map((step, index) => (
+          <li aria-current={index === current ? 'step' : undefined}>
+            <Status tone={index < current ? 'ok' : index === current ? 'info' : 'idle'}>{step}</Status>
+          </li>
+        ))}
+      </ol>
+      {change && (
+        <p class="note">
+          {changeInWords(change)}.
+          {change.waitingFor.length > 0 && ` This step is waiting for ${listed(change.waitingFor)}.`}
+        </p>
+      )}
+      <ul class="progress">
+        {snapshot.reports.map(({ name, progress }) => {
+          if (!progress) return null
+          const { open, done, keys, bytes, leaving } = progress
+          if (open === 0 && (done === 0 || !change))
+            return (
+              leaving > 0 && (
+                <li key={name}>
+                  <strong>{name}</strong>
+                  <span class="note">{`dropping ${counted(leaving, 'partition')}`}</span>
+                </li>
+              )
+            )
+          return (
+            <li key={name}>
+              <strong>{name}</strong>
+              <span class="note">{`${done} of ${counted(done + open, 'partition')}`}</span>
+              <Bar share={done / (done + open)} label={`Partitions received by ${name}`} />
+              <small>{`${counted(keys, 'key')} and ${formatBytes(bytes)} received`}</small>
+            </li>
+          )
+        })}
+      </ul>
+    </>
+  )
+}

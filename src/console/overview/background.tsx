@@ -1,0 +1,100 @@
+// The repair that runs in the background: hinted handoff and anti-entropy.
+
+import { useRef, useState } from 'preact/hooks'
+import { request } from '../api/http.ts'
+import type { Snapshot } from '../state/feed.ts'
+import { useAction } from '../state/hooks.ts'
+import { byName, counted, formatBytes, formatCount, formatSpan, listed, sum } from '../ui/format.ts'
+import { Bar, Card, Empty, Failure, Notice } from '../ui/parts.tsx'
+
+/** Three times the default interval between rounds. */
+const RECENT_SYNC_MS = 30_000
+
+export function Hints({ snapshot }: { snapshot: Snapshot }) {
+  const held = snapshot.reports.flatMap(({ name, vitals }) =>
+    (vitals?.hints ?? []).map((one) => ({ ...one, holder: name })),
+  )
+  const targets = [...new Set(held.map(({ node }) => node))].sort(byName)
+  // Delivery is measured against the largest backlog that this page has seen.
+  const peaks = useRef(new Map<string, number>())
+  const backlogOf = (target: string): number =>
+    sum(held.filter(({ node }) => node === target).map(({ hints }) => hints))
+  peaks.current = new Map(
+    targets.map((target) => [target, Math.max(backlogOf(target), peaks.current.get(target) ?? 0)]),
+  )
+  return (
+    <Card title="Hints" note="Writes kept for a replica that missed them.">
+      {targets.length === 0 && <Empty title="No hints are waiting" />}
+      <ul class="progress">
+        {targets.map((target) => {
+          const parts = held.filter(({ node }) => node === target)
+          const isAway = snapshot.cluster.members.some(
+            ({ name, status }) => name === target && status === 'unreachable',
+          )
+          const [backlog, peak] = [backlogOf(target), peaks.current.get(target) ?? 1]
+          return (
+            <li key={target}>
+              <strong>{`${counted(backlog, 'hint')} for ${target}`}</strong>
+              <span class="note">{isAway ? 'waiting for it' : `${formatCount(peak - backlog)} delivered`}</span>
+              <Bar share={1 - backlog / peak} label={`Hints delivered to ${target}`} />
+              <small>
+                {formatBytes(sum(parts.map(({ bytes }) => bytes)))} on {listed(parts.map(({ holder }) => holder))}, the
+                oldest for {formatSpan(Math.max(...parts.map(({ oldestMs }) => oldestMs)))}
+              </small>
+            </li>
+          )
+        })}
+      </ul>
+    </Card>
+  )
+}
+
+export function Repair({ snapshot, mayStart }: { snapshot: Snapshot; mayStart: boolean }) {
+  const action = useAction()
+  const [failed, setFailed] = useState<readonly string[] | null>(null)
+  const all = snapshot.reports.flatMap(({ vitals }) => vitals?.repair ?? [])
+  const ages = all.flatMap(({ oldestSyncMs }) => oldestSyncMs ?? [])
+  const synced = ages.filter((ageMs) => ageMs < RECENT_SYNC_MS).length
+  const start = async (): Promise<void> => {
+    setFailed(null)
+    setFailed((await request<{ failed: string[] }>('v1/repair', { method: 'POST', timeoutMs: 3_600_000 })).failed)
+  }
+  const button = mayStart && ages.length > 0 && (
+    <button
+      type="button"
+      disabled={action.isBusy}
+      title={`Syncs ${snapshot.node} with every reachable member`}
+      onClick={() => action.run(start)}
+    >
+      {action.isBusy ? 'Running…' : 'Run now'}
+    </button>
+  )
+  return (
+    <Card title="Repair" note="Replicas compare and sync." actions={button}>
+      {ages.length === 0 ? (
+        <Empty title="There is no other member to sync with" />
+      ) : (
+        <ul class="progress">
+          <li>
+            <strong>{`${synced} of ${ages.length} synced in the last 30 s`}</strong>
+            <span class="note">{all.some(({ running }) => running) ? 'running' : ''}</span>
+            <Bar share={synced / ages.length} label="Members that synced with all others recently" />
+            <small>The oldest sync between two members was {formatSpan(Math.max(...ages))} ago.</small>
+          </li>
+        </ul>
+      )}
+      <dl class="facts">
+        <dt>Keys repaired by anti-entropy</dt>
+        <dd class="number">{formatCount(sum(all.map(({ keysRepaired }) => keysRepaired)))}</dd>
+        <dt>Keys repaired by reads</dt>
+        <dd class="number">{formatCount(sum(all.map(({ readRepairs }) => readRepairs)))}</dd>
+      </dl>
+      {failed && (
+        <Notice tone={failed.length > 0 ? 'warn' : 'ok'}>
+          {failed.join('; ') || `${snapshot.node} finished its round.`}
+        </Notice>
+      )}
+      <Failure error={action.error} />
+    </Card>
+  )
+}

@@ -1,0 +1,152 @@
+// Live charts of the whole cluster's requests, latency and errors, since the page was opened.
+
+import { useEffect, useRef, useState } from 'preact/hooks'
+import uPlot from 'uplot'
+import { formatLatency, formatRate, sum } from '../ui/format.ts'
+import { type Sample, WINDOW_MS } from './rates.ts'
+
+type Series = readonly (readonly [field: Exclude<keyof Sample, 'atMs'>, label: string, colour: string])[]
+
+const REQUESTS: Series = [
+  ['reads', 'Reads', '#5b6cf0'],
+  ['writes', 'Writes', '#2aa6a0'],
+  ['batches', 'Batches', '#d9a13b'],
+  ['redis', 'Redis', '#a377d9'],
+]
+const LATENCY: Series = [
+  ['p99', 'p99', '#5b6cf0'],
+  ['p50', 'Median', '#2aa6a0'],
+]
+const ERRORS: Series = [
+  ['failed', 'Failed', '#e5534b'],
+  ['shed', 'Refused for overload', '#d9a13b'],
+]
+/** These greys are legible on both themes, so a change of theme needs no redraw. */
+const AXIS = { stroke: '#7d8698', font: '11px Inter, system-ui, sans-serif', ticks: { show: false } }
+
+export function Charts({ history }: { history: readonly Sample[] }) {
+  return (
+    <div class="thirds">
+      <Chart title="Requests" unit="per second" series={REQUESTS} history={history} format={formatRate} isSummed />
+      <Chart title="Latency" unit="p99" series={LATENCY} history={history} format={formatLatency} isSummed={false} />
+      <Chart title="Errors" unit="per second" series={ERRORS} history={history} format={formatRate} isSummed />
+    </div>
+  )
+}
+
+interface Props {
+  readonly title: string
+  readonly unit: string
+  readonly series: Series
+  readonly history: readonly Sample[]
+  readonly format: (value: number) => string
+  /** Whether the headline is the sum of the series, or the first of them. */
+  readonly isSummed: boolean
+}
+
+function Chart({ title, unit, series, history, format, isSummed }: Props) {
+  const box = useRef<HTMLDivElement>(null)
+  const plot = useRef<uPlot | null>(null)
+  const [pointed, setPointed] = useState<number | null>(null)
+  useEffect(() => {
+    const element = box.current
+    if (!element) return undefined
+    const chart = new uPlot(optionsOf(series, format, setPointed), [[]], element)
+    const observer = new ResizeObserver(() =>
+      chart.setSize({ width: element.clientWidth, height: element.clientHeight }),
+    )
+    observer.observe(element)
+    plot.current = chart
+    return () => {
+      observer.disconnect()
+      chart.destroy()
+    }
+  }, [])
+  useEffect(() => {
+    const nowMs = history.at(-1)?.atMs ?? 0
+    const columns = series.map(([field], index) => {
+      const values = history.map((sample) => sample[field] ?? null)
+      // A series that is zero throughout would only hide the first one.
+      return index === 0 || values.some(Boolean) ? values : values.map(() => null)
+    })
+    plot.current?.setData([history.map(({ atMs }) => (atMs - nowMs) / 1000), ...columns])
+  }, [history])
+
+  const shown = history[pointed ?? -1] ?? history.at(-1)
+  const values = series.map(([field]) => shown?.[field])
+  const headline = values[0] === undefined ? undefined : isSummed ? sum(values.map((value) => value ?? 0)) : values[0]
+  return (
+    <section class="card chart" aria-label={title}>
+      <header>
+        <h2>{title}</h2>
+        {headline === undefined ? (
+          <p class="note">{shown?.reads === undefined ? 'measuring…' : 'no requests'}</p>
+        ) : (
+          <p>
+            <strong class="figure">{format(headline)}</strong> <span class="note">{unit}</span>
+          </p>
+        )}
+      </header>
+      <div ref={box} class="plot" aria-hidden="true" />
+      <ul class="legend">
+        {series.map(([, label, colour], index) => {
+          const value = values[index]
+          return (
+            <li>
+              <i class="swatch" style={{ background: colour }} /> {label}{' '}
+              <b>{value === undefined ? '–' : format(value)}</b>
+            </li>
+          )
+        })}
+      </ul>
+    </section>
+  )
+}
+
+function optionsOf(series: Series, format: Props['format'], onPoint: (index: number | null) => void): uPlot.Options {
+  const seconds = WINDOW_MS / 1000
+  return {
+    width: 300,
+    height: 120,
+    padding: [8, 14, 0, 0],
+    legend: { show: false },
+    cursor: { y: false, drag: { x: false, y: false } },
+    hooks: { setCursor: [(chart) => onPoint(chart.cursor.idx ?? null)] },
+    scales: {
+      x: { time: false, range: [-seconds, 0] },
+      y: { range: (_chart, _min, max) => [0, Math.max(1, (max ?? 0) * 1.15)] },
+    },
+    axes: [
+      {
+        ...AXIS,
+        size: 22,
+        grid: { show: false },
+        splits: [-seconds, -seconds / 2, 0],
+        values: (_chart, splits) => splits.map((at) => (at === 0 ? 'now' : `−${-at / 60} min`)),
+      },
+      {
+        ...AXIS,
+        size: 50,
+        space: 28,
+        grid: { stroke: '#7d869826', width: 1 },
+        values: (_chart, splits) => splits.map((value) => (value === 0 ? '0' : format(value))),
+      },
+    ],
+    series: [
+      {},
+      ...series.map(([, , stroke]) => ({
+        stroke,
+        width: 1.75,
+        fill: `${stroke}14`,
+        points: { show: false, filter: isolated },
+      })),
+    ],
+  }
+}
+
+/** A sample between two gaps has no line, so it is drawn as a point. */
+function isolated(chart: uPlot, series: number): number[] {
+  const values = Array.from(chart.data[series] ?? [], (value) => value ?? null)
+  const isKnown = (index: number): boolean => (values[index] ?? null) !== null
+  return [...values.keys()].filter((index) => isKnown(index) && !isKnown(index - 1) && !isKnown(index + 1))
+}

@@ -1,0 +1,191 @@
+// Judges the cluster: what is wrong, worst first, and what to do about each.
+
+import type { Member, Overview, Ring, Usage, Vitals } from '../api/types.ts'
+import { counted, formatRate, formatShare, listed, sentence, subject, sum } from '../ui/format.ts'
+import type { Tone } from '../ui/tone.ts'
+import type { Sample } from './rates.ts'
+
+export const NEARLY_FULL = 0.9
+/** Errors count for this long, so that the verdict does not flicker. */
+const RECENT_MS = 5000
+const SEVERITY: readonly Tone[] = ['bad', 'warn', 'info']
+
+export interface Finding {
+  readonly tone: Tone
+  readonly what: string
+  readonly advice: string
+}
+
+export interface Facts extends Overview {
+  readonly ring: Ring | null
+  readonly history: readonly Sample[]
+}
+
+export function findingsOf(facts: Facts): [Finding, ...Finding[]] {
+  const [first = allWell(facts), ...rest] = [reachability, capacity, errors, background]
+    .flatMap((check) => [...check(facts)])
+    .sort((a, b) => SEVERITY.indexOf(a.tone) - SEVERITY.indexOf(b.tone))
+  return [first, ...rest]
+}
+
+function allWell({ cluster: { members }, reports }: Facts): Finding {
+  const state = reports.length > 0 ? 'healthy' : 'reachable'
+  return members.length === 1
+    ? {
+        tone: 'ok',
+        what: `The only member is ${state}.`,
+        advice: 'It holds the only copy of the data. Add members to replicate it.',
+      }
+    : { tone: 'ok', what: `All ${members.length} members are ${state}.`, advice: 'There is nothing to do.' }
+}
+
+function* reachability(facts: Facts): Generator<Finding> {
+  const { cluster, node, ring, reports } = facts
+  const named = (test: (member: Member) => boolean): string[] => cluster.members.filter(test).map(({ name }) => name)
+  const away = named(({ status }) => status === 'unreachable')
+  const cutOff = named(({ status, reachableFrom }) => status === 'unreachable' && reachableFrom === 'others')
+  const down = away.filter((name) => !cutOff.includes(name))
+  if (down.length > 0) {
+    const isUp = (index: number): boolean => !down.includes(ring?.members[index]?.name ?? '')
+    const lost = ring?.preferenceLists.filter((list) => 2 * list.filter(isUp).length <= list.length).length ?? 0
+    const [it, them] = down.length === 1 ? ['it is', 'it'] : ['they are', 'them']
+    const who = subject(down, 'is unreachable', 'are unreachable')
+    const doubt = 2 * down.length > cluster.members.length ? `${node} may be the one that is cut off. ` : ''
+    const advice = `${doubt}Restart ${them} or repair the network. If ${it} gone for good, remove ${them} under Members.`
+    yield lost > 0
+      ? {
+          tone: 'bad',
+          what: `${who}, so ${formatShare(lost, cluster.partitions)} of the partitions have no majority.`,
+          advice: `${advice} Until then, strict and atomic requests on those partitions fail.`,
+        }
+      : { tone: 'warn', what: ring ? `${who}, but every partition still has a majority.` : `${who}.`, advice }
+  }
+  const links = new Set([
+    ...cutOff.map((name) => [node, name].sort().join(' ↔ ')),
+    ...reports.flatMap(({ name, vitals }) =>
+      (vitals?.unreachable ?? []).filter((peer) => !away.includes(peer)).map((peer) => [name, peer].sort().join(' ↔ ')),
+    ),
+  ])
+  if (links.size > 0)
+    yield {
+      tone: 'warn',
+      what: `The ${links.size === 1 ? 'link' : 'links'} ${subject([...links], 'is', 'are')} down, although both ends are running.`,
+      advice: 'Check the firewall and the routes between their peer ports. Do not remove these members.',
+    }
+  const silent = named(
+    ({ name, featureLevel }) =>
+      !away.includes(name) && featureLevel > 0 && reports.some((report) => report.name === name && !report.vitals),
+  )
+  if (silent.length > 0)
+    yield {
+      tone: 'warn',
+      what: `${listed(silent)} did not report in time.`,
+      advice: 'If this lasts, look for a paused process or an overloaded machine.',
+    }
+  for (const { name, vitals } of reports)
+    if (vitals?.notReady)
+      yield { tone: 'bad', what: `${name} does not serve clients.`, advice: sentence(vitals.notReady) }
+}
+
+function* capacity(facts: Facts): Generator<Finding> {
+  const full = reporting(facts, (vitals) => vitals.full !== null)
+  const limits = new Set(facts.reports.flatMap(({ vitals }) => vitals?.full?.split(/, ?/) ?? []))
+  if (full.length > 0)
+    yield {
+      tone: 'bad',
+      what: `${subject(full, 'is full and refuses', 'are full and refuse')} writes (${[...limits].join(', ')}).`,
+      advice: `${limits.has('memory') ? 'Delete data, raise --memory-bytes-max' : 'Free disk space, check the disk'} or add a member. Reads and deletes still work.`,
+    }
+  for (const resource of ['memory', 'disk'] as const) {
+    const tight = reporting(facts, (vitals) => vitals.full === null && shareOf(vitals[resource]) >= NEARLY_FULL)
+    if (tight.length > 0)
+      yield {
+        tone: 'warn',
+        what: `${subject(tight, 'has used over 90% of its', 'have used over 90% of their')} ${resource}.`,
+        advice: `Delete data or add a member before writes are refused.${resource === 'memory' ? ' Cache buckets give way by themselves.' : ''}`,
+      }
+  }
+}
+
+function* errors({ history }: Facts): Generator<Finding> {
+  const recent = history.filter(({ atMs }) => atMs > (history.at(-1)?.atMs ?? 0) - RECENT_MS)
+  const rate = (counter: 'failed' | 'shed'): number => sum(recent.map((sample) => sample[counter] ?? 0)) / recent.length
+  if (rate('failed') > 0)
+    yield {
+      tone: 'warn',
+      what: `Requests are failing, at ${formatRate(rate('failed'))} a second.`,
+      advice: 'The error responses name the cause. It is usually an unreachable, slow or full replica.',
+    }
+  if (rate('shed') > 0)
+    yield {
+      tone: 'warn',
+      what: `The cluster is overloaded and refuses ${formatRate(rate('shed'))} requests a second.`,
+      advice: 'Look for a hot key, slow the clients down or add members.',
+    }
+}
+
+function* background(facts: Facts): Generator<Finding> {
+  const { cluster, reports } = facts
+  const { change, members, replacements } = cluster
+  const away = members.filter(({ status }) => status === 'unreachable').map(({ name }) => name)
+  const blocking = change?.waitingFor.filter((name) => away.includes(name)) ?? []
+  const receiving = members
+    .filter(
+      ({ name, status }) => status === 'filling' || reports.some((one) => one.name === name && one.progress?.open),
+    )
+    .map(({ name }) => name)
+  const wait = 'Wait for it to finish. Requests are served meanwhile.'
+  if (blocking.length > 0)
+    yield {
+      tone: 'warn',
+      what: `A membership change is waiting for ${listed(blocking)}.`,
+      advice: 'It continues once every member is reachable or removed.',
+    }
+  else if (change) yield { tone: 'info', what: `${changeInWords(change)}.`, advice: wait }
+  else if (receiving.length > 0)
+    yield { tone: 'info', what: `${subject(receiving, 'is', 'are')} receiving data.`, advice: wait }
+  for (const { member, with: other } of replacements)
+    if (!members.some(({ name }) => name === other))
+      yield { tone: 'info', what: `${member} is waiting for its replacement.`, advice: `Start ${other} with --join.` }
+  const failing = reports.find(
+    ({ vitals }) => vitals?.repair.error && vitals.repair.oldestSyncMs !== null && vitals.repair.oldestSyncMs > 60_000,
+  )
+  if (failing && away.length === 0)
+    yield {
+      tone: 'warn',
+      what: `Anti-entropy is failing on ${failing.name}.`,
+      advice: `Check its log. The last error was with ${sentence(failing.vitals?.repair.error ?? '')}`,
+    }
+  const hints = reports.flatMap(({ vitals }) => vitals?.hints ?? []).filter(({ node }) => !away.includes(node))
+  if (hints.length > 0)
+    yield {
+      tone: 'info',
+      what: `${counted(sum(hints.map((one) => one.hints)), 'hint')} for ${listed([...new Set(hints.map(({ node }) => node))])} must still be delivered.`,
+      advice: 'Members hand them off by themselves.',
+    }
+  const old = members
+    .filter(({ featureLevel, version }) => featureLevel === 0 && version !== null)
+    .map(({ name }) => name)
+  if (old.length > 0)
+    yield {
+      tone: 'info',
+      what: `${subject(old, 'runs', 'run')} an older version.`,
+      advice: 'Finish the upgrade. Older members do not report their capacity, hints or traffic.',
+    }
+}
+
+export function changeInWords({ joining, leaving }: NonNullable<Overview['cluster']['change']>): string {
+  const parts = [
+    ...(joining.length > 0 ? [subject(joining, 'is joining', 'are joining')] : []),
+    ...(leaving.length > 0 ? [subject(leaving, 'is leaving', 'are leaving')] : []),
+  ]
+  return parts.join(', and ') || 'Partitions are moving between members'
+}
+
+export function shareOf(usage: Usage | null): number {
+  return usage === null || usage.bytesMax === 0 ? 0 : usage.usedBytes / usage.bytesMax
+}
+
+function reporting({ reports }: Facts, test: (vitals: Vitals) => boolean): string[] {
+  return reports.filter(({ vitals }) => vitals !== null && test(vitals)).map(({ name }) => name)
+}

@@ -1,0 +1,135 @@
+// The Playground screen, for a cluster in dev mode: break the network, make requests, and watch the cluster recover.
+
+import { useEffect, useState } from 'preact/hooks'
+import { sortedMembers } from '../overview/member-state.tsx'
+import type { Snapshot } from '../state/feed.ts'
+import { asError, useDebounced, useLoad } from '../state/hooks.ts'
+import { useStore } from '../state/store.ts'
+import { counted, sentence, sum } from '../ui/format.ts'
+import { Card, Empty, Failure, Loading } from '../ui/parts.tsx'
+import { ExchangeView } from '../ui/receipt.tsx'
+import { Visible } from '../ui/text.tsx'
+import { between, cutsIn, isCut, lab, type Pair, readLinks, readPlacement, type Result, setCuts } from './lab.ts'
+import { Network } from './network.tsx'
+import { RequestCard } from './request-card.tsx'
+import { WalkCard, walking } from './walk-card.tsx'
+
+const POLL_MS = 1500
+const VALUE_CHARS_MAX = 200
+
+export function PlaygroundScreen({ snapshot }: { snapshot: Snapshot }) {
+  const { key, log, wanted } = useStore(lab)
+  const { walk, outcomes } = useStore(walking)
+  const names = sortedMembers(snapshot).map(({ name }) => name)
+  const [choice, setChoice] = useState(snapshot.node)
+  const [error, setError] = useState<Error>()
+  const chosen = names.includes(choice) ? choice : snapshot.node
+  const poll = useLoad(
+    async (signal) => ({ askedAtMs: Date.now(), ...(await readLinks(signal)) }),
+    [],
+    () => POLL_MS,
+  )
+  // A request or a step changes the hints, which should show at once.
+  const progress = `${log[0]?.exchange.id} ${outcomes.length}`
+  useEffect(poll.reload, [progress])
+  const placedKey = useDebounced(key)
+  const primaries =
+    useLoad((signal) => readPlacement(placedKey, signal), [placedKey, names.join()]).value?.preferenceList ?? []
+  const links = poll.value
+  const reported = links ? cutsIn(links) : []
+  const cut = (wanted && wanted.confirmedAtMs >= (links?.askedAtMs ?? 0) ? wanted.cut : reported).filter((pair) =>
+    pair.every((name) => names.includes(name)),
+  )
+  const { delayMs = 0, dropRate = 0 } = links?.members[0] ?? {}
+  const change = (next: readonly Pair[], faults = { delayMs, dropRate }): void => {
+    setError(undefined)
+    setCuts(next, faults).catch((failure: unknown) => setError(asError(failure)))
+  }
+  const toggle = ([a, b]: Pair): void =>
+    change(isCut(cut, a, b) ? cut.filter((pair) => !isCut([pair], a, b)) : [...cut, [a, b]])
+  const isolate = (): void =>
+    change([
+      ...cut.filter((pair) => !pair.includes(chosen)),
+      ...between(
+        [chosen],
+        names.filter((name) => name !== chosen),
+      ),
+    ])
+  // The walk's two sides sit next to each other, so that the partition looks like one.
+  const sides = walk ? [...walk.phone, ...walk.laptop] : []
+  const order = sides.length === names.length && sides.every((name) => names.includes(name)) ? sides : names
+  const hints = sum(links?.members.flatMap((member) => member.hints.map((one) => one.hints)) ?? [])
+  const faults =
+    delayMs > 0 || dropRate > 0 ? ` Links add ${delayMs} ms and drop ${100 * dropRate}% of the messages.` : ''
+  const actions = (
+    <>
+      <button type="button" disabled={names.length < 2} onClick={isolate}>
+        Isolate {chosen}
+      </button>
+      <button type="button" onClick={() => change([], { delayMs: 0, dropRate: 0 })}>
+        Heal all
+      </button>
+    </>
+  )
+  return (
+    <div class="playground">
+      <h1 class="unseen">Playground</h1>
+      <Card title="Network" note="Click a link to cut or heal it." actions={actions}>
+        <Failure error={error ?? poll.error} />
+        {links ? (
+          <Network
+            names={order}
+            links={links}
+            cut={cut}
+            primaries={primaries}
+            chosen={chosen}
+            onChoose={setChoice}
+            onToggle={toggle}
+          />
+        ) : (
+          !poll.error && <Loading what="the links" />
+        )}
+        <p class="note" role="status">
+          {`${counted(cut.length, 'link')} cut, ${counted(hints, 'hint')} waiting.${faults}`} The roles are for the key{' '}
+          <Visible text={placedKey} />.
+        </p>
+      </Card>
+      <WalkCard />
+      <RequestCard names={names} chosen={chosen} onChoose={setChoice} />
+      <Card title="Responses" note="Newest first.">
+        {log.length === 0 && <Empty title="No requests yet">Start the walk, or send one.</Empty>}
+        <ul class="exchanges">
+          {log.map((result, index) => (
+            <ExchangeView
+              key={result.exchange.id}
+              exchange={result.exchange}
+              primaries={result.request.key === placedKey ? primaries : undefined}
+              isOpen={index === 0}
+              title={<Visible text={result.request.key} />}
+            >
+              <Values result={result} />
+            </ExchangeView>
+          ))}
+        </ul>
+      </Card>
+    </div>
+  )
+}
+
+function Values({ result: { request, values, error } }: { result: Result }) {
+  if (error) return <p class="note">{sentence(error.message)}</p>
+  const shown = request.text === undefined ? values : [request.text]
+  if (shown.length === 0) return null
+  return (
+    <p class="row chips">
+      <span class="note">
+        {request.method === 'PUT' ? 'Wrote' : shown.length > 1 ? `${shown.length} siblings` : 'Read'}
+      </span>
+      {shown.map((value) => (
+        <code>
+          <Visible text={value.length > VALUE_CHARS_MAX ? `${value.slice(0, VALUE_CHARS_MAX)}…` : value} />
+        </code>
+      ))}
+    </p>
+  )
+}

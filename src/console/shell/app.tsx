@@ -1,0 +1,131 @@
+// The frame around every screen: navigation, the cluster's health in one word, the theme and the token.
+
+import { useEffect, useErrorBoundary, useMemo, useRef, useState } from 'preact/hooks'
+import { setToken } from '../api/http.ts'
+import { isAdmin, mayReadAny } from '../api/scopes.ts'
+import type { Identity } from '../api/types.ts'
+import { DataScreen } from '../data/screen.tsx'
+import { MembersScreen } from '../members/screen.tsx'
+import { findingsOf } from '../overview/health.ts'
+import { OverviewScreen } from '../overview/screen.tsx'
+import { PlaygroundScreen } from '../playground/screen.tsx'
+import { type Snapshot, useFeed } from '../state/feed.ts'
+import { asError, type Loaded } from '../state/hooks.ts'
+import { hrefOf, type Route, useRoute } from '../state/route.ts'
+import { Icon, Logo } from '../ui/icon.tsx'
+import { Empty, Failure, Loading, Status } from '../ui/parts.tsx'
+import type { Tone } from '../ui/tone.ts'
+import { Disconnected } from './disconnected.tsx'
+import { isDark, storedTheme, switchTheme } from './theme.ts'
+
+const HEALTH: Readonly<Record<Tone, string>> = {
+  ok: 'Healthy',
+  info: 'Working',
+  warn: 'Degraded',
+  bad: 'Critical',
+  idle: 'Connecting',
+}
+
+export function App({ identity }: { identity: Identity }) {
+  const route = useRoute()
+  const feed = useFeed(identity)
+  const main = useRef<HTMLElement>(null)
+  const snapshot = feed.value
+  const titles = new Map([
+    ['overview', 'Overview'],
+    ...(mayReadAny(identity) ? [['data', 'Data'] as const] : []),
+    ['members', 'Members'],
+    ...(snapshot?.dev && isAdmin(identity) ? [['playground', 'Playground'] as const] : []),
+  ])
+  const tone = feed.error ? 'bad' : snapshot ? findingsOf(snapshot)[0].tone : 'idle'
+  const health = feed.error ? 'No data' : HEALTH[tone]
+  const title = `${titles.get(route.screen) ?? 'Console'} · ${health} · Quorate`
+  useEffect(() => void (document.title = title), [title])
+  return (
+    <>
+      <button type="button" class="skip" onClick={() => main.current?.focus()}>
+        Skip to content
+      </button>
+      <header class="top">
+        <a class="brand" href="#/overview">
+          <Logo /> Quorate
+        </a>
+        <nav aria-label="Screens">
+          {[...titles].map(([screen, name]) => (
+            <a href={hrefOf({ screen })} aria-current={screen === route.screen ? 'page' : undefined}>
+              {name}
+            </a>
+          ))}
+          <a href="docs">API</a>
+        </nav>
+        <div class="row tools">
+          {snapshot && <span class="note served">{`${snapshot.cluster.name} · through ${snapshot.node}`}</span>}
+          <a class={`pill ${tone}`} href="#/overview">
+            <Status tone={tone}>{health}</Status>
+          </a>
+          {identity.authentication && <SignOut identity={identity} />}
+          <ThemeButton />
+        </div>
+      </header>
+      <main ref={main} tabIndex={-1} class="stack">
+        {feed.error && <Disconnected error={feed.error} snapshot={snapshot} />}
+        <Screen key={route.screen} route={route} feed={feed} identity={identity} isOffered={titles.has(route.screen)} />
+      </main>
+    </>
+  )
+}
+
+function Screen(props: { route: Route; feed: Loaded<Snapshot>; identity: Identity; isOffered: boolean }) {
+  const { route, feed, identity, isOffered } = props
+  const [crash, recover] = useErrorBoundary() as [unknown, () => void]
+  // The data screen does not depend on the feed, so polls do not render it again.
+  const data = useMemo(() => <DataScreen route={route} identity={identity} />, [route.bucket, route.key, identity])
+  if (crash !== undefined) return <Failure error={asError(crash)} retry={recover} />
+  if (route.screen === 'data' && isOffered) return data
+  const snapshot = feed.value
+  if (!snapshot) return feed.error ? null : <Loading what="the cluster" />
+  if (!isOffered) return <NotOffered screen={route.screen} />
+  const isStale = feed.error !== undefined
+  return (
+    <div class={isStale ? 'stack stale' : 'stack'}>
+      {route.screen === 'overview' && <OverviewScreen snapshot={snapshot} identity={identity} isStale={isStale} />}
+      {route.screen === 'members' && <MembersScreen snapshot={snapshot} identity={identity} />}
+      {route.screen === 'playground' && <PlaygroundScreen snapshot={snapshot} />}
+    </div>
+  )
+}
+
+function NotOffered({ screen }: { screen: string }) {
+  if (screen === 'data')
+    return <Empty title="This token may not read any bucket">It needs a read or write scope.</Empty>
+  if (screen !== 'playground') return <Empty title="There is no such screen" />
+  return (
+    <Empty title="The playground is not available">
+      It needs a cluster started with <code>quorate dev</code> and, if tokens are on, the <code>admin</code> scope.
+    </Empty>
+  )
+}
+
+function SignOut({ identity: { name, scopes } }: { identity: Identity }) {
+  const signOut = (): void => {
+    setToken(null)
+    // A reload also drops everything that was read with the token.
+    location.reload()
+  }
+  return (
+    <button type="button" class="quiet who" title={`Scopes: ${scopes.join(', ')}`} onClick={signOut}>
+      Sign out {name}
+    </button>
+  )
+}
+
+function ThemeButton() {
+  const [theme, setTheme] = useState(storedTheme)
+  const other = isDark(theme) ? 'light' : 'dark'
+  const label = `Switch to the ${other} theme`
+  return (
+    <button type="button" class="quiet" aria-label={label} title={label} onClick={() => setTheme(switchTheme(theme))}>
+      <Icon name={other} />
+    </button>
+  )
+}

@@ -1,0 +1,122 @@
+// Labelled form controls, and a modal dialog. The browser's own elements supply the keyboard behaviour.
+
+import type { ComponentChildren } from 'preact'
+import { useId, useLayoutEffect, useRef } from 'preact/hooks'
+import { Icon } from './icon.tsx'
+
+interface FieldProps<T> {
+  readonly label: string
+  readonly value: T
+  readonly onChange: (value: T) => void
+  readonly hint?: string | undefined
+  readonly disabled?: boolean
+}
+
+export function Form(props: { onSubmit: () => void; class?: string; children: ComponentChildren }) {
+  const submit = (event: Event): void => {
+    event.preventDefault()
+    props.onSubmit()
+  }
+  return (
+    <form class={props.class ?? 'stack'} onSubmit={submit}>
+      {props.children}
+    </form>
+  )
+}
+
+export function TextField(
+  props: FieldProps<string> & { placeholder?: string; required?: boolean; autofocus?: boolean },
+) {
+  const { label, hint, onChange, ...rest } = props
+  const id = useId()
+  return (
+    <div class="field">
+      <label for={id}>{label}</label>
+      <input
+        id={id}
+        autocomplete="off"
+        autocapitalize="off"
+        spellcheck={false}
+        aria-describedby={hint && `${id}-hint`}
+        onInput={(event) => onChange(event.currentTarget.value)}
+        {...rest}
+      />
+      {hint && <small id={`${id}-hint`}>{hint}</small>}
+    </div>
+  )
+}
+
+export function SelectField(props: FieldProps<string> & { options: readonly (string | readonly [string, string])[] }) {
+  const { label, hint, onChange, options, ...rest } = props
+  const id = useId()
+  return (
+    <div class="field">
+      <label for={id}>{label}</label>
+      <select
+        id={id}
+        aria-describedby={hint && `${id}-hint`}
+        onChange={(e) => onChange(e.currentTarget.value)}
+        {...rest}
+      >
+        {options.map((option) => {
+          const [value, title] = typeof option === 'string' ? [option, option] : option
+          return (
+            <option key={value} value={value}>
+              {title}
+            </option>
+          )
+        })}
+      </select>
+      {hint && <small id={`${id}-hint`}>{hint}</small>}
+    </div>
+  )
+}
+
+export function CheckField({ label, hint, value, onChange, disabled = false }: FieldProps<boolean>) {
+  return (
+    <label class="check">
+      <input type="checkbox" checked={value} disabled={disabled} onChange={(e) => onChange(e.currentTarget.checked)} />
+      <span>
+        {label}
+        {hint && <small>{hint}</small>}
+      </span>
+    </label>
+  )
+}
+
+export function Segments<T extends string>(props: FieldProps<T> & { options: readonly T[] }) {
+  return (
+    <div class="segments" role="group" aria-label={props.label}>
+      {props.options.map((option) => (
+        <button type="button" aria-pressed={option === props.value} onClick={() => props.onChange(option)}>
+          {option}
+        </button>
+      ))}
+    </div>
+  )
+}
+
+export function Dialog(props: { title: ComponentChildren; onClose: () => void; children: ComponentChildren }) {
+  const ref = useRef<HTMLDialogElement>(null)
+  const id = useId()
+  useLayoutEffect(() => {
+    const dialog = ref.current
+    const opener = document.activeElement
+    dialog?.showModal()
+    return () => {
+      dialog?.close()
+      if (opener instanceof HTMLElement) opener.focus()
+    }
+  }, [])
+  return (
+    <dialog ref={ref} aria-labelledby={id} onClose={props.onClose}>
+      <header>
+        <h2 id={id}>{props.title}</h2>
+        <button type="button" class="quiet" aria-label="Close" onClick={props.onClose}>
+          <Icon name="close" />
+        </button>
+      </header>
+      {props.children}
+    </dialog>
+  )
+}

@@ -1,0 +1,107 @@
+// The small building blocks of every screen.
+
+import type { ComponentChildren } from 'preact'
+import { ApiError } from '../api/http.ts'
+import { sentence } from './format.ts'
+import { Icon } from './icon.tsx'
+import { Visible } from './text.tsx'
+import type { Tone } from './tone.ts'
+
+interface Parent {
+  readonly children?: ComponentChildren
+}
+
+export function Card(props: Parent & { title: string; note?: ComponentChildren; actions?: ComponentChildren }) {
+  return (
+    <section class="card" aria-label={props.title}>
+      <header>
+        <div>
+          <h2>{props.title}</h2>
+          {props.note && <p class="note">{props.note}</p>}
+        </div>
+        {props.actions && <div class="row">{props.actions}</div>}
+      </header>
+      {props.children}
+    </section>
+  )
+}
+
+export function Status({ tone, children }: Parent & { tone: Tone }) {
+  return (
+    <span class={`status ${tone}`}>
+      <Icon name={tone} />
+      {children}
+    </span>
+  )
+}
+
+export function Notice({ tone, children }: Parent & { tone: Tone }) {
+  return (
+    <div class={`notice ${tone}`} role={tone === 'bad' ? 'alert' : 'status'}>
+      <Icon name={tone} />
+      <div>{children}</div>
+    </div>
+  )
+}
+
+export function Failure({ error, retry, children }: Parent & { error: Error | undefined; retry?: () => void }) {
+  if (error === undefined) return null
+  return (
+    <Notice tone="bad">
+      <Visible text={sentence(error.message)} />{' '}
+      {error instanceof ApiError && error.status > 0 && <code>{`${error.status} ${error.code}`}</code>}{' '}
+      {retry && (
+        <button type="button" class="link" onClick={retry}>
+          Try again
+        </button>
+      )}{' '}
+      {children}
+    </Notice>
+  )
+}
+
+export function Empty({ title, children }: Parent & { title: string }) {
+  return (
+    <div class="empty">
+      <strong>{title}</strong>
+      {children && <div>{children}</div>}
+    </div>
+  )
+}
+
+export function Loading({ what }: { what: string }) {
+  return (
+    <div class="empty loading" role="status">
+      Loading {what}…
+    </div>
+  )
+}
+
+export function Bar({ share, label, tone = 'info' }: { share: number; label: string; tone?: Tone }) {
+  const percent = Math.min(100, Math.max(0, 100 * share))
+  return (
+    <div class={`bar ${tone}`} role="meter" aria-label={label} aria-valuenow={Math.round(percent)}>
+      <div style={{ width: `${percent}%` }} />
+    </div>
+  )
+}
+
+/** Scrolls sideways on a narrow screen. A title that starts with `>` is right-aligned. */
+export function Table({ label, head, children }: Parent & { label: string; head: readonly string[] }) {
+  return (
+    <div class="scroll">
+      <table aria-label={label}>
+        <thead>
+          <tr>
+            {head.map((title) => (
+              <th scope="col" class={title.startsWith('>') ? 'number' : undefined}>
+                {title.replace(/^>/, '')}
+              </th>
+            ))}
+          </tr>
+        </thead>
+        {children}
+      </table>
+    </div>
+  )
+}
