@@ -17,6 +17,7 @@ import type { Storage } from '../storage/storage.ts'
  *   It returns the content encoding of a value.
  *   It knows the cache settings of buckets, and eviction.
  *   It reports its hot keys and its vital signs.
+ *   It takes reads and writes in batches.
  *   It knows atomic buckets.
  *   It knows counter, set and map buckets.
  *   It grants leases and checks fills.

@@ -11,7 +11,8 @@ import type { HybridTime } from '../core/causality/hybrid-clock.ts'
 import { decodeKeyState, type KeyState } from '../core/causality/key-state.ts'
 import { evictedUpToIn, keyStateDigest } from '../core/causality/key-state-digest.ts'
 import { QuorateError } from '../errors.ts'
-import type { ReadReply, RefusalReason, WriteReply } from '../protocol/messages.ts'
+import type { BatchedRead, BatchedWrite } from '../protocol/batch-messages.ts'
+import type { ReadReply, RefusalReason } from '../protocol/messages.ts'
 import type { KeyName } from '../replica/replica.ts'
 import type { Hinted } from '../replica/replica-service.ts'
 import type { Written } from '../replica/written.ts'
@@ -114,7 +115,7 @@ function dotsAmong(keyState: KeyState, named: DotSet): Dot[] {
   return keyState.versions.map(({ dot }) => dot).filter((dot) => named.has(dot))
 }
 
-export function remoteWriteAnswer({ keyState }: OutgoingWrite, reply: WriteReply): WriteAnswer {
+export function remoteWriteAnswer({ keyState }: OutgoingWrite, reply: BatchedWrite): WriteAnswer {
   const { durable, heldLive, siblings } = reply
   if (reply.outcome === 'hinted') return { type: 'hinted', durable, heldLive, siblings }
   return {
@@ -141,6 +142,24 @@ export function remoteReadAnswer(expect: ReplicaRead['expect'], reply: ReadReply
     evictedUpTo: evictedUpToIn(reply.digest),
     // Use the time that the replica reports: it does not adopt the time in the request if that is too far ahead.
     time,
+  }
+}
+
+export function batchedReadAnswer(expect: ReplicaRead['expect'], result: BatchedRead | true, time: HybridTime): ReadAnswer {
+  if (result === true && expect === null) return { type: 'failed' }
+  try {
+    return {
+      type: 'answered',
+      keyState: result === true ? (expect?.keyState ?? null) : result.keyState && decodeKeyState(result.keyState),
+      same: result === true,
+      missing: NOTHING_MISSING,
+      bootstrapping: false,
+      predatesMove: false,
+      evictedUpTo: result === true ? undefined : evictedUpToIn(result.digest),
+      time,
+    }
+  } catch (error) {
+    return lossOf(error)
   }
 }
 

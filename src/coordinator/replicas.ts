@@ -1,6 +1,6 @@
 // Sends a read or write to one replica: the local one through `ReplicaService`, a remote one over its link. After a
 // refusal for a stale member table or bucket settings, it synchronizes them and retries. A reply from a storage that
-// has since been replaced counts as a failure.
+// has since been replaced counts as a failure. Most remote requests travel in batches (`replica-batches.ts`).
 //
 // Answers are delivered by callback, because a promise per replica costs more than the request itself. Every outcome,
 // including an error, is delivered as an answer.
@@ -26,6 +26,7 @@ import {
   type WriteAnswer,
   remoteWriteAnswer,
 } from './replica-answers.ts'
+import { type Batching, ReplicaBatches } from './replica-batches.ts'
 
 /** Synchronizes the member table or bucket settings with a peer. Implemented in `cluster`. */
 export interface TableSync {
@@ -42,6 +43,7 @@ export class Replicas {
   readonly #corrections: TableSync
   readonly #monotonic: () => number
   readonly #hybridNow: () => HybridTime
+  readonly #batches: ReplicaBatches | null
   #lastBasis: Basis | null = null
   #lastWrite: { readonly write: OutgoingWrite; readonly basis: Basis; readonly request: WriteRequest } | null = null
 
@@ -52,6 +54,8 @@ export class Replicas {
     corrections: TableSync
     monotonic: () => number
     hybridNow: () => HybridTime
+    /** Absent: every request is sent alone. */
+    batching?: Batching
   }) {
     this.#clusterView = deps.clusterView
     this.#peers = deps.peers
@@ -59,6 +63,15 @@ export class Replicas {
     this.#corrections = deps.corrections
     this.#monotonic = deps.monotonic
     this.#hybridNow = deps.hybridNow
+    this.#batches = deps.batching
+      ? new ReplicaBatches(deps.batching, {
+          readAlone: (member, question, deadlineAt, done) => this.#readAlone(member, question, deadlineAt, done),
+          writeAlone: (member, write, deadlineAt, done) => this.#writeAlone(member, write, null, deadlineAt, done),
+          basisOf: (bucket) => this.#basisOf(bucket),
+          monotonic: deps.monotonic,
+          send: (member, request, budgetMs, done) => this.call(member, request, { budgetMs }, done),
+        })
+      : null
   }
 
   reachable(member: string): boolean {
@@ -74,6 +87,18 @@ export class Replicas {
    * synchronously.
    */
   write(
+    member: string,
+    write: OutgoingWrite,
+    hintFor: string | null,
+    deadlineAt: number,
+    done: (answer: WriteAnswer) => void,
+  ): void {
+    const isRemote = member !== this.#clusterView().self
+    if (isRemote && hintFor === null && this.#batches?.addWrite(member, write, deadlineAt, done)) return
+    this.#writeAlone(member, write, hintFor, deadlineAt, done)
+  }
+
+  #writeAlone(
     member: string,
     write: OutgoingWrite,
     hintFor: string | null,
@@ -147,6 +172,12 @@ export class Replicas {
 
   /** Reads the key state from `member`. `done` runs once, possibly synchronously. */
   read(member: string, question: ReplicaRead, deadlineAt: number, done: (answer: ReadAnswer) => void): void {
+    const isRemote = member !== this.#clusterView().self
+    if (isRemote && this.#batches?.addRead(member, question, deadlineAt, done)) return
+    this.#readAlone(member, question, deadlineAt, done)
+  }
+
+  #readAlone(member: string, question: ReplicaRead, deadlineAt: number, done: (answer: ReadAnswer) => void): void {
     this.#attempt(member, question.name.bucket, deadlineAt, done, (basis, budgetMs, take) => {
       if (member === this.#clusterView().self) this.#readLocal(question, basis, budgetMs, take)
       else this.#readRemote(member, question, basis, budgetMs, take)

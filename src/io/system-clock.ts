@@ -37,12 +37,15 @@ export class SystemClock implements Clock {
   }
 }
 
-let waiting: (() => void)[] = []
+const waiting: (() => void)[] = []
 
+/** A flush may add another, which then runs in the same turn. */
 function flushAll(): void {
-  const flushes = waiting
-  waiting = []
-  for (const flush of flushes) flush()
+  try {
+    for (const flush of waiting) flush()
+  } finally {
+    waiting.length = 0
+  }
 }
 
 /** Runs `flush` after the I/O callbacks of the current event-loop turn. Links coalesce their frames until then. */

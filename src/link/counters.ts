@@ -1,6 +1,7 @@
 // The link counters behind the metrics.
 // Invariant: labels come from closed lists, never from a peer.
 
+import { weightOf } from '../protocol/batch-messages.ts'
 import type { Frame, Reply, Request } from '../protocol/messages.ts'
 
 export interface Traffic {
@@ -13,7 +14,7 @@ export interface Traffic {
  * reading.
  */
 class TrafficCounter {
-  readonly #requests = places<Request['type']>({
+  readonly #requests = places<Counted<Request>>({
     write: nothing(),
     read: nothing(),
     list: nothing(),
@@ -36,7 +37,7 @@ class TrafficCounter {
     increment: nothing(),
     lease: nothing(),
   })
-  readonly #replies = places<Reply['type']>({
+  readonly #replies = places<Counted<Reply>>({
     write: nothing(),
     read: nothing(),
     list: nothing(),
@@ -68,14 +69,9 @@ class TrafficCounter {
   })
 
   count(frame: Frame, bytes: number): void {
-    const place =
-      frame.type === 'request'
-        ? this.#requests[frame.request.type]
-        : frame.type === 'reply'
-          ? this.#replies[frame.reply.type]
-          : this.#others[frame.type]
-    place.frames++
-    place.bytes += bytes
+    if (frame.type === 'request') add(this.#requests[countedAs(frame.request)], weightOf(frame.request), bytes)
+    else if (frame.type === 'reply') add(this.#replies[countedAs(frame.reply)], weightOf(frame.reply), bytes)
+    else add(this.#others[frame.type], 1, bytes)
   }
 
   /** The non-zero counters, by labels such as `request.write`, `reply.read` and `heartbeat`. */
@@ -87,6 +83,18 @@ class TrafficCounter {
     ]
     return new Map(all.filter(([, { frames }]) => frames > 0))
   }
+}
+
+/** A batch counts as the reads or writes that it carries. */
+type Counted<Message extends Request | Reply> = Exclude<Message['type'], 'read-batch' | 'write-batch'>
+
+function countedAs<Message extends Request | Reply>({ type }: Message): Counted<Message> {
+  return (type === 'read-batch' ? 'read' : type === 'write-batch' ? 'write' : type) as Counted<Message>
+}
+
+function add(traffic: Traffic, frames: number, bytes: number): void {
+  traffic.frames += frames
+  traffic.bytes += bytes
 }
 
 function places<T extends string>(all: Readonly<Record<T, Traffic>>): Readonly<Record<T, Traffic>> {

@@ -9,6 +9,7 @@
 
 import { QuorateError } from '../errors.ts'
 import type { Clock, Timer } from '../ports/clock.ts'
+import { weightOf } from '../protocol/batch-messages.ts'
 import type { Reply, ReplyFrame, Request } from '../protocol/messages.ts'
 import type { LinkCounters } from './counters.ts'
 import type { Answer, AnswerTo } from './peers.ts'
@@ -24,6 +25,7 @@ export interface Asked<R extends Request> {
 interface Waiting {
   readonly id: number
   readonly type: Request['type']
+  readonly weight: number
   readonly budgetMs: number
   readonly dueAt: number
   readonly signal: AbortSignal | undefined
@@ -53,6 +55,7 @@ export class InFlight {
     this.#counters = counters
   }
 
+  /** A batch counts as the requests that it carries. */
   get count(): number {
     return this.#count
   }
@@ -71,11 +74,12 @@ export class InFlight {
     const budgetMs = Math.max(0, asked.budgetMs)
     const abort = signal && ((): void => this.#abort(id))
     const dueAt = now + budgetMs
-    const waiting: Waiting = { id, type: request.type, budgetMs, dueAt, signal, abort, next: undefined, done }
+    const weight = weightOf(request)
+    const waiting: Waiting = { id, type: request.type, weight, budgetMs, dueAt, signal, abort, next: undefined, done }
     if (this.#count * 2 >= this.#waiting.length) this.#grow()
     this.#lastId = id
     this.#put(waiting)
-    this.#count++
+    this.#count += weight
     if (signal && abort) signal.addEventListener('abort', abort, { once: true })
     if (dueAt <= this.#wakeAt - TICK_MS) this.#wake(dueAt, now)
   }
@@ -121,7 +125,7 @@ export class InFlight {
       while (before && before.next !== waiting) before = before.next
       if (before) before.next = waiting.next
     }
-    this.#count--
+    this.#count -= waiting.weight
     if (waiting.signal && waiting.abort) waiting.signal.removeEventListener('abort', waiting.abort)
   }
 

@@ -2,6 +2,7 @@
 // Invariant: a request is handled once and gets at most one reply; it gets none if its handler fails.
 
 import { QuorateError } from '../errors.ts'
+import { weightOf } from '../protocol/batch-messages.ts'
 import type { Reply, ReplyFrame, RequestFrame } from '../protocol/messages.ts'
 import type { RequestHandler } from './peers.ts'
 import { RequestDeduplicator } from './request-deduplicator.ts'
@@ -25,7 +26,7 @@ export class InboundRequests {
     this.#onLateCompletion = onLateCompletion
   }
 
-  /** The number of requests being handled. */
+  /** The number of requests being handled. A batch counts as the requests that it carries. */
   get count(): number {
     return this.#count
   }
@@ -37,7 +38,7 @@ export class InboundRequests {
   serve(frame: RequestFrame, from: Parameters<RequestHandler>[0], time: number): void {
     if (!this.#deduplicator.isNew(frame.id)) return
     const { hooks } = this.#environment
-    this.#count++
+    this.#count += weightOf(frame.request)
     // A throw is treated like a rejection. A synchronous handler costs no promise.
     let reply: Reply | Promise<Reply>
     try {
@@ -59,7 +60,7 @@ export class InboundRequests {
   }
 
   #answer({ id, request }: RequestFrame, peer: string, reply: Reply, time: number): void {
-    this.#count--
+    this.#count -= weightOf(request)
     const { counters, logger } = this.#environment
     try {
       if (!this.#send({ type: 'reply', id, time, reply }))
@@ -74,7 +75,7 @@ export class InboundRequests {
   /** Sends nothing, so the peer times out. A refusal would promise that the request had no effect, which is unknown. */
   #failed({ request }: RequestFrame, peer: string, error: unknown): void {
     const { counters, logger } = this.#environment
-    this.#count--
+    this.#count -= weightOf(request)
     // The budget ran out, so the peer has already stopped waiting.
     if (error instanceof QuorateError && error.code === 'timeout') return
     counters.handlerErrors++

@@ -21,6 +21,7 @@ import type {
   TouchOptions,
   UpdateOptions,
 } from '../coordinator/operations.ts'
+import type { Batching } from '../coordinator/replica-batches.ts'
 import { Replicas } from '../coordinator/replicas.ts'
 import { type FinalizingDeps, onceFinalized } from '../coordinator/bucket-finalization.ts'
 import { NONE_RETIRED } from '../core/causality/actor.ts'
@@ -30,6 +31,8 @@ import { DataTypeCoordinator } from '../data-types/data-type-coordinator.ts'
 import { EMPTY_CONTEXT } from '../core/causality/context-token.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import { CoarseClock } from '../link/coarse-clock.ts'
+import { afterMicrotasks } from '../link/outbox.ts'
+import { BATCH_LEVEL } from '../protocol/batch-messages.ts'
 import type { ListReply } from '../protocol/messages.ts'
 import { listKeys, type ListQuestion } from '../replica/list.ts'
 import { registerReplicaHandlers } from '../replica/peer-handlers.ts'
@@ -83,7 +86,12 @@ export function buildDataPlane(
   below.requests.registerGuarded('buckets', () => bucketsHeldHere(below))
 
   const { hybridNow } = below.peerClocks
-  const replicas = new Replicas({ clusterView, peers: links, service, corrections: pushPull, monotonic, hybridNow })
+  const batching: Batching = {
+    schedule: options.schedule ?? afterMicrotasks,
+    keysMin: options.limits.batchKeysMin,
+    isUnderstoodBy: (member) => below.featureLevels.of(member) >= BATCH_LEVEL,
+  }
+  const replicas = new Replicas({ clusterView, peers: links, service, corrections: pushPull, monotonic, hybridNow, batching })
   const hintWrites = { clusterView, clock, storage, buckets, replica, replicas }
   let readRepairs = 0
   const deps: KeyCoordinatorDeps = {

@@ -76,6 +76,8 @@ export interface NodeLimits {
   readonly deadBytesMin: number
   /** Larger peer messages are split into parts of this size. */
   readonly partBytes: number
+  /** The fewest reads or writes that are sent to a peer as a batch. */
+  readonly batchKeysMin: number
   /** The most hint bytes granted to a peer per handoff request. */
   readonly handoffBytesMax: number
   /** The size limit for the records in one page of an anti-entropy sync. */
@@ -128,6 +130,7 @@ export const DEFAULT_LIMITS: NodeLimits = {
   checkpointBytesMin: 16 << 20,
   deadBytesMin: 4 << 20,
   partBytes: DEFAULT_LINK_SETTINGS.partBytes,
+  batchKeysMin: 2,
   handoffBytesMax: 1 << 20,
   syncBytesMax: 256 << 10,
   endedActorsMax: 16,

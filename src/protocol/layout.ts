@@ -52,6 +52,13 @@ export function nullable<T>(field: Field<T>): Field<T | null> {
   }
 }
 
+export function trueOr<T extends object>(field: Field<T>): Field<T | true> {
+  return {
+    parse: (fields, at) => fields[at] === true || field.parse(fields, at),
+    pack: (value) => value === true || packed(field, value),
+  }
+}
+
 export function listOf<T>(field: Field<T>): Field<readonly T[]> {
   return {
     parse: (fields, at) => arrayOf(fields, at).map((_, i, list) => field.parse(list, i)),

@@ -4,6 +4,7 @@
 // messages.
 
 import { ACCEPT, COMMAND, OPTIONAL_BALLOT, PREPARE } from './atomic-layouts.ts'
+import type { BatchedRead, BatchedWrite } from './batch-messages.ts'
 import { INCREMENT } from './increment-messages.ts'
 import {
   STORED_NAME_BYTES_MAX,
@@ -31,6 +32,7 @@ import {
   slotsOf,
   SPLIT_BINARY,
   textOf,
+  trueOr,
   tuple,
 } from './layout.ts'
 import type { RefusalReason, Reply, ReplyOf, Request, RequestOf, WriteReply, WriteRequest } from './messages.ts'
@@ -59,6 +61,23 @@ const KEY = textOf(KEY_BYTES_MAX, 1)
 const KEY_OR_EMPTY = textOf(KEY_BYTES_MAX)
 const LABEL = textOf(LABEL_BYTES_MAX)
 
+const WRITTEN: Layout<BatchedWrite> = {
+  outcome: oneOf(OUTCOMES),
+  durable: BOOLEAN,
+  heldLive: BOOLEAN,
+  siblings: INTEGER,
+  context: nullable(BINARY),
+  refusedDots: nullable(BINARY),
+  bootstrapping: BOOLEAN,
+}
+const BATCH = {
+  bucket: BUCKET,
+  membersDigest: LABEL,
+  settingsVersion: AMOUNT,
+  keys: listOf(KEY),
+  partitions: listOf(INTEGER),
+}
+
 type Table = {
   readonly [Type in keyof ReplyOf]: {
     readonly code: number
@@ -82,15 +101,7 @@ const MESSAGES: Table = {
       settingsVersion: AMOUNT,
       mergedAway: OPTIONAL_BINARY,
     },
-    reply: {
-      outcome: oneOf(OUTCOMES),
-      durable: BOOLEAN,
-      heldLive: BOOLEAN,
-      siblings: INTEGER,
-      context: nullable(BINARY),
-      refusedDots: nullable(BINARY),
-      bootstrapping: BOOLEAN,
-    },
+    reply: WRITTEN,
   },
   read: {
     code: 2,
@@ -199,6 +210,16 @@ const MESSAGES: Table = {
     },
   },
   vitals: { code: 64, ...VITALS },
+  'write-batch': {
+    code: 66,
+    request: { ...BATCH, durable: BOOLEAN, keyStates: listOf(BINARY) },
+    reply: { results: listOf(nullable(tuple(WRITTEN))) },
+  },
+  'read-batch': {
+    code: 67,
+    request: { ...BATCH, expectDigests: listOf(nullable(LABEL)) },
+    reply: { results: listOf(nullable(trueOr(tuple<BatchedRead>({ digest: LABEL, keyState: nullable(BINARY) })))) },
+  },
   prepare: { code: 70, ...PREPARE },
   accept: { code: 71, ...ACCEPT },
   command: { code: 72, ...COMMAND },

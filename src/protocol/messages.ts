@@ -12,6 +12,7 @@ import type {
   PrepareReply,
   PrepareRequest,
 } from './atomic-messages.ts'
+import type { ReadBatchReply, ReadBatchRequest, WriteBatchReply, WriteBatchRequest } from './batch-messages.ts'
 import type { IncrementReply, IncrementRequest } from './increment-messages.ts'
 import type { VitalsReply, VitalsRequest } from './vitals-messages.ts'
 
@@ -227,6 +228,8 @@ export interface LeaseRequest extends KeyAddress {
 export type Request =
   | WriteRequest
   | ReadRequest
+  | WriteBatchRequest
+  | ReadBatchRequest
   | ListRequest
   | MembersRequest
   | SettingsRequest
@@ -426,6 +429,8 @@ export interface Refusal {
 export type Reply =
   | WriteReply
   | ReadReply
+  | WriteBatchReply
+  | ReadBatchReply
   | ListReply
   | MembersReply
   | SettingsReply

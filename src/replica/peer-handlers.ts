@@ -2,10 +2,9 @@
 // encodes its result.
 
 import { MalformedBytes } from '../core/bytes.ts'
-import { DotSet } from '../core/causality/dot-set.ts'
+import type { DotSet } from '../core/causality/dot-set.ts'
 import { decodeDotSet, encodeDotSet } from '../core/causality/dot-set-bytes.ts'
 import { decodeKeyState, splitKeyState, type KeyState } from '../core/causality/key-state.ts'
-import { evictedDigest, keyStateDigest } from '../core/causality/key-state-digest.ts'
 import {
   type ListReply,
   PREDATES_MOVE_SINCE,
@@ -16,9 +15,11 @@ import {
   type WriteRequest,
 } from '../protocol/messages.ts'
 import { type PeerRequests, refusalFor } from '../protocol/peer-requests.ts'
+import { registerBatchHandlers } from './batch-handlers.ts'
 import type { ListQuestion } from './list.ts'
 import type { WriteResult } from './replica.ts'
 import type { HintResult, LocalReadResult, ReplicaService } from './replica-service.ts'
+import { acknowledgementOf, digestOfRead } from './replies.ts'
 
 export interface ReplicaHandlerDeps {
   readonly service: ReplicaService
@@ -29,6 +30,7 @@ export interface ReplicaHandlerDeps {
 
 export function registerReplicaHandlers(requests: PeerRequests, deps: ReplicaHandlerDeps): void {
   const { service, settingsVersionOf, listHere } = deps
+  registerBatchHandlers(requests, service)
 
   requests.registerDirect('write', (from, request, budgetMs) => {
     const { intent, durable, hintFor } = request
@@ -73,17 +75,7 @@ function hintReply(requests: PeerRequests, held: HintResult): WriteReply | Refus
 }
 
 function writeReply(requests: PeerRequests, result: WriteResult): WriteReply | Refusal {
-  if (result.type === 'refused') return requests.refuse(result.reason)
-  return {
-    type: 'write',
-    outcome: result.stored ? 'stored' : 'already',
-    durable: result.durable,
-    heldLive: result.heldLive,
-    siblings: result.siblings,
-    context: result.context && encodeDotSet(result.context),
-    refusedDots: result.refused.length > 0 ? encodeDotSet(DotSet.of(...result.refused)) : null,
-    bootstrapping: result.bootstrapping,
-  }
+  return result.type === 'refused' ? requests.refuse(result.reason) : acknowledgementOf(result)
 }
 
 /** `version` is the protocol version of the requester. */
@@ -94,8 +86,8 @@ function readReply(
   localRead: LocalReadResult,
 ): ReadReply | Refusal {
   if (localRead.type === 'refused') return requests.refuse(localRead.reason)
-  const { keyState, missing, evictedUpTo } = localRead
-  const digest = evictedUpTo === undefined ? keyStateDigest(keyState) : evictedDigest(evictedUpTo)
+  const { keyState, missing } = localRead
+  const digest = digestOfRead(localRead)
   return {
     type: 'read',
     digest,

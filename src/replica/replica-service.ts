@@ -11,10 +11,11 @@ import { isForeign } from '../core/data-types/data-type.ts'
 import type { BucketSettings } from '../core/membership/bucket-settings.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import { replicationOf } from '../core/ring/partition.ts'
+import { QuorateError } from '../errors.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import type { Storage } from '../storage/storage.ts'
 import type { KeyName, LocalRead, Replica, WriteOptions, WriteResult } from './replica.ts'
-import type { PriorState } from './written.ts'
+import type { PriorState, Written } from './written.ts'
 
 /** The member table and bucket settings that a request was built on. */
 export interface Basis {
@@ -71,7 +72,7 @@ export class ReplicaService {
     name: KeyName,
     keyState: KeyState,
     basis: Basis,
-    { intent, durable, budgetMs = Infinity, mergedAway }: AdmissionOptions & Pick<WriteOptions, 'mergedAway'>,
+    { intent, durable, budgetMs = Infinity, mergedAway, isBatched = false }: AdmissionOptions & Pick<WriteOptions, 'mergedAway' | 'isBatched'>,
   ): WriteResult | Promise<WriteResult> {
     const admitted = this.#admit(name, basis)
     if (admitted.type === 'refused') return admitted
@@ -88,7 +89,35 @@ export class ReplicaService {
       mergedAway,
       returnContext: asker === clusterView.self || !primaries.includes(asker),
       isFinalHandoff: intent === 'handoff' && clusterView.ring.isGoing(asker),
+      isBatched,
     })
+  }
+
+  /**
+   * Applies clients' writes to one bucket, and waits for one fsync. A result is null where a write was refused. A full
+   * storage takes none: its fsync may stall, and that would hold up the refusals.
+   */
+  writeAll(
+    asker: string,
+    writes: readonly { readonly name: KeyName; readonly keyState: KeyState }[],
+    basis: Basis & { readonly bucket: string },
+    { durable, budgetMs = Infinity }: Omit<AdmissionOptions, 'intent'>,
+  ): (Written | null)[] | Promise<(Written | null)[]> {
+    if (this.#storage.isFull) return writes.map(() => null)
+    const options = { intent: 'client', durable, budgetMs, isBatched: true } as const
+    const results = writes.map(({ name, keyState }) => {
+      try {
+        const result = this.write(asker, name, keyState, basis, options)
+        return 'stored' in result ? result : null
+      } catch (error) {
+        // The storage has changed nothing for this key. Throwing would refuse the keys that it has taken.
+        if (error instanceof QuorateError) return null
+        throw error
+      }
+    })
+    if (results.every((result) => result === null)) return results
+    const isDurable = results.some((result) => result?.durable)
+    return this.#replica.whenWritten(basis.bucket, this.#storage.lastLsn, results, { durable: isDurable, budgetMs })
   }
 
   /** Stores a hint for the primary `target`. A client's write is subject to the same limits as on the primary. */
@@ -148,6 +177,14 @@ export class ReplicaService {
     return localRead instanceof Promise
       ? localRead.then((seen) => localReadResult(seen, missing))
       : localReadResult(localRead, missing)
+  }
+
+  /** Like `localRead`, but null instead of a refusal or a wait. The values are valid only until the next change. */
+  peek(name: KeyName, basis: Basis): LocalRead | null {
+    const admitted = this.#admit(name, basis)
+    if (admitted.type === 'refused') return null
+    const { ring, self } = admitted.clusterView
+    return ring.isPrimary(name.partition, self) ? this.#replica.peek(name, admitted.settings.durability === 'durable') : null
   }
 
   /** Why this node cannot serve the key of an atomic bucket as a primary replica; null if it can. */

@@ -72,6 +72,8 @@ export interface WriteOptions {
    * left.
    */
   readonly isFinalHandoff?: boolean
+  /** Return without waiting for the fsync. The caller must pass the result through `whenWritten`. */
+  readonly isBatched?: boolean
 }
 
 export type WriteResult = Written | { readonly type: 'refused'; readonly reason: RefusalReason }
@@ -179,13 +181,15 @@ export class Replica {
     // Build the result before waiting for the fsync, because the record may change meanwhile.
     const result = writtenOf(
       { before, merged, keyState, clock, nowMs, bootstrapping: this.isBootstrapping(name.partition) },
-      {
-        ...options,
-        durable: options.durable && this.#storage.durable,
-      },
+      { returnContext: options.returnContext, durable: options.durable && this.#storage.durable },
     )
+    return options.isBatched ? result : this.whenWritten(name.bucket, lsn, result, options)
+  }
+
+  /** Returns `result` once the changes to a bucket up to `lsn` may be acknowledged. */
+  whenWritten<T>(bucket: string, lsn: Lsn, result: T, options: Pick<WriteOptions, 'durable' | 'budgetMs'>): T | Promise<T> {
     // A cache is slowed down to the pace of the disk instead of being refused.
-    const mustWait = options.durable || (cache !== undefined && this.#storage.isBacklogged)
+    const mustWait = options.durable || (this.evictor.of(bucket) !== undefined && this.#storage.isBacklogged)
     return mustWait && !this.#storage.isSynced(lsn) ? this.waits.synced(lsn, result, options.budgetMs) : result
   }
 
@@ -223,9 +227,23 @@ export class Replica {
 
   /** Reads a key. If `durable`, waits for the record's fsync, so that a crash cannot undo what was returned. */
   localRead(name: KeyName, durable: boolean, budgetMs?: number): LocalRead | Promise<LocalRead> {
-    this.#served++
     // Use `get`, which copies: the value may still be in use after later writes.
     const entry = this.#storage.memtable.get(name.partition, name.bucket, name.key)
+    // Take the key state before waiting, so that it includes nothing written after `entry.lsn`.
+    const localRead = this.#readOf(name, entry)
+    return entry && durable && entry.lsn > this.#storage.syncedLsn
+      ? this.waits.synced(entry.lsn, localRead, budgetMs)
+      : localRead
+  }
+
+  /** Like `localRead`, but null instead of waiting. The values are not copied, and are valid only until the next change. */
+  peek(name: KeyName, durable: boolean): LocalRead | null {
+    const entry = this.#entry(name)
+    return entry && durable && entry.lsn > this.#storage.syncedLsn ? null : this.#readOf(name, entry)
+  }
+
+  #readOf(name: KeyName, entry: MemtableEntry | undefined): LocalRead {
+    this.#served++
     const bootstrapping = this.isBootstrapping(name.partition)
     const cache = this.evictor.of(name.bucket)
     if (!entry) {
@@ -233,13 +251,9 @@ export class Replica {
       const evictedUpTo = cache?.marks.timestampOf(name.partition) || undefined
       return { keyState: null, bootstrapping, predatesMove: false, evictedUpTo }
     }
-    // Take the key state before waiting, so that it includes nothing written after `entry.lsn`.
     const keyState = keyStateOf(decodeRecord(entry.bytes), this.#storage.clockOf(name.partition))
     if (cache) this.#noteRead(cache, entry, keyState)
-    const localRead = { keyState, bootstrapping, predatesMove: this.#bootstrap.predatesMove(entry.lsn) }
-    return durable && entry.lsn > this.#storage.syncedLsn
-      ? this.waits.synced(entry.lsn, localRead, budgetMs)
-      : localRead
+    return { keyState, bootstrapping, predatesMove: this.#bootstrap.predatesMove(entry.lsn), evictedUpTo: undefined }
   }
 
   #noteRead(cache: CacheBucket, { hash }: MemtableEntry, { versions: [version] }: KeyState): void {
