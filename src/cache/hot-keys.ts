@@ -38,6 +38,8 @@ export interface HotKeyStats {
 const SHARED_REQUESTS_MIN = 4
 /** Likewise for a key to count as hot, which spreads its reads and admits it to the local cache. */
 const HOT_REQUESTS_MIN = 16
+/** A read that follows the key's previous request by more than this is unlikely to overlap another, so it goes alone. */
+const SHARED_GAP_MS_MAX = 50
 const FAN_OUT_GAP_MS = 2
 const LOCAL_CACHE = { bytesMax: 32 << 20, memoryShareMax: 1 / 64 }
 
@@ -66,7 +68,8 @@ export class HotKeys {
     const requests = this.#sketch.count(options.bucket, options.key, 'read', options.times)
     if (requests < SHARED_REQUESTS_MIN) return this.#deps.read(options)
     const validity = requests < HOT_REQUESTS_MIN ? null : this.#validityOf(options)
-    if (validity === null) return this.#coalescer.get(options)
+    if (validity === null && this.#sketch.gapMs <= SHARED_GAP_MS_MAX) return this.#coalescer.get(options)
+    if (validity === null) return this.#deps.read(requests < HOT_REQUESTS_MIN ? options : { ...options, spread: true })
     const cached = this.#cache.get(idOf(options), validity.settingsVersion)
     const answer = cached && answerFor(cached, options.context)
     if (answer === null) return options.context && !cached ? this.#fillFor(options) : this.#coalescer.get(options)

@@ -28,12 +28,16 @@ export class KeySketch {
   readonly #totals = new Uint32Array(SLOTS)
   /** For each slot and tick: reads, then writes. */
   readonly #counts = new Uint32Array(SLOTS * TICKS * 2)
+  /** When each slot's key was last requested, in milliseconds modulo 2^16. */
+  readonly #requestedAt = new Uint16Array(SLOTS)
   /** For each set, the way at which the search for a victim starts, so that equal counters are replaced in turn. */
   readonly #hands = new Uint8Array(SETS)
   readonly #names = new Map<number, Pick<KeyRate, 'bucket' | 'key'>>()
   /** A key needs a higher total than this to get a name. */
   #floor = 0
   #tick: number
+  /** After a `count` that returned more than it added: the time since that key's previous request. */
+  gapMs = 0
 
   constructor(clock: Pick<Clock, 'monotonic'>) {
     this.#clock = clock
@@ -42,21 +46,25 @@ export class KeySketch {
 
   /** Counts requests, and returns the key's requests in the window, these included. */
   count(bucket: string, key: string, access: 'read' | 'write', times = 1): number {
-    this.#advance()
+    const now = this.#clock.monotonic()
+    this.#advance(now)
     const { hi, lo } = keyHash(bucket, key)
     const slot = this.#slotOf(lo & (SETS - 1), hi >>> 0)
     const at = (slot * TICKS + (this.#tick & (TICKS - 1))) * 2 + (access === 'read' ? 0 : 1)
     this.#counts[at] = (this.#counts[at] as number) + times
     const total = this.#totalOf(slot) + times
     this.#totals[slot] = total
+    this.gapMs = (now - (this.#requestedAt[slot] as number)) & 0xffff
+    if (times > 0) this.#requestedAt[slot] = now
     if (total > this.#floor && !this.#names.has(slot)) this.#name(slot, bucket, key)
     return total
   }
 
   /** The most requested keys, hottest first, with their requests in the window. */
   hottest(limit: number): (KeyRate & { readonly requests: number })[] {
-    this.#advance()
-    const seconds = (this.#clock.monotonic() / TICK_MS - this.#tick + TICKS - 1) * (TICK_MS / 1000)
+    const now = this.#clock.monotonic()
+    this.#advance(now)
+    const seconds = (now / TICK_MS - this.#tick + TICKS - 1) * (TICK_MS / 1000)
     return this.#ranked()
       .slice(0, limit)
       .map(([slot, name]) => {
@@ -104,8 +112,8 @@ export class KeySketch {
   }
 
   /** Forgets the ticks that have left the window. */
-  #advance(): void {
-    const now = Math.floor(this.#clock.monotonic() / TICK_MS)
+  #advance(nowMs: number): void {
+    const now = Math.floor(nowMs / TICK_MS)
     if (now === this.#tick) return
     const [totals, counts] = [this.#totals, this.#counts]
     for (let tick = Math.max(this.#tick, now - TICKS) + 1; tick <= now; tick++) {

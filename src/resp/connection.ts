@@ -40,6 +40,7 @@ const FOREIGN = Buffer.from(
 
 export class Connection implements Caller {
   presence: Caller['presence'] = 'connected'
+  operations = 0
   /** The memory that it holds in input, commands and replies, as last reported. */
   heldBytes = 0
   /** Resolves once the last reply has been handed to the operating system, or the connection is broken. */
@@ -55,7 +56,8 @@ export class Connection implements Caller {
   #waiting: Action | null = null
   #running = 0
   #isExclusive = false
-  #operations = 0
+  /** The operations whose replies are not written yet. */
+  #window = 0
   /** The running commands and the unsent replies. */
   #bytes = 0
   #reservedBytes = 0
@@ -128,7 +130,7 @@ export class Connection implements Caller {
     while (
       this.#state !== 'closing' &&
       !this.#isExclusive &&
-      this.#operations < WINDOW_OPERATIONS &&
+      this.#window < WINDOW_OPERATIONS &&
       this.#bytes + this.#reservedBytes < WINDOW_BYTES
     ) {
       const action = this.#waiting ?? this.#nextAction()
@@ -193,7 +195,7 @@ export class Connection implements Caller {
   #addSlot(operations: number): Slot {
     const slot = { operations, encoded: null }
     this.#slots.push(slot)
-    this.#operations += operations
+    this.#window += operations
     return slot
   }
 
@@ -207,7 +209,7 @@ export class Connection implements Caller {
     const end = this.#slots.findIndex(({ encoded }) => encoded === null)
     const ready = this.#slots.splice(0, end < 0 ? this.#slots.length : end)
     if (ready.length === 0) return false
-    for (const { operations } of ready) this.#operations -= operations
+    for (const { operations } of ready) this.#window -= operations
     const parts = ready.map(({ encoded }) => encoded as Buffer)
     const output = parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts)
     this.#bytes += WRITE_OVERHEAD_BYTES

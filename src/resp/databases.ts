@@ -46,14 +46,15 @@ export class Databases {
   }
 
   /** Fails with a `ReplyError`. The token is checked first, so that an error tells nothing about others' buckets. */
-  async open(bucket: string, principal: Principal, permission: 'read' | 'write'): Promise<Mode> {
+  open(bucket: string, principal: Principal, permission: 'read' | 'write'): Mode | Promise<Mode> {
     const { access } = this.#service
-    const rejection =
-      access.authorize(principal, permission, { operation: 'redis-command', bucket }) ??
-      this.#service.admit(bucket, undefined, true)
-    if (rejection !== null) throw errorOfRejected(rejection)
+    const refusal = access.authorize(principal, permission, { operation: 'redis-command', bucket })
+    if (refusal !== null) throw errorOfRejected(refusal)
     const mode = this.modeOf(bucket)
-    if (mode !== 'absent' || !access.allows(principal, 'write', bucket)) return mode
+    if (mode !== 'absent') return mode
+    const rejection = this.#service.admit(bucket, undefined, true)
+    if (rejection !== null) throw errorOfRejected(rejection)
+    if (!access.allows(principal, 'write', bucket)) return mode
     const creation = this.#creating.get(bucket) ?? this.#create(bucket).finally(() => this.#creating.delete(bucket))
     this.#creating.set(bucket, creation)
     return creation

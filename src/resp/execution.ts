@@ -27,7 +27,10 @@ export function groupSizeOf({ limits }: Shared): number {
 }
 
 export function jobOf({ operations, reply }: Plan, shared: Shared): Job {
-  const run: Job['run'] = async (execution) => reply(await runOperations(operations, execution))
+  const only = operations.length === 1 ? operations[0] : undefined
+  const run: Job['run'] = only
+    ? ({ queues, target, hold }) => queues.submit(target, only).then((results) => reply(kept(only, results, hold)))
+    : async (execution) => reply(await runOperations(operations, execution))
   if (operations.length > groupSizeOf(shared)) return exclusiveJob(run)
   let gets = 0
   for (const { steps } of operations) for (const { op } of steps) if (op === 'get') gets++
@@ -50,15 +53,26 @@ export async function runOperations(
     const isWrite = group.some(({ steps }) => !steps.every(isRead))
     if (error !== undefined)
       throw isWrite && (start > 0 || errors.length < group.length) ? new PartlyApplied(error) : error
-    const steps = group.flatMap((operation) => operation.steps)
-    const values = outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? outcome.value : []))
-    for (const [at, result] of values.entries()) {
-      // A shared read also brings the value to steps that only measure it, and they must not keep it alive.
-      const content = steps[at]?.op === 'get' ? result.content : null
-      results.push(content === result.content ? result : { ...result, content })
-      if (content !== null && !hold(content.bytes.length))
-        throw isWrite ? new PartlyApplied(REPLY_TOO_LARGE) : REPLY_TOO_LARGE
+    for (const [at, outcome] of outcomes.entries()) {
+      if (outcome.status === 'rejected') continue
+      for (const result of kept(group[at] as KeyOperation, outcome.value, hold, isWrite)) results.push(result)
     }
   }
   return results
+}
+
+/** Charges the values in `results` to the connection. Throws if the reply becomes too large. */
+function kept(
+  { steps }: KeyOperation,
+  results: readonly Result[],
+  hold: Execution['hold'],
+  isWrite: boolean = !steps.every(isRead),
+): readonly Result[] {
+  return results.map((result, at) => {
+    if (result.content === null) return result
+    // A shared read also brings the value to steps that only measure it, and they must not keep it alive.
+    if (steps[at]?.op !== 'get') return { ...result, content: null }
+    if (!hold(result.content.bytes.length)) throw isWrite ? new PartlyApplied(REPLY_TOO_LARGE) : REPLY_TOO_LARGE
+    return result
+  })
 }

@@ -25,7 +25,7 @@ export function isRead({ op }: Step): boolean {
 
 export function requestOf({ principal, bucket, caller }: Target, key: string): KeyRequest {
   // A draining connection reads no more input, so every command arrived before.
-  return { principal, bucket, caller, key, arrivedBeforeDrain: true }
+  return { principal, bucket, caller, key, arrivedBeforeDrain: true, ignoresContext: true }
 }
 
 /** The result answers both `get` and `measure`. */
@@ -34,7 +34,7 @@ export async function read(service: KvService, request: KeyRequest): Promise<Res
   if (outcome.type === 'not-found') return ABSENT
   if (outcome.type !== 'found') throw errorOf(outcome)
   const { content = null, expiresAtMs = null } = outcome.versions[0] ?? {}
-  return { ...DONE, content, expiresAtMs, sum: BigInt(content?.bytes.length ?? 0) }
+  return { status: 'done', existed: true, expiresAtMs, content, sum: BigInt(content?.bytes.length ?? 0) }
 }
 
 export async function runAtomic(
@@ -64,14 +64,15 @@ export async function runLww(
 
 async function write(service: KvService, request: KeyRequest, step: Step): Promise<Result> {
   const { op, content, ttlMs, expiresAtMs } = step
-  const expiring = { ...request, ttlMs, expiresAtMs: expiresAtMs ?? undefined }
+  const { principal, bucket, caller, key, arrivedBeforeDrain, ignoresContext } = request
   // An expiry that has passed while the step waited means that the key is gone.
   const isGone = op === 'delete' || (expiresAtMs !== null && expiresAtMs <= Date.now() + 1)
   const outcome = await (isGone
     ? service.delete(request)
     : content === null
-      ? service.touch(expiring)
-      : service.put({ ...expiring, content }))
+      ? service.touch({ ...request, ttlMs, expiresAtMs: expiresAtMs ?? undefined })
+      : // A spread that adds properties is several times slower than this literal.
+        service.put({ principal, bucket, caller, key, arrivedBeforeDrain, ignoresContext, content, ttlMs, expiresAtMs: expiresAtMs ?? undefined }))
   switch (outcome.type) {
     case 'deleted':
       return { ...DONE, existed: (outcome.receipt.superseded ?? 0) > 0 }

@@ -33,6 +33,7 @@ const GONE = tryAgain('the connection is closed')
 export class KeyQueues {
   readonly #service: KvService
   readonly #databases: Databases
+  /** By key alone: ordering equal keys of different databases too does no harm. */
   readonly #queues = new Map<string, Waiter[]>()
 
   constructor(service: KvService, databases: Databases) {
@@ -43,52 +44,50 @@ export class KeyQueues {
   /** Resolves with one result for each step, or rejects with a `ReplyError`. */
   submit(target: Target, operation: KeyOperation): Promise<readonly Result[]> {
     return new Promise((resolve, reject) => {
-      const waiter = { ...operation, target, isWrite: !operation.steps.every(isRead), resolve, reject }
-      const id = `${target.bucket.length} ${target.bucket}${operation.key}`
-      const queue = this.#queues.get(id)
-      if (queue === undefined) void this.#drain(id, [waiter])
+      const { key, steps, atomicFeature } = operation
+      const waiter = { key, steps, atomicFeature, target, isWrite: !steps.every(isRead), resolve, reject }
+      const queue = this.#queues.get(key)
+      if (queue === undefined) void this.#drain(waiter)
       else queue.push(waiter)
     })
   }
 
-  async #drain(id: string, queue: Waiter[]): Promise<void> {
-    this.#queues.set(id, queue)
-    for (let first = queue.shift(); first !== undefined; first = queue.shift()) {
-      const run = [first]
+  async #drain(head: Waiter): Promise<void> {
+    const queue: Waiter[] = []
+    this.#queues.set(head.key, queue)
+    for (let first: Waiter | undefined = head; first !== undefined; first = queue.shift()) {
+      let run = [first]
       try {
-        const { bucket, principal, caller } = first.target
-        if (caller.presence === 'gone') throw GONE
-        const mode = await this.#databases.open(bucket, principal, first.isWrite ? 'write' : 'read')
-        if (mode === 'lww' && first.atomicFeature !== undefined) throw needsAtomic(first.atomicFeature, bucket)
-        run.push(...queue.splice(0, countSharing(first, queue, mode)))
-        const results = await this.#run(
-          first,
-          run.flatMap(({ steps }) => steps),
-          mode,
-        )
-        let at = 0
-        for (const { steps, resolve } of run) resolve(results.slice(at, (at += steps.length)))
+        const { target, key, isWrite } = first
+        if (target.caller.presence === 'gone') throw GONE
+        const opened = this.#databases.open(target.bucket, target.principal, isWrite ? 'write' : 'read')
+        const mode = typeof opened === 'string' ? opened : await opened
+        if (mode === 'lww' && first.atomicFeature !== undefined) throw needsAtomic(first.atomicFeature, target.bucket)
+        if (queue.length > 0) run = [first, ...queue.splice(0, countSharing(first, queue, mode))]
+        const request = requestOf(target, key)
+        if (isWrite) {
+          const steps = run.length === 1 ? first.steps : run.flatMap((waiter) => waiter.steps)
+          const results = await (mode === 'lww' ? runLww : runAtomic)(this.#service, request, steps)
+          let at = 0
+          for (const waiter of run) waiter.resolve(results.slice(at, (at += waiter.steps.length)))
+        } else {
+          const result = await read(this.#service, request)
+          if (mode === 'absent' && result.existed && this.#databases.modeOf(target.bucket) === 'absent')
+            throw unusable(target.bucket, 'siblings')
+          for (const { steps, resolve } of run) resolve(steps.map(() => result))
+        }
       } catch (error) {
         for (const { isWrite, reject } of run)
           reject(!isWrite && error instanceof UnknownOutcome ? tryAgain(error.why) : error)
       }
     }
-    this.#queues.delete(id)
-  }
-
-  async #run({ target, key, isWrite }: Waiter, steps: readonly Step[], mode: Mode): Promise<readonly Result[]> {
-    const request = requestOf(target, key)
-    if (isWrite) return (mode === 'lww' ? runLww : runAtomic)(this.#service, request, steps)
-    const result = await read(this.#service, request)
-    if (mode === 'absent' && result.existed && this.#databases.modeOf(target.bucket) === 'absent')
-      throw unusable(target.bucket, 'siblings')
-    return steps.map(() => result)
+    this.#queues.delete(head.key)
   }
 }
 
 /** How many operations at the head of the queue can run in one call with `first`. */
 function countSharing(first: Waiter, queue: readonly Waiter[], mode: Mode): number {
-  if (queue.length === 0 || (first.isWrite && mode !== 'atomic')) return 0
+  if (first.isWrite && mode !== 'atomic') return 0
   let [steps, bytes, gets] = [0, 0, 0]
   const end = [first, ...queue].findIndex((waiter) => {
     if (waiter.target !== first.target) return true

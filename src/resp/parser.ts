@@ -26,7 +26,8 @@ export type Parsed =
   | { readonly type: 'command'; readonly words: Words; readonly bytes: number }
   | { readonly type: 'too-large'; readonly detail: string }
 
-const [LF, CR, ASTERISK, DOLLAR, TLS_HANDSHAKE] = [10, 13, 42, 36, 22]
+const [LF, CR, ASTERISK, DOLLAR, ZERO, TLS_HANDSHAKE] = [10, 13, 42, 36, 48, 22]
+const WHOLE_WORDS_MAX = 64
 const NOTHING: Buffer = Buffer.alloc(0)
 const COUNT_MAX = 2 ** 31 - 1
 const REQUEST_LINE = /^\S+ \S+ HTTP\/\d(?:\.\d)?$/
@@ -72,6 +73,8 @@ export class Parser {
   /** Null if more bytes are needed. Throws `ProtocolError`. */
   next(isAuthenticated: boolean): Parsed | null {
     while (this.hasUnreadInput) {
+      const whole = isAuthenticated ? this.#readWhole() : null
+      if (whole !== null) return whole
       if (this.#bulkLeft !== null && this.#bulkLeft > 0) {
         this.#readBulk(this.#bulkLeft)
         continue
@@ -91,6 +94,47 @@ export class Parser {
     this.#chunk = NOTHING
     this.#at = 0
     return null
+  }
+
+  /**
+   * Reads the usual command in one go: an array of bulk strings, far below every limit, that lies whole in the chunk.
+   * For anything else it consumes nothing and returns null.
+   */
+  #readWhole(): Parsed | null {
+    if (this.isInsideCommand) return null
+    const chunk = this.#chunk
+    const start = this.#at
+    const count = this.#readLength(ASTERISK)
+    const words: Buffer[] = []
+    let bytes = 0
+    while (words.length < count && count <= WHOLE_WORDS_MAX) {
+      const length = this.#readLength(DOLLAR)
+      const end = this.#at + length
+      if (length < 0 || length > LINE_BYTES_MAX || chunk[end] !== CR || chunk[end + 1] !== LF) break
+      words.push(copyOf(chunk, this.#at, end))
+      bytes += length + ARGUMENT_OVERHEAD_BYTES
+      this.#at = end + 2
+    }
+    if (count > 0 && words.length === count) {
+      this.#isFirstLine = false
+      return { type: 'command', words: words as [Buffer], bytes }
+    }
+    this.#at = start
+    return null
+  }
+
+  /** Reads a line of `prefix` and a number without a sign or leading zeros. Returns −1 for any other input. */
+  #readLength(prefix: number): number {
+    const chunk = this.#chunk
+    const first = this.#at + 1
+    if (chunk[this.#at] !== prefix) return -1
+    let length = 0
+    let at = first
+    for (let digit; at < first + 9 && (digit = (chunk[at] ?? 0) - ZERO) >= 0 && digit <= 9; at++)
+      length = length * 10 + digit
+    if (at === first || (at > first + 1 && chunk[first] === ZERO) || chunk[at] !== CR || chunk[at + 1] !== LF) return -1
+    this.#at = at + 2
+    return length
   }
 
   #startCommand(line: Buffer, isAuthenticated: boolean): void {
@@ -131,7 +175,6 @@ export class Parser {
     this.#at += piece.length
     this.#bulkLeft = left - piece.length
     if (this.#excess !== null) return
-    // The word is a copy, so that it does not keep the whole chunk alive.
     this.#keep(piece, this.#partialBytes + left)
     if (this.#bulkLeft === 0) this.#addWord(this.#takePartial())
   }
@@ -193,6 +236,14 @@ export class Parser {
     this.#excess = null
     return detail === null ? { type: 'command', words, bytes } : { type: 'too-large', detail }
   }
+}
+
+/** A word is a copy, so that it does not keep the whole chunk alive. A loop copies a few bytes faster than a call. */
+function copyOf(chunk: Buffer, from: number, to: number): Buffer {
+  const word = Buffer.allocUnsafe(to - from)
+  if (word.length > 64) chunk.copy(word, 0, from, to)
+  else for (let at = from; at < to; at++) word[at - from] = chunk[at] as number
+  return word
 }
 
 function lengthIn(line: Buffer): number | null {

@@ -21,7 +21,23 @@ export type Reply =
 
 export const OK: Reply = { status: 'OK' }
 
+const ENCODED_OK = Buffer.from('+OK\r\n')
+
 export function encodeReply(reply: Reply, protocol: Protocol): Buffer {
+  if (reply === OK) return ENCODED_OK
+  return reply instanceof Uint8Array ? encodeBulk(reply) : encodeAny(reply, protocol)
+}
+
+function encodeBulk(bytes: Uint8Array): Buffer {
+  const head = `$${bytes.length}\r\n`
+  const encoded = Buffer.allocUnsafe(head.length + bytes.length + 2)
+  for (let at = 0; at < head.length; at++) encoded[at] = head.charCodeAt(at)
+  encoded.set(bytes, head.length)
+  encoded.writeUInt16BE(0x0d0a, head.length + bytes.length)
+  return encoded
+}
+
+function encodeAny(reply: Reply, protocol: Protocol): Buffer {
   const parts: Uint8Array[] = []
   let text = ''
   const add = (item: Reply): void => {

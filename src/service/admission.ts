@@ -96,8 +96,8 @@ export class Admission {
   /** The lanes with waiting operations, in the order in which they get the shared pool's next slots. */
   readonly #blocked = new Set<Lane>()
   #isSweepScheduled = false
-  /** The number of running and waiting operations of each caller. */
-  readonly #callers = new Map<object, number>()
+  /** The number of callers with running or waiting operations. */
+  #callers = 0
   #operations = 0
   #running = 0
   readonly #times = { monotonicMs: 0, runningMs: 0 }
@@ -151,7 +151,7 @@ export class Admission {
   }
 
   get #isModest(): boolean {
-    return this.#callers.size <= MODEST_CALLERS
+    return this.#callers <= MODEST_CALLERS
   }
 
   #now(): Times {
@@ -301,18 +301,14 @@ export class Admission {
     waiter.refuse()
   }
 
-  #enter(work: Work<unknown>): void {
-    const caller = work.caller ?? work
+  #enter({ caller }: Work<unknown>): void {
     this.#operations++
-    this.#callers.set(caller, (this.#callers.get(caller) ?? 0) + 1)
+    if (caller === undefined || caller.operations++ === 0) this.#callers++
   }
 
-  #leave(work: Work<unknown>): void {
-    const caller = work.caller ?? work
-    const left = (this.#callers.get(caller) ?? 0) - 1
+  #leave({ caller }: Work<unknown>): void {
     this.#operations--
-    if (left > 0) this.#callers.set(caller, left)
-    else this.#callers.delete(caller)
+    if (caller === undefined || --caller.operations === 0) this.#callers--
   }
 }
 

@@ -7,21 +7,18 @@ import type { Step } from '../core/atomic/steps.ts'
 import type { Content } from '../core/causality/version.ts'
 import type { NodeApi } from '../node/api.ts'
 import type { AccessControl } from './access-control.ts'
-import type { Admission } from './admission.ts'
+import type { Admission, Work } from './admission.ts'
 import { applyDeadline } from './checks.ts'
-import type { BucketRequest, Rejected } from './requests.ts'
+import type { BucketRequest, Caller, Rejected } from './requests.ts'
 import type { BucketPermission } from './scopes.ts'
-
-/** Each call may wait for its turn, and may be rejected instead of being started. */
-export type AdmittedCoordinator = {
-  readonly [Method in keyof Coordinator]: (
-    ...options: Parameters<Coordinator[Method]>
-  ) => Promise<Awaited<ReturnType<Coordinator[Method]>> | Rejected>
-}
 
 export interface Grant {
   readonly type: 'granted'
-  readonly coordinator: AdmittedCoordinator
+  /** Calls the coordinator. The call may wait for its turn, and may be rejected instead of being started. */
+  call<Method extends keyof Coordinator>(
+    method: Method,
+    options: Parameters<Coordinator[Method]>[0],
+  ): Promise<Awaited<ReturnType<Coordinator[Method]>> | Rejected>
 }
 
 export type GuardDeps = Pick<NodeApi, 'coordinator' | 'readiness' | 'nowMs' | 'getBucket' | 'place'>
@@ -35,18 +32,10 @@ type Options = Pick<KeyOptions, 'bucket' | 'r' | 'w'> & {
   retryAgeMs?: number
 }
 
-interface Granted {
-  readonly request: BucketRequest
-  readonly permission: BucketPermission
-}
-
 export class CoordinatorGuard {
   readonly #node: GuardDeps
   readonly #access: AccessControl
   readonly #admission: Admission | null
-  readonly #admitting: ProxyHandler<Granted> = {
-    get: (granted, method: keyof Coordinator) => (options: Options) => this.#admit(granted, method, options),
-  }
 
   constructor(node: GuardDeps, access: AccessControl, admission: Admission | null) {
     this.#node = node
@@ -58,41 +47,65 @@ export class CoordinatorGuard {
   authorize(request: BucketRequest, permission: BucketPermission, operation: string): Grant | Rejected {
     const rejection = this.#access.authorize(request.principal, permission, { operation, bucket: request.bucket })
     if (rejection !== null) return rejection
-    const coordinator: unknown = new Proxy({ request, permission }, this.#admitting)
-    return { type: 'granted', coordinator: coordinator as AdmittedCoordinator }
+    const call = (method: keyof Coordinator, options: Options): Promise<unknown> => {
+      const work = new Operation(this.#node, request, permission, method, options)
+      return this.#admission === null ? work.start(false) : this.#admission.run(work)
+    }
+    return { type: 'granted', call: call as Grant['call'] }
+  }
+}
+
+/** One call of the coordinator, as admission control sees it. */
+class Operation implements Work<unknown> {
+  readonly caller: Caller | undefined
+  readonly bytes: number
+  readonly timeoutMs: number
+  readonly #node: GuardDeps
+  readonly #deadlineMs: number | undefined
+  readonly #permission: BucketPermission
+  readonly #method: keyof Coordinator
+  readonly #options: Options
+  readonly #firstSentAtMs: number | null
+
+  constructor(
+    node: GuardDeps,
+    request: BucketRequest,
+    permission: BucketPermission,
+    method: keyof Coordinator,
+    options: Options,
+  ) {
+    const { content, steps, retryAgeMs } = options
+    this.caller = request.caller
+    this.bytes = content?.bytes.length ?? steps?.reduce((sum, step) => sum + (step.content?.bytes.length ?? 0), 0) ?? 0
+    this.timeoutMs = options.timeoutMs
+    this.#node = node
+    this.#deadlineMs = request.deadlineMs
+    this.#permission = permission
+    this.#method = method
+    this.#options = options
+    this.#firstSentAtMs = retryAgeMs === undefined ? null : node.nowMs() - retryAgeMs
   }
 
-  #admit({ request, permission }: Granted, method: keyof Coordinator, options: Options): Promise<unknown> {
-    const firstSentAtMs = options.retryAgeMs === undefined ? null : this.#node.nowMs() - options.retryAgeMs
-    const start = (hasWaited: boolean): Promise<unknown> => {
-      if (hasWaited && firstSentAtMs !== null)
-        options.retryAgeMs = Math.max(options.retryAgeMs ?? 0, Math.ceil(this.#node.nowMs() - firstSentAtMs))
-      // A write that starts after the client's deadline could overwrite what the client has written since.
-      const rejection = hasWaited ? applyDeadline(request.deadlineMs, this.#node, options) : null
-      return rejection === null ? this.#node.coordinator[method](options as never) : Promise.resolve(rejection)
-    }
-    if (this.#admission === null) return start(false)
-    return this.#admission.run({
-      caller: request.caller,
-      bytes:
-        options.content?.bytes.length ??
-        options.steps?.reduce((sum, step) => sum + (step.content?.bytes.length ?? 0), 0) ??
-        0,
-      timeoutMs: options.timeoutMs,
-      lane: () => this.#laneOf(permission, options),
-      start,
-    })
+  start(hasWaited: boolean): Promise<unknown> {
+    const node = this.#node
+    const options = this.#options
+    if (hasWaited && this.#firstSentAtMs !== null)
+      options.retryAgeMs = Math.max(options.retryAgeMs ?? 0, Math.ceil(node.nowMs() - this.#firstSentAtMs))
+    // A write that starts after the client's deadline could overwrite what the client has written since.
+    const rejection = hasWaited ? applyDeadline(this.#deadlineMs, node, options) : null
+    return rejection === null ? node.coordinator[this.#method](options as never) : Promise.resolve(rejection)
   }
 
   /** The number of lanes does not depend on the number of buckets or keys, so clients cannot multiply the reserves. */
-  #laneOf(permission: BucketPermission, { bucket, key, r, w }: Options): string {
+  lane(): string {
+    const { bucket, key, r, w } = this.#options
     if (key === undefined) return 'listing'
     // A node that has stopped cannot place a key, and its coordinator refuses the operation.
     const readiness = this.#node.readiness()
     if (!readiness.ready && readiness.finishes !== true) return 'not-ready'
     const { settings } = this.#node.getBucket(bucket)
     const replicas = this.#node.place(bucket, key).preferenceList.toSorted().join()
-    const quorum = permission === 'read' ? (r ?? settings.r) : `${w ?? settings.w} ${settings.durability}`
-    return `${replicas} ${permission} ${quorum}`
+    const quorum = this.#permission === 'read' ? (r ?? settings.r) : `${w ?? settings.w} ${settings.durability}`
+    return `${replicas} ${this.#permission} ${quorum}`
   }
 }

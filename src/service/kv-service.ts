@@ -136,7 +136,7 @@ export class KvService {
     const rejection = this.#prepare(request, options) ?? this.#openContext(request, options)
     if (rejection !== null) return rejection
     if (request.times !== undefined) options.times = request.times
-    return this.#readResult(request, await grant.coordinator.get(options))
+    return this.#readResult(request, await grant.call('get', options))
   }
 
   /** A read with stampede protection. A principal that may not write never gets a lease, which would keep others waiting. */
@@ -158,7 +158,7 @@ export class KvService {
     const rejection =
       this.#prepare(request, options) ?? checkLease(request.leaseMs) ?? this.#openContext(request, options)
     if (rejection !== null) return rejection
-    const outcome = await grant.coordinator.leaseRead(options)
+    const outcome = await grant.call('leaseRead', options)
     if (!('lease' in outcome)) return outcome
     const result = this.#readResult(request, outcome)
     if (result.type !== 'found' && result.type !== 'not-found') return result
@@ -177,7 +177,7 @@ export class KvService {
     const rejection = this.#prepare(request, options) ?? (leaseMs === 0 ? null : checkLease(leaseMs))
     if (rejection !== null) return rejection
     const lease = openLease(leaseToken, bucket, key, this.#node.sealer)
-    return lease === null ? BAD_LEASE_TOKEN : await grant.coordinator.renewLease({ ...options, lease, leaseMs })
+    return lease === null ? BAD_LEASE_TOKEN : await grant.call('renewLease', { ...options, lease, leaseMs })
   }
 
   #readResult(request: KeyRequest, outcome: GetOutcome | Rejected): GetResult {
@@ -207,7 +207,7 @@ export class KvService {
     if (rejection !== null) return rejection
     if (ttlMs !== undefined) options.ttlMs = ttlMs
     if (request.returnRepresentation === true) options.returnRepresentation = true
-    const outcome = await grant.coordinator.put(options)
+    const outcome = await grant.call('put', options)
     return outcome.type === 'stored' ? { ...outcome, context: this.#seal(request, outcome.context) } : outcome
   }
 
@@ -218,7 +218,7 @@ export class KvService {
     const rejection =
       this.#prepare(request, options) ?? this.#prepareWrite(request, options) ?? prepareRetry(request, options)
     if (rejection !== null) return rejection
-    const outcome = await grant.coordinator.delete(options)
+    const outcome = await grant.call('delete', options)
     return outcome.type === 'deleted' ? { ...outcome, context: this.#seal(request, outcome.context) } : outcome
   }
 
@@ -237,7 +237,7 @@ export class KvService {
     if (rejection !== null) return rejection
     if (expiresAtMs !== undefined) options.expiresAtMs = expiresAtMs
     if (request.precondition !== undefined) options.precondition = request.precondition
-    const outcome = await grant.coordinator.touch(options)
+    const outcome = await grant.call('touch', options)
     if (outcome.type !== 'touched' && outcome.type !== 'not-found') return outcome
     return { ...outcome, context: this.#seal(request, outcome.context) }
   }
@@ -257,7 +257,7 @@ export class KvService {
     if (ttlMs !== undefined) options.ttlMs = ttlMs
     if (expiresAtMs !== undefined) options.expiresAtMs = expiresAtMs
     if (precondition !== undefined) options.precondition = precondition
-    return await grant.coordinator.increment(options)
+    return await grant.call('increment', options)
   }
 
   async update(request: UpdateRequest): Promise<UpdateResult> {
@@ -276,7 +276,7 @@ export class KvService {
     if (ttlMs !== undefined) options.ttlMs = ttlMs
     if (expiresAtMs !== undefined) options.expiresAtMs = expiresAtMs
     if (precondition !== undefined) options.precondition = precondition
-    const outcome = await grant.coordinator.update(options)
+    const outcome = await grant.call('update', options)
     return outcome.type === 'updated' ? { ...outcome, context: this.#seal(request, outcome.context) } : outcome
   }
 
@@ -293,7 +293,7 @@ export class KvService {
     return (
       this.#prepare(request, options) ??
       checkSteps(steps, limits, this.#node.nowMs()) ??
-      (await grant.coordinator.execute(options))
+      (await grant.call('execute', options))
     )
   }
 
@@ -323,7 +323,7 @@ export class KvService {
     if (typeof request.trace === 'string') options.trace = request.trace
     if (request.fromOffset !== undefined) options.fromOffset = fromOffset
     if (request.cursorPerKey === true) options.cursorPerKey = true
-    return await grant.coordinator.list(options)
+    return await grant.call('list', options)
   }
 
   /**
@@ -379,8 +379,9 @@ export class KvService {
   }
 
   /** Null if there is no context, or if its token would exceed 4 KiB. */
-  #seal({ bucket, key }: KeyRequest, context: CausalContext | null): string | null {
-    return context === null ? null : sealContext(context, bucket, key, this.#node.sealer)
+  #seal({ bucket, key, ignoresContext }: KeyRequest, context: CausalContext | null): string | null {
+    if (context === null) return null
+    return ignoresContext ? '' : sealContext(context, bucket, key, this.#node.sealer)
   }
 }
 

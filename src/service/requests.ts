@@ -27,6 +27,8 @@ import type { Principal } from './access-control.ts'
 export interface Caller {
   /** `half-closed`: it has closed its sending side, and may or may not still read. */
   readonly presence: 'connected' | 'half-closed' | 'gone'
+  /** Its running and waiting operations. It starts at 0, and only admission control changes it. */
+  operations: number
 }
 
 export interface BucketRequest {
@@ -60,6 +62,8 @@ export interface KeyRequest extends BucketRequest {
    * request.
    */
   readonly arrivedBeforeDrain?: boolean | undefined
+  /** The protocol has no contexts, so none is sealed: the outcome's token is empty. */
+  readonly ignoresContext?: boolean | undefined
   /** For a read: how many equal reads of the client it stands for, so that all count towards the key's rate. */
   readonly times?: number | undefined
 }

@@ -26,8 +26,16 @@ function bucketSeed(bucket: string): bigint {
   return seed
 }
 
+/** One request needs the hash of its key several times in a row: to count, place and look it up. */
+const last = { bucket: '', key: '', hash: hash64('', bucketSeed('')) }
+
 export function keyHash(bucket: string, key: string): KeyHash {
-  return hash64(key, bucketSeed(bucket))
+  if (key !== last.key || bucket !== last.bucket) {
+    last.hash = hash64(key, bucketSeed(bucket))
+    last.bucket = bucket
+    last.key = key
+  }
+  return last.hash
 }
 
 /** The same hash from the key's UTF-8 bytes. */

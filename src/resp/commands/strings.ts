@@ -30,7 +30,7 @@ function valueOf({ content }: Result): Reply {
 }
 
 function putOf(content: Content, { fields, isPast }: Expiry = NO_EXPIRY): Step {
-  return isPast ? DELETE : { ...GET, op: 'put', content, ...fields }
+  return isPast ? DELETE : { ...GET, op: 'put', content, ttlMs: fields.ttlMs, expiresAtMs: fields.expiresAtMs }
 }
 
 function positiveExpiryOf(word: Buffer | undefined, unit: TimeUnit, words: Words, shared: Shared): Expiry {
@@ -66,6 +66,7 @@ function optionsOf(words: Words, start: number, allowedFlags: readonly string[],
 }
 
 function set(words: Words, shared: Shared): Plan {
+  if (words.length === 3) return onKey(words, [putOf(contentOf(words[2], shared))], () => OK)
   const { flags, lifetime, time } = optionsOf(words, 3, ['nx', 'xx', 'get'], 'keepttl')
   if (flags.has('nx') && flags.has('xx')) throw SYNTAX
   const expiry = isTimeUnit(lifetime) ? positiveExpiryOf(time, lifetime, words, shared) : NO_EXPIRY
