@@ -2,7 +2,14 @@
 // more cheaply: from the local cache if the bucket allows it, or else in a shared fan-out that picks its replicas at
 // random. Reads of other keys pass through unchanged. Buckets are named by their stored names.
 
-import type { GetOptions, GetOutcome, KeyOptions } from '../coordinator/operations.ts'
+import type {
+  GetManyOptions,
+  GetOptions,
+  GetOutcome,
+  KeyOptions,
+  Many,
+  PutManyOptions,
+} from '../coordinator/operations.ts'
 import { planFor } from '../coordinator/plan.ts'
 import { bucketNameOf } from '../core/bucket-generation.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
@@ -77,6 +84,30 @@ export class HotKeys {
     return Promise.resolve(answer)
   }
 
+  /**
+   * Counts a read of each key. Returns the keys with null in place of those that `get` serves better than a bulk read:
+   * from the local cache, or together with other callers' reads.
+   */
+  countReads(options: GetManyOptions): (string | null)[] {
+    const isCached = this.#validityOf(options) !== null
+    return options.keys.map((key) => {
+      const isHot = this.#sketch.count(options.bucket, key, 'read') >= HOT_REQUESTS_MIN
+      return isHot && (isCached || this.#sketch.gapMs <= FAN_OUT_GAP_MS) ? null : key
+    })
+  }
+
+  /** Like `writing`, for several keys. Only the writes that were started are counted. */
+  async writeMany<Outcome>(options: PutManyOptions, run: () => Promise<Many<Outcome>>): Promise<Many<Outcome>> {
+    const { bucket, entries } = options
+    try {
+      const many = await run()
+      entries.forEach(({ key }, at) => many.outcomes[at] && this.#sketch.count(bucket, key, 'write'))
+      return many
+    } finally {
+      if (!this.#cache.isIdle) for (const { key } of entries) this.#cache.drop(idOf({ bucket, key }))
+    }
+  }
+
   /** Wraps an operation that may change its key. Every such operation must be wrapped, or the local cache outlives it. */
   writing<Options extends KeyOptions, Outcome>(
     run: (options: Options) => Promise<Outcome>,
@@ -130,7 +161,7 @@ export class HotKeys {
   }
 
   /** Null unless the read may use the local cache. An explanation is about replicas, so such a read asks them. */
-  #validityOf({ bucket, r, w, explain }: GetOptions): Validity | null {
+  #validityOf({ bucket, r, w, explain }: Omit<GetOptions, 'key'>): Validity | null {
     const inForce = this.#deps.clusterView()?.settingsOf(bucket)
     if (!inForce?.settings.localCacheMs || inForce.version === NOT_FINALIZED || explain) return null
     const { settings, version } = inForce

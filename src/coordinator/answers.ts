@@ -25,9 +25,10 @@ import type { HybridTime } from '../core/causality/hybrid-clock.ts'
 import type { Version } from '../core/causality/version.ts'
 import type { KeyState } from '../core/causality/key-state.ts'
 import { entityTag } from '../core/causality/key-state-digest.ts'
+import { isMarker } from '../core/data-types/data-type.ts'
 import { writeGuarantee } from '../core/quorum/guarantee.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
-import type { Failure, Found, Precondition, Receipt } from './operations.ts'
+import type { Failure, Found, NotFound, Precondition, Receipt } from './operations.ts'
 import { type OtherPrimaries, type Plan, receiptOf } from './plan.ts'
 import type { ReadResult } from './reading.ts'
 import type { WriteRoundResult } from './write-round.ts'
@@ -46,6 +47,23 @@ export function aliasesOf(versions: readonly Version[], held: readonly Version[]
     attempts.slice(1).map(({ dot }) => [formatDot(dot), formatDot(write.dot)] as const),
   )
   return names.length > 0 ? new Map(names) : undefined
+}
+
+/** The answer to a GET. The client has then seen both `given`, its own context, and the result of this read. */
+export function answerOf(plan: Plan, found: ReadResult, given?: CausalContext): Found | NotFound {
+  const held = found.keyState.versions
+  const receipt = readReceipt(plan, found)
+  const versions = shown(found)
+  const context = contextOf(found.keyState, given)
+  if (versions.length === 0)
+    return { type: 'not-found', context: context.seen.isEmpty ? null : context, receipt, ...spentIn(plan, held) }
+  const etag = entityTag(versions)
+  const answer: Found = { type: 'found', versions, context, etag, aliases: aliasesOf(versions, held), receipt }
+  return held.length > versions.length && held.some(isMarker) ? { ...answer, markers: held.filter(isMarker) } : answer
+}
+
+function spentIn({ settings }: Plan, [version]: readonly Version[]): { readonly spent: Version } | null {
+  return settings.eviction && version !== undefined && version.expiresAtMs !== null ? { spent: version } : null
 }
 
 /** The union of what the key state has seen and the client's earlier context. */

@@ -28,6 +28,7 @@ interface BucketOptions extends Pick<KeyOptions, 'bucket' | 'timeoutMs'> {
 interface AnyOutcome {
   readonly type: string
   readonly context?: CausalContext | null
+  readonly outcomes?: readonly (AnyOutcome | null)[]
 }
 
 /**
@@ -71,7 +72,14 @@ function inGeneration<Options extends BucketOptions>(options: Options, generatio
 }
 
 function fromGeneration<Outcome extends AnyOutcome>(outcome: Outcome, generation: number): Outcome {
-  return generation > 0 && outcome.context ? { ...outcome, context: { ...outcome.context, generation } } : outcome
+  const { context, outcomes } = outcome
+  // A write that was refused for lack of final settings is retried when it is sent alone.
+  if (outcomes)
+    return {
+      ...outcome,
+      outcomes: outcomes.map((one) => (one && !isNotFinalized(one) ? fromGeneration(one, generation) : null)),
+    }
+  return generation > 0 && context ? { ...outcome, context: { ...context, generation } } : outcome
 }
 
 function isUnanswered({ type }: AnyOutcome): boolean {

@@ -16,7 +16,6 @@ import { originOf } from '../core/causality/touch.ts'
 import { isLive, type IdempotencyToken, type Version } from '../core/causality/version.ts'
 import { holds } from '../core/causality/key-state.ts'
 import { entityTag } from '../core/causality/key-state-digest.ts'
-import { isMarker } from '../core/data-types/data-type.ts'
 import type { Written } from '../replica/written.ts'
 import {
   answerContext,
@@ -27,9 +26,10 @@ import {
   preconditionFails,
   readReceipt,
   shown,
-  aliasesOf,
+  answerOf,
   writeReceipt,
 } from './answers.ts'
+import { readInBulk } from './bulk-read.ts'
 import { ExpiryRecorder } from './expiry-recorder.ts'
 import { Explanation } from './explanation.ts'
 import { idempotencyTokenOf } from './idempotency.ts'
@@ -39,22 +39,28 @@ import type {
   DeleteOptions,
   DeleteOutcome,
   Failure,
+  Found,
+  GetManyOptions,
   GetOptions,
   GetOutcome,
   IncrementOptions,
   IncrementOutcome,
   KeyOptions,
+  Many,
+  NotFound,
   Precondition,
+  PutManyOptions,
   PutOptions,
   PutOutcome,
   Receipt,
+  Stored,
   TouchOptions,
   TouchOutcome,
 } from './operations.ts'
-import { baseReadPlan, byPrimaries, defaultLifetimeMs, type Plan, startPlan } from './plan.ts'
+import { baseReadPlan, byPrimaries, defaultLifetimeMs, type Plan, startPlan, startPlans } from './plan.ts'
 import { type Base, readBase } from './put-base.ts'
 import { QuorumReachability } from './quorum-reachability.ts'
-import { read, readUnderCurrentSettings } from './reading.ts'
+import { read, type ReadResult, readUnderCurrentSettings } from './reading.ts'
 import type { TimestampDeps } from './timestamps.ts'
 import { type TouchDeps, Touching } from './touching.ts'
 import { type Attempt, type Started, priorState, unknown, write } from './writing.ts'
@@ -101,23 +107,33 @@ export class KeyCoordinator {
     const { plan } = effective
     const recorded = this.#expiries.record(plan, effective.found)
     const found = recorded instanceof Promise ? await recorded : recorded
-    const receipt = readReceipt(plan, found)
-    const versions = shown(found)
-    // The client has now seen both its own context and the result of this read.
-    const context = contextOf(found.keyState, options.context)
-    const duplicates = aliasesOf(versions, found.keyState.versions)
-    const outcome: GetOutcome =
-      versions.length === 0
-        ? {
-            type: 'not-found',
-            context: context.seen.isEmpty ? null : context,
-            receipt,
-            ...spentIn(plan, found.keyState.versions),
-          }
-        : { type: 'found', versions, context, etag: entityTag(versions), aliases: duplicates, receipt }
-    const markers = found.keyState.versions.length > versions.length ? found.keyState.versions.filter(isMarker) : []
-    const whole = outcome.type === 'found' && markers.length > 0 ? { ...outcome, markers } : outcome
-    return explanation ? { ...whole, explain: explanation.entries } : whole
+    const outcome = answerOf(plan, found, options.context)
+    return explanation ? { ...outcome, explain: explanation.entries } : outcome
+  }
+
+  /** A key that is null is not read. */
+  async getMany(
+    options: Omit<GetManyOptions, 'keys'>,
+    keys: readonly (string | null)[],
+  ): Promise<Many<Found | NotFound>> {
+    const plans = startPlans(this.#deps, options, keys)
+    const results = await readInBulk(this.#deps, plans)
+    return { type: 'many', outcomes: results.map((found, at) => found && answerOf(plans[at] as Plan, found)) }
+  }
+
+  async putMany(options: PutManyOptions): Promise<Many<PutOutcome>> {
+    const { entries } = options
+    const plans = startPlans(
+      this.#deps,
+      options,
+      entries.map(({ key }) => key),
+    )
+    const writes = entries.map((entry, at) => {
+      const plan = plans[at]
+      if (!plan || contentEncodingOf(entry.content) !== undefined) return Promise.resolve(null)
+      return this.#putWithBase(entry, blindBase({ plan, explanation: null }, EMPTY_CONTEXT), this.#arrival())
+    })
+    return { type: 'many', outcomes: await Promise.all(writes) }
   }
 
   put(options: PutOptions): Promise<PutOutcome> {
@@ -140,19 +156,21 @@ export class KeyCoordinator {
       : this.#putWithBase(options, base, arrivedAt)
   }
 
-  async #putWithBase(options: PutOptions, base: Base | Failure, arrivedAt: HybridTime): Promise<PutOutcome> {
-    if ('type' in base) return base
+  #putWithBase(options: Value, base: Base | Failure, arrivedAt: HybridTime): Promise<PutOutcome> {
+    if ('type' in base) return Promise.resolve(base)
     const { started, attempt, context, token } = base
     const { plan } = started
-    if (attempt) {
-      const again = await write(this.#deps, this.#reach, started, attempt)
-      return this.#stored(started, options, { ...again, attempt, context, isOrderUnknown: false })
-    }
+    if (attempt)
+      return write(this.#deps, this.#reach, started, attempt).then((again) =>
+        this.#stored(started, options, { ...again, attempt, context, isOrderUnknown: false }),
+      )
     const lifetimeMs = this.#lifetimeMs(plan, options, arrivedAt)
     const draft = { content: options.content, context, token, arrivedAt, lifetimeMs, read: base.read }
-    const written = await writeNewVersion(this.#deps, this.#reach, started, draft)
-    if (written === 'context-too-large') return { type: written, ...emptyResult(plan, plan.w) }
-    return this.#stored(started, options, written)
+    return writeNewVersion(this.#deps, this.#reach, started, draft).then((written) =>
+      written === 'context-too-large'
+        ? { type: written, ...emptyResult(plan, plan.w) }
+        : this.#stored(started, options, written),
+    )
   }
 
   reserve(plan: Plan, lease: Lease): Promise<Lease | undefined> {
@@ -267,7 +285,7 @@ export class KeyCoordinator {
     idempotencyToken: IdempotencyToken | null,
   ): Base | Promise<Base | Failure> {
     if (given !== 'latest' && precondition === undefined && idempotencyToken === null)
-      return { started, context: given ?? EMPTY_CONTEXT, attempt: null, token: null, read: null }
+      return blindBase(started, given ?? EMPTY_CONTEXT)
     return readBase(this.#deps, started, { given, precondition, idempotencyToken }, this.#reach, this.#expiries)
   }
 
@@ -277,12 +295,12 @@ export class KeyCoordinator {
     return hybrid.tick(clock.now(), 0, clockBoundMs)
   }
 
-  #lifetimeMs({ settings }: Plan, { ttlMs, expiresAtMs }: PutOptions, arrivedAt: HybridTime): number | null {
+  #lifetimeMs({ settings }: Plan, { ttlMs, expiresAtMs }: Value, arrivedAt: HybridTime): number | null {
     if (expiresAtMs !== undefined) return expiresAtMs - msFromHybrid(arrivedAt)
     return ttlMs === undefined ? defaultLifetimeMs(settings, this.#deps.random) : ttlMs
   }
 
-  async #stored({ explanation }: Started, options: PutOptions, sent: WrittenVersion): Promise<PutOutcome> {
+  #stored({ explanation }: Started, options: Value, sent: WrittenVersion): PutOutcome | Promise<PutOutcome> {
     const { attempt, context, result, judgedBy: plan, heldLive } = sent
     const { version } = attempt
     const receipt = receiptOfVersion(sent)
@@ -302,7 +320,7 @@ export class KeyCoordinator {
     for (const answer of priorState(result)) if (answer.siblings > siblings) siblings = answer.siblings
     // A retry must report the same outcome as the first attempt, so an idempotent write takes `created` from its token.
     const created = version.token ? !version.token.replaces : !(heldLive ?? !context.seen.isEmpty)
-    const stored: PutOutcome & { readonly type: 'stored' } = {
+    const stored: Stored = {
       type: 'stored',
       created,
       // If the version is gone, the client has not seen its successors, so the replicas' contexts are left out.
@@ -314,18 +332,32 @@ export class KeyCoordinator {
       receipt,
     }
     if (!options.returnRepresentation) return explanation ? { ...stored, ...diagnostics } : stored
-    const now = await read(this.#deps, plan, DotSet.of(version.dot), explanation)
-    if (now.type !== 'read') return { ...stored, ...diagnostics, representation: isShown ? [version] : [] }
-    const versions = shown(now)
-    const seen = contextOf(now.keyState, stored.context)
-    return {
+    return read(this.#deps, plan, DotSet.of(version.dot), explanation).then((now) => ({
       ...stored,
       ...diagnostics,
-      context: seen,
-      siblings: versions.length,
-      etag: versions.length === 1 ? entityTag(versions) : null,
-      representation: versions,
-    }
+      ...(now.type === 'read' ? representationOf(now, stored.context) : { representation: isShown ? [version] : [] }),
+    }))
+  }
+}
+
+/** The options of a PUT that remain once its base is known. */
+type Value = Pick<PutOptions, 'content' | 'ttlMs' | 'expiresAtMs' | 'returnRepresentation'>
+
+/** The base of a write that needs no read. */
+function blindBase(started: Started, context: CausalContext): Base {
+  return { started, context, attempt: null, token: null, read: null }
+}
+
+function representationOf(
+  now: ReadResult,
+  context: CausalContext,
+): Pick<Stored, 'context' | 'siblings' | 'etag' | 'representation'> {
+  const versions = shown(now)
+  return {
+    context: contextOf(now.keyState, context),
+    siblings: versions.length,
+    etag: versions.length === 1 ? entityTag(versions) : null,
+    representation: versions,
   }
 }
 
@@ -342,10 +374,6 @@ function deleted({ explanation }: Started, written: WrittenVersion, superseded: 
     receipt: { ...receipt, superseded },
     ...explained,
   }
-}
-
-function spentIn({ settings }: Plan, [version]: readonly Version[]): { readonly spent: Version } | null {
-  return settings.eviction && version !== undefined && version.expiresAtMs !== null ? { spent: version } : null
 }
 
 function isRefused(written: readonly Written[], { dot }: Version): boolean {

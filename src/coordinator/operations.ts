@@ -101,6 +101,22 @@ export interface ExecuteOptions extends KeyOptions {
   readonly steps: readonly Step[]
 }
 
+/** Plain reads of several keys. */
+export interface GetManyOptions extends Omit<KeyOptions, 'key' | 'explain' | 'spread'> {
+  readonly keys: readonly string[]
+}
+
+/** Writes without a context or condition, to distinct keys. */
+export interface PutManyOptions extends Omit<KeyOptions, 'key' | 'explain' | 'spread'> {
+  readonly entries: readonly Pick<PutOptions, 'key' | 'content' | 'ttlMs'>[]
+}
+
+/** One outcome for each key. Null: nothing was done, and the caller must send that operation alone. */
+export interface Many<Outcome> {
+  readonly type: 'many'
+  readonly outcomes: readonly (Outcome | null)[]
+}
+
 export type Guarantee = 'strict' | 'sloppy' | 'eventual' | 'linearizable'
 
 /** Reports how many replicas took part in an operation and which guarantee it achieved. */
@@ -344,6 +360,9 @@ export type ListOutcome =
 export interface Coordinator {
   get(options: GetOptions): Promise<GetOutcome>
   put(options: PutOptions): Promise<PutOutcome>
+  /** Cheaper than a `get` or `put` for each key, but only for the usual case. */
+  getMany(options: GetManyOptions): Promise<Many<Found | NotFound>>
+  putMany(options: PutManyOptions): Promise<Many<PutOutcome>>
   delete(options: DeleteOptions): Promise<DeleteOutcome>
   touch(options: TouchOptions): Promise<TouchOutcome>
   increment(options: IncrementOptions): Promise<IncrementOutcome>

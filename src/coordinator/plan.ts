@@ -1,7 +1,7 @@
 // Resolves a request against the current ring and bucket settings: primary replicas, fallbacks, R, W and deadline. The
 // functions are pure; the caller passes in the cluster view and the time.
 
-import type { Level, BucketSettings } from '../core/membership/bucket-settings.ts'
+import type { BucketSettings } from '../core/membership/bucket-settings.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import { effectiveQuorum, resolveQuorum } from '../core/quorum/level.ts'
 import type { Ring } from '../core/ring/ring.ts'
@@ -88,6 +88,25 @@ export function startPlan(
   return 'badQuorum' in plan ? { type: 'bad-quorum', detail: plan.badQuorum, receipt: plan.receipt } : plan
 }
 
+/** The plans for several keys of one bucket. Null where the key is null, or where `startPlan` would give a failure. */
+export function startPlans(
+  { clusterView: clusterViewOf, notServing, clock }: StartDeps,
+  { bucket, r, w, sloppy, timeoutMs, trace = null }: Omit<KeyOptions, 'key'>,
+  keys: readonly (string | null)[],
+): (Plan | null)[] {
+  const clusterView = notServing() === null ? clusterViewOf() : null
+  const now = clock.monotonic()
+  return keys.map((key) => {
+    if (clusterView === null || key === null) return null
+    const options: { -readonly [K in keyof KeyOptions]: KeyOptions[K] } = { bucket, key, timeoutMs, trace }
+    if (r !== undefined) options.r = r
+    if (w !== undefined) options.w = w
+    if (sloppy !== undefined) options.sloppy = sloppy
+    const plan = planFor(clusterView, options, now)
+    return 'badQuorum' in plan ? null : plan
+  })
+}
+
 /** The lifetime of a value that is written without a TTL; null if it does not expire. */
 export function defaultLifetimeMs({ ttlSeconds, ttlJitter }: BucketSettings, random: Random): number | null {
   if (ttlSeconds === null) return null
@@ -107,10 +126,8 @@ export function planFor(
   const n = primaries.length
   const bucketR = effectiveQuorum(settings.r, n)
   const bucketW = effectiveQuorum(settings.w, n)
-  const level = (asked: Level | undefined, byDefault: number): number | 'bad-quorum' =>
-    asked === undefined ? byDefault : resolveQuorum(asked, n)
-  const r = level(options.r, bucketR)
-  const w = level(options.w, bucketW)
+  const r = options.r === undefined ? bucketR : resolveQuorum(options.r, n)
+  const w = options.w === undefined ? bucketW : resolveQuorum(options.w, n)
   if (r === 'bad-quorum' || w === 'bad-quorum') {
     const [which, asked] = r === 'bad-quorum' ? ['R', options.r] : ['W', options.w]
     const receipt: Receipt = {
@@ -210,5 +227,6 @@ export function receiptOf(
   required: number,
   facts: Pick<Receipt, 'replied' | 'hinted' | 'durable' | 'guarantee'>,
 ): Receipt {
-  return { n: plan.n, required, ...facts, node: plan.self, ring: plan.ring.version }
+  const { replied, hinted, durable, guarantee } = facts
+  return { n: plan.n, required, replied, hinted, durable, guarantee, node: plan.self, ring: plan.ring.version }
 }

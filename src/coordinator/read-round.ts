@@ -46,7 +46,7 @@ export interface ReadRoundParams {
   readonly hedgeMs: number
 }
 
-type Answered = Extract<ReadAnswer, { type: 'answered' }>
+export type Answered = Extract<ReadAnswer, { type: 'answered' }>
 
 /** The answer of a primary replica that is not bootstrapping. */
 export interface PrimaryAnswer {
@@ -277,6 +277,9 @@ class ReadRound {
   #conclude(): void {
     if (!this.#end) return
     const live = this.#isLive()
+    // While enough primaries are being asked, the verdict is pending.
+    const missing = repliesMissing(this.#tally, live)
+    if (missing > 0 && missing <= this.#inProgress && this.#fallbacksAsked === 0 && !this.#tally.closed) return
     let verdict = readVerdict(this.#tally, live)
     const exhausted = this.#inProgress === 0
     const reached = this.#missing.isEmpty
@@ -291,22 +294,26 @@ class ReadRound {
     const end = this.#end
     this.#end = null
     this.#timer?.cancel()
-    const times = this.#primaries.map(({ answer }) => answer.time)
+    let [knownTime, latestTime] = [this.#primaries[0]?.answer.time ?? 0, 0]
+    for (const { answer } of this.#primaries) {
+      knownTime = Math.min(knownTime, answer.time)
+      latestTime = Math.max(latestTime, answer.time)
+    }
     end({
       verdict,
       keyState: this.#keyState,
       evictedUpTo: this.#evictedUpTo,
       contextReached: reached,
       primaries: this.#primaries,
-      knownTime: times.length > 0 ? Math.min(...times) : 0,
-      latestTime: Math.max(0, ...times),
+      knownTime,
+      latestTime,
       tally: this.#tally,
     })
   }
 }
 
 /** Skips the merge for the first key state, unless it has token tombstones, which may make the merge drop a version. */
-function union(a: KeyState, b: KeyState, conflict: Conflict): KeyState {
+export function union(a: KeyState, b: KeyState, conflict: Conflict): KeyState {
   return a === EMPTY_KEY_STATE && b.tokenTombstones.length === 0 ? b : mergeKeyStates(a, b, conflict)
 }
 

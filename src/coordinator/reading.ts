@@ -20,7 +20,7 @@ import type { Random } from '../ports/random.ts'
 import type { Explanation } from './explanation.ts'
 import type { Failure, Guarantee } from './operations.ts'
 import { type OtherPrimaries, type Plan, planAgain, receiptOf, rotatedPrimaries } from './plan.ts'
-import { readRound, type ReadRoundResult } from './read-round.ts'
+import { type Answered, readRound, type ReadRoundResult } from './read-round.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import type { WriteAnswer } from './replica-answers.ts'
 import type { Replicas } from './replicas.ts'
@@ -182,13 +182,21 @@ function oneRound(
       hedgeMs: deps.hedgeMs,
     },
     explanation,
-    (member, late, keyState) => {
-      // Evicted data is not fetched back, and a miss is not spread.
-      if (plan.settings.eviction && greatestTimestamp(keyState.versions) <= (late.evictedUpTo ?? 0)) return
-      if (deps.readRepair && !sameVersions(late.keyState ?? EMPTY_KEY_STATE, keyState))
-        repair(deps, plan, member, keyState)
-    },
+    (member, late, keyState) => repairIfBehind(deps, plan, member, late, keyState),
   )
+}
+
+/** Read repair for a primary that answered after the read had its result, `keyState`. */
+export function repairIfBehind(
+  deps: ReadingDeps,
+  plan: Plan,
+  member: string,
+  late: Answered,
+  keyState: KeyState,
+): void {
+  // Evicted data is not fetched back, and a miss is not spread.
+  if (plan.settings.eviction && greatestTimestamp(keyState.versions) <= (late.evictedUpTo ?? 0)) return
+  if (deps.readRepair && !sameVersions(late.keyState ?? EMPTY_KEY_STATE, keyState)) repair(deps, plan, member, keyState)
 }
 
 function failureOf(plan: Plan, result: ReadRoundResult, explanation: Explanation | null): Failure | null {

@@ -14,7 +14,7 @@ import { QuorateError } from '../errors.ts'
 import type { BatchedRead, BatchedWrite } from '../protocol/batch-messages.ts'
 import type { ReadReply, RefusalReason } from '../protocol/messages.ts'
 import type { KeyName } from '../replica/replica.ts'
-import type { Hinted } from '../replica/replica-service.ts'
+import type { Hinted, LocalReadResult } from '../replica/replica-service.ts'
 import type { Written } from '../replica/written.ts'
 
 export interface OutgoingWrite {
@@ -130,6 +130,12 @@ export function remoteWriteAnswer({ keyState }: OutgoingWrite, reply: BatchedWri
   }
 }
 
+export function localReadAnswer(localRead: LocalReadResult, time: HybridTime): ReadAnswer {
+  if (localRead.type === 'refused') return localRead
+  const { keyState, missing, bootstrapping, predatesMove, evictedUpTo } = localRead
+  return { type: 'answered', keyState, same: false, missing, bootstrapping, predatesMove, evictedUpTo, time }
+}
+
 export function remoteReadAnswer(expect: ReplicaRead['expect'], reply: ReadReply, time: HybridTime): ReadAnswer {
   const same = expect !== null && reply.keyState === null && reply.digest === expect.digest
   return {
@@ -145,7 +151,11 @@ export function remoteReadAnswer(expect: ReplicaRead['expect'], reply: ReadReply
   }
 }
 
-export function batchedReadAnswer(expect: ReplicaRead['expect'], result: BatchedRead | true, time: HybridTime): ReadAnswer {
+export function batchedReadAnswer(
+  expect: ReplicaRead['expect'],
+  result: BatchedRead | true,
+  time: HybridTime,
+): ReadAnswer {
   if (result === true && expect === null) return { type: 'failed' }
   try {
     return {

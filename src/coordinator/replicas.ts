@@ -11,10 +11,11 @@ import { splitKeyState } from '../core/causality/key-state.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import type { Peers, RequestOptions } from '../link/peers.ts'
 import type { ReadRequest, RefusalReason, ReplyOf, Request, WriteRequest } from '../protocol/messages.ts'
-import type { Basis, LocalReadResult, ReplicaService } from '../replica/replica-service.ts'
+import type { Basis, ReplicaService } from '../replica/replica-service.ts'
 import {
   failWith,
   isStale,
+  localReadAnswer,
   type Loss,
   lossOf,
   orLoss,
@@ -35,6 +36,9 @@ export interface TableSync {
 
 // One retry is normally enough after a sync. The others cover several changes that race.
 const ATTEMPTS_MAX = 4
+
+const NOT_SENT: Loss = { type: 'unreachable' }
+const NOT_FINAL: Loss = { type: 'refused', reason: 'stale-settings' }
 
 export class Replicas {
   readonly #clusterView: () => ClusterView
@@ -93,9 +97,13 @@ export class Replicas {
     deadlineAt: number,
     done: (answer: WriteAnswer) => void,
   ): void {
-    const isRemote = member !== this.#clusterView().self
-    if (isRemote && hintFor === null && this.#batches?.addWrite(member, write, deadlineAt, done)) return
-    this.#writeAlone(member, write, hintFor, deadlineAt, done)
+    if (member === this.#clusterView().self) {
+      const budgetMs = deadlineAt - this.#monotonic()
+      const basis = this.#basisOf(write.name.bucket)
+      if (budgetMs <= 0 || basis === null) done(budgetMs <= 0 ? NOT_SENT : NOT_FINAL)
+      else this.#writeLocal(write, hintFor, basis, budgetMs, done)
+    } else if (hintFor !== null || !this.#batches?.addWrite(member, write, deadlineAt, done))
+      this.#writeAlone(member, write, hintFor, deadlineAt, done)
   }
 
   #writeAlone(
@@ -105,10 +113,9 @@ export class Replicas {
     deadlineAt: number,
     done: (answer: WriteAnswer) => void,
   ): void {
-    this.#attempt(member, write.name.bucket, deadlineAt, done, (basis, budgetMs, take) => {
-      if (member === this.#clusterView().self) this.#writeLocal(write, hintFor, basis, budgetMs, take)
-      else this.#writeRemote(member, write, hintFor, basis, budgetMs, take)
-    })
+    this.#attempt(write.name.bucket, deadlineAt, done, (basis, budgetMs, take) =>
+      this.#writeRemote(member, write, hintFor, basis, budgetMs, take),
+    )
   }
 
   #writeLocal(
@@ -172,31 +179,29 @@ export class Replicas {
 
   /** Reads the key state from `member`. `done` runs once, possibly synchronously. */
   read(member: string, question: ReplicaRead, deadlineAt: number, done: (answer: ReadAnswer) => void): void {
-    const isRemote = member !== this.#clusterView().self
-    if (isRemote && this.#batches?.addRead(member, question, deadlineAt, done)) return
-    this.#readAlone(member, question, deadlineAt, done)
+    if (member === this.#clusterView().self) {
+      const budgetMs = deadlineAt - this.#monotonic()
+      const basis = this.#basisOf(question.name.bucket)
+      if (budgetMs <= 0 || basis === null) done(budgetMs <= 0 ? NOT_SENT : NOT_FINAL)
+      else this.#readLocal(question, basis, budgetMs, done)
+    } else if (!this.#batches?.addRead(member, question, deadlineAt, done))
+      this.#readAlone(member, question, deadlineAt, done)
   }
 
   #readAlone(member: string, question: ReplicaRead, deadlineAt: number, done: (answer: ReadAnswer) => void): void {
-    this.#attempt(member, question.name.bucket, deadlineAt, done, (basis, budgetMs, take) => {
-      if (member === this.#clusterView().self) this.#readLocal(question, basis, budgetMs, take)
-      else this.#readRemote(member, question, basis, budgetMs, take)
-    })
+    this.#attempt(question.name.bucket, deadlineAt, done, (basis, budgetMs, take) =>
+      this.#readRemote(member, question, basis, budgetMs, take),
+    )
   }
 
   #readLocal(question: ReplicaRead, basis: Basis, budgetMs: number, take: (answer: ReadAnswer) => void): void {
     const { name, fallback, mustInclude } = question
     const time = this.#hybridNow()
-    const report = (localRead: LocalReadResult): void => {
-      if (localRead.type === 'refused') return take(localRead)
-      const { keyState, missing, bootstrapping, predatesMove, evictedUpTo } = localRead
-      take({ type: 'answered', keyState, same: false, missing, bootstrapping, predatesMove, evictedUpTo, time })
-    }
     const localRead = fallback
       ? this.#service.readHints(name, basis, mustInclude, budgetMs)
       : this.#service.localRead(name, basis, mustInclude, budgetMs)
-    if (localRead instanceof Promise) void localRead.then(report, failWith(take))
-    else report(localRead)
+    if (localRead instanceof Promise) void localRead.then((late) => take(localReadAnswer(late, time)), failWith(take))
+    else take(localReadAnswer(localRead, time))
   }
 
   #readRemote(
@@ -254,9 +259,8 @@ export class Replicas {
     void corrected.then(() => take(refused), failWith(take))
   }
 
-  /** Calls `ask`, and retries while the replica refuses because of a stale member table or bucket settings. */
+  /** Calls `ask`, and retries while the peer refuses because of a stale member table or bucket settings. */
   #attempt<A extends WriteAnswer | ReadAnswer>(
-    member: string,
     bucket: string,
     deadlineAt: number,
     done: (answer: A | Loss) => void,
@@ -264,12 +268,11 @@ export class Replicas {
     attempt: number = 1,
   ): void {
     const budgetMs = deadlineAt - this.#monotonic()
-    if (budgetMs <= 0)
-      return done(attempt === 1 ? { type: 'unreachable' } : { type: 'refused', reason: 'stale-members' })
+    if (budgetMs <= 0) return done(attempt === 1 ? NOT_SENT : { type: 'refused', reason: 'stale-members' })
     const basis = this.#basisOf(bucket)
-    if (basis === null) return done({ type: 'refused', reason: 'stale-settings' })
+    if (basis === null) return done(NOT_FINAL)
     ask(basis, budgetMs, (answer) => {
-      if (attempt < ATTEMPTS_MAX && isStale(answer)) this.#attempt(member, bucket, deadlineAt, done, ask, attempt + 1)
+      if (attempt < ATTEMPTS_MAX && isStale(answer)) this.#attempt(bucket, deadlineAt, done, ask, attempt + 1)
       else done(answer)
     })
   }

@@ -115,7 +115,8 @@ class WriteRound {
     this.#verdict = verdict
     this.#onComplete = onComplete
     const { primaries, fallbacks, required, sloppy, moving } = params
-    this.#tally = beginWrite({ primaries, fallbacks, required, sloppy, durable: false, ...(moving && { moving }) })
+    const quorum = { primaries, fallbacks, required, sloppy, durable: false }
+    this.#tally = beginWrite(moving ? { ...quorum, moving } : quorum)
   }
 
   run(): void {
@@ -187,7 +188,7 @@ class WriteRound {
   #take(member: string, hintFor: string | null, answer: WriteAnswer): void {
     switch (answer.type) {
       case 'written':
-        this.#written.push({ ...answer, member })
+        this.#written.push(acknowledgementOf(member, answer))
         this.#note({ type: 'acknowledged', replica: member, durable: answer.durable })
         return
       case 'hinted':
@@ -322,6 +323,12 @@ const FINAL_REFUSALS: ReadonlySet<RefusalReason> = new Set([
   'not-live',
   'lease-lost',
 ])
+
+/** A spread that adds a property is several times slower. */
+function acknowledgementOf(member: string, written: Written): Acknowledgement {
+  const { type, stored, durable, heldLive, siblings, context, refused, bootstrapping } = written
+  return { member, type, stored, durable, heldLive, siblings, context, refused, bootstrapping }
+}
 
 function explain(answer: WriteAnswer): string {
   if (answer.type === 'written') return answer.stored ? 'stored' : 'already'

@@ -13,11 +13,17 @@ import type {
   DeleteOptions,
   ExecuteOptions,
   ExecuteOutcome,
+  Found,
+  GetManyOptions,
   GetOptions,
   GetOutcome,
   IncrementOptions,
   KeyOptions,
+  Many,
+  NotFound,
+  PutManyOptions,
   PutOptions,
+  PutOutcome,
   TouchOptions,
   UpdateOptions,
 } from '../coordinator/operations.ts'
@@ -91,7 +97,15 @@ export function buildDataPlane(
     keysMin: options.limits.batchKeysMin,
     isUnderstoodBy: (member) => below.featureLevels.of(member) >= BATCH_LEVEL,
   }
-  const replicas = new Replicas({ clusterView, peers: links, service, corrections: pushPull, monotonic, hybridNow, batching })
+  const replicas = new Replicas({
+    clusterView,
+    peers: links,
+    service,
+    corrections: pushPull,
+    monotonic,
+    hybridNow,
+    batching,
+  })
   const hintWrites = { clusterView, clock, storage, buckets, replica, replicas }
   let readRepairs = 0
   const deps: KeyCoordinatorDeps = {
@@ -142,7 +156,7 @@ export function buildDataPlane(
   const servers = { versions: keys, registers: atomic.coordinator, 'data-types': dataTypes }
   const keysOf = ({
     bucket,
-  }: KeyOptions): Omit<Coordinator, 'list' | 'execute' | 'update' | 'leaseRead' | 'renewLease'> =>
+  }: Pick<KeyOptions, 'bucket'>): Pick<Coordinator, 'get' | 'put' | 'delete' | 'touch' | 'increment'> =>
     servers[policyOf(buckets.settingsOf(bucket).settings).servedBy]
   const hotKeys = new HotKeys({
     clock,
@@ -204,10 +218,20 @@ export function buildDataPlane(
     hotKeys.get(
       options.context && keysOf(options) === servers.registers ? { ...options, context: EMPTY_CONTEXT } : options,
     )
+  const getMany = (options: GetManyOptions): Promise<Many<Found | NotFound>> => {
+    const usual = hotKeys.countReads(options)
+    return keys.getMany(options, keysOf(options) === keys ? usual : usual.map(() => null))
+  }
+  const putMany = (options: PutManyOptions): Promise<Many<PutOutcome>> =>
+    keysOf(options) === keys
+      ? hotKeys.writeMany(options, () => keys.putMany(options))
+      : Promise.resolve({ type: 'many', outcomes: options.entries.map(() => null) })
   const [put, remove] = [leases.ending(changes.put), leases.ending(changes.delete)]
   const coordinator: Coordinator = {
     get: (given) => counted(onceFinalized(finalizing, given, get, 'read')),
     put: (given) => counted(onceFinalized(finalizing, given, put)),
+    getMany: (given) => counted(onceFinalized(finalizing, given, getMany, 'read')),
+    putMany: (given) => counted(onceFinalized(finalizing, given, putMany)),
     delete: (given) => counted(onceFinalized(finalizing, given, remove)),
     touch: (given) => counted(onceFinalized(finalizing, given, changes.touch)),
     increment: (given) => counted(onceFinalized(finalizing, given, changes.increment)),

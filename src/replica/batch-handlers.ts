@@ -52,7 +52,10 @@ function writeBatchReply(written: readonly (Written | null)[]): WriteBatchReply 
   return { type: 'write-batch', results: written.map((one) => one && acknowledgementOf(one)) }
 }
 
-function namesOf({ bucket, keys, partitions }: ReadBatchRequest | WriteBatchRequest, third: readonly unknown[]): KeyName[] {
+function namesOf(
+  { bucket, keys, partitions }: ReadBatchRequest | WriteBatchRequest,
+  third: readonly unknown[],
+): KeyName[] {
   if (keys.length > BATCH_KEYS_MAX || partitions.length !== keys.length || third.length !== keys.length)
     throw new MalformedBytes('the lists of a batch are too long, or differ in length')
   return keys.map((key, at) => ({ partition: partitions[at] as number, bucket, key }))

@@ -72,7 +72,13 @@ export class ReplicaService {
     name: KeyName,
     keyState: KeyState,
     basis: Basis,
-    { intent, durable, budgetMs = Infinity, mergedAway, isBatched = false }: AdmissionOptions & Pick<WriteOptions, 'mergedAway' | 'isBatched'>,
+    {
+      intent,
+      durable,
+      budgetMs = Infinity,
+      mergedAway,
+      isBatched = false,
+    }: AdmissionOptions & Pick<WriteOptions, 'mergedAway' | 'isBatched'>,
   ): WriteResult | Promise<WriteResult> {
     const admitted = this.#admit(name, basis)
     if (admitted.type === 'refused') return admitted
@@ -184,7 +190,9 @@ export class ReplicaService {
     const admitted = this.#admit(name, basis)
     if (admitted.type === 'refused') return null
     const { ring, self } = admitted.clusterView
-    return ring.isPrimary(name.partition, self) ? this.#replica.peek(name, admitted.settings.durability === 'durable') : null
+    return ring.isPrimary(name.partition, self)
+      ? this.#replica.peek(name, admitted.settings.durability === 'durable')
+      : null
   }
 
   /** Why this node cannot serve the key of an atomic bucket as a primary replica; null if it can. */

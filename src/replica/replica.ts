@@ -187,7 +187,12 @@ export class Replica {
   }
 
   /** Returns `result` once the changes to a bucket up to `lsn` may be acknowledged. */
-  whenWritten<T>(bucket: string, lsn: Lsn, result: T, options: Pick<WriteOptions, 'durable' | 'budgetMs'>): T | Promise<T> {
+  whenWritten<T>(
+    bucket: string,
+    lsn: Lsn,
+    result: T,
+    options: Pick<WriteOptions, 'durable' | 'budgetMs'>,
+  ): T | Promise<T> {
     // A cache is slowed down to the pace of the disk instead of being refused.
     const mustWait = options.durable || (this.evictor.of(bucket) !== undefined && this.#storage.isBacklogged)
     return mustWait && !this.#storage.isSynced(lsn) ? this.waits.synced(lsn, result, options.budgetMs) : result

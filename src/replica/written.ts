@@ -51,11 +51,13 @@ export function writtenOf(
   const only = versions.length === 1 && keyState.versions.length === 1 && merged.refused.length === 0
   // The context is also withheld if it would cover superseded versions whose token tombstones the writer lacks.
   const reports = returnContext && only && !bootstrapping && record && !hasOtherTokenTombstones(record, keyState)
+  const { heldLive, siblings } = priorStateOf({ before, merged, keyState, nowMs })
   return {
     type: 'written',
     stored: merged.stored,
     durable,
-    ...priorStateOf({ before, merged, keyState, nowMs }),
+    heldLive,
+    siblings,
     context: reports ? contextOf(record, clock) : null,
     refused: merged.refused,
     bootstrapping,

@@ -137,7 +137,7 @@ export class Connection implements Caller {
       if (action === null) return
       this.#waiting = 'job' in action && action.job.isExclusive && this.#running > 0 ? action : null
       if (this.#waiting !== null) return
-      if ('job' in action) void this.#run(action.job, action.bytes, client.target, client.protocol)
+      if ('job' in action) this.#run(action.job, action.bytes, client.target, client.protocol)
       else {
         this.#fill(this.#addSlot(1), encodeReply(action.reply, client.protocol))
         if (action.isLast) this.#state = 'closing'
@@ -161,7 +161,7 @@ export class Connection implements Caller {
     }
   }
 
-  async #run(job: Job, commandBytes: number, target: Target, protocol: Protocol): Promise<void> {
+  #run(job: Job, commandBytes: number, target: Target, protocol: Protocol): void {
     const slot = this.#addSlot(Math.max(1, job.operations))
     this.#running++
     this.#isExclusive = job.isExclusive
@@ -176,20 +176,20 @@ export class Connection implements Caller {
       return true
     }
     const startedAt = performance.now()
-    let reply: Reply
-    try {
-      reply = await job.run({ shared: this.#shared, target, queues: this.#queues, hold })
-    } catch (error) {
-      reply = error instanceof ReplyError ? error : this.#hooks.onError(error)
+    const end = (reply: Reply): void => {
+      this.#hooks.onServed?.(isFailure(reply), performance.now() - startedAt)
+      this.#running--
+      this.#isExclusive = false
+      this.#bytes -= commandBytes + replyBytes
+      this.#reservedBytes -= job.reservedBytes
+      if (this.presence === 'gone') return
+      this.#fill(slot, encodeReply(reply, protocol))
+      this.#schedule()
     }
-    this.#hooks.onServed?.(isFailure(reply), performance.now() - startedAt)
-    this.#running--
-    this.#isExclusive = false
-    this.#bytes -= commandBytes + replyBytes
-    this.#reservedBytes -= job.reservedBytes
-    if (this.presence === 'gone') return
-    this.#fill(slot, encodeReply(reply, protocol))
-    this.#schedule()
+    // The frame of an async function would double what this class allocates for a command.
+    job
+      .run({ shared: this.#shared, target, queues: this.#queues, hold })
+      .then(end, (error: unknown) => end(error instanceof ReplyError ? error : this.#hooks.onError(error)))
   }
 
   #addSlot(operations: number): Slot {

@@ -15,11 +15,12 @@ export interface Job {
   readonly reservedBytes: number
   /** Whether no other command of the connection may run at the same time. */
   readonly isExclusive: boolean
+  /** Rejects instead of throwing. */
   readonly run: (execution: Execution) => Promise<Reply>
 }
 
 export function exclusiveJob(run: Job['run']): Job {
-  return { operations: 1, reservedBytes: 0, isExclusive: true, run }
+  return { operations: 1, reservedBytes: 0, isExclusive: true, run: async (execution) => run(execution) }
 }
 
 export function groupSizeOf({ limits }: Shared): number {

@@ -4,7 +4,7 @@
 import type { Step, StepResult } from '../core/atomic/steps.ts'
 import type { Principal } from '../service/access-control.ts'
 import type { KvService } from '../service/kv-service.ts'
-import type { Caller, KeyRequest } from '../service/requests.ts'
+import type { Caller, GetResult, KeyRequest, ManyRequest, PutResult } from '../service/requests.ts'
 import { errorOf } from './failures.ts'
 
 export type Result = Pick<StepResult, 'status' | 'existed' | 'expiresAtMs' | 'content' | 'sum'>
@@ -23,18 +23,28 @@ export function isRead({ op }: Step): boolean {
   return op === 'get' || op === 'measure'
 }
 
-export function requestOf({ principal, bucket, caller }: Target, key: string): KeyRequest {
+export function requestOf({ principal, bucket, caller }: Target): ManyRequest {
   // A draining connection reads no more input, so every command arrived before.
-  return { principal, bucket, caller, key, arrivedBeforeDrain: true, ignoresContext: true }
+  return { principal, bucket, caller, arrivedBeforeDrain: true, ignoresContext: true }
 }
 
 /** The result answers both `get` and `measure`. */
 export async function read(service: KvService, request: KeyRequest): Promise<Result> {
-  const outcome = await service.get(request)
+  return resultOfRead(await service.get(request))
+}
+
+/** Throws a `ReplyError` for a failure. */
+export function resultOfRead(outcome: GetResult): Result {
   if (outcome.type === 'not-found') return ABSENT
   if (outcome.type !== 'found') throw errorOf(outcome)
   const { content = null, expiresAtMs = null } = outcome.versions[0] ?? {}
   return { status: 'done', existed: true, expiresAtMs, content, sum: BigInt(content?.bytes.length ?? 0) }
+}
+
+/** Throws a `ReplyError` for a failure. */
+export function resultOfPut(outcome: PutResult): Result {
+  if (outcome.type !== 'stored') throw errorOf(outcome)
+  return DONE
 }
 
 export async function runAtomic(
@@ -64,15 +74,14 @@ export async function runLww(
 
 async function write(service: KvService, request: KeyRequest, step: Step): Promise<Result> {
   const { op, content, ttlMs, expiresAtMs } = step
-  const { principal, bucket, caller, key, arrivedBeforeDrain, ignoresContext } = request
+  const expiring = { ...request, ttlMs, expiresAtMs: expiresAtMs ?? undefined }
   // An expiry that has passed while the step waited means that the key is gone.
   const isGone = op === 'delete' || (expiresAtMs !== null && expiresAtMs <= Date.now() + 1)
   const outcome = await (isGone
     ? service.delete(request)
     : content === null
-      ? service.touch({ ...request, ttlMs, expiresAtMs: expiresAtMs ?? undefined })
-      : // A spread that adds properties is several times slower than this literal.
-        service.put({ principal, bucket, caller, key, arrivedBeforeDrain, ignoresContext, content, ttlMs, expiresAtMs: expiresAtMs ?? undefined }))
+      ? service.touch(expiring)
+      : service.put({ ...expiring, content }))
   switch (outcome.type) {
     case 'deleted':
       return { ...DONE, existed: (outcome.receipt.superseded ?? 0) > 0 }

@@ -45,6 +45,8 @@ export interface EventLoop {
 export interface Work<Outcome> {
   /** Undefined counts as a caller of its own that never leaves. */
   readonly caller: Caller | undefined
+  /** The number of operations that it counts as; 1 if absent. */
+  readonly weight?: number
   /** The size of the value that it sends to replicas. */
   readonly bytes: number
   /** How long it may wait for replicas that are busy with others, or in an overloaded queue. */
@@ -124,7 +126,7 @@ export class Admission {
     if (this.refusesAll()) return Promise.resolve(OVERLOADED)
     this.#enter(work)
     const hasTurn = !this.#budget.isSpent && this.#turnQueue.length === 0
-    if (hasTurn) this.#budget.spend()
+    if (hasTurn) this.#budget.spend(weightOf(work))
     if (hasTurn && fits(work, this.#shared, SHARED_POOL)) return this.#start(work, this.#shared, null, false)
     return new Promise((resolve) => {
       const waiter: Waiter = {
@@ -182,7 +184,7 @@ export class Admission {
       if (this.#dropIfGone(waiter, isOverloaded)) continue
       if (isOverloaded && hasExpired(waiter, now)) this.#refuse(waiter, 'cpu')
       else {
-        this.#budget.spend()
+        this.#budget.spend(weightOf(waiter.work))
         this.#toReplicas(waiter)
       }
     }
@@ -213,13 +215,14 @@ export class Admission {
     lane: Lane | null,
     hasWaited: boolean,
   ): Promise<Outcome | Rejected> {
-    usage.operations++
+    const weight = weightOf(work)
+    usage.operations += weight
     usage.bytes += bytesOf(work)
-    this.#running++
+    this.#running += weight
     const finish = (): void => {
-      usage.operations--
+      usage.operations -= weight
       usage.bytes -= bytesOf(work)
-      this.#running--
+      this.#running -= weight
       this.#leave(work)
       if (lane === null) this.#fillSharedPool()
       else {
@@ -301,15 +304,21 @@ export class Admission {
     waiter.refuse()
   }
 
-  #enter({ caller }: Work<unknown>): void {
-    this.#operations++
+  #enter(work: Work<unknown>): void {
+    const { caller } = work
+    this.#operations += weightOf(work)
     if (caller === undefined || caller.operations++ === 0) this.#callers++
   }
 
-  #leave({ caller }: Work<unknown>): void {
-    this.#operations--
+  #leave(work: Work<unknown>): void {
+    const { caller } = work
+    this.#operations -= weightOf(work)
     if (caller === undefined || --caller.operations === 0) this.#callers--
   }
+}
+
+function weightOf({ weight = 1 }: Work<unknown>): number {
+  return weight
 }
 
 function bytesOf({ bytes }: Work<unknown>): number {

@@ -24,9 +24,11 @@ import { type Rejected, rejected } from './requests.ts'
 export function checkNames(bucket: string, key?: string): Rejected | null {
   if (bucketNameOf(bucket) !== bucket)
     return rejected('bad-name', 'a bucket name cannot end in a NUL character, "gen:" and a number: that is reserved')
-  return (
-    checkName('bucket', bucket, BUCKET_BYTES_MAX) ?? (key === undefined ? null : checkName('key', key, KEY_BYTES_MAX))
-  )
+  return checkName('bucket', bucket, BUCKET_BYTES_MAX) ?? (key === undefined ? null : checkKey(key))
+}
+
+export function checkKey(key: string): Rejected | null {
+  return checkName('key', key, KEY_BYTES_MAX)
 }
 
 /** Unlike a key, a prefix may be empty, `.` or `..`. */

@@ -28,6 +28,8 @@ type Options = Pick<KeyOptions, 'bucket' | 'r' | 'w'> & {
   readonly key?: string
   readonly content?: Content
   readonly steps?: readonly Step[]
+  readonly keys?: readonly string[]
+  readonly entries?: readonly { readonly content: Content }[]
   timeoutMs: number
   retryAgeMs?: number
 }
@@ -58,6 +60,7 @@ export class CoordinatorGuard {
 /** One call of the coordinator, as admission control sees it. */
 class Operation implements Work<unknown> {
   readonly caller: Caller | undefined
+  readonly weight: number
   readonly bytes: number
   readonly timeoutMs: number
   readonly #node: GuardDeps
@@ -74,9 +77,10 @@ class Operation implements Work<unknown> {
     method: keyof Coordinator,
     options: Options,
   ) {
-    const { content, steps, retryAgeMs } = options
+    const { content, steps, keys, entries, retryAgeMs } = options
     this.caller = request.caller
-    this.bytes = content?.bytes.length ?? steps?.reduce((sum, step) => sum + (step.content?.bytes.length ?? 0), 0) ?? 0
+    this.weight = (keys ?? entries)?.length ?? 1
+    this.bytes = content?.bytes.length ?? bytesIn(steps ?? entries ?? [])
     this.timeoutMs = options.timeoutMs
     this.#node = node
     this.#deadlineMs = request.deadlineMs
@@ -99,7 +103,7 @@ class Operation implements Work<unknown> {
   /** The number of lanes does not depend on the number of buckets or keys, so clients cannot multiply the reserves. */
   lane(): string {
     const { bucket, key, r, w } = this.#options
-    if (key === undefined) return 'listing'
+    if (key === undefined) return this.#method
     // A node that has stopped cannot place a key, and its coordinator refuses the operation.
     const readiness = this.#node.readiness()
     if (!readiness.ready && readiness.finishes !== true) return 'not-ready'
@@ -108,4 +112,8 @@ class Operation implements Work<unknown> {
     const quorum = this.#permission === 'read' ? (r ?? settings.r) : `${w ?? settings.w} ${settings.durability}`
     return `${replicas} ${this.#permission} ${quorum}`
   }
+}
+
+function bytesIn(parts: readonly { readonly content: Content | null }[]): number {
+  return parts.reduce((sum, { content }) => sum + (content?.bytes.length ?? 0), 0)
 }

@@ -13,7 +13,9 @@ import type {
   KeyOptions,
   LeaseReadOptions,
   ListOptions,
+  PutManyOptions,
   PutOptions,
+  PutOutcome,
   RetryOptions,
   TouchOptions,
   UpdateOptions,
@@ -33,6 +35,7 @@ import {
   checkElements,
   checkExpiry,
   checkIdempotencyKey,
+  checkKey,
   checkNames,
   checkPrefix,
   checkRange,
@@ -40,7 +43,7 @@ import {
   checkTtl,
 } from './checks.ts'
 import { CONTENT_CODINGS_WANTED, normalContentEncoding } from './content-codings.ts'
-import { CoordinatorGuard, type GuardDeps } from './coordinator-guard.ts'
+import { CoordinatorGuard, type Grant, type GuardDeps } from './coordinator-guard.ts'
 import { readAndWait } from './lease-reads.ts'
 import {
   CURSOR_CHARS_MAX,
@@ -48,6 +51,7 @@ import {
   LIST_LIMIT_DEFAULT,
   LIST_LIMIT_MAX,
   LIST_OFFSETS,
+  MANY_KEYS_MAX,
   OPERATION_TIMEOUT_MS,
   OPERATION_TIMEOUT_MS_MAX,
   SERVICE_LIMITS,
@@ -67,6 +71,7 @@ import {
   type LeaseReadResult,
   type ListRequest,
   type ListResult,
+  type ManyRequest,
   type UpdateRequest,
   type UpdateResult,
   type PutRequest,
@@ -78,6 +83,7 @@ import {
   type TouchRequest,
   type TouchResult,
 } from './requests.ts'
+import type { BucketPermission } from './scopes.ts'
 
 export type ServiceDeps = GuardDeps & Pick<NodeApi, 'clusterId' | 'sealer'>
 
@@ -136,7 +142,57 @@ export class KvService {
     const rejection = this.#prepare(request, options) ?? this.#openContext(request, options)
     if (rejection !== null) return rejection
     if (request.times !== undefined) options.times = request.times
-    return this.#readResult(request, await grant.call('get', options))
+    return this.#readResult(request, key, await grant.call('get', options))
+  }
+
+  /** Reads several keys, each as `get` would. It is much cheaper where the replicas agree. */
+  async getMany(request: ManyRequest, keys: readonly string[]): Promise<GetResult[]> {
+    const { bucket } = request
+    const grant = this.#grantMany(request, 'read', keys.length)
+    const isValid = grant !== null && keys.every((key) => checkKey(key) === null)
+    const many = isValid ? await grant.call('getMany', { bucket, keys, timeoutMs: OPERATION_TIMEOUT_MS }) : null
+    if (many?.type === 'rejected') return keys.map(() => many)
+    return allOf(
+      keys.map((key, at) => {
+        const outcome = many?.outcomes[at]
+        // The bulk read has counted the key.
+        return outcome ? this.#readResult(request, key, outcome) : this.get({ ...request, key, times: many ? 0 : 1 })
+      }),
+    )
+  }
+
+  /** Writes several distinct keys without a context, each as `put` would. */
+  async putMany(request: ManyRequest, entries: PutManyOptions['entries']): Promise<PutResult[]> {
+    const { bucket } = request
+    const grant = this.#grantMany(request, 'write', entries.length)
+    const isValid =
+      grant !== null &&
+      entries.every(
+        ({ key, content, ttlMs }) =>
+          !(
+            checkKey(key) ??
+            checkContent(content, this.#limits) ??
+            checkBudget(content, bucket, this.#node) ??
+            checkTtl(ttlMs)
+          ),
+      )
+    const many = isValid ? await grant.call('putMany', { bucket, entries, timeoutMs: OPERATION_TIMEOUT_MS }) : null
+    if (many?.type === 'rejected') return entries.map(() => many)
+    return allOf(
+      entries.map((entry, at) => {
+        const outcome = many?.outcomes[at]
+        return outcome ? this.#putResult(request, entry.key, outcome) : this.put({ ...request, ...entry })
+      }),
+    )
+  }
+
+  /** Null if the operations must run one by one, which reports and logs the reason for each. */
+  #grantMany(request: ManyRequest, permission: BucketPermission, count: number): Grant | null {
+    const { principal, bucket, arrivedBeforeDrain } = request
+    if (count > MANY_KEYS_MAX || !this.access.allows(principal, permission, bucket)) return null
+    const grant =
+      this.admit(bucket, undefined, arrivedBeforeDrain) ?? this.#guard.authorize(request, permission, 'many')
+    return grant.type === 'granted' ? grant : null
   }
 
   /** A read with stampede protection. A principal that may not write never gets a lease, which would keep others waiting. */
@@ -160,7 +216,7 @@ export class KvService {
     if (rejection !== null) return rejection
     const outcome = await grant.call('leaseRead', options)
     if (!('lease' in outcome)) return outcome
-    const result = this.#readResult(request, outcome)
+    const result = this.#readResult(request, key, outcome)
     if (result.type !== 'found' && result.type !== 'not-found') return result
     const { granted, ...lease } = outcome.lease
     return {
@@ -180,9 +236,9 @@ export class KvService {
     return lease === null ? BAD_LEASE_TOKEN : await grant.call('renewLease', { ...options, lease, leaseMs })
   }
 
-  #readResult(request: KeyRequest, outcome: GetOutcome | Rejected): GetResult {
+  #readResult(request: ManyRequest, key: string, outcome: GetOutcome | Rejected): GetResult {
     if (outcome.type !== 'found' && outcome.type !== 'not-found') return outcome
-    const context = this.#seal(request, outcome.context)
+    const context = this.#seal(request, key, outcome.context)
     if (context !== null && outcome.type === 'found')
       return { ...outcome, versions: asWritten(outcome.versions), context }
     if (outcome.type === 'not-found' && (context !== null || outcome.context === null)) return { ...outcome, context }
@@ -207,8 +263,11 @@ export class KvService {
     if (rejection !== null) return rejection
     if (ttlMs !== undefined) options.ttlMs = ttlMs
     if (request.returnRepresentation === true) options.returnRepresentation = true
-    const outcome = await grant.call('put', options)
-    return outcome.type === 'stored' ? { ...outcome, context: this.#seal(request, outcome.context) } : outcome
+    return this.#putResult(request, key, await grant.call('put', options))
+  }
+
+  #putResult(request: ManyRequest, key: string, outcome: PutOutcome | Rejected): PutResult {
+    return outcome.type === 'stored' ? { ...outcome, context: this.#seal(request, key, outcome.context) } : outcome
   }
 
   async delete(request: DeleteRequest): Promise<DeleteResult> {
@@ -219,7 +278,9 @@ export class KvService {
       this.#prepare(request, options) ?? this.#prepareWrite(request, options) ?? prepareRetry(request, options)
     if (rejection !== null) return rejection
     const outcome = await grant.call('delete', options)
-    return outcome.type === 'deleted' ? { ...outcome, context: this.#seal(request, outcome.context) } : outcome
+    return outcome.type === 'deleted'
+      ? { ...outcome, context: this.#seal(request, request.key, outcome.context) }
+      : outcome
   }
 
   async touch(request: TouchRequest): Promise<TouchResult> {
@@ -239,7 +300,7 @@ export class KvService {
     if (request.precondition !== undefined) options.precondition = request.precondition
     const outcome = await grant.call('touch', options)
     if (outcome.type !== 'touched' && outcome.type !== 'not-found') return outcome
-    return { ...outcome, context: this.#seal(request, outcome.context) }
+    return { ...outcome, context: this.#seal(request, request.key, outcome.context) }
   }
 
   async increment(request: IncrementRequest): Promise<IncrementResult> {
@@ -277,7 +338,9 @@ export class KvService {
     if (expiresAtMs !== undefined) options.expiresAtMs = expiresAtMs
     if (precondition !== undefined) options.precondition = precondition
     const outcome = await grant.call('update', options)
-    return outcome.type === 'updated' ? { ...outcome, context: this.#seal(request, outcome.context) } : outcome
+    return outcome.type === 'updated'
+      ? { ...outcome, context: this.#seal(request, request.key, outcome.context) }
+      : outcome
   }
 
   /** Runs several steps on one key of an atomic bucket as one linearizable write. */
@@ -379,10 +442,15 @@ export class KvService {
   }
 
   /** Null if there is no context, or if its token would exceed 4 KiB. */
-  #seal({ bucket, key, ignoresContext }: KeyRequest, context: CausalContext | null): string | null {
+  #seal({ bucket, ignoresContext }: ManyRequest, key: string, context: CausalContext | null): string | null {
     if (context === null) return null
     return ignoresContext ? '' : sealContext(context, bucket, key, this.#node.sealer)
   }
+}
+
+/** Like `Promise.all`, without a promise for each result that is there already. */
+function allOf<Result>(results: (Result | Promise<Result>)[]): Result[] | Promise<Result[]> {
+  return results.some((result) => result instanceof Promise) ? Promise.all(results) : (results as Result[])
 }
 
 function prepareRetry({ idempotencyKey, retryAgeMs }: DeleteRequest, options: Mutable<RetryOptions>): Rejected | null {

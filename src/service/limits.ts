@@ -36,3 +36,6 @@ export const LIST_LIMIT_DEFAULT = 100
 export const LIST_LIMIT_MAX = 1000
 export const LIST_OFFSETS: number = 2 ** 52
 export const CURSOR_CHARS_MAX = 8192
+
+/** The keys of one `getMany` or `putMany`. */
+export const MANY_KEYS_MAX = 64

@@ -68,6 +68,9 @@ export interface KeyRequest extends BucketRequest {
   readonly times?: number | undefined
 }
 
+/** Several plain operations at the bucket's levels. The limit is `MANY_KEYS_MAX`. */
+export type ManyRequest = Pick<KeyRequest, 'principal' | 'bucket' | 'caller' | 'arrivedBeforeDrain' | 'ignoresContext'>
+
 export interface DeleteRequest extends KeyRequest {
   readonly precondition?: Precondition | undefined
   /** Outside atomic buckets it applies only to a PUT. */

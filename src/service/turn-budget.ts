@@ -18,8 +18,8 @@ export class TurnBudget {
     return this.#left <= 0
   }
 
-  spend(): void {
-    this.#left--
+  spend(operations: number): void {
+    this.#left -= operations
   }
 
   shortenNext(): void {

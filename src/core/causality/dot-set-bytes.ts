@@ -3,10 +3,12 @@
 import { ByteReader, ByteWriter } from '../bytes.ts'
 import { DotSet } from './dot-set.ts'
 
+const scratch = new ByteWriter()
+
 export function encodeDotSet(set: DotSet): Buffer {
-  const writer = new ByteWriter(64)
-  set.encode(writer)
-  return writer.finish()
+  scratch.begin()
+  set.encode(scratch)
+  return scratch.take()
 }
 
 /** Throws `MalformedBytes`. */

@@ -389,8 +389,7 @@ export function ownDotOf(bytes: Uint8Array | Split): Dot | null {
 
 /** Reads one counter per actor in the table. 0 marks an actor that only a version refers to. */
 function decodeSpan(reader: ByteReader, actors: ActorList): Span {
-  const tops: number[] = []
-  for (let i = 0; i < actors.length; i++) tops.push(reader.varint())
+  const tops = actors.map(() => reader.varint())
   if (!tops.includes(0)) return new Span(actors, tops)
   return new Span(
     actors.filter((_, i) => tops[i] !== 0),

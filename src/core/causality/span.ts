@@ -4,6 +4,9 @@
 import type { Dot, Actor } from './dot.ts'
 import { type ActorList, sameActors } from './actor-list.ts'
 
+/** Up to this many actors, searching for each is cheaper than merging the lists. */
+const FEW = 8
+
 export class Span {
   readonly actors: ActorList
   /** The highest counter of the actor at the same index. */
@@ -39,11 +42,12 @@ export class Span {
   raised(other: Span): Span {
     const mine = this.actors
     const theirs = other.actors
-    if (sameActors(mine, theirs)) {
+    // Most writers of a key have written it before.
+    if (theirs.length <= FEW && theirs.every((actor) => mine.includes(actor))) {
       const tops = this.tops.slice()
-      for (let i = 0; i < tops.length; i++) {
-        const top = other.tops[i] as number
-        if (top > (tops[i] as number)) tops[i] = top
+      for (let j = 0; j < theirs.length; j++) {
+        const i = mine.indexOf(theirs[j] as Actor)
+        tops[i] = Math.max(tops[i] as number, other.tops[j] as number)
       }
       return new Span(mine, tops)
     }

@@ -4,7 +4,7 @@
 import { isUtf8 } from 'node:buffer'
 import { isInt64, parseInt64 } from '../../core/atomic/steps.ts'
 import { type Content, NO_META } from '../../core/causality/version.ts'
-import { checkContent, checkNames } from '../../service/checks.ts'
+import { checkContent, checkKey } from '../../service/checks.ts'
 import { TTL_SECONDS_MAX } from '../../service/limits.ts'
 import { errorOfRejected } from '../failures.ts'
 import type { Words } from '../parser.ts'
@@ -41,7 +41,7 @@ export function keyOf(word: Buffer = NOTHING): string {
   // Decoding would replace each invalid byte with U+FFFD, so different keys would become one.
   if (!isUtf8(word)) throw new ReplyError('ERR the key is not valid UTF-8; encode binary keys, for example in base64')
   const key = word.toString()
-  const rejection = checkNames('bucket', key)
+  const rejection = checkKey(key)
   if (rejection !== null) throw errorOfRejected(rejection)
   return key
 }
