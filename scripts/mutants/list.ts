@@ -49,6 +49,23 @@ export const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: 'bulk-read-ignores-disagreement',
+    guarantee: 'G9',
+    edits: [
+      edit(
+        'coordinator/bulk-read.ts',
+        'else if (!same && !sameVersions(keyState ?? EMPTY_KEY_STATE, this.#first))',
+        'else if (false)',
+      ),
+      edit('coordinator/bulk-read.ts', ' || !sameVersions(keyState, this.#first)) return null', ') return null'),
+    ],
+  },
+  {
+    name: 'batch-acknowledged-before-fsync',
+    guarantee: 'G1, G7',
+    edits: [edit('replica/replica-service.ts', '{ durable: isDurable, budgetMs }', '{ durable: false, budgetMs }')],
+  },
+  {
     name: 'local-cache-outlives-write',
     guarantee: 'G7',
     edits: [edit('cache/hot-keys.ts', 'if (!this.#cache.isIdle) this.#cache.drop(idOf(options))', '')],
@@ -148,9 +165,9 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G6',
     edits: [
       edit(
-        'coordinator/key-coordinator.ts',
-        ": { type: 'found', versions, context, etag",
-        ": { type: 'found', versions, context: { ...context, seen: DotSet.empty() }, etag",
+        'coordinator/answers.ts',
+        "= { type: 'found', versions, context, etag",
+        "= { type: 'found', versions, context: { ...context, seen: DotSet.empty() }, etag",
       ),
     ],
   },

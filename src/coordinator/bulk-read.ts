@@ -96,13 +96,16 @@ class AgreedRead {
     const { primaries, self, others } = this.#plan
     if (others !== null) this.#conclude('given-up')
     else if (primaries.includes(self)) this.#ask(self, null)
-    else this.#askPeers(null)
+    else this.#askPeers(undefined)
   }
 
-  #askPeers(expect: ReplicaRead['expect']): void {
+  /** `own` is the local copy, if this node has been asked. */
+  #askPeers(own: KeyState | null | undefined): void {
     const { primaries, self, r, n } = this.#plan
     const asksAll = r < n && this.#deps.random.next() < this.#deps.readAllRate
     let asked = this.#answers
+    if (asked >= r && !asksAll) return
+    const expect = own === undefined ? null : expectation(own)
     for (const primary of primaries) {
       if ((asked >= r && !asksAll) || primary === self || !this.#group.canReach(primary)) continue
       asked++
@@ -129,7 +132,7 @@ class AgreedRead {
     this.#evictedUpTo = Math.max(this.#evictedUpTo, evictedUpTo)
     this.#latestTime = Math.max(this.#latestTime, time)
     if (this.#answers >= plan.r) this.#conclude('agreed')
-    if (member === plan.self) this.#askPeers(expectation(keyState))
+    if (member === plan.self) this.#askPeers(keyState)
   }
 
   #conclude(state: 'agreed' | 'given-up'): void {

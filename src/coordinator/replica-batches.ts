@@ -89,14 +89,14 @@ export class ReplicaBatches {
 
   /** Returns false if the read must be sent alone. */
   addRead(member: string, question: ReplicaRead, deadlineAt: number, done: Read['done']): boolean {
-    if (question.fallback || question.mustInclude !== null || question.trace) return false
+    if (question.fallback || question.mustInclude !== null || isSampled(question.trace)) return false
     this.#batchFor(this.#reads, member, question.name, false, deadlineAt).items.push({ question, deadlineAt, done })
     return true
   }
 
   /** Returns false if the write must be sent alone. */
   addWrite(member: string, write: OutgoingWrite, deadlineAt: number, done: Write['done']): boolean {
-    if (write.intent !== 'client' || write.mergedAway || write.trace) return false
+    if (write.intent !== 'client' || write.mergedAway || isSampled(write.trace)) return false
     let bytes = write.name.key.length
     for (const { content } of write.keyState.versions) bytes += content?.bytes.length ?? 0
     if (bytes > VALUE_BYTES_MAX) return false
@@ -205,6 +205,11 @@ export class ReplicaBatches {
       })
     })
   }
+}
+
+/** A batch carries no `traceparent`, so a request that is being traced travels alone. */
+function isSampled(trace: string | null | undefined): boolean {
+  return typeof trace === 'string' && /^..-.{32}-.{16}-.[13579bdf]/.test(trace)
 }
 
 /** A reply with the wrong number of results says nothing about any key. */

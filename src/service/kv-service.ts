@@ -13,7 +13,6 @@ import type {
   KeyOptions,
   LeaseReadOptions,
   ListOptions,
-  PutManyOptions,
   PutOptions,
   PutOutcome,
   RetryOptions,
@@ -35,7 +34,6 @@ import {
   checkElements,
   checkExpiry,
   checkIdempotencyKey,
-  checkKey,
   checkNames,
   checkPrefix,
   checkRange,
@@ -43,7 +41,7 @@ import {
   checkTtl,
 } from './checks.ts'
 import { CONTENT_CODINGS_WANTED, normalContentEncoding } from './content-codings.ts'
-import { CoordinatorGuard, type Grant, type GuardDeps } from './coordinator-guard.ts'
+import { CoordinatorGuard, type GuardDeps } from './coordinator-guard.ts'
 import { readAndWait } from './lease-reads.ts'
 import {
   CURSOR_CHARS_MAX,
@@ -51,13 +49,13 @@ import {
   LIST_LIMIT_DEFAULT,
   LIST_LIMIT_MAX,
   LIST_OFFSETS,
-  MANY_KEYS_MAX,
   OPERATION_TIMEOUT_MS,
   OPERATION_TIMEOUT_MS_MAX,
   SERVICE_LIMITS,
   type ServiceLimits,
   TTL_SECONDS_MAX,
 } from './limits.ts'
+import { getMany, type ManyDeps, type PutEntry, putMany } from './many.ts'
 import {
   type DeleteRequest,
   type DeleteResult,
@@ -83,7 +81,6 @@ import {
   type TouchRequest,
   type TouchResult,
 } from './requests.ts'
-import type { BucketPermission } from './scopes.ts'
 
 export type ServiceDeps = GuardDeps & Pick<NodeApi, 'clusterId' | 'sealer'>
 
@@ -107,6 +104,7 @@ export class KvService {
   readonly #guard: CoordinatorGuard
   readonly #node: Omit<ServiceDeps, 'coordinator'>
   readonly #limits: ServiceLimits
+  readonly #many: ManyDeps
 
   /** Without `admission`, every operation starts at once. */
   constructor(
@@ -119,6 +117,17 @@ export class KvService {
     this.#guard = new CoordinatorGuard(node, access, admission)
     this.#node = node
     this.#limits = limits
+    this.#many = {
+      access,
+      guard: this.#guard,
+      admit: ({ bucket, arrivedBeforeDrain }) => this.admit(bucket, undefined, arrivedBeforeDrain),
+      checkValue: (bucket, { content, ttlMs }) =>
+        checkContent(content, limits) ?? checkBudget(content, bucket, node) ?? checkTtl(ttlMs),
+      get: (request) => this.get(request),
+      put: (request) => this.put(request),
+      readResult: (request, key, outcome) => this.#readResult(request, key, outcome),
+      putResult: (request, key, outcome) => this.#putResult(request, key, outcome),
+    }
   }
 
   /** Null if the node serves requests now. */
@@ -146,53 +155,13 @@ export class KvService {
   }
 
   /** Reads several keys, each as `get` would. It is much cheaper where the replicas agree. */
-  async getMany(request: ManyRequest, keys: readonly string[]): Promise<GetResult[]> {
-    const { bucket } = request
-    const grant = this.#grantMany(request, 'read', keys.length)
-    const isValid = grant !== null && keys.every((key) => checkKey(key) === null)
-    const many = isValid ? await grant.call('getMany', { bucket, keys, timeoutMs: OPERATION_TIMEOUT_MS }) : null
-    if (many?.type === 'rejected') return keys.map(() => many)
-    return allOf(
-      keys.map((key, at) => {
-        const outcome = many?.outcomes[at]
-        // The bulk read has counted the key.
-        return outcome ? this.#readResult(request, key, outcome) : this.get({ ...request, key, times: many ? 0 : 1 })
-      }),
-    )
+  getMany(request: ManyRequest, keys: readonly string[]): Promise<GetResult[]> {
+    return getMany(this.#many, request, keys)
   }
 
   /** Writes several distinct keys without a context, each as `put` would. */
-  async putMany(request: ManyRequest, entries: PutManyOptions['entries']): Promise<PutResult[]> {
-    const { bucket } = request
-    const grant = this.#grantMany(request, 'write', entries.length)
-    const isValid =
-      grant !== null &&
-      entries.every(
-        ({ key, content, ttlMs }) =>
-          !(
-            checkKey(key) ??
-            checkContent(content, this.#limits) ??
-            checkBudget(content, bucket, this.#node) ??
-            checkTtl(ttlMs)
-          ),
-      )
-    const many = isValid ? await grant.call('putMany', { bucket, entries, timeoutMs: OPERATION_TIMEOUT_MS }) : null
-    if (many?.type === 'rejected') return entries.map(() => many)
-    return allOf(
-      entries.map((entry, at) => {
-        const outcome = many?.outcomes[at]
-        return outcome ? this.#putResult(request, entry.key, outcome) : this.put({ ...request, ...entry })
-      }),
-    )
-  }
-
-  /** Null if the operations must run one by one, which reports and logs the reason for each. */
-  #grantMany(request: ManyRequest, permission: BucketPermission, count: number): Grant | null {
-    const { principal, bucket, arrivedBeforeDrain } = request
-    if (count > MANY_KEYS_MAX || !this.access.allows(principal, permission, bucket)) return null
-    const grant =
-      this.admit(bucket, undefined, arrivedBeforeDrain) ?? this.#guard.authorize(request, permission, 'many')
-    return grant.type === 'granted' ? grant : null
+  putMany(request: ManyRequest, entries: readonly PutEntry[]): Promise<PutResult[]> {
+    return putMany(this.#many, request, entries)
   }
 
   /** A read with stampede protection. A principal that may not write never gets a lease, which would keep others waiting. */
@@ -446,11 +415,6 @@ export class KvService {
     if (context === null) return null
     return ignoresContext ? '' : sealContext(context, bucket, key, this.#node.sealer)
   }
-}
-
-/** Like `Promise.all`, without a promise for each result that is there already. */
-function allOf<Result>(results: (Result | Promise<Result>)[]): Result[] | Promise<Result[]> {
-  return results.some((result) => result instanceof Promise) ? Promise.all(results) : (results as Result[])
 }
 
 function prepareRetry({ idempotencyKey, retryAgeMs }: DeleteRequest, options: Mutable<RetryOptions>): Rejected | null {

@@ -139,6 +139,7 @@ class SeedRun {
         bytesMax: plan.bytesMax,
         siblingsMax: plan.siblingsMax,
         partBytes: plan.partBytes,
+        ...(plan.pipelined && { batchKeysMin: 1 }),
         endedActorsMax: plan.endedActorsMax,
         ...plan.files,
       },

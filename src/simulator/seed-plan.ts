@@ -171,6 +171,8 @@ export interface SeedPlan {
   readonly files: Pick<NodeLimits, 'segmentBytesMax' | 'checkpointBytesMin'>
   /** Larger messages are sent in parts, and frame faults do not apply to parts. */
   readonly partBytes: number
+  /** Plain requests take the bulk path, and even a single read or write travels to a replica as a batch. */
+  readonly pipelined: boolean
   /**
    * A negative value retires actors even when there are few. At 1000 none is ever retired, as in a newly formed
    * cluster.
@@ -231,6 +233,7 @@ export function planOf(seed: number): SeedPlan {
     ownLevels: random.chance(0.7),
     sloppyAllowed,
     partBytes: random.fork('parts').pick([1 << 10, 64 << 10]),
+    pipelined: random.fork('pipelined').chance(0.35),
     endedActorsMax: random.fork('lives').pick([-1000, -1000, 0, 1000]),
     valueBytesMax: random.pick([60, 300, 3000]),
     ...constantsOf(random.fork('constants')),

@@ -4,6 +4,7 @@
 import { crc32 } from 'node:zlib'
 import { decodeKeyState } from '../core/causality/key-state.ts'
 import { partitionOf } from '../core/ring/partition.ts'
+import type { BatchedRead } from '../protocol/batch-messages.ts'
 import { decodeFrame } from '../protocol/codec.ts'
 import { CHECK_BYTES, type Frame, LENGTH_BYTES, PART, type Reply, type Request } from '../protocol/messages.ts'
 import { describeVersion } from './describe.ts'
@@ -126,6 +127,10 @@ const NOTHING = Buffer.alloc(0)
 
 type Description = Pick<Message, 'kind' | 'text'>
 
+function versionsIn(keyState: Uint8Array): string {
+  return decodeKeyState(keyState).versions.map(describeVersion).join(' and ')
+}
+
 function describeRequest(request: Request): Description {
   switch (request.type) {
     case 'write': {
@@ -136,6 +141,14 @@ function describeRequest(request: Request): Description {
     }
     case 'read':
       return { kind: 'read', text: `read ${request.bucket}/${request.key}${request.fallback ? ' from hints' : ''}` }
+    case 'write-batch': {
+      const writes = request.keyStates.map(
+        (keyState, at) => `${request.bucket}/${request.keys[at]} ${versionsIn(keyState)}`,
+      )
+      return { kind: 'write', text: `write ${writes.join('; ')}` }
+    }
+    case 'read-batch':
+      return { kind: 'read', text: `read ${request.bucket}/${request.keys.join(', ')}` }
     case 'compare':
       // Digest comparisons are frequent, so only those that find a difference are drawn.
       return { kind: 'other', text: 'compare' }
@@ -158,13 +171,23 @@ function describeReply(reply: Reply): Description {
         text: reply.keyState === null ? 'same digest, or no record' : versions.join(' and ') || 'no version',
       }
     }
+    case 'write-batch':
+      return { kind: 'reply', text: reply.results.map((one) => one?.outcome ?? 'send alone').join('; ') }
+    case 'read-batch': {
+      const describe = (one: BatchedRead | true | null): string =>
+        one === null
+          ? 'send alone'
+          : one === true
+            ? 'same digest'
+            : one.keyState
+              ? versionsIn(one.keyState)
+              : 'no record'
+      return { kind: 'reply', text: reply.results.map(describe).join('; ') }
+    }
     case 'refused':
       return { kind: 'reply', text: `refused: ${reply.reason}` }
     case 'exchange': {
-      const records = reply.records.map(
-        ({ bucket, key, keyState }) =>
-          `${bucket}/${key} ${decodeKeyState(keyState).versions.map(describeVersion).join(' and ')}`,
-      )
+      const records = reply.records.map(({ bucket, key, keyState }) => `${bucket}/${key} ${versionsIn(keyState)}`)
       return { kind: 'exchange', text: records.length === 0 ? 'no missing records' : records.join('; ') }
     }
     case 'compare':

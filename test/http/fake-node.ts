@@ -17,11 +17,14 @@ import type {
   DeleteOutcome,
   ExplainEntry,
   Failure,
+  GetManyOptions,
   GetOptions,
   GetOutcome,
   KeyOptions,
   ListOptions,
   ListOutcome,
+  Many,
+  PutManyOptions,
   PutOptions,
   PutOutcome,
   IncrementOptions,
@@ -259,6 +262,14 @@ export class FakeNode implements NodeApi, Coordinator {
       revision: 7,
       ...reported,
     })
+  }
+
+  getMany({ keys }: GetManyOptions): Promise<Many<never>> {
+    return Promise.resolve({ type: 'many', outcomes: keys.map(() => null) })
+  }
+
+  putMany({ entries }: PutManyOptions): Promise<Many<never>> {
+    return Promise.resolve({ type: 'many', outcomes: entries.map(() => null) })
   }
 
   /** The fake has no bucket with eviction. */

@@ -23,6 +23,8 @@ const content = fc.record({
 })
 const atomicAddress = { bucket, key, partition: uint, membersDigest: label, settingsVersion: uint }
 
+const batch = { bucket, membersDigest: label, settingsVersion: amount, keys: fc.array(key), partitions: fc.array(uint) }
+
 export const request: Arbitrary<Request> = fc.oneof(
   fc
     .record({
@@ -90,6 +92,13 @@ export const request: Arbitrary<Request> = fc.oneof(
   fc.record({ type: fc.constant('uses' as const), bucket: fc.constant('pages'), uses: binary }),
   fc.record({ type: fc.constant('rates' as const) }),
   fc.record({ type: fc.constant('vitals' as const) }),
+  fc.record({ type: fc.constant('read-batch' as const), ...batch, expectDigests: fc.array(orNull(label)) }),
+  fc.record({
+    type: fc.constant('write-batch' as const),
+    ...batch,
+    durable: fc.boolean(),
+    keyStates: fc.array(binary),
+  }),
   fc.record({
     type: fc.constant('lease' as const),
     bucket,
@@ -234,6 +243,28 @@ export const reply: Arbitrary<Reply> = fc.oneof(
   }),
   fc.record({ type: fc.constant('buckets' as const), names: fc.array(bucket), bootstrapping: fc.boolean() }),
   fc.record({ type: fc.constant('uses' as const) }),
+  fc.record({
+    type: fc.constant('read-batch' as const),
+    results: fc.array(
+      orNull(fc.oneof(fc.constant(true as const), fc.record({ digest: label, keyState: orNull(binary) }))),
+    ),
+  }),
+  fc.record({
+    type: fc.constant('write-batch' as const),
+    results: fc.array(
+      orNull(
+        fc.record({
+          outcome: fc.constantFrom('stored' as const, 'already' as const),
+          durable: fc.boolean(),
+          heldLive: fc.boolean(),
+          siblings: uint,
+          context: orNull(binary),
+          refusedDots: orNull(binary),
+          bootstrapping: fc.boolean(),
+        }),
+      ),
+    ),
+  }),
   fc.record({
     type: fc.constant('prepare' as const),
     isGranted: fc.boolean(),

@@ -72,6 +72,8 @@ it('says whether a failed write may have taken effect', async () => {
   vi.spyOn(admission, 'run').mockResolvedValueOnce(OVERLOADED)
   expect(await client.send('SET', 'a', 1)).toMatch(/^-TRYAGAIN .*not carried out/)
   vi.spyOn(admission, 'run').mockResolvedValueOnce(OVERLOADED)
+  expect(await client.send('MSET', 'a', 1, 'b', 2)).toMatch(/^-TRYAGAIN .*not carried out/)
+  vi.spyOn(node, 'put').mockResolvedValueOnce({ type: 'not-serving', detail: 'starting' } as never)
   expect(await client.send('MSET', 'a', 1, 'b', 2)).toMatch(/^-UNKNOWN .*some of its keys/)
   vi.spyOn(node, 'put').mockResolvedValueOnce({
     type: 'quorum-not-met',

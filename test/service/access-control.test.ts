@@ -54,8 +54,10 @@ test('no method of the service reaches the coordinator without a scope for the b
   )
   expect(operations).toEqual(expect.arrayContaining(['get', 'put', 'delete', 'list']))
   for (const name of operations) {
-    const call = (principal: object): unknown =>
-      Reflect.apply(Reflect.get(service, name) as () => unknown, service, [{ principal, bucket: 'other', key: 'k' }])
+    const method = Reflect.get(service, name) as (...args: unknown[]) => unknown
+    const items = name === 'putMany' ? [{ key: 'k' }] : ['k']
+    const call = async (principal: object): Promise<unknown> =>
+      [await method.call(service, { principal, bucket: 'other', key: 'k' }, items)].flat()[0]
     expect(await call(ANONYMOUS), name).toMatchObject({ type: 'rejected', reason: 'unauthenticated' })
     expect(await call(access.authenticate('a')), name).toMatchObject({ type: 'rejected', reason: 'forbidden' })
   }

@@ -124,7 +124,7 @@ test('the operations of one caller count once, and the starts in a turn follow t
     await model.turn()
     return model.started - before
   }
-  await model.openLoop(3000, 4000, { caller: { presence: 'connected' } })
+  await model.openLoop(3000, 4000, { caller: { presence: 'connected', operations: 0 } })
   expect(await startsInTurn(0)).toBeCloseTo(TURN_TARGET_MS / model.costMs, -1)
   model.costMs = 100
   expect(await startsInTurn(5)).toBe(STARTS_MIN)
@@ -136,21 +136,23 @@ test('the operations of one caller count once, and the starts in a turn follow t
 })
 
 test('the number of operations has a hard limit', async () => {
-  void model.offerMany(OPERATIONS_MAX, { caller: { presence: 'connected' } }, stalled().promise)
+  void model.offerMany(OPERATIONS_MAX, { caller: { presence: 'connected', operations: 0 } }, stalled().promise)
   expect(await model.offer()).toBe(OVERLOADED)
   expect(model.admission.stats().shed).toEqual({ ...NOTHING_SHED, limit: 1 })
 })
 
 test('an operation whose caller has gone is not started, and a half-closed caller is served', async () => {
   void model.offerMany(STARTS_MAX)
-  const outcomes = (['gone', 'half-closed'] as const).map((presence) => model.offer({ caller: { presence } }))
+  const outcomes = (['gone', 'half-closed'] as const).map((presence) =>
+    model.offer({ caller: { presence, operations: 0 } }),
+  )
   await model.drain()
   expect(await Promise.all(outcomes)).toEqual([OVERLOADED, 'done'])
   expect(model.started).toBe(STARTS_MAX + 1)
 })
 
 test('an overloaded queue drops half-closed callers', async () => {
-  const caller: { presence: Caller['presence'] } = { presence: 'connected' }
+  const caller = { presence: 'connected' as Caller['presence'], operations: 0 }
   const fromMs = model.nowMs
   while (model.refused === 0 && model.nowMs - fromMs < 10_000) {
     void model.offerMany(3 * STARTS_MAX)

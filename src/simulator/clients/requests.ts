@@ -29,6 +29,7 @@ import type { Host } from '../simulated-cluster.ts'
 import { TouchRecord } from '../touch-record.ts'
 import { tally, type World } from '../world.ts'
 import type { Memory } from './memory.ts'
+import { getPipelined, putPipelined } from './pipelined.ts'
 
 /** A PUT, which may be sent more than once. */
 export interface PutRequest {
@@ -66,7 +67,9 @@ export class Requests {
 
   put(request: PutRequest, host: Host): Promise<void> {
     const { key, write, options } = request
-    const start = (coordinator: Coordinator): Promise<Stored | Failure> => coordinator.put(options)
+    const { plan, cluster } = this.#world
+    const start = (coordinator: Coordinator): Promise<Stored | Failure> =>
+      plan.pipelined ? putPipelined(coordinator, options, cluster.time) : coordinator.put(options)
     // Earlier attempts were reported as not applied, but this one may be applied.
     if (write.fate === 'void') write.fate = 'pending'
     return this.#send({ kind: 'put', key, write, options }, host, start, (observed, outcome) => {
@@ -77,7 +80,9 @@ export class Requests {
 
   /** Returns null if the read failed. */
   async get(key: KeyHistory, options: GetOptions, host: Host): Promise<Found | NotFound | null> {
-    const start = (coordinator: Coordinator): Promise<Found | NotFound | Failure> => coordinator.get(options)
+    const { plan, cluster } = this.#world
+    const start = (coordinator: Coordinator): Promise<Found | NotFound | Failure> =>
+      plan.pipelined ? getPipelined(coordinator, options, cluster.time) : coordinator.get(options)
     let answer: Found | NotFound | null = null
     await this.#send({ kind: 'get', key, write: null, options }, host, start, (observed, outcome) => {
       answer = outcome

@@ -1,0 +1,170 @@
+import { describe, expect, test } from 'vitest'
+import type { GetOutcome, PutOutcome } from '../../../src/coordinator/operations.ts'
+import type { Request } from '../../../src/protocol/messages.ts'
+import type { Host } from '../../../src/simulator/simulated-cluster.ts'
+import { wait } from '../../../src/simulator/virtual-clock.ts'
+import { configure, nodeOf, Scenario, type ScenarioOptions } from './scenario.ts'
+
+const COMMON = { bucket: 'kitchen', timeoutMs: 4000 }
+const KEYS = Array.from({ length: 40 }, (_, index) => `key-${index}`)
+const NO_REPAIR = { antiEntropy: false, handoff: false, readAllRate: 0 }
+
+function begin(options: ScenarioOptions = {}): Promise<Scenario> {
+  return Scenario.begin({ nodes: 3, bucket: { conflict: 'lww' }, repairOptions: NO_REPAIR, ...options })
+}
+
+function pass({ cluster }: Scenario, ms: number): Promise<void> {
+  return cluster.time.runToCompletion(wait(cluster.time, ms))
+}
+
+async function putMany(s: Scenario, keys = KEYS, ttlMs: number | null = null): Promise<readonly (PutOutcome | null)[]> {
+  const entries = keys.map((key) => ({
+    key,
+    ttlMs,
+    content: { contentType: 'text/plain', meta: [], bytes: Buffer.from(key) },
+  }))
+  return (await s.cluster.time.runToCompletion(nodeOf(s.r0).coordinator.putMany({ ...COMMON, entries }))).outcomes
+}
+
+async function getMany(s: Scenario, keys = KEYS, host = s.r0): Promise<readonly (GetOutcome | null)[]> {
+  return (await s.cluster.time.runToCompletion(nodeOf(host).coordinator.getMany({ ...COMMON, keys }))).outcomes
+}
+
+function textOf(outcome: GetOutcome | null): string | null {
+  if (outcome?.type !== 'found') return outcome?.type ?? null
+  return outcome.versions.map(({ content }) => Buffer.from(content?.bytes ?? []).toString()).join()
+}
+
+/** Records the reads and writes that the host sends from now on, as `member type`. */
+function watch(host: Host): string[] {
+  const sent: string[] = []
+  const { links } = host.node!.components!
+  const ask = links.ask.bind(links)
+  links.ask = (member, request: Request, options, done) => {
+    if (/^(read|write)/.test(request.type)) sent.push(`${member} ${request.type}`)
+    ask(member, request, options, done as never)
+  }
+  return sent
+}
+
+describe('batches to replicas', () => {
+  test('writes that start together take one request per peer, are durable, and count one by one in the metrics', async () => {
+    const s = await begin()
+    const sent = watch(s.r0)
+    const outcomes = await s.cluster.time.runToCompletion(
+      Promise.all(KEYS.map((key) => s.beginPut(s.r0, key, {}, key))),
+    )
+    for (const outcome of outcomes)
+      expect(outcome.receipt).toMatchObject({ guarantee: 'strict', durable: outcome.receipt.replied })
+    expect(sent.toSorted()).toEqual([`${s.r1.name} write-batch`, `${s.r2.name} write-batch`].toSorted())
+    expect(s.r0.node!.components!.links.counters.sent.get('request.write')?.frames).toBe(2 * KEYS.length)
+    await s.kill(s.r0, s.r1, s.r2)
+    await s.restart(s.r0, s.r1, s.r2)
+    for (const key of KEYS) expect(await s.shows(s.r1, {}, key)).toEqual([key])
+  })
+
+  test('a member of feature level 0 gets single requests', async () => {
+    const s = await begin()
+    await s.kill(s.r1)
+    configure(s.r1, { featureLevel: 0 })
+    await s.restart(s.r1)
+    const sent = watch(s.r0)
+    await putMany(s)
+    await pass(s, 500)
+    expect((await getMany(s)).map(textOf)).toEqual(KEYS)
+    expect(new Set(sent.filter((one) => one.startsWith(s.r1.name)))).toEqual(
+      new Set([`${s.r1.name} write`, `${s.r1.name} read`]),
+    )
+    expect(sent).toContain(`${s.r2.name} write-batch`)
+  })
+
+  test('a refused write gets its own reason, and the others of its batch are stored', async () => {
+    const s = await begin({ bucket: { conflict: 'siblings' }, limits: { siblingsMax: 1 } })
+    await s.write(s.r0, 'first', { w: 'all' }, 'key-1')
+    const outcomes = await putMany(s, KEYS.slice(0, 3))
+    expect(outcomes.map((outcome) => outcome?.type)).toEqual(['stored', 'too-many-siblings', 'stored'])
+    expect(await s.shows(s.r1, { r: 'all' }, 'key-1')).toEqual(['first'])
+  })
+
+  test('full replicas report that nothing was applied', async () => {
+    const s = await begin()
+    await s.write(s.r0, 'x'.repeat(8000), { w: 'all' })
+    await s.fill(s.r0, s.r1, s.r2)
+    for (const outcome of await putMany(s))
+      expect(outcome).toMatchObject({ type: 'storage-full', outcome: 'not-applied' })
+  })
+
+  test('a primary that is down gets a hint for every write', async () => {
+    const s = await begin({ repairOptions: { ...NO_REPAIR, handoff: true } })
+    await s.kill(s.r2)
+    expect((await putMany(s)).map((outcome) => outcome?.type)).toEqual(KEYS.map(() => 'stored'))
+    await s.restart(s.r2)
+    await s.until(() => s.records(s.r2) === KEYS.length)
+  })
+})
+
+describe('bulk reads', () => {
+  test.each([3, 5])('give what single reads give, on %i nodes', async (nodes) => {
+    const s = await begin({ nodes })
+    await putMany(s, KEYS.slice(0, 30))
+    await s.delete(s.r0, 'key-0')
+    await pass(s, 300)
+    const sent = watch(s.r0)
+    const outcomes = await getMany(s)
+    expect(sent.length).toBeLessThan(nodes)
+    for (const [at, key] of KEYS.entries()) expect(outcomes[at], key).toEqual(await s.get(s.r0, {}, key))
+  })
+
+  test('leave a key to a single read if its replicas disagree', async () => {
+    const s = await begin()
+    await putMany(s)
+    await pass(s, 300)
+    await s.cutOff(s.r0)
+    await s.write(s.r1, 'newer', {}, 'key-3')
+    await s.reunite()
+    expect((await getMany(s)).map(textOf)).toEqual(KEYS.with(3, null as never))
+    expect(await s.shows(s.r0, {}, 'key-3')).toEqual(['newer'])
+  })
+
+  test('leave an expired value to a single read, which records the expiry', async () => {
+    const s = await begin({ timings: { purgeIntervalMs: 600_000 } })
+    await putMany(s, ['brief'], 500)
+    await putMany(s, ['lasting'], 60_000)
+    await pass(s, 1000)
+    expect((await getMany(s, ['brief', 'lasting'])).map(textOf)).toEqual([null, 'lasting'])
+  })
+
+  test('do not wait for a silent replica, and avoid one that is down', async () => {
+    const s = await begin()
+    await putMany(s)
+    await pass(s, 300)
+    s.cluster.network.cut(s.r1.name, s.r0.name)
+    const startedAt = s.cluster.time.now
+    expect(new Set((await getMany(s)).map((outcome) => outcome?.type ?? null))).toEqual(new Set(['found', null]))
+    expect(s.cluster.time.now - startedAt).toBeLessThan(400)
+    await s.kill(s.r1)
+    expect((await getMany(s)).map(textOf)).toEqual(KEYS)
+  })
+
+  test('repair a replica outside the quorum', async () => {
+    const s = await begin({ repairOptions: { ...NO_REPAIR, readAllRate: 1 } })
+    await s.kill(s.r2)
+    await putMany(s)
+    await s.restart(s.r2)
+    s.cluster.network.cut(s.r2.name, s.r0.name)
+    expect((await getMany(s)).map(textOf)).toEqual(KEYS)
+    s.cluster.network.healAll()
+    await s.until(() => s.records(s.r2) === KEYS.length)
+  })
+
+  test('serve no atomic bucket, and nothing from before a bucket was deleted', async () => {
+    const s = await begin()
+    await putMany(s)
+    await s.cluster.time.runToCompletion(nodeOf(s.r1).deleteBucket('kitchen'))
+    await pass(s, 2000)
+    expect((await getMany(s)).map(textOf)).toEqual(KEYS.map(() => 'not-found'))
+    await s.cluster.time.runToCompletion(nodeOf(s.r1).putBucket('kitchen', { conflict: 'atomic' }))
+    await pass(s, 2000)
+    expect([await getMany(s), await putMany(s)]).toEqual([KEYS.map(() => null), KEYS.map(() => null)])
+  })
+})
