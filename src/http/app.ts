@@ -201,7 +201,8 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     for (const one of [method].flat()) {
       const latency = metrics.route(one, url)
       const kind = trafficKindOf(one, url)
-      if (kind !== null) traffic.include(kind, latency)
+      // A listing scans partitions, so one of them would hide the latency of all requests on keys.
+      if (kind !== null) traffic.include(kind, latency, url !== '/v1/kv/:bucket')
       byMethod.set(one, latency)
     }
     latencies.set(url, byMethod)

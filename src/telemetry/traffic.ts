@@ -19,12 +19,13 @@ export interface TrafficTotals extends Readonly<Record<TrafficKind, number>> {
 export const TRAFFIC_BOUNDS: readonly number[] = new LatencyRecorder().bounds
 
 export class TrafficMeter {
-  readonly #sources: (readonly [TrafficKind, RouteLatency])[] = []
+  readonly #sources: (readonly [TrafficKind, RouteLatency, isTimed: boolean])[] = []
   #failedOperations = 0
   #shed = 0
 
-  include(kind: TrafficKind, latency: RouteLatency): void {
-    this.#sources.push([kind, latency])
+  /** Without `isTimed`, the requests are counted but their latency is left out. */
+  include(kind: TrafficKind, latency: RouteLatency, isTimed = true): void {
+    this.#sources.push([kind, latency, isTimed])
   }
 
   countShed(): void {
@@ -40,11 +41,12 @@ export class TrafficMeter {
   totals(): TrafficTotals {
     const latency = [0, ...TRAFFIC_BOUNDS.map(() => 0)]
     const totals = { reads: 0, writes: 0, batches: 0, redis: 0, failed: this.#failedOperations, shed: this.#shed }
-    for (const [kind, { byClass }] of this.#sources) {
+    for (const [kind, { byClass }, isTimed] of this.#sources) {
       for (const [statusClass, { count, counts }] of byClass) {
         if (count === 0) continue
         totals[kind] += count
         if (statusClass === '5xx') totals.failed += count
+        if (!isTimed) continue
         for (const [index, inBucket] of counts.entries()) latency[index] = (latency[index] ?? 0) + inBucket
       }
     }

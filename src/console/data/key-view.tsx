@@ -85,7 +85,7 @@ export function KeyView({ bucket, name, settings, isWritable, onKeysChanged }: P
         api={api}
         base={edit.base}
         onSave={(value) => put(value, edit.seen)}
-        onCancel={() => setEdit(null)}
+        onCancel={() => written(true, true)}
       />
     )
     if (versions.length > 1)
@@ -102,7 +102,7 @@ export function KeyView({ bucket, name, settings, isWritable, onKeysChanged }: P
         </Siblings>
       )
     if (editor) return editor
-    if (first) return <ValueView key={first.id} api={api} version={first} revision={seen.revision} />
+    if (first) return <ValueView key={`${first.id} ${seen.etag}`} api={api} version={first} revision={seen.revision} />
     if (!isWritable) return <Empty title="This key has no value" />
     return (
       <>
@@ -211,6 +211,6 @@ function explainConflict(error: unknown): never {
   throw new ApiError(
     412,
     error.code,
-    'The key has changed since you read it, so nothing was written. Read it again and repeat your change',
+    'The key has changed since you read it, so nothing was written. Cancel your change, or read the key again, to see its new value',
   )
 }

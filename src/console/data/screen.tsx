@@ -99,9 +99,8 @@ function BucketView(props: { bucket: string; keyName: string | undefined; identi
             <Visible text={bucket} /> <span class="tag">{title}</span>{' '}
             {!isWritable && <span class="tag">Read-only</span>}
           </h1>
-          <p class="note">
-            {does} {inWords(settings)}
-          </p>
+          <p class="note">{does}</p>
+          <small>{inWords(settings)}</small>
         </div>
         {isAdmin(identity) && (
           <div class="row">
@@ -160,7 +159,7 @@ function BucketView(props: { bucket: string; keyName: string | undefined; identi
 }
 
 function inWords({ n, r, w, sloppy, durability, ttlSeconds }: Settings): string {
-  const facts = [`N ${n}`, `R ${r}`, `W ${w}`, sloppy ? 'sloppy' : 'no fallbacks', durability]
+  const facts = [`N=${n}`, `R=${r}`, `W=${w}`, sloppy ? 'sloppy' : 'no fallbacks', durability]
   return [...facts, ...(ttlSeconds === null ? [] : [`TTL ${formatSpan(1000 * ttlSeconds)}`])].join(' · ')
 }
 

@@ -1,7 +1,7 @@
 // The siblings of a key side by side, and the two ways to resolve them: keep one, or write a merged value.
 
 import type { ComponentChildren } from 'preact'
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useState } from 'preact/hooks'
 import type { KeyApi, Version } from '../api/keys.ts'
 import { Notice } from '../ui/parts.tsx'
 import { ValueView } from './value-view.tsx'
@@ -22,8 +22,7 @@ interface Props {
 
 export function Siblings({ api, versions, isWritable, isBusy, onKeep, onMerge, children }: Props) {
   const [shown, setShown] = useState(SHOWN_STEP)
-  const merge = useRef<HTMLElement>(null)
-  useEffect(() => merge.current?.focus(), [Boolean(children)])
+
   const newestFirst = versions.toSorted((a, b) => b.modifiedMs - a.modifiedMs)
   return (
     <>
@@ -58,7 +57,7 @@ export function Siblings({ api, versions, isWritable, isBusy, onKeep, onMerge, c
         </button>
       )}
       {children && (
-        <section ref={merge} tabIndex={-1} class="stack tight" aria-label="Merged value">
+        <section class="stack tight" aria-label="Merged value">
           <h3>Merged value</h3>
           {children}
         </section>

@@ -1,6 +1,6 @@
 // Edits a value with its type, expiry and metadata. Bytes that the user does not touch are written back unchanged.
 
-import { useState } from 'preact/hooks'
+import { useEffect, useRef, useState } from 'preact/hooks'
 import { type Bytes, type KeyApi, type Version, WHOLE_BYTES_MAX } from '../api/keys.ts'
 import { asError, useAction, useLoad } from '../state/hooks.ts'
 import { Form, Segments, SelectField, TextField } from '../ui/form.tsx'
@@ -56,6 +56,8 @@ function Editor({ api, base, original, onSave, onCancel }: Props & { original: B
   const [ttl, setTtl] = useState('1h')
   const [meta, setMeta] = useState(base?.meta ?? [])
   const action = useAction()
+  const area = useRef<HTMLTextAreaElement>(null)
+  useEffect(() => area.current?.focus(), [])
   const contentType = type ?? (file ? file.type || TYPES.Hex : TYPES[draft?.format ?? 'Text'])
 
   const switchTo = (format: Format): void => {
@@ -103,6 +105,7 @@ function Editor({ api, base, original, onSave, onCancel }: Props & { original: B
         </Notice>
       ) : draft ? (
         <textarea
+          ref={area}
           class="value"
           aria-label="Value"
           rows={8}

@@ -77,7 +77,10 @@ export function Facts({
     ['Version', id],
     ['Revision', revision],
   ] as const
-  const rows = [...facts.filter(([, value]) => value), ...meta.map(([name, value]) => [`meta ${name}`, value] as const)]
+  const rows = [
+    ...facts.filter(([, value]) => value),
+    ...meta.map(([name, value]) => [`Meta: ${name}`, value] as const),
+  ]
   return (
     <dl class="facts">
       {rows.map(([name, value]) => (

@@ -21,6 +21,8 @@ const ERRORS: Series = [
   ['failed', 'Failed', '#e5534b'],
   ['shed', 'Refused for overload', '#d9a13b'],
 ]
+/** In seconds. The time axis starts short, so that a page that was just opened does not show empty charts. */
+const SPANS = [30, 60]
 /** These greys are legible on both themes, so a change of theme needs no redraw. */
 const AXIS = { stroke: '#7d8698', font: '11px Inter, system-ui, sans-serif', ticks: { show: false } }
 
@@ -64,14 +66,14 @@ function Chart({ title, unit, series, history, format, isSummed }: Props) {
   }, [])
   useEffect(() => {
     const nowMs = history.at(-1)?.atMs ?? 0
-    const columns = series.map(([field], index) => {
+    const columns = series.map(([field]) => {
       const values = history.map((sample) => sample[field] ?? null)
-      // A series that is zero throughout would only hide the first one.
-      return index === 0 || values.some(Boolean) ? values : values.map(() => null)
+      return values.some(Boolean) ? values : values.map(() => null)
     })
     plot.current?.setData([history.map(({ atMs }) => (atMs - nowMs) / 1000), ...columns])
   }, [history])
 
+  const isFlat = !history.some((sample) => series.some(([field]) => sample[field]))
   const shown = history[pointed ?? -1] ?? history.at(-1)
   const values = series.map(([field]) => shown?.[field])
   const headline = values[0] === undefined ? undefined : isSummed ? sum(values.map((value) => value ?? 0)) : values[0]
@@ -80,7 +82,7 @@ function Chart({ title, unit, series, history, format, isSummed }: Props) {
       <header>
         <h2>{title}</h2>
         {headline === undefined ? (
-          <p class="note">{shown?.reads === undefined ? 'measuring…' : 'no requests'}</p>
+          <p class="note">{shown?.reads === undefined ? 'measuring…' : '–'}</p>
         ) : (
           <p>
             <strong class="figure">{format(headline)}</strong> <span class="note">{unit}</span>
@@ -88,6 +90,7 @@ function Chart({ title, unit, series, history, format, isSummed }: Props) {
         )}
       </header>
       <div ref={box} class="plot" aria-hidden="true" />
+      {isFlat && <p class="note">{history.length > 1 && `No ${title === 'Errors' ? 'errors' : 'requests'}`}</p>}
       <ul class="legend">
         {series.map(([, label, colour], index) => {
           const value = values[index]
@@ -104,7 +107,6 @@ function Chart({ title, unit, series, history, format, isSummed }: Props) {
 }
 
 function optionsOf(series: Series, format: Props['format'], onPoint: (index: number | null) => void): uPlot.Options {
-  const seconds = WINDOW_MS / 1000
   return {
     width: 300,
     height: 120,
@@ -113,7 +115,7 @@ function optionsOf(series: Series, format: Props['format'], onPoint: (index: num
     cursor: { y: false, drag: { x: false, y: false } },
     hooks: { setCursor: [(chart) => onPoint(chart.cursor.idx ?? null)] },
     scales: {
-      x: { time: false, range: [-seconds, 0] },
+      x: { time: false, range: (_chart, min) => [-(SPANS.find((span) => span >= -(min ?? 0)) ?? WINDOW_MS / 1000), 0] },
       y: { range: (_chart, _min, max) => [0, Math.max(1, (max ?? 0) * 1.15)] },
     },
     axes: [
@@ -121,8 +123,8 @@ function optionsOf(series: Series, format: Props['format'], onPoint: (index: num
         ...AXIS,
         size: 22,
         grid: { show: false },
-        splits: [-seconds, -seconds / 2, 0],
-        values: (_chart, splits) => splits.map((at) => (at === 0 ? 'now' : `−${-at / 60} min`)),
+        splits: (_chart, _axis, min) => [min, min / 2, 0],
+        values: (_chart, splits) => splits.map((at) => (at === 0 ? 'now' : `${-at} s ago`)),
       },
       {
         ...AXIS,

@@ -17,7 +17,7 @@ interface Report {
 
 export function HotKeys() {
   const { value, error } = useLoad(
-    (signal) => request<Report>('v1/hot-keys?limit=8', { signal }),
+    (signal) => request<Report>('v1/hot-keys?limit=6', { signal }),
     [],
     () => POLL_MS,
   )

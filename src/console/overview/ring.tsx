@@ -1,39 +1,52 @@
-// The ring: one sector for each partition, and one track for each position in its preference list.
+// The ring, with the members that store each partition and each member's share.
 
 import { useMemo, useState } from 'preact/hooks'
 import type { Ring } from '../api/types.ts'
 import type { Snapshot } from '../state/feed.ts'
+import { Segments } from '../ui/form.tsx'
 import { byName, counted, formatCount, formatShare } from '../ui/format.ts'
 import { Card, Loading, Status } from '../ui/parts.tsx'
 import { colourOf, MemberName } from './member-state.tsx'
+import { INNER, orderOf, OUTER, pathsOf, sector } from './ring-shape.ts'
 
-const OUTER = 99
-const INNER = 60
+const ORDERS = ['By owner', 'By hash'] as const
 
 export function RingCard({ snapshot }: { snapshot: Snapshot }) {
+  const [order, setOrder] = useState<(typeof ORDERS)[number]>('By owner')
+  const { ring } = snapshot
   return (
-    <Card title="Ring" note="Each sector is a partition, and each track one of its replicas.">
-      {snapshot.ring ? <RingView snapshot={snapshot} ring={snapshot.ring} /> : <Loading what="the ring" />}
+    <Card
+      title="Ring"
+      actions={<Segments label="Order of the partitions" options={ORDERS} value={order} onChange={setOrder} />}
+    >
+      {ring ? (
+        <RingView snapshot={snapshot} ring={ring} isGrouped={order === 'By owner'} />
+      ) : (
+        <Loading what="the ring" />
+      )}
+      <small>A slice is a partition, and each track one of its replicas. Click a member to see what it stores.</small>
     </Card>
   )
 }
 
-function RingView({ snapshot, ring }: { snapshot: Snapshot; ring: Ring }) {
+function RingView({ snapshot, ring, isGrouped }: { snapshot: Snapshot; ring: Ring; isGrouped: boolean }) {
   const [chosen, setChosen] = useState<string | null>(null)
-  const [partition, setPartition] = useState<number | null>(null)
-  const paths = useMemo(() => pathsOf(ring), [ring])
+  const [position, setPosition] = useState(-1)
+  const order = useMemo(() => orderOf(ring, isGrouped), [ring, isGrouped])
+  const paths = useMemo(() => pathsOf(ring, order), [ring, order])
   const isAway = (member: string): boolean =>
     snapshot.cluster.members.some(({ name, status }) => name === member && status === 'unreachable')
   const point = (event: PointerEvent & { currentTarget: SVGSVGElement }): void => {
     const { left, top, width, height } = event.currentTarget.getBoundingClientRect()
     const [x, y] = [event.clientX - left - width / 2, event.clientY - top - height / 2]
     const turn = (Math.atan2(x, -y) / (2 * Math.PI) + 1) % 1
-    setPartition((200 * Math.hypot(x, y)) / width < INNER ? null : Math.floor(turn * ring.partitions))
+    const radius = (200 * Math.hypot(x, y)) / width
+    setPosition(radius < INNER || radius > OUTER ? -1 : Math.floor(turn * ring.partitions))
   }
   const owner = ring.members.find(({ name }) => name === chosen)
-  const replicas = partition === null ? undefined : ring.preferenceLists[partition]
+  const replicas = ring.preferenceLists[order[position] ?? -1]
   const lines = replicas
-    ? [`#${partition}`, ...replicas.slice(0, 3).map((index) => ring.members[index]?.name ?? '')]
+    ? [`#${order[position]}`, ...replicas.slice(0, 3).map((index) => ring.members[index]?.name ?? '')]
     : owner
       ? [formatCount(owner.owned), 'partitions on', owner.name]
       : [formatCount(ring.partitions), 'partitions', `${counted(ring.n, 'replica')} each`]
@@ -44,22 +57,25 @@ function RingView({ snapshot, ring }: { snapshot: Snapshot; ring: Ring }) {
         role="img"
         aria-label={`${ring.partitions} partitions with ${counted(ring.n, 'replica')} each`}
         onPointerMove={point}
-        onPointerLeave={() => setPartition(null)}
+        onPointerLeave={() => setPosition(-1)}
       >
+        <pattern id="away" width="4" height="4" patternUnits="userSpaceOnUse" patternTransform="rotate(45)">
+          <rect width="1.2" height="4" />
+        </pattern>
         {ring.members.map(({ name }, index) => (
           <path
             d={paths[index]}
-            fill={colourOf(snapshot, name)}
-            opacity={(owner ? owner.name !== name : isAway(name)) ? 0.1 : 1}
+            fill={isAway(name) ? 'url(#away)' : colourOf(snapshot, name)}
+            opacity={owner && owner.name !== name ? 0.12 : 1}
           />
         ))}
-        {replicas && <path class="pointed" d={sector(partition ?? 0, 1, ring.partitions, INNER, OUTER)} />}
+        {replicas && <path class="pointed" d={sector(position, 1, ring.partitions, INNER, OUTER)} />}
         {lines.map((line, index) => (
           <text
             class={index === 0 ? 'figure' : ''}
-            y={index === 0 ? 14 - 6 * lines.length : 18 - 6 * lines.length + 13 * index}
+            y={index === 0 ? 14 - 6 * lines.length : 17 - 6 * lines.length + 13 * index}
           >
-            {line.length > 18 ? `${line.slice(0, 17)}…` : line}
+            {line.length > 16 ? `…${line.slice(-15)}` : line}
           </text>
         ))}
       </svg>
@@ -72,11 +88,10 @@ function RingView({ snapshot, ring }: { snapshot: Snapshot; ring: Ring }) {
                 type="button"
                 class="quiet"
                 aria-pressed={name === chosen}
-                title={`Highlight the ${owned} partitions of ${name}`}
+                title={`${name} stores ${counted(owned, 'partition')}`}
                 onClick={() => setChosen(name === chosen ? null : name)}
               >
-                <MemberName snapshot={snapshot} name={name} />
-                {isAway(name) && <Status tone="bad" />}
+                {isAway(name) ? <Status tone="bad">{name}</Status> : <MemberName snapshot={snapshot} name={name} />}
                 <span class="note">{formatShare(owned, ring.partitions)}</span>
               </button>
             </li>
@@ -84,29 +99,4 @@ function RingView({ snapshot, ring }: { snapshot: Snapshot; ring: Ring }) {
       </ul>
     </div>
   )
-}
-
-/** One path for each member. Neighbouring sectors are joined, so that no seam shows between them. */
-function pathsOf({ members, preferenceLists, partitions, n }: Ring): string[] {
-  const paths = members.map(() => '')
-  const track = (OUTER - INNER) / n
-  for (let rank = 0; rank < n; rank++) {
-    const outer = OUTER - rank * track
-    for (let first = 0, end = 1; first < partitions; first = end++) {
-      const member = preferenceLists[first]?.[rank]
-      while (end < partitions && end - first < partitions / 4 && preferenceLists[end]?.[rank] === member) end++
-      if (member !== undefined) paths[member] += sector(first, end - first, partitions, outer - 0.86 * track, outer)
-    }
-  }
-  return paths
-}
-
-function sector(first: number, count: number, partitions: number, inner: number, outer: number): string {
-  const at = (partition: number, radius: number): string => {
-    // Slightly less than a full turn, because an arc that ends where it starts is not drawn.
-    const angle = (1.99999 * Math.PI * partition) / partitions
-    return `${(radius * Math.sin(angle)).toFixed(3)} ${(-radius * Math.cos(angle)).toFixed(3)}`
-  }
-  const [last, large] = [first + count, Number(2 * count > partitions)]
-  return `M${at(first, outer)}A${outer} ${outer} 0 ${large} 1 ${at(last, outer)}L${at(last, inner)}A${inner} ${inner} 0 ${large} 0 ${at(first, inner)}Z`
 }

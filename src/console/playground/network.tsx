@@ -11,12 +11,14 @@ interface Props {
   readonly links: Links
   readonly cut: readonly Pair[]
   readonly primaries: readonly string[]
+  /** The labels of members that a device of the walk talks to. */
+  readonly devices: ReadonlyMap<string, string>
   readonly chosen: string
   readonly onChoose: (member: string) => void
   readonly onToggle: (pair: Pair) => void
 }
 
-export function Network({ names, links, cut, primaries, chosen, onChoose, onToggle }: Props) {
+export function Network({ names, links, cut, primaries, devices, chosen, onChoose, onToggle }: Props) {
   const place = (name: string): readonly [number, number] => {
     const angle = (2 * Math.PI * names.indexOf(name)) / names.length
     return names.length === 1 ? [0, 0] : [RADIUS_X * Math.sin(angle), -RADIUS_Y * Math.cos(angle)]
@@ -37,7 +39,7 @@ export function Network({ names, links, cut, primaries, chosen, onChoose, onTogg
   })
   const scale = Math.min(1, 10 / names.length)
   return (
-    <svg class="network" viewBox="-250 -185 500 370" role="group" aria-label="Members and links">
+    <svg class="network" viewBox="-250 -180 500 362" role="group" aria-label="Members and links">
       {lines.map(({ a, b, state, ends }) => (
         <g key={`${a} ${b}`} class={`wire ${state}`} onClick={() => onToggle([a, b])}>
           <line {...ends} class="target" />
@@ -85,6 +87,12 @@ export function Network({ names, links, cut, primaries, chosen, onChoose, onTogg
               {name.length > 10 ? `…${name.slice(-9)}` : name}
             </text>
             <text y="14">{role}</text>
+            {devices.has(name) && (
+              <g class="device" transform="translate(0 33)">
+                <rect x="-30" y="-10" width="60" height="20" rx="10" />
+                <text y="4">{devices.get(name)}</text>
+              </g>
+            )}
             {hints > 0 && (
               <g class="hints" transform="translate(20 -28)">
                 <rect x="-32" y="-10" width="64" height="20" rx="10" />

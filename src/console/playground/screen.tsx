@@ -13,6 +13,7 @@ import { between, cutsIn, isCut, lab, type Pair, readLinks, readPlacement, type 
 import { Network } from './network.tsx'
 import { RequestCard } from './request-card.tsx'
 import { WalkCard, walking } from './walk-card.tsx'
+import { STEPS } from './walk.ts'
 
 const POLL_MS = 1500
 const VALUE_CHARS_MAX = 200
@@ -58,6 +59,15 @@ export function PlaygroundScreen({ snapshot }: { snapshot: Snapshot }) {
   // The walk's two sides sit next to each other, so that the partition looks like one.
   const sides = walk ? [...walk.phone, ...walk.laptop] : []
   const order = sides.length === names.length && sides.every((name) => names.includes(name)) ? sides : names
+  const isWalking = walk !== null && outcomes.length < STEPS.length
+  const devices = new Map(
+    isWalking
+      ? [
+          [walk.phone[0], 'phone'],
+          [walk.laptop[0], 'laptop'],
+        ]
+      : [],
+  )
   const hints = sum(links?.members.flatMap((member) => member.hints.map((one) => one.hints)) ?? [])
   const faults =
     delayMs > 0 || dropRate > 0 ? ` Links add ${delayMs} ms and drop ${100 * dropRate}% of the messages.` : ''
@@ -74,7 +84,7 @@ export function PlaygroundScreen({ snapshot }: { snapshot: Snapshot }) {
   return (
     <div class="playground">
       <h1 class="unseen">Playground</h1>
-      <Card title="Network" note="Click a link to cut or heal it." actions={actions}>
+      <Card title="Network" note="Click a link to cut or heal it, or a member to choose it." actions={actions}>
         <Failure error={error ?? poll.error} />
         {links ? (
           <Network
@@ -82,6 +92,7 @@ export function PlaygroundScreen({ snapshot }: { snapshot: Snapshot }) {
             links={links}
             cut={cut}
             primaries={primaries}
+            devices={devices}
             chosen={chosen}
             onChoose={setChoice}
             onToggle={toggle}

@@ -20,7 +20,7 @@ import { isDark, storedTheme, switchTheme } from './theme.ts'
 
 const HEALTH: Readonly<Record<Tone, string>> = {
   ok: 'Healthy',
-  info: 'Working',
+  info: 'In progress',
   warn: 'Degraded',
   bad: 'Critical',
   idle: 'Connecting',
@@ -121,6 +121,14 @@ function SignOut({ identity: { name, scopes } }: { identity: Identity }) {
 
 function ThemeButton() {
   const [theme, setTheme] = useState(storedTheme)
+  const [, setSystemDark] = useState(false)
+  useEffect(() => {
+    const system = matchMedia('(prefers-color-scheme: dark)')
+    const update = (): void => setSystemDark(system.matches)
+    update()
+    system.addEventListener('change', update)
+    return () => system.removeEventListener('change', update)
+  }, [])
   const other = isDark(theme) ? 'light' : 'dark'
   const label = `Switch to the ${other} theme`
   return (

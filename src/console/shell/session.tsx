@@ -11,14 +11,16 @@ import { App } from './app.tsx'
 
 export function Session() {
   const [refusal, setRefusal] = useState<{ hadToken: boolean } | null>(null)
-  const [turn, setTurn] = useState(0)
+
   useEffect(() => whenUnauthenticated(() => setRefusal((last) => last ?? { hadToken: hasToken() })), [])
-  const { value, error, reload } = useLoad((signal) => request<Identity>('v1/whoami', { signal }), [turn])
-  const signedIn = (): void => {
-    setRefusal(null)
-    setTurn(turn + 1)
-  }
-  if (refusal) return <SignIn isExpired={refusal.hadToken} onSignedIn={signedIn} />
+  // The node reloads its tokens while it runs, so the scopes may change.
+  const { value, error, reload } = useLoad(
+    async (signal) => (refusal ? undefined : request<Identity>('v1/whoami', { signal })),
+    [refusal === null],
+    (identity) => (identity ? 15_000 : 2000),
+  )
+
+  if (refusal) return <SignIn isExpired={refusal.hadToken} onSignedIn={() => setRefusal(null)} />
   if (value) return <App identity={value} />
   return <main class="gate">{error ? <Failure error={error} retry={reload} /> : <Loading what="the console" />}</main>
 }

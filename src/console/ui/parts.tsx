@@ -78,9 +78,9 @@ export function Loading({ what }: { what: string }) {
 }
 
 export function Bar({ share, label, tone = 'info' }: { share: number; label: string; tone?: Tone }) {
-  const percent = Math.min(100, Math.max(0, 100 * share))
+  const percent = share > 0 ? Math.min(100, Math.max(1, 100 * share)) : 0
   return (
-    <div class={`bar ${tone}`} role="meter" aria-label={label} aria-valuenow={Math.round(percent)}>
+    <div class={`bar ${tone}`} role="meter" aria-label={label} aria-valuenow={Math.round(100 * share)}>
       <div style={{ width: `${percent}%` }} />
     </div>
   )

@@ -2,7 +2,7 @@
 
 import type { ComponentChildren } from 'preact'
 import type { Exchange, Receipt, ReplicaAnswer } from '../api/receipt.ts'
-import { formatLatency } from './format.ts'
+import { counted, formatLatency } from './format.ts'
 import { Status, Table } from './parts.tsx'
 import type { Tone } from './tone.ts'
 
@@ -16,8 +16,8 @@ const STATUSES: Readonly<Record<number, readonly [Tone, string]>> = {
 
 const GUARANTEES: Readonly<Record<string, string>> = {
   linearizable: 'All operations on this key take effect in one order.',
-  strict: 'Enough primary replicas answered that a strict read sees every strict write.',
-  sloppy: 'A fallback answered in place of a primary replica, so a read may miss a recent write.',
+  strict: 'A strict read sees every earlier strict write.',
+  sloppy: 'With fallbacks, a read may miss a recent write.',
   eventual: 'Too few replicas were involved to rule out a stale read.',
 }
 
@@ -93,7 +93,7 @@ function replicaRow({ node, isFallback, answer, versions, ms }: ReplicaAnswer) {
         {versions.slice(0, 3).map(shortVersion).join(' ')}
         {versions.length > 3 && ` +${versions.length - 3}`}
       </td>
-      <td class="number">{ms === null ? '' : formatLatency(ms)}</td>
+      <td class="number">{ms === null || answer === 'unreachable' ? '' : formatLatency(ms)}</td>
     </tr>
   )
 }
@@ -108,11 +108,10 @@ function inWords(
   { method, status }: Exchange,
 ) {
   if (isCached) return 'The coordinator answered from its local cache.'
-  const counts = [
-    `${replied} answered`,
-    `${required} of ${n} required`,
-    ...(hinted > 0 ? [`${hinted} by a fallback`] : []),
+  const parts = [
+    ...(hinted > 0 ? [`${hinted} from a fallback`] : []),
     ...(method === 'GET' ? [] : [`${durable} on disk`]),
   ]
-  return `${counts.join(', ')}. ${status < 500 ? (GUARANTEES[guarantee] ?? '') : ''}`
+  const got = `${replied}${parts.length > 0 ? ` (${parts.join(', ')})` : ''}`
+  return `It needed ${required} of ${counted(n, 'answer')} and got ${got}. ${status < 500 ? (GUARANTEES[guarantee] ?? '') : ''}`
 }

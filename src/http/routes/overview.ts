@@ -51,7 +51,8 @@ const vitalsJson = Type.Object({
       failed: count('Requests and batch operations with a 5xx status, and Redis replies of TRYAGAIN, UNKNOWN or OOM.'),
       shed: count('HTTP requests and batch operations that were refused with 429.'),
       latency: Type.Array(Type.Integer(), {
-        description: 'The requests in each bucket of `latencyBounds` (not cumulative), then those above all bounds.',
+        description:
+          'The requests in each bucket of `latencyBounds` (not cumulative), then those above all bounds. Listings are left out.',
       }),
     },
     { description: 'The client requests that the member has served since it started.' },
