@@ -1,40 +1,16 @@
-// Drives the system's Chromium. `QUORATE_TEST_CHROMIUM` names its executable; otherwise it is looked up on the PATH.
+// Opens the console in a tab that records whatever must never happen there.
 
-import { accessSync, constants } from 'node:fs'
-import { delimiter, join } from 'node:path'
-import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
+import type { Browser, BrowserContextOptions, Page } from 'playwright-core'
+import { findChromium, NO_CHROMIUM } from '../../scripts/chromium.ts'
 
-const NAMES = ['chromium', 'chromium-browser', 'google-chrome', 'google-chrome-stable']
-const ON_MACOS = ['Chromium', 'Google Chrome'].map((name) => `/Applications/${name}.app/Contents/MacOS/${name}`)
 /** How long a page may take to show what a test waits for. It is generous, because the machine may be busy. */
 export const WAIT_MS = 60_000
-
-function findChromium(): string | null {
-  const named = process.env['QUORATE_TEST_CHROMIUM']
-  const onPath = (process.env['PATH'] ?? '').split(delimiter).flatMap((folder) => NAMES.map((name) => join(folder, name)))
-  return (named ? [named] : [...onPath, ...ON_MACOS]).find(isExecutable) ?? null
-}
-
-function isExecutable(file: string): boolean {
-  try {
-    accessSync(file, constants.X_OK)
-    return true
-  } catch {
-    return false
-  }
-}
-
-export const CHROMIUM: string | null = findChromium()
+export const TEST_MS = 4 * WAIT_MS
+export const HAS_CHROMIUM = findChromium() !== null
 
 /** The title of a suite. If the suite is skipped, the title says why, and `npm test` prints it. */
 export function inChromium(title: string): string {
-  const why = ' (skipped: no Chromium was found; install it or set QUORATE_TEST_CHROMIUM)'
-  return `${title} in Chromium${CHROMIUM === null ? why : ''}`
-}
-
-export function launch(): Promise<Browser> {
-  // Playwright itself turns off background networking, component updates and sync.
-  return chromium.launch({ executablePath: CHROMIUM ?? '', args: ['--disable-gpu', '--disable-quic'], timeout: 2 * WAIT_MS })
+  return `${title} in Chromium${HAS_CHROMIUM ? '' : ` (skipped: ${NO_CHROMIUM})`}`
 }
 
 export interface Tab extends AsyncDisposable {

@@ -61,6 +61,8 @@ describe.skipIf(why !== null)(`the image's file tree${why === null ? '' : ` (ski
         const quorate = image.entry.slice(0, 2)
         expect(image.run([...quorate, 'put', 'b', 'k', 'value']).status).toBe(0)
         expect(image.run([...quorate, 'get', 'b', 'k']).output).toContain('value')
+        const page = "fetch('http://127.0.0.1:7480/console').then((r) => r.text()).then(console.log)"
+        expect(image.run(['node', '-e', page]).output).toContain('<div id="app">')
         node.kill(image.stopSignal as NodeJS.Signals)
         expect(await exited, output).toEqual([0, null])
       } finally {

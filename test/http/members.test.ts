@@ -42,6 +42,14 @@ test('a plan changes nothing, and says what would move', async () => {
   ])
 })
 
+test('a member can be told to leave through another, unless it is unreachable', async () => {
+  const [up, down] = ['node-1', 'node-2']
+  node.away.add(down)
+  expect(await ask('POST', `/members/${down}/leave`)).toMatchObject([503, { code: 'members-unreachable' }])
+  expect((await ask('POST', `/members/${up}/leave`))[0]).toBe(200)
+  expect(node.changed).toEqual([[true, { type: 'leave', name: up }]])
+})
+
 test('leave applies to the node that receives the request', async () => {
   expect((await ask('POST', '/leave'))[0]).toBe(200)
   expect(node.changed).toEqual([[true, { type: 'leave', name: 'node-0' }]])

@@ -121,6 +121,10 @@ it.concurrent.for(Object.entries(SPECIFIERS))(
       )
       expect(dev.exitCode, output).toBeNull()
       const [first, second] = [`http://127.0.0.1:${port}`, `http://127.0.0.1:${port + 10}`]
+      for (const page of ['console', 'docs']) {
+        const script = /<script defer src="([^"]+)"/.exec(await (await fetch(`${first}/${page}`)).text())?.[1]
+        expect((await (await fetch(`${first}/${script}`)).text()).length).toBeGreaterThan(100_000)
+      }
       await quorate('put', 'b', 'k', 'installed', '--url', first)
       expect(await quorate('get', 'b', 'k', '--url', second)).toBe('installed')
 

@@ -1,0 +1,154 @@
+// The Overview, Playground and Members screens, in a real browser against five real nodes.
+
+import type { Browser, Page } from 'playwright-core'
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { launch } from '../../scripts/chromium.ts'
+import { until } from '../../scripts/torture/waiting.ts'
+import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { HAS_CHROMIUM, inChromium, openTab, press, shows, type Tab, TEST_MS, WAIT_MS } from './browser.ts'
+
+const SHOWN_WITHIN_MS = 5000
+/** A busy machine can delay any one attempt, but a console that polls too slowly fails all of them. */
+const ATTEMPTS = 4
+
+describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeout: TEST_MS }, () => {
+  let cluster: TestCluster
+  let browser: Browser
+  let tab: Tab
+  let page: Page
+
+  const goTo = (name: string): Promise<void> => page.getByRole('navigation').getByRole('link', { name }).click()
+  const rowOf = (member: string) => page.getByRole('table', { name: 'Members' }).getByRole('row', { name: member })
+
+  beforeAll(async () => {
+    cluster = await startCluster({ nodes: 5, args: ({ index }) => ['--partitions', '64', '--zone', `zone-${index}`] })
+    browser = await launch()
+    tab = await openTab(browser, cluster.urls[0])
+    page = tab.page
+    await shows(page, 'All 5 members are healthy')
+  }, TEST_MS)
+
+  afterEach(() => expect(tab.incidents.splice(0)).toEqual([]))
+
+  afterAll(async () => {
+    await browser?.close()
+    await cluster?.stop()
+  }, TEST_MS)
+
+  test('the overview shows the traffic and the hot keys of other members', async () => {
+    const isShown = async (): Promise<boolean> => {
+      await (await fetch(`${cluster.urls[3]}/v1/kv/pages/%3Cb%3Ehome`)).text()
+      const requests = await page.getByRole('region', { name: 'Requests' }).innerText()
+      return /Reads [1-9]/.test(requests) && page.getByRole('link', { name: '<b>home' }).isVisible()
+    }
+    await until('the reads are shown', isShown, WAIT_MS)
+    await shows(page, 'Zone zone-3')
+  })
+
+  test('a killed node is shown within five seconds, and so is its return', async () => {
+    const timed = async (shown: Promise<void>): Promise<number> => {
+      const startedAt = performance.now()
+      await shown
+      return performance.now() - startedAt
+    }
+    const isReady = (): Promise<boolean> =>
+      fetch(`${cluster.urls[4]}/readyz`).then(
+        ({ ok }) => ok,
+        () => false,
+      )
+    let slowestMs = Infinity
+    for (let attempt = 0; attempt < ATTEMPTS && slowestMs > SHOWN_WITHIN_MS; attempt++) {
+      await cluster.kill(4)
+      const downMs = await timed(shows(page, 'node-4 is unreachable, but every partition still has a majority'))
+      await rowOf('node-4').getByText('Unreachable').waitFor()
+      const restarted = cluster.restart(4)
+      await until('node-4 is ready', isReady, WAIT_MS)
+      slowestMs = Math.max(downMs, await timed(rowOf('node-4').getByText('Up', { exact: true }).waitFor()))
+      await restarted
+    }
+    expect(slowestMs).toBeLessThanOrEqual(SHOWN_WITHIN_MS)
+  })
+
+  test('the guided walk runs from start to end by keyboard', async () => {
+    await goTo('Playground')
+    await page.getByRole('button', { name: 'Start the walk' }).focus()
+    const step = async (outcome: string | RegExp): Promise<void> => {
+      await page.locator('button.primary:focus[aria-disabled=false]').waitFor()
+      await page.keyboard.press('Enter')
+      await shows(page, outcome)
+    }
+    await step('Step 1 of 7')
+    await step('3 replicas stored “milk”')
+    await step('takes the other for dead')
+    await step('keeps a hint')
+    await shows(page, /6 links cut, [1-9] hints? waiting/)
+    await step('the phone reads “milk, eggs”, and the laptop “milk, bread”')
+    await step('This is hinted handoff')
+    await step('returns 2 siblings')
+    await step('The walk is complete')
+    const key = await page.getByLabel('Key', { exact: true }).inputValue()
+    const cart = await fetch(`${cluster.urls[2]}/v1/kv/playground/${key}?r=all`)
+    expect([cart.status, await cart.text()]).toEqual([200, 'bread, eggs, milk'])
+  })
+
+  test('links are cut and healed by clicking, and a request goes through the chosen member', async () => {
+    await goTo('Playground')
+    const link = page.getByRole('switch', { name: /node-0 and node-1|node-1 and node-0/ })
+    await link.click()
+    await goTo('Overview')
+    await shows(page, 'The link node-0 ↔ node-1 is down')
+    await goTo('Playground')
+    await link.click()
+    await shows(page, '0 links cut')
+
+    await page.getByLabel('Through').selectOption('node-2')
+    await press(page, 'Isolate node-2')
+    const isIsolated = async (): Promise<boolean> => {
+      const text = await (await fetch(`${cluster.urls[2]}/v1/cluster`)).text()
+      return text.match(/"status":"unreachable"/g)?.length === 4
+    }
+    await until('node-2 is isolated', isIsolated, WAIT_MS)
+    await page.getByLabel('Key', { exact: true }).fill('alone')
+    await press(page, 'Write')
+    await shows(page, '503 Failed')
+    await page.getByLabel('W', { exact: true }).selectOption('one')
+    await press(page, 'Write')
+    await page.locator('.exchange', { hasText: /alone through node-2.*20[14]/ }).waitFor()
+    await press(page, 'Heal all')
+    await shows(page, '0 links cut, 0 hints waiting')
+    await cluster.heal()
+  })
+
+  test('a weight change, a leave and a removal each show a plan, and start only when confirmed', async () => {
+    await goTo('Members')
+    await press(page, 'Weight node-1')
+    await page.getByRole('textbox', { name: 'Weight' }).fill('2')
+    await shows(page, /of 192 partition replicas will move/)
+    expect(await (await fetch(`${cluster.urls[0]}/v1/cluster`)).text()).not.toContain('"weight":2')
+    await press(page, 'Confirm and start')
+    await shows(page, 'node-1 has its new weight')
+
+    await press(page, 'Leave node-3')
+    await shows(page, 'Every partition keeps its quorum')
+    await press(page, 'Confirm and start')
+    await shows(page, 'node-3 has left the cluster')
+    await until('node-3 has exited', () => !cluster.node(3).running, WAIT_MS)
+
+    await cluster.kill(4)
+    await rowOf('node-4').getByText('Unreachable').waitFor()
+    await press(page, 'Remove node-4')
+    await shows(page, /partition replicas will move/)
+    expect(await page.getByRole('button', { name: 'Confirm and start' }).isDisabled()).toBe(true)
+    await page.getByLabel('Type node-4 to confirm').fill('node-4')
+    await press(page, 'Confirm and start')
+    await shows(page, 'node-4 has been removed')
+  })
+
+  test('the death of the serving node is shown, with links to the other members', async () => {
+    await cluster.kill(0)
+    await shows(page, 'node-0, which serves this page, is unreachable')
+    expect(await page.getByRole('alert').getByRole('link', { name: 'node-1' }).getAttribute('href')).toBe(
+      `${cluster.urls[1]}/console`,
+    )
+  })
+})

@@ -1,0 +1,114 @@
+// The console's decisions that need no browser: the health verdict, rates, value formats and scopes.
+
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { mayRead, mayWrite } from '../../src/console/api/scopes.ts'
+import type { Member, Vitals } from '../../src/console/api/types.ts'
+import { fromEditable, indented, textOf, toEditable } from '../../src/console/data/bytes.ts'
+import { type Facts, findingsOf } from '../../src/console/overview/health.ts'
+import { extended } from '../../src/console/overview/rates.ts'
+import { Scopes } from '../../src/service/scopes.ts'
+
+const NAMES = ['a', 'b', 'c']
+const IDLE = { reads: 0, writes: 0, batches: 0, redis: 0, failed: 0, shed: 0, latency: [0, 0, 0] }
+const WELL: Vitals = {
+  atMs: 0,
+  notReady: null,
+  full: null,
+  keys: 0,
+  memory: { usedBytes: 1, bytesMax: 100 },
+  disk: null,
+  unreachable: [],
+  hints: [],
+  repair: { running: false, keysRepaired: 0, readRepairs: 0, oldestSyncMs: 0, error: null },
+  traffic: IDLE,
+}
+const DOWN: Partial<Member> = { status: 'unreachable', reachableFrom: 'nowhere' }
+
+function facts(members: Record<string, Partial<Member>>, vitals: Record<string, Partial<Vitals>> = {}): Facts {
+  const all = NAMES.map(
+    (name) => ({ name, status: 'alive', featureLevel: 1, version: '1', ...members[name] }) as Member,
+  )
+  return {
+    node: 'a',
+    dev: false,
+    latencyBounds: [0.001, 0.01],
+    cluster: { name: 'c', partitions: 1, members: all, change: null, replacements: [] },
+    reports: all.map(({ name, status, featureLevel }) => ({
+      name,
+      vitals: status === 'unreachable' || featureLevel === 0 ? null : { ...WELL, ...vitals[name] },
+      progress: null,
+    })),
+    ring: {
+      partitions: 1,
+      n: 3,
+      members: NAMES.map((name) => ({ name, primary: 0, owned: 1 })),
+      preferenceLists: [[0, 1, 2]],
+    },
+    history: [],
+  }
+}
+
+test.for<[string, string, Facts]>([
+  ['ok', 'All 3 members are healthy.', facts({})],
+  ['warn', 'c is unreachable, but every partition still has a majority.', facts({ c: DOWN })],
+  ['bad', 'b and c are unreachable, so 100% of the partitions have no majority.', facts({ b: DOWN, c: DOWN })],
+  [
+    'warn',
+    'The link b ↔ c is down, although both ends are running.',
+    facts({}, { b: { unreachable: ['c'] }, c: { unreachable: ['b'] } }),
+  ],
+  ['bad', 'b is full and refuses writes (memory).', facts({ c: DOWN }, { b: { full: 'memory' } })],
+  ['warn', 'b has used over 90% of its disk.', facts({}, { b: { disk: { usedBytes: 95, bytesMax: 100 } } })],
+  ['bad', 'b does not serve clients.', facts({}, { b: { notReady: 'its clock is wrong' } })],
+  ['info', 'c runs an older version.', facts({ c: { featureLevel: 0 } })],
+  ['warn', 'Requests are failing, at 4 a second.', { ...facts({}), history: [{ atMs: 1, failed: 4 }] }],
+])('the verdict is %s: %s', ([tone, what, given]) => {
+  expect(findingsOf(given)[0]).toMatchObject({ tone, what })
+})
+
+test('rates are summed over the members, and a restart or a pause causes no spike', () => {
+  const before = facts({}, { c: { atMs: 500, traffic: { ...IDLE, reads: 1e6 } } })
+  const busy = { atMs: 2000, traffic: { ...IDLE, reads: 100, latency: [100, 0, 0] } }
+  const now = facts({}, { a: busy, b: busy, c: busy })
+  expect(extended([{ atMs: 0 }], before, now, 2000).at(-1)).toMatchObject({ reads: 100, writes: 0, p50: 0.5 })
+  expect(extended([{ atMs: 0 }], before, now, 60_000).at(-1)).toEqual({ atMs: 60_000 })
+})
+
+test('indenting JSON changes nothing but the space between its tokens', () => {
+  fc.assert(fc.property(fc.json(), (json) => void expect(JSON.parse(indented(json))).toEqual(JSON.parse(json))))
+  expect(indented('{"n":12345678901234567890,"s":"a, {b}","e":[ ]}')).toBe(
+    '{\n  "n": 12345678901234567890,\n  "s": "a, {b}",\n  "e": []\n}',
+  )
+})
+
+test('a value survives the editor, or the editor refuses it', () => {
+  const utf8 = (text: string) => new TextEncoder().encode(text)
+  fc.assert(
+    fc.property(
+      fc.uint8Array(),
+      (bytes) => void expect(fromEditable(toEditable(bytes, 'Hex'), 'Hex', bytes)).toEqual(bytes),
+    ),
+  )
+  for (const bytes of ['a\r\nb\r\n', '\uFEFFa\n'].map(utf8))
+    expect(fromEditable(toEditable(bytes, 'Text'), 'Text', bytes)).toEqual(bytes)
+  expect(() => toEditable(utf8('a\r\nb\n'), 'Text')).toThrow('mixes line endings')
+  expect(() => toEditable(Uint8Array.of(0xff), 'Text')).toThrow('not UTF-8')
+  expect(() => fromEditable('0 ff', 'Hex', utf8(''))).toThrow('two digits')
+  expect(textOf(utf8('日本語').subarray(1, 8), true)).toBe('本')
+})
+
+test('the console reads scopes as the node does', () => {
+  const text = (characters: string) =>
+    fc.string({ unit: fc.constantFrom(...characters.split('')), minLength: 1, maxLength: 5 })
+  fc.assert(
+    fc.property(fc.constantFrom('read:', 'write:'), text('ab*'), text('ab'), (kind, glob, bucket) => {
+      const identity = { name: '', scopes: [kind + glob], authentication: true }
+      const node = new Scopes(identity.scopes)
+      expect([mayRead(identity, bucket), mayWrite(identity, bucket)]).toEqual([
+        node.grant('read', bucket),
+        node.grant('write', bucket),
+      ])
+    }),
+  )
+})
