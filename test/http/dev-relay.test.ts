@@ -47,7 +47,7 @@ test('a request goes to the member’s client port, and its response comes back 
   expect(received[0]?.headers).toMatchObject({
     authorization: 'Bearer t',
     'quorate-w': 'all',
-    'quorate-sloppy': 'false',
+    'quorate-sloppy': '?0',
   })
 })
 

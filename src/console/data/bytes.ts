@@ -8,6 +8,8 @@ export type Format = (typeof FORMATS)[number]
 
 /** Deeper levels are not indented further, so the output stays proportional to the input. */
 const INDENT_LEVELS_MAX = 16
+/** Longer JSON is edited as it is stored, because a text area is slow with tens of thousands of lines. */
+const INDENTED_CHARS_MAX = 32 * 1024
 
 /** Null unless the bytes are UTF-8. A part of a value may begin or end inside a character, which is then dropped. */
 export function textOf(bytes: Bytes, isPart = false): string | null {
@@ -64,7 +66,7 @@ export function toEditable(bytes: Bytes, format: Format): string {
   if (format === 'Hex') return rowsOf(bytes).map(hexOf).join('\n')
   const text = textOf(bytes)
   if (text === null) throw new Error('The value is not UTF-8 text. Edit it as hex.')
-  if (format === 'JSON' && isJson(text)) return indented(text)
+  if (format === 'JSON' && text.length <= INDENTED_CHARS_MAX && isJson(text)) return indented(text)
   // A text area turns every line ending into LF.
   if (text.includes('\r') && !hasOnlyCrlf(bytes)) throw new Error('The value mixes line endings. Edit it as hex.')
   return text.replaceAll('\r\n', '\n')

@@ -4,13 +4,14 @@ import { type KeyApi, metaHeaders, type Version } from '../api/keys.ts'
 
 export interface NewValue {
   readonly headers: Readonly<Record<string, string>>
-  readonly body: BodyInit
+  /** The browser sends a blob without copying it on the page's thread. */
+  readonly body: Blob
 }
 
 /** A version again, with its type, encoding, metadata and expiry. */
 export async function copyOf(api: KeyApi, version: Version): Promise<NewValue> {
   const { head } = await api.content(version)
-  return { headers: headersOf(version, remainingTtl(version)), body: head }
+  return { headers: headersOf(version, remainingTtl(version)), body: new Blob([head]) }
 }
 
 /** An empty `ttl` stands for the bucket's default. */

@@ -79,7 +79,7 @@ function Editor({ api, base, original, onSave, onCancel }: Props & { original: B
       { contentType, contentEncoding: isReplaced ? null : (base?.contentEncoding ?? null), meta: entries },
       time,
     )
-    await onSave({ headers, body: file ?? edited ?? (base ? (await api.content(base)).head : '') })
+    await onSave({ headers, body: file ?? new Blob([edited ?? (base ? (await api.content(base)).head : '')]) })
   }
   const setEntry = (index: number, name: string, value: string): void => setMeta(meta.with(index, [name, value]))
   return (

@@ -122,10 +122,10 @@ function PlanView({ plan, snapshot }: { plan: Plan; snapshot: Snapshot }) {
                 <th scope="row">
                   <MemberName snapshot={snapshot} name={name} />
                 </th>
-                <td class="number">{before}</td>
-                <td class="number">{after}</td>
+                <td class="number">{formatCount(before)}</td>
+                <td class="number">{formatCount(after)}</td>
                 <td class="number">
-                  {after === before ? '' : `${after > before ? '+' : '−'}${Math.abs(after - before)}`}
+                  {after === before ? '' : `${after > before ? '+' : '−'}${formatCount(Math.abs(after - before))}`}
                 </td>
                 <td class="wide">
                   <Bar share={after / most} label={`Share of ${name} after the change`} />

@@ -38,7 +38,8 @@ export function Hints({ snapshot }: { snapshot: Snapshot }) {
               <span class="note">{isAway ? 'waiting for it' : `${formatCount(peak - backlog)} delivered`}</span>
               <Bar share={1 - backlog / peak} label={`Hints delivered to ${target}`} />
               <small>
-                {formatBytes(sum(parts.map(({ bytes }) => bytes)))} on {listed(parts.map(({ holder }) => holder))}, the
+                {formatBytes(sum(parts.map(({ bytes }) => bytes)))} on{' '}
+                {parts.length > 2 ? counted(parts.length, 'member') : listed(parts.map(({ holder }) => holder))}, the
                 oldest for {formatSpan(Math.max(...parts.map(({ oldestMs }) => oldestMs)))}
               </small>
             </li>

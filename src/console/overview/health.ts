@@ -40,7 +40,7 @@ function allWell({ cluster: { members }, reports }: Facts): Finding {
 }
 
 function* reachability(facts: Facts): Generator<Finding> {
-  const { cluster, node, ring, reports } = facts
+  const { cluster, dev, node, ring, reports } = facts
   const named = (test: (member: Member) => boolean): string[] => cluster.members.filter(test).map(({ name }) => name)
   const away = named(({ status }) => status === 'unreachable')
   const cutOff = named(({ status, reachableFrom }) => status === 'unreachable' && reachableFrom === 'others')
@@ -51,7 +51,7 @@ function* reachability(facts: Facts): Generator<Finding> {
     const [it, them] = down.length === 1 ? ['it is', 'it'] : ['they are', 'them']
     const who = subject(down, 'is unreachable', 'are unreachable')
     const doubt = 2 * down.length > cluster.members.length ? `${node} may be the one that is cut off. ` : ''
-    const advice = `${doubt}Restart ${them} or repair the network. If ${it} gone for good, remove ${them} under Members.`
+    const advice = `${doubt}Restart ${them} or ${dev ? 'heal the links in the Playground' : 'repair the network'}. If ${it} gone for good, remove ${them} under Members.`
     yield lost > 0
       ? {
           tone: 'bad',
@@ -70,7 +70,7 @@ function* reachability(facts: Facts): Generator<Finding> {
     yield {
       tone: 'warn',
       what: `The ${links.size === 1 ? 'link' : 'links'} ${subject([...links], 'is', 'are')} down, although both ends are running.`,
-      advice: 'Check the firewall and the routes between their peer ports. Do not remove these members.',
+      advice: `${dev ? 'Heal the links in the Playground' : 'Check the firewall and the routes between their peer ports'}. Do not remove these members.`,
     }
   const silent = named(
     ({ name, featureLevel }) =>

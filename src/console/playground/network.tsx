@@ -65,7 +65,7 @@ export function Network({ names, links, cut, primaries, devices, chosen, onChoos
       {names.map((name) => {
         const report = links.members.find((member) => member.name === name)
         const hints = sum(report?.hints.map((one) => one.hints) ?? [])
-        const role = !report ? 'no answer' : primaries.includes(name) ? 'replica' : 'fallback'
+        const role = !report ? 'no report' : primaries.includes(name) ? 'replica' : 'fallback'
         return (
           <g
             key={name}

@@ -99,7 +99,7 @@ export const STEPS: readonly Step[] = [
       return {
         outcome: fallback
           ? `The write succeeded with a sloppy quorum. ${fallback.node} took it as a fallback, and keeps a hint for a replica that it cannot reach.`
-          : 'The write succeeded with W=1. In a cluster with more members than replicas, a fallback would keep a hint.',
+          : 'The write succeeded with W=1. With more members than replicas, a fallback would have made a quorum of two.',
       }
     },
   },

@@ -100,7 +100,8 @@ export function devRelayRoute(app: FastifyInstance, node: NodeApi, ports: Member
             'quorate-context': context,
             'quorate-r': r?.toString(),
             'quorate-w': w?.toString(),
-            'quorate-sloppy': sloppy?.toString(),
+            // Members of feature level 0 accept only this spelling.
+            'quorate-sloppy': sloppy === undefined ? undefined : `?${Number(sloppy)}`,
           },
           body: method === 'PUT' ? (text ?? '') : undefined,
           withinMs: WITHIN_MS,
