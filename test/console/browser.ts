@@ -1,5 +1,6 @@
 // Opens the console in a tab that records whatever must never happen there.
 
+import assert from 'node:assert/strict'
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core'
 import { findChromium, NO_CHROMIUM } from '../../scripts/chromium.ts'
 
@@ -47,4 +48,9 @@ export function press(page: Page, name: string): Promise<void> {
 /** Waits until the text is visible somewhere on the page. */
 export function shows(page: Page, text: string | RegExp): Promise<void> {
   return page.getByText(text).filter({ visible: true }).first().waitFor()
+}
+
+/** Clears the incidents, so that one does not fail the tests that follow. */
+export function assertNoIncidents({ incidents }: Tab): void {
+  assert.deepEqual(incidents.splice(0), [])
 }

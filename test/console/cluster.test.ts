@@ -5,7 +5,17 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { launch } from '../../scripts/chromium.ts'
 import { until } from '../../scripts/torture/waiting.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
-import { HAS_CHROMIUM, inChromium, openTab, press, shows, type Tab, TEST_MS, WAIT_MS } from './browser.ts'
+import {
+  assertNoIncidents,
+  HAS_CHROMIUM,
+  inChromium,
+  openTab,
+  press,
+  shows,
+  type Tab,
+  TEST_MS,
+  WAIT_MS,
+} from './browser.ts'
 
 const SHOWN_WITHIN_MS = 5000
 /** A busy machine can delay any one attempt, but a console that polls too slowly fails all of them. */
@@ -28,7 +38,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
     await shows(page, 'All 5 members are healthy')
   }, TEST_MS)
 
-  afterEach(() => expect(tab.incidents.splice(0)).toEqual([]))
+  afterEach(() => assertNoIncidents(tab))
 
   afterAll(async () => {
     await browser?.close()

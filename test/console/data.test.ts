@@ -9,7 +9,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { launch } from '../../scripts/chromium.ts'
 import { formatAuthFile, hashToken } from '../../src/cli/auth-file.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
-import { HAS_CHROMIUM, inChromium, openTab, press, shows, type Tab, TEST_MS } from './browser.ts'
+import { assertNoIncidents, HAS_CHROMIUM, inChromium, openTab, press, shows, type Tab, TEST_MS } from './browser.ts'
 
 const JSON_TYPE = { 'content-type': 'application/json' }
 const SCOPES = { admin: ['admin'], reader: ['read:notes'] }
@@ -65,7 +65,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     await shows(page, 'The only member is healthy')
   }, TEST_MS)
 
-  afterEach(() => expect(tab.incidents.splice(0)).toEqual([]))
+  afterEach(() => assertNoIncidents(tab))
 
   afterAll(async () => {
     await browser?.close()
