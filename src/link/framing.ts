@@ -20,10 +20,8 @@ export const HEAD_BYTES: number = LENGTH_BYTES + CHECK_BYTES
 const SMALL_BYTES = 4096
 
 export class FrameReader {
-  /** The current frame's body is `bytes[from, to)`. Exposing offsets avoids allocating a view for every frame. */
-  bytes: Buffer = Buffer.alloc(0)
-  from = 0
-  to = 0
+  /** The current frame's body. */
+  body: Buffer = Buffer.alloc(0)
   #frameBytesMax: number
   // Bytes not yet consumed: a list of chunks, the first of which is used up to #offset.
   #chunks: Buffer[] = []
@@ -122,11 +120,9 @@ export class FrameReader {
 
   /** Verifies the checksum and makes this the current frame. */
   #open(bytes: Buffer, from: number, to: number): true {
-    this.bytes = bytes
-    this.from = from + CHECK_BYTES
-    this.to = to
-    if (this.from >= to) throw new QuorateError('protocol', `a frame of ${to - from} bytes is not allowed`)
-    if (crc32(bytes.subarray(this.from, to)) !== bytes.readUInt32LE(from))
+    if (to - from <= CHECK_BYTES) throw new QuorateError('protocol', `a frame of ${to - from} bytes is not allowed`)
+    this.body = bytes.subarray(from + CHECK_BYTES, to)
+    if (crc32(this.body) !== bytes.readUInt32LE(from))
       throw new QuorateError('protocol', 'a frame was corrupted in transit (checksum mismatch)')
     return true
   }
@@ -148,7 +144,7 @@ export class FrameReader {
 
   /** The next whole frame's body, or null when more bytes are needed. */
   next(): Buffer | null {
-    return this.advance() ? this.bytes.subarray(this.from, this.to) : null
+    return this.advance() ? this.body : null
   }
 
   #peekLength(): number {

@@ -5,10 +5,8 @@
 
 import { crc32 } from 'node:zlib'
 import type { Connection } from '../ports/transport.ts'
-import { encodeFrame } from '../protocol/codec.ts'
-import { commonFrameBytesMax, writeCommonFrame } from '../protocol/common-frames.ts'
+import { encodeFrameInPieces } from '../protocol/codec.ts'
 import { CHECK_BYTES, type Frame, LENGTH_BYTES, PART } from '../protocol/messages.ts'
-import { PackWriter } from '../protocol/pack-writer.ts'
 import { HEAD_BYTES, writeHead, writeLength } from './framing.ts'
 
 /** Runs `flush` later in this turn or at its end. */
@@ -34,9 +32,10 @@ export class Outbox {
   readonly #connection: Connection
   readonly #schedule: Schedule
   /** The current piece. Bytes before `#from` have been handed to the connection and are never overwritten. */
-  readonly #writer = new PackWriter()
+  #buffer: Buffer = Buffer.alloc(0)
   #from = 0
-  /** Full pieces, which precede the writer's contents. */
+  #to = 0
+  /** Full pieces, which precede the current one. */
   #pieces: Buffer[] = []
   #pieceBytes = 0
   readonly #partBytes: number
@@ -61,45 +60,26 @@ export class Outbox {
 
   /** Bytes queued here and not yet handed to the connection. */
   get unwrittenBytes(): number {
-    return this.#pieceBytes + this.#writer.at - this.#from + this.#largeBytes
+    return this.#pieceBytes + this.#to - this.#from + this.#largeBytes
   }
 
   /** Returns the size of the frame's body. If that exceeds `bytesMax`, nothing was queued. */
   send(frame: Frame, bytesMax: number): number {
-    const spaceNeeded = commonFrameBytesMax(frame)
-    if (spaceNeeded > 0) {
-      this.#ensureCapacity(HEAD_BYTES + spaceNeeded)
-      const writer = this.#writer
-      const start = writer.at
-      writer.at = start + HEAD_BYTES
-      const written = writeCommonFrame(writer, frame)
-      const { tail } = writer
-      writer.tail = null
-      const length = writer.at - start - HEAD_BYTES + (tail?.length ?? 0)
-      if (written && tail === null && length <= bytesMax && length <= this.#partBytes) {
-        writeHead(writer.bytes, start, length, crc32(writer.bytes.subarray(start + HEAD_BYTES, writer.at)))
-        this.#flushSoon()
-        return length
-      }
-      const body = writer.bytes.subarray(start + HEAD_BYTES, writer.at)
-      writer.at = start
-      if (written) {
-        if (length <= bytesMax) this.#sendLarge(around(body, tail, writer.tailAt - start - HEAD_BYTES), length)
-        return length
-      }
-    }
-    const body = encodeFrame(frame)
-    if (body.length <= bytesMax) this.push(body)
-    return body.length
+    const body = encodeFrameInPieces(frame)
+    let length = 0
+    for (const chunk of body) length += chunk.length
+    if (length > bytesMax) return length
+    if (body.length > 1) this.#sendLarge(body, length)
+    else this.push(body[0] as Uint8Array)
+    return length
   }
 
   /** Queues an encoded body, which must not be modified afterwards. */
   push(body: Uint8Array): void {
     if (body.length > this.#partBytes) return this.#sendLarge([body], body.length)
     this.#ensureCapacity(HEAD_BYTES + body.length)
-    const { bytes, at } = this.#writer
-    bytes.set(body, writeHead(bytes, at, body.length, crc32(body)))
-    this.#writer.at = at + HEAD_BYTES + body.length
+    this.#buffer.set(body, writeHead(this.#buffer, this.#to, body.length, crc32(body)))
+    this.#to += HEAD_BYTES + body.length
     this.#flushSoon()
   }
 
@@ -164,9 +144,9 @@ export class Outbox {
       this.#passedBytes += piece.length
       this.#full = !this.#connection.write(piece)
     }
-    if (this.#full || this.#writer.at === this.#from) return
-    const rest = this.#writer.bytes.subarray(this.#from, this.#writer.at)
-    this.#from = this.#writer.at
+    if (this.#full || this.#to === this.#from) return
+    const rest = this.#buffer.subarray(this.#from, this.#to)
+    this.#from = this.#to
     this.#passedBytes += rest.length
     this.#full = !this.#connection.write(rest)
   }
@@ -179,22 +159,13 @@ export class Outbox {
 
   /** Ensures that the current piece has this many contiguous bytes free. */
   #ensureCapacity(bytes: number): void {
-    const writer = this.#writer
-    if (writer.at + bytes <= writer.bytes.length) return
-    if (writer.at > this.#from) {
-      this.#pieces.push(writer.bytes.subarray(this.#from, writer.at))
-      this.#pieceBytes += writer.at - this.#from
+    if (this.#to + bytes <= this.#buffer.length) return
+    if (this.#to > this.#from) {
+      this.#pieces.push(this.#buffer.subarray(this.#from, this.#to))
+      this.#pieceBytes += this.#to - this.#from
     }
-    writer.renew(Math.max(PIECE_BYTES, bytes))
-    this.#from = 0
+    // The old buffer is left untouched, since it may still be queued for sending.
+    this.#buffer = Buffer.allocUnsafeSlow(Math.max(PIECE_BYTES, bytes))
+    this.#from = this.#to = 0
   }
-}
-
-/**
- * Splices the tail into a frame that was written without it. The rest is small and is copied, because the writer reuses
- * those bytes.
- */
-function around(body: Buffer, tail: Uint8Array | null, tailAt: number): Uint8Array[] {
-  const kept = Buffer.from(body)
-  return tail === null ? [kept] : [kept.subarray(0, tailAt), tail, kept.subarray(tailAt)]
 }

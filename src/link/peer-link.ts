@@ -262,10 +262,11 @@ export class PeerLink {
     const onWire = this.#connection.pendingBytes
     try {
       while (this.#stage !== 'closed' && !this.#paused && reader.advance()) {
-        const frame = decodeFrame(reader.bytes, reader.from, reader.to)
+        const { body } = reader
+        const frame = decodeFrame(body)
         if (this.#isolated()) continue
-        counters.countReceived(frame, reader.to - reader.from + HEAD_BYTES)
-        if (this.#stage === 'greeting') this.#greet(frame, reader.bytes.subarray(reader.from, reader.to))
+        counters.countReceived(frame, body.length + HEAD_BYTES)
+        if (this.#stage === 'greeting') this.#greet(frame, body)
         else this.#accept(frame)
         if (this.inbound >= settings.inboundMax || onWire + this.#outbox.unwrittenBytes > this.#limits.pendingBytesMax)
           this.#adjustReading()

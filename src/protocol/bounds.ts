@@ -17,7 +17,7 @@ export const UNION_REPLICAS_MAX: number = REPLICAS_MAX
 
 export const DEPTH_MAX = 8
 /** The limit on the items of all arrays together; a decoded array slot costs eight bytes. */
-const ELEMENTS_MAX = 1_048_576
+export const ELEMENTS_MAX = 1_048_576
 
 function malformed(detail: string): QuorateError {
   return new QuorateError('protocol', `malformed frame: ${detail}`)

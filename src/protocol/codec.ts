@@ -4,10 +4,10 @@
 // by the input's size. Every frame that encodes also decodes.
 
 import { Packr, Unpackr } from 'msgpackr'
+import { Split } from '../core/bytes.ts'
 import { QuorateError } from '../errors.ts'
 import type { Frame, GoodbyeFrame, HelloFrame } from './messages.ts'
-import { assertBounded } from './bounds.ts'
-import { readCommonFrame, REPLY, REQUEST } from './common-frames.ts'
+import { assertBounded, ELEMENTS_MAX } from './bounds.ts'
 import {
   amount,
   binary,
@@ -27,6 +27,8 @@ import { REPLIES, REQUESTS } from './message-table.ts'
 
 const HELLO = 1
 const PROOF = 2
+const REQUEST = 3
+const REPLY = 4
 const HEARTBEAT = 5
 const GOODBYE = 6
 
@@ -57,26 +59,46 @@ const packr = new Packr({ useRecords: false })
 const unpackr = new Unpackr({ useRecords: false })
 
 /**
- * Returns the frame's body in a buffer that the caller owns. Throws `protocol` for a frame that `decodeFrame` would
- * reject, because the receiver would close the link and fail all other requests on it.
+ * Returns the frame's body in pieces, which the caller must not change: a large value is referenced instead of copied.
+ * Throws `protocol` for a frame that `decodeFrame` would reject, because the receiver would close the link and fail all
+ * other requests on it.
  */
-export function encodeFrame(frame: Frame): Buffer {
+export function encodeFrameInPieces(frame: Frame): readonly Uint8Array[] {
   const fields = frameFields(frame)
   parseFrame(fields)
+  if (fields.some(isSplit)) return packAround(fields)
   const bytes = packr.pack(fields)
-  assertBounded(bytes)
-  return bytes
+  // The fields have passed their checks, so only their number can exceed the bounds. Each takes at least a byte.
+  if (bytes.length > ELEMENTS_MAX) assertBounded(bytes)
+  return [bytes]
 }
 
-/**
- * The body between `from` and `to`. Binary fields of the result are views on `bytes`. Throws `protocol`, nothing else.
- */
-export function decodeFrame(bytes: Buffer, from: number = 0, to: number = bytes.length): Frame {
-  return readCommonFrame(bytes, from, to) ?? decodeAnyFrame(bytes.subarray(from, to))
+/** Like `encodeFrameInPieces`, in one buffer. */
+export function encodeFrame(frame: Frame): Buffer {
+  return Buffer.concat(encodeFrameInPieces(frame))
 }
 
-/** Like `decodeFrame`, without the fast path for common frames. */
-export function decodeAnyFrame(bytes: Uint8Array): Frame {
+function isSplit(field: unknown): field is Split {
+  return field instanceof Split
+}
+
+/** Packs the fields one by one, behind MessagePack's "array 16" header. A `Split` gets a "bin 32" header. */
+function packAround(fields: Fields): Uint8Array[] {
+  const pieces: Uint8Array[] = []
+  let small: Uint8Array[] = [Buffer.of(0xdc, 0, fields.length)]
+  for (const field of fields) {
+    if (isSplit(field)) {
+      const header = Buffer.of(0xc6, 0, 0, 0, 0)
+      header.writeUInt32BE(field.length, 1)
+      pieces.push(Buffer.concat([...small, header, field.head]), field.tail)
+      small = []
+    } else small.push(packr.pack(field))
+  }
+  return [...pieces, Buffer.concat(small)]
+}
+
+/** Binary fields of the result are views on `bytes`. Throws `protocol`, nothing else. */
+export function decodeFrame(bytes: Uint8Array): Frame {
   assertBounded(bytes)
   let fields: unknown
   try {

@@ -1,7 +1,7 @@
 // The field types from which `message-table.ts` describes messages, and the two loops that map an object to a
 // positional array and back. All checks are those of `fields.ts`.
 
-import { type Split, whole } from '../core/bytes.ts'
+import { Split } from '../core/bytes.ts'
 import { amount, arrayOf, binary, boolean, exactly, type Fields, hash, integer, text, enumValue } from './fields.ts'
 
 /** How a value is written to one slot of an array, and how it is checked and read back. */
@@ -19,15 +19,25 @@ export interface Field<T> {
 export type Layout<T> = { readonly [Key in keyof Required<Omit<T, 'type'>>]: Field<T[Key]> }
 
 /** A layout as an ordered list. */
-export type Slots = readonly (readonly [name: string, field: Field<unknown>])[]
+export type Slots = readonly Slot[]
+
+/** Every slot has the same shape, which keeps the two loops fast. */
+interface Slot {
+  readonly name: string
+  readonly parse: Field<unknown>['parse']
+  readonly pack: Field<unknown>['pack']
+  readonly optional: Field<unknown>['optional']
+}
 
 export const BOOLEAN: Field<boolean> = { parse: boolean }
 export const INTEGER: Field<number> = { parse: integer }
 export const AMOUNT: Field<number> = { parse: amount }
 export const HASH: Field<string> = { parse: hash }
 export const BINARY: Field<Uint8Array> = { parse: binary }
-/** May be sent from several buffers; always arrives as one. */
-export const SPLIT_BINARY: Field<Uint8Array | Split> = { parse: binary, pack: whole }
+/** May be sent from several buffers; always arrives as one. It cannot be part of a list or tuple. */
+export const SPLIT_BINARY: Field<Uint8Array | Split> = {
+  parse: (fields, at) => (fields[at] instanceof Split ? fields[at] : binary(fields, at)),
+}
 export const OPTIONAL_BINARY: Field<Uint8Array | undefined> = {
   parse: binary,
   optional: { isPresent: (fields, at) => fields.length === at + 1 },
@@ -45,10 +55,10 @@ export function oneOf<Name extends string>(names: readonly Name[]): Field<Name> 
   return { parse: (fields, at) => enumValue(fields, at, names), pack: (name) => names.indexOf(name) }
 }
 
-export function nullable<T>(field: Field<T>): Field<T | null> {
+export function nullable<T>({ parse, pack }: Field<T>): Field<T | null> {
   return {
-    parse: (fields, at) => (fields[at] === null ? null : field.parse(fields, at)),
-    pack: (value) => (value === null ? null : packed(field, value)),
+    parse: (fields, at) => (fields[at] === null ? null : parse(fields, at)),
+    ...(pack && { pack: (value) => (value === null ? null : pack(value)) }),
   }
 }
 
@@ -59,10 +69,10 @@ export function trueOr<T extends object>(field: Field<T>): Field<T | true> {
   }
 }
 
-export function listOf<T>(field: Field<T>): Field<readonly T[]> {
+export function listOf<T>({ parse, pack }: Field<T>): Field<readonly T[]> {
   return {
-    parse: (fields, at) => arrayOf(fields, at).map((_, i, list) => field.parse(list, i)),
-    pack: (list) => list.map((value) => packed(field, value)),
+    parse: (fields, at) => arrayOf(fields, at).map((_, i, list) => parse(list, i)),
+    ...(pack && { pack: (list) => list.map((value) => pack(value)) }),
   }
 }
 
@@ -76,14 +86,15 @@ export function tuple<T extends object>(layout: Layout<T>): Field<T> {
 }
 
 export function slotsOf(layout: object): Slots {
-  return Object.entries(layout)
+  const fields: [string, Field<unknown>][] = Object.entries(layout)
+  return fields.map(([name, { parse, pack, optional }]) => ({ name, parse, pack, optional }))
 }
 
 /** Appends the fields of `source` to `target`. */
 export function packFields(slots: Slots, source: object, target: unknown[]): readonly unknown[] {
-  for (const [name, field] of slots) {
+  for (const { name, pack, optional } of slots) {
     const value = (source as Record<string, unknown>)[name]
-    if (value || !field.optional) target.push(packed(field, value))
+    if (value || !optional) target.push(pack ? pack(value) : value)
   }
   return target
 }
@@ -91,10 +102,10 @@ export function packFields(slots: Slots, source: object, target: unknown[]): rea
 /** Reads the fields from `first` to the end of the array into `target`. */
 export function parseFields(slots: Slots, fields: Fields, first: number, target: Record<string, unknown>): object {
   const end = first + slots.length
-  const isShort = slots.at(-1)?.[1].optional?.isPresent(fields, end - 1) === false
+  const isShort = slots.at(-1)?.optional?.isPresent(fields, end - 1) === false
   exactly(fields, isShort ? end - 1 : end)
   let at = first
-  for (const [name, { parse, optional }] of slots) {
+  for (const { name, parse, optional } of slots) {
     const value = at < fields.length ? parse(fields, at++) : optional?.otherwise
     if (value !== undefined) target[name] = value
   }

@@ -39,8 +39,8 @@ import type { RefusalReason, Reply, ReplyOf, Request, RequestOf, WriteReply, Wri
 import { VITALS } from './vitals-messages.ts'
 
 // Enumerations travel as their position in these lists: append only.
-export const INTENTS: readonly WriteRequest['intent'][] = ['client', 'repair', 'handoff']
-export const OUTCOMES: readonly WriteReply['outcome'][] = ['stored', 'already', 'hinted']
+const INTENTS: readonly WriteRequest['intent'][] = ['client', 'repair', 'handoff']
+const OUTCOMES: readonly WriteReply['outcome'][] = ['stored', 'already', 'hinted']
 const REASONS: readonly RefusalReason[] = [
   'stale-members',
   'stale-settings',
@@ -234,7 +234,8 @@ type SyncedRecord = ReplyOf['exchange']['records'][number]
 /** Packs and parses the messages of one direction. They follow a frame's own slots in the same flat array. */
 export interface MessageCodec<Message> {
   readonly types: readonly string[]
-  pack(head: readonly unknown[], message: Message): readonly unknown[]
+  /** Appends the message to `head`. */
+  pack(head: unknown[], message: Message): readonly unknown[]
   /** Reads the message whose code is at `at`; the array must end with it. */
   parse(fields: Fields, at: number): Message
 }
@@ -249,7 +250,8 @@ function codecOf<Message extends Request | Reply>(direction: 'request' | 'reply'
     types: [...byType.keys()],
     pack(head, message) {
       const { code, slots } = byType.get(message.type) ?? reject(head.length, `a known ${direction}`)
-      return packFields(slots, message, [...head, code])
+      head.push(code)
+      return packFields(slots, message, head)
     },
     parse(fields, at) {
       const { type, slots } = byCode.get(integer(fields, at)) ?? reject(at, `a known ${direction}`)

@@ -101,7 +101,7 @@ export class Wiretap {
       return { kind: 'other', text: 'corrupt' }
     let frame: Frame
     try {
-      frame = decodeFrame(bytes, CHECK_BYTES, bytes.length)
+      frame = decodeFrame(bytes.subarray(CHECK_BYTES))
     } catch {
       return { kind: 'other', text: 'not a frame' }
     }

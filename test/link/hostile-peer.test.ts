@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest'
 import type { Connection } from '../../src/ports/transport.ts'
 import { FrameReader, joinFrames } from '../../src/link/framing.ts'
-import { decodeAnyFrame, encodeFrame } from '../../src/protocol/codec.ts'
+import { decodeFrame, encodeFrame } from '../../src/protocol/codec.ts'
 import { type Frame, type HelloFrame, PROTOCOL_VERSION } from '../../src/protocol/messages.ts'
 import { SimulatedProcess } from '../../src/simulator/simulated-process.ts'
 import { stored, World, write } from './two-nodes.ts'
@@ -26,7 +26,7 @@ async function unknownPeer(world: World, to: string): Promise<UnknownPeer> {
   const reader = new FrameReader()
   connection.onData = (bytes) => {
     reader.push(bytes)
-    for (let body = reader.next(); body !== null; body = reader.next()) heard.push(decodeAnyFrame(body))
+    for (let body = reader.next(); body !== null; body = reader.next()) heard.push(decodeFrame(body))
   }
   connection.onClose = () => {
     closed = true

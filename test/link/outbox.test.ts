@@ -41,7 +41,7 @@ function framesIn(writes: readonly Uint8Array[]): Frame[] {
   const frames: Frame[] = []
   for (const bytes of writes) {
     reader.push(bytes)
-    while (reader.advance()) frames.push(decodeFrame(reader.bytes, reader.from, reader.to))
+    while (reader.advance()) frames.push(decodeFrame(reader.body))
   }
   expect(reader.bufferedBytes).toBe(0)
   return frames

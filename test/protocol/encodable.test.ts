@@ -3,11 +3,10 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { Split, whole } from '../../src/core/bytes.ts'
 import { QuorateError } from '../../src/errors.ts'
-import { decodeFrame, encodeFrame } from '../../src/protocol/codec.ts'
-import { commonFrameBytesMax, writeCommonFrame } from '../../src/protocol/common-frames.ts'
+import { decodeFrame, encodeFrame, encodeFrameInPieces } from '../../src/protocol/codec.ts'
 import type { Frame, ListRequest } from '../../src/protocol/messages.ts'
-import { PackWriter } from '../../src/protocol/pack-writer.ts'
 import { frame } from './arbitrary-frames.ts'
 
 /**
@@ -90,14 +89,6 @@ function encoded(odd: Frame): Buffer | null {
   }
 }
 
-function writtenFast(odd: Frame): Buffer | null {
-  const space = commonFrameBytesMax(odd)
-  if (space === 0) return null
-  const writer = new PackWriter()
-  writer.renew(space)
-  return writeCommonFrame(writer, odd) ? writer.bytes.subarray(0, writer.at) : null
-}
-
 const labelOf = (one: Frame): string =>
   one.type === 'request' ? `request ${one.request.type}` : one.type === 'reply' ? `reply ${one.reply.type}` : one.type
 
@@ -108,8 +99,7 @@ test('every frame that encodes also decodes to the same frame', () => {
     fc.property(oddFrame, (odd) => {
       const bytes = encoded(odd)
       ;(bytes === null ? refused : accepted).add(labelOf(odd))
-      for (const body of [bytes, writtenFast(odd)])
-        if (body !== null) expect(plain(decodeFrame(Buffer.from(body)))).toEqual(plain(odd))
+      if (bytes !== null) expect(plain(decodeFrame(Buffer.from(bytes)))).toEqual(plain(odd))
     }),
     { numRuns: 20_000 },
   )
@@ -117,6 +107,25 @@ test('every frame that encodes also decodes to the same frame', () => {
   for (const type of types) {
     expect(accepted).toContain(`request ${type}`)
     expect(refused).toContain(`request ${type}`)
+  }
+})
+
+test('a large value is referenced instead of copied, and arrives whole', () => {
+  const keyState = new Split(Buffer.from('head'), Buffer.alloc(70_000, 7))
+  const write = {
+    type: 'write',
+    bucket: 'b',
+    key: 'ключ',
+    partition: 3,
+    intent: 'handoff',
+    hintFor: null,
+    durable: true,
+  } as const
+  for (const more of [{}, { mergedAway: Buffer.of(1) }]) {
+    const request = { ...write, keyState, membersDigest: 'm', settingsVersion: 2 ** 40, ...more }
+    const sent = { type: 'request', id: 1, budgetMs: 0.5, time: 2 ** 50, trace: null, request } as const
+    expect(encodeFrameInPieces(sent)[1]).toBe(keyState.tail)
+    expect(decodeFrame(encodeFrame(sent))).toEqual({ ...sent, request: { ...request, keyState: whole(keyState) } })
   }
 })
 

@@ -11,7 +11,7 @@ import { decodeKeyState } from '../../../src/core/causality/key-state.ts'
 import { decodeBucketTable, encodeBucketTable } from '../../../src/core/membership/bucket-settings.ts'
 import { QuorateError } from '../../../src/errors.ts'
 import { FrameReader, writeLength } from '../../../src/link/framing.ts'
-import { decodeAnyFrame, decodeFrame, encodeFrame } from '../../../src/protocol/codec.ts'
+import { decodeFrame, encodeFrame } from '../../../src/protocol/codec.ts'
 import { CHECK_BYTES, type Frame, LENGTH_BYTES, PART } from '../../../src/protocol/messages.ts'
 import { differing, packPartitions, unpackEntries, unpackPartitions } from '../../../src/repair/sync-digests.ts'
 import { frame as anyFrame } from '../../../test/protocol/arbitrary-frames.ts'
@@ -120,8 +120,8 @@ interface ReadFrame {
   readonly payload: 'read' | 'refused'
 }
 
-function readFrame(bytes: Buffer, from?: number, to?: number): ReadFrame {
-  const frame = decodeFrame(bytes, from, to)
+function readFrame(bytes: Buffer): ReadFrame {
+  const frame = decodeFrame(bytes)
   try {
     readPayload(frame)
     return { frame, payload: 'read' }
@@ -142,11 +142,10 @@ function isSound(value: unknown): boolean {
   return Object.values(value).every(isSound)
 }
 
-function checkFrame(frame: Frame, bytes: Buffer): void {
+function checkFrame(frame: Frame): void {
   assertProperty(isSound(frame), 'a frame contains a number that is out of range')
   const again = encodeFrame(frame)
   assertProperty(encodeFrame(decodeFrame(again)).equals(again), 'a frame changes in a round trip')
-  assertProperty(encodeFrame(decodeAnyFrame(bytes)).equals(again), 'the fast path and the general decoder disagree')
 }
 
 /** Writes a frame item by item, so that any MessagePack item can be malformed. */
@@ -162,7 +161,7 @@ const bodyHarness: Harness = harness<ReadFrame>({
   samples: () => fc.sample(frames, { numRuns: 120, seed: 7 }).map((frame) => encodeFrame(frame)),
   isDeclared: isProtocol,
   read: (bytes) => readFrame(bytes),
-  check: ({ frame }, bytes) => checkFrame(frame, bytes),
+  check: ({ frame }) => checkFrame(frame),
   kindOf: ({ frame, payload }) => `${nameOf(frame)}, payload ${payload}`,
 })
 
@@ -234,8 +233,8 @@ function receive(reader: FrameReader, chunks: Iterable<Buffer>): Received {
     for (const chunk of chunks) {
       reader.push(chunk)
       while (reader.advance()) {
-        const { frame, payload } = readFrame(reader.bytes, reader.from, reader.to)
-        seen.push(`${nameOf(frame)} ${payload} ${reader.to - reader.from}`)
+        const { frame, payload } = readFrame(reader.body)
+        seen.push(`${nameOf(frame)} ${payload} ${reader.body.length}`)
       }
     }
   } catch (error) {
