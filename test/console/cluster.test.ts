@@ -1,5 +1,7 @@
 // The Overview, Playground and Members screens, in a real browser against five real nodes.
 
+import { once } from 'node:events'
+import { connect } from 'node:net'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { launch } from '../../scripts/chromium.ts'
@@ -31,7 +33,10 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
   const rowOf = (member: string) => page.getByRole('table', { name: 'Members' }).getByRole('row', { name: member })
 
   beforeAll(async () => {
-    cluster = await startCluster({ nodes: 5, args: ({ index }) => ['--partitions', '64', '--zone', `zone-${index}`] })
+    cluster = await startCluster({
+      nodes: 5,
+      args: ({ index, sparePort }) => ['--partitions=64', `--zone=zone-${index}`, `--resp-port=${sparePort}`],
+    })
     browser = await launch()
     tab = await openTab(browser, cluster.urls[0])
     page = tab.page
@@ -53,6 +58,11 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
     }
     await until('the reads are shown', isShown, WAIT_MS)
     await shows(page, 'Zone zone-3')
+    const isRedisShown = async (): Promise<boolean> => {
+      await once(connect(cluster.node(2).sparePort, '127.0.0.1').end('GET k\r\n').resume(), 'close')
+      return /Redis [1-9]/.test(await page.getByRole('region', { name: 'Requests' }).innerText())
+    }
+    await until('the Redis commands are shown', isRedisShown, WAIT_MS)
   })
 
   test('a killed node is shown within five seconds, and so is its return', async () => {

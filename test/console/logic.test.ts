@@ -76,7 +76,11 @@ test('rates are summed over the members, and a restart or a pause causes no spik
 })
 
 test('indenting JSON changes nothing but the space between its tokens', () => {
-  fc.assert(fc.property(fc.json(), (json) => expect(JSON.parse(indented(json))).toEqual(JSON.parse(json))))
+  fc.assert(
+    fc.property(fc.json(), (json) => {
+      expect(JSON.parse(indented(json))).toEqual(JSON.parse(json))
+    }),
+  )
   expect(indented('{"n":12345678901234567890,"s":"a, {b}","e":[ ]}')).toBe(
     '{\n  "n": 12345678901234567890,\n  "s": "a, {b}",\n  "e": []\n}',
   )
@@ -85,9 +89,9 @@ test('indenting JSON changes nothing but the space between its tokens', () => {
 test('a value survives the editor, or the editor refuses it', () => {
   const utf8 = (text: string) => new TextEncoder().encode(text)
   fc.assert(
-    fc.property(fc.uint8Array(), (bytes) =>
-      expect(fromEditable(toEditable(bytes, 'Hex'), 'Hex', bytes)).toEqual(bytes),
-    ),
+    fc.property(fc.uint8Array(), (bytes) => {
+      expect(fromEditable(toEditable(bytes, 'Hex'), 'Hex', bytes)).toEqual(bytes)
+    }),
   )
   for (const bytes of ['a\r\nb\r\n', '\uFEFFa\n'].map(utf8))
     expect(fromEditable(toEditable(bytes, 'Text'), 'Text', bytes)).toEqual(bytes)

@@ -90,7 +90,7 @@ function Chart({ title, unit, series, history, format, isSummed }: Props) {
         )}
       </header>
       <div ref={box} class="plot" aria-hidden="true" />
-      {isFlat && <p class="note">{history.length > 1 && `No ${title === 'Errors' ? 'errors' : 'requests'}`}</p>}
+      {isFlat && history.length > 1 && <p class="note">{series === ERRORS ? 'No errors' : 'No requests'}</p>}
       <ul class="legend">
         {series.map(([, label, colour], index) => {
           const value = values[index]

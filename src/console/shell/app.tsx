@@ -114,7 +114,7 @@ function SignOut({ identity: { name, scopes } }: { identity: Identity }) {
   }
   return (
     <button type="button" class="quiet who" title={`Scopes: ${scopes.join(', ')}`} onClick={signOut}>
-      Sign out {name}
+      Sign out <span>{name}</span>
     </button>
   )
 }

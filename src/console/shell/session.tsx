@@ -1,6 +1,6 @@
 // Finds out what the user may do, and asks for a token if the node requires one or stops accepting the current one.
 
-import { useEffect, useState } from 'preact/hooks'
+import { useEffect, useRef, useState } from 'preact/hooks'
 import { ApiError, hasToken, request, setToken, whenUnauthenticated } from '../api/http.ts'
 import type { Identity } from '../api/types.ts'
 import { useAction, useLoad } from '../state/hooks.ts'
@@ -28,6 +28,8 @@ export function Session() {
 function SignIn({ isExpired, onSignedIn }: { isExpired: boolean; onSignedIn: () => void }) {
   const [token, setText] = useState('')
   const action = useAction()
+  const input = useRef<HTMLInputElement>(null)
+  useEffect(() => input.current?.focus(), [])
   const signIn = async (): Promise<void> => {
     if (!/^[!-~]+$/.test(token.trim())) throw new Error('A token has only ASCII characters and no spaces.')
     setToken(token.trim())
@@ -52,7 +54,7 @@ function SignIn({ isExpired, onSignedIn }: { isExpired: boolean; onSignedIn: () 
             id="token"
             type="password"
             autocomplete="off"
-            autofocus
+            ref={input}
             required
             value={token}
             onInput={(event) => setText(event.currentTarget.value)}
