@@ -10,7 +10,7 @@ const WATCH_MS = 1000
 const QUIET_SHARE = 0.1
 /**
  * Consecutive idle polls before a collection. The wait is long because a full collection with no request in progress
- * also frees objects that optimized code depends on, which makes the next second of work slower by half.
+ * also frees objects that optimized code depends on, so the node is slow for some seconds when work resumes.
  */
 const QUIET_POLLS = 15
 /** The CPU time, summed over busy polls, after which a collection is worthwhile. */

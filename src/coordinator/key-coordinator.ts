@@ -1,26 +1,19 @@
 // Runs a GET, PUT or DELETE of one key as a sequence of steps: plan, read if needed, allocate a dot, write, and build
-// one of the outcomes in `operations.ts`. This file determines which versions a write supersedes and which context the
-// client gets back. A touch is passed on to `touching.ts`, and a lease holder's write to `lease-fill.ts`.
+// one of the outcomes in `operations.ts`. This file determines which versions a write supersedes. A touch is passed on
+// to `touching.ts`, a lease holder's write to `lease-fill.ts`, and reads of many keys to `bulk-read.ts`.
 //
-// Invariants: the dot is allocated before anything is sent, and a returned context never covers a live version that the
-// client was not shown.
+// Invariant: the dot is allocated before anything is sent.
 
 import { areDuplicateAttempts } from '../core/causality/attempts.ts'
 import { CONTENT_ENCODING_LEVEL, contentEncodingOf } from '../core/causality/content-encoding.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../core/causality/context-token.ts'
-import { sameDot } from '../core/causality/dot.ts'
-import { DotSet } from '../core/causality/dot-set.ts'
 import { type HybridTime, msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import type { Lease } from '../core/causality/lease-token.ts'
 import { originOf } from '../core/causality/touch.ts'
-import { isLive, type IdempotencyToken, type Version } from '../core/causality/version.ts'
-import { holds } from '../core/causality/key-state.ts'
+import { isLive, type IdempotencyToken } from '../core/causality/version.ts'
 import { entityTag } from '../core/causality/key-state-digest.ts'
-import type { Written } from '../replica/written.ts'
 import {
-  answerContext,
   contextOf,
-  fits,
   lost,
   emptyResult,
   preconditionFails,
@@ -34,7 +27,7 @@ import { ExpiryRecorder } from './expiry-recorder.ts'
 import { Explanation } from './explanation.ts'
 import { idempotencyTokenOf } from './idempotency.ts'
 import { writeFill, writePlaceholder } from './lease-fill.ts'
-import { writeNewVersion, type WrittenVersion } from './new-version.ts'
+import { writeNewVersion } from './new-version.ts'
 import type {
   DeleteOptions,
   DeleteOutcome,
@@ -52,18 +45,17 @@ import type {
   PutManyOptions,
   PutOptions,
   PutOutcome,
-  Receipt,
-  Stored,
   TouchOptions,
   TouchOutcome,
 } from './operations.ts'
 import { baseReadPlan, byPrimaries, defaultLifetimeMs, type Plan, startPlan, startPlans } from './plan.ts'
 import { type Base, readBase } from './put-base.ts'
 import { QuorumReachability } from './quorum-reachability.ts'
-import { read, type ReadResult, readUnderCurrentSettings } from './reading.ts'
+import { readUnderCurrentSettings } from './reading.ts'
 import type { TimestampDeps } from './timestamps.ts'
 import { type TouchDeps, Touching } from './touching.ts'
-import { type Attempt, type Started, priorState, unknown, write } from './writing.ts'
+import { deletedOutcome, storedOutcome } from './write-outcomes.ts'
+import { type Attempt, type Started, unknown, write } from './writing.ts'
 
 export interface KeyCoordinatorDeps extends TimestampDeps, TouchDeps {
   /** How long to wait for links to come up before reporting that a quorum is unreachable. */
@@ -162,14 +154,14 @@ export class KeyCoordinator {
     const { plan } = started
     if (attempt)
       return write(this.#deps, this.#reach, started, attempt).then((again) =>
-        this.#stored(started, options, { ...again, attempt, context, isOrderUnknown: false }),
+        storedOutcome(this.#deps, started, options, { ...again, attempt, context, isOrderUnknown: false }),
       )
     const lifetimeMs = this.#lifetimeMs(plan, options, arrivedAt)
     const draft = { content: options.content, context, token, arrivedAt, lifetimeMs, read: base.read }
     return writeNewVersion(this.#deps, this.#reach, started, draft).then((written) =>
       written === 'context-too-large'
         ? { type: written, ...emptyResult(plan, plan.w) }
-        : this.#stored(started, options, written),
+        : storedOutcome(this.#deps, started, options, written),
     )
   }
 
@@ -180,13 +172,13 @@ export class KeyCoordinator {
   async #fill(started: Started, options: PutOptions, lease: Lease): Promise<PutOutcome> {
     const lifetimeMs = this.#lifetimeMs(started.plan, options, this.#arrival())
     const written = await writeFill(this.#deps, this.#reach, started, { lease, content: options.content, lifetimeMs })
-    return 'type' in written ? written : this.#stored(started, options, written)
+    return 'type' in written ? written : storedOutcome(this.#deps, started, options, written)
   }
 
   async #fillNegative(started: Started, lease: Lease): Promise<DeleteOutcome> {
     const lifetimeMs = started.plan.settings.negativeTtlSeconds * 1000 || null
     const written = await writeFill(this.#deps, this.#reach, started, { lease, content: null, lifetimeMs })
-    return 'type' in written ? written : deleted(started, written, written.heldLive ? 1 : 0)
+    return 'type' in written ? written : deletedOutcome(started, written, written.heldLive ? 1 : 0)
   }
 
   async delete(options: DeleteOptions): Promise<DeleteOutcome> {
@@ -254,7 +246,7 @@ export class KeyCoordinator {
     const draft = { content: null, context, token: null, arrivedAt, lifetimeMs: null, read: found }
     const written = await writeNewVersion(this.#deps, this.#reach, { plan, explanation }, draft)
     if (written === 'context-too-large') return { type: written, ...emptyResult(plan, plan.w) }
-    return deleted(started, written, superseded)
+    return deletedOutcome(started, written, superseded)
   }
 
   touch(options: TouchOptions): Promise<TouchOutcome> {
@@ -299,45 +291,6 @@ export class KeyCoordinator {
     if (expiresAtMs !== undefined) return expiresAtMs - msFromHybrid(arrivedAt)
     return ttlMs === undefined ? defaultLifetimeMs(settings, this.#deps.random) : ttlMs
   }
-
-  #stored({ explanation }: Started, options: Value, sent: WrittenVersion): PutOutcome | Promise<PutOutcome> {
-    const { attempt, context, result, judgedBy: plan, heldLive } = sent
-    const { version } = attempt
-    const receipt = receiptOfVersion(sent)
-    const diagnostics = explanation ? { receipt, explain: explanation.entries } : { receipt }
-    // If this is a retry, the first attempt is stored somewhere, so a failure must not be reported as "not applied".
-    const isFirst = attempt.intent === 'client'
-    if (result.verdict.state === 'lost')
-      return lost(plan, isFirst ? result : { ...result, verdict: unknown(result.verdict) }, diagnostics)
-    const { written } = result
-    const { clock, hybrid } = this.#deps
-    // The version may not be visible: a retried write may have been superseded or have expired since its first attempt,
-    // and in `lww` a write may lose to a greater timestamp.
-    const isGone = !holds(attempt.keyState.versions, version.dot)
-    const nowMs = version.expiresAtMs === null ? 0 : msFromHybrid(hybrid.read(clock.now()))
-    const isShown = !isGone && isLive(version, nowMs) && !isRefused(written, version)
-    let siblings = isShown ? 1 : 0
-    for (const answer of priorState(result)) if (answer.siblings > siblings) siblings = answer.siblings
-    // A retry must report the same outcome as the first attempt, so an idempotent write takes `created` from its token.
-    const created = version.token ? !version.token.replaces : !(heldLive ?? !context.seen.isEmpty)
-    const stored: Stored = {
-      type: 'stored',
-      created,
-      // If the version is gone, the client has not seen its successors, so the replicas' contexts are left out.
-      context: contextAfter(context, version, isGone ? null : result),
-      version: version.dot,
-      siblings,
-      // If the one live version is not this write, the ETag matches nothing and a later If-Match fails, as it should.
-      etag: siblings === 1 ? entityTag([version]) : null,
-      receipt,
-    }
-    if (!options.returnRepresentation) return explanation ? { ...stored, ...diagnostics } : stored
-    return read(this.#deps, plan, DotSet.of(version.dot), explanation).then((now) => ({
-      ...stored,
-      ...diagnostics,
-      ...(now.type === 'read' ? representationOf(now, stored.context) : { representation: isShown ? [version] : [] }),
-    }))
-  }
 }
 
 /** The options of a PUT that remain once its base is known. */
@@ -346,54 +299,6 @@ type Value = Pick<PutOptions, 'content' | 'ttlMs' | 'expiresAtMs' | 'returnRepre
 /** The base of a write that needs no read. */
 function blindBase(started: Started, context: CausalContext): Base {
   return { started, context, attempt: null, token: null, read: null }
-}
-
-function representationOf(
-  now: ReadResult,
-  context: CausalContext,
-): Pick<Stored, 'context' | 'siblings' | 'etag' | 'representation'> {
-  const versions = shown(now)
-  return {
-    context: contextOf(now.keyState, context),
-    siblings: versions.length,
-    etag: versions.length === 1 ? entityTag(versions) : null,
-    representation: versions,
-  }
-}
-
-function deleted({ explanation }: Started, written: WrittenVersion, superseded: number): DeleteOutcome {
-  const { result, judgedBy } = written
-  const { version } = written.attempt
-  const receipt = receiptOfVersion(written)
-  const explained = explanation && { explain: explanation.entries }
-  if (result.verdict.state === 'lost') return lost(judgedBy, result, { receipt, ...explained })
-  return {
-    type: 'deleted',
-    version: version.dot,
-    context: contextAfter(written.context, version, result),
-    receipt: { ...receipt, superseded },
-    ...explained,
-  }
-}
-
-function isRefused(written: readonly Written[], { dot }: Version): boolean {
-  for (const { refused } of written) if (refused.some((other) => sameDot(other, dot))) return true
-  return false
-}
-
-function receiptOfVersion({ judgedBy, result, isOrderUnknown }: WrittenVersion): Receipt {
-  const receipt = writeReceipt(judgedBy, result)
-  return isOrderUnknown && receipt.guarantee === 'strict' ? { ...receipt, guarantee: 'eventual' } : receipt
-}
-
-/** Includes what the replicas reported, if that still fits in a token. */
-function contextAfter(
-  context: CausalContext,
-  version: Version,
-  result: WrittenVersion['result'] | null,
-): CausalContext {
-  const full = answerContext(context, version, result)
-  return fits(full) ? full : answerContext(context, version, null)
 }
 
 function unchanged(plan: Plan): Plan {
