@@ -86,7 +86,7 @@ export function tuple<T extends object>(layout: Layout<T>): Field<T> {
 }
 
 export function slotsOf(layout: object): Slots {
-  const fields: [string, Field<unknown>][] = Object.entries(layout)
+  const fields = Object.entries(layout as Readonly<Record<string, Field<unknown>>>)
   return fields.map(([name, { parse, pack, optional }]) => ({ name, parse, pack, optional }))
 }
 
