@@ -12,6 +12,7 @@ import { policyOf } from '../core/causality/merge-policy.ts'
 import { readGuarantee } from '../core/quorum/guarantee.ts'
 import { type Plan, planAgain } from './plan.ts'
 import { union } from './read-round.ts'
+import { asksAll, readOrder } from './read-targets.ts'
 import { type ReadingDeps, type ReadResult, repairIfBehind } from './reading.ts'
 import { expectation, type ReadAnswer, type ReplicaRead } from './replica-answers.ts'
 
@@ -101,13 +102,13 @@ class AgreedRead {
 
   /** `own` is the local copy, if this node has been asked. */
   #askPeers(own: KeyState | null | undefined): void {
-    const { primaries, self, r, n } = this.#plan
-    const asksAll = r < n && this.#deps.random.next() < this.#deps.readAllRate
+    const { self, r } = this.#plan
+    const isForAll = asksAll(this.#deps, this.#plan)
     let asked = this.#answers
-    if (asked >= r && !asksAll) return
+    if (asked >= r && !isForAll) return
     const expect = own === undefined ? null : expectation(own)
-    for (const primary of primaries) {
-      if ((asked >= r && !asksAll) || primary === self || !this.#group.canReach(primary)) continue
+    for (const primary of readOrder(this.#deps, this.#plan)) {
+      if ((asked >= r && !isForAll) || primary === self || !this.#group.canReach(primary)) continue
       asked++
       this.#ask(primary, expect)
     }

@@ -215,13 +215,6 @@ export function planAgain(plan: Plan, clusterView: ClusterView | null): Plan {
   return 'badQuorum' in again ? plan : again
 }
 
-/** The primaries with this node first, if it is one, and the others rotated by `fraction` (0..1) of their number. */
-export function rotatedPrimaries({ primaries, self }: Plan, fraction: number): readonly string[] {
-  const others = primaries.filter((primary) => primary !== self)
-  const first = Math.floor(fraction * others.length)
-  return [...(others.length < primaries.length ? [self] : []), ...others.slice(first), ...others.slice(0, first)]
-}
-
 export function receiptOf(
   plan: Plan,
   required: number,

@@ -16,24 +16,19 @@ import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { readGuarantee, strictPrimariesNeeded } from '../core/quorum/guarantee.ts'
 import { readVerdict } from '../core/quorum/read-tally.ts'
 import type { Clock } from '../ports/clock.ts'
-import type { Random } from '../ports/random.ts'
 import type { Explanation } from './explanation.ts'
 import type { Failure, Guarantee } from './operations.ts'
-import { type OtherPrimaries, type Plan, planAgain, receiptOf, rotatedPrimaries } from './plan.ts'
+import { type OtherPrimaries, type Plan, planAgain, receiptOf } from './plan.ts'
 import { type Answered, readRound, type ReadRoundResult } from './read-round.ts'
+import { asksAll, readOrder, type ReadTargetDeps } from './read-targets.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import type { WriteAnswer } from './replica-answers.ts'
-import type { Replicas } from './replicas.ts'
 
-export interface ReadingDeps {
+export interface ReadingDeps extends ReadTargetDeps {
   readonly clusterView: () => ClusterView | null
-  readonly replicas: Replicas
   readonly clock: Clock
   readonly hybrid: HybridClock
-  readonly random: Random
   readonly hedgeMs: number
-  /** The fraction of reads (0..1) that ask all N primaries, so that stale replicas outside the quorum are found. */
-  readonly readAllRate: number
   /** Enables background read repair. The write-back that a strict answer needs happens regardless. */
   readonly readRepair: boolean
   readonly onReadRepair: () => void
@@ -170,11 +165,11 @@ function oneRound(
       self: plan.self,
       name: plan.name,
       conflict: policyOf(plan.settings).rule,
-      primaries: plan.options.spread ? rotatedPrimaries(plan, deps.random.next()) : plan.primaries,
+      primaries: readOrder(deps, plan),
       fallbacks: plan.fallbacks,
       required: plan.r,
       sloppy: plan.sloppy,
-      askAll: again || (plan.r < plan.n && deps.random.next() < deps.readAllRate),
+      askAll: again || asksAll(deps, plan),
       mustInclude,
       trace: plan.options.trace ?? null,
       isLive: (keyState) => shows(keyState, msFromHybrid(deps.hybrid.read(deps.clock.now()))),

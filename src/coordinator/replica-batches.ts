@@ -31,6 +31,14 @@ export interface Batching {
   readonly isUnderstoodBy: (member: string) => boolean
 }
 
+/** What the reads of one turn share. */
+export interface OpenReads {
+  /** The peer that the first of them asks. */
+  readonly peer: string
+  /** A random number from 0 to 1, drawn by the first read that needs it. */
+  draw: number | undefined
+}
+
 /** The way of a single request to a replica. */
 export interface ReplicaSender {
   readAlone(member: string, question: ReplicaRead, deadlineAt: number, done: (answer: ReadAnswer) => void): void
@@ -76,6 +84,8 @@ interface Batch<Item> {
 }
 
 export class ReplicaBatches {
+  /** Null until a read is added in this turn. */
+  openReads: OpenReads | null = null
   readonly #batching: Batching
   readonly #sender: ReplicaSender
   #reads: Batch<Read>[] = []
@@ -90,6 +100,7 @@ export class ReplicaBatches {
   /** Returns false if the read must be sent alone. */
   addRead(member: string, question: ReplicaRead, deadlineAt: number, done: Read['done']): boolean {
     if (question.fallback || question.mustInclude !== null || isSampled(question.trace)) return false
+    this.openReads ??= { peer: member, draw: undefined }
     this.#batchFor(this.#reads, member, question.name, false, deadlineAt).items.push({ question, deadlineAt, done })
     return true
   }
@@ -97,8 +108,7 @@ export class ReplicaBatches {
   /** Returns false if the write must be sent alone. */
   addWrite(member: string, write: OutgoingWrite, deadlineAt: number, done: Write['done']): boolean {
     if (write.intent !== 'client' || write.mergedAway || isSampled(write.trace)) return false
-    let bytes = write.name.key.length
-    for (const { content } of write.keyState.versions) bytes += content?.bytes.length ?? 0
+    const bytes = roughBytesOf(write)
     if (bytes > VALUE_BYTES_MAX) return false
     const batch = this.#batchFor(this.#writes, member, write.name, write.durable, deadlineAt)
     batch.items.push({ write, deadlineAt, done })
@@ -131,6 +141,7 @@ export class ReplicaBatches {
     const [reads, writes] = [this.#reads, this.#writes]
     this.#reads = []
     this.#writes = []
+    this.openReads = null
     this.#isScheduled = false
     const now = this.#sender.monotonic()
     for (const batch of reads) this.#sendReads(batch, now)
@@ -205,6 +216,16 @@ export class ReplicaBatches {
       })
     })
   }
+}
+
+function roughBytesOf({ name, keyState: { versions, seen, tokenTombstones } }: OutgoingWrite): number {
+  let bytes = name.key.length + 32 * (versions.length + seen.intervalCount + tokenTombstones.length)
+  for (const { content } of versions) {
+    if (content === null) continue
+    bytes += content.bytes.length + content.contentType.length
+    for (const [name, value] of content.meta) bytes += name.length + value.length
+  }
+  return bytes
 }
 
 /** A batch carries no `traceparent`, so a request that is being traced travels alone. */

@@ -27,7 +27,7 @@ import {
   type WriteAnswer,
   remoteWriteAnswer,
 } from './replica-answers.ts'
-import { type Batching, ReplicaBatches } from './replica-batches.ts'
+import { type Batching, type OpenReads, ReplicaBatches } from './replica-batches.ts'
 
 /** Synchronizes the member table or bucket settings with a peer. Implemented in `cluster`. */
 export interface TableSync {
@@ -76,6 +76,11 @@ export class Replicas {
           send: (member, request, budgetMs, done) => this.call(member, request, { budgetMs }, done),
         })
       : null
+  }
+
+  /** Null unless reads are waiting for the end of this turn. */
+  get openReads(): OpenReads | null {
+    return this.#batches?.openReads ?? null
   }
 
   reachable(member: string): boolean {

@@ -3,7 +3,7 @@ import type { GetOutcome, PutOutcome } from '../../../src/coordinator/operations
 import type { Request } from '../../../src/protocol/messages.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { wait } from '../../../src/simulator/virtual-clock.ts'
-import { configure, nodeOf, Scenario, type ScenarioOptions } from './scenario.ts'
+import { configure, KEY, nodeOf, Scenario, type ScenarioOptions } from './scenario.ts'
 
 const COMMON = { bucket: 'kitchen', timeoutMs: 4000 }
 const KEYS = Array.from({ length: 40 }, (_, index) => `key-${index}`)
@@ -63,6 +63,16 @@ describe('batches to replicas', () => {
     for (const key of KEYS) expect(await s.shows(s.r1, {}, key)).toEqual([key])
   })
 
+  test('reads that start together ask the same peer', async () => {
+    const s = await begin()
+    await putMany(s)
+    await pass(s, 300)
+    const sent = watch(s.r0)
+    const reads = KEYS.map((key) => nodeOf(s.r0).coordinator.get({ ...COMMON, key }))
+    expect((await s.cluster.time.runToCompletion(Promise.all(reads))).map(textOf)).toEqual(KEYS)
+    expect(sent).toEqual([expect.stringMatching(/ read-batch$/)])
+  })
+
   test('a member of feature level 0 gets single requests', async () => {
     const s = await begin()
     await s.kill(s.r1)
@@ -71,7 +81,7 @@ describe('batches to replicas', () => {
     const sent = watch(s.r0)
     await putMany(s)
     await pass(s, 500)
-    expect((await getMany(s)).map(textOf)).toEqual(KEYS)
+    expect((await getMany(s, [KEY, ...KEYS])).map(textOf)).toEqual(['not-found', ...KEYS])
     expect(new Set(sent.filter((one) => one.startsWith(s.r1.name)))).toEqual(
       new Set([`${s.r1.name} write`, `${s.r1.name} read`]),
     )
@@ -140,7 +150,7 @@ describe('bulk reads', () => {
     await pass(s, 300)
     s.cluster.network.cut(s.r1.name, s.r0.name)
     const startedAt = s.cluster.time.now
-    expect(new Set((await getMany(s)).map((outcome) => outcome?.type ?? null))).toEqual(new Set(['found', null]))
+    expect(await getMany(s, [KEY, ...KEYS])).toContain(null)
     expect(s.cluster.time.now - startedAt).toBeLessThan(400)
     await s.kill(s.r1)
     expect((await getMany(s)).map(textOf)).toEqual(KEYS)

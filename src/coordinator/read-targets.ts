@@ -1,0 +1,35 @@
+// Chooses the order in which a read asks the primary replicas, and whether it asks all of them. Reads that start in the
+// same turn of the event loop choose alike where they can, so that they share one batch instead of one per peer.
+
+import type { Random } from '../ports/random.ts'
+import type { Plan } from './plan.ts'
+import type { Replicas } from './replicas.ts'
+
+export interface ReadTargetDeps {
+  readonly replicas: Replicas
+  readonly random: Random
+  /** The fraction of reads (0..1) that ask all N primaries, so that stale replicas outside the quorum are found. */
+  readonly readAllRate: number
+}
+
+/** The local replica is asked first in any case. A read of one replica keeps to the preference order. */
+export function readOrder({ replicas, random }: ReadTargetDeps, plan: Plan): readonly string[] {
+  const { primaries, r, options } = plan
+  if (options.spread) return rotatedPrimaries(plan, random.next())
+  const peer = replicas.openReads?.peer
+  if (peer === undefined || r === 1 || primaries[0] === peer || !primaries.includes(peer)) return primaries
+  return [peer, ...primaries.filter((primary) => primary !== peer)]
+}
+
+export function asksAll({ replicas, random, readAllRate }: ReadTargetDeps, { r, n }: Plan): boolean {
+  if (r >= n) return false
+  const open = replicas.openReads
+  return (open ? (open.draw ??= random.next()) : random.next()) < readAllRate
+}
+
+/** The primaries with this node first, if it is one, and the others rotated by `fraction` (0..1) of their number. */
+function rotatedPrimaries({ primaries, self }: Plan, fraction: number): readonly string[] {
+  const others = primaries.filter((primary) => primary !== self)
+  const first = Math.floor(fraction * others.length)
+  return [...(others.length < primaries.length ? [self] : []), ...others.slice(first), ...others.slice(0, first)]
+}
