@@ -52,8 +52,13 @@ export async function onceFinalized<Options extends BucketOptions, Outcome exten
     }
     if (access === 'read') generation = generationOf(options.bucket)
     const outcome = await ask(inGeneration(asked, generation))
-    const isRepeated =
-      generationOf(options.bucket) === generation ? isNotFinalized(outcome) : access === 'read' && isUnanswered(outcome)
+    const isSameGeneration = generationOf(options.bucket) === generation
+    if (isSameGeneration && outcome.outcomes?.some((one) => one && isNotFinalized(one))) {
+      // The caller retries these alone.
+      const outcomes = outcome.outcomes.map((one) => (one && isNotFinalized(one) ? null : one))
+      return fromGeneration({ ...outcome, outcomes }, generation)
+    }
+    const isRepeated = isSameGeneration ? isNotFinalized(outcome) : access === 'read' && isUnanswered(outcome)
     if (!isRepeated || clock.monotonic() + pauseMs >= deadlineAt) return fromGeneration(outcome, generation)
     await sleep(clock, pauseMs)
     asked = { ...options, timeoutMs: deadlineAt - clock.monotonic() }
@@ -73,12 +78,8 @@ function inGeneration<Options extends BucketOptions>(options: Options, generatio
 
 function fromGeneration<Outcome extends AnyOutcome>(outcome: Outcome, generation: number): Outcome {
   const { context, outcomes } = outcome
-  // A write that was refused for lack of final settings is retried when it is sent alone.
-  if (outcomes)
-    return {
-      ...outcome,
-      outcomes: outcomes.map((one) => (one && !isNotFinalized(one) ? fromGeneration(one, generation) : null)),
-    }
+  if (generation > 0 && outcomes)
+    return { ...outcome, outcomes: outcomes.map((one) => one && fromGeneration(one, generation)) }
   return generation > 0 && context ? { ...outcome, context: { ...context, generation } } : outcome
 }
 

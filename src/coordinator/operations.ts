@@ -111,7 +111,10 @@ export interface PutManyOptions extends Omit<KeyOptions, 'key' | 'explain' | 'sp
   readonly entries: readonly Pick<PutOptions, 'key' | 'content' | 'ttlMs'>[]
 }
 
-/** One outcome for each key. Null: nothing was done, and the caller must send that operation alone. */
+/**
+ * One outcome for each key. Null: nothing was done, and the caller must send that operation alone. Without any outcomes,
+ * the same holds for all keys, and they have not been counted towards their rates.
+ */
 export interface Many<Outcome> {
   readonly type: 'many'
   readonly outcomes: readonly (Outcome | null)[]

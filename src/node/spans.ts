@@ -49,8 +49,8 @@ export function tracedCoordinator(coordinator: Coordinator, tracer: Tracer, node
     get: traced('get', (options) => coordinator.get(options)),
     put: traced('put', (options) => coordinator.put(options)),
     // Every key gets a span of its own when it is sent alone.
-    getMany: ({ keys }) => Promise.resolve({ type: 'many', outcomes: keys.map(() => null) }),
-    putMany: ({ entries }) => Promise.resolve({ type: 'many', outcomes: entries.map(() => null) }),
+    getMany: () => Promise.resolve({ type: 'many', outcomes: [] }),
+    putMany: () => Promise.resolve({ type: 'many', outcomes: [] }),
     delete: traced('delete', (options) => coordinator.delete(options)),
     touch: traced('touch', (options) => coordinator.touch(options)),
     increment: traced('increment', (options) => coordinator.increment(options)),

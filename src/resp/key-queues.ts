@@ -7,7 +7,7 @@
 import type { Step } from '../core/atomic/steps.ts'
 import type { Content } from '../core/causality/version.ts'
 import type { KvService } from '../service/kv-service.ts'
-import { MANY_KEYS_MAX } from '../service/limits.ts'
+import { MANY_KEYS_MAX, SMALL_VALUE_BYTES } from '../service/limits.ts'
 import { type Databases, type Mode, needsAtomic, unusable } from './databases.ts'
 import { tryAgain, UnknownOutcome } from './failures.ts'
 import {
@@ -168,7 +168,9 @@ export class KeyQueues {
 function isPlain({ steps, isWrite, atomicFeature }: Waiter): boolean {
   const step = steps[0]
   if (step === undefined || steps.length > 1 || atomicFeature !== undefined) return false
-  return !isWrite || (step.op === 'put' && step.condition === 'always' && step.expiresAtMs === null)
+  if (!isWrite) return true
+  const isSmall = step.content !== null && step.content.bytes.length <= SMALL_VALUE_BYTES
+  return isSmall && step.op === 'put' && step.condition === 'always' && step.expiresAtMs === null
 }
 
 /** How many operations at the head of the queue can run in one call with `first`. */

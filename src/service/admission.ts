@@ -14,6 +14,7 @@
 // have operations here, because callers that wait for their answers slow down with the node. A pause of the process is
 // not queue age.
 
+import { SMALL_VALUE_BYTES } from './limits.ts'
 import { type Caller, type Rejected, rejected } from './requests.ts'
 import { TurnBudget } from './turn-budget.ts'
 import { QUEUE_INTERVAL_MS, type Times, WaitQueue } from './wait-queue.ts'
@@ -24,8 +25,6 @@ export const OPERATIONS_MAX = 16_384
 /** The bytes are half of what a link queues. The last operation to enter a pool may exceed them. */
 export const SHARED_POOL: Usage = { operations: 512, bytes: 16 * 1024 * 1024 }
 export const LANE_RESERVE: Usage = { operations: 32, bytes: 1024 * 1024 }
-/** Values up to this size count as operations only, and have lanes of their own, so large ones never hold them up. */
-const SMALL_BYTES = 4096
 const SWEEP_MS = 100
 /** While anything waits, the clock is read at least once per `SWEEP_MS`. The rest of a longer gap was a pause. */
 const GAP_MS_MAX = 2 * SWEEP_MS
@@ -47,6 +46,11 @@ export interface Work<Outcome> {
   readonly caller: Caller | undefined
   /** The number of operations that it counts as; 1 if absent. */
   readonly weight?: number
+  /**
+   * For a bundle of operations on several keys: the outcome that makes the caller send them one by one. A bundle waits
+   * for all replicas of its keys, so it gets this instead of a place in a lane that does not move.
+   */
+  readonly unbundled?: Outcome
   /** The size of the value that it sends to replicas. */
   readonly bytes: number
   /** How long it may wait for replicas that are busy with others, or in an overloaded queue. */
@@ -76,7 +80,7 @@ interface Waiter {
   /** In running time. */
   readonly queuedAtMs: number
   readonly start: (usage: Usage, lane: Lane | null) => void
-  readonly refuse: () => void
+  readonly answer: (outcome: unknown) => void
 }
 
 interface Lane {
@@ -85,6 +89,8 @@ interface Lane {
   readonly queue: WaitQueue<Waiter>
   /** In running time: when an operation last left the queue, or 0. */
   movedAtMs: number
+  /** In running time: when one of its operations last started, with or without waiting. */
+  startedAtMs: number
 }
 
 export class Admission {
@@ -133,7 +139,7 @@ export class Admission {
         work,
         queuedAtMs: this.#now().runningMs,
         start: (usage, lane) => resolve(this.#start(work, usage, lane, true)),
-        refuse: () => resolve(OVERLOADED),
+        answer: resolve as Waiter['answer'],
       }
       if (hasTurn) return this.#toReplicas(waiter)
       this.#turnQueue.push(waiter)
@@ -200,10 +206,16 @@ export class Admission {
       usage: { operations: 0, bytes: 0 },
       queue: new WaitQueue(),
       movedAtMs: 0,
+      startedAtMs: 0,
     }
     this.#lanes.set(name, lane)
-    if (fits(work, lane.usage, LANE_RESERVE)) return waiter.start(lane.usage, lane)
-    if (lane.queue.refuses(this.#now(), this.#isModest)) return this.#refuse(waiter, 'replicas')
+    const now = this.#now()
+    if (fits(work, lane.usage, LANE_RESERVE)) {
+      lane.startedAtMs = now.runningMs
+      return waiter.start(lane.usage, lane)
+    }
+    if (this.#unbundleIfStuck(waiter, lane, now)) return
+    if (lane.queue.refuses(now, this.#isModest)) return this.#refuse(waiter, 'replicas')
     lane.queue.push(waiter)
     this.#blocked.add(lane)
     this.#scheduleSweep()
@@ -258,7 +270,7 @@ export class Admission {
     if (waiter === undefined || !fits(waiter.work, usage, max)) return false
     lane.queue.shift()
     const now = this.#now()
-    lane.movedAtMs = now.runningMs
+    lane.movedAtMs = lane.startedAtMs = now.runningMs
     if (!this.#dropIfGone(waiter, lane.queue.isOverloaded(now))) waiter.start(usage, usage === lane.usage ? lane : null)
     return true
   }
@@ -278,6 +290,7 @@ export class Admission {
       const now = this.#now()
       for (const lane of this.#blocked) {
         lane.queue.remove((waiter) => {
+          if (this.#unbundleIfStuck(waiter, lane, now)) return true
           const isStalled = now.runningMs - lane.movedAtMs >= Math.max(QUEUE_INTERVAL_MS, waiter.work.timeoutMs / 2)
           if (!hasExpired(waiter, now) || (this.#isModest && !isStalled))
             return this.#dropIfGone(waiter, lane.queue.isOverloaded(now))
@@ -301,7 +314,14 @@ export class Admission {
   #refuse(waiter: Waiter, reason: ShedReason): void {
     this.#shed[reason]++
     this.#leave(waiter.work)
-    waiter.refuse()
+    waiter.answer(OVERLOADED)
+  }
+
+  #unbundleIfStuck({ work, answer }: Waiter, lane: Lane, now: Times): boolean {
+    if (work.unbundled === undefined || now.runningMs - lane.startedAtMs < SWEEP_MS) return false
+    this.#leave(work)
+    answer(work.unbundled)
+    return true
   }
 
   #enter(work: Work<unknown>): void {
@@ -321,8 +341,9 @@ function weightOf({ weight = 1 }: Work<unknown>): number {
   return weight
 }
 
+/** Small values count as operations only, and have lanes of their own, so large ones never hold them up. */
 function bytesOf({ bytes }: Work<unknown>): number {
-  return bytes > SMALL_BYTES ? bytes : 0
+  return bytes > SMALL_VALUE_BYTES ? bytes : 0
 }
 
 function fits(work: Work<unknown>, usage: Usage, max: Usage): boolean {

@@ -2,7 +2,7 @@
 // behind admission control. An operation that names no permission has no coordinator to call, and a new method of the
 // coordinator is admitted like the others without being listed here.
 
-import type { Coordinator, KeyOptions } from '../coordinator/operations.ts'
+import type { Coordinator, KeyOptions, Many } from '../coordinator/operations.ts'
 import type { Step } from '../core/atomic/steps.ts'
 import type { Content } from '../core/causality/version.ts'
 import type { NodeApi } from '../node/api.ts'
@@ -29,10 +29,12 @@ type Options = Pick<KeyOptions, 'bucket' | 'r' | 'w'> & {
   readonly content?: Content
   readonly steps?: readonly Step[]
   readonly keys?: readonly string[]
-  readonly entries?: readonly { readonly content: Content }[]
+  readonly entries?: readonly unknown[]
   timeoutMs: number
   retryAgeMs?: number
 }
+
+const NOT_TRIED: Many<never> = { type: 'many', outcomes: [] }
 
 export class CoordinatorGuard {
   readonly #node: GuardDeps
@@ -61,6 +63,7 @@ export class CoordinatorGuard {
 class Operation implements Work<unknown> {
   readonly caller: Caller | undefined
   readonly weight: number
+  readonly unbundled: unknown
   readonly bytes: number
   readonly timeoutMs: number
   readonly #node: GuardDeps
@@ -80,7 +83,8 @@ class Operation implements Work<unknown> {
     const { content, steps, keys, entries, retryAgeMs } = options
     this.caller = request.caller
     this.weight = (keys ?? entries)?.length ?? 1
-    this.bytes = content?.bytes.length ?? bytesIn(steps ?? entries ?? [])
+    this.unbundled = (keys ?? entries) && NOT_TRIED
+    this.bytes = content?.bytes.length ?? steps?.reduce((sum, step) => sum + (step.content?.bytes.length ?? 0), 0) ?? 0
     this.timeoutMs = options.timeoutMs
     this.#node = node
     this.#deadlineMs = request.deadlineMs
@@ -103,17 +107,13 @@ class Operation implements Work<unknown> {
   /** The number of lanes does not depend on the number of buckets or keys, so clients cannot multiply the reserves. */
   lane(): string {
     const { bucket, key, r, w } = this.#options
-    if (key === undefined) return this.#method
+    if (this.#method === 'list') return 'listing'
     // A node that has stopped cannot place a key, and its coordinator refuses the operation.
     const readiness = this.#node.readiness()
     if (!readiness.ready && readiness.finishes !== true) return 'not-ready'
     const { settings } = this.#node.getBucket(bucket)
-    const replicas = this.#node.place(bucket, key).preferenceList.toSorted().join()
+    const replicas = key === undefined ? 'any' : this.#node.place(bucket, key).preferenceList.toSorted().join()
     const quorum = this.#permission === 'read' ? (r ?? settings.r) : `${w ?? settings.w} ${settings.durability}`
     return `${replicas} ${this.#permission} ${quorum}`
   }
-}
-
-function bytesIn(parts: readonly { readonly content: Content | null }[]): number {
-  return parts.reduce((sum, { content }) => sum + (content?.bytes.length ?? 0), 0)
 }

@@ -39,3 +39,5 @@ export const CURSOR_CHARS_MAX = 8192
 
 /** The keys of one `getMany` or `putMany`. */
 export const MANY_KEYS_MAX = 64
+/** Admission control counts values up to this size as operations only, and only these are written in bulk. */
+export const SMALL_VALUE_BYTES = 4096

@@ -1,13 +1,13 @@
 // Runs several plain reads or writes of one bucket as one admitted call of the coordinator.
 //
 // Invariant: each operation has the result that it would have alone. If anything is wrong with the call, or the
-// coordinator leaves a key out, the operation does run alone, which reports and logs the reason.
+// coordinator leaves a key out, the operation does run alone, with a timeout of its own, and that reports and logs the reason.
 
 import type { GetOutcome, PutManyOptions, PutOutcome } from '../coordinator/operations.ts'
 import type { AccessControl } from './access-control.ts'
 import { checkKey } from './checks.ts'
 import type { CoordinatorGuard, Grant } from './coordinator-guard.ts'
-import { MANY_KEYS_MAX, OPERATION_TIMEOUT_MS } from './limits.ts'
+import { MANY_KEYS_MAX, OPERATION_TIMEOUT_MS, SMALL_VALUE_BYTES } from './limits.ts'
 import type { GetResult, KeyRequest, ManyRequest, PutRequest, PutResult, Rejected } from './requests.ts'
 import type { BucketPermission } from './scopes.ts'
 
@@ -29,8 +29,7 @@ export async function getMany(deps: ManyDeps, request: ManyRequest, keys: readon
   const grant = keys.some((key) => checkKey(key)) ? null : grantFor(deps, request, 'read', keys.length)
   const many = await grant?.call('getMany', { bucket: request.bucket, keys, timeoutMs: OPERATION_TIMEOUT_MS })
   if (many?.type === 'rejected') return keys.map(() => many)
-  // The bulk read has counted every key towards its rate.
-  const times = many ? 0 : 1
+  const times = many?.outcomes.length ? 0 : 1
   return allOf(
     keys.map((key, at) => {
       const outcome = many?.outcomes[at]
@@ -46,7 +45,9 @@ export async function putMany(
 ): Promise<PutResult[]> {
   const { bucket } = request
   const grant = grantFor(deps, request, 'write', entries.length)
-  const isValid = grant !== null && !entries.some((entry) => checkKey(entry.key) ?? deps.checkValue(bucket, entry))
+  const isPlain = (entry: PutEntry): boolean =>
+    entry.content.bytes.length <= SMALL_VALUE_BYTES && !(checkKey(entry.key) ?? deps.checkValue(bucket, entry))
+  const isValid = grant !== null && entries.every(isPlain)
   const many = isValid ? await grant.call('putMany', { bucket, entries, timeoutMs: OPERATION_TIMEOUT_MS }) : null
   if (many?.type === 'rejected') return entries.map(() => many)
   return allOf(

@@ -64,3 +64,17 @@ test('a request that may have been applied, or failed for another reason, is not
   expect((await asked(0, refusal('unknown')))[1]).toEqual([75])
   expect((await asked(0, refusal('not-applied', 'failed')))[1]).toEqual([75])
 })
+
+test.each([
+  ['is left to be retried alone', 0, null],
+  ['is not retried once its bucket has been deleted', 1, REFUSED],
+])('a refused write of several %s', async (_, generationAfter, expected) => {
+  let generation = 0
+  const clock = { now: () => 0, monotonic: () => 0, after: () => ({ cancel: () => {} }) }
+  const finalizing = { clock, isFinalized: () => true, generationOf: () => generation }
+  const { outcomes } = await onceFinalized(finalizing, { bucket: 'b', timeoutMs: 75 }, () => {
+    generation = generationAfter
+    return Promise.resolve({ type: 'many', outcomes: [REFUSED, refusal('unknown')] })
+  })
+  expect(outcomes).toEqual([expected, refusal('unknown')])
+})

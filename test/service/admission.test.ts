@@ -220,3 +220,15 @@ test('an operation that throws gives its slot back', async () => {
   await expect(model.offer({ start })).rejects.toThrow('a bug')
   expect(model.admission.stats()).toMatchObject({ running: 0, waiting: 0 })
 })
+
+test('a bundle counts as its operations, and is taken apart instead of waiting in a lane that does not move', async () => {
+  const bundle = { weight: 32, unbundled: 'one by one' }
+  const running = (SHARED_POOL.operations + LANE_RESERVE.operations) / bundle.weight
+  void model.offerMany(running, bundle, stalled().promise)
+  const outcomes: unknown[] = []
+  void model.offer(bundle).then((outcome) => outcomes.push(outcome))
+  while (model.nowMs < 400) await model.turn()
+  expect([model.started, outcomes]).toEqual([running, ['one by one']])
+  expect(await model.offer(bundle)).toBe('one by one')
+  expect(model.admission.stats()).toMatchObject({ running: running * bundle.weight, waiting: 0, shed: NOTHING_SHED })
+})
