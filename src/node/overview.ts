@@ -21,7 +21,7 @@ type Layers = StorageLayer & ControlPlane & RepairLayer
 export function ownVitals(
   options: NodeOptions,
   lifecycle: Pick<LifecycleHooks, 'notServing'>,
-  { storage, links, membership, repairScheduler }: Layers,
+  { storage, replica, links, membership, repairScheduler }: Layers,
 ): VitalsReply {
   const { clock, name } = options
   const { full, fullReason, memory, disk } = storage.capacity
@@ -34,6 +34,7 @@ export function ownVitals(
     full: full ? fullReason : null,
     keys: storage.memtable.totalKeys,
     memory: { usedBytes: Math.max(memory.residentBytes, memory.dataBytes), bytesMax: memory.bytesMax },
+    evictableBytes: [...replica.evictor.buckets].reduce((sum, { bytes }) => sum + bytes, 0),
     disk: disk && { usedBytes: disk.usedBytes, bytesMax: diskBytesMax(disk) },
     unreachable: (membership.table?.names ?? []).filter((member) => member !== name && !links.reachable(member)),
     hints: targets.map(({ node, hints, bytes, oldestMs }) => ({ node, hints, bytes, oldestMs })),

@@ -16,6 +16,8 @@ export interface Vitals {
   readonly full: string | null
   readonly keys: number
   readonly memory: Usage
+  /** The part of the used memory that buckets with eviction give up when it is needed. */
+  readonly evictableBytes: number
   /** Null if it keeps nothing on disk. */
   readonly disk: Usage | null
   /** The members to which it has no working link. */
@@ -76,6 +78,7 @@ export const VITALS: { readonly request: Layout<VitalsRequest>; readonly reply: 
       full: REASON,
       keys: AMOUNT,
       memory: USAGE,
+      evictableBytes: AMOUNT,
       disk: nullable(USAGE),
       unreachable: listOf(NAME),
       hints: listOf(tuple<HintsFor>({ node: NAME, hints: AMOUNT, bytes: AMOUNT, oldestMs: AMOUNT })),

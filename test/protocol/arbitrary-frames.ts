@@ -219,6 +219,7 @@ export const reply: Arbitrary<Reply> = fc.oneof(
       full: orNull(label),
       keys: amount,
       memory: fc.record({ usedBytes: amount, bytesMax: amount }),
+      evictableBytes: amount,
       disk: orNull(fc.record({ usedBytes: amount, bytesMax: amount })),
       unreachable: fc.array(fc.constant('node-1')),
       hints: fc.array(fc.record({ node: fc.constant('node-2'), hints: amount, bytes: amount, oldestMs: amount })),

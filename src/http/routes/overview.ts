@@ -22,6 +22,7 @@ const vitalsJson = Type.Object({
   full: orNull(Type.String(), 'The limits that make it refuse writes, separated by commas, or null.'),
   keys: count('The keys of which it stores a replica, tombstones included.'),
   memory: usage('Resident memory.', 'The memory budget.'),
+  evictableBytes: count('The part of the used memory that buckets with eviction give up when it is needed.'),
   disk: orNull(
     usage('The size of the data directory.', 'The size that its budget and file system allow, or 0 if unknown.'),
     'Null if the member keeps nothing on disk.',

@@ -16,3 +16,10 @@ test('a dead member has no report, one of level 0 reports only its transfers, an
   expect(reportOf(s.r0.name)?.vitals).toMatchObject({ notReady: null, keys: 1, unreachable: [s.r2.name] })
   expect(s.r1.node?.components?.links.counters.received.get('request.vitals')?.frames ?? 0).toBe(0)
 })
+
+test('a member reports the memory that its caches could give up', async () => {
+  const s = await Scenario.begin({ bucket: { conflict: 'lww', eviction: true } })
+  await s.write(s.r0, 'tea'.repeat(1000))
+  const { reports } = await s.cluster.time.runToCompletion(nodeOf(s.f).overview())
+  expect(reports.find(({ name }) => name === s.r0.name)?.vitals?.evictableBytes).toBeGreaterThan(3000)
+})
