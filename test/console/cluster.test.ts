@@ -156,12 +156,19 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
 
     await cluster.kill(4)
     await rowOf('node-4').getByText('Unreachable').waitFor()
+    await press(page, 'Leave node-2')
+    await shows(page, 'node-4 is unreachable. The change cannot finish')
+    await press(page, 'Cancel')
     await press(page, 'Remove node-4')
     await shows(page, /partition replicas will move/)
     expect(await page.getByRole('button', { name: 'Confirm and start' }).isDisabled()).toBe(true)
     await page.getByLabel('Type node-4 to confirm').fill('node-4')
     await press(page, 'Confirm and start')
     await shows(page, 'node-4 has been removed')
+
+    await press(page, 'Leave node-2')
+    await shows(page, 'its keys will have fewer copies')
+    await press(page, 'Cancel')
   })
 
   test('the death of the serving node is shown, with links to the other members', async () => {

@@ -17,12 +17,14 @@ const WELL: Vitals = {
   full: null,
   keys: 0,
   memory: { usedBytes: 1, bytesMax: 100 },
+  evictableBytes: 0,
   disk: null,
   unreachable: [],
   hints: [],
   repair: { running: false, keysRepaired: 0, readRepairs: 0, oldestSyncMs: 0, error: null },
   traffic: IDLE,
 }
+const TIGHT = { usedBytes: 95, bytesMax: 100 }
 const DOWN: Partial<Member> = { status: 'unreachable', reachableFrom: 'nowhere' }
 
 function facts(members: Record<string, Partial<Member>>, vitals: Record<string, Partial<Vitals>> = {}): Facts {
@@ -49,6 +51,15 @@ function facts(members: Record<string, Partial<Member>>, vitals: Record<string, 
   }
 }
 
+function changing(change: object, given: Facts): Facts {
+  const whole = { step: 'gathering', joining: [], leaving: [], waitingFor: ['a'], ...change } as const
+  return { ...given, cluster: { ...given.cluster, change: whole } }
+}
+
+function withoutReport(member: string, given: Facts): Facts {
+  return { ...given, reports: given.reports.map((one) => (one.name === member ? { ...one, vitals: null } : one)) }
+}
+
 test.for<[string, string, Facts]>([
   ['ok', 'All 3 members are healthy.', facts({})],
   ['warn', 'c is unreachable, but every partition still has a majority.', facts({ c: DOWN })],
@@ -58,9 +69,32 @@ test.for<[string, string, Facts]>([
     'The link b ↔ c is down, although both ends are running.',
     facts({}, { b: { unreachable: ['c'] }, c: { unreachable: ['b'] } }),
   ],
-  ['bad', 'b is full and refuses writes (memory).', facts({ c: DOWN }, { b: { full: 'memory' } })],
-  ['warn', 'b has used over 90% of its disk.', facts({}, { b: { disk: { usedBytes: 95, bytesMax: 100 } } })],
-  ['bad', 'b does not serve clients.', facts({}, { b: { notReady: 'its clock is wrong' } })],
+  // Another member has noticed the death of c before the serving node has.
+  ['warn', 'c did not report in time.', withoutReport('c', facts({}, { b: { unreachable: ['c'] } }))],
+  ['bad', 'b refuses writes: the memory is full.', facts({ c: DOWN }, { b: { full: 'memory' } })],
+  ['bad', 'b refuses writes: the disk is full.', facts({}, { b: { full: 'log, checkpoint' } })],
+  ['bad', 'b refuses writes: the disk is too slow.', facts({}, { b: { full: 'pace' } })],
+  ['warn', 'b has used over 90% of its memory.', facts({}, { b: { memory: TIGHT, evictableBytes: 1 } })],
+  ['ok', 'All 3 members are healthy.', facts({}, { b: { memory: TIGHT, evictableBytes: 50 } })],
+  ['warn', 'b has used over 90% of its disk.', facts({}, { b: { disk: TIGHT } })],
+  ['bad', 'b does not serve clients.', facts({}, { b: { notReady: 'another node runs under this name' } })],
+  [
+    'bad',
+    'b does not serve clients, because its clock is 900 ms off.',
+    facts({}, { b: { notReady: "this node's clock is 900 ms away from its peers'" } }),
+  ],
+  ['warn', 'b is shutting down.', facts({}, { b: { notReady: 'this node is shutting down' } })],
+  ['info', 'b is starting.', facts({}, { b: { notReady: 'starting' } })],
+  [
+    'info',
+    'c is leaving.',
+    changing(
+      { leaving: ['c'] },
+      facts({ c: { status: 'leaving' } }, { c: { notReady: 'this node is leaving the cluster' } }),
+    ),
+  ],
+  ['info', 'c is joining.', changing({ joining: ['c'] }, withoutReport('c', facts({ c: { status: 'joining' } })))],
+  ['warn', 'c is being removed.', changing({ leaving: ['c'] }, facts({ c: DOWN }))],
   ['info', 'c runs an older version.', facts({ c: { featureLevel: 0 } })],
   ['warn', 'Requests are failing, at 4 a second.', { ...facts({}), history: [{ atMs: 1, failed: 4 }] }],
 ])('the verdict is %s: %s', ([tone, what, given]) => {
@@ -100,6 +134,15 @@ test('a value survives the editor, or the editor refuses it', () => {
   expect(() => fromEditable('0 ff', 'Hex', utf8(''))).toThrow('two digits')
   expect(textOf(utf8('日本語').subarray(1, 8), true)).toBe('本')
 })
+
+test.for(['{"id":12345678901234567890,"s":"a, {b}"}', '{"line":1}\n', '{"line":1}\r\n', '{\n\t"tabs": [1]\n}\n'])(
+  'an edit of the JSON %j keeps its layout',
+  (json) => {
+    const bytes = new TextEncoder().encode(json)
+    const edited = toEditable(bytes, 'JSON').replace('1', '7')
+    expect(textOf(fromEditable(edited, 'JSON', bytes))).toBe(json.replace('1', '7'))
+  },
+)
 
 test('the console reads scopes as the node does', () => {
   const text = (characters: string) =>

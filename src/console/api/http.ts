@@ -50,7 +50,7 @@ export async function send(path: string, options: Options = {}): Promise<Respons
   const body = json === undefined ? (options.body ?? null) : JSON.stringify(json)
   const signals = [AbortSignal.timeout(timeoutMs), ...(signal ? [signal] : [])]
   const response = await fetch(path, { method, headers, body, signal: AbortSignal.any(signals) }).catch(() => {
-    const fate = method === 'GET' ? '' : '; the request may or may not have been carried out'
+    const fate = method === 'GET' || method === 'HEAD' ? '' : '; the request may or may not have been carried out'
     throw new ApiError(0, 'no-answer', `the node did not answer${fate}`)
   })
   if (response.status === 401) onUnauthenticated()

@@ -1,13 +1,18 @@
 // Reads and writes one key, and reports each request with its receipt. A read fetches only the start of a large value.
 
-import { ApiError, errorOf, type Options, request, segment, send } from './http.ts'
+import { ApiError, errorOf, type Options, segment, send } from './http.ts'
 import { type Exchange, exchangeOf } from './receipt.ts'
 
 /** A value up to this size is read whole, and can be edited in the page. */
 export const WHOLE_BYTES_MAX = 128 * 1024
 const META = 'quorate-meta-'
+const CHANGED = 'the value has changed; read the key again'
+const TOO_LARGE = 'this compressed value is too large for a browser to read as stored; use "quorate get" or curl'
 
 export type Bytes = Uint8Array<ArrayBuffer>
+
+/** `stored` is the value as its header has it, one character for each byte. An entry that the user typed has none. */
+export type MetaEntry = readonly [name: string, value: string, stored?: string]
 
 export interface Version {
   readonly id: string
@@ -16,7 +21,7 @@ export interface Version {
   readonly modifiedMs: number
   /** On the browser's clock. */
   readonly expiresMs: number | null
-  readonly meta: readonly (readonly [name: string, value: string])[]
+  readonly meta: readonly MetaEntry[]
   /** The start of the value, and its whole size. Null if the response left the value out. */
   readonly content: { readonly head: Bytes; readonly size: number } | null
 }
@@ -70,16 +75,22 @@ export class KeyApi {
     const range = isWhole ? {} : { range: `bytes=0-${WHOLE_BYTES_MAX - 1}` }
     const get = (headers: Record<string, string>): Promise<Response> =>
       send(`${this.#path}?explain=1`, { headers, signal })
-    // The browser decodes a compressed value, or fails on it. Only a batch returns its stored bytes.
     let response = await get({ ...level, ...range }).catch(() => null)
     // An empty value has no range.
     if (response?.status === 416) response = await get(level)
-    if (response === null || response.headers.has('content-encoding')) return this.#readInBatch(r, signal)
+    // The browser decodes a compressed value, or fails on it. Only a batch returns its stored bytes.
+    const isEncoded = response?.headers.has('content-encoding') ?? true
+    if (response === null || isEncoded) {
+      response?.body?.cancel().catch(() => {})
+      const state = await this.#readInBatch(r, signal)
+      if (state !== null) return state
+      response = await send(`${this.#path}?explain=1&resolve=newest`, { method: 'HEAD', headers: level, signal })
+      // The context would cover siblings that are not shown.
+      if (Number(response.headers.get('quorate-siblings')) > 1) throw new Error(TOO_LARGE)
+    }
     const { status, headers } = response
     this.#onExchange(exchangeOf('GET', status === 206 ? 200 : status, headers))
-    // The Date header has whole seconds, so a smaller difference is no evidence of skew.
-    const skewMs = Date.now() - Date.parse(headers.get('date') ?? '')
-    this.#skewMs = Math.abs(skewMs) > 5000 ? skewMs : 0
+    this.#compareClocks(headers)
     const state = {
       context: headers.get('quorate-context'),
       // A compressing proxy marks the tag as weak.
@@ -92,24 +103,34 @@ export class KeyApi {
       return { ...state, versions: siblings.map((sibling) => this.#versionOf(sibling)) }
     }
     if (!response.ok) throw await errorOf(response)
-    return { ...state, versions: [{ ...this.#versionOf(fieldsOf(headers)), content: await contentOf(response) }] }
+    const content = isEncoded ? null : await contentOf(response)
+    return { ...state, versions: [{ ...this.#versionOf(fieldsOf(headers)), meta: metaOf(headers), content }] }
+  }
+
+  /** The metadata with its exact bytes. JSON does not say whether they were UTF-8 or Latin-1, but headers do. */
+  async storedMeta({ id, meta }: Version): Promise<Version['meta']> {
+    if (meta.every(([, value, stored]) => stored !== undefined || /^[\t -~]*$/.test(value))) return meta
+    const response = await send(`${this.#path}?sibling=${encodeURIComponent(id)}`, { method: 'HEAD' })
+    if (!response.ok) throw response.status === 404 ? new Error(CHANGED) : await errorOf(response)
+    return metaOf(response.headers)
   }
 
   /** Part of one version, or all of it. Rejects if that version has been replaced. */
   async content(version: Version, range?: { from: number; length: number }): Promise<NonNullable<Version['content']>> {
     let known = version.content
     if (known === null && version.contentEncoding !== null) {
-      const { versions } = await this.#readInBatch('', undefined)
-      known = versions.find(({ id }) => id === version.id)?.content ?? null
+      const state = await this.#readInBatch('', undefined)
+      if (state === null) throw new Error(TOO_LARGE)
+      known = state.versions.find(({ id }) => id === version.id)?.content ?? null
     }
     if (known !== null && known.head.length === known.size)
       return range ? { ...known, head: known.head.subarray(range.from, range.from + range.length) } : known
-    if (version.contentEncoding !== null) throw new Error('the value has changed; read the key again')
+    if (version.contentEncoding !== null) throw new Error(CHANGED)
     const response = await send(`${this.#path}?sibling=${encodeURIComponent(version.id)}`, {
       headers: range ? { range: `bytes=${range.from}-${range.from + range.length - 1}` } : {},
       timeoutMs: 120_000,
     })
-    if (response.status === 404) throw new Error('the value has changed; read the key again')
+    if (response.status === 404) throw new Error(CHANGED)
     if (!response.ok) throw await errorOf(response)
     return contentOf(response)
   }
@@ -125,11 +146,21 @@ export class KeyApi {
     return `v1/kv/${segment(this.bucket)}/${segment(this.key)}`
   }
 
-  async #readInBatch(r: string, signal: AbortSignal | undefined): Promise<KeyState> {
+  /** The Date header has whole seconds, so a small difference is no evidence of skew. */
+  #compareClocks(headers: Headers): void {
+    const skewMs = Date.now() - Date.parse(headers.get('date') ?? '')
+    this.#skewMs = Math.abs(skewMs) > 5000 ? skewMs : 0
+  }
+
+  /** Null if the values do not fit in a batch's response. */
+  async #readInBatch(r: string, signal: AbortSignal | undefined): Promise<KeyState | null> {
     segment(this.key)
     const ops = [{ op: 'get', bucket: this.bucket, key: this.key, explain: true, ...(r !== '' && { r }) }]
-    const options = { method: 'POST', json: { ops }, signal }
-    const [result] = (await request<{ results: readonly [BatchResult] }>('v1/batch', options)).results
+    const response = await send('v1/batch', { method: 'POST', json: { ops }, signal })
+    if (!response.ok) throw await errorOf(response)
+    this.#compareClocks(response.headers)
+    const [result] = ((await response.json()) as { results: readonly [BatchResult] }).results
+    if (result.code === 'result-too-large') return null
     const get = (name: string): string | null => (name === 'quorate-receipt' ? result.receipt : result.explain) ?? null
     this.#onExchange(exchangeOf('GET', result.status, { get }))
     if (result.status >= 400 && result.status !== 404)
@@ -165,21 +196,25 @@ export class KeyApi {
 /** Metadata as request headers. Each character of a header value stands for one byte of UTF-8. */
 export function metaHeaders(meta: Version['meta']): Record<string, string> {
   const encode = (value: string): string => String.fromCharCode(...new TextEncoder().encode(value))
-  return Object.fromEntries(meta.map(([name, value]) => [META + name, encode(value)]))
+  return Object.fromEntries(meta.map(([name, value, stored]) => [META + name, stored ?? encode(value)]))
 }
 
 function fieldsOf(headers: Headers): VersionJson {
-  const expires = headers.get('quorate-expires')
-  const meta = [...headers].flatMap(([name, value]) =>
-    name.startsWith(META) ? [[name.slice(META.length), decodeHeader(value)] as const] : [],
-  )
+  const [expires, contentEncoding] = [headers.get('quorate-expires'), headers.get('content-encoding')]
   return {
     version: headers.get('quorate-version') ?? '',
     contentType: headers.get('content-type') ?? '',
     lastModified: headers.get('last-modified') ?? '',
     ...(expires !== null && { expires }),
-    meta: Object.fromEntries(meta),
+    ...(contentEncoding !== null && { contentEncoding }),
+    meta: {},
   }
+}
+
+function metaOf(headers: Headers): MetaEntry[] {
+  return [...headers].flatMap(([name, value]) =>
+    name.startsWith(META) ? [[name.slice(META.length), decodeHeader(value), value] as const] : [],
+  )
 }
 
 async function contentOf(response: Response): Promise<NonNullable<Version['content']>> {
@@ -189,7 +224,7 @@ async function contentOf(response: Response): Promise<NonNullable<Version['conte
 
 function decodeHeader(value: string): string {
   try {
-    return new TextDecoder('utf-8', { fatal: true }).decode(bytesOf(value))
+    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytesOf(value))
   } catch {
     return value
   }

@@ -40,6 +40,7 @@ export interface Vitals {
   readonly full: string | null
   readonly keys: number
   readonly memory: Usage
+  readonly evictableBytes: number
   readonly disk: Usage | null
   readonly unreachable: readonly string[]
   readonly hints: readonly {

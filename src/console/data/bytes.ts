@@ -11,6 +11,9 @@ const INDENT_LEVELS_MAX = 16
 /** Longer JSON is edited as it is stored, because a text area is slow with tens of thousands of lines. */
 const INDENTED_CHARS_MAX = 32 * 1024
 
+/** A string, an empty container, white space, or one character of JSON's structure. */
+const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|\s+|[{}[\],:]/g
+
 /** Null unless the bytes are UTF-8. A part of a value may begin or end inside a character, which is then dropped. */
 export function textOf(bytes: Bytes, isPart = false): string | null {
   let start = 0
@@ -41,7 +44,7 @@ export function isJson(text: string): boolean {
 export function indented(json: string): string {
   let depth = 0
   const line = (): string => `\n${'  '.repeat(Math.min(depth, INDENT_LEVELS_MAX))}`
-  return json.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|\s+|[{}[\],:]/g, (token) => {
+  return json.replace(TOKENS, (token) => {
     if (token.startsWith('"')) return token
     if (token === '{' || token === '[') depth++
     if (token === '}' || token === ']') depth--
@@ -49,6 +52,15 @@ export function indented(json: string): string {
     if (token === '}' || token === ']') return line() + token
     return token === ':' ? ': ' : token.replace(/\s+/g, '')
   })
+}
+
+function compacted(json: string): string {
+  return json.replace(TOKENS, (token) => (token.startsWith('"') ? token : token.replace(/\s+/g, '')))
+}
+
+/** JSON on one line is indented for editing, and stored on one line again. Any other layout is edited as it is. */
+function isOneLineJson(text: string): boolean {
+  return text.length <= INDENTED_CHARS_MAX && !/[\r\n]/.test(text.trimEnd()) && isJson(text)
 }
 
 /** Offset, sixteen bytes and their ASCII on each line. */
@@ -66,13 +78,13 @@ export function toEditable(bytes: Bytes, format: Format): string {
   if (format === 'Hex') return rowsOf(bytes).map(hexOf).join('\n')
   const text = textOf(bytes)
   if (text === null) throw new Error('The value is not UTF-8 text. Edit it as hex.')
-  if (format === 'JSON' && text.length <= INDENTED_CHARS_MAX && isJson(text)) return indented(text)
+  if (format === 'JSON' && isOneLineJson(text)) return indented(text)
   // A text area turns every line ending into LF.
   if (text.includes('\r') && !hasOnlyCrlf(bytes)) throw new Error('The value mixes line endings. Edit it as hex.')
   return text.replaceAll('\r\n', '\n')
 }
 
-/** `original` decides the line endings. Throws if the text is not valid in its format. */
+/** `original` decides the line endings and the layout of JSON. Throws if the text is not valid in its format. */
 export function fromEditable(text: string, format: Format, original: Bytes): Bytes {
   if (format === 'Hex') {
     const digits = text.replace(/\s+/g, '')
@@ -85,6 +97,9 @@ export function fromEditable(text: string, format: Format, original: Bytes): Byt
   } catch (error) {
     throw new Error(`The value is not valid JSON: ${error instanceof Error ? error.message : ''}`)
   }
+  const before = textOf(original) ?? ''
+  if (format === 'JSON' && isOneLineJson(before))
+    return new TextEncoder().encode(compacted(text) + before.slice(before.trimEnd().length))
   return new TextEncoder().encode(hasOnlyCrlf(original) ? text.replaceAll('\n', '\r\n') : text)
 }
 

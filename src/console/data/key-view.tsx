@@ -1,6 +1,6 @@
 // One key: its value or siblings, the ways to change it, and the receipts of the requests that this page made for it.
 
-import { useMemo, useState } from 'preact/hooks'
+import { useMemo, useRef, useState } from 'preact/hooks'
 import { ApiError, request, segment } from '../api/http.ts'
 import { KeyApi, type KeyState, type Version } from '../api/keys.ts'
 import type { Exchange } from '../api/receipt.ts'
@@ -9,7 +9,7 @@ import { useAction, useLoad } from '../state/hooks.ts'
 import { Dialog } from '../ui/form.tsx'
 import { listed } from '../ui/format.ts'
 import { Icon } from '../ui/icon.tsx'
-import { Card, Empty, Failure, Loading, Notice } from '../ui/parts.tsx'
+import { Card, Empty, Failure, Loading, Notice, Status } from '../ui/parts.tsx'
 import { ExchangeView } from '../ui/receipt.tsx'
 import { Visible } from '../ui/text.tsx'
 import { DataTypeView } from './data-type.tsx'
@@ -46,24 +46,44 @@ export function KeyView({ bucket, name, settings, isWritable, onKeysChanged }: P
   /** An edit keeps the state that it began with, so that a later read cannot make it overwrite what the user has not seen. */
   const [edit, setEdit] = useState<{ base: Version | null; seen: KeyState } | null>(null)
   const [isDeleting, setDeleting] = useState(false)
+  const [outcome, setOutcome] = useState<'Saved' | 'Deleted' | null>(null)
+  const heading = useRef<HTMLHeadingElement>(null)
   const action = useAction()
   const state = read.value
   const versions = state?.versions ?? []
 
   const written = (wasListed: boolean, isListed: boolean): void => {
-    setEdit(null)
     read.reload()
     if (wasListed !== isListed) onKeysChanged()
   }
+  const begin = (base: Version | null, seen: KeyState): void => {
+    setOutcome(null)
+    setEdit({ base, seen })
+  }
+  /** The control that has the focus is about to disappear. */
+  const finish = (result: typeof outcome): void => {
+    setEdit(null)
+    setOutcome(result)
+    heading.current?.focus()
+  }
+  const explainConflict = (error: unknown): never => {
+    if (!(error instanceof ApiError) || error.status !== 412) throw error
+    read.reload()
+    throw new ApiError(412, error.code, 'The key has changed since you read it, so nothing was written')
+  }
   const put = async ({ headers, body }: NewValue, seen: KeyState): Promise<void> => {
+    setOutcome(null)
     await api
       .write('PUT', { headers: { ...headers, ...basedOn(seen, mode) }, body, timeoutMs: 120_000 })
       .catch(explainConflict)
+    finish('Saved')
     written(seen.versions.length > 0, true)
   }
   const remove = async (seen: KeyState): Promise<void> => {
     setDeleting(false)
+    setOutcome(null)
     await api.write('DELETE', { headers: isDataType(mode) ? {} : basedOn(seen, mode) }).catch(explainConflict)
+    finish('Deleted')
     written(true, false)
   }
 
@@ -76,40 +96,69 @@ export function KeyView({ bucket, name, settings, isWritable, onKeysChanged }: P
           type={mode}
           version={first}
           isWritable={isWritable}
-          onWritten={() => written(first !== undefined, true)}
+          onWritten={() => {
+            setOutcome(null)
+            written(first !== undefined, true)
+          }}
         />
       )
-    const editor = edit && (
-      <ValueEditor
-        key={edit.base?.id}
-        api={api}
-        base={edit.base}
-        onSave={(value) => put(value, edit.seen)}
-        onCancel={() => written(true, true)}
-      />
-    )
-    if (versions.length > 1)
-      return (
-        <Siblings
-          api={api}
-          versions={versions}
-          isWritable={isWritable}
-          isBusy={action.isBusy || read.isLoading}
-          onKeep={(version) => action.run(async () => put(await copyOf(api, version), seen))}
-          onMerge={(base) => setEdit({ base, seen })}
-        >
-          {editor}
-        </Siblings>
-      )
-    if (editor) return editor
-    if (first) return <ValueView key={`${first.id} ${seen.etag}`} api={api} version={first} revision={seen.revision} />
-    if (!isWritable) return <Empty title="This key has no value" />
+    // After a save, the state is outdated until the key has been read again.
+    const isNew = isWritable && !first && outcome !== 'Saved'
+    const draft = edit ?? (isNew ? { base: null, seen } : null)
+    const isOutdated = draft !== null && draft.seen.etag !== seen.etag
+    const cancel = (): void => {
+      finish(null)
+      read.reload()
+    }
+    // The editor keeps its place among these children, and so its draft, whatever a later read finds.
     return (
       <>
-        <Notice tone="info">This key has no value. Saving creates it.</Notice>
-        <ValueEditor api={api} base={null} onSave={(value) => put(value, seen)} />
+        {isOutdated && (
+          <Notice tone="warn">
+            <strong>Someone has {first ? 'written' : 'deleted'} this key since you began to edit.</strong>{' '}
+            {mode === 'siblings' && first && 'Saving keeps both writes as siblings. '}
+            <button type="button" class="link" onClick={() => setEdit({ ...draft, seen })}>
+              {first ? 'Let my change replace it' : 'Let my change create it again'}
+            </button>
+          </Notice>
+        )}
+        {versions.length > 1 ? (
+          <Siblings
+            api={api}
+            versions={versions}
+            isWritable={isWritable}
+            isBusy={action.isBusy || read.isLoading}
+            onKeep={(version) => action.run(async () => put(await copyOf(api, version), seen))}
+            onMerge={(base) => begin(base, seen)}
+          />
+        ) : first ? (
+          (!draft || isOutdated) && (
+            <ValueView key={`${first.id} ${seen.etag}`} api={api} version={first} revision={seen.revision} />
+          )
+        ) : draft ? (
+          !isOutdated && <Notice tone="info">This key has no value. Saving creates it.</Notice>
+        ) : (
+          !read.isLoading && <Empty title="This key has no value" />
+        )}
+        {draft && (isOutdated || versions.length > 1) && <h3>{isOutdated ? 'Your change' : 'Merged value'}</h3>}
+        {draft && (
+          <ValueEditor
+            key={`editor ${draft.base?.id}`}
+            api={api}
+            base={draft.base}
+            onSave={(value) => {
+              setEdit(draft)
+              return put(value, draft.seen)
+            }}
+            onCancel={first || draft.base ? cancel : undefined}
+          />
+        )}
       </>
     )
+  }
+  const readAgain = (): void => {
+    setOutcome(null)
+    read.reload()
   }
   const [only] = versions.length === 1 && !isDataType(mode) ? versions : []
   const readLevel = (
@@ -133,7 +182,7 @@ export function KeyView({ bucket, name, settings, isWritable, onKeysChanged }: P
       <section class="card" aria-label="Key" aria-busy={read.isLoading}>
         <header>
           <div>
-            <h2 class="mono">
+            <h2 ref={heading} class="mono" tabIndex={-1}>
               <Visible text={name} />
             </h2>
             {placement && (
@@ -141,11 +190,12 @@ export function KeyView({ bucket, name, settings, isWritable, onKeysChanged }: P
             )}
           </div>
           <div class="row">
-            <button type="button" class="quiet" aria-label="Read again" title="Read again" onClick={read.reload}>
+            <span role="status">{outcome && <Status tone="ok">{outcome}</Status>}</span>
+            <button type="button" class="quiet" aria-label="Read again" title="Read again" onClick={readAgain}>
               <Icon name="reload" />
             </button>
             {isWritable && state && only && !edit && (
-              <button type="button" disabled={read.isLoading} onClick={() => setEdit({ base: only, seen: state })}>
+              <button type="button" disabled={read.isLoading} onClick={() => begin(only, state)}>
                 Edit
               </button>
             )}
@@ -204,13 +254,4 @@ function basedOn({ context, etag, versions }: KeyState, mode: Settings['conflict
   if (mode === 'siblings') return causal
   if (versions.length === 0) return { ...causal, 'if-none-match': '*' }
   return etag === null ? causal : { ...causal, 'if-match': etag }
-}
-
-function explainConflict(error: unknown): never {
-  if (!(error instanceof ApiError) || error.status !== 412) throw error
-  throw new ApiError(
-    412,
-    error.code,
-    'The key has changed since you read it, so nothing was written. Cancel your change, or read the key again, to see its new value',
-  )
 }

@@ -11,7 +11,8 @@ export interface NewValue {
 /** A version again, with its type, encoding, metadata and expiry. */
 export async function copyOf(api: KeyApi, version: Version): Promise<NewValue> {
   const { head } = await api.content(version)
-  return { headers: headersOf(version, remainingTtl(version)), body: new Blob([head]) }
+  const meta = await api.storedMeta(version)
+  return { headers: headersOf({ ...version, meta }, remainingTtl(version)), body: new Blob([head]) }
 }
 
 /** An empty `ttl` stands for the bucket's default. */
@@ -23,7 +24,7 @@ export function headersOf(
   if (names.some((name) => !/^[\w!#$%&'*+.^`|~-]+$/.test(name)))
     throw new Error('A metadata name needs letters, digits or hyphens, and no spaces.')
   if (new Set(names).size < names.length) throw new Error('Two metadata entries have the same name.')
-  if (/[^ -\xff]/.test(contentType + ttl)) throw new Error('The content type and the TTL must be Latin-1 text.')
+  if (/[^\t -\xff]/.test(contentType + ttl)) throw new Error('The content type and the TTL must be Latin-1 text.')
   return {
     'content-type': contentType || 'application/octet-stream',
     ...(contentEncoding !== null && { 'content-encoding': contentEncoding }),

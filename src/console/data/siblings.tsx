@@ -1,6 +1,5 @@
 // The siblings of a key side by side, and the two ways to resolve them: keep one, or write a merged value.
 
-import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 import type { KeyApi, Version } from '../api/keys.ts'
 import { Notice } from '../ui/parts.tsx'
@@ -16,11 +15,9 @@ interface Props {
   readonly isBusy: boolean
   readonly onKeep: (version: Version) => void
   readonly onMerge: (base: Version) => void
-  /** The editor of the merged value, while it is open. */
-  readonly children: ComponentChildren
 }
 
-export function Siblings({ api, versions, isWritable, isBusy, onKeep, onMerge, children }: Props) {
+export function Siblings({ api, versions, isWritable, isBusy, onKeep, onMerge }: Props) {
   const [shown, setShown] = useState(SHOWN_STEP)
 
   const newestFirst = versions.toSorted((a, b) => b.modifiedMs - a.modifiedMs)
@@ -55,12 +52,6 @@ export function Siblings({ api, versions, isWritable, isBusy, onKeep, onMerge, c
         <button type="button" onClick={() => setShown(shown + SHOWN_STEP)}>
           Show more of the other {versions.length - shown}
         </button>
-      )}
-      {children && (
-        <section class="stack tight" aria-label="Merged value">
-          <h3>Merged value</h3>
-          {children}
-        </section>
       )}
     </>
   )

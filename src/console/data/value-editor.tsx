@@ -8,7 +8,7 @@ import { formatBytes } from '../ui/format.ts'
 import { Icon } from '../ui/icon.tsx'
 import { Failure, Loading, Notice } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
-import { bestFormat, type Format, FORMATS, fromEditable, toEditable } from './bytes.ts'
+import { bestFormat, type Format, FORMATS, fromEditable, isJson, toEditable } from './bytes.ts'
 import { headersOf, type NewValue, remainingTtl } from './new-value.ts'
 
 const TYPES: Readonly<Record<Format, string>> = {
@@ -22,7 +22,7 @@ interface Props {
   /** The version to start from. Null starts empty. */
   readonly base: Version | null
   readonly onSave: (value: NewValue) => Promise<void>
-  readonly onCancel?: () => void
+  readonly onCancel: (() => void) | undefined
 }
 
 /** `text` is what the text area shows, and `bytes` what it stood for before the user typed. */
@@ -35,15 +35,13 @@ interface Draft {
 
 export function ValueEditor(props: Props) {
   const { api, base } = props
-  const { value, error, reload } = useLoad(
-    async () =>
-      base
-        ? (base.content ?? api.content(base, { from: 0, length: WHOLE_BYTES_MAX }))
-        : { head: new Uint8Array(), size: 0 },
-    [],
-  )
+  const { value, error, reload } = useLoad(async () => {
+    if (!base) return { base, original: new Uint8Array() }
+    const { head, size } = base.content ?? (await api.content(base, { from: 0, length: WHOLE_BYTES_MAX }))
+    return { base: { ...base, meta: await api.storedMeta(base) }, original: size <= WHOLE_BYTES_MAX ? head : null }
+  }, [])
   if (!value) return error ? <Failure error={error} retry={reload} /> : <Loading what="the value" />
-  return <Editor {...props} original={value.size <= WHOLE_BYTES_MAX ? value.head : null} />
+  return <Editor {...props} {...value} />
 }
 
 /** `original` is null if the value is too large to edit here. */
@@ -63,15 +61,17 @@ function Editor({ api, base, original, onSave, onCancel }: Props & { original: B
   const switchTo = (format: Format): void => {
     try {
       // Text that is not JSON yet can still be shown in another format.
-      if (draft)
-        setDraft(draftOf(bytesOf({ ...draft, format: draft.format === 'JSON' ? 'Text' : draft.format }), format))
+      if (draft) {
+        const isUnfinished = draft.format === 'JSON' && !isJson(draft.text)
+        setDraft(draftOf(bytesOf(isUnfinished ? { ...draft, format: 'Text' } : draft), format))
+      }
       setFormatError(undefined)
     } catch (error) {
       setFormatError(asError(error))
     }
   }
   const save = async (): Promise<void> => {
-    const edited = draft && bytesOf(draft)
+    const edited = draft && !file ? bytesOf(draft) : null
     const isReplaced = file !== null || edited !== original
     const time = expiry === 'keep' && base ? remainingTtl(base) : expiry === 'ttl' ? ttl.trim() : expiry
     const entries = meta.filter(([name, value]) => name !== '' || value !== '')
@@ -80,6 +80,11 @@ function Editor({ api, base, original, onSave, onCancel }: Props & { original: B
       time,
     )
     await onSave({ headers, body: file ?? new Blob([edited ?? (base ? (await api.content(base)).head : '')]) })
+  }
+  const choose = (input: HTMLInputElement): void => {
+    setFile(input.files?.[0] ?? file)
+    // Otherwise the browser would report no change if the same file is chosen again.
+    input.value = ''
   }
   const setEntry = (index: number, name: string, value: string): void => setMeta(meta.with(index, [name, value]))
   return (
@@ -92,7 +97,7 @@ function Editor({ api, base, original, onSave, onCancel }: Props & { original: B
         )}
         <label class="button quiet">
           Use a file…
-          <input type="file" class="unseen" onChange={(event) => setFile(event.currentTarget.files?.[0] ?? null)} />
+          <input type="file" class="unseen" onChange={({ currentTarget }) => choose(currentTarget)} />
         </label>
       </div>
       <Failure error={formatError} />

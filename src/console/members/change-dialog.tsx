@@ -7,7 +7,7 @@ import { MemberName } from '../overview/member-state.tsx'
 import type { Snapshot } from '../state/feed.ts'
 import { useAction, useDebounced, useLoad } from '../state/hooks.ts'
 import { CheckField, Dialog, Form, TextField } from '../ui/form.tsx'
-import { byName, counted, formatCount, formatShare, listed } from '../ui/format.ts'
+import { byName, counted, formatCount, formatShare, listed, subject, sum } from '../ui/format.ts'
 import { Bar, Empty, Failure, Loading, Notice, Table } from '../ui/parts.tsx'
 
 export interface Change {
@@ -48,6 +48,10 @@ export function ChangeDialog({ change: { kind, member }, snapshot, onClose, onSt
     (one) => one.name === name && ['here', 'others'].includes(one.reachableFrom),
   )
 
+  const blocking = snapshot.cluster.members
+    .filter((one) => one.status === 'unreachable' && (kind !== 'remove' || one.name !== name))
+    .map((one) => one.name)
+
   const start = async (): Promise<void> => {
     const path = `v1/cluster/members/${segment(name)}`
     if (kind === 'weight') await request(path, { method: 'PATCH', json: { weight } })
@@ -83,6 +87,12 @@ export function ChangeDialog({ change: { kind, member }, snapshot, onClose, onSt
           <Empty title={isValid ? 'Enter another weight to see the plan' : 'A weight is a number from 0.01 to 100'} />
         )}
         {plan.value && <PlanView plan={plan.value} snapshot={snapshot} />}
+        {plan.value && blocking.length > 0 && (
+          <Notice tone="warn">
+            {subject(blocking, 'is', 'are')} unreachable. The change cannot finish until every member is back or has
+            been removed.
+          </Notice>
+        )}
         {needsForce && (
           <CheckField
             label="Force the removal"
@@ -110,6 +120,7 @@ export function ChangeDialog({ change: { kind, member }, snapshot, onClose, onSt
 
 function PlanView({ plan, snapshot }: { plan: Plan; snapshot: Snapshot }) {
   const most = Math.max(1, ...plan.members.flatMap(({ before, after }) => [before, after]))
+  const dropped = sum(plan.members.map(({ before, after }) => before - after))
   return (
     <section class="stack" aria-label="Plan">
       <h3>{`${formatCount(plan.homesMoved)} of ${counted(plan.homes, 'partition replica')} will move (${formatShare(plan.homesMoved, plan.homes)})`}</h3>
@@ -134,6 +145,11 @@ function PlanView({ plan, snapshot }: { plan: Plan; snapshot: Snapshot }) {
             ))}
         </tbody>
       </Table>
+      {dropped > 0 && (
+        <Notice tone="warn">
+          Fewer members will be left than a bucket has replicas, so its keys will have fewer copies.
+        </Notice>
+      )}
       {plan.quorumsAtRisk > 0 ? (
         <Notice tone="bad">{`Without ${listed(plan.away)}, ${counted(plan.quorumsAtRisk, 'partition')} would have too few replicas, and acknowledged writes may be lost.`}</Notice>
       ) : (

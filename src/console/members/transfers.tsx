@@ -27,7 +27,7 @@ export function Transfers({ snapshot }: { snapshot: Snapshot }) {
       </ol>
       {change && (
         <p class="note">
-          {changeInWords(change)}.
+          {changeInWords(snapshot.cluster)}.
           {change.waitingFor.length > 0 && ` This step is waiting for ${listed(change.waitingFor)}.`}
         </p>
       )}

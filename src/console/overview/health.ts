@@ -1,14 +1,20 @@
 // Judges the cluster: what is wrong, worst first, and what to do about each.
 
-import type { Member, Overview, Ring, Usage, Vitals } from '../api/types.ts'
+import type { Cluster, Member, Overview, Ring, Usage, Vitals } from '../api/types.ts'
 import { counted, formatRate, formatShare, listed, sentence, subject, sum } from '../ui/format.ts'
 import type { Tone } from '../ui/tone.ts'
 import type { Sample } from './rates.ts'
 
-export const NEARLY_FULL = 0.9
+const NEARLY_FULL = 0.9
 /** Errors count for this long, so that the verdict does not flicker. */
 const RECENT_MS = 5000
 const SEVERITY: readonly Tone[] = ['bad', 'warn', 'info']
+/** The limits in a member's `full`, by what the operator does about them. */
+const LIMITS = [
+  [/memory/, 'the memory is full', 'Delete data, raise --memory-bytes-max or add a member.'],
+  [/disk|log|checkpoint/, 'the disk is full', 'Free disk space, raise --disk-bytes-max if it is set, or add a member.'],
+  [/pace/, 'the disk is too slow', 'Check the disk, slow the writers down or add a member.'],
+] as const
 
 export interface Finding {
   readonly tone: Tone
@@ -22,7 +28,7 @@ export interface Facts extends Overview {
 }
 
 export function findingsOf(facts: Facts): [Finding, ...Finding[]] {
-  const [first = allWell(facts), ...rest] = [reachability, capacity, errors, background]
+  const [first = allWell(facts), ...rest] = [reachability, serving, capacity, errors, background]
     .flatMap((check) => [...check(facts)])
     .sort((a, b) => SEVERITY.indexOf(a.tone) - SEVERITY.indexOf(b.tone))
   return [first, ...rest]
@@ -44,9 +50,10 @@ function* reachability(facts: Facts): Generator<Finding> {
   const named = (test: (member: Member) => boolean): string[] => cluster.members.filter(test).map(({ name }) => name)
   const away = named(({ status }) => status === 'unreachable')
   const cutOff = named(({ status, reachableFrom }) => status === 'unreachable' && reachableFrom === 'others')
-  const down = away.filter((name) => !cutOff.includes(name))
+  const dead = away.filter((name) => !cutOff.includes(name))
+  const down = dead.filter((name) => !beingRemoved(cluster).includes(name))
   if (down.length > 0) {
-    const isUp = (index: number): boolean => !down.includes(ring?.members[index]?.name ?? '')
+    const isUp = (index: number): boolean => !dead.includes(ring?.members[index]?.name ?? '')
     const lost = ring?.preferenceLists.filter((list) => 2 * list.filter(isUp).length <= list.length).length ?? 0
     const [it, them] = down.length === 1 ? ['it is', 'it'] : ['they are', 'them']
     const who = subject(down, 'is unreachable', 'are unreachable')
@@ -60,10 +67,16 @@ function* reachability(facts: Facts): Generator<Finding> {
         }
       : { tone: 'warn', what: ring ? `${who}, but every partition still has a majority.` : `${who}.`, advice }
   }
+  const silent = named(
+    ({ name, status, featureLevel }) =>
+      status !== 'unreachable' && featureLevel > 0 && reports.some((report) => report.name === name && !report.vitals),
+  )
   const links = new Set([
     ...cutOff.map((name) => [node, name].sort().join(' ↔ ')),
     ...reports.flatMap(({ name, vitals }) =>
-      (vitals?.unreachable ?? []).filter((peer) => !away.includes(peer)).map((peer) => [name, peer].sort().join(' ↔ ')),
+      (vitals?.unreachable ?? [])
+        .filter((peer) => !away.includes(peer) && !silent.includes(peer))
+        .map((peer) => [name, peer].sort().join(' ↔ ')),
     ),
   ])
   if (links.size > 0)
@@ -72,37 +85,63 @@ function* reachability(facts: Facts): Generator<Finding> {
       what: `The ${links.size === 1 ? 'link' : 'links'} ${subject([...links], 'is', 'are')} down, although both ends are running.`,
       advice: `${dev ? 'Heal the links in the Playground' : 'Check the firewall and the routes between their peer ports'}. Do not remove these members.`,
     }
-  const silent = named(
-    ({ name, featureLevel }) =>
-      !away.includes(name) && featureLevel > 0 && reports.some((report) => report.name === name && !report.vitals),
-  )
-  if (silent.length > 0)
+  const late = silent.filter((name) => !cluster.change?.joining.includes(name))
+  if (late.length > 0)
     yield {
       tone: 'warn',
-      what: `${listed(silent)} did not report in time.`,
+      what: `${listed(late)} did not report in time.`,
       advice: 'If this lasts, look for a paused process or an overloaded machine.',
     }
-  for (const { name, vitals } of reports)
-    if (vitals?.notReady)
-      yield { tone: 'bad', what: `${name} does not serve clients.`, advice: sentence(vitals.notReady) }
+}
+
+function* serving({ reports }: Facts): Generator<Finding> {
+  for (const { name, vitals } of reports) {
+    const finding = vitals?.notReady ? notServing(name, vitals.notReady) : null
+    if (finding) yield finding
+  }
+}
+
+/** Judges the reason that a member's /readyz gives. Null for the last step of a leave, which is no fault. */
+export function notServing(name: string, reason: string): (Finding & { readonly word: string }) | null {
+  if (/^this node (?:is leaving|has left) the cluster/.test(reason)) return null
+  if (reason === 'starting')
+    return { tone: 'info', word: 'Starting', what: `${name} is starting.`, advice: 'It serves clients in a moment.' }
+  if (reason === 'this node is shutting down')
+    return {
+      tone: 'warn',
+      word: 'Shutting down',
+      what: `${name} is shutting down.`,
+      advice: 'The others take over its requests.',
+    }
+  const offset = /^this node's clock is (\d+ ms)/.exec(reason)?.[1]
+  if (offset !== undefined)
+    return {
+      tone: 'bad',
+      word: 'Clock is off',
+      what: `${name} does not serve clients, because its clock is ${offset} off.`,
+      advice: 'Synchronize the clock of its machine, for example with NTP. It then serves again by itself.',
+    }
+  const advice = sentence(reason.replaceAll('this node', name))
+  return { tone: 'bad', word: 'Not serving', what: `${name} does not serve clients.`, advice }
 }
 
 function* capacity(facts: Facts): Generator<Finding> {
-  const full = reporting(facts, (vitals) => vitals.full !== null)
-  const limits = new Set(facts.reports.flatMap(({ vitals }) => vitals?.full?.split(/, ?/) ?? []))
-  if (full.length > 0)
-    yield {
-      tone: 'bad',
-      what: `${subject(full, 'is full and refuses', 'are full and refuse')} writes (${[...limits].join(', ')}).`,
-      advice: `${limits.has('memory') ? 'Delete data, raise --memory-bytes-max' : 'Free disk space, check the disk'} or add a member. Reads and deletes still work.`,
-    }
+  for (const [limit, cause, remedy] of LIMITS) {
+    const full = reporting(facts, (vitals) => limit.test(vitals.full ?? ''))
+    if (full.length > 0)
+      yield {
+        tone: 'bad',
+        what: `${subject(full, 'refuses', 'refuse')} writes: ${cause}.`,
+        advice: `${remedy} Reads still work.`,
+      }
+  }
   for (const resource of ['memory', 'disk'] as const) {
-    const tight = reporting(facts, (vitals) => vitals.full === null && shareOf(vitals[resource]) >= NEARLY_FULL)
+    const tight = reporting(facts, (vitals) => vitals.full === null && isNearlyFull(vitals, resource))
     if (tight.length > 0)
       yield {
         tone: 'warn',
         what: `${subject(tight, 'has used over 90% of its', 'have used over 90% of their')} ${resource}.`,
-        advice: `Delete data or add a member before writes are refused.${resource === 'memory' ? ' Cache buckets give way by themselves.' : ''}`,
+        advice: 'Delete data or add a member before writes are refused.',
       }
   }
 }
@@ -141,7 +180,8 @@ function* background(facts: Facts): Generator<Finding> {
       what: `A membership change is waiting for ${listed(blocking)}.`,
       advice: 'It continues once every member is reachable or removed.',
     }
-  else if (change) yield { tone: 'info', what: `${changeInWords(change)}.`, advice: wait }
+  else if (change)
+    yield { tone: beingRemoved(cluster).length > 0 ? 'warn' : 'info', what: `${changeInWords(cluster)}.`, advice: wait }
   else if (receiving.length > 0)
     yield { tone: 'info', what: `${subject(receiving, 'is', 'are')} receiving data.`, advice: wait }
   for (const { member, with: other } of replacements)
@@ -174,12 +214,31 @@ function* background(facts: Facts): Generator<Finding> {
     }
 }
 
-export function changeInWords({ joining, leaving }: NonNullable<Overview['cluster']['change']>): string {
+/** The API lists removals among the leaves. A change waits for a member that leaves, but not for one that it removes. */
+export function beingRemoved({ change, members }: Cluster): string[] {
+  return (change?.leaving ?? []).filter(
+    (name) =>
+      !change?.waitingFor.includes(name) && members.some((one) => one.name === name && one.status === 'unreachable'),
+  )
+}
+
+export function changeInWords(cluster: Cluster): string {
+  const removed = beingRemoved(cluster)
+  const joining = cluster.change?.joining ?? []
+  const leaving = cluster.change?.leaving.filter((name) => !removed.includes(name)) ?? []
   const parts = [
     ...(joining.length > 0 ? [subject(joining, 'is joining', 'are joining')] : []),
     ...(leaving.length > 0 ? [subject(leaving, 'is leaving', 'are leaving')] : []),
+    ...(removed.length > 0 ? [subject(removed, 'is being removed', 'are being removed')] : []),
   ]
   return parts.join(', and ') || 'Partitions are moving between members'
+}
+
+/** A cache fills the free memory by design, so what it can give up does not count. */
+export function isNearlyFull(vitals: Vitals, resource: 'memory' | 'disk'): boolean {
+  const { memory, evictableBytes, disk } = vitals
+  const usage = resource === 'disk' ? disk : { ...memory, usedBytes: memory.usedBytes - evictableBytes }
+  return shareOf(usage) >= NEARLY_FULL
 }
 
 export function shareOf(usage: Usage | null): number {

@@ -5,6 +5,7 @@ import type { Snapshot } from '../state/feed.ts'
 import { byName, formatSpan } from '../ui/format.ts'
 import { Status } from '../ui/parts.tsx'
 import type { Tone } from '../ui/tone.ts'
+import { beingRemoved, notServing } from './health.ts'
 
 /** Mid-tones that work on both themes. Red is left out, because it marks unreachable members. */
 const COLOURS = ['#5b6cf0', '#2aa6a0', '#d9a13b', '#a377d9', '#58a7e0', '#7fae4e', '#d983b4', '#8a94a6']
@@ -40,13 +41,18 @@ export function MemberState({ snapshot, member }: { snapshot: Snapshot; member: 
   )
 }
 
-function stateOf({ reports, node }: Snapshot, { name, status, reachableFrom }: Member): readonly [Tone, string] {
+function stateOf(
+  { cluster, reports, node }: Snapshot,
+  { name, status, reachableFrom }: Member,
+): readonly [Tone, string] {
   const report = reports.find((one) => one.name === name)
+  if (beingRemoved(cluster).includes(name)) return ['warn', 'Being removed']
   if (status === 'unreachable')
     return reachableFrom === 'others' ? ['warn', `Cut off from ${node}`] : ['bad', 'Unreachable']
   if (status === 'joining') return ['info', 'Joining']
   if (status === 'leaving') return ['info', 'Leaving']
-  if (report?.vitals?.notReady) return ['bad', 'Not serving']
+  const fault = report?.vitals?.notReady && notServing(name, report.vitals.notReady)
+  if (fault) return [fault.tone, fault.word]
   if (report?.vitals?.full) return ['bad', 'Full']
   if (status === 'filling' || report?.progress?.open) return ['info', 'Receiving data']
   return report?.progress === null ? ['warn', 'Not answering'] : ['ok', 'Up']

@@ -4,7 +4,7 @@ import type { Member, Usage } from '../api/types.ts'
 import type { Snapshot } from '../state/feed.ts'
 import { byName, counted, formatBytes, formatCount } from '../ui/format.ts'
 import { Bar, Card, Table } from '../ui/parts.tsx'
-import { NEARLY_FULL, shareOf } from './health.ts'
+import { isNearlyFull, shareOf } from './health.ts'
 import { MemberName, MemberState, sortedMembers } from './member-state.tsx'
 
 export function MemberTable({ snapshot }: { snapshot: Snapshot }) {
@@ -51,11 +51,11 @@ function Row({ snapshot, member }: { snapshot: Snapshot; member: Member }) {
       {vitals ? (
         <>
           <td data-label="Memory">
-            <Gauge label={`Memory of ${member.name}`} usage={vitals.memory} />
+            <Gauge label={`Memory of ${member.name}`} usage={vitals.memory} isTight={isNearlyFull(vitals, 'memory')} />
           </td>
           <td data-label="Disk">
             {vitals.disk ? (
-              <Gauge label={`Disk of ${member.name}`} usage={vitals.disk} />
+              <Gauge label={`Disk of ${member.name}`} usage={vitals.disk} isTight={isNearlyFull(vitals, 'disk')} />
             ) : (
               <span class="note">Memory only</span>
             )}
@@ -75,15 +75,14 @@ function Row({ snapshot, member }: { snapshot: Snapshot; member: Member }) {
   )
 }
 
-function Gauge({ label, usage }: { label: string; usage: Usage }) {
-  const share = shareOf(usage)
+function Gauge({ label, usage, isTight }: { label: string; usage: Usage; isTight: boolean }) {
   return (
     <div class="gauge">
       <span>
         {formatBytes(usage.usedBytes)}{' '}
         {usage.bytesMax > 0 && <span class="note">of {formatBytes(usage.bytesMax)}</span>}
       </span>
-      <Bar share={share} label={label} tone={share >= NEARLY_FULL ? 'warn' : 'info'} />
+      <Bar share={shareOf(usage)} label={label} tone={isTight ? 'warn' : 'info'} />
     </div>
   )
 }

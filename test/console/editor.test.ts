@@ -1,0 +1,148 @@
+// What the console's editor must not lose, in a real browser against a real node.
+
+import { randomBytes } from 'node:crypto'
+import type { Browser, Page } from 'playwright-core'
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { launch } from '../../scripts/chromium.ts'
+import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { assertNoIncidents, HAS_CHROMIUM, inChromium, openTab, press, shows, type Tab, TEST_MS } from './browser.ts'
+
+describe.skipIf(!HAS_CHROMIUM)(inChromium('the console’s editor'), { timeout: TEST_MS }, () => {
+  let cluster: TestCluster
+  let browser: Browser
+  let tab: Tab
+  let page: Page
+
+  const urlOf = (bucket: string, key: string): string => `${cluster.urls[0]}/v1/kv/${bucket}/${encodeURIComponent(key)}`
+  const put = async (bucket: string, key: string, body: string | Uint8Array, headers = {}): Promise<void> =>
+    expect((await fetch(urlOf(bucket, key), { method: 'PUT', body, headers })).ok).toBe(true)
+  const head = (bucket: string, key: string): Promise<Response> => fetch(urlOf(bucket, key), { method: 'HEAD' })
+  const textOf = async (bucket: string, key: string): Promise<string> => (await fetch(urlOf(bucket, key))).text()
+  const open = async (bucket: string, key: string, on = page): Promise<void> => {
+    await on.goto(`${cluster.urls[0]}/console#/data?${new URLSearchParams({ bucket, key }).toString()}`)
+    await on.getByRole('heading', { name: key.replace(/\W.*/s, '') }).waitFor()
+  }
+  const editor = () => page.getByRole('textbox', { name: 'Value', exact: true })
+  const saved = (on = page): Promise<void> => on.getByRole('status').getByText('Saved').waitFor()
+
+  beforeAll(async () => {
+    const args = ['--value-bytes-max=16MiB', '--sibling-bytes-max=16MiB', '--partitions=16']
+    cluster = await startCluster({ nodes: 1, memory: true, args })
+    await fetch(`${cluster.urls[0]}/v1/buckets/lww`, {
+      method: 'PUT',
+      body: '{"conflict": "lww"}',
+      headers: { 'content-type': 'application/json' },
+    })
+    browser = await launch()
+    tab = await openTab(browser, cluster.urls[0])
+    page = tab.page
+  }, TEST_MS)
+
+  afterEach(() => assertNoIncidents(tab))
+
+  afterAll(async () => {
+    await browser?.close()
+    await cluster?.stop()
+  }, TEST_MS)
+
+  test('metadata keeps its bytes, whether they are Latin-1 or UTF-8', async () => {
+    const meta = { 'quorate-meta-latin': 'Zo\xeb', 'quorate-meta-utf': 'Zo\xc3\xab' }
+    const stored = async (): Promise<object> => Object.fromEntries((await head('both', 'meta')).headers)
+    for (const text of ['a', 'b']) await put('both', 'meta', text, meta)
+    await open('both', 'meta')
+    await page.getByRole('button', { name: 'Keep this one' }).first().click()
+    await saved()
+    expect(await stored()).toMatchObject({ ...meta, 'quorate-siblings': '1' })
+    await press(page, 'Edit')
+    await editor().fill('c')
+    await press(page, 'Save')
+    await saved()
+    expect([await textOf('both', 'meta'), await stored()]).toMatchObject(['c', meta])
+  })
+
+  test.for(['edited', 'created'])('a draft of a key that is %s outlives a concurrent write', async (key) => {
+    if (key === 'edited') await put('lww', key, 'old')
+    await open('lww', key)
+    if (key === 'edited') await press(page, 'Edit')
+    await editor().fill('mine')
+    await put('lww', key, 'theirs')
+    await press(page, 'Save')
+    await page.locator('pre', { hasText: 'theirs' }).waitFor()
+    expect([await editor().inputValue(), await textOf('lww', key)]).toEqual(['mine', 'theirs'])
+    await press(page, 'Let my change replace it')
+    await press(page, 'Save')
+    await saved()
+    expect(await textOf('lww', key)).toBe('mine')
+  })
+
+  test('a draft outlives a read that finds siblings, and does not replace the new one', async () => {
+    await put('both', 'draft', 'old')
+    await open('both', 'draft')
+    await press(page, 'Edit')
+    await editor().fill('mine')
+    await put('both', 'draft', 'theirs')
+    await press(page, 'Read again')
+    await shows(page, 'This key has 2 siblings')
+    await press(page, 'Save')
+    await saved()
+    const { siblings } = JSON.parse(await textOf('both', 'draft')) as { siblings: { text: string }[] }
+    expect(siblings.map(({ text }) => text).sort()).toEqual(['mine', 'theirs'])
+  })
+
+  test('a file replaces a draft that is not valid, and can be chosen again after an undo', async () => {
+    await open('lww', 'file')
+    await page.getByRole('button', { name: 'Hex' }).click()
+    await editor().fill('not hex')
+    const input = page.getByLabel('Use a file')
+    const file = { name: 'a.txt', mimeType: 'text/plain', buffer: Buffer.from('from a file') }
+    await input.setInputFiles(file)
+    await press(page, 'Undo')
+    // A browser reports no change if the input still holds the file that the user chooses.
+    expect(await input.inputValue()).toBe('')
+    await input.setInputFiles(file)
+    await press(page, 'Save')
+    await saved()
+    expect(await textOf('lww', 'file')).toBe('from a file')
+  })
+
+  test('a browser whose clock is wrong keeps the expiry of a compressed value', async () => {
+    await put('lww', 'skewed', 'not gzip', { 'content-encoding': 'gzip', 'quorate-ttl': '7d' })
+    const expires = async (): Promise<number> =>
+      Date.parse((await head('lww', 'skewed')).headers.get('quorate-expires') ?? '')
+    const before = await expires()
+    await using skewed = await openTab(browser, cluster.urls[0])
+    await skewed.page.clock.setSystemTime(Date.now() + 86_400_000)
+    await skewed.page.reload()
+    await open('lww', 'skewed', skewed.page)
+    await press(skewed.page, 'Edit')
+    await press(skewed.page, 'Save')
+    await saved(skewed.page)
+    expect(Math.abs((await expires()) - before)).toBeLessThan(TEST_MS)
+  })
+
+  test('a compressed value that is too large for a batch is described, and can be deleted', async () => {
+    await put('lww', 'huge', randomBytes(13 << 20), { 'content-encoding': 'gzip' })
+    await open('lww', 'huge')
+    await shows(page, 'too large for a browser')
+    await shows(page, 'gzip, shown as stored')
+    await press(page, 'Delete…')
+    await press(page, 'Delete key')
+    await shows(page, 'Saving creates it')
+    expect((await head('lww', 'huge')).status).toBe(404)
+  })
+
+  test('a key with any characters is opened from its link, and saved under the same name', async () => {
+    for (const key of ['\uFEFFbom', 'plus+ &key=x#%', '%2e%2e', 'nul\0\r\n', '..\\..', '\u{1F600}']) {
+      const bucket = `odd${Buffer.from(key).toString('hex')}`
+      await put(bucket, key, 'old')
+      await page.goto(`${cluster.urls[0]}/console#/data?bucket=${bucket}`)
+      await page.getByRole('heading', { name: bucket }).waitFor()
+      await page.getByRole('region', { name: 'Keys' }).getByRole('link').click()
+      await press(page, 'Edit')
+      await editor().fill('new')
+      await press(page, 'Save')
+      await saved()
+      expect(await textOf(bucket, key), key).toBe('new')
+    }
+  })
+})
