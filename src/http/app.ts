@@ -18,6 +18,7 @@ import { documentPermission, refusalAfterBody, refusalOfAccess, SECURITY_SCHEMES
 import { OPERATIONS } from './batch/operations.ts'
 import { BatchScheduler } from './batch/scheduler.ts'
 import { BodyBudget } from './body-budget.ts'
+import { addBodyExamples } from './body-examples.ts'
 import { BrowserGuard } from './browser-guard.ts'
 import { endUnread } from './connections.ts'
 import { watchEventLoop } from './event-loop-watch.ts'
@@ -274,6 +275,11 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
       components: { securitySchemes: SECURITY_SCHEMES },
       // Each route states its own requirement.
       security: [],
+    },
+    transformObject: (document) => {
+      if ('swaggerObject' in document) return document.swaggerObject
+      addBodyExamples(document.openapiObject.paths ?? {})
+      return document.openapiObject
     },
     refResolver: {
       buildLocalReference: (json, _base, _fragment, i) =>

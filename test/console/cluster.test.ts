@@ -141,6 +141,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
 
   test('a weight change, a leave and a removal each show a plan, and start only when confirmed', async () => {
     await goTo('Members')
+    await shows(page, /quorate start --join 127\.0\.0\.1:\d+/)
     await press(page, 'Weight node-1')
     await page.getByRole('textbox', { name: 'Weight' }).fill('2')
     await shows(page, /of 192 partition replicas will move/)
@@ -169,6 +170,14 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
     await press(page, 'Leave node-2')
     await shows(page, 'its keys will have fewer copies')
     await press(page, 'Cancel')
+  })
+
+  test('a serving node that leaves is not shown as a failure', async () => {
+    await using leaver = await openTab(browser, `${cluster.urls[2]}/console#/members`)
+    await press(leaver.page, 'Leave node-2')
+    await press(leaver.page, 'Confirm and start')
+    await shows(leaver.page, /node-2, which serves this page, (?:has left|was leaving) the cluster/)
+    expect(leaver.incidents).toEqual([])
   })
 
   test('the death of the serving node is shown, with links to the other members', async () => {

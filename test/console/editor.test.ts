@@ -5,7 +5,17 @@ import type { Browser, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { launch } from '../../scripts/chromium.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
-import { assertNoIncidents, HAS_CHROMIUM, inChromium, openTab, press, shows, type Tab, TEST_MS } from './browser.ts'
+import {
+  assertNoIncidents,
+  HAS_CHROMIUM,
+  inChromium,
+  openTab,
+  press,
+  shows,
+  type Tab,
+  TEST_MS,
+  WAIT_MS,
+} from './browser.ts'
 
 describe.skipIf(!HAS_CHROMIUM)(inChromium('the console’s editor'), { timeout: TEST_MS }, () => {
   let cluster: TestCluster
@@ -144,5 +154,33 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console’s editor'), { timeout: 
       await saved()
       expect(await textOf(bucket, key), key).toBe('new')
     }
+  })
+
+  test('an error at the end of a long dialog is scrolled into view', async () => {
+    await page.setViewportSize({ width: 375, height: 600 })
+    await page.goto(`${cluster.urls[0]}/console#/data`)
+    await press(page, 'New bucket')
+    await page.getByLabel('Name', { exact: true }).fill('lww')
+    await page.keyboard.press('Enter')
+    await shows(page, 'already exists')
+    const isOnTop = `(({ x, y, height }) => document.elementFromPoint(x + 20, y + height / 2)?.closest('[role=alert]') != null)(document.querySelector('dialog [role=alert]').getBoundingClientRect())`
+    await expect.poll(() => page.evaluate(isOnTop), { timeout: WAIT_MS }).toBe(true)
+    await press(page, 'Cancel')
+    await page.setViewportSize({ width: 1360, height: 900 })
+  })
+
+  test('a value is typed and written in the API reference', async () => {
+    await using docs = await openTab(browser, `${cluster.urls[0]}/docs`)
+    await docs.page.getByText('Writes a key', { exact: true }).click()
+    await press(docs.page, 'Try it out')
+    await docs.page.getByPlaceholder('bucket', { exact: true }).fill('lww')
+    await docs.page.getByPlaceholder('key', { exact: true }).fill('tried')
+    // Swagger UI takes over typed text only after a pause, and refuses to execute until then.
+    const isWritten = async (): Promise<boolean> => {
+      await press(docs.page, 'Execute')
+      return (await textOf('lww', 'tried')) === 'good day'
+    }
+    await expect.poll(isWritten, { timeout: WAIT_MS, interval: 500 }).toBe(true)
+    expect(docs.incidents).toEqual([])
   })
 })

@@ -299,3 +299,16 @@ test('the options are documented as query parameters where they apply', async ()
   expect(names('/v1/kv/{bucket}', 'get')).toEqual(['prefix', 'limit', 'cursor', 'r', 'sloppy', 'timeout', 'values'])
   expect(names('/v1/buckets/{bucket}', 'put', 'header')).toEqual(['if-match', 'if-none-match'])
 })
+
+test('every JSON request body has an example that its schema accepts', async () => {
+  const operations = Object.values((await openApi()).paths).flatMap((item) => Object.values(item))
+  const bodies = operations.flatMap(({ operationId, requestBody }) => {
+    const { content } = (requestBody ?? {}) as { content?: Record<string, { schema: object; example?: object }> }
+    return content?.['application/json'] ? [{ operationId, ...content['application/json'] }] : []
+  })
+  expect(bodies.length).toBeGreaterThan(5)
+  for (const { operationId, schema, example } of bodies) {
+    expect(example, operationId).toBeDefined()
+    expect(Compile(schema).Check(example), operationId).toBe(true)
+  }
+})

@@ -3,6 +3,7 @@
 export interface Member {
   readonly name: string
   readonly clientUrl: string
+  readonly peerAddress: string
   readonly zone: string | null
   readonly weight: number
   readonly status: 'alive' | 'unreachable' | 'filling' | 'joining' | 'leaving' | 'self'

@@ -14,6 +14,12 @@ import { isMoving, Transfers } from './transfers.tsx'
 /** The last change that was started from this page. */
 const last = new Store<{ started: (Change & { readonly atMs: number }) | null }>({ started: null })
 
+/** A leave may begin and end between two polls, so the member's state does not always tell. */
+export function wasToldToLeave(member: string): boolean {
+  const { started } = last.state
+  return started?.kind === 'leave' && started.member.name === member
+}
+
 const DONE = { leave: 'has left the cluster', remove: 'has been removed', weight: 'has its new weight' }
 
 export function MembersScreen({ snapshot, identity }: { snapshot: Snapshot; identity: Identity }) {
@@ -39,6 +45,7 @@ export function MembersScreen({ snapshot, identity }: { snapshot: Snapshot; iden
     </button>
   )
   const isAlone = members.length === 1 && 'A cluster needs at least one member.'
+  const contact = members.find(({ status }) => status === 'alive' || status === 'self') ?? members[0]
   return (
     <>
       <header class="heading">
@@ -116,8 +123,8 @@ export function MembersScreen({ snapshot, identity }: { snapshot: Snapshot; iden
         <div class="thirds">
           <Card title="Add a member">
             <p class="note">
-              Start a node with <code>quorate start --join</code> and the peer address of any member. It appears here
-              and receives its share of the data.
+              Start a node with <code>quorate start --join {contact?.peerAddress}</code>, or any member’s peer address.
+              It appears here and receives its share of the data.
             </p>
           </Card>
           <Card title="Leave">

@@ -57,13 +57,17 @@ function* reachability(facts: Facts): Generator<Finding> {
     const lost = ring?.preferenceLists.filter((list) => 2 * list.filter(isUp).length <= list.length).length ?? 0
     const [it, them] = down.length === 1 ? ['it is', 'it'] : ['they are', 'them']
     const who = subject(down, 'is unreachable', 'are unreachable')
-    const doubt = 2 * down.length > cluster.members.length ? `${node} may be the one that is cut off. ` : ''
-    const advice = `${doubt}Restart ${them} or ${dev ? 'heal the links in the Playground' : 'repair the network'}. If ${it} gone for good, remove ${them} under Members.`
+    const repair = dev ? 'heal the links in the Playground' : 'repair the network'
+    // Seen from a minority, the others look dead while they may be serving. Removing them would split the cluster.
+    const advice =
+      2 * down.length > cluster.members.length
+        ? `${node} may be the one that is cut off, so check from another member too. Restart what is down, or ${repair}. Remove a member only if it is gone for good.`
+        : `Restart ${them} or ${repair}. If ${it} gone for good, remove ${them} under Members.`
     yield lost > 0
       ? {
           tone: 'bad',
           what: `${who}, so ${formatShare(lost, cluster.partitions)} of the partitions have no majority.`,
-          advice: `${advice} Until then, strict and atomic requests on those partitions fail.`,
+          advice: `Strict and atomic requests on those partitions fail. ${advice}`,
         }
       : { tone: 'warn', what: ring ? `${who}, but every partition still has a majority.` : `${who}.`, advice }
   }

@@ -6,12 +6,33 @@ declare const SwaggerUIBundle: (options: object) => unknown
 
 document.documentElement.classList.toggle('dark-mode', isDark(storedTheme()))
 
-SwaggerUIBundle({
-  dom_id: '#reference',
-  url: 'openapi.json',
-  deepLinking: true,
-  // The default validator is a service of another origin, and a query must not be able to name another document.
-  validatorUrl: null,
-  queryConfigEnabled: false,
-  defaultModelsExpandDepth: 0,
-})
+interface Document {
+  servers: readonly object[]
+  readonly paths: Readonly<Record<string, { readonly put?: { readonly requestBody: { content: object } } } | undefined>>
+}
+
+async function start(): Promise<void> {
+  const response = await fetch('openapi.json')
+  if (!response.ok) throw new Error(`openapi.json has status ${response.status}`)
+  const spec = (await response.json()) as Document
+  // Behind a proxy, the API is under the same path prefix as this page.
+  spec.servers = [{ url: new URL('.', location.href).href.slice(0, -1) }]
+  // The document declares a value as bytes, for code generators. Swagger UI would then offer only to upload a file.
+  const value = spec.paths['/v1/kv/{bucket}/{key}']?.put?.requestBody
+  if (value) value.content = { 'text/plain': { schema: { type: 'string' }, example: 'good day' }, ...value.content }
+  SwaggerUIBundle({
+    dom_id: '#reference',
+    spec,
+    deepLinking: true,
+    // The default validator is a service of another origin, and a query must not be able to name another document.
+    validatorUrl: null,
+    queryConfigEnabled: false,
+    defaultModelsExpandDepth: 0,
+  })
+}
+
+start().catch((error: unknown) =>
+  document
+    .getElementById('reference')
+    ?.append(`The reference could not be loaded (${String(error)}). Reload the page.`),
+)

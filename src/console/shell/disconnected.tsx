@@ -1,6 +1,7 @@
 // Says that the serving node has stopped answering, and links to the consoles of the other members.
 
 import { ApiError } from '../api/http.ts'
+import { wasToldToLeave } from '../members/screen.tsx'
 import type { Snapshot } from '../state/feed.ts'
 import { formatTime, sentence } from '../ui/format.ts'
 import { Icon } from '../ui/icon.tsx'
@@ -11,19 +12,26 @@ export function Disconnected({ error, snapshot }: { error: Error; snapshot: Snap
   const others = (snapshot?.cluster.members ?? []).filter(
     ({ name, status, clientUrl }) => name !== node && status !== 'unreachable' && /^https?:\/\//.test(clientUrl),
   )
+  const own = snapshot?.cluster.members.find(({ name }) => name === node)
+  const hasLeft = snapshot !== undefined && own === undefined
+  const [tone, state] = hasLeft
+    ? (['info', 'has left the cluster'] as const)
+    : own?.status === 'leaving' || wasToldToLeave(node)
+      ? (['warn', 'was leaving the cluster and no longer answers'] as const)
+      : (['bad', isSilent ? 'is unreachable' : 'cannot report on the cluster'] as const)
   return (
-    <section class="health bad" role="alert">
-      <Icon name="bad" />
+    <section class={`health ${tone}`} role="alert">
+      <Icon name={tone} />
       <div>
-        <h2>{`${node}, which serves this page, ${isSilent ? 'is unreachable' : 'cannot report on the cluster'}.`}</h2>
+        <h2>{`${node}, which serves this page, ${state}.`}</h2>
         <p>
           {!isSilent && `${sentence(error.message)} `}
-          The console keeps trying.
+          {!hasLeft && 'The console keeps trying.'}
           {snapshot && ` What you see is from ${formatTime(snapshot.askedAtMs)}.`}
         </p>
         {others.length > 0 && (
           <p class="row">
-            Open it on another member:
+            Open the console on another member:
             {others.slice(0, 5).map(({ name, clientUrl }) => (
               <a href={`${clientUrl}/console`}>{name}</a>
             ))}

@@ -1,6 +1,7 @@
 // The small building blocks of every screen.
 
 import type { ComponentChildren } from 'preact'
+import { useEffect, useRef } from 'preact/hooks'
 import { ApiError } from '../api/http.ts'
 import { sentence } from './format.ts'
 import { Icon } from './icon.tsx'
@@ -36,8 +37,13 @@ export function Status({ tone, children }: Parent & { tone: Tone }) {
 }
 
 export function Notice({ tone, children }: Parent & { tone: Tone }) {
+  const ref = useRef<HTMLDivElement>(null)
+  // A dialog's buttons stay in view while it scrolls, so the error that they cause could be out of sight.
+  useEffect(() => {
+    if (tone === 'bad' && ref.current?.closest('dialog')) ref.current.scrollIntoView({ block: 'center' })
+  }, [tone])
   return (
-    <div class={`notice ${tone}`} role={tone === 'bad' ? 'alert' : 'status'}>
+    <div ref={ref} class={`notice ${tone}`} role={tone === 'bad' ? 'alert' : 'status'}>
       <Icon name={tone} />
       <div>{children}</div>
     </div>

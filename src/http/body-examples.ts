@@ -1,0 +1,36 @@
+// An example for each JSON request body in the OpenAPI document. Without one, "Try it out" in /docs fills in every
+// property: most such bodies are refused, and a removal would be forced.
+
+const EXAMPLES: Readonly<Record<string, object>> = {
+  incrementKey: { by: 1 },
+  updateKey: { add: ['red'], remove: ['blue'] },
+  batch: {
+    ops: [
+      { op: 'put', bucket: 'greetings', key: 'hello', text: 'good day', context: 'latest' },
+      { op: 'get', bucket: 'greetings', key: 'hello' },
+    ],
+  },
+  putBucket: { conflict: 'lww' },
+  planMembers: { join: [{ name: 'node-9' }] },
+  leaveCluster: { name: 'the-name-of-this-node' },
+  leaveMember: {},
+  removeMember: { force: false },
+  replaceMember: { with: 'node-9' },
+  setMember: { weight: 2 },
+  setLinks: { cut: [['node-0', 'node-1']] },
+  relay: { method: 'GET', bucket: 'greetings', key: 'hello' },
+}
+
+interface Operation {
+  readonly operationId?: string
+  readonly requestBody?: { readonly content?: Readonly<Record<string, { example?: object }>> }
+}
+
+/** Adds the examples to the document's `paths`, in place. */
+export function addBodyExamples(paths: object): void {
+  const items = Object.values(paths) as readonly Readonly<Record<string, Operation>>[]
+  for (const { operationId = '', requestBody } of items.flatMap((item) => Object.values(item))) {
+    const [json, example] = [requestBody?.content?.['application/json'], EXAMPLES[operationId]]
+    if (json && example) json.example = example
+  }
+}
