@@ -1,4 +1,5 @@
 // Sends a request the way the Redis front end sends a pipeline: in a bulk call first, and alone if that gives no outcome.
+// A bulk call explains nothing, so the checkers then judge its outcome without the replicas' answers.
 
 import type { Coordinator, GetOptions, GetOutcome, PutOptions, PutOutcome } from '../../coordinator/operations.ts'
 import type { VirtualTime } from '../virtual-clock.ts'
@@ -8,7 +9,7 @@ export async function getPipelined(
   options: GetOptions,
   time: VirtualTime,
 ): Promise<GetOutcome> {
-  if (options.context || options.explain) return coordinator.get(options)
+  if (options.context) return coordinator.get(options)
   const startedAt = time.now
   const { outcomes } = await coordinator.getMany({ ...options, keys: ['never written', options.key] })
   const timeoutMs = Math.max(0, options.timeoutMs - (time.now - startedAt))
@@ -20,8 +21,8 @@ export async function putPipelined(
   options: PutOptions,
   time: VirtualTime,
 ): Promise<PutOutcome> {
-  const { context, precondition, idempotencyKey, lease, explain, expiresAtMs, returnRepresentation } = options
-  if (context ?? precondition ?? idempotencyKey ?? lease ?? expiresAtMs ?? (explain || returnRepresentation))
+  const { context, precondition, idempotencyKey, lease, expiresAtMs, returnRepresentation } = options
+  if (context ?? precondition ?? idempotencyKey ?? lease ?? expiresAtMs ?? returnRepresentation)
     return coordinator.put(options)
   const startedAt = time.now
   const { outcomes } = await coordinator.putMany({ ...options, entries: [options] })
