@@ -77,7 +77,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'pending-homes-ignored',
-    guarantee: 'G1, G9',
+    guarantee: 'G1, G7, G9',
     edits: [
       edit(
         'coordinator/plan.ts',

@@ -11,6 +11,7 @@ import type {
   PutOptions,
   Stored,
 } from '../coordinator/operations.ts'
+import type { Ring } from '../core/ring/ring.ts'
 import type { KeyHistory, WriteRecord } from './history.ts'
 
 export interface Observed {
@@ -25,6 +26,8 @@ export interface Observed {
   /** The join of the strict operations that had ended when this one began. */
   readonly strictAtStart: DotSet
   readonly reportedAtStart: DotSet
+  /** The coordinator's ring, if it was the same from the start to the end. */
+  readonly ring?: Ring | undefined
 }
 
 export interface ObservedRead extends Observed {

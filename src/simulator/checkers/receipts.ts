@@ -121,6 +121,13 @@ export function checkWriteReceipt(world: World, observed: ObservedWrite): void {
   const holding = holdersOf(world, observed, primaries, dot)
   if (holding.length < strictPrimariesNeeded(receipt.n, bucketR, bucketW))
     report(`is known only to ${holding.join() || 'none'} of its primaries`)
+  // During a membership change, other coordinators may read from the primaries of the other ring layout.
+  const others = observed.ring?.quorumsOf(key.partition).others
+  if (!others) return
+  const { length: n } = others
+  const there = holdersOf(world, observed, others, dot)
+  if (there.length < strictPrimariesNeeded(n, effectiveQuorum(key.settings.r, n), effectiveQuorum(key.settings.w, n)))
+    report(`is known only to ${there.join() || 'none'} of ${others.join()}, the primaries of the other ring layout`)
 }
 
 /** Returns those of `nodes` that have the dot as primaries. A hint does not count. */

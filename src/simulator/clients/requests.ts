@@ -194,13 +194,23 @@ export class Requests {
   ): Promise<void> {
     const { kind, key, write, options } = request
     const before = this.#observation.before(key)
+    const ringNow = (): Observed['ring'] => host.node?.components?.clusterViewCache.current()?.ring
+    const ringAtStart = ringNow()
     if (write) write.open++
     key.busy++
     const what = `${kind} ${key.name}${write ? ` ${write.id}` : ''}`
     const outcome = await this.#ask(host, options.timeoutMs, start, what, describeOptions(options))
     if (write) write.open--
     key.busy--
-    const observed = { ...before, key, client: this.#client, host: host.name, endedAt: this.#world.cluster.time.now }
+    const ring = ringNow() === ringAtStart ? ringAtStart : undefined
+    const observed = {
+      ...before,
+      key,
+      ring,
+      client: this.#client,
+      host: host.name,
+      endedAt: this.#world.cluster.time.now,
+    }
     if (kind !== 'get' && outcome !== null) key.writtenThrough.set(host.name, observed.endedAt)
     if (outcome === null) this.#observation.broken(kind, write, observed.endedAt)
     else if (isFailure(outcome)) this.#observation.failed({ ...observed, kind, write, options, outcome })
