@@ -166,6 +166,15 @@ tests:
       - { series: 'quorate_hint_bytes{instance="a"}', values: 200x30 }
       - { series: 'quorate_hint_bytes_max{instance="a"}', values: 220x30 }
       - { series: 'quorate_storage_memory_bytes_max{instance="a"}', values: 1000x30 }
+      # b is full, but mostly with a cache. The bucket of a has no eviction.
+      - { series: 'quorate_storage_memory_data_bytes{instance="b"}', values: 850x30 }
+      - { series: 'quorate_storage_memory_overhead_bytes{instance="b"}', values: 100x30 }
+      - { series: 'quorate_hint_bytes{instance="b"}', values: 0x30 }
+      - { series: 'quorate_storage_memory_bytes_max{instance="b"}', values: 1000x30 }
+      - { series: 'quorate_bucket_bytes{instance="b", bucket="pages"}', values: 800x30 }
+      - { series: 'quorate_evictions_total{instance="b", bucket="pages", reason="memory"}', values: 0+5x30 }
+      - { series: 'quorate_evictions_total{instance="b", bucket="pages", reason="expired"}', values: 0x30 }
+      - { series: 'quorate_bucket_bytes{instance="a", bucket="carts"}', values: 500x30 }
       # Half of its memory is free, but cannot be addressed.
       - { series: 'quorate_storage_memory_data_bytes{instance="c"}', values: 500x30 }
       - { series: 'quorate_storage_memory_overhead_bytes{instance="c"}', values: 0x30 }

@@ -182,9 +182,10 @@ groups:
         annotations:
           summary: '{{ $labels.node }} refuses writes because its storage is full'
           do: 'The quorate_storage_lacks_* metrics name the resource. Raise its limit, delete data or add a node.'
+      # A bucket with eviction is meant to fill the memory, and gives it up when it is needed.
       - alert: QuorateMemoryFilling
         expr: >-
-          ((quorate_storage_memory_data_bytes + quorate_storage_memory_overhead_bytes + quorate_hint_bytes) / quorate_storage_memory_bytes_max > 0.85 or quorate_storage_addresses_used > 0.85) * on (instance) group_left (node) quorate_build_info
+          ((quorate_storage_memory_data_bytes + quorate_storage_memory_overhead_bytes + quorate_hint_bytes - (sum without (bucket) (quorate_bucket_bytes and ignoring (reason) quorate_evictions_total) or 0 * quorate_hint_bytes)) / quorate_storage_memory_bytes_max > 0.85 or quorate_storage_addresses_used > 0.85) * on (instance) group_left (node) quorate_build_info
         for: 15m
         labels: { severity: ticket }
         annotations:
