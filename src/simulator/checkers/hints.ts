@@ -63,8 +63,11 @@ export class HintsKept {
     // primaries.
     if (!primariesOf(cluster, key).includes(hint.target)) return
     const held = now && decodeKeyState(now.keyState).seen
+    // A version that was overwritten inside the hint leaves only the mark if its successor is evicted.
+    const cache = cluster.host(hint.target).node?.components?.replica.evictor.of(hint.bucket)
+    const evictedUpTo = cache?.marks.timestampOf(key.partition) ?? 0
     const lost = decodeKeyState(hint.keyState).versions.filter(
-      ({ dot }) => !held?.has(dot) && !primaryKnows(primary, key, dot),
+      ({ dot, timestamp }) => !held?.has(dot) && !primaryKnows(primary, key, dot) && timestamp > evictedUpTo,
     )
     if (lost.length > 0)
       violations.add(

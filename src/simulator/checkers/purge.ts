@@ -52,8 +52,10 @@ export class PurgeChecker {
       if (!clock.has(dot)) continue
       const record = recordAt(storage, key)
       if (record?.versions.some((version) => key.writeOf(version) === write)) continue
+      // A primary that received only the touch of a write has that write's dot in the record, and not in its clock.
+      const isKnown = (other: WriteRecord): boolean => other.dots.some((one) => primaryKnows(storage, key, one))
       const hasFollower = key.writes.some(
-        (other) => other !== write && (other.covers(write) || isLater(key, other, write)) && other.isIn(clock),
+        (other) => other !== write && (other.covers(write) || isLater(key, other, write)) && isKnown(other),
       )
       const isExpiryRecorded = write.ttlMs !== null && !key.expiryTombstones.intersect(clock).isEmpty
       if (hasFollower || isExpiryRecorded) continue
