@@ -145,7 +145,7 @@ class AgreedRead {
   resultAt(nowMs: number): ReadResult | null {
     const keyState = this.#evictedUpTo > 0 ? EMPTY_KEY_STATE : this.#keyState
     if (this.#state !== 'agreed' || !sameVersions(keyState, this.#first)) return null
-    // Reporting an expiry takes a tombstone, and a replica's clock may be ahead of this node's.
+    // A single read must record an expiry before it is reported. A replica's clock may be ahead of this node's.
     const latestMs = Math.max(nowMs, msFromHybrid(this.#latestTime))
     for (const { expiresAtMs } of keyState.versions) if (expiresAtMs !== null && expiresAtMs <= latestMs) return null
     const { n, r, bucketW } = this.#plan

@@ -112,8 +112,8 @@ export interface PutManyOptions extends Omit<KeyOptions, 'key' | 'explain' | 'sp
 }
 
 /**
- * One outcome for each key. Null: nothing was done, and the caller must send that operation alone. Without any outcomes,
- * the same holds for all keys, and they have not been counted towards their rates.
+ * One outcome for each key. Null: nothing was done, and the caller must send that operation alone. An empty list means
+ * that the call was not tried, so no key has been counted towards its request rate either.
  */
 export interface Many<Outcome> {
   readonly type: 'many'

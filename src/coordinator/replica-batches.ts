@@ -39,7 +39,7 @@ export interface OpenReads {
   draw: number | undefined
 }
 
-/** The way of a single request to a replica. */
+/** Sends batches, and the requests that cannot travel in one. */
 export interface ReplicaSender {
   readAlone(member: string, question: ReplicaRead, deadlineAt: number, done: (answer: ReadAnswer) => void): void
   writeAlone(member: string, write: OutgoingWrite, deadlineAt: number, done: (answer: WriteAnswer) => void): void
@@ -171,8 +171,7 @@ export class ReplicaBatches {
     const request: ReadBatchRequest = {
       type: 'read-batch',
       bucket,
-      membersDigest: terms.basis.membersDigest,
-      settingsVersion: terms.basis.settingsVersion,
+      ...terms.basis,
       keys: items.map(({ question }) => question.name.key),
       partitions: items.map(({ question }) => question.name.partition),
       expectDigests: items.map(({ question }) => question.expect?.digest ?? null),
@@ -200,8 +199,7 @@ export class ReplicaBatches {
     const request: WriteBatchRequest = {
       type: 'write-batch',
       bucket,
-      membersDigest: terms.basis.membersDigest,
-      settingsVersion: terms.basis.settingsVersion,
+      ...terms.basis,
       keys: items.map(({ write }) => write.name.key),
       partitions: items.map(({ write }) => write.name.partition),
       durable,

@@ -47,10 +47,10 @@ export interface Work<Outcome> {
   /** The number of operations that it counts as; 1 if absent. */
   readonly weight?: number
   /**
-   * For a bundle of operations on several keys: the outcome that makes the caller send them one by one. A bundle waits
-   * for all replicas of its keys, so it gets this instead of a place in a lane that does not move.
+   * For a bulk call: the outcome that makes the caller send its operations one by one. A bulk call waits for the
+   * replicas of all its keys, so it gets this outcome instead of waiting in a stalled lane.
    */
-  readonly unbundled?: Outcome
+  readonly splitOutcome?: Outcome
   /** The size of the value that it sends to replicas. */
   readonly bytes: number
   /** How long it may wait for replicas that are busy with others, or in an overloaded queue. */
@@ -214,7 +214,7 @@ export class Admission {
       lane.startedAtMs = now.runningMs
       return waiter.start(lane.usage, lane)
     }
-    if (this.#unbundleIfStuck(waiter, lane, now)) return
+    if (this.#splitIfStalled(waiter, lane, now)) return
     if (lane.queue.refuses(now, this.#isModest)) return this.#refuse(waiter, 'replicas')
     lane.queue.push(waiter)
     this.#blocked.add(lane)
@@ -290,7 +290,7 @@ export class Admission {
       const now = this.#now()
       for (const lane of this.#blocked) {
         lane.queue.remove((waiter) => {
-          if (this.#unbundleIfStuck(waiter, lane, now)) return true
+          if (this.#splitIfStalled(waiter, lane, now)) return true
           const isStalled = now.runningMs - lane.movedAtMs >= Math.max(QUEUE_INTERVAL_MS, waiter.work.timeoutMs / 2)
           if (!hasExpired(waiter, now) || (this.#isModest && !isStalled))
             return this.#dropIfGone(waiter, lane.queue.isOverloaded(now))
@@ -317,10 +317,10 @@ export class Admission {
     waiter.answer(OVERLOADED)
   }
 
-  #unbundleIfStuck({ work, answer }: Waiter, lane: Lane, now: Times): boolean {
-    if (work.unbundled === undefined || now.runningMs - lane.startedAtMs < SWEEP_MS) return false
+  #splitIfStalled({ work, answer }: Waiter, lane: Lane, now: Times): boolean {
+    if (work.splitOutcome === undefined || now.runningMs - lane.startedAtMs < SWEEP_MS) return false
     this.#leave(work)
-    answer(work.unbundled)
+    answer(work.splitOutcome)
     return true
   }
 

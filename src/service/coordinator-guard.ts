@@ -63,7 +63,7 @@ export class CoordinatorGuard {
 class Operation implements Work<unknown> {
   readonly caller: Caller | undefined
   readonly weight: number
-  readonly unbundled: unknown
+  readonly splitOutcome: unknown
   readonly bytes: number
   readonly timeoutMs: number
   readonly #node: GuardDeps
@@ -83,7 +83,7 @@ class Operation implements Work<unknown> {
     const { content, steps, keys, entries, retryAgeMs } = options
     this.caller = request.caller
     this.weight = (keys ?? entries)?.length ?? 1
-    this.unbundled = (keys ?? entries) && NOT_TRIED
+    this.splitOutcome = (keys ?? entries) && NOT_TRIED
     this.bytes = content?.bytes.length ?? steps?.reduce((sum, step) => sum + (step.content?.bytes.length ?? 0), 0) ?? 0
     this.timeoutMs = options.timeoutMs
     this.#node = node

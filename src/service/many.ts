@@ -1,7 +1,7 @@
 // Runs several plain reads or writes of one bucket as one admitted call of the coordinator.
 //
 // Invariant: each operation has the result that it would have alone. If anything is wrong with the call, or the
-// coordinator leaves a key out, the operation does run alone, with a timeout of its own, and that reports and logs the reason.
+// coordinator leaves a key out, the operation runs alone with a new timeout, and any error is reported from there.
 
 import type { GetOutcome, PutManyOptions, PutOutcome } from '../coordinator/operations.ts'
 import type { AccessControl } from './access-control.ts'

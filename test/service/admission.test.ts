@@ -221,14 +221,14 @@ test('an operation that throws gives its slot back', async () => {
   expect(model.admission.stats()).toMatchObject({ running: 0, waiting: 0 })
 })
 
-test('a bundle counts as its operations, and is taken apart instead of waiting in a lane that does not move', async () => {
-  const bundle = { weight: 32, unbundled: 'one by one' }
-  const running = (SHARED_POOL.operations + LANE_RESERVE.operations) / bundle.weight
-  void model.offerMany(running, bundle, stalled().promise)
+test('a bulk call counts as its operations, and is split instead of waiting in a stalled lane', async () => {
+  const bulk = { weight: 32, splitOutcome: 'one by one' }
+  const running = (SHARED_POOL.operations + LANE_RESERVE.operations) / bulk.weight
+  void model.offerMany(running, bulk, stalled().promise)
   const outcomes: unknown[] = []
-  void model.offer(bundle).then((outcome) => outcomes.push(outcome))
+  void model.offer(bulk).then((outcome) => outcomes.push(outcome))
   while (model.nowMs < 400) await model.turn()
   expect([model.started, outcomes]).toEqual([running, ['one by one']])
-  expect(await model.offer(bundle)).toBe('one by one')
-  expect(model.admission.stats()).toMatchObject({ running: running * bundle.weight, waiting: 0, shed: NOTHING_SHED })
+  expect(await model.offer(bulk)).toBe('one by one')
+  expect(model.admission.stats()).toMatchObject({ running: running * bulk.weight, waiting: 0, shed: NOTHING_SHED })
 })
