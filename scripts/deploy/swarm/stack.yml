@@ -4,7 +4,7 @@
 
 services:
   node:
-    image: ${QUORATE_IMAGE:-quorate:0.1.0}
+    image: ${QUORATE_IMAGE:-quorate:0.3.0}
     # With an init, a signal stops the node even before it has installed its handlers.
     init: true
     read_only: true
