@@ -22,6 +22,7 @@ export type SharedOptions = Listed<{
   times: 'per caller'
   timeoutMs: 'per caller'
   explain: 'per caller'
+  expectConflict: 'per caller'
   context: 'per caller'
 }>
 type Listed<Table extends Record<keyof GetOptions, string>> = Table

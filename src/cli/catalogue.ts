@@ -29,7 +29,7 @@ export const COMMANDS: readonly CatalogueEntry[] = [
   { name: 'update', summary: 'change a set or a map', load: () => import('./commands/update.ts') },
   { name: 'lock', summary: 'run a command while holding a lock', load: () => import('./commands/lock.ts') },
   { name: 'keys', summary: 'list the keys of a bucket', load: () => import('./commands/keys.ts') },
-  { name: 'bucket', summary: 'show, configure or delete buckets', load: () => import('./commands/bucket.ts') },
+  { name: 'bucket', summary: 'show, configure, clear or delete buckets', load: () => import('./commands/bucket.ts') },
   { name: 'cluster', summary: 'show or change the cluster membership', load: () => import('./commands/cluster.ts') },
   { name: 'ring', summary: 'show the ring, or which nodes store a key', load: () => import('./commands/ring.ts') },
   {

@@ -1,7 +1,12 @@
-// Deletes a bucket by raising its generation on every member (core/bucket-generation.ts). It takes two exchanges of the
+// Deletes or clears a bucket by raising its generation on every member (core/bucket-generation.ts). It takes two exchanges of the
 // bucket table. The first shows that all members answer, and tells this node the latest generation. The second spreads
 // the new one. No promises are needed, because a deletion conflicts with nothing: a higher generation wins every merge.
 // Each member then removes the old records in the background (repair/bucket-sweeper.ts).
+//
+// Clearing carries the settings into the next generation, and must lose against a concurrent deletion. It therefore
+// starts from an entry that every member has confirmed as its latest, and raises the generation by one. A deletion that
+// it has not seen starts from that generation or a later one, and raises it by two. Clearing a bucket that is not
+// configured is deleting it.
 //
 // Invariant: success is reported only once the new generation is durable on every member.
 
@@ -12,7 +17,13 @@ import type { BucketPeers } from './bucket-peers.ts'
 /** A deleted name keeps its entry in the bucket table, which members exchange whole. */
 export const DELETED_NAMES_MAX = 10_000
 
-const FEATURE_LEVEL = 1
+/** Nodes below level 2 raise the generation by one when they delete. */
+const FEATURES = {
+  delete: { level: 1, feature: 'deleting a bucket' },
+  clear: { level: 2, feature: 'clearing a bucket' },
+} as const
+/** Each further exchange needs another change of the bucket during the previous one. */
+const EXCHANGES_MAX = 16
 
 export type BucketDeletion =
   | { readonly type: 'deleted' }
@@ -33,21 +44,33 @@ export interface BucketDeletionDeps {
 export async function deleteBucket(
   { catalog, peers, membersBelow }: BucketDeletionDeps,
   bucket: string,
+  kind: 'delete' | 'clear',
   precondition?: (current: BucketState) => boolean,
 ): Promise<BucketDeletion> {
-  const { unreachable } = peers
-  const silent = unreachable.length > 0 ? unreachable : await peers.exchangeTables(peers.others)
-  if (silent.length > 0) return { type: 'members-unreachable', members: silent }
-  const older = membersBelow(FEATURE_LEVEL)
-  if (older.length > 0) return { type: 'upgrade-required', feature: 'deleting a bucket', members: older }
+  for (let exchanges = 1; ; exchanges++) {
+    const [{ unreachable }, sent] = [peers, catalog.entryOf(bucket)]
+    const silent = unreachable.length > 0 ? unreachable : await peers.exchangeTables(peers.others)
+    if (silent.length > 0) return { type: 'members-unreachable', members: silent }
+    const latest = catalog.entryOf(bucket)
+    if (kind === 'delete' || latest === sent || latest.revision === 0) break
+    if (exchanges === EXCHANGES_MAX) return { type: 'members-unreachable', members: peers.others }
+  }
+  const { level, feature } = FEATURES[kind]
+  const older = membersBelow(level)
+  if (older.length > 0) return { type: 'upgrade-required', feature, members: older }
   const current = catalog.stateOf(bucket)
   if (precondition?.(current) === false) return { type: 'precondition-failed', current }
-  const generation = catalog.generationOf(bucket)
-  if (generation === GENERATION_MAX) return { type: 'deletion-limit', of: 'generations', limit: GENERATION_MAX }
+  const entry = catalog.entryOf(bucket)
+  const { generation } = entry
+  const raised =
+    kind === 'clear' && current.configured
+      ? { ...entry, generation: generation + 1 }
+      : catalog.unconfigured(generation + (current.configured ? 2 : 1))
+  if (raised.generation > GENERATION_MAX) return { type: 'deletion-limit', of: 'generations', limit: GENERATION_MAX }
   if (generation === 0 && catalog.deletedNames >= DELETED_NAMES_MAX)
     return { type: 'deletion-limit', of: 'names', limit: DELETED_NAMES_MAX }
 
-  catalog.mergeEntry(bucket, catalog.unconfigured(generation + 1))
+  catalog.mergeEntry(bucket, raised)
   await catalog.synced()
   // A node that joins meanwhile may have fetched its table from a member that had not heard yet.
   const told = new Set<string>()

@@ -9,6 +9,7 @@ import {
   type BucketSettings,
   type BucketTable,
   cacheSettingIn,
+  changesNothing,
   FIXED_SETTINGS,
   FREE_SETTINGS,
   whyContradictory,
@@ -115,7 +116,7 @@ export class BucketRegistry {
     return this.#finalizer.isFinalized(bucket)
   }
 
-  /** The listener runs when this node learns that a bucket was deleted. The deletion may not be durable yet. */
+  /** The listener runs when this node learns that a bucket was deleted or cleared. The deletion may not be durable yet. */
   onDeleted(listener: (bucket: string) => void): void {
     this.#catalog.onChange((bucket, before, after) => {
       if (after.generation > (before?.generation ?? 0)) listener(bucket)
@@ -145,9 +146,9 @@ export class BucketRegistry {
     return this.#finalizer.tick()
   }
 
-  delete(bucket: string, precondition?: Precondition): Promise<BucketDeletion> {
+  delete(bucket: string, kind: 'delete' | 'clear', precondition?: Precondition): Promise<BucketDeletion> {
     const { membersBelow } = this.#deps
-    return deleteBucket({ catalog: this.#catalog, peers: this.#peers, membersBelow }, bucket, precondition)
+    return deleteBucket({ catalog: this.#catalog, peers: this.#peers, membersBelow }, bucket, kind, precondition)
   }
 
   /**
@@ -179,12 +180,11 @@ export class BucketRegistry {
     const proposer = this.#finalizer.proposerOf(bucket)
     if (proposer !== undefined) return { type: 'contended', members: [proposer] }
     const isDeleted = (): boolean => this.generationOf(bucket) !== generation
-    if (fixed === undefined) this.#catalog.mergeEntry(bucket, next)
-    else {
+    if (fixed !== undefined) {
       const refusal = await this.#finalizer.finalize(bucket, next)
       if (refusal && !isDeleted())
         return refusal.type === 'holds-keys' ? { type: 'bucket-fixed', property: fixed } : refusal
-    }
+    } else if (!changesNothing(this.stateOf(bucket), changes)) this.#catalog.mergeEntry(bucket, next)
     await this.#catalog.synced()
     const { others } = this.#peers
     await this.#peers.exchangeTables(others)

@@ -5,6 +5,7 @@ import type { Step, StepResult } from '../core/atomic/steps.ts'
 import type { CausalContext } from '../core/causality/context-token.ts'
 import type { Dot } from '../core/causality/dot.ts'
 import type { Lease } from '../core/causality/lease-token.ts'
+import type { ConflictMode } from '../core/causality/merge-policy.ts'
 import type { Content, Version } from '../core/causality/version.ts'
 import type { Level } from '../core/membership/bucket-settings.ts'
 
@@ -22,6 +23,8 @@ export interface KeyOptions {
   readonly explain?: boolean
   /** A read asks the other primary replicas from a random one on, instead of in preference order. */
   readonly spread?: boolean
+  /** The operation is refused unless the bucket has this mode. */
+  readonly expectConflict?: ConflictMode
 }
 
 /** If-Match or If-None-Match. `core/causality/key-state-digest.ts` defines how entity tags name versions. */
@@ -102,12 +105,12 @@ export interface ExecuteOptions extends KeyOptions {
 }
 
 /** Plain reads of several keys. */
-export interface GetManyOptions extends Omit<KeyOptions, 'key' | 'explain' | 'spread'> {
+export interface GetManyOptions extends Omit<KeyOptions, 'key' | 'explain' | 'spread' | 'expectConflict'> {
   readonly keys: readonly string[]
 }
 
 /** Writes without a context or condition, to distinct keys. */
-export interface PutManyOptions extends Omit<KeyOptions, 'key' | 'explain' | 'spread'> {
+export interface PutManyOptions extends Omit<KeyOptions, 'key' | 'explain' | 'spread' | 'expectConflict'> {
   readonly entries: readonly Pick<PutOptions, 'key' | 'content' | 'ttlMs'>[]
 }
 
@@ -310,6 +313,15 @@ export type Failure =
   | (WithReceipt & { readonly type: 'retry-too-old' })
   | (WithReceipt & { readonly type: 'not-serving'; readonly detail: string })
   | (WithReceipt & UpgradeRequired)
+  | (WithReceipt & WrongBucketMode)
+
+/** The bucket's mode is not the operation's `expectConflict`. Nothing was applied. */
+export interface WrongBucketMode {
+  readonly type: 'wrong-bucket-mode'
+  readonly expected: ConflictMode
+  readonly conflict: ConflictMode
+  readonly configured: boolean
+}
 
 /** Some members run a version that could not read what the feature sends or stores. Nothing was applied. */
 export interface UpgradeRequired {
@@ -321,7 +333,7 @@ export interface UpgradeRequired {
 
 // ── listing ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-export interface ListOptions {
+export interface ListOptions extends Pick<KeyOptions, 'expectConflict'> {
   readonly bucket: string
   readonly trace?: string | null
   readonly prefix: string
@@ -349,6 +361,7 @@ export interface Page {
 
 export type ListOutcome =
   | Page
+  | WrongBucketMode
   | { readonly type: 'bad-cursor' }
   | { readonly type: 'bad-quorum'; readonly detail: string }
   | {

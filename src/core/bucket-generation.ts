@@ -1,4 +1,4 @@
-// Deleting a bucket starts its next generation. Each generation has its own stored name, which stands for the bucket
+// Deleting or clearing a bucket starts a new generation. Each has its own stored name, which stands for the bucket
 // everywhere below the coordinator's entry: in peer requests, records, hints and anti-entropy pages. Data of a deleted
 // generation therefore cannot reach a later one, however late it arrives and whatever a crash leaves behind.
 //
@@ -7,7 +7,7 @@
 const MARKER = '\0gen:'
 const SUFFIX = /^[1-9]\d{0,7}$/
 
-/** How often one name can be deleted. With a revision, a generation fits in a safe integer. */
+/** The last generation of a name. With a revision, a generation fits in a safe integer. */
 export const GENERATION_MAX: number = 2 ** 25 - 1
 /** The most bytes by which a stored name exceeds the bucket's name. */
 export const SUFFIX_BYTES_MAX: number = MARKER.length + String(GENERATION_MAX).length

@@ -15,6 +15,8 @@ declare module 'fastify' {
      * passes `request.principal` to `KvService` or filters its response with `AccessControl.allows`.
      */
     permission?: Permission
+    /** A token with only this permission gets as far as the route's `preValidation` hook, which must answer it. */
+    permissionWithoutChange?: Permission
   }
   interface FastifyRequest {
     /** Pass it to `KvService` with every call. */
@@ -24,14 +26,18 @@ declare module 'fastify' {
 
 const UNDECLARED: Permission = 'admin'
 
-/** Sets `request.principal`. Null if the request may go on. */
-export function refusalOfAccess(access: AccessControl, request: FastifyRequest): Refusal | null {
+/** Sets `request.principal`. Null if the request may go on. `required` replaces what the route declares. */
+export function refusalOfAccess(access: AccessControl, request: FastifyRequest, required?: Permission): Refusal | null {
   request.principal = access.authenticate(access.isEnabled ? bearerToken(request.raw.headers.authorization) : null)
   if (!access.isEnabled) return null
-  const { url, permission } = routeOf(request)
+  const { url, permission: declared } = routeOf(request)
+  const permission = required ?? declared
   const bucket = parameter(request, 'bucket')
+  const lesser = required === undefined ? request.routeOptions.config.permissionWithoutChange : undefined
+  const allows = (one: Permission): boolean => access.allows(request.principal, one, bucket)
+  if (lesser !== undefined && allows(lesser) && !allows(permission)) return null
   // Only a call that is logged needs a description.
-  if (permission !== 'admin' && access.allows(request.principal, permission, bucket)) return null
+  if (permission !== 'admin' && allows(permission)) return null
   const rejection = access.authorize(request.principal, permission, {
     operation: `${request.method} ${url ?? '(no route)'}`,
     bucket,
@@ -44,7 +50,7 @@ export function refusalOfAccess(access: AccessControl, request: FastifyRequest):
 /** A body may take long to arrive, so a route that does not pass through `KvService` is checked again after it. */
 export function refusalAfterBody(access: AccessControl, request: FastifyRequest): Refusal | null {
   const isAllowed = access.allows(request.principal, routeOf(request).permission, parameter(request, 'bucket'))
-  return isAllowed ? null : refusalOfAccess(access, request)
+  return isAllowed ? null : refusalOfAccess(access, request, routeOf(request).permission)
 }
 
 function routeOf(request: FastifyRequest): { readonly url: string | undefined; readonly permission: Permission } {

@@ -7,6 +7,7 @@ import {
   type OptionQuery,
   readContextToken,
   readDeadlineMs,
+  readExpectConflict,
   readFlag,
   readLevel,
   readSloppy,
@@ -31,6 +32,7 @@ export function readCommonOptions({ principal, raw, query }: OptionSource): Omit
     w: readLevel(headers, 'quorate-w', query),
     sloppy: readSloppy(headers, query),
     explain: readFlag('explain', query.explain, 'bad-query'),
+    expectConflict: readExpectConflict(headers),
     context: readContextToken(headers),
   }
 }

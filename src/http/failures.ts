@@ -1,7 +1,7 @@
 // Maps outcomes and coded errors of the lower modules to problems. Retry-After is set only if nothing was applied.
 
 import type { IncomingHttpHeaders } from 'node:http'
-import type { Failure, ListOutcome, UpgradeRequired } from '../coordinator/operations.ts'
+import type { Failure, ListOutcome, UpgradeRequired, WrongBucketMode } from '../coordinator/operations.ts'
 import type { BucketOutcome, DeleteBucketOutcome, MembersOutcome } from '../node/api.ts'
 import { type ErrorCode, QuorateError } from '../errors.ts'
 import { OVERLOADED } from '../service/admission.ts'
@@ -183,6 +183,19 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
       return notReady(failure.detail)
     case 'upgrade-required':
       return upgradeRequired(failure)
+    case 'wrong-bucket-mode':
+      return wrongBucketMode(failure)
+  }
+}
+
+function wrongBucketMode({ expected, conflict, configured }: WrongBucketMode): Problem {
+  const found = configured
+    ? `has conflict=${conflict}; use another bucket`
+    : `is not configured, or was deleted, so it has conflict=${conflict}; create it with PUT /v1/buckets/{bucket}`
+  return {
+    code: 'wrong-bucket-mode',
+    detail: `the request expects conflict=${expected}, but the bucket ${found}`,
+    fields: { conflict, configured },
   }
 }
 
@@ -210,6 +223,8 @@ export function upgradeRequired({ feature, members }: UpgradeRequired): Problem 
 
 export function problemOfListing(outcome: Exclude<ListOutcome, { readonly type: 'page' }>): Problem {
   switch (outcome.type) {
+    case 'wrong-bucket-mode':
+      return wrongBucketMode(outcome)
     case 'bad-cursor':
       return {
         code: 'bad-cursor',
@@ -260,19 +275,20 @@ export function problemOfBucket(
 
 export function problemOfBucketDeletion(
   outcome: Exclude<DeleteBucketOutcome, { readonly type: 'deleted' | 'precondition-failed' }>,
+  what: 'deleting' | 'clearing',
 ): Problem {
   switch (outcome.type) {
     case 'members-unreachable':
       return {
         code: 'members-unreachable',
-        detail: `deleting a bucket needs every member, and these did not answer: ${outcome.members.join(', ')}; nothing was deleted`,
+        detail: `${what} a bucket needs every member, and these did not answer: ${outcome.members.join(', ')}; nothing was deleted`,
         fields: { members: outcome.members, outcome: 'not-applied' },
         headers: RETRY,
       }
     case 'unconfirmed':
       return {
         code: 'members-unreachable',
-        detail: `the deletion has begun, but these members have not confirmed it and may serve the old keys until they are reachable again: ${outcome.members.join(', ')}`,
+        detail: `${what} the bucket has begun, but these members have not confirmed it and may serve the old keys until they are reachable again: ${outcome.members.join(', ')}`,
         fields: { members: outcome.members, outcome: 'unknown' },
       }
     case 'deletion-limit':
@@ -280,8 +296,8 @@ export function problemOfBucketDeletion(
         code: 'too-many-deletions',
         detail:
           outcome.of === 'names'
-            ? `a cluster remembers at most ${outcome.limit} deleted bucket names; names that were deleted before can still be used and deleted again`
-            : `one bucket name can be deleted at most ${outcome.limit} times; use another name`,
+            ? `a cluster remembers at most ${outcome.limit} deleted or cleared bucket names; those names can still be used, deleted and cleared again`
+            : `one bucket name has at most ${outcome.limit} generations, of which deleting it takes up to two and clearing it one; use another name`,
         fields: { limit: outcome.limit },
       }
     default:

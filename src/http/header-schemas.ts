@@ -2,6 +2,7 @@
 // document.
 
 import { Type, type TOptional, type TString } from 'typebox'
+import { CONFLICT_MODES } from '../core/causality/merge-policy.ts'
 import { CONTENT_CODINGS_WANTED } from '../service/content-codings.ts'
 import {
   IDEMPOTENCY_KEY_MAX,
@@ -18,6 +19,7 @@ export type HeaderName =
   | 'quorate-timeout'
   | 'quorate-deadline'
   | 'quorate-context'
+  | 'quorate-expect-conflict'
   | 'quorate-ttl'
   | 'quorate-resolve'
   | 'quorate-retry-age'
@@ -78,6 +80,11 @@ export const HEADERS: Readonly<Record<HeaderName, TOptional<TString>>> = {
   'quorate-context': header(
     '^[A-Za-z0-9_-]{1,4096}$',
     'The causal context from an earlier response for this key. On PUT and DELETE: the versions that this write supersedes, or `latest`. On GET and HEAD: the writes that the response must reflect.',
+  ),
+  'quorate-expect-conflict': Type.Optional(
+    Type.String({
+      description: `The request is refused with \`wrong-bucket-mode\`, and changes nothing, unless the bucket has this mode: ${CONFLICT_MODES.join(', ')}. A bucket that is not configured has the default mode.`,
+    }),
   ),
   'quorate-lease': Type.Optional(
     Type.String({

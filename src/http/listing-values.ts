@@ -41,7 +41,7 @@ export async function pageWithValues(
   page: Page,
   beganAtMs: number,
 ): Promise<Buffer | Problem> {
-  const { principal, caller, bucket, r, trace, timeoutMs = OPERATION_TIMEOUT_MS } = request
+  const { principal, caller, bucket, r, trace, expectConflict, timeoutMs = OPERATION_TIMEOUT_MS } = request
   const reads: (Read | undefined)[] = []
   let bytesRead = 0
   let hasFailed = false
@@ -60,6 +60,7 @@ export async function pageWithValues(
       sloppy: false,
       timeoutMs: readMs,
       trace,
+      expectConflict,
       arrivedBeforeDrain: true,
     }
     let read = itemOf(bucket, key, await service.get(options))

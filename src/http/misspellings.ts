@@ -13,6 +13,7 @@ const REQUEST_HEADERS = [
   'Quorate-Deadline',
   'Quorate-TTL',
   'Quorate-Context',
+  'Quorate-Expect-Conflict',
   'Quorate-Resolve',
   'Quorate-Retry-Age',
   'Quorate-Lease',

@@ -24,6 +24,7 @@ export type ProblemCode =
   | 'method-not-allowed'
   | 'slow-request'
   | 'bucket-fixed'
+  | 'wrong-bucket-mode'
   | 'too-many-deletions'
   | 'upgrade-required'
   | 'quorum-at-risk'
@@ -92,6 +93,7 @@ export const PROBLEMS: Readonly<Record<ProblemCode, ProblemKind>> = {
   'method-not-allowed': { status: 405, title: 'The method is not allowed on this route' },
   'slow-request': { status: 408, title: 'The request did not arrive in time' },
   'bucket-fixed': { status: 409, title: 'The bucket’s property can no longer change' },
+  'wrong-bucket-mode': { status: 409, title: 'The bucket does not have the expected mode' },
   'too-many-deletions': { status: 409, title: 'The limit on deleted buckets is reached' },
   'upgrade-required': { status: 409, title: 'Some members run a version without this feature' },
   'quorum-at-risk': { status: 409, title: 'The change would lose quorums' },

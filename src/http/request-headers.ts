@@ -3,6 +3,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Precondition } from '../coordinator/operations.ts'
+import { CONFLICT_MODES, type ConflictMode } from '../core/causality/merge-policy.ts'
 import type { Level } from '../core/membership/bucket-settings.ts'
 import { IDEMPOTENCY_KEY_MAX, LEASE_MS_MAX, OPERATION_TIMEOUT_MS_MAX, TTL_SECONDS_MAX } from '../service/limits.ts'
 import { ENTITY_TAGS_WANTED, parseEntityTags } from './conditions.ts'
@@ -31,12 +32,18 @@ export interface Option<T> {
   readonly parse: (text: string) => T | undefined
 }
 
+function readHeader<T>(option: Omit<Option<T>, 'parameter'>, headers: IncomingHttpHeaders): T | undefined {
+  const text = headers[option.header]
+  if (text === undefined) return undefined
+  const value = option.parse(String(text))
+  if (value === undefined) throw badHeader(option.header, option.wanted, text)
+  return value
+}
+
 /** Undefined if neither the header nor the query parameter is given. */
 function readOption<T>(option: Option<T>, headers: IncomingHttpHeaders, query: OptionQuery): T | undefined {
   const { parameter, header, wanted, parse } = option
-  const inHeader = headers[header]
-  const value = inHeader === undefined ? undefined : parse(String(inHeader))
-  if (inHeader !== undefined && value === undefined) throw badHeader(header, wanted, inHeader)
+  const value = readHeader(option, headers)
   const inQuery = query[parameter]
   if (inQuery === undefined) return value
   const fromQuery = parse(inQuery)
@@ -44,7 +51,7 @@ function readOption<T>(option: Option<T>, headers: IncomingHttpHeaders, query: O
   const detail =
     fromQuery === undefined
       ? `${parameter} must be ${wanted} (got ${quoted(inQuery)})`
-      : `the query parameter ${parameter} (${quoted(inQuery)}) contradicts the header ${header} (${quoted(inHeader)}); send only one of them`
+      : `the query parameter ${parameter} (${quoted(inQuery)}) contradicts the header ${header} (${quoted(headers[header])}); send only one of them`
   throw new Refusal('bad-query', detail, { fields: { parameter } })
 }
 
@@ -130,11 +137,17 @@ export const LEASE: Omit<Option<number>, 'parameter'> = {
 }
 
 export function readLeaseMs(headers: IncomingHttpHeaders): number | undefined {
-  const text = headers['quorate-lease']
-  if (text === undefined) return undefined
-  const ms = LEASE.parse(String(text))
-  if (ms === undefined) throw badHeader(LEASE.header, LEASE.wanted, text)
-  return ms
+  return readHeader(LEASE, headers)
+}
+
+export const EXPECT_CONFLICT: Omit<Option<ConflictMode>, 'parameter'> = {
+  header: 'quorate-expect-conflict',
+  wanted: `one of: ${CONFLICT_MODES.join(', ')}`,
+  parse: (text) => CONFLICT_MODES.find((mode) => mode === text.toLowerCase()),
+}
+
+export function readExpectConflict(headers: IncomingHttpHeaders): ConflictMode | undefined {
+  return readHeader(EXPECT_CONFLICT, headers)
 }
 
 /** The service verifies the token. */

@@ -273,6 +273,8 @@ export interface NodeApi {
   ): Promise<BucketOutcome>
   /** Deletes a bucket's keys and settings on all members, provided that its state satisfies `precondition`. */
   deleteBucket(bucket: string, precondition?: (current: BucketState) => boolean): Promise<DeleteBucketOutcome>
+  /** Like `deleteBucket`, but keeps the settings. */
+  clearBucket(bucket: string, precondition?: (current: BucketState) => boolean): Promise<DeleteBucketOutcome>
   /** The cluster status from this node's own knowledge. */
   cluster(): ClusterStatus
   /** Like `cluster`, but also asks each member whether it is bootstrapping. */

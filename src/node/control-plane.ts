@@ -139,7 +139,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleHook
   membershipChanges.subscribe(({ beginsTransition }) => {
     if (beginsTransition) bootstrap.noteTransition()
   })
-  buckets.onDeleted((bucket) => logger.info({ bucket }, 'learned of the deletion of a bucket'))
+  buckets.onDeleted((bucket) => logger.info({ bucket }, 'learned that a bucket was deleted or cleared'))
   reachability.onNews(() => gossip.spreadRumors())
   registerClusterHandlers(requests, { ...built, isRebuilding: () => bootstrap.isOfStorage })
   const hello = {

@@ -45,6 +45,7 @@ import { registerReplicaHandlers } from '../replica/peer-handlers.ts'
 import { ReplicaService } from '../replica/replica-service.ts'
 import { type AtomicPlane, buildAtomicPlane } from './atomic-plane.ts'
 import { bucketsHeldHere } from './bucket-listing.ts'
+import { inExpectedMode, type ModeOptions, type WrongMode } from './bucket-mode.ts'
 import type { ControlPlane } from './control-plane.ts'
 import { type HintWriteDeps, keepHint } from './hint-writes.ts'
 import { KEYS_PER_MEMBER_MAX } from './hot-key-report.ts'
@@ -226,20 +227,26 @@ export function buildDataPlane(
     keysOf(options) === keys
       ? hotKeys.writeMany(options, () => keys.putMany(options))
       : Promise.resolve({ type: 'many', outcomes: options.entries.map(() => null) })
-  const [put, remove] = [leases.ending(changes.put), leases.ending(changes.delete)]
+  const entry = <Options extends ModeOptions, Outcome extends { readonly type: string }>(
+    ask: (options: Options) => Promise<Outcome>,
+    access?: 'read',
+  ): ((given: Options) => Promise<Outcome | WrongMode>) => {
+    const checked = inExpectedMode({ buckets, clusterView }, ask)
+    return (given) => counted(onceFinalized(finalizing, given, checked, access))
+  }
   const coordinator: Coordinator = {
-    get: (given) => counted(onceFinalized(finalizing, given, get, 'read')),
-    put: (given) => counted(onceFinalized(finalizing, given, put)),
+    get: entry(get, 'read'),
+    put: entry(leases.ending(changes.put)),
     getMany: (given) => counted(onceFinalized(finalizing, given, getMany, 'read')),
     putMany: (given) => counted(onceFinalized(finalizing, given, putMany)),
-    delete: (given) => counted(onceFinalized(finalizing, given, remove)),
-    touch: (given) => counted(onceFinalized(finalizing, given, changes.touch)),
-    increment: (given) => counted(onceFinalized(finalizing, given, changes.increment)),
-    execute: (given) => counted(onceFinalized(finalizing, given, changes.execute)),
-    leaseRead: (given) => counted(onceFinalized(finalizing, given, (options) => leases.read(options), 'read')),
-    renewLease: (given) => counted(onceFinalized(finalizing, given, (options) => leases.renew(options))),
-    update: (given) => counted(onceFinalized(finalizing, given, changes.update)),
-    list: (given) => counted(onceFinalized(finalizing, given, (options) => list(listing, options), 'read')),
+    delete: entry(leases.ending(changes.delete)),
+    touch: entry(changes.touch),
+    increment: entry(changes.increment),
+    execute: entry(changes.execute),
+    leaseRead: entry((options) => leases.read(options), 'read'),
+    renewLease: entry((options) => leases.renew(options)),
+    update: entry(changes.update),
+    list: entry((options) => list(listing, options), 'read'),
   }
   return {
     replicas,

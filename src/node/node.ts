@@ -5,7 +5,7 @@
 import { bucketDefaults } from '../cluster/cluster-view.ts'
 import { storedNameOf } from '../core/bucket-generation.ts'
 import type { Sealer } from '../core/causality/context-token.ts'
-import { type BucketSettings, cacheSettingIn } from '../core/membership/bucket-settings.ts'
+import { type BucketSettings, cacheSettingIn, changesNothing } from '../core/membership/bucket-settings.ts'
 import { type Change, isChange } from '../core/membership/changes.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { QuorateError } from '../errors.ts'
@@ -117,7 +117,7 @@ export class QuorateNode implements NodeApi {
     if (why !== null) return { type: 'not-serving', detail: why }
     const { buckets, featureLevels } = this.#opened()
     const feature = (changes.conflict && MERGE_POLICIES[changes.conflict].feature) ?? cacheSettingIn(changes)
-    const members = featureLevels.membersBelow(1)
+    const members = changesNothing(buckets.stateOf(bucket), changes) ? [] : featureLevels.membersBelow(1)
     if (feature !== undefined && members.length > 0) return { type: 'upgrade-required', feature, members }
     return buckets.change(bucket, changes, precondition)
   }
@@ -125,7 +125,13 @@ export class QuorateNode implements NodeApi {
   async deleteBucket(bucket: string, precondition?: (current: BucketState) => boolean): Promise<DeleteBucketOutcome> {
     const why = this.lifecycle.whyNotServing()
     if (why !== null) return { type: 'not-serving', detail: why }
-    return this.#opened().buckets.delete(bucket, precondition)
+    return this.#opened().buckets.delete(bucket, 'delete', precondition)
+  }
+
+  async clearBucket(bucket: string, precondition?: (current: BucketState) => boolean): Promise<DeleteBucketOutcome> {
+    const why = this.lifecycle.whyNotServing()
+    if (why !== null) return { type: 'not-serving', detail: why }
+    return this.#opened().buckets.delete(bucket, 'clear', precondition)
   }
 
   async changeMembers(changes: readonly Change[], isMade: boolean): Promise<MembersOutcome> {

@@ -354,6 +354,7 @@ export class KvService {
     if (r !== undefined) options.r = r
     if (typeof request.trace === 'string') options.trace = request.trace
     if (request.fromOffset !== undefined) options.fromOffset = fromOffset
+    if (request.expectConflict !== undefined) options.expectConflict = request.expectConflict
     if (request.cursorPerKey === true) options.cursorPerKey = true
     return await grant.call('list', options)
   }
@@ -370,6 +371,7 @@ export class KvService {
     if (w !== undefined) options.w = w
     if (sloppy !== undefined) options.sloppy = sloppy
     if (request.explain === true) options.explain = true
+    if (request.expectConflict !== undefined) options.expectConflict = request.expectConflict
     return (
       this.admit(request.bucket, request.key, request.arrivedBeforeDrain) ??
       checkTimeout(timeoutMs) ??

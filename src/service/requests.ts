@@ -19,6 +19,7 @@ import type {
   Touched,
 } from '../coordinator/operations.ts'
 import type { Step } from '../core/atomic/steps.ts'
+import type { ConflictMode } from '../core/causality/merge-policy.ts'
 import type { Content } from '../core/causality/version.ts'
 import type { Level } from '../core/membership/bucket-settings.ts'
 import type { Principal } from './access-control.ts'
@@ -42,6 +43,8 @@ export interface BucketRequest {
    * request that would start later is rejected, because the client may have retried it elsewhere and written again since.
    */
   readonly deadlineMs?: number | undefined
+  /** The request is refused unless the bucket has this mode. */
+  readonly expectConflict?: ConflictMode | undefined
 }
 
 /** An option that is undefined takes the bucket's setting or the service's default. */

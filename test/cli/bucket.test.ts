@@ -1,4 +1,4 @@
-// `quorate bucket --delete` and `--all`.
+// `quorate bucket --delete`, `--clear` and `--all`.
 
 import { afterEach, expect, test } from 'vitest'
 import { type FakeNode, fakeNode, runCli } from './fake-node.ts'
@@ -24,6 +24,16 @@ test('a bucket is deleted only after a question on a terminal', async () => {
     expect({ status, asked: stderr.includes('[y/N]'), deleted }, flags.join(' ')).toEqual(expected)
   }
   expect((await runCli(['bucket', '--delete'])).status).toBe(2)
+})
+
+test('--clear drops the keys after the same question, and does not go with --delete', async () => {
+  node = await fakeNode(() => ({ status: 204 }))
+  const words = ['bucket', 'a/b', '--clear', '--url', node.url]
+  expect((await runCli(words, { terminal: true, stdin: '\n' })).status).toBe(1)
+  for (const more of ['--delete', 'n=2']) expect((await runCli([...words, more])).status).toBe(2)
+  expect(node.seen).toEqual([])
+  expect(JSON.parse((await runCli([...words, '--json'])).stdout)).toEqual({ bucket: 'a/b', cleared: true })
+  expect(node.seen).toMatchObject([{ method: 'POST', url: '/v1/buckets/a%2Fb/clear' }])
 })
 
 test('--all asks for the unconfigured buckets too', async () => {

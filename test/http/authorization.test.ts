@@ -154,6 +154,23 @@ test('a token for one bucket learns nothing of another', async () => {
   expect(seen(await batch('payroll'), 'payroll')).toBe(seen(await batch('nothing'), 'nothing'))
 })
 
+test('a PUT of settings needs only the read scope if it would change nothing', async () => {
+  const put = async (scope: string, body: object, bucket = 'same'): Promise<number> =>
+    (await ask('PUT', `/v1/buckets/${bucket}`, tokenOf(scope), body)).status
+  expect(await put('read:*', { conflict: 'siblings' })).toBe(403)
+  expect(await put('admin', { preset: 'cache', ttlSeconds: 600 })).toBe(200)
+  const before = node.getBucket('same')
+  for (const same of [{}, { preset: 'cache' }, { conflict: 'lww', ttlSeconds: '10m' }]) {
+    expect([await put('read:*', same), await put('read:mine', same)]).toEqual([200, 403])
+  }
+  for (const other of [{ ttlSeconds: 60 }, { preset: 'locks' }, { preset: 'none' }, { n: 2 }, { tll: 600 }, []])
+    expect(await put('read:*', other), JSON.stringify(other)).toBe(403)
+  const headers = { authorization: `Bearer ${tokenOf('read:*')}`, 'if-none-match': '*' }
+  const body = Buffer.from('{"ttlSeconds": 60}')
+  expect((await fetch(`${server.address}/v1/buckets/same`, { method: 'PUT', headers, body })).status).toBe(412)
+  expect(node.getBucket('same')).toEqual(before)
+})
+
 test('a scope applies to the decoded name of the bucket', async () => {
   const token = tokenOf('write:mine')
   expect((await ask('PUT', '/v1/kv/%6Dine/encoded', token, {})).status).toBe(201)
@@ -185,7 +202,7 @@ test.each(['PUT /v1/kv/mine/k', 'PUT /v1/buckets/mine', 'POST /v1/batch'])(
       expect(statusOf(await exchange(server.port, `${head}\r\n`, isWhole))).toBe(401)
       if (line.startsWith('PUT'))
         expect(
-          statusOf(await exchange(server.port, `${head}Authorization: Bearer ${tokenOf('read:*')}\r\n\r\n`, isWhole)),
+          statusOf(await exchange(server.port, `${head}Authorization: Bearer ${tokenOf('monitor')}\r\n\r\n`, isWhole)),
         ).toBe(403)
     }
   },

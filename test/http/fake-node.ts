@@ -372,10 +372,16 @@ export class FakeNode implements NodeApi, Coordinator {
   }
 
   deleteBucket(bucket: string, precondition?: (current: BucketState) => boolean): Promise<DeleteBucketOutcome> {
+    const outcome = this.clearBucket(bucket, precondition)
+    if (this.nextBucketDeletion === null && precondition?.(this.getBucket(bucket)) !== false)
+      this.#buckets.delete(bucket)
+    return outcome
+  }
+
+  clearBucket(bucket: string, precondition?: (current: BucketState) => boolean): Promise<DeleteBucketOutcome> {
     if (this.nextBucketDeletion !== null) return Promise.resolve(this.nextBucketDeletion)
     const current = this.getBucket(bucket)
     if (precondition?.(current) === false) return Promise.resolve({ type: 'precondition-failed', current })
-    this.#buckets.delete(bucket)
     for (const id of this.#keys.keys()) if (bucketOf(id) === bucket) this.#keys.delete(id)
     return Promise.resolve({ type: 'deleted' })
   }

@@ -66,6 +66,7 @@ test('every route and request header is documented', async () => {
     '/v1/batch post',
     '/v1/buckets get',
     '/v1/buckets/{bucket} delete,get,put',
+    '/v1/buckets/{bucket}/clear post',
     '/v1/cluster get',
     '/v1/cluster/leave post',
     '/v1/cluster/members/{member} patch',

@@ -1,4 +1,4 @@
-// `quorate bucket`: lists buckets, shows or deletes one, or sets its properties (`quorate bucket carts conflict=lww`).
+// `quorate bucket`: lists buckets, shows, clears or deletes one, or sets its properties (`quorate bucket carts conflict=lww`).
 
 import type { Command } from 'commander'
 import { parseBoolean, parseDuration, parseSize, unquote } from '../../config/units.ts'
@@ -18,14 +18,15 @@ import { quote } from '../terminal-text.ts'
 const PROPERTIES = [...Object.keys(DEFAULT_BUCKET), 'preset']
 const LISTED = ['n', 'r', 'w', 'sloppy', 'conflict', 'durability', 'ttlSeconds'] as const
 /** Subcommands in other tools. Here they are bucket names. */
-const VERBS = /^(list|ls|create|add|new|set|update|get|show|info|delete|del|rm|drop)$/
+const VERBS = /^(list|ls|create|add|new|set|update|get|show|info|delete|del|rm|drop|clear)$/
 const USAGE =
-  '"quorate bucket" lists buckets, "quorate bucket <bucket>" shows one, "quorate bucket <bucket> n=3" creates or changes one, and "quorate bucket <bucket> --delete" deletes one'
+  '"quorate bucket" lists buckets, "quorate bucket <bucket>" shows one, "quorate bucket <bucket> n=3" creates or changes one, "quorate bucket <bucket> --clear" drops its keys, and "quorate bucket <bucket> --delete" deletes one'
 
 interface BucketFlags {
   readonly preset?: string
   readonly all?: boolean
   readonly delete?: boolean
+  readonly clear?: boolean
   readonly yes?: boolean
 }
 
@@ -36,7 +37,8 @@ export function register(command: Command, io: CommandIo): void {
     .option('--preset <name>', `start from a preset: ${Object.keys(PRESETS).join(', ')}`, oneOf(Object.keys(PRESETS)))
     .option('--all', 'also list the unconfigured buckets that hold keys')
     .option('--delete', 'delete the bucket with all its keys and settings')
-    .option('-y, --yes', 'do not ask before deleting')
+    .option('--clear', 'drop all keys of the bucket and keep its settings')
+    .option('-y, --yes', 'do not ask before deleting or clearing')
     .action(async (bucket: string | undefined, given: readonly string[], flags: BucketFlags) => {
       const { preset, all = false, yes = false } = flags
       if (all && bucket !== undefined)
@@ -47,13 +49,19 @@ export function register(command: Command, io: CommandIo): void {
       const { json = false } = nodeFlags(command)
       if (bucket !== undefined && VERBS.test(bucket) && pairs.some((pair) => !pair.includes('=')))
         throw new CommandError(EXIT.usage, `"quorate bucket" has no command ${quote(bucket)}: ${USAGE}`)
-      if (flags.delete === true) {
+      if (flags.delete === true && flags.clear === true)
+        throw new CommandError(
+          EXIT.usage,
+          '--clear keeps the settings and --delete drops them; give only one of the two',
+        )
+      if (flags.delete === true || flags.clear === true) {
+        const kind = flags.clear === true ? 'clear' : 'delete'
         if (!bucket || pairs.length > 0)
           throw new CommandError(
             EXIT.usage,
-            '--delete takes one bucket and no properties: "quorate bucket <bucket> --delete"',
+            `--${kind} takes one bucket and no properties: "quorate bucket <bucket> --${kind}"`,
           )
-        return withNode(nodeFlags(command), io, (node) => deleteBucket(node, io, bucket, yes, json))
+        return withNode(nodeFlags(command), io, (node) => dropKeys(node, io, bucket, kind, yes, json))
       }
       const changes = parseChanges(pairs, io)
       await withNode(nodeFlags(command), io, async (node) => {
@@ -80,20 +88,26 @@ export function register(command: Command, io: CommandIo): void {
     })
 }
 
-async function deleteBucket(
+async function dropKeys(
   node: NodeClient,
   io: CommandIo,
   bucket: string,
+  kind: 'delete' | 'clear',
   yes: boolean,
   json: boolean,
 ): Promise<void> {
-  const question = `Delete the bucket ${quote(bucket)} and all its keys? This cannot be undone.`
+  const path = `/v1/buckets/${encodeURIComponent(bucket)}`
+  const [what, done] =
+    kind === 'delete'
+      ? [`the bucket ${quote(bucket)} and all its keys`, 'deleted']
+      : [`all keys of the bucket ${quote(bucket)}`, 'cleared']
+  const question = `Delete ${what}? This cannot be undone.`
   if (!yes && isInteractive(io) && !(await confirm(io, question)))
-    throw new CommandError(EXIT.failed, `the bucket ${quote(bucket)} was not deleted`)
-  const answer = await node.ask('DELETE', `/v1/buckets/${encodeURIComponent(bucket)}`)
+    throw new CommandError(EXIT.failed, `the bucket ${quote(bucket)} was not ${done}`)
+  const answer = await (kind === 'delete' ? node.ask('DELETE', path) : node.ask('POST', `${path}/clear`))
   if (answer.status !== 204) throw failure(answer, json)
-  if (json) await printJson(io, { bucket, deleted: true })
-  else printStatus(io, `deleted the bucket ${quote(bucket)}`)
+  if (json) await printJson(io, { bucket, [done]: true })
+  else printStatus(io, `${done} the bucket ${quote(bucket)}`)
 }
 
 async function listBuckets(node: NodeClient, io: CommandIo, all: boolean, json: boolean): Promise<void> {

@@ -111,11 +111,19 @@ export function whyContradictory(settings: BucketSettings): string | null {
   return orphan === undefined ? null : `${orphan} needs eviction to be true; the preset "cache" turns it on`
 }
 
+/** Any change configures a bucket that is not configured yet, even one that repeats the defaults. */
+export function changesNothing(
+  { settings, configured }: { readonly settings: BucketSettings; readonly configured: boolean },
+  changes: object,
+): boolean {
+  return configured && Object.entries(changes).every(([name, value]) => Reflect.get(settings, name) === value)
+}
+
 export interface BucketEntry {
   readonly settings: BucketSettings
-  /** How often the bucket has been deleted (core/bucket-generation.ts). */
+  /** Rises when the bucket is deleted or cleared (core/bucket-generation.ts). */
   readonly generation: number
-  /** The number of changes in this generation. A bucket with revision 0 is not configured. */
+  /** The number of changes since the last deletion. A bucket with revision 0 is not configured. */
   readonly revision: number
 }
 

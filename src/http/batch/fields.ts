@@ -8,6 +8,7 @@ import type { DeleteRequest, KeyRequest, PutRequest, TouchRequest } from '../../
 import { ENTITY_TAGS_WANTED, parseEntityTags } from '../conditions.ts'
 import { Refusal } from '../problems.ts'
 import {
+  EXPECT_CONFLICT,
   LEASE,
   type Option,
   R,
@@ -41,7 +42,7 @@ export const FIELD_NAMES: ReadonlySet<string> = new Set([
   ...['op', 'bucket', 'key', 'r', 'w', 'sloppy', 'timeout', 'explain', 'context', 'ifMatch', 'ifNoneMatch', 'resolve'],
   ...['text', 'base64', 'bytes', 'contentType', 'contentEncoding', 'meta', 'ttl', 'expiresAt', 'idempotencyKey'],
   ...['retryAge', 'by', 'add', 'set', 'remove'],
-  ...['lease', 'leaseToken'],
+  ...['lease', 'leaseToken', 'expectConflict'],
 ])
 
 export function isFields(value: unknown): value is Fields {
@@ -77,6 +78,7 @@ function option<T>(
 }
 
 const LEASE_FIELD = { ...LEASE, parameter: 'lease' }
+const EXPECT_CONFLICT_FIELD = { ...EXPECT_CONFLICT, parameter: 'expectConflict' }
 const EXPLAIN = { ...SLOPPY, parameter: 'explain' }
 
 /** An operation adds its own fields to this object instead of copying it. */
@@ -96,6 +98,7 @@ export function readKeyRequest(fields: Fields, { request }: Defaults): ParsedReq
     w: option(W, fields['w']) ?? request.w,
     sloppy: option(SLOPPY, fields['sloppy']) ?? request.sloppy,
     explain: option(EXPLAIN, fields['explain']) ?? request.explain,
+    expectConflict: option(EXPECT_CONFLICT_FIELD, fields['expectConflict']) ?? request.expectConflict,
     context: optionalText('context', fields['context']) ?? request.context,
   }
 }

@@ -1,13 +1,14 @@
 // The routes for bucket settings. A request with an unknown setting changes nothing.
 
 import type {} from '@fastify/swagger'
-import type { FastifyInstance, FastifyRequest } from 'fastify'
+import type { FastifyInstance, FastifyReply, FastifyRequest, FastifySchema } from 'fastify'
 import { Type } from 'typebox'
 import { parseSize } from '../../config/units.ts'
 import type { Precondition } from '../../coordinator/operations.ts'
 import { hash64, hexOf } from '../../core/hash64.ts'
 import {
   type BucketSettings,
+  changesNothing,
   externalSettings,
   FIXED_SETTINGS,
   type Level,
@@ -17,6 +18,7 @@ import {
 import type { BucketState, NodeApi } from '../../node/api.ts'
 import { checkNames } from '../../service/checks.ts'
 import type { KvService } from '../../service/kv-service.ts'
+import { refusalOfAccess } from '../authorization.ts'
 import { whyPreconditionFailed } from '../conditions.ts'
 import { COMMON_PROBLEMS, headerDocs, jsonDoc, problemDocs } from '../docs.ts'
 import { problemOfBucket, problemOfBucketDeletion, throwIfRejected } from '../failures.ts'
@@ -92,20 +94,19 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
     (request, reply) => {
       const { bucket } = request.params
       throwIfRejected(service.admit(bucket))
-      const state = node.getBucket(bucket)
-      return sendJson(reply.header('etag', `"${entityTag(state)}"`), externalSettings(state.settings))
+      return sendSettings(reply, node.getBucket(bucket))
     },
   )
   app.put<BucketRoute & { Body: BucketChangesShape }>(
     '/v1/buckets/:bucket',
     {
-      config: { permission: 'admin' },
+      config: { permission: 'admin', permissionWithoutChange: 'read' },
       schema: {
         tags: ['buckets'],
         summary: 'Changes a bucket’s settings',
         operationId: 'putBucket',
         description:
-          'Omitted properties keep their values. `n`, `conflict`, `durability` and `eviction` cannot change once they are configured or the bucket holds keys. `r` and `w` are case-insensitive. Durations and sizes may carry a unit (`"1h"`, `"512MiB"`), and `ttlSeconds` and `maxBytes` may be `"none"`.',
+          'Omitted properties keep their values. `n`, `conflict`, `durability` and `eviction` cannot change once they are configured or the bucket holds keys. `r` and `w` are case-insensitive. Durations and sizes may carry a unit (`"1h"`, `"512MiB"`), and `ttlSeconds` and `maxBytes` may be `"none"`. A request that would change nothing needs only the `read` permission.',
         params: BucketPath,
         headers: CONDITIONS,
         body: BucketChangesJson,
@@ -127,16 +128,26 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
           ),
         },
       },
-      preValidation: ({ body }, _reply, done) => {
+      preValidation: (request, reply, done) => {
+        const { principal, params, headers, body } = request
         normalizeSpellings(body)
-        done()
+        if (service.access.allows(principal, 'admin')) return done()
+        // Any other token is answered here, so it never reaches the handler that makes changes.
+        throwIfRejected(service.admit(params.bucket))
+        const current = node.getBucket(params.bucket)
+        const precondition = readPrecondition(headers)
+        const fails = precondition !== undefined && !holds(precondition, current)
+        const isObject = typeof body === 'object' && body !== null && !Array.isArray(body)
+        const isHarmless = fails || (isObject && changesNothing(current, changesIn(body)))
+        const refusal = refusalOfAccess(service.access, request, isHarmless ? 'read' : 'admin')
+        if (refusal !== null) return done(refusal)
+        void (fails ? sendProblem(reply, preconditionFailed(request, current)) : sendSettings(reply, current))
       },
     },
     async (request, reply) => {
       const { bucket } = request.params
       throwIfRejected(checkNames(bucket))
-      const { preset, ...given } = request.body
-      const changes = { ...(preset && PRESETS[preset]), ...given }
+      const changes = changesIn(request.body)
       const precondition = readPrecondition(request.headers)
       throwIfRejected(service.checkReady())
       requireConsistent(node.getBucket(bucket), changes)
@@ -144,51 +155,81 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
       if (outcome.type === 'precondition-failed')
         return sendProblem(reply, preconditionFailed(request, outcome.current))
       if (outcome.type !== 'ok') return sendProblem(reply, problemOfBucket(outcome))
-      const { settings } = outcome
-      return sendJson(
-        reply.header('etag', `"${entityTag({ settings, configured: true })}"`),
-        externalSettings(settings),
-      )
+      return sendSettings(reply, { settings: outcome.settings, configured: true })
     },
   )
+  const dropKeys =
+    (what: 'deleting' | 'clearing') =>
+    async (request: FastifyRequest<BucketRoute>, reply: FastifyReply): Promise<FastifyReply> => {
+      const { bucket } = request.params
+      throwIfRejected(service.admit(bucket))
+      const precondition = readPrecondition(request.headers)
+      const check = precondition && ((state: BucketState) => holds(precondition, state))
+      const outcome = await (what === 'deleting' ? node.deleteBucket(bucket, check) : node.clearBucket(bucket, check))
+      if (outcome.type === 'precondition-failed')
+        return sendProblem(reply, preconditionFailed(request, outcome.current))
+      return outcome.type === 'deleted'
+        ? reply.code(204).header('cache-control', 'no-store').send()
+        : sendProblem(reply, problemOfBucketDeletion(outcome, what))
+    }
   app.delete<BucketRoute>(
     '/v1/buckets/:bucket',
     {
       config: { permission: 'admin' },
       schema: {
-        tags: ['buckets'],
+        ...deletionSchema('Every member has deleted the bucket, or it did not exist.'),
         summary: 'Deletes a bucket',
         operationId: 'deleteBucket',
         description:
           'Drops the bucket’s keys and settings. Every member must be reachable. The name can be used again at once, with any settings, and contexts from before the deletion count as empty. After the first deletion, the cluster cannot be rolled back to a version without this route.',
-        params: BucketPath,
-        headers: CONDITIONS,
-        response: {
-          204: { description: 'Every member has deleted the bucket, or it did not exist.', type: 'null' },
-          ...problemDocs(
-            ...COMMON_PROBLEMS,
-            'bad-key',
-            'key-too-long',
-            'precondition-failed',
-            'upgrade-required',
-            'too-many-deletions',
-            'members-unreachable',
-          ),
-        },
       },
     },
-    async (request, reply) => {
-      const { bucket } = request.params
-      throwIfRejected(service.admit(bucket))
-      const precondition = readPrecondition(request.headers)
-      const outcome = await node.deleteBucket(bucket, precondition && ((state) => holds(precondition, state)))
-      if (outcome.type === 'precondition-failed')
-        return sendProblem(reply, preconditionFailed(request, outcome.current))
-      return outcome.type === 'deleted'
-        ? reply.code(204).header('cache-control', 'no-store').send()
-        : sendProblem(reply, problemOfBucketDeletion(outcome))
-    },
+    dropKeys('deleting'),
   )
+  app.post<BucketRoute>(
+    '/v1/buckets/:bucket/clear',
+    {
+      config: { permission: 'admin' },
+      schema: {
+        ...deletionSchema('Every member has dropped the bucket’s keys.'),
+        summary: 'Drops all keys of a bucket',
+        operationId: 'clearBucket',
+        description:
+          'Drops the bucket’s keys and keeps its settings. Every member must be reachable. Contexts from before count as empty. It never undoes a concurrent deletion.',
+      },
+    },
+    dropKeys('clearing'),
+  )
+}
+
+function deletionSchema(description: string): FastifySchema {
+  return {
+    tags: ['buckets'],
+    params: BucketPath,
+    headers: CONDITIONS,
+    response: {
+      204: { description, type: 'null' },
+      ...problemDocs(
+        ...COMMON_PROBLEMS,
+        'bad-key',
+        'key-too-long',
+        'precondition-failed',
+        'upgrade-required',
+        'too-many-deletions',
+        'members-unreachable',
+      ),
+    },
+  }
+}
+
+function sendSettings(reply: FastifyReply, state: BucketState): FastifyReply {
+  return sendJson(reply.header('etag', `"${entityTag(state)}"`), externalSettings(state.settings))
+}
+
+/** The body may not have been validated yet. An unknown preset stays in the result, as an unknown setting does. */
+function changesIn(body: BucketChangesShape): Partial<BucketSettings> {
+  const { preset, ...given } = body
+  return typeof preset === 'string' && Object.hasOwn(PRESETS, preset) ? { ...PRESETS[preset], ...given } : body
 }
 
 function preconditionFailed({ headers }: Pick<FastifyRequest, 'headers'>, current: BucketState): Problem {

@@ -17,6 +17,7 @@ const KEY_PROBLEMS: readonly ProblemCode[] = [
   'bad-context',
   'context-too-large',
   'precondition-failed',
+  'wrong-bucket-mode',
   'key-too-long',
   'quorum-not-met',
   'deadline-passed',
@@ -29,6 +30,7 @@ const SHARED: readonly HeaderName[] = [
   'quorate-timeout',
   'quorate-deadline',
   'quorate-context',
+  'quorate-expect-conflict',
   'if-match',
   'if-none-match',
   'traceparent',
@@ -322,6 +324,7 @@ const LEASE = { tags: ['keys'], params: KeyPath, querystring: DeleteQuery }
 const LEASE_HEADERS = {
   'quorate-lease-token': HEADERS['quorate-lease-token'],
   'quorate-timeout': HEADERS['quorate-timeout'],
+  'quorate-expect-conflict': HEADERS['quorate-expect-conflict'],
 }
 
 export const RENEW_SCHEMA: FastifySchema = {

@@ -13,7 +13,7 @@ import { callerOf } from '../incoming-request.ts'
 import { sendJson } from '../json-reply.ts'
 import { pageWithValues } from '../listing-values.ts'
 import { Refusal, sendProblem } from '../problems.ts'
-import { readFlag, readLevel, readSloppy, readTimeoutMs, readTrace } from '../request-headers.ts'
+import { readExpectConflict, readFlag, readLevel, readSloppy, readTimeoutMs, readTrace } from '../request-headers.ts'
 import { BucketPath, ListQuery, type ListQueryShape, PageJson } from '../schemas.ts'
 
 export interface ListingRouteDeps {
@@ -40,6 +40,7 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
           'quorate-r': HEADERS['quorate-r'],
           'quorate-sloppy': HEADERS['quorate-sloppy'],
           'quorate-timeout': HEADERS['quorate-timeout'],
+          'quorate-expect-conflict': HEADERS['quorate-expect-conflict'],
         }),
         response: {
           200: jsonDoc('One page of keys.', PageJson),
@@ -50,6 +51,7 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
             'bad-quorum',
             'bad-cursor',
             'context-too-large',
+            'wrong-bucket-mode',
             'key-too-long',
             'quorum-not-met',
           ),
@@ -78,6 +80,7 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
         r,
         timeoutMs,
         trace,
+        expectConflict: readExpectConflict(headers),
         cursorPerKey: withValues,
       }
       const outcome = await service.list(listing)
