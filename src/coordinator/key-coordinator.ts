@@ -27,7 +27,7 @@ import { ExpiryRecorder } from './expiry-recorder.ts'
 import { Explanation } from './explanation.ts'
 import { idempotencyTokenOf } from './idempotency.ts'
 import { writeFill, writePlaceholder } from './lease-fill.ts'
-import { writeNewVersion } from './new-version.ts'
+import { writeAgain, writeNewVersion } from './new-version.ts'
 import type {
   DeleteOptions,
   DeleteOutcome,
@@ -153,8 +153,8 @@ export class KeyCoordinator {
     const { started, attempt, context, token } = base
     const { plan } = started
     if (attempt)
-      return write(this.#deps, this.#reach, started, attempt).then((again) =>
-        storedOutcome(this.#deps, started, options, { ...again, attempt, context, isOrderUnknown: false }),
+      return writeAgain(this.#deps, this.#reach, started, attempt, context).then((again) =>
+        storedOutcome(this.#deps, started, options, again),
       )
     const lifetimeMs = this.#lifetimeMs(plan, options, arrivedAt)
     const draft = { content: options.content, context, token, arrivedAt, lifetimeMs, read: base.read }

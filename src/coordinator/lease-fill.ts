@@ -80,7 +80,7 @@ export async function writeFill(
     const counts = { operation: 'read', required: 1, acknowledged: 0 } as const
     return { type: 'quorum-not-met', ...counts, replicas: known.answers, outcome: 'not-applied', ...nothing }
   }
-  await replicateIfInFuture(deps, reach, plan, known)
+  const predecessor = await replicateIfInFuture(deps, reach, plan, known)
   const fill = {
     computeMs: Math.max(0, nowMs - lease.grantedAtMs),
     lifetimeMs: Math.max(0, Math.ceil(lifetimeMs ?? 0)),
@@ -94,10 +94,11 @@ export async function writeFill(
     content,
     ...(content && { fill }),
   }
-  const attempt = { version, keyState: writeKeyState(version, EMPTY_CONTEXT.seen, []), intent: 'client' } as const
+  const keyState = writeKeyState(version, EMPTY_CONTEXT.seen, [])
+  const attempt = { version, keyState, intent: 'client', predecessor } as const
   const written = await write(deps, reach, started, attempt)
-  const isOrderUnknown = !known.isConclusive || !isProvenLatest(written.judgedBy, written.result)
-  return { ...written, attempt, context: EMPTY_CONTEXT, isOrderUnknown }
+  const isUnproven = !known.isConclusive || !isProvenLatest(written.judgedBy, written.result)
+  return { ...written, attempt, context: EMPTY_CONTEXT, isUnproven }
 }
 
 /** Whether the key was written since the grant, or may have been, because a replica has evicted something as late. */

@@ -1,12 +1,12 @@
 // Turns a client's PUT or DELETE into a version and writes it: allocates the dot, chooses the timestamp and the expiry,
 // and in `lww` buckets reissues a write that lost to a greater timestamp (see `timestamps.ts`).
 
-import { isRetryOf, tokenTombstonesOf, tokenUseOf } from '../core/causality/attempts.ts'
+import { areDuplicateAttempts, isRetryOf, tokenTombstonesOf, tokenUseOf } from '../core/causality/attempts.ts'
 import type { CausalContext } from '../core/causality/context-token.ts'
 import { sameDot } from '../core/causality/dot.ts'
 import { type HybridTime, msFromHybrid, timestampAfter } from '../core/causality/hybrid-clock.ts'
 import { compareByTimestamp, type Content, type AttemptToken, type Version } from '../core/causality/version.ts'
-import { type KeyState, writeKeyState } from '../core/causality/key-state.ts'
+import { holds, type KeyState, writeKeyState } from '../core/causality/key-state.ts'
 import { policyOf } from '../core/causality/merge-policy.ts'
 import { answerContext, fits, isSmall } from './answers.ts'
 import type { Plan } from './plan.ts'
@@ -41,9 +41,10 @@ export interface WrittenVersion extends WriteResult {
   readonly attempt: Attempt
   readonly context: CausalContext
   /**
-   * The write may be acknowledged, but it may also have lost to an earlier strict write, so it is not strict itself.
+   * The write is not strict, whoever acknowledged it: it may have lost to an earlier strict write, or may not replace all
+   * that it should.
    */
-  readonly isOrderUnknown: boolean
+  readonly isUnproven: boolean
 }
 
 /** The last instant that a `Date` can represent. */
@@ -61,18 +62,36 @@ export async function writeNewVersion(
   let { context } = draft
   if (isLww && read) context = following(context, latestKnown(read))
   const isFuture = isInFuture(deps, latestTimestampIn(context))
-  if (isFuture) context = await followFutureContext(deps, reach, plan, context)
-  const attempt = allocate(deps, plan, draft, context)
+  const prepared = isFuture ? await followFutureContext(deps, reach, plan, context) : null
+  if (prepared) context = prepared.context
+  const attempt = allocate(deps, plan, draft, context, prepared?.predecessor)
   if (!isSmall(context) && !fits(answerContext(context, attempt.version, null))) {
     deps.dotAllocator.abandon(plan.name.partition, attempt.version.dot)
     return 'context-too-large'
   }
   const { result, judgedBy, heldLive } = await write(deps, reach, started, attempt)
-  const first = { result, judgedBy, heldLive, attempt, context, isOrderUnknown: false }
+  const isUnproven = prepared?.mayLeaveDuplicate === true
+  const first = { result, judgedBy, heldLive, attempt, context, isUnproven }
   // A strict read has seen every earlier strict write, and the timestamp follows what it saw.
   const followsAll = read?.guarantee === 'strict' && !isFuture
   if (!isLww || followsAll || result.verdict.state === 'lost' || isProvenLatest(judgedBy, result)) return first
   return reissueIfLost(deps, reach, { ...started, plan: judgedBy }, draft, first)
+}
+
+/**
+ * Replicates an earlier attempt of an idempotent write to a quorum. In `lww`, an attempt that is no longer the latest
+ * version may have been overwritten, or may have lost to an earlier write without being reissued. No replica knows which.
+ */
+export async function writeAgain(
+  deps: TimestampDeps,
+  reach: QuorumReachability,
+  started: Started,
+  attempt: Attempt,
+  context: CausalContext,
+): Promise<WrittenVersion> {
+  const again = await write(deps, reach, started, attempt)
+  const isLatest = holds(attempt.keyState.versions, attempt.version.dot) && isProvenLatest(again.judgedBy, again.result)
+  return { ...again, attempt, context, isUnproven: policyOf(started.plan.settings).ordersByTimestamp && !isLatest }
 }
 
 async function reissueIfLost(
@@ -86,21 +105,27 @@ async function reissueIfLost(
   const { version, keyState: sent } = first.attempt
   const known = await checkOrder(deps, plan, first.result)
   const { keyState, isConclusive } = known
-  const isOrderUnknown = !isConclusive
+  const isUnproven = first.isUnproven || !isConclusive
   const isRejected =
     known.evictedUpTo >= version.timestamp || first.result.written.some(({ refused }) => refused.length > 0)
   if (!isRejected && keyState.versions.every((other) => compareByTimestamp(other, version) <= 0))
-    return { ...first, isOrderUnknown }
-  // Another attempt of this write has taken effect, and later writes may have followed it.
-  if (hasOtherAttempt(keyState, version)) return { ...first, isOrderUnknown }
-  await replicateIfInFuture(deps, reach, plan, known)
+    return { ...first, isUnproven }
+  // Another attempt may have been acknowledged, and later writes may have followed it, so this one is not reissued.
+  if (hasOtherAttempt(keyState, version)) {
+    const winner = keyState.versions.find((other) => areDuplicateAttempts(other, version))
+    if (winner === undefined) return { ...first, isUnproven: true }
+    // That attempt may be on a single replica.
+    const again = await writeAgain(deps, reach, started, { version: winner, keyState, intent: 'repair' }, first.context)
+    return { ...again, heldLive: first.heldLive }
+  }
+  const predecessor = await replicateIfInFuture(deps, reach, plan, known)
   // The second attempt supersedes the first, wherever that was stored.
   const context = following({ ...first.context, seen: sent.seen }, Math.max(version.timestamp, latestKnown(known)))
-  const attempt = allocate(deps, plan, draft, context)
+  const attempt = allocate(deps, plan, draft, context, predecessor)
   const { result, judgedBy } = await write(deps, reach, started, attempt)
   // The first attempt was stored, so a failure of the second does not mean that nothing was applied.
   const verdict = result.verdict.state === 'lost' ? unknown(result.verdict) : result.verdict
-  return { result: { ...result, verdict }, judgedBy, heldLive: first.heldLive, attempt, context, isOrderUnknown }
+  return { result: { ...result, verdict }, judgedBy, heldLive: first.heldLive, attempt, context, isUnproven }
 }
 
 /**
@@ -121,7 +146,13 @@ function following(context: CausalContext, timestamp: HybridTime): CausalContext
   return timestamp > context.timestamp ? { ...context, timestamp } : context
 }
 
-function allocate(deps: TimestampDeps, plan: Plan, draft: Draft, context: CausalContext): Attempt {
+function allocate(
+  deps: TimestampDeps,
+  plan: Plan,
+  draft: Draft,
+  context: CausalContext,
+  predecessor: KeyState | undefined,
+): Attempt {
   const { clock, clockBoundMs, hybrid, dotAllocator } = deps
   const { content, token, arrivedAt, lifetimeMs } = draft
   const isLater = arrivedAt >= timestampAfter(Math.max(context.timestamp, token?.basis ?? 0))
@@ -130,5 +161,6 @@ function allocate(deps: TimestampDeps, plan: Plan, draft: Draft, context: Causal
   const expiresAtMs =
     lifetimeMs === null ? null : Math.min(EXPIRES_AT_MAX_MS, Math.ceil(msFromHybrid(arrivedAt) + lifetimeMs))
   const version: Version = { dot: dotAllocator.next(plan.name.partition), timestamp, expiresAtMs, token, content }
-  return { version, keyState: writeKeyState(version, context.seen, context.tokenTombstones), intent: 'client' }
+  const keyState = writeKeyState(version, context.seen, context.tokenTombstones)
+  return { version, keyState, intent: 'client', predecessor }
 }

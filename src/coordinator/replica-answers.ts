@@ -29,6 +29,8 @@ export interface OutgoingWrite {
   readonly mergedAway?: DotSet
   /** The client's `traceparent`. */
   readonly trace?: string | null
+  /** For a write with a future timestamp: the stored state that it directly follows (`timestamps.ts`). */
+  readonly predecessor?: KeyState | undefined
 }
 
 export type WriteAnswer =

@@ -5,10 +5,12 @@
 // Instead, a write that loses to a greater timestamp is reissued once, just above it, before it is acknowledged.
 //
 // Replicas refuse a timestamp beyond the clock bound unless it directly follows one that they store. So before a write
-// follows a future timestamp, the version that carries it is replicated to a write quorum.
+// follows a future timestamp, the version that carries it is replicated to a write quorum. The write may
+// go to other members than that copy did, so it takes this predecessor along for any that refuses it.
 //
 // An eviction mark counts as a stored version, since it stands for the versions that a replica has evicted.
 
+import type { TokenTombstone } from '../core/causality/attempts.ts'
 import type { CausalContext } from '../core/causality/context-token.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { hybridFromMs, type HybridTime, timestampAfter } from '../core/causality/hybrid-clock.ts'
@@ -48,50 +50,64 @@ export function isInFuture({ clock, hybrid, clockBoundMs }: TimestampDeps, times
   return timestampAfter(timestamp) > hybridFromMs(wallMs + clockBoundMs) && timestamp > hybrid.read(wallMs)
 }
 
-/** Prepares a write under a context whose timestamp is in the future, and returns the context to write under. */
+export interface Prepared {
+  /** The context to write under. */
+  readonly context: CausalContext
+  readonly predecessor: KeyState | undefined
+  /** The write omits a token tombstone that no replica has shown, so another attempt of what it replaces may survive. */
+  readonly mayLeaveDuplicate: boolean
+}
+
+/** Prepares a write under a context whose timestamp is in the future. */
 export async function followFutureContext(
   deps: TimestampDeps,
   reach: QuorumReachability,
   plan: Plan,
   context: CausalContext,
-): Promise<CausalContext> {
+): Promise<Prepared> {
   const { found, includesContext } = await readCurrent(deps, reach, plan, context.seen, null)
   const known = found.type === 'read' ? found : NOTHING_KNOWN
-  await replicateIfInFuture(deps, reach, plan, known)
+  const predecessor = await replicateIfInFuture(deps, reach, plan, known)
+  const isLww = policyOf(plan.settings).ordersByTimestamp
   const stored = latestKnown(known)
   // In `lww` the write would lose to a version that its client has seen and this read has not. The replicas decide.
-  if (stored < context.timestamp && policyOf(plan.settings).ordersByTimestamp && !includesContext) return context
+  if (stored < context.timestamp && isLww && !includesContext) return { context, predecessor, mayLeaveDuplicate: false }
   // If the context's timestamp is greater, its version is purged or will be superseded by its dot: the write need not
-  // follow it.
-  return {
-    seen: context.seen,
-    timestamp: stored,
-    tokenTombstones: context.tokenTombstones.filter(({ timestamp }) => timestamp <= stored),
-  }
+  // follow it. It must not carry a token tombstone that is later than itself, or it and another attempt could remove
+  // each other.
+  const tokenTombstones = context.tokenTombstones.filter(({ timestamp }) => timestamp <= stored)
+  const isRetired = ({ id }: TokenTombstone): boolean =>
+    known.keyState.tokenTombstones.some((held) => held.id === id && held.supersedesDuplicates)
+  const mayLeaveDuplicate = !isLww && context.tokenTombstones.some((one) => one.timestamp > stored && !isRetired(one))
+  return { context: { seen: context.seen, timestamp: stored, tokenTombstones }, predecessor, mayLeaveDuplicate }
 }
 
 /**
- * Best effort: if it fails, the write that follows is refused and reports that. Uses at most half of the remaining
- * time.
+ * Returns the state that it has replicated, if any. Best effort: if it fails, the write that follows is refused and
+ * reports that. Uses at most half of the remaining time.
  */
 export async function replicateIfInFuture(
   deps: TimestampDeps,
   reach: QuorumReachability,
   plan: Plan,
   known: Known,
-): Promise<void> {
+): Promise<KeyState | undefined> {
   const timestamp = latestKnown(known)
-  if (!isInFuture(deps, timestamp)) return
+  if (!isInFuture(deps, timestamp)) return undefined
   const started = { plan: { ...plan, deadlineAt: halfway(deps, plan) }, explanation: null }
   const held = known.keyState.versions.toSorted(compareByTimestamp).at(-1)
-  if (held?.timestamp === timestamp)
-    return void (await write(deps, reach, started, { version: held, keyState: known.keyState, intent: 'repair' }))
+  if (held?.timestamp === timestamp) {
+    await write(deps, reach, started, { version: held, keyState: known.keyState, intent: 'repair' })
+    return known.keyState
+  }
   // The timestamp is that of an eviction mark. A tombstone carries it, and hides only what the mark hides already.
   const dot = deps.dotAllocator.next(plan.name.partition)
   const version: Version = { dot, timestamp, expiresAtMs: null, token: null, content: null }
   const keyState = writeKeyState(version, DotSet.empty(), [])
   const { verdict } = (await write(deps, reach, started, { version, keyState, intent: 'repair' })).result
-  if (verdict.state === 'lost' && verdict.outcome === 'not-applied') deps.dotAllocator.abandon(plan.name.partition, dot)
+  if (verdict.state !== 'lost' || verdict.outcome !== 'not-applied') return keyState
+  deps.dotAllocator.abandon(plan.name.partition, dot)
+  return undefined
 }
 
 /** The union of what the replicas that were asked know. */

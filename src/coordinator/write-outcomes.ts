@@ -93,9 +93,9 @@ function isRefused(written: readonly Written[], { dot }: Version): boolean {
   return false
 }
 
-function receiptOfVersion({ judgedBy, result, isOrderUnknown }: WrittenVersion): Receipt {
+function receiptOfVersion({ judgedBy, result, isUnproven }: WrittenVersion): Receipt {
   const receipt = writeReceipt(judgedBy, result)
-  return isOrderUnknown && receipt.guarantee === 'strict' ? { ...receipt, guarantee: 'eventual' } : receipt
+  return isUnproven && receipt.guarantee === 'strict' ? { ...receipt, guarantee: 'eventual' } : receipt
 }
 
 /** Includes what the replicas reported, if that still fits in a token. */

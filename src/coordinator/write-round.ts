@@ -169,7 +169,7 @@ class WriteRound {
     const startedAt = explanation === null ? 0 : clock.monotonic()
     const timeout =
       hintFor === null ? null : clock.after(this.#hedgeDelayMs(), () => this.#replaceSlowFallback(member, hintFor))
-    replicas.write(member, this.#write, hintFor, this.#params.deadlineAt, (answer) => {
+    this.#send(member, hintFor, (answer) => {
       timeout?.cancel()
       // List the write's versions only for replicas that accepted it.
       const isTaken = answer.type === 'written' || answer.type === 'hinted'
@@ -177,6 +177,25 @@ class WriteRound {
       this.#inProgress--
       this.#take(member, hintFor, answer)
       this.#conclude()
+    })
+  }
+
+  /** A member that refuses the write's timestamp is sent the write's predecessor, and is then asked once more. */
+  #send(member: string, hintFor: string | null, done: (answer: WriteAnswer) => void): void {
+    const { replicas } = this.#deps
+    const { deadlineAt } = this.#params
+    const write = this.#write
+    const { predecessor } = write
+    if (predecessor === undefined) return replicas.write(member, write, hintFor, deadlineAt, done)
+    replicas.write(member, write, hintFor, deadlineAt, (first) => {
+      if (!isClockAhead(first)) return done(first)
+      // Both are sent at once, because a fallback could otherwise deliver and drop the first hint between them.
+      const copy = Promise.withResolvers<WriteAnswer>()
+      replicas.write(member, { ...write, keyState: predecessor, intent: 'repair' }, hintFor, deadlineAt, copy.resolve)
+      replicas.write(member, write, hintFor, deadlineAt, (second) => {
+        if (isClockAhead(second)) void copy.promise.then((copied) => done(copied.type === 'refused' ? copied : second))
+        else done(second)
+      })
     })
   }
 
@@ -323,6 +342,10 @@ const FINAL_REFUSALS: ReadonlySet<RefusalReason> = new Set([
   'not-live',
   'lease-lost',
 ])
+
+function isClockAhead(answer: WriteAnswer): boolean {
+  return answer.type === 'refused' && answer.reason === 'clock-ahead'
+}
 
 /** A spread that adds a property is several times slower. */
 function acknowledgementOf(member: string, written: Written): Acknowledgement {

@@ -27,6 +27,8 @@ export interface Attempt {
   readonly version: Version
   readonly keyState: KeyState
   readonly intent: 'client' | 'repair'
+  /** See `OutgoingWrite.predecessor`. */
+  readonly predecessor?: KeyState | undefined
 }
 
 export interface WritingDeps extends RoundDeps {
@@ -87,6 +89,7 @@ async function writeInRounds(
     intent: attempt.intent,
     durable: plan.settings.durability === 'durable',
     trace: plan.options.trace ?? null,
+    predecessor: attempt.predecessor,
   }
   const reached = reach.enoughToWrite(plan)
   if (reached) await reached

@@ -1,14 +1,17 @@
 // Guarantees G15 and G16: no acknowledged write is lost when wall clocks step, on one node or on all.
 
 import { describe, expect, test } from 'vitest'
+import type { OutgoingWrite } from '../../../src/coordinator/replica-answers.ts'
 import { EMPTY_CONTEXT } from '../../../src/core/causality/context-token.ts'
 import { hybridFromMs } from '../../../src/core/causality/hybrid-clock.ts'
+import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { NO_DISK_FAULTS } from '../../../src/simulator/simulated-disk.ts'
 import { Scenario, type ScenarioOptions } from './scenario.ts'
 
 const HOUR_MS = 3_600_000
 const YEAR_MS = 365 * 24 * HOUR_MS
 const LWW = { nodes: 3, bucket: { conflict: 'lww' } } as const
+const NO_REPAIR = { handoff: false, antiEntropy: false, readRepair: false }
 
 /** A cluster whose key was written while all clocks were ahead. The clocks are right again. */
 async function writtenAhead(options: ScenarioOptions, byMs = HOUR_MS) {
@@ -76,10 +79,7 @@ test('a node notices at once that its clock has stepped, and serves again when i
 })
 
 test('a write follows a future timestamp that one of its replicas missed', async () => {
-  const scenario = await Scenario.begin({
-    ...LWW,
-    repairOptions: { handoff: false, antiEntropy: false, readRepair: false },
-  })
+  const scenario = await Scenario.begin({ ...LWW, repairOptions: NO_REPAIR })
   const { r0, r1, r2 } = scenario
   await scenario.kill(r2)
   await scenario.stepClocks(HOUR_MS)
@@ -274,4 +274,100 @@ test('a slow first attempt is not reissued over a write that followed its retry'
   await scenario.write(r1, 'newer')
   await cluster.time.runToCompletion(slow)
   expect(await scenario.shows(r1, { r: 'all' })).toEqual(['newer'])
+})
+
+describe.for(['siblings', 'lww'] as const)('in %s, a write that follows a future timestamp', (conflict) => {
+  const options = { bucket: { conflict }, repairOptions: { antiEntropy: false } }
+
+  test('is accepted by a fallback in place of a full primary', async () => {
+    const { scenario, context, r0, r1 } = await writtenAhead(options)
+    for (let i = 0; i < 40; i++) await scenario.write(r0, 'x'.repeat(200), { w: 'all' }, `ballast-${i}`)
+    await scenario.fill(r1)
+    await scenario.until(() => r1.node?.components?.storage.isFull === true)
+    expect(await scenario.put(r0, 'later', { context, w: 'all' })).toMatchObject({
+      type: 'stored',
+      receipt: { guarantee: 'sloppy', hinted: 1 },
+    })
+    expect(await scenario.shows(r0)).toEqual(['later'])
+  })
+
+  test('is accepted by a primary that the copy of its predecessor did not reach', async () => {
+    const scenario = await Scenario.begin({ ...options, nodes: 3, repairOptions: NO_REPAIR })
+    const { r0, r2 } = scenario
+    await scenario.kill(r2)
+    await scenario.stepClocks(HOUR_MS)
+    const context = await scenario.write(r0, 'early')
+    await scenario.stepClocks(-HOUR_MS)
+    await scenario.restart(r2)
+    const { replicas } = r0.node!.components!
+    const write = replicas.write.bind(replicas)
+    let isLosing = true
+    replicas.write = (member, outgoing, hintFor, deadlineAt, done) => {
+      isLosing &&= outgoing.intent === 'repair'
+      if (isLosing && member === r2.name) done({ type: 'unreachable' })
+      else write(member, outgoing, hintFor, deadlineAt, done)
+    }
+    expect((await scenario.put(r0, 'later', { context, w: 'all' })).type).toBe('stored')
+  })
+})
+
+describe('an idempotent lww write that loses to a future timestamp', () => {
+  /** Only r1 and r2 hold "early". A read at R=1 through r0 misses it. */
+  async function missedByOne(): Promise<Scenario> {
+    const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'lww' }, repairOptions: NO_REPAIR })
+    await scenario.cutOff(scenario.r0)
+    await scenario.stepClocks(HOUR_MS)
+    await scenario.write(scenario.r1, 'early')
+    await scenario.stepClocks(-HOUR_MS)
+    await scenario.reunite()
+    return scenario
+  }
+
+  /** Calls `intercept` for each write that the host sends to a replica. It is dropped if that returns false. */
+  function filterWrites(host: Host, intercept: (member: string, write: OutgoingWrite) => boolean): void {
+    const { replicas } = host.node!.components!
+    const write = replicas.write.bind(replicas)
+    replicas.write = (member, outgoing, hintFor, deadlineAt, done) =>
+      intercept(member, outgoing) ? write(member, outgoing, hintFor, deadlineAt, done) : done({ type: 'failed' })
+  }
+
+  test('is not acknowledged on the strength of another attempt that reached one replica', async () => {
+    const scenario = await missedByOne()
+    const { r0, r1, r2, cluster } = scenario
+    cluster.network.setDelay(r0.name, r1.name, 200)
+    filterWrites(r0, (member, { intent }) => intent === 'repair' || member !== r2.name)
+    filterWrites(r1, (member) => member === r1.name)
+    const first = scenario.beginPut(r0, 'once', { idempotencyKey: 'order-1', r: 1 })
+    await cluster.time.runFor(10)
+    r1.node!.components!.replicas.reachable = (member) => member !== r0.name
+    expect(await scenario.put(r1, 'once', { idempotencyKey: 'order-1' })).toMatchObject({ outcome: 'unknown' })
+    expect((await cluster.time.runToCompletion(first)).receipt.guarantee).toBe('strict')
+    await scenario.kill(r1)
+    expect(await scenario.shows(r2)).toEqual(['once'])
+  })
+
+  test('is not strict on a retry if it was never reissued', async () => {
+    const scenario = await missedByOne()
+    const { r0, r1 } = scenario
+    filterWrites(
+      r0,
+      (_member, { keyState }) => keyState.versions[0]!.timestamp < hybridFromMs(r0.process!.clock.now() + 1000),
+    )
+    expect(await scenario.put(r0, 'once', { idempotencyKey: 'order-1', r: 1 })).toMatchObject({ outcome: 'unknown' })
+    const retry = await scenario.put(r1, 'once', { idempotencyKey: 'order-1' })
+    expect(retry).toMatchObject({ type: 'stored', receipt: { guarantee: 'eventual' } })
+  })
+})
+
+test('a write that cannot retire the other attempts of what it replaces is not strict', async () => {
+  const scenario = await Scenario.begin({ nodes: 3, repairOptions: NO_REPAIR })
+  const { r0, r1 } = scenario
+  await scenario.cutOff(r0)
+  await scenario.stepClocks(HOUR_MS)
+  const context = await scenario.write(r0, 'once', { idempotencyKey: 'order-1', w: 1 })
+  await scenario.stepClocks(-HOUR_MS)
+  expect(await scenario.put(r1, 'next', { context })).toMatchObject({
+    type: 'stored',
+    receipt: { guarantee: 'eventual' },
+  })
 })
