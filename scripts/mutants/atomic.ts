@@ -90,6 +90,18 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: 'atomic-generation-starts-at-own-ballot',
+    guarantee: 'G19',
+    edits: [
+      edit('atomic/generation-floors.ts', '    ballots.keepAbove(floor)\n', '    ballots.keepAbove(floor * 0)\n'),
+    ],
+  },
+  {
+    name: 'atomic-floor-omits-revisions',
+    guarantee: 'G19',
+    edits: [edit('atomic/acceptor.ts', 'decoded.revision > ballot', 'decoded.revision < 0')],
+  },
+  {
     name: 'atomic-proposer-applies-again',
     guarantee: 'G19',
     edits: [

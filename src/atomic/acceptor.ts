@@ -13,7 +13,7 @@ import {
   NO_BALLOT,
   NOTHING_HELD,
 } from '../core/atomic/paxos.ts'
-import { decodeRegister, isCopy, marked, spentAtMsOf } from '../core/atomic/register.ts'
+import { decodeRegister, isCopy, marked, type Register, spentAtMsOf } from '../core/atomic/register.ts'
 import { MalformedBytes } from '../core/bytes.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { holds } from '../core/causality/key-state.ts'
@@ -105,7 +105,8 @@ export class Acceptor {
   accept(request: AcceptRequest, budgetMs: number): Answered<AcceptReply> {
     const { storage, ballots, service, replica } = this.#deps
     const { partition, bucket, key, ballot, after, register } = request
-    const version = versionOf(request)
+    const decoded = register && decodeRegister(register)
+    const version = versionOf(request, decoded)
     const seen = DotSet.of(version.dot)
     const keyState = { versions: [version], seen, tokenTombstones: NO_TOKENS }
     const reason = this.whyNot(request) ?? (service.isTooLate(request, keyState) ? 'too-late' : null)
@@ -121,6 +122,8 @@ export class Acceptor {
     if (!mayVote(state, ballot, after)) return reply(false)
     // The promise outlives a tombstone's record, and keeps older proposals out after the purge.
     this.#promise(id, ballot)
+    // A round can raise the revision by more than the ballot, and the key may next exist in another generation.
+    if (decoded !== null && decoded.revision > ballot) ballots.keepAbove(decoded.revision)
     const { record } = replica.mergeSynced({ partition, bucket, key }, keyState, undefined, 'lww')
     if (record === null || !holds(record.versions, version.dot)) return reply(false)
     if (register !== null) ballots.promises.settle(id)
@@ -162,12 +165,12 @@ function heldIn(entry: MemtableEntry | undefined): Held {
   return held
 }
 
-function versionOf({ ballot, actor, counter, register }: AcceptRequest): Version {
+function versionOf({ ballot, actor, counter, register }: AcceptRequest, decoded: Register | null): Version {
   if (ballot === NO_BALLOT || counter === 0) throw new MalformedBytes('a proposal without a ballot or a dot')
   return {
     dot: { actor, counter },
     timestamp: ballot,
-    expiresAtMs: register && spentAtMsOf(decodeRegister(register)),
+    expiresAtMs: decoded && spentAtMsOf(decoded),
     token: null,
     content: register && { contentType: 'application/octet-stream', meta: NO_META, bytes: marked(register, 'vote') },
   }

@@ -44,6 +44,12 @@ export class Ballots {
     return ballot <= this.#durable ? 0 : this.#ceilingLsn
   }
 
+  /** Makes all later ballots of this node higher, and after the next sync also those after a restart. */
+  keepAbove(ballot: Ballot): void {
+    this.cover(ballot)
+    this.promises.observe(ballot)
+  }
+
   /** Promises a peer's highest ballot for all keys. The WAL has it before the marker that completes a bootstrap. */
   adoptFloor(ballot: Ballot): void {
     this.cover(ballot)

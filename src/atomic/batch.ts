@@ -11,11 +11,13 @@ import { sleep } from '../ports/clock.ts'
 import type { Random } from '../ports/random.ts'
 import type { CommandReply } from '../protocol/atomic-messages.ts'
 import type { KeyName } from '../replica/replica.ts'
+import type { GenerationFloors } from './generation-floors.ts'
 import { type Offer, Round, type RoundDeps, type Tally } from './round.ts'
 
 export interface BatchDeps extends RoundDeps {
   readonly clusterView: () => ClusterView
   readonly random: Random
+  readonly floors: GenerationFloors
   /** Identifies this process among a register's writers. */
   readonly run: () => number
   /** The time by which this node judges expiry, in Unix milliseconds. */
@@ -61,7 +63,9 @@ export class Batch {
 
   /** Ends every job. */
   async run(): Promise<void> {
-    const { clock, random, clusterView, acceptor } = this.#deps
+    const { clock, random, clusterView, acceptor, floors } = this.#deps
+    const { bucket } = this.#name
+    if (!floors.isKnown(bucket) && !(await floors.learn(bucket))) return this.#fail('no-quorum')
     const { version: ringVersion } = clusterView().ring
     for (let attempt = 0, setbacks = 0; this.#hasJobs(); attempt++) {
       const view = clusterView()

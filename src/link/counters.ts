@@ -34,6 +34,7 @@ class TrafficCounter {
     prepare: nothing(),
     accept: nothing(),
     command: nothing(),
+    floor: nothing(),
     increment: nothing(),
     lease: nothing(),
   })
@@ -57,6 +58,7 @@ class TrafficCounter {
     prepare: nothing(),
     accept: nothing(),
     command: nothing(),
+    floor: nothing(),
     increment: nothing(),
     lease: nothing(),
     refused: nothing(),

@@ -3,11 +3,13 @@
 import { Acceptor, type Refused } from '../atomic/acceptor.ts'
 import { AtomicCoordinator } from '../atomic/atomic-coordinator.ts'
 import { Ballots } from '../atomic/ballots.ts'
+import { GenerationFloors } from '../atomic/generation-floors.ts'
 import { Proposer } from '../atomic/proposer.ts'
 import { Router } from '../atomic/router.ts'
 import { Sweeper } from '../atomic/sweeper.ts'
 import type { KeyCoordinatorDeps } from '../coordinator/key-coordinator.ts'
 import { RUNS } from '../core/atomic/register.ts'
+import { parseStoredName, storedNameOf } from '../core/bucket-generation.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import type { Refusal } from '../protocol/messages.ts'
 import type { ReplicaService } from '../replica/replica-service.ts'
@@ -21,22 +23,36 @@ export interface AtomicPlane {
   readonly ballots: Ballots
   readonly router: Router
   readonly sweeper: Sweeper
+  /** Prepares the current generation of a bucket, if it is atomic, so that it works when a member is down later. */
+  readonly learnFloor: (bucket: string) => Promise<void>
 }
+
+const FLOOR_BUDGET_MS = 1000
 
 export function buildAtomicPlane(
   shared: KeyCoordinatorDeps,
   service: ReplicaService,
   lifecycle: LifecycleHooks,
-  { storage, replica, bootstrap, clusterViewCache, featureLevels, requests }: StorageLayer & ControlPlane,
+  below: StorageLayer & ControlPlane,
 ): AtomicPlane {
+  const { storage, replica, bootstrap, clusterViewCache, featureLevels, requests, buckets } = below
   const { clock, random, replicas, hybrid } = shared
   const ballots = new Ballots(storage)
   const acceptor = new Acceptor({ storage, replica, service, bootstrap, ballots })
+  const floors = new GenerationFloors({
+    storage,
+    ballots,
+    replicas,
+    others: () => clusterViewCache.table?.names.filter((name) => name !== clusterViewCache.required().self) ?? [],
+    levelOf: (member) => featureLevels.of(member),
+    budgetMs: FLOOR_BUDGET_MS,
+  })
   let run: number | undefined
   const deps = {
     ...shared,
     acceptor,
     ballots,
+    floors,
     clusterView: clusterViewCache.required,
     canAsk: (member: string) => replicas.reachable(member) && featureLevels.of(member) >= 1,
     run: () => (run ??= Buffer.from(random.bytes(8)).readUIntLE(0, 6) % RUNS),
@@ -59,6 +75,10 @@ export function buildAtomicPlane(
     if (!lifecycle.isReady() && view?.ring.isGoing(view.self) !== true) return requests.refuse('not-serving')
     return corrected(router.serveForPeer(request, budgetMs, msFromHybrid(sentAt)))
   })
+  requests.registerGuarded('floor', (_from, request) => {
+    const { bucket, generation } = parseStoredName(request.bucket)
+    return buckets.generationOf(bucket) < generation ? requests.refuse('stale-settings') : floors.answer(request)
+  })
 
   return {
     coordinator: new AtomicCoordinator({ ...shared, router }),
@@ -66,6 +86,10 @@ export function buildAtomicPlane(
     ballots,
     router,
     sweeper: new Sweeper(deps, proposer),
+    learnFloor: async (bucket) => {
+      if (buckets.stateOf(bucket).settings.conflict === 'atomic')
+        await floors.learn(storedNameOf(bucket, buckets.generationOf(bucket)))
+    },
   }
 }
 

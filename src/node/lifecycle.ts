@@ -116,7 +116,11 @@ export class NodeLifecycle {
       this.#watchClock(components)
       return Promise.resolve()
     })
-    this.background.every('buckets', timings.failureTimeoutMs, () => components.buckets.tick())
+    this.background.every('buckets', timings.failureTimeoutMs, async (signal) => {
+      await components.buckets.tick()
+      for (const [bucket, { generation }] of components.buckets.configured)
+        if (generation > 0 && !signal.aborted) await components.atomic.learnFloor(bucket)
+    })
     logger.info({ filling: bootstrap.isActive, keys: storage.memtable.totalKeys }, 'serving')
   }
 

@@ -115,11 +115,13 @@ export class QuorateNode implements NodeApi {
   ): Promise<BucketOutcome> {
     const why = this.lifecycle.whyNotServing()
     if (why !== null) return { type: 'not-serving', detail: why }
-    const { buckets, featureLevels } = this.#opened()
+    const { buckets, featureLevels, atomic } = this.#opened()
     const feature = (changes.conflict && MERGE_POLICIES[changes.conflict].feature) ?? cacheSettingIn(changes)
     const members = changesNothing(buckets.stateOf(bucket), changes) ? [] : featureLevels.membersBelow(1)
     if (feature !== undefined && members.length > 0) return { type: 'upgrade-required', feature, members }
-    return buckets.change(bucket, changes, precondition)
+    const outcome = await buckets.change(bucket, changes, precondition)
+    if (outcome.type === 'ok') await atomic.learnFloor(bucket)
+    return outcome
   }
 
   async deleteBucket(bucket: string, precondition?: (current: BucketState) => boolean): Promise<DeleteBucketOutcome> {
@@ -131,7 +133,10 @@ export class QuorateNode implements NodeApi {
   async clearBucket(bucket: string, precondition?: (current: BucketState) => boolean): Promise<DeleteBucketOutcome> {
     const why = this.lifecycle.whyNotServing()
     if (why !== null) return { type: 'not-serving', detail: why }
-    return this.#opened().buckets.delete(bucket, 'clear', precondition)
+    const { buckets, atomic } = this.#opened()
+    const outcome = await buckets.delete(bucket, 'clear', precondition)
+    if (outcome.type === 'deleted') await atomic.learnFloor(bucket)
+    return outcome
   }
 
   async changeMembers(changes: readonly Change[], isMade: boolean): Promise<MembersOutcome> {

@@ -8,6 +8,8 @@ import type {
   AcceptRequest,
   CommandReply,
   CommandRequest,
+  FloorReply,
+  FloorRequest,
   PrepareReply,
   PrepareRequest,
 } from './atomic-messages.ts'
@@ -89,6 +91,11 @@ export const ACCEPT: Layouts<AcceptRequest, AcceptReply> = {
     register: nullable(BINARY),
   },
   reply: { isGranted: BOOLEAN, highest: WHOLE, durable: BOOLEAN },
+}
+
+export const FLOOR: Layouts<FloorRequest, FloorReply> = {
+  request: { bucket: ADDRESS.bucket, floor: nullable(WHOLE) },
+  reply: { highest: WHOLE, isKnown: BOOLEAN },
 }
 
 /** A duration or a point in time, small enough that the sum of two is a safe integer. */

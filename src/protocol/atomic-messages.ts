@@ -1,4 +1,4 @@
-// The requests and replies of atomic buckets (atomic/README.md). All need feature level 1.
+// The requests and replies of atomic buckets (atomic/README.md). They need feature level 1, and `floor` level 2.
 
 import type { Ballot } from '../core/atomic/paxos.ts'
 import type { Command } from '../core/atomic/proposal.ts'
@@ -76,4 +76,20 @@ export interface CommandReply {
   /** How many of them granted it, and how many of those synced a vote. */
   readonly granted: number
   readonly durable: number
+}
+
+/** Asks for the receiver's highest ballot, once it knows a bucket's generation (atomic/generation-floors.ts). */
+export interface FloorRequest {
+  readonly type: 'floor'
+  /** The stored name. */
+  readonly bucket: string
+  /** The generation's floor, if the sender has collected it. */
+  readonly floor: Ballot | null
+}
+
+export interface FloorReply {
+  readonly type: 'floor'
+  readonly highest: Ballot
+  /** Whether `highest` includes the generation's floor. */
+  readonly isKnown: boolean
 }

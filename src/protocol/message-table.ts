@@ -3,7 +3,7 @@
 // code is never reused and fields are never reordered; parse(pack(m)) equals m; parsing yields only well-formed
 // messages.
 
-import { ACCEPT, COMMAND, OPTIONAL_BALLOT, PREPARE } from './atomic-layouts.ts'
+import { ACCEPT, COMMAND, FLOOR, OPTIONAL_BALLOT, PREPARE } from './atomic-layouts.ts'
 import type { BatchedRead, BatchedWrite } from './batch-messages.ts'
 import { INCREMENT } from './increment-messages.ts'
 import {
@@ -223,6 +223,7 @@ const MESSAGES: Table = {
   prepare: { code: 70, ...PREPARE },
   accept: { code: 71, ...ACCEPT },
   command: { code: 72, ...COMMAND },
+  floor: { code: 73, ...FLOOR },
   increment: { code: 90, ...INCREMENT },
 }
 

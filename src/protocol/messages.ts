@@ -9,6 +9,8 @@ import type {
   AcceptRequest,
   CommandReply,
   CommandRequest,
+  FloorReply,
+  FloorRequest,
   PrepareReply,
   PrepareRequest,
 } from './atomic-messages.ts'
@@ -248,6 +250,7 @@ export type Request =
   | PrepareRequest
   | AcceptRequest
   | CommandRequest
+  | FloorRequest
   | IncrementRequest
 
 // ── replies ──────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -449,6 +452,7 @@ export type Reply =
   | PrepareReply
   | AcceptReply
   | CommandReply
+  | FloorReply
   | IncrementReply
   | Refusal
 

@@ -7,6 +7,8 @@ import { type FaultKind, planOf, type SeedPlan } from '../seed-plan.ts'
 import { SeededRandom } from '../seeded-random.ts'
 
 export const ATOMIC_BUCKET = 'atomic'
+/** The workload creates this one itself, again and again. */
+export const RECREATED_BUCKET = 'atomic-recreated'
 
 /** A seed takes the network faults and some of the other groups. */
 const NETWORK: readonly FaultKind[] = ['isolate', 'split', 'bridge', 'ring', 'one-way', 'flapping', 'slow-link']

@@ -8,6 +8,7 @@ import { wait } from '../virtual-clock.ts'
 import { tally, type World } from '../world.ts'
 import { Ambushes } from './ambushes.ts'
 import { AtomicClient, type AtomicKey } from './client.ts'
+import { Generations } from './generations.ts'
 import { ATOMIC_BUCKET, atomicPlanOf } from './plan.ts'
 
 const CLIENTS = 5
@@ -33,6 +34,7 @@ export async function runAtomicSeed(seed: number, options: RunOptions = {}): Pro
 
 class Workload {
   operationCount = 0
+  #generations: Generations | null = null
   readonly #keys = new Map<string, AtomicKey>()
   /** The keys in use. Only the second gets idempotency keys. */
   readonly #current = [this.#named('a', false), this.#named('b', true)]
@@ -52,7 +54,9 @@ class Workload {
         await wait(time, client.random.exponential(AMBUSH_PAUSE_MS))
       }
     }
-    await time.runToCompletion(Promise.all([...clients, ambush(), faults.run(isOver)]), ACTIVE_MS + FAULTS_END_MS)
+    this.#generations = new Generations(world)
+    const all = [...clients, ambush(), this.#generations.run(isOver), faults.run(isOver)]
+    await time.runToCompletion(Promise.all(all), ACTIVE_MS + FAULTS_END_MS)
   }
 
   async #runClient(world: World, client: AtomicClient, isOver: () => boolean): Promise<void> {
@@ -119,6 +123,7 @@ class Workload {
       tally(operations, 'atomic key checked')
       if (why !== null) violations.add('G19', `the history of ${key.name} is not linearizable: ${why}`)
     }
+    if (this.#generations) await cluster.time.runToCompletion(this.#generations.finish())
   }
 }
 

@@ -71,7 +71,7 @@ export function checkStored(world: World, observation: Observation): void {
     if (!storage) continue
     for (const partition of storage.partitions()) {
       for (const entry of storage.memtable.scan(partition, null)) {
-        if (isRecycled(entry.bucket) || entry.bucket === ATOMIC_BUCKET || isDataType(entry.bucket)) continue
+        if (isRecycled(entry.bucket) || entry.bucket.startsWith(ATOMIC_BUCKET) || isDataType(entry.bucket)) continue
         const key = world.history.of(entry.bucket, entry.key)
         for (const version of decodeRecord(entry.bytes).versions) {
           checkIntact(world, key, version, `${name}'s store`)

@@ -1,0 +1,100 @@
+// Keeps revisions rising when a bucket is deleted or cleared. A new register starts at its ballot, but the next generation of
+// a key has other acceptors, which may never have seen the old one's ballots, and the clock may be far behind those.
+//
+// So a node proposes in a later generation only once it knows that generation's *floor*: the highest ballot that any member
+// knew after it had learned of the generation, and had thus stopped voting in earlier ones. The node that creates the
+// generation collects the floor from all members and tells them. A node that misses it gets it from any member that has it.
+//
+// Invariant: the catalog records a floor as known only after the ballot ceiling has been raised above it.
+
+import type { Loss } from '../coordinator/replica-answers.ts'
+import type { Replicas } from '../coordinator/replicas.ts'
+import type { Ballot } from '../core/atomic/paxos.ts'
+import { parseStoredName } from '../core/bucket-generation.ts'
+import type { FloorReply, FloorRequest } from '../protocol/atomic-messages.ts'
+import type { Storage } from '../storage/storage.ts'
+import type { Ballots } from './ballots.ts'
+
+export interface FloorDeps {
+  readonly storage: Storage
+  readonly ballots: Ballots
+  readonly replicas: Replicas
+  /** All members except this node, joining and leaving ones included. */
+  readonly others: () => readonly string[]
+  readonly levelOf: (member: string) => number
+  readonly budgetMs: number
+}
+
+/** Followed by the bucket's name; the value is the latest generation whose floor is known, as decimal text. */
+const CATALOG_PREFIX = 'generation-floor/'
+const FLOOR_LEVEL = 2
+
+export class GenerationFloors {
+  readonly #deps: FloorDeps
+  readonly #learning = new Map<string, Promise<boolean>>()
+
+  constructor(deps: FloorDeps) {
+    this.#deps = deps
+  }
+
+  /** All methods take a bucket's stored name. */
+  isKnown(stored: string): boolean {
+    const { bucket, generation } = parseStoredName(stored)
+    if (generation === 0) return true
+    const known = this.#deps.storage.catalog(CATALOG_PREFIX + bucket)
+    return known !== undefined && Number(Buffer.from(known).toString()) >= generation
+  }
+
+  /** Resolves with whether the floor is known. If this node had to collect it, the reachable members then know it too. */
+  learn(stored: string): Promise<boolean> {
+    if (!this.#learning.has(stored) && this.isKnown(stored)) return Promise.resolve(true)
+    const learning = this.#learning.get(stored) ?? this.#learn(stored).finally(() => this.#learning.delete(stored))
+    this.#learning.set(stored, learning)
+    return learning
+  }
+
+  /** Call only if this node knows the request's generation. */
+  async answer({ bucket, floor }: FloorRequest): Promise<FloorReply> {
+    const { storage, ballots } = this.#deps
+    if (floor !== null) this.#adopt(bucket, floor)
+    const reply: FloorReply = { type: 'floor', highest: ballots.promises.highest, isKnown: this.isKnown(bucket) }
+    // A restart must not take this node back to an earlier generation.
+    await storage.synced(storage.lastLsn)
+    return reply
+  }
+
+  async #learn(stored: string): Promise<boolean> {
+    const { storage, ballots, others, levelOf } = this.#deps
+    await storage.synced(storage.lastLsn)
+    const answers = await this.#askAll(stored, null)
+    const replies = answers.filter((answer) => answer.type === 'floor')
+    const isKnownElsewhere = replies.some(({ isKnown }) => isKnown)
+    // A member of level 1 cannot be asked, and its buckets must go on working. Level 0 means that it was never heard.
+    const isComplete = replies.length === answers.length || others().some((member) => levelOf(member) === 1)
+    if (!isKnownElsewhere && !isComplete) return this.isKnown(stored)
+    const floor = Math.max(ballots.promises.highest, ...replies.map(({ highest }) => highest))
+    this.#adopt(stored, floor)
+    if (!isKnownElsewhere) await this.#askAll(stored, floor)
+    return true
+  }
+
+  #adopt(stored: string, floor: Ballot): void {
+    const { storage, ballots } = this.#deps
+    const { bucket, generation } = parseStoredName(stored)
+    ballots.keepAbove(floor)
+    if (!this.isKnown(stored)) storage.setCatalog(CATALOG_PREFIX + bucket, Buffer.from(String(generation)))
+  }
+
+  #askAll(bucket: string, floor: Ballot | null): Promise<(FloorReply | Loss)[]> {
+    const { replicas, others, levelOf, budgetMs } = this.#deps
+    const ask = (member: string): Promise<FloorReply | Loss> =>
+      new Promise((resolve) => {
+        if (levelOf(member) < FLOOR_LEVEL) resolve({ type: 'unreachable' })
+        else replicas.call(member, { type: 'floor', bucket, floor }, { budgetMs }, resolve)
+      })
+    // A member that has not heard of the generation refuses, and is told.
+    return Promise.all(
+      others().map((member) => ask(member).then((answer) => (answer.type === 'refused' ? ask(member) : answer))),
+    )
+  }
+}

@@ -1,0 +1,93 @@
+// Writes one key while its bucket is deleted, cleared and created again with other settings. The key's revisions must keep
+// rising through all of that (G19). Ballots follow the clock, which would hide a fault, so the bucket is replaced soon
+// after restarts or a clock step have put them ahead of it.
+
+import { QuorateError } from '../../errors.ts'
+import type { QuorateNode } from '../../node/node.ts'
+import type { SeededRandom } from '../seeded-random.ts'
+import { wait } from '../virtual-clock.ts'
+import { tally, type World } from '../world.ts'
+import { RECREATED_BUCKET as BUCKET } from './plan.ts'
+
+const CONTENT = { contentType: 'text/plain', meta: [], bytes: Buffer.from('x') }
+const TIMEOUT_MS = 400
+/** Writes that arrive together share a round, so that the revision gets ahead of the ballot. */
+const BURST = 20
+const SIZES = [1, 1, 1, 2, 3]
+const CLOCK_STEP_MS = 60_000
+
+export class Generations {
+  readonly #world: World
+  readonly #random: SeededRandom
+  readonly #revisions = new Set<number>()
+  #highest = 0
+
+  constructor(world: World) {
+    this.#world = world
+    this.#random = world.cluster.random.fork('generations')
+  }
+
+  async run(isOver: () => boolean): Promise<void> {
+    // A key with fewer than three replicas does not survive a lost disk.
+    const sizes = this.#world.plan.lossesMax > 0 ? [3, 4] : SIZES
+    while (!isOver()) {
+      await this.#replace(sizes)
+      await wait(this.#world.cluster.time, this.#random.exponential(400))
+    }
+  }
+
+  /** Call once all faults have ended. */
+  async finish(): Promise<void> {
+    const { cluster, violations } = this.#world
+    const isOff = (): boolean => cluster.serving.some(({ node }) => node?.lifecycle.clockWatch.isOff)
+    for (const stepMs of [0, CLOCK_STEP_MS, -CLOCK_STEP_MS, 0]) {
+      cluster.stepAllClocks(stepMs)
+      while (isOff()) await wait(cluster.time, 10)
+      let isWritten = false
+      for (let left = 5; left > 0 && !isWritten; left--) isWritten = await this.#replace(SIZES)
+      if (!isWritten) violations.add('G11', `the bucket ${BUCKET} cannot be replaced after all faults have ended`)
+    }
+  }
+
+  /** Resolves with whether the new generation took a write. */
+  async #replace(sizes: readonly number[]): Promise<boolean> {
+    const random = this.#random
+    const { operations } = this.#world
+    const kind = random.pick(['deleteBucket', 'clearBucket'] as const)
+    const [outcome] = await Promise.all([this.#ask((node) => node[kind](BUCKET)), this.#write()])
+    tally(operations, `atomic ${kind} ${outcome?.type ?? 'broken'}`)
+    const n = random.pick(sizes)
+    await this.#ask((node) => node.putBucket(BUCKET, { conflict: 'atomic', n }, ({ configured }) => !configured))
+    return (await Promise.all(Array.from({ length: BURST }, () => this.#write()))).includes(true)
+  }
+
+  /** Writes the key, unless the node would create the bucket by that. */
+  async #write(): Promise<boolean> {
+    const before = this.#highest
+    const outcome = await this.#ask(async (node) =>
+      node.getBucket(BUCKET).settings.conflict === 'atomic'
+        ? await node.coordinator.put({ bucket: BUCKET, key: 'lock', content: CONTENT, timeoutMs: TIMEOUT_MS })
+        : null,
+    )
+    if (outcome?.type !== 'stored' || outcome.revision === undefined) return false
+    const { revision } = outcome
+    if (revision <= before || this.#revisions.has(revision))
+      this.#world.violations.add('G19', `a write in ${BUCKET} got the revision ${revision} after ${before}`)
+    this.#revisions.add(revision)
+    this.#highest = Math.max(this.#highest, revision)
+    return true
+  }
+
+  /** Resolves with null if the node does not answer, as after a crash. */
+  #ask<T>(request: (node: QuorateNode) => Promise<T>): Promise<T | null> {
+    const { serving, time } = this.#world.cluster
+    const node = serving.length > 0 ? this.#random.pick(serving).node : null
+    if (node === null) return Promise.resolve(null)
+    return new Promise((resolve, reject) => {
+      const timer = time.after(4 * TIMEOUT_MS, () => resolve(null))
+      request(node)
+        .then(resolve, (error: unknown) => (error instanceof QuorateError ? resolve(null) : reject(error)))
+        .finally(() => timer.cancel())
+    })
+  }
+}
