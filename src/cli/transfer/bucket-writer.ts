@@ -10,9 +10,10 @@
 
 import { randomBytes } from 'node:crypto'
 import type { Level } from '../../core/membership/bucket-settings.ts'
+import { quote } from '../terminal-text.ts'
 import type { Bucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
-import { areEqual, changeOf, whyNotOfType } from './data-types.ts'
+import { areEqual, changeOf, plainValueOf, whyNotOfType } from './data-types.ts'
 import { type Failed, type Found, KeyStore, type Put } from './key-store.ts'
 import { type KeyRecord, sizeOf, type Value } from './record.ts'
 import { Backoff, isTransient } from './retry.ts'
@@ -27,6 +28,10 @@ export interface WriterOptions {
   readonly ttl?: string | undefined
   /** The levels at which stored values are read. Each is tried after the one before it has failed. */
   readonly readLevels: readonly Level[]
+  /** The records are known to come from a bucket of plain values, so none is taken for a counter, set or map. */
+  readonly isPlain?: boolean
+  /** Called once for each way in which values are converted to the bucket's mode. */
+  readonly onConversion: (notice: string) => void
   readonly onOutcome: (outcome: Outcome, key: string, label: string) => void
 }
 
@@ -68,6 +73,7 @@ export class BucketWriter {
   readonly #policy: Policy
   readonly #id = randomBytes(12).toString('base64url')
   readonly #keysInFlight = new Set<string>()
+  readonly #conversions = new Set<string>()
   #queue: Job[] = []
   #ids = 0
   #heldBytes = 0
@@ -89,11 +95,12 @@ export class BucketWriter {
   /** Resolves when there is room for the next record. `label` comes back with the outcome. */
   async add(record: KeyRecord, label: string): Promise<void> {
     const { key } = record
-    const values = this.#wanted(record.values)
+    const values = this.#wanted(record.values).map((value) => this.#converted(value))
     if (values.length === 0) return this.#options.onOutcome({ type: 'expired' }, key, label)
     const { dataType } = this.#bucket
     const reason = dataType && values[0] && whyNotOfType(dataType, values[0])
     if (reason) return this.#options.onOutcome({ type: 'failed', reason }, key, label)
+    if (dataType && values[0]?.meta.length) this.#notify('so the metadata of values is dropped')
     const bytes = sizeOf(record)
     const id = this.#nextId()
     const state = { puts: null, hasRead: false, created: false, siblings: null, failure: null, isDone: false }
@@ -129,6 +136,20 @@ export class BucketWriter {
     const now = Date.now()
     const live = values.filter(({ expiresAtMs }) => (expiresAtMs ?? Infinity) > now)
     return this.#bucket.hasSiblings ? live : live.slice(-1)
+  }
+
+  #converted(value: Value): Value {
+    const { dataType, isAtomic } = this.#bucket
+    const plain = dataType || this.#options.isPlain ? value : plainValueOf(value, isAtomic)
+    if (plain !== value) this.#notify('so counters, sets and maps are stored as plain numbers, arrays and objects')
+    return plain
+  }
+
+  #notify(effect: string): void {
+    if (this.#conversions.has(effect)) return
+    this.#conversions.add(effect)
+    const { name, settings } = this.#bucket
+    this.#options.onConversion(`${quote(name)} has conflict=${String(settings['conflict'])}, ${effect}`)
   }
 
   #dispatch(): void {

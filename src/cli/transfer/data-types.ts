@@ -1,6 +1,9 @@
 // Brings records into counter, set and map buckets, which take no PUT. A record states the whole value, so what is sent is
-// the difference from the stored one: loading a file twice does not double a counter.
+// the difference from the stored one: loading a file twice does not double a counter. In a bucket of another mode, the
+// export of a counter, set or map becomes a plain value.
 
+import { isUtf8 } from 'node:buffer'
+import { isInt64 } from '../../core/atomic/steps.ts'
 import { parseKeepingDigits } from '../json-object.ts'
 import type { Value } from './record.ts'
 
@@ -13,7 +16,7 @@ export interface Change {
   readonly body: string
 }
 
-const SHAPES = { counter: 'a whole number', set: 'an array of strings', map: 'an object' } as const
+const SHAPES = { counter: 'a whole number of 64 bits', set: 'an array of strings', map: 'an object' } as const
 const TYPE_PARAMETER = 'application/json; quorate-type='
 
 export function dataTypeOf(conflict: string | null): DataType | null {
@@ -26,7 +29,36 @@ type Entries = ReadonlyMap<string, string>
 /** Null if the value is an export of this type, or the bare JSON of one. */
 export function whyNotOfType(type: DataType, value: Value): string | null {
   if (entriesOf(type, value) !== null) return null
-  return `a bucket with conflict=${type} takes the export of a ${type}, or ${SHAPES[type]} in JSON`
+  const exported = exportedTypeOf(value)
+  const what =
+    value.contentEncoding !== null
+      ? `a value with the content encoding ${value.contentEncoding}`
+      : exported !== null && exported !== type
+        ? `a ${exported}`
+        : 'the value'
+  return `${what} cannot be converted: a bucket with conflict=${type} takes the export of a ${type}, or ${SHAPES[type]} in JSON`
+}
+
+/**
+ * The export of a counter, set or map as bare JSON; any other value as it is. A counter becomes the text that increments
+ * write if the bucket is atomic, or if a JSON parser would round it.
+ */
+export function plainValueOf(value: Value, isAtomic: boolean): Value {
+  const type = exportedTypeOf(value)
+  const entries = type && entriesOf(type, value)
+  if (!entries) return value
+  const json = type === 'counter' ? (entries.get('') ?? '') : collectionJson(type, entries)
+  const isText = type === 'counter' && (isAtomic || !Number.isSafeInteger(Number(json)))
+  return { ...value, bytes: Buffer.from(json), contentType: isText ? 'text/plain' : 'application/json' }
+}
+
+function exportedTypeOf({ contentType }: Value): DataType | null {
+  return contentType.startsWith(TYPE_PARAMETER) ? dataTypeOf(contentType.slice(TYPE_PARAMETER.length)) : null
+}
+
+function collectionJson(type: 'set' | 'map', entries: Entries): string {
+  const items = [...entries].map(([name, json]) => JSON.stringify(name) + (json && `:${json}`)).join()
+  return type === 'set' ? `[${items}]` : `{${items}}`
 }
 
 export function areEqual(type: DataType, a: Value, b: Value): boolean {
@@ -43,19 +75,24 @@ export function changeOf(type: DataType, wanted: Value, stored: Value | undefine
       body: JSON.stringify({ by: String(BigInt(next.get('') ?? 0) - BigInt(held.get('') ?? 0)) }),
     }
   const remove = JSON.stringify([...held.keys()].filter((name) => !next.has(name)))
-  const entries = [...next].map(([name, json]) => JSON.stringify(name) + (json && `:${json}`)).join()
-  return { op: 'update', body: `{${type === 'set' ? `"add":[${entries}]` : `"set":{${entries}}`},"remove":${remove}}` }
+  return {
+    op: 'update',
+    body: `{"${type === 'set' ? 'add' : 'set'}":${collectionJson(type, next)},"remove":${remove}}`,
+  }
 }
 
 function entriesOf(type: DataType, { bytes, contentType, contentEncoding }: Value): Entries | null {
   const isExport = contentType.startsWith(TYPE_PARAMETER)
-  if (contentEncoding !== null || (isExport && contentType !== TYPE_PARAMETER + type)) return null
+  if (contentEncoding !== null || !isUtf8(bytes) || (isExport && contentType !== TYPE_PARAMETER + type)) return null
   try {
     const json = parseKeepingDigits(bytes.toString())
     const value = isExport ? (json as { value: unknown }).value : json
     const text = JSON.stringify(value)
-    if (type === 'counter')
-      return /^"?-?\d+"?$/.test(text) ? new Map([['', String(BigInt(text.replaceAll('"', '')))]]) : null
+    if (type === 'counter') {
+      const sum = /^"?-?\d+"?$/.test(text) ? BigInt(text.replaceAll('"', '')) : null
+      // Concurrent increments may have taken an exported counter beyond the range.
+      return sum !== null && (isExport || isInt64(sum)) ? new Map([['', String(sum)]]) : null
+    }
     if (type === 'set')
       return Array.isArray(value) && value.every((item) => typeof item === 'string')
         ? new Map(value.map((name) => [name, '']))

@@ -122,6 +122,7 @@ class Import {
       ttl,
       // With a sloppy quorum, a write succeeds with fewer primary replicas than a quorum read needs.
       readLevels: overwrite === true ? this.#bucket.readLevels : [...this.#bucket.readLevels, 1],
+      onConversion: (notice) => warn(this.#io, notice),
       onOutcome: (outcome, key, label) => {
         tally.add(outcome, () => `${label}, key ${quote(key)}`)
         const fraction = this.#source.bytes === 0 ? null : this.#bytesRead / this.#source.bytes

@@ -16,6 +16,7 @@ import { BackupFile, type BackupHeader } from './backup-format.ts'
 import { BucketWriter, type WriterOptions } from './bucket-writer.ts'
 import type { Bucket } from './buckets.ts'
 import { Connection } from './connection.ts'
+import { dataTypeOf } from './data-types.ts'
 import { BrokenInput } from './input/item.ts'
 import { prepareBuckets, type SettingsFlags } from './restore-buckets.ts'
 import { counted, Stopwatch, Tally } from './summary.ts'
@@ -182,17 +183,23 @@ async function load(
     progress.update(++done / keys, `${bucket}: ${counted(done, 'key')}, ${stopwatch.rate(done)}/s`)
     if (tally.mustStop) writer?.stop()
   }
-  const options = { policy: overwrite === true ? 'replace' : 'keep', concurrency, w, onOutcome } as const
+  const onConversion = (notice: string): void => warn(io, notice)
+  const options = { policy: overwrite === true ? 'replace' : 'keep', concurrency, w, onOutcome, onConversion } as const
   try {
     let name = ''
+    let saved: BackupHeader['buckets'] = []
     for await (const part of backup.parts(() => {})) {
       if (tally.mustStop) break
       if (part.type === 'record') await writer?.add(part.record, name)
-      else if (part.type === 'bucket') {
+      else if (part.type === 'header') saved = part.header.buckets
+      else {
         await writer?.finish()
         name = part.name
         const bucket = buckets.get(name)
-        writer = bucket ? new BucketWriter(connection, bucket, { ...options, readLevels: bucket.readLevels }) : null
+        const isPlain = dataTypeOf(String(saved.find((one) => one.name === name)?.settings['conflict'])) === null
+        writer = bucket
+          ? new BucketWriter(connection, bucket, { ...options, isPlain, readLevels: bucket.readLevels })
+          : null
       }
     }
     await writer?.finish()
