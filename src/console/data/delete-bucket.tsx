@@ -1,4 +1,4 @@
-// Deletes a bucket after the user has confirmed it in writing.
+// Deletes or clears a bucket after the user has confirmed it in writing.
 
 import { useState } from 'preact/hooks'
 import { request, segment } from '../api/http.ts'
@@ -7,24 +7,35 @@ import { Dialog, Form, TextField } from '../ui/form.tsx'
 import { Failure } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
 
-export function DeleteBucketDialog(props: { bucket: string; onClose: () => void; onDeleted: () => void }) {
-  const { bucket, onClose, onDeleted } = props
+const ACTIONS = {
+  delete: { verb: 'Delete', method: 'DELETE', suffix: '', drops: 'keys and settings on every member' },
+  clear: { verb: 'Clear', method: 'POST', suffix: '/clear', drops: 'keys on every member, and keeps its settings' },
+} as const
+
+export function DeleteBucketDialog(props: {
+  bucket: string
+  kind: keyof typeof ACTIONS
+  onClose: () => void
+  onDeleted: () => void
+}) {
+  const { bucket, kind, onClose, onDeleted } = props
+  const { verb, method, suffix, drops } = ACTIONS[kind]
   const [typed, setTyped] = useState('')
   const action = useAction()
   // Not every name can be typed.
-  const word = /^[!-~]{1,40}$/.test(bucket) ? bucket : 'delete'
-  const remove = (): Promise<void> => request(`v1/buckets/${segment(bucket)}`, { method: 'DELETE' }).then(onDeleted)
+  const word = /^[!-~]{1,40}$/.test(bucket) ? bucket : kind
+  const remove = (): Promise<void> => request(`v1/buckets/${segment(bucket)}${suffix}`, { method }).then(onDeleted)
   return (
     <Dialog
       title={
         <>
-          Delete <Visible text={bucket} />
+          {verb} <Visible text={bucket} />
         </>
       }
       onClose={onClose}
     >
       <Form onSubmit={() => typed === word && action.run(remove)}>
-        <p>This drops the bucket’s keys and settings on every member. It cannot be undone.</p>
+        <p>This drops the bucket’s {drops}. It cannot be undone.</p>
         <TextField label={`Type ${word} to confirm`} value={typed} onChange={setTyped} autofocus />
         <Failure error={action.error} />
         <footer>
@@ -32,7 +43,7 @@ export function DeleteBucketDialog(props: { bucket: string; onClose: () => void;
             Cancel
           </button>
           <button class="primary danger" disabled={typed !== word || action.isBusy}>
-            Delete bucket
+            {verb} bucket
           </button>
         </footer>
       </Form>

@@ -72,7 +72,7 @@ export function DataScreen({ route: { bucket, key }, identity }: { route: Route;
 function BucketView(props: { bucket: string; keyName: string | undefined; identity: Identity; onChanged: () => void }) {
   const { bucket, keyName, identity, onChanged } = props
   const state = useLoad((signal) => readBucket(bucket, signal), [bucket])
-  const [dialog, setDialog] = useState<'settings' | 'delete' | null>(null)
+  const [dialog, setDialog] = useState<'settings' | 'clear' | 'delete' | null>(null)
   const [writes, setWrites] = useState(0)
   const back = (
     <a class="back" href={hrefOf({ screen: 'data', bucket: keyName && bucket })}>
@@ -106,6 +106,9 @@ function BucketView(props: { bucket: string; keyName: string | undefined; identi
           <div class="row">
             <button type="button" onClick={() => setDialog('settings')}>
               Settings…
+            </button>
+            <button type="button" class="danger" onClick={() => setDialog('clear')}>
+              Clear bucket…
             </button>
             <button type="button" class="danger" onClick={() => setDialog('delete')}>
               Delete bucket…
@@ -144,13 +147,16 @@ function BucketView(props: { bucket: string; keyName: string | undefined; identi
           }}
         />
       )}
-      {dialog === 'delete' && (
+      {(dialog === 'clear' || dialog === 'delete') && (
         <DeleteBucketDialog
           bucket={bucket}
+          kind={dialog}
           onClose={close}
           onDeleted={() => {
             onChanged()
-            go({ screen: 'data' })
+            close()
+            setWrites((count) => count + 1)
+            go(dialog === 'clear' ? { screen: 'data', bucket } : { screen: 'data' })
           }}
         />
       )}
