@@ -1,15 +1,19 @@
-// Checks G17 on a bucket that is deleted and used again many times. It has its own ledger, because the history of a key
+// Checks G17 on a bucket that is deleted or cleared and used again many times. For its keys, a clear counts as a deletion.
+// It has its own ledger, because the history of a key
 // does not describe deletions of its bucket. Every write has a unique value and supersedes nothing.
 //
 // A value is *deleted* once a deletion that began after its write began has been acknowledged. The checks are:
 // - A read or listing that begins afterwards does not show it.
 // - No node stores it in a later bucket, or keeps it for ever.
 // - A context from before an acknowledged deletion makes no read fail and supersedes no value.
+// - A clear keeps the settings, and does not bring back those that a concurrent deletion has dropped.
 
 import { bucketNameOf, parseStoredName } from '../../core/bucket-generation.ts'
 import { decodeRecord } from '../../core/causality/record.ts'
 import type { Version } from '../../core/causality/version.ts'
+import { FIXED_SETTINGS } from '../../core/membership/bucket-settings.ts'
 import type { GetOutcome } from '../../coordinator/operations.ts'
+import type { BucketState } from '../../node/api.ts'
 import type { World } from '../world.ts'
 
 export const RECYCLED = 'recycled'
@@ -92,6 +96,19 @@ export class DeletionLedger {
     for (const key of keys)
       if (!writes.some((write) => write.key === key && write.beganAt > deletedBefore))
         this.#report(`a listing through ${host} shows ${key}, which was deleted with its bucket`)
+  }
+
+  checkDeleted(host: string, after: BucketState): void {
+    if (after.configured) this.#report(`${host} has the settings of a bucket that was just deleted`)
+  }
+
+  /** The host may learn during the clear that the bucket is configured. */
+  checkCleared(host: string, before: BucketState, after: BucketState): void {
+    if (
+      before.configured &&
+      !(after.configured && FIXED_SETTINGS.every((name) => after.settings[name] === before.settings[name]))
+    )
+      this.#report(`clearing a bucket through ${host} changed its settings`)
   }
 
   /**

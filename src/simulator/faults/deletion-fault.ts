@@ -1,9 +1,10 @@
-// Deletes a bucket at a bad moment, and uses its name again with other settings. One host is cut off from all others
+// Deletes or clears a bucket at a bad moment, or both at once, and uses its name again. One host is cut off from all others
 // except the coordinator of the deletion. The coordinator still reaches every member, so the deletion can succeed while
 // hints are outstanding and writes are in flight. Other faults overlap as they come.
 
 import type { CausalContext } from '../../core/causality/context-token.ts'
 import { QuorateError } from '../../errors.ts'
+import type { DeleteBucketOutcome } from '../../node/api.ts'
 import type { QuorateNode } from '../../node/node.ts'
 import { DeletionLedger, isRecycled, RECYCLED } from '../checkers/bucket-deletion.ts'
 import type { SeededRandom } from '../seeded-random.ts'
@@ -13,6 +14,8 @@ import { tally } from '../world.ts'
 import type { FaultContext } from './fault-context.ts'
 import type { NetworkFaultKinds } from './network-faults.ts'
 import { between } from './network-shapes.ts'
+
+type Removal = 'delete' | 'clear' | 'both'
 
 const KEYS = ['r0', 'r1', 'r2', 'r3']
 const TIMEOUT_MS = 600
@@ -32,10 +35,14 @@ export class DeletionFaultKind {
   /** The generation that the last acknowledged deletion began. */
   #generation = 0
   #isRunning = false
+  /** A deletion has begun and is not confirmed, so it may take effect at any time. */
+  #mayBeDeleted = false
+  readonly #removals: SeededRandom
 
   constructor(context: FaultContext, network: NetworkFaultKinds) {
     this.#context = context
     this.#network = network
+    this.#removals = context.world.cluster.random.fork('removals of a bucket')
     this.#ledger = new DeletionLedger(context.world)
   }
 
@@ -54,7 +61,7 @@ export class DeletionFaultKind {
     await this.#writeAll(random, writers)
     const inFlight = this.#writeAll(random, [away, ...writers])
     await wait(time, random.exponential(5))
-    await this.#delete(through)
+    await this.#delete(through, this.#removals.pick(['delete', 'delete', 'clear', 'both'] as const))
     await this.#readAll(random)
     const settings = { n: random.pick([2, 3, 3, 5]), conflict: random.pick(['siblings', 'siblings', 'lww'] as const) }
     await this.#ask(through, (node) => node.putBucket(RECYCLED, settings))
@@ -80,7 +87,7 @@ export class DeletionFaultKind {
     if (leftover !== null && world.isWatched) world.violations.add('G17', leftover)
   }
 
-  async #delete(through: Host): Promise<void> {
+  async #delete(through: Host, removal: Removal): Promise<void> {
     const { cluster, operations, trace } = this.#context.world
     for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
       const contexts = new Map(this.#contexts)
@@ -88,9 +95,12 @@ export class DeletionFaultKind {
         [...(node?.components?.storage.hints.buckets() ?? [])].some(isRecycled),
       )
       const acknowledge = this.#ledger.beginDeletion()
-      const { type } = (await this.#ask(through, (node) => node.deleteBucket(RECYCLED))) ?? { type: 'broken' }
-      trace(`the deletion of ${RECYCLED} through ${through.name} is ${type}`)
-      tally(operations, `delete bucket ${type}${type === 'deleted' && hasHints ? ' with hints outstanding' : ''}`)
+      const type = await this.#remove(through, removal)
+      trace(`${removal} of ${RECYCLED} through ${through.name}: ${type}`)
+      tally(
+        operations,
+        `${removal === 'clear' ? 'clear' : 'delete'} bucket ${type}${type === 'deleted' && hasHints ? ' with hints outstanding' : ''}`,
+      )
       if (type === 'deleted') {
         this.#oldContexts = contexts
         this.#generation = through.node?.components?.buckets.generationOf(RECYCLED) ?? Infinity
@@ -98,6 +108,31 @@ export class DeletionFaultKind {
       }
       await wait(this.#context.time, PAUSE_MS)
     }
+  }
+
+  /** Checks what becomes of the settings, and returns the type of the outcome. */
+  async #remove(through: Host, removal: Removal): Promise<string> {
+    const { world, time } = this.#context
+    const clear = (host: Host): Promise<DeleteBucketOutcome | null> =>
+      this.#ask(host, async (node) => {
+        const before = node.getBucket(RECYCLED)
+        const outcome = await node.clearBucket(RECYCLED)
+        if (!this.#mayBeDeleted) this.#ledger.checkCleared(node.name, before, node.getBucket(RECYCLED))
+        return outcome
+      })
+    if (removal === 'clear') return (await clear(through))?.type ?? 'broken'
+    this.#mayBeDeleted = true
+    const clearing = removal === 'both' ? clear(this.#removals.pick(world.cluster.hosts)) : undefined
+    if (clearing) await wait(time, this.#removals.exponential(2))
+    const deletion = await this.#ask(through, (node) => node.deleteBucket(RECYCLED))
+    const cleared = await clearing
+    // A clear without a definite outcome may drop later writes.
+    if (cleared === null || cleared?.type === 'unconfirmed') return 'unconfirmed'
+    if (deletion?.type === 'deleted' && through.serving && through.node) {
+      this.#mayBeDeleted = false
+      this.#ledger.checkDeleted(through.name, through.node.getBucket(RECYCLED))
+    }
+    return deletion?.type ?? 'broken'
   }
 
   async #writeAll(random: SeededRandom, hosts: readonly Host[], contexts = this.#oldContexts): Promise<void> {

@@ -75,6 +75,52 @@ test.each([{}, { n: 5, conflict: 'lww' }, { n: 1, durability: 'memory' }] as con
   },
 )
 
+test('a cleared bucket loses its keys, and has its settings on every node throughout', async () => {
+  const scenario = await Scenario.begin({ bucket: { conflict: 'lww', n: 4, ttlSeconds: 3600 } })
+  const { cluster, r0, r1 } = scenario
+  const before = nodeOf(r0).getBucket(BUCKET)
+  await fill(scenario, r0, 20)
+  let outcome: DeleteBucketOutcome | undefined
+  void nodeOf(r1)
+    .clearBucket(BUCKET)
+    .then((given) => (outcome = given))
+  await scenario.until(() => {
+    for (const host of cluster.hosts) expect(nodeOf(host).getBucket(BUCKET)).toEqual(before)
+    return outcome !== undefined
+  })
+  expect(outcome).toEqual({ type: 'deleted' })
+  await scenario.write(r0, 'new')
+  expect(await listed(scenario, r1)).toEqual([KEY])
+  await untilConverged(scenario, 4)
+})
+
+test('clears never undo a concurrent deletion, and no write that expects the mode lands in another', async () => {
+  const scenario = await Scenario.begin({ nodes: 3 })
+  const { cluster, r0, r1, r2 } = scenario
+  for (let delayMs = 0; delayMs < 30; delayMs += 0.5) {
+    await create(scenario, r0, { conflict: 'lww' })
+    const clears = [r0, r1].map(async (host) => {
+      for (let left = 3; left > 0; left--) await nodeOf(host).clearBucket(BUCKET)
+    })
+    await cluster.time.runFor(delayMs)
+    const write = scenario.beginPut(r0, 'cached', { expectConflict: 'lww' })
+    await removed(scenario, r2)
+    await cluster.time.runToCompletion(Promise.all([...clears, write]))
+    for (const host of cluster.hosts) expect(nodeOf(host).getBucket(BUCKET).configured, `${delayMs} ms`).toBe(false)
+    expect(await listed(scenario, r1)).toEqual([])
+  }
+})
+
+test('a bucket cannot be cleared while a member would delete it by the rule of level 1', async () => {
+  const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'lww' } })
+  const { cluster, r0, r1 } = scenario
+  await scenario.kill(r1)
+  configure(r1, { featureLevel: 1 })
+  await scenario.restart(r1)
+  const outcome = await cluster.time.runToCompletion(nodeOf(r0).clearBucket(BUCKET))
+  expect(outcome).toMatchObject({ type: 'upgrade-required', members: [r1.name] })
+})
+
 test('other buckets keep their keys, and repair goes quiet', async () => {
   const scenario = await Scenario.begin()
   const { cluster, r0 } = scenario
