@@ -24,7 +24,12 @@ export interface Removal {
 export interface Ledger {
   readonly additions: Addition[]
   readonly removals: Removal[]
+  /** Whether writes give the key an expiry. Any addition may then be gone, but none that was removed may be back. */
+  readonly expires?: boolean
 }
+
+/** The names in a value, each with the ids that the value shows for it, or null if it shows none. */
+export type Shown = ReadonlyMap<string, readonly number[] | null>
 
 /** The ids of the increments in a counter's value, or a description of why no set of increments gives it. */
 export function incrementsIn(value: bigint): readonly number[] | string {
@@ -36,13 +41,10 @@ export function incrementsIn(value: bigint): readonly number[] | string {
     : `increment ${twice} counts ${digits[twice]} times`
 }
 
-/**
- * What is wrong with a value, or null. `shown` has the names in the value, each with the ids that the value shows for it,
- * or null if it shows none. Only a final value must reflect every safe operation.
- */
+/** What is wrong with a value, or null. Only a final value must reflect every safe operation. */
 export function whyWrong(
-  { additions, removals }: Ledger,
-  shown: ReadonlyMap<string, readonly number[] | null>,
+  { additions, removals, expires }: Ledger,
+  shown: Shown,
   judging: { readonly isFinal: boolean; readonly keepsEach: boolean },
 ): string | null {
   const isGone = (addition: Addition): boolean =>
@@ -53,7 +55,7 @@ export function whyWrong(
     const stray = ids?.find((id) => !candidates.some((addition) => addition.id === id))
     if (stray !== undefined) return `addition ${stray} to "${name}" is there, but was refused or removed`
   }
-  if (!judging.isFinal) return null
+  if (!judging.isFinal || expires === true) return null
   for (const { name, id, start, fate } of additions) {
     const mayBeRemoved = removals.some((removal) => (removal.name ?? name) === name && removal.sawUntil >= start)
     const isShown = judging.keepsEach ? shown.get(name)?.includes(id) === true : shown.has(name)

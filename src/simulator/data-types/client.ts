@@ -1,11 +1,13 @@
 // A client of the workload of counters, sets and maps. It sends operations through random nodes, retries those that have
 // an idempotency key through others, and records each in the key's ledger.
 
-import type { Coordinator, Failure, GetOutcome, KeyOptions, Receipt } from '../../coordinator/operations.ts'
+import type { Coordinator, Failure, GetOutcome, KeyOptions, PutOptions, Receipt } from '../../coordinator/operations.ts'
 import { QuorateError } from '../../errors.ts'
-import { type Addition, incrementsIn, type Ledger, type Removal, whyWrong } from '../checkers/ledger.ts'
+import { expirySlackMs } from '../checkers/expiry.ts'
+import { type Addition, incrementsIn, type Ledger, type Removal, type Shown, whyWrong } from '../checkers/ledger.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import type { Host } from '../simulated-cluster.ts'
+import { WALL_EPOCH_MS } from '../simulated-process.ts'
 import { tally, type World } from '../world.ts'
 import type { DATA_TYPES } from './plan.ts'
 
@@ -16,14 +18,20 @@ export interface TypedKey extends Ledger {
   readonly completed: Set<Addition>
   /** Those that were acknowledged with a strict receipt. */
   readonly strict: Set<Addition>
+  /** No client begins another operation, so concurrent versions stay unmerged until one of them expires. */
+  isClosed: boolean
 }
 
 type Written = { readonly type: 'incremented' | 'updated' | 'deleted'; readonly receipt: Receipt } | Failure
+
+type Expiry = Pick<PutOptions, 'ttlMs' | 'expiresAtMs'>
 
 const NAMES = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']
 const TIMEOUTS_MS = [15, 100, 400, 400]
 /** How much later than its timeout a node may answer before the client gives up on it. */
 const LATE_MS = 50
+/** Values expire only at multiples of this time, so that a client can tell that nothing expired during its removal. */
+export const EXPIRY_STEP_MS = 1200
 
 export class DataTypeClient {
   readonly random: SeededRandom
@@ -36,7 +44,8 @@ export class DataTypeClient {
 
   async operate(key: TypedKey): Promise<void> {
     const choice = this.random.next()
-    if (choice < 0.03) await this.#remove(key, null)
+    if (key.expires && key.additions.length > 3 && choice > 0.8) await this.#close(key)
+    else if (choice < 0.03) await this.#remove(key, null)
     else if (choice < 0.3 && key.bucket !== 'counter') await this.#remove(key, this.random.pick(NAMES))
     else if (choice < 0.4) await this.read(key, null, false)
     else await this.#add(key)
@@ -47,7 +56,7 @@ export class DataTypeClient {
     key: TypedKey,
     host: Host | null,
     isFinal: boolean,
-  ): Promise<{ outcome: GetOutcome; json: string } | null> {
+  ): Promise<{ outcome: GetOutcome; json: string; shown: Shown | string } | null> {
     const outcome = await this.#send(key, host, (coordinator, options) =>
       coordinator.get(isFinal ? { ...options, r: 'one', timeoutMs: 1000 } : options),
     )
@@ -59,14 +68,25 @@ export class DataTypeClient {
       typeof shown === 'string' ? shown : whyWrong(key, shown, { isFinal, keepsEach: key.bucket === 'counter' })
     if (why !== null && this.#world.isWatched)
       this.#world.violations.add('G20', `${key.bucket} ${key.key} is ${json}: ${why}`)
-    return { outcome, json }
+    return { outcome, json, shown }
   }
 
-  async #add(key: TypedKey): Promise<void> {
+  /** The key's last writes: a removal whose version expires, and a concurrent addition that never does. */
+  async #close(key: TypedKey): Promise<void> {
+    key.isClosed = true
+    const isCounter = key.bucket === 'counter'
+    let adding: Promise<void> | undefined
+    await this.#remove(key, isCounter ? null : '', () => (adding = this.#add(key, { ttlMs: null })))
+    if (isCounter) await this.#add(key, this.#soon())
+    await adding
+  }
+
+  async #add(key: TypedKey, expiry: Expiry = this.#expiry(key)): Promise<void> {
     const { random } = this
     const { bucket, additions } = key
-    const name = bucket === 'counter' ? '' : random.pick(NAMES)
     const id = additions.length
+    // A set does not show which add of a name it holds, and the earlier ones may have expired.
+    const name = bucket === 'counter' ? '' : random.pick(NAMES) + (key.expires && bucket === 'set' ? id : '')
     const addition: Addition = { name, id, start: this.#world.cluster.time.now, fate: 'unknown' }
     additions.push(addition)
     const retry = random.chance(0.7) ? { idempotencyKey: `${id}` } : null
@@ -74,10 +94,11 @@ export class DataTypeClient {
     for (let attempt = 1; attempt <= (retry ? 3 : 1); attempt++) {
       const outcome = await this.#send<Written>(key, null, (coordinator, options) =>
         bucket === 'counter'
-          ? coordinator.increment({ ...options, ...retry, by: 4n ** BigInt(id) })
+          ? coordinator.increment({ ...options, ...retry, ...expiry, by: 4n ** BigInt(id) })
           : coordinator.update({
               ...options,
               ...retry,
+              ...expiry,
               remove: [],
               ...(bucket === 'set' ? { add: [name] } : { set: [[name, `${id}`]] }),
             }),
@@ -95,28 +116,54 @@ export class DataTypeClient {
     if (!mayApply) addition.fate = 'not-applied'
   }
 
-  /** Reads the key, and removes one name or all under that read's context. A counter is deleted at a strict level. */
-  async #remove(key: TypedKey, name: string | null): Promise<void> {
+  /**
+   * Reads the key, and removes one name or all under that read's context. A counter is deleted at a strict level. `race`
+   * is called as the removal is sent.
+   */
+  async #remove(key: TypedKey, prefix: string | null, race?: () => unknown): Promise<void> {
     const { time } = this.#world.cluster
     const isCounter = key.bucket === 'counter'
-    const earlier = [...key.strict].filter(
-      (addition) => key.completed.has(addition) && (name ?? addition.name) === addition.name,
-    )
+    const completed = [...key.strict].filter((addition) => key.completed.has(addition))
+    const startStep = this.#stepAt(-1)
     const read = await this.read(key, null, false)
-    if (read?.outcome.type !== 'found') return
+    if (read?.outcome.type !== 'found' || typeof read.shown === 'string') return
+    const { shown } = read
     const { context, receipt } = read.outcome
+    const name = prefix === null ? null : (shown.keys().find((other) => other.startsWith(prefix)) ?? prefix)
+    const earlier = completed.filter(
+      (addition) => (name ?? addition.name) === addition.name && (!key.expires || isAmong(shown, addition)),
+    )
     const removal: Removal = { name, sawUntil: isCounter ? Infinity : time.now, saw: [] }
     key.removals.push(removal)
+    const expiry = race ? this.#soon() : this.#expiry(key)
+    race?.()
     const outcome = await this.#send<Written>(key, null, (coordinator, options) =>
       name === null
         ? coordinator.delete(isCounter ? { ...options, r: 'quorum', sloppy: false } : { ...options, context })
-        : coordinator.update({ ...options, context, remove: [name] }),
+        : coordinator.update({ ...options, ...expiry, context, remove: [name] }),
     )
     this.#note(key, `remove ${name ?? 'all'} of ${read.json}`, outcome)
     if (fateOf(outcome) === 'not-applied') removal.sawUntil = -Infinity
     if (outcome === null || fateOf(outcome) !== 'acknowledged') return
     removal.sawUntil = Math.min(removal.sawUntil, time.now)
+    // A removal takes nothing that has just expired, and a concurrent write may have renewed that.
+    if (key.expires && this.#stepAt(1) !== startStep) return
     if (this.#isSafe(outcome.receipt) && receipt.guarantee === 'strict') removal.saw = earlier
+  }
+
+  #expiry({ expires }: TypedKey): Expiry {
+    if (!expires || this.random.chance(0.2)) return {}
+    return this.random.chance(0.4) ? { ttlMs: null } : this.#soon()
+  }
+
+  #soon(): Expiry {
+    return { expiresAtMs: (this.#stepAt(1) + this.random.pick([1, 1, 2])) * EXPIRY_STEP_MS }
+  }
+
+  /** The expiry steps that have passed by the slowest (−1) or the fastest (1) clock. */
+  #stepAt(side: -1 | 1): number {
+    const nowMs = WALL_EPOCH_MS + this.#world.cluster.time.now
+    return Math.floor((nowMs + (side * expirySlackMs(this.#world)) / 2) / EXPIRY_STEP_MS)
   }
 
   #isSafe({ guarantee }: Receipt): boolean {
@@ -154,7 +201,11 @@ function fateOf(outcome: Written | null): 'acknowledged' | 'unknown' | 'not-appl
   return 'outcome' in outcome ? outcome.outcome : 'not-applied'
 }
 
-function shownIn({ bucket }: TypedKey, value: unknown): Map<string, readonly number[] | null> | string {
+function isAmong(shown: Shown, { name, id }: Addition): boolean {
+  return shown.has(name) && (shown.get(name)?.includes(id) ?? true)
+}
+
+function shownIn({ bucket }: TypedKey, value: unknown): Shown | string {
   if (value === undefined) return new Map()
   if (bucket === 'set') return new Map((value as string[]).map((name) => [name, null]))
   if (bucket === 'map')

@@ -4,7 +4,7 @@
 import { type RunOptions, runSeed, type SeedResult, type Stage } from '../run.ts'
 import { wait } from '../virtual-clock.ts'
 import type { World } from '../world.ts'
-import { DataTypeClient, type TypedKey } from './client.ts'
+import { DataTypeClient, EXPIRY_STEP_MS, type TypedKey } from './client.ts'
 import { DATA_TYPES, dataTypePlanOf } from './plan.ts'
 
 const CLIENTS = 5
@@ -26,9 +26,9 @@ export async function runDataTypeSeed(seed: number, options: RunOptions = {}): P
 
   const keyOf = (bucket: TypedKey['bucket']): TypedKey => {
     const last = keys.findLast((key) => key.bucket === bucket)
-    if (last !== undefined && last.additions.length < ADDITIONS_AT_FIRST) return last
-    const key = { bucket, key: `k${keys.length}`, additions: [], removals: [] }
-    keys.push({ ...key, completed: new Set(), strict: new Set() })
+    if (last?.isClosed === false && last.additions.length < ADDITIONS_AT_FIRST) return last
+    const key = { bucket, key: `k${keys.length}`, additions: [], removals: [], expires: keys.length % 2 === seed % 2 }
+    keys.push({ ...key, completed: new Set(), strict: new Set(), isClosed: false })
     return keyOf(bucket)
   }
 
@@ -40,7 +40,7 @@ export async function runDataTypeSeed(seed: number, options: RunOptions = {}): P
       const client = new DataTypeClient(world, `client-${number}-${i}`)
       for (; !isOver(); operationCount++) {
         await wait(time, client.random.exponential(world.plan.meanThinkMs))
-        const open = keys.filter(({ additions }) => additions.length < ADDITIONS_MAX)
+        const open = keys.filter(({ additions, isClosed }) => !isClosed && additions.length < ADDITIONS_MAX - 1)
         const revisits = open.length > 0 && client.random.chance(number === 1 ? 0.05 : 0.6)
         await client.operate(revisits ? client.random.pick(open) : keyOf(client.random.pick(DATA_TYPES)))
       }
@@ -58,6 +58,8 @@ export async function runDataTypeSeed(seed: number, options: RunOptions = {}): P
   }
 
   const afterwards = async ({ world }: Stage): Promise<void> => {
+    // No value may expire between the reads of one key.
+    await world.cluster.time.runFor(3 * EXPIRY_STEP_MS)
     await world.cluster.time.runToCompletion(Promise.all(keys.map((key) => judge(world, key))))
   }
 
