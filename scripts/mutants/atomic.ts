@@ -73,8 +73,8 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'repair/tombstone-gc.ts',
-        '    if (spentAtMs < spentBeforeMs) onSpentRegister?.({ partition, bucket, key })\n',
-        '    if (spentAtMs < spentBeforeMs) replica.remove(partition, entry)\n',
+        '    if (spentAtMs < criteria.spentBeforeMs) onSpentRegister?.({ partition, bucket, key })\n',
+        '    if (spentAtMs < criteria.spentBeforeMs) replica.remove(partition, entry)\n',
       ),
     ],
   },

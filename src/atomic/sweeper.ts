@@ -1,5 +1,6 @@
-// Removes the registers of deleted and expired keys. Tombstone GC offers them, and the key's first primary replica acts:
-// 1. It has the register written as absent, and waits until the register remembers no result.
+// Removes the registers of deleted and expired keys. Tombstone GC offers them, and the key's first reachable primary acts:
+// 1. It has the register written as absent, and waits until the register remembers no result. A majority suffices, so
+//    the value's memory is freed while a replica is down.
 // 2. Every acceptor promises a ballot above the register's revision, and reports a vote for that same register. No older
 //    proposal can be accepted or chosen as a base after that.
 // 3. It proposes a tombstone under that ballot, which tombstone GC purges like any other.
@@ -8,7 +9,7 @@
 
 import { newestOf } from '../core/atomic/paxos.ts'
 import type { Command } from '../core/atomic/proposal.ts'
-import { decodeRegister, type Register } from '../core/atomic/register.ts'
+import { decodeRegister } from '../core/atomic/register.ts'
 import { OpenWindow } from '../core/atomic/result-window.ts'
 import type { KeyName } from '../replica/replica.ts'
 import { idOf } from './acceptor.ts'
@@ -37,9 +38,12 @@ export class Sweeper {
   }
 
   offer(name: KeyName): void {
-    const { clusterView, background } = this.#deps
+    const { clusterView, background, canAsk } = this.#deps
     const { ring, self } = clusterView()
-    if (ring.primaries(name.partition)[0] !== self || this.#offered.size >= OFFERED_MAX) return
+    const primaries = ring.primaries(name.partition)
+    if (primaries.find(canAsk) !== self || this.#offered.size >= OFFERED_MAX) return
+    // Registers that only wait for a replica must not crowd out those that still hold a value.
+    if (!primaries.every(canAsk) && !this.#needsRewrite(name)) return
     this.#offered.set(idOf(name), name)
     if (this.#workers < WORKERS_MAX) background(this.#work())
   }
@@ -60,9 +64,7 @@ export class Sweeper {
 
   async #sweep(name: KeyName): Promise<void> {
     const { acceptor, ballots, clock, clusterView, canAsk } = this.#deps
-    const found = acceptor.held(name).register
-    if (found !== null && this.#needsRewrite(decodeRegister(found)))
-      await this.#proposer.submit(name, REWRITE, BUDGET_MS, null)
+    if (this.#needsRewrite(name)) await this.#proposer.submit(name, REWRITE, BUDGET_MS, null)
     const own = acceptor.held(name)
     const register = own.register && decodeRegister(own.register)
     if (register === null || register.value !== null || register.results !== null) return
@@ -82,8 +84,11 @@ export class Sweeper {
   }
 
   /** Whether a round would remove the value or the results, or start the clock by which the results age. */
-  #needsRewrite({ value, results, writers }: Register): boolean {
-    const { clock, nowMs, run } = this.#deps
+  #needsRewrite(name: KeyName): boolean {
+    const { acceptor, clock, nowMs, run } = this.#deps
+    const { register } = acceptor.held(name)
+    if (register === null) return false
+    const { value, results, writers } = decodeRegister(register)
     if (value !== null) return (value.expiresAtMs ?? Infinity) <= nowMs()
     if (results === null) return false
     return writers.at(-1)?.run !== run() || new OpenWindow(results, true, clock.monotonic()).close() === null

@@ -38,10 +38,7 @@ export class ClockWatch {
    * exactly when `isOff` is true. The maximum would make one wrong clock look like a fault on every node.
    */
   get offsetMs(): number {
-    const now = this.#clock.monotonic()
-    const skewMs = this.#clock.now() - now
-    const fresh = [...this.#samples.values()].filter(({ at }) => at >= now - SAMPLE_LIFETIME_MS)
-    const distances = fresh.map((sample) => this.#distanceMs(sample, skewMs)).sort((a, b) => a - b)
+    const distances = this.#distancesMs().sort((a, b) => a - b)
     return distances[(distances.length - 1) >> 1] ?? 0
   }
 
@@ -57,6 +54,18 @@ export class ClockWatch {
       if (this.#distanceMs(sample, skewMs) > this.#boundMs) away++
     }
     return away > 0 && away * 2 > fresh
+  }
+
+  /** The number of recently sampled peers whose clocks are within the bound of this node's. */
+  get agreeing(): number {
+    return this.#distancesMs().filter((distanceMs) => distanceMs <= this.#boundMs).length
+  }
+
+  #distancesMs(): number[] {
+    const now = this.#clock.monotonic()
+    const skewMs = this.#clock.now() - now
+    const fresh = [...this.#samples.values()].filter(({ at }) => at >= now - SAMPLE_LIFETIME_MS)
+    return fresh.map((sample) => this.#distanceMs(sample, skewMs))
   }
 
   /**

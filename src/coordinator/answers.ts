@@ -25,7 +25,7 @@ import type { HybridTime } from '../core/causality/hybrid-clock.ts'
 import type { Version } from '../core/causality/version.ts'
 import type { KeyState } from '../core/causality/key-state.ts'
 import { entityTag } from '../core/causality/key-state-digest.ts'
-import { isMarker } from '../core/data-types/data-type.ts'
+import { hasRemovals } from '../core/data-types/data-type.ts'
 import { writeGuarantee } from '../core/quorum/guarantee.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import type { Failure, Found, NotFound, Precondition, Receipt } from './operations.ts'
@@ -59,7 +59,8 @@ export function answerOf(plan: Plan, found: ReadResult, given?: CausalContext): 
     return { type: 'not-found', context: context.seen.isEmpty ? null : context, receipt, ...spentIn(plan, held) }
   const etag = entityTag(versions)
   const answer: Found = { type: 'found', versions, context, etag, aliases: aliasesOf(versions, held), receipt }
-  return held.length > versions.length && held.some(isMarker) ? { ...answer, markers: held.filter(isMarker) } : answer
+  if (held.length === versions.length || !held.some(hasRemovals)) return answer
+  return { ...answer, removals: { versions: held, judgedAtMs: found.judgedAtMs } }
 }
 
 function spentIn({ settings }: Plan, [version]: readonly Version[]): { readonly spent: Version } | null {

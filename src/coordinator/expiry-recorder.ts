@@ -1,6 +1,8 @@
 // Makes an expiry permanent before a strict answer reports it (G15). Expiry is judged by clocks, and clocks can step
 // back, so the first strict read that finds an expired version replaces it with a tombstone on a write quorum. Values
 // that nobody reads after they expire cost nothing: tombstone GC purges them directly.
+//
+// A tombstone would lose the removals of a counter, set or map, so their versions are joined into one instead.
 
 import { liveOf, tokenTombstonesOf, uniteTokenTombstones, writesOf } from '../core/causality/attempts.ts'
 import { compareDots, formatDot, sameDot } from '../core/causality/dot.ts'
@@ -9,7 +11,8 @@ import { expiryTimestampOf } from '../core/causality/hybrid-clock.ts'
 import { greatestTimestamp, isLive, type Version } from '../core/causality/version.ts'
 import type { KeyState } from '../core/causality/key-state.ts'
 import { keyStateDigest } from '../core/causality/key-state-digest.ts'
-import { isMarker } from '../core/data-types/data-type.ts'
+import { hasRemovals, isMarker } from '../core/data-types/data-type.ts'
+import { joinedAfterExpiry } from '../core/data-types/expiry.ts'
 import { invariant } from '../errors.ts'
 import { writeReceipt } from './answers.ts'
 import { atBucketW, type Plan } from './plan.ts'
@@ -48,7 +51,7 @@ export class ExpiryRecorder {
     const id = `${plan.name.partition} ${keyStateDigest(read.keyState)} ${expired.map(({ dot }) => formatDot(dot)).join()}`
     let writing = this.#inFlight.get(id)
     if (!writing) {
-      writing = this.#writeTombstone(plan, read.keyState, expired).finally(() => this.#inFlight.delete(id))
+      writing = this.#writeTombstone(plan, read, expired).finally(() => this.#inFlight.delete(id))
       this.#inFlight.set(id, writing)
     }
     // Wait for half of the remaining time at most: a DELETE may still have to write.
@@ -63,15 +66,19 @@ export class ExpiryRecorder {
   /**
    * Returns the key's state with the tombstone in place of the expired versions, or null if the write was not strict.
    */
-  async #writeTombstone(plan: Plan, before: KeyState, expired: readonly Version[]): Promise<KeyState | null> {
+  async #writeTombstone(plan: Plan, read: ReadResult, expired: readonly Version[]): Promise<KeyState | null> {
+    const { keyState: before, judgedAtMs } = read
+    const joined = expired.some(hasRemovals) && joinedAfterExpiry(before.versions, plan.settings.conflict, judgedAtMs)
+    const replaced = joined ? before.versions : expired
     const version: Version = {
       dot: this.#deps.dotAllocator.next(plan.name.partition),
-      timestamp: expiryTimestampOf(greatestTimestamp(expired)),
+      timestamp: expiryTimestampOf(greatestTimestamp(replaced)),
       expiresAtMs: null,
       token: null,
       content: null,
+      ...joined,
     }
-    const kept = before.versions.filter((other) => !expired.includes(other))
+    const kept = before.versions.filter((other) => !replaced.includes(other))
     const keyState: KeyState = {
       versions: [...kept, version].sort((a, b) => compareDots(a.dot, b.dot)),
       seen: before.seen.union(DotSet.of(version.dot)),

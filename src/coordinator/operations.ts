@@ -180,8 +180,8 @@ export interface Found extends WithReceipt {
   readonly etag: string
   /** Maps the ETag of each hidden duplicate attempt to that of the visible one. A client may have received either. */
   readonly aliases?: ReadonlyMap<string, string> | undefined
-  /** The deletion markers next to the versions of a counter, set or map, until they are joined. */
-  readonly markers?: readonly Version[]
+  /** All versions of a counter, set or map that is yet to be joined, if some that are not live have removals. */
+  readonly removals?: { readonly versions: readonly Version[]; readonly judgedAtMs: number }
 }
 
 export interface NotFound extends WithReceipt {

@@ -62,9 +62,9 @@ export class DataTypeCoordinator {
     const second = outcome.type === 'quorum-not-met' ? withinReach(plan, this.#reach, clusterView()) : first
     if (second.r < first.r && clock.monotonic() < plan.deadlineAt) outcome = await read(second)
     if (outcome.type !== 'found') return outcome
-    const { versions, markers = [], ...found } = outcome
+    const { versions, removals, ...found } = outcome
     return this.#withWriter(plan, ({ kind }) => {
-      const state = stateOf(kind, [...versions, ...markers], 0)
+      const state = stateOf(kind, removals?.versions ?? versions, removals?.judgedAtMs ?? 0)
       const newest = versions.reduce((a, b) => (compareByTimestamp(b, a) > 0 ? b : a))
       const contentType = `application/json; quorate-type=${kind.name}`
       const shown: Version = { ...newest, content: { contentType, meta: NO_META, bytes: bodyOf(kind, state) } }

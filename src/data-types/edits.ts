@@ -19,7 +19,7 @@ import {
   SET,
   sizeOf,
 } from '../core/data-types/collection.ts'
-import { COUNTER, type Counter, valueOf } from '../core/data-types/counter.ts'
+import { COUNTER, type Counter, valueOf, wasDeleted } from '../core/data-types/counter.ts'
 import type { DataType } from '../core/data-types/data-type.ts'
 import { add, attemptsWith, compact, mayHaveForgotten } from '../core/data-types/tally.ts'
 import { NONE_RETIRED } from '../core/causality/actor.ts'
@@ -31,6 +31,8 @@ export interface Kind<State> extends DataType<State> {
   readonly editsPerWrite: number
   /** `seen` is what the read has seen. `ownsShare` says that the state includes this node's own record. */
   readonly prepare: (state: State, seen: DotSet, write: Carrier, ownsShare: boolean) => State
+  /** Whether the state has removals, given whether its history suggests so. */
+  readonly hasRemovals: (state: State, isLikely: boolean) => boolean
 }
 
 export type Refusal =
@@ -42,6 +44,8 @@ export interface Edit<State> {
   readonly recall: (state: State, write: Carrier) => 'same' | 'other' | null
   /** `exists` says whether the key has a value, before the edit and after it. */
   readonly apply: (state: State, write: Carrier, exists: boolean) => { state: State; exists: boolean } | Refusal
+  /** Whether the edit may remove or replace a part of this state. */
+  readonly removesFrom: (state: State) => boolean
   /** Whether the edit fails if its read does. Others go ahead with what is known, which may be nothing. */
   readonly needsRead: boolean
   /** Whether the edit adds to this node's share of a counter. */
@@ -54,6 +58,7 @@ export const COUNTERS: Kind<Counter> = {
   ...COUNTER,
   name: 'counter',
   editsPerWrite: 128,
+  hasRemovals: wasDeleted,
   prepare: ({ added, deleted }, seen, write, ownsShare) => ({
     added: compact(added, seen.retired, msOf(write), ownsShare ? write.dot : null),
     deleted: compact(deleted, NONE_RETIRED, msOf(write), null),
@@ -62,8 +67,9 @@ export const COUNTERS: Kind<Counter> = {
 
 // The state's own dots alone would leave a gap for every write to another key of the partition.
 const widen = (state: Collection, seen: DotSet): Collection => ({ ...state, seen: state.seen.union(seen) })
-export const SETS: Kind<Collection> = { ...SET, name: 'set', editsPerWrite: 32, prepare: widen }
-export const MAPS: Kind<Collection> = { ...MAP, name: 'map', editsPerWrite: 32, prepare: widen }
+const COLLECTIONS = { editsPerWrite: 32, prepare: widen, hasRemovals: (_: Collection, isLikely: boolean) => isLikely }
+export const SETS: Kind<Collection> = { ...SET, ...COLLECTIONS, name: 'set' }
+export const MAPS: Kind<Collection> = { ...MAP, ...COLLECTIONS, name: 'map' }
 
 /** `firstSentMs` is set for a retry: the earliest time at which a node may have applied its first attempt. */
 export function incrementing(options: IncrementOptions, firstSentMs: number | null): Edit<Counter> {
@@ -73,6 +79,7 @@ export function incrementing(options: IncrementOptions, firstSentMs: number | nu
     needsRead: false,
     ownsShare: true,
     renewsExpiry: false,
+    removesFrom: () => false,
     recall: ({ added }, write) => {
       const attempts = token === null ? [] : attemptsWith(added, token, msOf(write))
       if (attempts.length === 0) return null
@@ -99,6 +106,9 @@ export function updating(options: UpdateOptions): Edit<Collection> {
     needsRead: remove.length > 0 || onlyRemoves,
     ownsShare: false,
     renewsExpiry: true,
+    removesFrom: ({ elements: held }) =>
+      remove.some((name) => held.has(name)) ||
+      put.some(([name, json]) => held.get(name)?.some((entry) => entry.json !== json)),
     recall: (state, { timestamp }) => token && recall(state, token, timestamp),
     apply: (before, write, exists) => {
       if (!exists && onlyRemoves) return { state: before, exists }
@@ -120,6 +130,7 @@ export function deleting<State>(kind: Kind<State>, { context, precondition }: De
     needsRead: true,
     ownsShare: false,
     renewsExpiry: false,
+    removesFrom: () => true,
     recall: () => null,
     apply: (before, _write, exists) => {
       if (!exists) return { state: before, exists }

@@ -20,7 +20,7 @@ import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates, writeKeyState } from '.
 import { entityTag } from '../core/causality/key-state-digest.ts'
 import { compareByTimestamp, isLive, type Version } from '../core/causality/version.ts'
 import type { Carrier } from '../core/data-types/collection.ts'
-import { contentOf, DELETED_AT_MS, stateOf } from '../core/data-types/data-type.ts'
+import { contentOf, DELETED_AT_MS, removedAtMsOf, stateOf } from '../core/data-types/data-type.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { Edit, Kind } from './edits.ts'
@@ -63,6 +63,8 @@ interface Draft<State> {
   state: State
   exists: boolean
   expiresAtMs: number | null
+  /** The time of the latest removal in the key's history, or 0. */
+  removedAtMs: number
   readonly applied: Map<Job<State>, { readonly state: State; readonly existed: boolean }>
 }
 
@@ -150,15 +152,18 @@ export class KeyWriter<State> {
     const carrier = { dot: dotAllocator.peek(partition), timestamp: hybrid.tick(clock.now(), 0, clockBoundMs) }
     const receipt = found.type === 'read' ? readReceipt(plan, found) : found.receipt
     const diagnostics = { receipt, ...(explanation && { explain: explanation.entries }) }
-    const { state, exists, expiresAtMs, applied } = this.#edit(jobs, known, carrier, diagnostics)
+    const { state, exists, expiresAtMs, removedAtMs, applied } = this.#edit(jobs, known, carrier, diagnostics)
     if (applied.size === 0) return
     const bytes = this.kind.encode(state)
+    // A state that follows an expiry lacks what has expired, but that is no reason to keep it beyond its own expiry.
+    const followsExpiry = !known.versions.every((held) => isLive(held, msFromHybrid(carrier.timestamp)))
+    const hasRemovals = this.kind.hasRemovals(state, removedAtMs > 0 || followsExpiry)
     const version: Version = {
       dot: dotAllocator.next(partition),
       timestamp: carrier.timestamp,
       expiresAtMs: exists ? expiresAtMs : DELETED_AT_MS,
       token: null,
-      content: contentOf(bytes),
+      content: contentOf(bytes, hasRemovals ? Math.max(1, removedAtMs) : 0),
     }
     const keyState = writeKeyState(version, known.seen, [])
     const wasExposed = new Set([...applied.keys()].filter(({ isExposed }) => isExposed))
@@ -214,6 +219,7 @@ export class KeyWriter<State> {
       state: kind.prepare(stateOf(kind, known.versions, nowMs), known.seen, carrier, ownsShare),
       exists: live.length > 0,
       expiresAtMs: live.toSorted(compareByTimestamp).at(-1)?.expiresAtMs ?? null,
+      removedAtMs: Math.max(0, ...known.versions.map(removedAtMsOf)),
       applied: new Map(),
     }
     for (const job of jobs) {
@@ -245,6 +251,7 @@ export class KeyWriter<State> {
       const endMs = expiresAtMs ?? (lifetimeMs === null ? null : msFromHybrid(carrier.timestamp) + lifetimeMs)
       draft.expiresAtMs = endMs === null ? null : Math.ceil(endMs)
     }
+    if (job.edit.removesFrom(state)) draft.removedAtMs = Math.max(draft.removedAtMs, msFromHybrid(carrier.timestamp))
     draft.state = next.state
     draft.exists = next.exists
     draft.applied.set(job, { state: next.state, existed })

@@ -8,13 +8,14 @@ import type { BucketRegistry } from '../cluster/bucket-registry.ts'
 import type { OutgoingWrite } from '../coordinator/replica-answers.ts'
 import type { Replicas } from '../coordinator/replicas.ts'
 import { bucketNameOf } from '../core/bucket-generation.ts'
+import type { KeyState } from '../core/causality/key-state.ts'
 import { policyOf } from '../core/causality/merge-policy.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
 import { replicationOf } from '../core/ring/partition.ts'
 import { QuorateError } from '../errors.ts'
 import type { Clock } from '../ports/clock.ts'
 import { deliverToPrimaries } from '../repair/partition-handoff.ts'
-import type { Replica } from '../replica/replica.ts'
+import type { KeyName, Replica } from '../replica/replica.ts'
 import type { Hint } from '../storage/hint-store.ts'
 import type { Storage } from '../storage/storage.ts'
 
@@ -42,6 +43,22 @@ export function keepHint(
     // A storage failure stops the node through its own listener, and no caller waits for this hint.
     if (!(error instanceof QuorateError)) throw error
   }
+}
+
+/** See `HintTrimmingDeps.read`. */
+export function readForHint(
+  { clock, replicas }: HintWriteDeps,
+  member: string,
+  { partition, bucket, key }: KeyName,
+  { digest, budgetMs }: { readonly digest: string; readonly budgetMs: number },
+): Promise<KeyState | null> {
+  const name = { partition, bucket, key }
+  const question = { name, fallback: false, expect: { keyState: null, digest }, mustInclude: null }
+  return new Promise((resolve) => {
+    replicas.read(member, question, clock.monotonic() + budgetMs, (answer) =>
+      resolve(answer.type === 'answered' && !answer.bootstrapping ? answer.keyState : null),
+    )
+  })
 }
 
 /** Resolves to true if the hint can be removed. */

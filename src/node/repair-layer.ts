@@ -8,6 +8,7 @@ import { TombstoneGc } from '../repair/tombstone-gc.ts'
 import { UseSharing } from '../repair/use-sharing.ts'
 import { SyncService } from '../repair/sync-service.ts'
 import { HintDelivery } from '../repair/hint-delivery.ts'
+import { HintTrimming } from '../repair/hint-trimming.ts'
 import { PartitionHandoff } from '../repair/partition-handoff.ts'
 import { registerRepairHandlers } from '../repair/peer-handlers.ts'
 import { reclaim } from '../repair/reclaiming.ts'
@@ -16,10 +17,13 @@ import { ReportedClocks } from '../repair/reported-clocks.ts'
 import type { ControlPlane } from './control-plane.ts'
 import type { DataPlane } from './data-plane.ts'
 import { RepairScheduler } from './repair-scheduler.ts'
-import { sendHint } from './hint-writes.ts'
+import { readForHint, sendHint } from './hint-writes.ts'
 import type { LifecycleHooks } from './lifecycle-hooks.ts'
 import type { NodeOptions } from './options.ts'
 import type { StorageLayer } from './storage-layer.ts'
+
+/** A node of level 1 would purge an expiry marker without waiting for touches, and ignore its removals. */
+const EXPIRY_MARKERS_LEVEL = 2
 
 export interface RepairLayer {
   readonly repairScheduler: RepairScheduler
@@ -74,8 +78,19 @@ export function buildRepairLayer(
     },
     send: (hint, withinMs) => sendHint(below.hintWrites, hint, withinMs),
   })
+  // A marker cannot be undone and needs no report from a replica, so a majority must confirm this node's clock.
+  const mayMark = (): boolean =>
+    below.featureLevels.cluster >= EXPIRY_MARKERS_LEVEL &&
+    2 * (lifecycle.clockWatch.agreeing + 1) > clusterViewCache.required().ring.members.length
+  const hintTrimming = new HintTrimming({
+    ...repair,
+    reachable: (member) => below.replicas.reachable(member),
+    markBeforeMs: () => (mayMark() ? lifecycle.steadyTime.now() - 2 * timings.clockBoundMs : -Infinity),
+    read: (member, hint, digest) => readForHint(below.hintWrites, member, hint, { digest, budgetMs }),
+  })
   const tombstoneGc = new TombstoneGc({
     ...repair,
+    mayMark,
     clockBoundMs: timings.clockBoundMs,
     isClockOff: () => lifecycle.clockWatch.isOff,
     steadyNow: () => lifecycle.steadyTime.now(),
@@ -101,6 +116,7 @@ export function buildRepairLayer(
     antiEntropy,
     rebuildTracker,
     handoff,
+    hintTrimming,
     tombstoneGc,
     partitionHandoff: new PartitionHandoff({ ...repair, bootstrap }),
     actorRetirement,

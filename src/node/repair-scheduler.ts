@@ -15,6 +15,7 @@ import type { ActorRetirement } from '../repair/actor-retirement.ts'
 import type { BucketSweeper } from '../repair/bucket-sweeper.ts'
 import type { TombstoneGc } from '../repair/tombstone-gc.ts'
 import type { HintDelivery } from '../repair/hint-delivery.ts'
+import type { HintTrimming } from '../repair/hint-trimming.ts'
 import type { PartitionHandoff } from '../repair/partition-handoff.ts'
 import type { RebuildTracker } from '../repair/rebuild-tracker.ts'
 import type { BootstrapState } from '../replica/bootstrap-state.ts'
@@ -34,6 +35,7 @@ export interface RepairSchedulerDeps {
   readonly antiEntropy: AntiEntropy
   readonly rebuildTracker: RebuildTracker
   readonly handoff: HintDelivery
+  readonly hintTrimming: HintTrimming
   readonly tombstoneGc: TombstoneGc
   readonly partitionHandoff: PartitionHandoff
   readonly actorRetirement: ActorRetirement
@@ -113,6 +115,7 @@ export class RepairScheduler {
         background.own(this.#deliverAll())
         return Promise.resolve()
       })
+      background.every('hint trimming', timings.purgeIntervalMs, (signal) => this.#deps.hintTrimming.pass(signal))
       links.onChange((_member, reachable) => {
         if (reachable) background.wake('hints')
       })

@@ -3,7 +3,7 @@
 // safe; it always needs proof from the other replicas.
 //
 // Invariant: nothing is removed until every primary has reported a clock that covers it, from its current storage and
-// while not bootstrapping.
+// while not bootstrapping. Meanwhile an expired version gives up its value (core/causality/expiry-marker.ts).
 //
 // In `lww` buckets a touch may sit on a single replica, and would revive its value on one that had purged the expired
 // version or the tombstone. So there a node goes by what it has pulled from the others, which includes such a touch. A
@@ -19,7 +19,7 @@ import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view
 import { LEAVES } from '../core/merkle/merkle-tree.ts'
 import type { PartitionId } from '../core/ring/partition.ts'
 import type { DueLeaves } from '../replica/due-leaves.ts'
-import type { Pruned } from '../replica/pruning.ts'
+import type { PruneCriteria, Pruned } from '../replica/pruning.ts'
 import type { KeyName } from '../replica/replica.ts'
 import type { MemtableEntry } from '../storage/memtable.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
@@ -31,20 +31,19 @@ export interface TombstoneGcDeps extends SyncServiceDeps {
   readonly isClockOff: () => boolean
   /** Wall time that does not follow a forward step at once. */
   readonly steadyNow: () => number
+  /** Whether expired versions may become markers now. */
+  readonly mayMark: () => boolean
   /** Called on every pass for each key of an atomic bucket that is deleted or has expired. */
   readonly onSpentRegister?: (name: KeyName) => void
 }
 
 /** The inputs to one pass over one partition. */
-interface PurgeCriteria {
+interface Pass {
   readonly due: DueLeaves
-  /** The dots that every primary has seen. */
-  readonly stable: DotSet
-  readonly spentBeforeMs: number
+  readonly criteria: Omit<PruneCriteria, 'mode'>
   /** The stricter bounds for buckets whose policy has `purgesAfterPull`. */
-  readonly lww: { readonly stable: DotSet; readonly expiredBeforeMs: number }
+  readonly afterPull: Pick<PruneCriteria, 'stable' | 'expiredBeforeMs'>
   readonly clusterView: ClusterView
-  readonly forgetTokensBeforeMs: number
 }
 
 export class TombstoneGc {
@@ -100,23 +99,18 @@ export class TombstoneGc {
     const due = indexes.dueLeaves(partition)
     if (due.isIdle(spentBeforeMs)) return
     const own = await replica.syncedClock(partition)
-    const stable = reported.stable(partition, clusterView, own)
-    if (stable === null) return
+    const stable = reported.stable(partition, clusterView, own) ?? DotSet.empty()
     const pulled = reported.pulled(partition, clusterView, stable) ?? { stable: DotSet.empty(), untilMs: 0 }
-    const lww = { stable: pulled.stable, expiredBeforeMs: pulled.untilMs - 2 * clockBoundMs }
-    const news = `${pulled.untilMs} ${[stable, lww.stable].map((dots) => encodeDotSet(dots).toString('latin1')).join()}`
-    const criteria = {
-      due,
-      stable,
-      spentBeforeMs,
-      lww,
-      clusterView,
-      forgetTokensBeforeMs: nowMs - IDEMPOTENCY_WINDOW_MS,
-    }
+    const afterPull = { stable: pulled.stable, expiredBeforeMs: pulled.untilMs - 2 * clockBoundMs }
+    const mayMark = this.#deps.mayMark()
+    const dots = [stable, afterPull.stable].map((set) => encodeDotSet(set).toString('latin1'))
+    const news = `${mayMark} ${pulled.untilMs} ${dots.join()}`
+    const forgetTokensBeforeMs = nowMs - IDEMPOTENCY_WINDOW_MS
+    const criteria = { stable, spentBeforeMs, forgetTokensBeforeMs, expiredBeforeMs: Infinity, mayMark }
     for (let leaf = 0; leaf < LEAVES; leaf++) {
       if (!due.isDue(leaf, spentBeforeMs, news)) continue
       due.begin(leaf)
-      for (const work of this.#leaf(partition, leaf, criteria)) {
+      for (const work of this.#leaf(partition, leaf, { due, criteria, afterPull, clusterView })) {
         if (!turns.isOver(work)) continue
         await turns.next(signal)
         if (!this.#isOutdated(partition, clusterView, signal)) continue
@@ -131,14 +125,17 @@ export class TombstoneGc {
    * Prunes the records in one leaf and notes when it is next due. Yields the amount of work done wherever the caller
    * may pause.
    */
-  *#leaf(partition: PartitionId, leaf: number, criteria: PurgeCriteria): IterableIterator<number> {
+  *#leaf(
+    partition: PartitionId,
+    leaf: number,
+    { due, criteria, afterPull, clusterView }: Pass,
+  ): IterableIterator<number> {
     const { replica, storage, indexes } = this.#deps
-    const { due, stable, spentBeforeMs, lww, clusterView, forgetTokensBeforeMs } = criteria
     let passedOver = 0
     // Skip, without decoding it, any record that has no tombstone, no expired version and no metadata to strip.
     const needsPruning = (buffer: Buffer, at: number): boolean => {
       const expiresAtMs = expiryOf(buffer, at)
-      if (expiresAtMs < spentBeforeMs) return true
+      if (expiresAtMs < criteria.spentBeforeMs) return true
       due.note(leaf, expiresAtMs)
       passedOver++
       return false
@@ -147,12 +144,17 @@ export class TombstoneGc {
       if (entry !== null) {
         const { settings, version } = clusterView.settingsOf(entry.bucket)
         const policy = policyOf(settings)
+        const isFinalized = version !== NOT_FINALIZED
+        const own = {
+          ...criteria,
+          ...(policy.purgesAfterPull && afterPull),
+          mode: settings.conflict,
+          mayMark: criteria.mayMark && isFinalized,
+        }
         const pruned =
-          policy.servedBy === 'registers' && version !== NOT_FINALIZED
-            ? this.#pruneRegister(entry, partition, criteria)
-            : policy.purgesAfterPull
-              ? replica.prune(entry, partition, lww.stable, spentBeforeMs, forgetTokensBeforeMs, lww.expiredBeforeMs)
-              : replica.prune(entry, partition, stable, spentBeforeMs, forgetTokensBeforeMs)
+          policy.servedBy === 'registers' && isFinalized
+            ? this.#pruneRegister(entry, partition, own)
+            : replica.prune(entry, partition, own)
         this.#purged += pruned.purged
         if (pruned.isWaiting) due.markWaiting(leaf)
         due.note(leaf, pruned.againAtMs)
@@ -167,15 +169,16 @@ export class TombstoneGc {
    * In an atomic bucket only a tombstone is purged, whatever its ballot says about the time. It takes a round to turn a
    * deleted or expired register into one (atomic/sweeper.ts).
    */
-  #pruneRegister(entry: MemtableEntry, partition: PartitionId, criteria: PurgeCriteria): Pruned {
+  #pruneRegister(entry: MemtableEntry, partition: PartitionId, criteria: PruneCriteria): Pruned {
     const { replica, onSpentRegister } = this.#deps
-    const { lww, spentBeforeMs, forgetTokensBeforeMs } = criteria
     const { bucket, key } = entry
     const [version] = decodeRecord(entry.bytes).versions
-    if (!version?.content) return replica.prune(entry, partition, lww.stable, Infinity, forgetTokensBeforeMs)
-    const { isWaiting } = replica.prune(entry, partition, lww.stable, -Infinity, forgetTokensBeforeMs)
+    const prune = (spentBeforeMs: number): Pruned =>
+      replica.prune(entry, partition, { ...criteria, spentBeforeMs, expiredBeforeMs: Infinity, mayMark: false })
+    if (!version?.content) return prune(Infinity)
+    const { isWaiting } = prune(-Infinity)
     const spentAtMs = version.expiresAtMs ?? Infinity
-    if (spentAtMs < spentBeforeMs) onSpentRegister?.({ partition, bucket, key })
+    if (spentAtMs < criteria.spentBeforeMs) onSpentRegister?.({ partition, bucket, key })
     return { purged: 0, isWaiting, againAtMs: spentAtMs }
   }
 

@@ -1,13 +1,29 @@
-// Prunes one record: purges tombstones and expired versions, and strips causal metadata that all primary replicas have
-// seen. The rules are in `core/causality`; this pure function applies them and works out when the record needs another
-// visit.
+// Prunes one record: purges tombstones and expired versions, leaves markers for expired versions that must wait, and
+// strips causal metadata that all primary replicas have seen. The rules are in `core/causality`; this pure function
+// applies them and works out when the record needs another visit.
 
 import { withoutDuplicateAttempts } from '../core/causality/attempts.ts'
 import type { DotSet } from '../core/causality/dot-set.ts'
+import { writtenExpiryOf } from '../core/causality/expiry-marker.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
+import type { ConflictMode } from '../core/causality/merge-policy.ts'
 import { purge, type KeyRecord, strip } from '../core/causality/record.ts'
 import type { Version } from '../core/causality/version.ts'
-import { isMarker, MARKER_RETENTION_MS } from '../core/data-types/data-type.ts'
+import { hasRemovals, MARKER_RETENTION_MS, removedAtMsOf } from '../core/data-types/data-type.ts'
+import { withExpiryMarkers } from '../core/data-types/expiry.ts'
+
+export interface PruneCriteria {
+  /** The dots that every primary has reported. */
+  readonly stable: DotSet
+  /** A version may be purged if its `purgeTimeMs` is before this. */
+  readonly spentBeforeMs: number
+  readonly forgetTokensBeforeMs: number
+  /** An expired version is purged only if its expiry is before this too. */
+  readonly expiredBeforeMs: number
+  readonly mode: ConflictMode
+  /** Whether a version that expired before `spentBeforeMs` and cannot be purged may become an expiry marker. */
+  readonly mayMark: boolean
+}
 
 export interface Pruned {
   /** The number of versions purged. */
@@ -20,23 +36,17 @@ export interface Pruned {
   readonly againAtMs: number
 }
 
-/**
- * `stable` holds the dots that every primary has reported. A version is spent if its `purgeTimeMs` is before
- * `spentBeforeMs`. An expired one waits until it is before `expiredBeforeMs` too. `next` is the same object if nothing
- * changed, and null if nothing is left of the record.
- */
+/** `next` is the same object if nothing changed, and null if nothing is left of the record. */
 export function pruneRecord(
   record: KeyRecord,
   clock: DotSet,
-  stable: DotSet,
-  spentBeforeMs: number,
-  forgetTokensBeforeMs: number,
-  expiredBeforeMs: number = Infinity,
+  { stable, spentBeforeMs, forgetTokensBeforeMs, expiredBeforeMs, mode, mayMark }: PruneCriteria,
 ): Pruned & { readonly next: KeyRecord | null } {
   const isSpent = (version: Version): boolean => purgeTimeMs(version) < spentBeforeMs
-  // A deletion marker says what is deleted of its siblings, so it stays for as long as they do.
-  const isNeeded = (version: Version): boolean => isMarker(version) && !record.versions.every(isOver)
-  const isOver = (version: Version): boolean => isSpent(version) && (version.expiresAtMs ?? -Infinity) < expiredBeforeMs
+  // A version with removals says what is removed from its siblings, so it stays for as long as they do.
+  const isNeeded = (version: Version): boolean => hasRemovals(version) && !record.versions.every(isOver)
+  const isOver = (version: Version): boolean =>
+    isSpent(version) && (writtenExpiryOf(version) ?? -Infinity) < expiredBeforeMs
   const isFinal = (version: Version): boolean => isOver(version) && !isNeeded(version)
   const kept = purge(record, clock, stable, isFinal)
   const next = kept && strip(kept, clock, stable, forgetTokensBeforeMs)
@@ -49,16 +59,24 @@ export function pruneRecord(
     ...next.tokenTombstones.map(({ timestamp }) => msFromHybrid(timestamp) + spentBeforeMs - forgetTokensBeforeMs),
   ]
   const ahead = times.filter((timeMs) => timeMs >= spentBeforeMs)
-  const isClean = next.span === null && next.past.isEmpty && !writes.some(isSpent)
-  return { next, purged, isWaiting: !isClean || ahead.length < times.length, againAtMs: Math.min(...ahead) }
+  const isClean = next.span === null && next.past.isEmpty && ahead.length === times.length
+  // A version with removals expires long before it is purged.
+  const expiries = writes.map(({ expiresAtMs }) => expiresAtMs ?? Infinity).filter((atMs) => atMs >= spentBeforeMs)
+  const versions = withExpiryMarkers(next.versions, mode, spentBeforeMs)
+  const hasMarkers = versions !== next.versions
+  return {
+    next: hasMarkers && mayMark ? { ...next, versions } : next,
+    purged,
+    isWaiting: !isClean || (hasMarkers && !mayMark),
+    againAtMs: Math.min(...ahead, ...expiries),
+  }
 }
 
 /** Like `pruneRecord`, for a bucket with eviction. It purges nothing, because the evictor removes spent records. */
 export function stripRecord(
   record: KeyRecord,
   clock: DotSet,
-  stable: DotSet,
-  forgetTokensBeforeMs: number,
+  { stable, forgetTokensBeforeMs }: PruneCriteria,
 ): Pruned & { readonly next: KeyRecord } {
   const next = strip(record, clock, stable, forgetTokensBeforeMs) ?? record
   return { next, purged: 0, isWaiting: next.span !== null || !next.past.isEmpty, againAtMs: Infinity }
@@ -70,8 +88,7 @@ export function stripRecord(
  * and lose on the others.
  */
 function purgeTimeMs(version: Version): number {
-  const { content, expiresAtMs, timestamp } = version
-  const writtenAtMs = msFromHybrid(timestamp)
-  if (isMarker(version)) return writtenAtMs + MARKER_RETENTION_MS
-  return content === null ? writtenAtMs : Math.max(writtenAtMs, expiresAtMs ?? Infinity)
+  const writtenAtMs = msFromHybrid(version.timestamp)
+  if (version.content === null) return writtenAtMs
+  return Math.max(writtenAtMs, writtenExpiryOf(version) ?? Infinity, removedAtMsOf(version) + MARKER_RETENTION_MS)
 }

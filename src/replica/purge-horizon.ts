@@ -2,6 +2,7 @@
 // back of the clocks the replica would otherwise take a purged value for a lost one, and restore it from a peer that
 // still holds it.
 
+import { writtenExpiryOf } from '../core/causality/expiry-marker.ts'
 import type { Version } from '../core/causality/version.ts'
 import type { Storage } from '../storage/storage.ts'
 
@@ -28,8 +29,7 @@ export class PurgeHorizon {
    * beyond the horizon.
    */
   advance(versions: readonly Version[], toMs: number): void {
-    if (!versions.some(({ expiresAtMs }) => expiresAtMs !== null && expiresAtMs > this.#ms && expiresAtMs <= toMs))
-      return
+    if (!versions.map(writtenExpiryOf).some((atMs) => atMs !== null && atMs > this.#ms && atMs <= toMs)) return
     this.#ms = Math.ceil(toMs / STEP_MS) * STEP_MS
     this.#storage.setCatalog(CATALOG_KEY, Buffer.from(String(this.#ms)))
   }

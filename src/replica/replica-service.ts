@@ -15,6 +15,7 @@ import { QuorateError } from '../errors.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import type { Storage } from '../storage/storage.ts'
 import type { KeyName, LocalRead, Replica, WriteOptions, WriteResult } from './replica.ts'
+import { bringsValue } from './write-limits.ts'
 import type { PriorState, Written } from './written.ts'
 
 /** The member table and bucket settings that a request was built on. */
@@ -61,6 +62,10 @@ export class ReplicaService {
     this.#replica = deps.replica
     this.#storage = deps.storage
     this.#serving = deps.serving
+  }
+
+  get isFull(): boolean {
+    return this.#storage.isFull
   }
 
   /**
@@ -142,8 +147,7 @@ export class ReplicaService {
     // delivered.
     if (intent === 'client' && this.#isTooLate(name, keyState, intent, admitted.clusterView))
       return { type: 'refused', reason: 'too-late' }
-    if (this.#storage.isFull && keyState.versions.some(({ content }) => content !== null))
-      return { type: 'refused', reason: 'storage-full' }
+    if (this.#storage.isFull && bringsValue(keyState)) return { type: 'refused', reason: 'storage-full' }
     if (!this.#replica.evictor.hasRoomForHint(name, keyState)) return { type: 'refused', reason: 'hints-full' }
     const { hints } = this.#storage
     const conflict = policyOf(admitted.settings).rule

@@ -37,10 +37,17 @@ import type { CacheBucket } from './eviction/cache-bucket.ts'
 import { Evictor } from './eviction/evictor.ts'
 import type { PartitionIndexes } from './partition-index.ts'
 import { SyncWaits } from './sync-waits.ts'
-import { type Pruned, pruneRecord, stripRecord } from './pruning.ts'
+import { type PruneCriteria, type Pruned, pruneRecord, stripRecord } from './pruning.ts'
 import { PurgeHorizon } from './purge-horizon.ts'
 import { isLostHere, isPurgedAtPeer, mayBePurgedBy } from './reconciliation.ts'
-import { outgrowsFrames, type Proposed, reasonToRefuse, recordsExpiry, type ReplicaLimits } from './write-limits.ts'
+import {
+  bringsValue,
+  outgrowsFrames,
+  type Proposed,
+  reasonToRefuse,
+  recordsExpiry,
+  type ReplicaLimits,
+} from './write-limits.ts'
 import { type PriorState, priorStateOf, type Written, writtenOf } from './written.ts'
 
 export interface KeyName {
@@ -171,7 +178,7 @@ export class Replica {
     } else if (options.intent === 'handoff') {
       if (outgrowsFrames(this.#limits, before, merged)) return { type: 'refused', reason: 'too-many-siblings' }
       // Hinted handoff must not bypass the storage quota of a full primary.
-      if (merged.stored && this.#storage.isFull && bringsContent(keyState) && !options.isFinalHandoff)
+      if (merged.stored && this.#storage.isFull && bringsValue(keyState) && !options.isFinalHandoff)
         return { type: 'refused', reason: 'storage-full' }
     }
     let lsn = merged.changed ? this.#commit(name, entry, before, merged) : (entry?.lsn ?? this.#storage.lastLsn)
@@ -380,20 +387,11 @@ export class Replica {
   // ── maintenance ────────────────────────────────────────────────────────────────────────────────────────────
 
   /** See `pruning.ts`. */
-  prune(
-    entry: MemtableEntry,
-    partition: PartitionId,
-    stable: DotSet,
-    spentBeforeMs: number,
-    forgetTokensBeforeMs: number,
-    expiredBeforeMs?: number,
-  ): Pruned {
+  prune(entry: MemtableEntry, partition: PartitionId, criteria: PruneCriteria): Pruned {
     const record = decodeRecord(entry.bytes)
     const clock = this.#storage.clockOf(partition)
-    const { next, ...pruned } = this.evictor.of(entry.bucket)
-      ? stripRecord(record, clock, stable, forgetTokensBeforeMs)
-      : pruneRecord(record, clock, stable, spentBeforeMs, forgetTokensBeforeMs, expiredBeforeMs)
-    if (pruned.purged > 0) this.#purgeHorizon.advance(record.versions, spentBeforeMs)
+    const { next, ...pruned } = (this.evictor.of(entry.bucket) ? stripRecord : pruneRecord)(record, clock, criteria)
+    if (pruned.purged > 0) this.#purgeHorizon.advance(record.versions, criteria.spentBeforeMs)
     if (next !== record) this.#put({ partition, bucket: entry.bucket, key: entry.key }, entry, record, next, [])
     return pruned
   }
@@ -487,7 +485,3 @@ export class Replica {
 }
 
 const NO_VERSIONS: readonly Version[] = []
-
-function bringsContent({ versions }: KeyState): boolean {
-  return versions.some(({ content }) => content !== null)
-}

@@ -5,6 +5,7 @@
 // space.
 
 import { isSameKey, liveOf, tokenUseOf } from '../core/causality/attempts.ts'
+import { isExpiryMarker } from '../core/causality/expiry-marker.ts'
 import { isFill } from '../core/causality/fill.ts'
 import {
   expiryTimestampOf,
@@ -16,7 +17,7 @@ import {
 import type { KeyRecord, Merged } from '../core/causality/record.ts'
 import { compareOrigins, greatestTimestamp, isLive, type Version } from '../core/causality/version.ts'
 import type { KeyState } from '../core/causality/key-state.ts'
-import { isMarker } from '../core/data-types/data-type.ts'
+import { hasRemovals, isMarker } from '../core/data-types/data-type.ts'
 import { GROWTH_MAX } from '../protocol/bounds.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 
@@ -43,7 +44,7 @@ export function reasonToRefuse(
   { wallMs, time }: { readonly wallMs: number; readonly time: HybridTime },
 ): RefusalReason | null {
   if (!merged.stored) return null
-  if (isFull && keyState.versions.some((v) => v.content !== null && !isMarker(v))) return 'storage-full'
+  if (isFull && bringsValue(keyState)) return 'storage-full'
   const had = before?.versions ?? NO_VERSIONS
   const nowMs = msFromHybrid(time)
   const [arriving] = keyState.versions
@@ -70,6 +71,11 @@ export function reasonToRefuse(
   return after.length - shown > 4 * limits.siblingsMax ? 'too-many-siblings' : null
 }
 
+/** False for tombstones and markers, which a full storage still accepts because they free memory. */
+export function bringsValue({ versions }: KeyState): boolean {
+  return versions.some((version) => version.content !== null && !isMarker(version) && !isExpiryMarker(version))
+}
+
 /**
  * Whether a hint would make the record too large to replicate. Hints may exceed the sibling limits, but only so far
  * that the merged records of replicas with different contents still fit in one frame.
@@ -84,11 +90,11 @@ export function outgrowsFrames(
   return after.length > 1 && size > GROWTH_MAX * siblingBytesMax && size > bytesOf(before?.versions ?? NO_VERSIONS)
 }
 
-/** Whether a write adds the tombstone that records the expiry of a stored version. */
+/** Whether a write adds the version that records the expiry of a stored version. */
 export function recordsExpiry({ before, merged, keyState }: Proposed): boolean {
-  if (!merged.stored || before === undefined) return false
-  const timestamps = before.versions.filter((v) => v.expiresAtMs !== null).map((v) => expiryTimestampOf(v.timestamp))
-  return keyState.versions.some(({ content, timestamp }) => content === null && timestamps.includes(timestamp))
+  if (!merged.stored || !before?.versions.some(({ expiresAtMs }) => expiresAtMs !== null)) return false
+  const timestamps = before.versions.map((v) => expiryTimestampOf(v.timestamp))
+  return keyState.versions.some((v) => (v.content === null || hasRemovals(v)) && timestamps.includes(v.timestamp))
 }
 
 function bytesOf(versions: readonly Version[]): number {

@@ -1,6 +1,7 @@
 // Short descriptions of client requests and outcomes, for traces, shrunk scenarios and the history hash.
 
 import type { Dot } from '../core/causality/dot.ts'
+import { isExpiryMarker } from '../core/causality/expiry-marker.ts'
 import type { Version } from '../core/causality/version.ts'
 import type { CausalContext } from '../core/causality/context-token.ts'
 import type {
@@ -67,7 +68,9 @@ function describeDot({ actor, counter }: Dot): string {
   return `${actor.slice(-ACTOR_DIGITS)}:${counter}`
 }
 
-export function describeVersion({ dot, content, expiresAtMs, touch }: Version): string {
+export function describeVersion(version: Version): string {
+  const { dot, content, expiresAtMs, touch } = version
+  if (isExpiryMarker(version)) return `expiry marker (${describeDot(dot)})`
   if (content === null) return `tombstone (${describeDot(dot)})`
   const write = content.meta.find(([name]) => name === 'write')?.[1] ?? '?'
   return `${write}${touch ? ' touched' : ''} (${describeDot(dot)}, ${content.bytes.length} bytes${expiresAtMs === null ? '' : `, until ${expiresAtMs}`})`

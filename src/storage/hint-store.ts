@@ -60,6 +60,14 @@ export interface HintWal {
   hintsDropped(target: string): Lsn
 }
 
+interface Adding {
+  readonly mergedBytesMax: number
+  readonly bytesMax: number
+  readonly mergedAway?: DotSet
+  /** The key state is not merged with that of an existing hint. */
+  readonly replaces?: boolean
+}
+
 interface Queue {
   /** Ordered by `StoredHint.order`. */
   readonly hints: Map<string, StoredHint>
@@ -171,16 +179,26 @@ export class HintStore {
     return isHeld
   }
 
+  /**
+   * Gives a hint a smaller key state that has seen all that the hint has. Returns false, and changes nothing, if the hint
+   * is gone or has changed since it was read.
+   */
+  replace(hint: StoredHint, keyState: KeyState): boolean {
+    if (this.#queues.get(hint.target)?.hints.get(addressKey(hint)) !== hint) return false
+    const given = { mergedBytesMax: Infinity, bytesMax: Infinity, replaces: true }
+    return this.#add(hint.target, hint, hint.conflict, keyState, given).held
+  }
+
   #add(
     target: string,
     address: HintAddress,
     conflict: Conflict,
     keyState: KeyState,
-    given: { readonly mergedBytesMax: number; readonly bytesMax: number; readonly mergedAway?: DotSet },
+    given: Adding,
   ): { readonly held: true; readonly lsn: Lsn } | { readonly held: false } {
     const held = this.#queues.get(target)?.hints.get(addressKey(address))
     const before = held && decodeKeyState(held.keyState)
-    const after = before ? mergeKeyStates(before, keyState, conflict) : keyState
+    const after = before && !given.replaces ? mergeKeyStates(before, keyState, conflict) : keyState
     const bytes = splitKeyState(after)
     const mergedHere = before ? this.#mergedAway(held, [before, keyState], after) : NO_DOTS
     const mergedAway = given.mergedAway?.isEmpty === false ? mergedHere.union(given.mergedAway) : mergedHere

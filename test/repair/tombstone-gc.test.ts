@@ -47,6 +47,7 @@ class PurgingPrimary {
       ...deps,
       clock,
       clockBoundMs: 500,
+      mayMark: () => true,
       steadyNow: () => clock.now(),
       isClockOff: () => this.isClockOff,
     })

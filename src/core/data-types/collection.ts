@@ -10,6 +10,7 @@ import { compareDots, type Dot, sameDot } from '../causality/dot.ts'
 import { DotSet } from '../causality/dot-set.ts'
 import { type HybridTime, hybridFromMs } from '../causality/hybrid-clock.ts'
 import type { IdempotencyToken } from '../causality/version.ts'
+import { hashOfFields } from '../hash64.ts'
 import type { DataType } from './data-type.ts'
 
 /** The limit on a set's elements or a map's fields. */
@@ -119,6 +120,38 @@ function clear(state: Collection, scope: DotSet | null): Collection {
   return { ...state, elements }
 }
 
+/** 40 bits, so that a removed entry passes for one of 10,000 others with a probability below 10^-8. */
+function fingerprintOf(name: string, { json }: Entry): number {
+  const { hi, lo } = hashOfFields([name, json])
+  return hi * 256 + (lo & 0xff)
+}
+
+/**
+ * The state has removed all that it has seen and does not hold. One dot may have added several elements, so dots cannot
+ * say what it holds. Fingerprints can, without the contents.
+ */
+function removalsOf(bytes: Uint8Array): Uint8Array {
+  const { seen, elements } = decode(bytes)
+  const held = [...elements].flatMap(([name, entries]) => entries.map((entry) => fingerprintOf(name, entry)))
+  const writer = new ByteWriter()
+  seen.encode(writer)
+  held.sort((a, b) => a - b).forEach((fingerprint, at) => writer.varint(fingerprint - (held[at - 1] ?? 0)))
+  return writer.finish()
+}
+
+function without(state: Collection, removals: Uint8Array): Collection {
+  const reader = new ByteReader(removals)
+  const seen = DotSet.decode(reader)
+  const held = new Set<number>()
+  for (let last = 0; reader.remaining > 0;) held.add((last += reader.varint()))
+  const elements = new Map<string, readonly Entry[]>()
+  for (const [name, entries] of state.elements) {
+    const kept = entries.filter((entry) => !seen.has(entry.dot) || held.has(fingerprintOf(name, entry)))
+    store(elements, name, kept)
+  }
+  return { ...state, elements, seen: state.seen.union(seen) }
+}
+
 /** By UTF-16 code units, as JavaScript sorts. */
 function sorted({ elements }: Collection): (readonly [string, readonly Entry[]])[] {
   return [...elements].sort(([a], [b]) => (a < b ? -1 : 1))
@@ -181,6 +214,8 @@ export const SET: DataType<Collection> = {
   join,
   clear,
   isCleared: ({ elements }) => elements.size === 0,
+  removalsOf,
+  without,
   dotsOf: ({ seen }) => seen,
   render: (state) => JSON.stringify(sorted(state).map(([name]) => name)),
   encode,

@@ -17,6 +17,10 @@ export function valueOf({ added, deleted }: Counter): bigint {
   return sumOf(added) - sumOf(deleted)
 }
 
+export function wasDeleted({ deleted: { base, shares } }: Counter): boolean {
+  return shares.length > 0 || base.upTo !== NONE_RETIRED
+}
+
 /** A JSON number is exact only up to 2^53, so larger integers are strings of digits. */
 export function jsonInteger(value: bigint): number | string {
   return Number.isSafeInteger(Number(value)) ? Number(value) : String(value)
@@ -29,6 +33,12 @@ export const COUNTER: DataType<Counter> = {
   join: (a, b) => ({ added: joinTallies(a.added, b.added), deleted: joinTallies(a.deleted, b.deleted) }),
   clear: ({ added }) => ({ added, deleted: added }),
   isCleared: (counter) => valueOf(counter) === 0n,
+  // No increment renews an expiry, so an expired counter takes all that it had counted with it, as a DELETE does.
+  removalsOf: (bytes) => bytes,
+  without: (counter, removals) => {
+    const expired = COUNTER.decode(removals)
+    return wasDeleted(expired) ? COUNTER.join(counter, COUNTER.clear(expired, null)) : counter
+  },
   dotsOf: () => null,
   render: (counter) => JSON.stringify(jsonInteger(valueOf(counter))),
   encode: ({ added, deleted }) => {

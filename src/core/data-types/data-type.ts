@@ -1,8 +1,13 @@
 // What counters, sets and maps have in common. Each version of such a key holds a whole state. Replicas keep concurrent
-// versions as siblings and never look inside; a coordinator joins them, and writes every change under a new dot.
+// versions as siblings; a coordinator joins them, and writes every change under a new dot.
+//
+// A state records a removal only by lacking what it has seen, so a concurrent version still holds what was removed. When a
+// version expires, its additions go, but its *removals* must apply for as long as such a version may be live.
 
 import type { DotSet } from '../causality/dot-set.ts'
 import { IDEMPOTENCY_WINDOW_MS } from '../causality/attempts.ts'
+import { isExpiryMarker, keptIn } from '../causality/expiry-marker.ts'
+import { msFromHybrid } from '../causality/hybrid-clock.ts'
 import { type Content, isLive, type Version } from '../causality/version.ts'
 
 export interface DataType<State> {
@@ -13,6 +18,10 @@ export interface DataType<State> {
   readonly clear: (state: State, scope: DotSet | null) => State
   /** Whether nothing is left after `clear`. */
   readonly isCleared: (state: State) => boolean
+  /** Given an encoded state, encodes what must outlive its expiry. */
+  readonly removalsOf: (bytes: Uint8Array) => Uint8Array
+  /** Applies the results of `removalsOf`, in any order with the same outcome. Throws `MalformedBytes`. */
+  readonly without: (state: State, removals: Uint8Array) => State
   /** The dots that a context must have to cover the state, if `clear` goes by them. */
   readonly dotsOf: (state: State) => DotSet | null
   /** The value that clients see, as JSON text. */
@@ -27,7 +36,7 @@ export interface DataType<State> {
  * do, because a concurrent write carries everything that was deleted, and only the marker says what that was.
  */
 export const DELETED_AT_MS = 1
-/** How long a marker is kept for concurrent writes that are still held as hints, and for retries. */
+/** How long after a removal its version is kept for concurrent writes that are still held as hints, and for retries. */
 export const MARKER_RETENTION_MS: number = IDEMPOTENCY_WINDOW_MS
 
 export function isMarker({ content, expiresAtMs }: Version): boolean {
@@ -35,23 +44,42 @@ export function isMarker({ content, expiresAtMs }: Version): boolean {
 }
 
 /** Clients' metadata names are in lower case, so no PUT can pass for a state. */
-const STATE_META: Content['meta'] = [['S', '']]
+const STATE_META_NAME = 'S'
 
-export function contentOf(bytes: Uint8Array): Content {
-  return { contentType: 'application/octet-stream', meta: STATE_META, bytes }
+/** `removedAtMs` is the time of the latest removal in the state's history, or 0 if it has no removals. */
+export function contentOf(bytes: Uint8Array, removedAtMs: number): Content {
+  return { contentType: 'application/octet-stream', meta: [[STATE_META_NAME, String(removedAtMs)]], bytes }
+}
+
+/** See `contentOf`. A node of feature level 1 does not record the time, so any of its writes may be a removal. */
+export function removedAtMsOf({ content, timestamp }: Version): number {
+  const [name, time] = content?.meta[0] ?? []
+  if (name !== STATE_META_NAME) return 0
+  return time === '' ? msFromHybrid(timestamp) : Number(time)
+}
+
+export function hasRemovals(version: Version): boolean {
+  return removedAtMsOf(version) > 0
 }
 
 /** Whether a version is that of a PUT which began before its bucket became a counter, set or map bucket. */
 export function isForeign({ content }: Version): boolean {
-  return content !== null && content.meta[0]?.[0] !== 'S'
+  return content !== null && content.meta[0]?.[0] !== STATE_META_NAME
 }
 
-/** Joins the live versions and the markers. An expired version counts as absent. Throws `MalformedBytes`. */
+/**
+ * Joins the live versions and the deletion markers, and applies the removals of expired versions. The result does not
+ * depend on which of those a replica has replaced with expiry markers. Throws `MalformedBytes`.
+ */
 export function stateOf<State>(type: DataType<State>, versions: readonly Version[], nowMs: number): State {
-  const states = versions.flatMap((version) =>
-    version.content && !isForeign(version) && (isLive(version, nowMs) || isMarker(version))
-      ? [type.decode(version.content.bytes)]
-      : [],
-  )
-  return states.length === 0 ? type.empty : states.reduce((a, b) => type.join(a, b))
+  const states: State[] = []
+  const removals: Uint8Array[] = []
+  for (const version of versions) {
+    if (version.content === null || isForeign(version)) continue
+    const { bytes } = version.content
+    if (isLive(version, nowMs) || isMarker(version)) states.push(type.decode(bytes))
+    else if (hasRemovals(version)) removals.push(isExpiryMarker(version) ? keptIn(version) : type.removalsOf(bytes))
+  }
+  const joined = states.length === 0 ? type.empty : states.reduce((a, b) => type.join(a, b))
+  return removals.reduce((state, removed) => type.without(state, removed), joined)
 }

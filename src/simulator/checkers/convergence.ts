@@ -7,6 +7,7 @@
 // The records of buckets with eviction may differ; `eviction.ts` checks those.
 
 import { formatDot } from '../../core/causality/dot.ts'
+import { writtenExpiryOf } from '../../core/causality/expiry-marker.ts'
 import { decodeRecord } from '../../core/causality/record.ts'
 import { MerkleTree, LEAVES } from '../../core/merkle/merkle-tree.ts'
 import { leafOfHash } from '../../core/ring/key-hash.ts'
@@ -106,7 +107,7 @@ function contentsOf(world: World, storage: Storage, partition: number, withClock
     // A record that holds only a causal past is invisible to clients.
     if (versions.length === 0 && (tokenTombstones.length === 0 || !withClock)) continue
     const shown = versions.map(
-      (v) => `${formatDot(v.dot)}${v.content ? '' : '†'}${v.expiresAtMs === null ? '' : `@${v.expiresAtMs}`}`,
+      (v) => `${formatDot(v.dot)}${v.content ? '' : '†'}${v.expiresAtMs === null ? '' : `@${writtenExpiryOf(v)}`}`,
     )
     const tokens = withClock
       ? tokenTombstones.map(

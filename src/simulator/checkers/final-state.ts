@@ -4,6 +4,7 @@
 
 import { formatDot } from '../../core/causality/dot.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
+import { isExpiryMarker } from '../../core/causality/expiry-marker.ts'
 import { decodeRecord } from '../../core/causality/record.ts'
 import type { GetOutcome } from '../../coordinator/operations.ts'
 import { isDataType } from '../data-types/plan.ts'
@@ -74,6 +75,7 @@ export function checkStored(world: World, observation: Observation): void {
         if (isRecycled(entry.bucket) || entry.bucket.startsWith(ATOMIC_BUCKET) || isDataType(entry.bucket)) continue
         const key = world.history.of(entry.bucket, entry.key)
         for (const version of decodeRecord(entry.bytes).versions) {
+          if (isExpiryMarker(version)) continue
           checkIntact(world, key, version, `${name}'s store`)
           observation.dots.note(key, version)
         }

@@ -1,27 +1,12 @@
 // Counters, sets and maps across partitions, restarts and deletes (G20).
 
 import { describe, expect, test } from 'vitest'
-import type { UpdateOptions, UpdateOutcome } from '../../../src/coordinator/operations.ts'
 import { MARKER_RETENTION_MS } from '../../../src/core/data-types/data-type.ts'
 import { INCREMENTS_REMEMBERED } from '../../../src/core/data-types/tally.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { beginIncrement, BUCKET, increment } from './atomic-helpers.ts'
+import { heal, update, valueOf } from './data-type-helpers.ts'
 import { configure, KEY, nodeOf, Scenario } from './scenario.ts'
-
-async function valueOf(scenario: Scenario, through: Host, r?: 'all'): Promise<unknown> {
-  const [json] = (await scenario.shows(through, r && { r })) ?? []
-  return json && (JSON.parse(json) as { value: unknown }).value
-}
-
-async function update(scenario: Scenario, through: Host, options: Partial<UpdateOptions>): Promise<UpdateOutcome> {
-  const asked = { bucket: BUCKET, key: KEY, timeoutMs: 4000, remove: [], ...options }
-  return await scenario.cluster.time.runToCompletion(nodeOf(through).coordinator.update(asked))
-}
-
-async function heal(scenario: Scenario): Promise<void> {
-  await scenario.reunite()
-  await scenario.untilNoHints()
-}
 
 /** Makes enough idempotent increments to push all earlier ones out of the counter's window. */
 async function flood({ cluster }: Scenario, through: Host): Promise<void> {
