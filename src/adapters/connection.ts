@@ -1,5 +1,6 @@
 // What all adapters share: the client, which is the caller's or their own, and a bucket that is created on first use.
 
+import { checkOptions, CLIENT_OPTIONS } from '../client/arguments.ts'
 import {
   type BucketChanges,
   type BucketSettings,
@@ -25,11 +26,15 @@ export interface ConnectionOptions extends ClientOptions {
 export interface BucketNeeds {
   /** The adapter's name, for error messages. */
   readonly adapter: string
+  /** The options that the adapter has taken out, for error messages. */
+  readonly ownOptions: readonly string[]
   readonly defaultBucket: string
   readonly defaultSettings: BucketChanges
   /** Says why the adapter cannot work in such a bucket, or returns null. */
   readonly whyUnusable: (settings: Partial<Pick<BucketSettings, 'conflict'>>) => string | null
 }
+
+const OPTIONS = ['client', 'url', 'bucket', 'settings']
 
 export class Connection {
   readonly client: Client
@@ -42,6 +47,8 @@ export class Connection {
   constructor(options: ConnectionOptions, needs: BucketNeeds) {
     const { client, url, bucket = needs.defaultBucket, settings, ...clientOptions } = options
     const [extra] = Object.entries({ url, ...clientOptions }).filter(([, value]) => value !== undefined)
+    const known = [...OPTIONS, ...needs.ownOptions, ...CLIENT_OPTIONS]
+    checkOptions(Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)), known)
     if (client === undefined && url === undefined)
       throw badOption(`${needs.adapter} needs a client or the URL of a node, such as { url: "http://127.0.0.1:7480" }`)
     if (client !== undefined && typeof client?.bucket !== 'function')

@@ -3,7 +3,7 @@
 import { isUtf8 } from 'node:buffer'
 import { deserialize, serialize } from 'node:v8'
 import type { Bucket, Client, Codec } from '../client/index.ts'
-import { Connection, type ConnectionOptions, ttlOf } from './connection.ts'
+import { type BucketNeeds, Connection, type ConnectionOptions, ttlOf } from './connection.ts'
 import { forEachListed } from './in-groups.ts'
 import { isHashed, storedKey, storedPrefix } from './stored-keys.ts'
 
@@ -39,10 +39,9 @@ export class KeySpace {
   readonly #connection: Connection
   readonly #bucket: Bucket<unknown>
 
-  constructor(options: ConnectionOptions, adapter: string, defaultBucket: string) {
+  constructor(options: ConnectionOptions, needs: Pick<BucketNeeds, 'adapter' | 'ownOptions' | 'defaultBucket'>) {
     this.#connection = new Connection(options, {
-      adapter,
-      defaultBucket,
+      ...needs,
       defaultSettings: { conflict: 'lww' },
       whyUnusable: ({ conflict = 'lww' }) =>
         ['lww', 'siblings', 'atomic'].includes(conflict) ? null : `it holds values of the type ${conflict}`,

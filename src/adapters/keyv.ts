@@ -35,7 +35,7 @@ export class KeyvQuorate extends EventEmitter {
     super()
     const { namespace, ...connection } = { ...optionsOf(target), ...options }
     this.namespace = namespace
-    this.#keys = new KeySpace(connection, 'KeyvQuorate', 'keyv')
+    this.#keys = new KeySpace(connection, { adapter: 'KeyvQuorate', ownOptions: ['namespace'], defaultBucket: 'keyv' })
   }
 
   get client(): Client {

@@ -58,6 +58,7 @@ export class SessionBucket {
   constructor(options: ConnectionOptions, defaultTtlMs: number) {
     this.#connection = new Connection(options, {
       adapter: 'QuorateStore',
+      ownOptions: ['ttl'],
       defaultBucket: 'sessions',
       // The preset "sessions", spelled out because nodes of release 0.1.0 know no presets.
       defaultSettings: { conflict: 'siblings', durability: 'durable', r: 'quorum', w: 'quorum' },

@@ -4,8 +4,9 @@
 /// <reference types="node" preserve="true" />
 
 import { EventEmitter } from 'node:events'
-import { createRequire } from 'node:module'
+import { callbackify } from 'node:util'
 import { badOption, type ConnectionOptions } from './connection.ts'
+import { createSession, generate } from './express-session.ts'
 import { forEachListed } from './in-groups.ts'
 import { SessionBucket } from './session-bucket.ts'
 import { EMPTY_RECORD, revise, type SessionFields, type SessionRecord } from './session-record.ts'
@@ -28,16 +29,7 @@ interface Origin {
   readonly context: string | null
 }
 
-/** The methods that express-session's stores inherit from its `Store`. */
-interface ExpressStore {
-  regenerate(request: object, callback: Callback): void
-  load(id: string, callback: Callback<AppSession>): void
-  createSession(request: object, session: object): object
-}
-
 const TTL_SECONDS_DEFAULT = 86_400
-
-let loadedExpressStore: ExpressStore | undefined
 
 export class QuorateStore extends EventEmitter {
   readonly #sessions: SessionBucket
@@ -102,15 +94,22 @@ export class QuorateStore extends EventEmitter {
   }
 
   regenerate(request: object, callback: Callback): void {
-    expressStore().regenerate.call(this, request, callback)
+    this.destroy((request as { readonly sessionID: string }).sessionID, (error) => {
+      generate(this, request)
+      callback(error)
+    })
   }
 
   load(id: string, callback: Callback<AppSession>): void {
-    expressStore().load.call(this, id, callback)
+    const request = { sessionID: id, sessionStore: this }
+    this.#respond(
+      this.#get(id).then((loaded): unknown => (loaded === null ? undefined : this.createSession(request, loaded))),
+      callback,
+    )
   }
 
   createSession(request: object, loaded: object): AppSession {
-    const session = expressStore().createSession.call(this, request, loaded)
+    const session = createSession(this, request, loaded)
     Reflect.deleteProperty(session, 'toJSON')
     const origin = this.#origins.get(loaded)
     if (origin !== undefined) this.#origins.set(session, origin)
@@ -166,20 +165,11 @@ export class QuorateStore extends EventEmitter {
     })
   }
 
-  /** The callback runs outside the promise chain, so that what it throws is not taken for the store's failure. */
+  /**
+   * The callback runs outside the promise chain, so that what it throws is not taken for the store's failure. Jest's fake
+   * timers stop `process.nextTick`, but not `callbackify`.
+   */
   #respond<Result>(work: Promise<Result>, callback: Callback<Result> = () => {}): void {
-    work.then(
-      (result) => process.nextTick(callback, null, result),
-      (error: unknown) => process.nextTick(callback, error),
-    )
+    callbackify(() => work)(callback)
   }
-}
-
-/** Only express-session calls the methods that need it, so applications on fastify do not have to install it. */
-function expressStore(): ExpressStore {
-  if (loadedExpressStore === undefined) {
-    const require = createRequire(import.meta.url)
-    loadedExpressStore = (require('express-session') as { Store: { prototype: ExpressStore } }).Store.prototype
-  }
-  return loadedExpressStore
 }

@@ -47,7 +47,11 @@ export default function quorateDriver(given: QuorateDriverOptions | Urls): Quora
   // Nitro passes a mount's whole configuration, which also names the driver.
   const { base, ttl, driver: _driver, ...connection }: QuorateDriverOptions & { driver?: unknown } = options
   const defaultTtlMs = ttlMsOf(ttl)
-  const keys = new KeySpace(connection, 'the unstorage driver', 'unstorage')
+  const keys = new KeySpace(connection, {
+    adapter: 'the unstorage driver',
+    ownOptions: ['base', 'ttl'],
+    defaultBucket: 'unstorage',
+  })
   const prefix = base ? `${base.replace(/:$/, '')}:` : ''
 
   const getItem = async (key: string): Promise<string | null> => textOf((await keys.get(prefix + key))?.value)

@@ -6,6 +6,7 @@ import { closeSync, openSync, readFileSync, writeSync } from 'node:fs'
 import { extname } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
+import { clearTimeout, setTimeout } from '../client/time.ts'
 import { serverEnvironment, serverFlags } from './runtime.ts'
 
 export interface ChildNodePlan {
@@ -17,6 +18,8 @@ export interface ChildNodePlan {
   readonly logFile: string
   /** The Node.js executable; by default this process's. */
   readonly execPath?: string
+  /** The command's main file; by default the one that belongs to this module. */
+  readonly script?: string | undefined
 }
 
 export type Exit = { readonly code: number | null; readonly signal: NodeJS.Signals | null }
@@ -40,7 +43,7 @@ export class ChildNode {
   ) {
     this.plan = plan
     const log = openSync(plan.logFile, 'a', 0o600)
-    const main = fileURLToPath(new URL(`../main${extname(import.meta.filename)}`, import.meta.url))
+    const main = plan.script ?? fileURLToPath(new URL(`../main${extname(import.meta.filename)}`, import.meta.url))
     const { execPath = process.execPath } = plan
     this.#child = spawn(execPath, [...serverFlags(env), main, 'start', ...plan.args, '--with-parent'], {
       env: serverEnvironment(env),

@@ -33,8 +33,7 @@ export function noAnswer(origin: string, error: unknown): string {
 /** Whether the error says that the address is wrong or its node is down, as opposed to one request having failed. */
 export function isEndpointFailure(error: unknown): boolean {
   const code = codeOf(error)
-  const unreachable =
-    /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|EADDRNOTAVAIL|UND_ERR_CONNECT_TIMEOUT)$|CERT/
+  const unreachable = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|EADDRNOTAVAIL|ETIMEDOUT)$|CERT/
   return unreachable.test(code) || isUntrusted(code) || isNotTls(code) || isNotHttp(error)
 }
 
@@ -72,7 +71,7 @@ function codeOf(error: unknown): string {
 }
 
 function isNotHttp(error: unknown): boolean {
-  return error instanceof Error && error.name === 'HTTPParserError'
+  return codeOf(error).startsWith('HPE_')
 }
 
 function isUntrusted(code: string): boolean {

@@ -4,6 +4,16 @@ import { inspect } from 'node:util'
 import { InvalidRequestError } from './errors.ts'
 import type { CallOptions, Duration } from './types.ts'
 
+export const CLIENT_OPTIONS: readonly string[] = [
+  'token',
+  'ca',
+  'tlsName',
+  'timeout',
+  'discover',
+  'batch',
+  'contextBytesMax',
+]
+
 const CLIENT_PORT_DEFAULT = 7480
 const NAME_BYTES_MAX = { bucket: 255, key: 1024, prefix: 1024 }
 /** The longest delay of a Node timer. */
@@ -33,7 +43,7 @@ export function checkOptions(options: unknown, known: readonly string[]): void {
   if (typeof options !== 'object' || options === null)
     throw invalid(`options must be an object with any of: ${known.join(', ')} (got ${shown(options)})`)
   for (const name in options)
-    if (!known.includes(name)) throw invalid(`${shown(name)} is not an option here; use any of: ${known.join(', ')}`)
+    if (!known.includes(name)) throw invalid(`unknown option ${shown(name)}; use any of: ${known.join(', ')}`)
 }
 
 export function checkQuorum({ r, w, sloppy }: CallOptions): void {
@@ -95,6 +105,17 @@ export function lockTtlMsOf(ttl: Duration): number {
   throw invalid(
     `the ttl of a lock must be from 100ms to 7d, as seconds or a duration such as "30s" (got ${shown(ttl)})`,
   )
+}
+
+/** Other lock libraries count in milliseconds, and a lock seldom has to outlast its holder by this many seconds. */
+const LOCK_TTL_SUSPECT_MIN = 1000
+
+/** Returns a warning if the TTL is a number without a unit that was probably meant as milliseconds. */
+export function lockTtlWarning(ttl: Duration): string | null {
+  const seconds = Number(ttl)
+  if (!(seconds >= LOCK_TTL_SUSPECT_MIN)) return null
+  const span = seconds >= 7200 ? `${Math.round(seconds / 3600)} hours` : `${Math.round(seconds / 60)} minutes`
+  return `a lock's ttl of ${seconds} means seconds, so a holder that dies blocks others for about ${span}; write "${seconds}ms" for milliseconds, or "${seconds}s"`
 }
 
 /** Like a timeout, but it may be 0. */

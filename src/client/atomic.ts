@@ -9,6 +9,7 @@ import { ConflictError, type Outcome, type QuorateError } from './errors.ts'
 import type { Failure, Operation, Success } from './operations.ts'
 import type { Session } from './session.ts'
 import type { SettingsCache } from './settings-cache.ts'
+import { clock } from './time.ts'
 
 /** The time allowed for a node to hear of a bucket that was just created through another. */
 const SETTINGS_SPREAD_MS = 200
@@ -56,9 +57,9 @@ export class WriteAttempts {
     if (!this.#call.isInDoubt) {
       if (isAtomic && this.#lacksKey) operation.idempotencyKey = randomUUID()
       this.#isRemembered = isAtomic && operation.idempotencyKey !== undefined
-      this.#firstAt = performance.now()
+      this.#firstAt = clock.now()
     } else if (isAtomic && this.#lacksKey) throw this.#call.refused(NOT_REPEATABLE)
-    else if (operation.idempotencyKey !== undefined) operation.retryAgeMs = Math.ceil(performance.now() - this.#firstAt)
+    else if (operation.idempotencyKey !== undefined) operation.retryAgeMs = Math.ceil(clock.now() - this.#firstAt)
   }
 
   /** Returns whether the failure ends the write. */

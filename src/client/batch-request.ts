@@ -16,7 +16,7 @@ import {
 import { bytesOf, nodeTimeoutMs, parseReceipt, siblingOf, unquoted } from './single-request.ts'
 
 const MESSAGE_PACK = 'application/msgpack'
-/** A node refuses an expiry that has passed, so one that is about to is sent as a TTL. */
+/** A node refuses an expiry that has passed, so one that is about to, by the caller's clock or the node's, is sent as a TTL. */
 const EXPIRY_AHEAD_MS_MIN = 2000
 
 const packr = new Packr({ useRecords: false, mapsAsObjects: true, variableMapSize: true, int64AsType: 'number' })
@@ -36,7 +36,7 @@ export async function sendBatch(
     'quorate-timeout': String(nodeTimeoutMs(operationTimeoutMs)),
     'quorate-deadline': String(endpoint.clock.after(timeoutMs)),
   }
-  const body = packr.pack({ ops: operations.map(fieldsOf) })
+  const body = packr.pack({ ops: operations.map((operation) => fieldsOf(operation, endpoint)) })
   const response = await endpoint.send({ method: 'POST', path: '/v1/batch', headers, body }, timeoutMs)
   const forAll = (result: Result | Alone): (Result | Alone)[] => operations.map(() => result)
   if (!response.ok) return forAll(response)
@@ -57,7 +57,7 @@ export async function sendBatch(
   }
 }
 
-function fieldsOf(operation: Operation): Record<string, unknown> {
+function fieldsOf(operation: Operation, { clock }: Endpoint): Record<string, unknown> {
   const { op, bucket, key, context, r, w, sloppy, content, ttlMs, expiresAtMs } = operation
   const fields: Record<string, unknown> = { op, bucket, key }
   if (context !== undefined) fields['context'] = context
@@ -67,7 +67,8 @@ function fieldsOf(operation: Operation): Record<string, unknown> {
   if (ttlMs !== undefined) fields['ttl'] = ttlMs === null ? 'none' : `${ttlMs}ms`
   if (expiresAtMs !== undefined) {
     const aheadMs = expiresAtMs - Date.now()
-    if (aheadMs >= EXPIRY_AHEAD_MS_MIN) fields['expiresAt'] = expiresAtMs
+    if (aheadMs >= EXPIRY_AHEAD_MS_MIN && expiresAtMs >= clock.after(EXPIRY_AHEAD_MS_MIN))
+      fields['expiresAt'] = expiresAtMs
     else fields['ttl'] = `${Math.max(1, aheadMs)}ms`
   }
   if (operation.idempotencyKey !== undefined) fields['idempotencyKey'] = operation.idempotencyKey

@@ -11,6 +11,7 @@ import {
   invalid,
   leaseMsOf,
   lockTtlMsOf,
+  lockTtlWarning,
   shown,
   timeoutMsOf,
   tokenOf,
@@ -203,7 +204,9 @@ export class BucketHandle<T> implements Bucket<T> {
     const request = beforeWrite(() => {
       this.#operation('put', key, options, LOCK)
       const { ttl = this.#defaults.ttl ?? LOCK_TTL_DEFAULT, timeout, signal } = options
-      return { ttlMs: lockTtlMsOf(ttl), waitMs: timeout === undefined ? undefined : waitMsOf(timeout), signal }
+      const ttlMs = lockTtlMsOf(ttl)
+      this.#session.locks.warnOnce(lockTtlWarning(ttl))
+      return { ttlMs, waitMs: timeout === undefined ? undefined : waitMsOf(timeout), signal }
     })
     return this.#session.locks.acquire({ ...request, bucket: this.name, key, timeout: this.#defaults.timeout })
   }

@@ -3,7 +3,6 @@
 // The caller's promise is rejected the moment that the deadline passes or the signal fires. The work behind it stops at
 // its next step; a write that is in flight is awaited, so that later calls for the key do not overtake it.
 
-import { clearTimeout, setTimeout } from 'node:timers'
 import type { Endpoint } from './endpoint.ts'
 import {
   AbortError,
@@ -15,6 +14,7 @@ import {
   UnavailableError,
 } from './errors.ts'
 import type { Failure } from './operations.ts'
+import { clearTimeout, clock, setTimeout } from './time.ts'
 import type { Topology } from './topology.ts'
 
 export interface CallSpec {
@@ -61,7 +61,7 @@ export class Call {
     this.#spec = spec
     this.#topology = topology
     this.timeoutMs = spec.timeoutMs
-    this.deadline = performance.now() + spec.timeoutMs
+    this.deadline = clock.now() + spec.timeoutMs
   }
 
   /** The timer also keeps the process alive while the call is in progress. */
@@ -153,7 +153,7 @@ export class Call {
   }
 
   #details(): ErrorDetails & { readonly attempts: readonly Attempt[] } {
-    const now = performance.now()
+    const now = clock.now()
     const attempts = this.#topology.endpoints.flatMap((endpoint): Attempt[] => {
       const skipped = endpoint.isUsable(now) ? undefined : (endpoint.lastFailure ?? NO_RESPONSE)
       const failure = endpoint === this.waitingFor ? NO_RESPONSE : (this.#failures?.get(endpoint) ?? skipped)

@@ -1,7 +1,16 @@
 // Creates clients, and implements the calls that concern no single key.
 
 import type { Bucket, Client } from './api.ts'
-import { checkHeaderName, checkHeaderText, checkName, checkOptions, invalid, originsOf, shown } from './arguments.ts'
+import {
+  checkHeaderName,
+  checkHeaderText,
+  checkName,
+  checkOptions,
+  CLIENT_OPTIONS,
+  invalid,
+  originsOf,
+  shown,
+} from './arguments.ts'
 import { BucketHandle } from './bucket.ts'
 import type { Call } from './call.ts'
 import type { Endpoint } from './endpoint.ts'
@@ -9,6 +18,7 @@ import { decodeHeader, encodeHeader, headerOf, type HttpRequest, type HttpRespon
 import { isRecord } from './operations.ts'
 import { withRetries } from './retry.ts'
 import { Session } from './session.ts'
+import { clock } from './time.ts'
 import type {
   BucketChanges,
   BucketInfo,
@@ -22,7 +32,6 @@ import type {
   WaitOptions,
 } from './types.ts'
 
-const CLIENT = ['token', 'ca', 'tlsName', 'timeout', 'discover', 'batch', 'contextBytesMax']
 const WAIT = ['timeout', 'signal']
 const REQUEST = ['node', 'query', 'headers', 'headerEncoding', 'body', ...WAIT]
 /** How long `connect` waits for the other members after the first has answered. Later probes end in the background. */
@@ -32,7 +41,7 @@ type Urls = string | URL | readonly (string | URL)[]
 
 /** Returns a client once a node has answered. One URL is enough, because the client learns the others. */
 export async function connect(urls: Urls, options: ClientOptions & Pick<WaitOptions, 'signal'> = {}): Promise<Client> {
-  checkOptions(options, [...CLIENT, 'signal'])
+  checkOptions(options, [...CLIENT_OPTIONS, 'signal'])
   const { signal, ...rest } = options
   const session = openSession(urls, rest)
   const { topology } = session
@@ -44,9 +53,7 @@ export async function connect(urls: Urls, options: ClientOptions & Pick<WaitOpti
       async (call) => {
         if (options.discover === false) await session.json(call, () => ({ method: 'GET', path: '/readyz' }))
         else await anyEndpoint(session, call)
-        await call.pause(Math.min(MEMBERS_WAIT_MS, (call.deadline - performance.now()) / 2), [
-          Promise.all(topology.probes),
-        ])
+        await call.pause(Math.min(MEMBERS_WAIT_MS, (call.deadline - clock.now()) / 2), [Promise.all(topology.probes)])
       },
     )
   } catch (error) {
@@ -62,7 +69,7 @@ export function createClient(urls: Urls, options: ClientOptions = {}): Client {
 }
 
 function openSession(urls: Urls, options: ClientOptions): Session {
-  checkOptions(options, CLIENT)
+  checkOptions(options, CLIENT_OPTIONS)
   const { token, tlsName, contextBytesMax } = options
   // The message must not show the token.
   if (token !== undefined && (typeof token !== 'string' || !/^[\x21-\x7e]+$/.test(token)))
@@ -180,7 +187,7 @@ class ClusterClient implements Client {
     if (topology.discovers) await anyEndpoint(this.#session, call)
     const addresses = [...topology.addressesOf(node), ...topology.endpoints.filter(({ url }) => url === origin)]
     if (addresses.length === 0) throw invalid(`node must be a given URL or the name of a member (got ${shown(node)})`)
-    const usable = (): Endpoint | undefined => addresses.find((endpoint) => endpoint.isUsable(performance.now()))
+    const usable = (): Endpoint | undefined => addresses.find((endpoint) => endpoint.isUsable(clock.now()))
     if (usable() === undefined) await Promise.all(topology.probes)
     const endpoint = usable()
     if (endpoint === undefined) throw call.exhausted()

@@ -5,8 +5,6 @@
 // whose fill is then refused, it starts over, because the write that voided the lease may have preceded the call.
 
 import { addAbortListener } from 'node:events'
-import { clearTimeout, setTimeout } from 'node:timers'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { shown } from './arguments.ts'
 import type { Call } from './call.ts'
 import { keyId } from './context-memory.ts'
@@ -15,6 +13,7 @@ import { leased } from './key-operations.ts'
 import { LeaseHolder } from './lease-holder.ts'
 import { type Content, NO_META, NO_VALUES, type Operation, type StoredSibling, type Success } from './operations.ts'
 import type { Session } from './session.ts'
+import { clearTimeout, setTimeout, sleep } from './time.ts'
 
 export interface Computation {
   /** The lease read. */

@@ -4,15 +4,14 @@
 // it again (`topology.ts`), so no call waits on an address that is dead or belongs to another cluster. Another process
 // may take over an address at any time, so a probe's result also lapses when the last connection closes.
 
-import { setMaxListeners } from 'node:events'
 import { checkServerIdentity, type PeerCertificate } from 'node:tls'
-import { Pool } from 'undici'
-import { exchange, type HttpRequest, type HttpResponse } from './http.ts'
+import { ConnectionPool } from './connection-pool.ts'
+import { hostOf, type HttpRequest, type HttpResponse } from './http.ts'
 import { NodeClock } from './node-clock.ts'
 import type { Failure } from './operations.ts'
+import { clock } from './time.ts'
 import type { ClientOptions } from './types.ts'
 
-const CONNECT_TIMEOUT_MS = 5000
 const OPEN_MS_MIN = 50
 const OPEN_MS_MAX = 1000
 /** For an advertised address that has never answered, and is probably behind NAT. */
@@ -34,12 +33,10 @@ export class Endpoint {
   /** Until then, operations are sent as single requests because a batch was answered with 404. */
   unbatchedUntil = 0
   readonly clock: NodeClock = new NodeClock()
-  readonly #pool: Pool
-  readonly #closing = new AbortController()
+  readonly #pool: ConnectionPool
   readonly #authorization: string | null
   readonly #needsProbe: boolean
   #isProbed = false
-  #connections = 0
   #answeredAt = 0
   #failures = 0
   #openUntil = 0
@@ -55,24 +52,15 @@ export class Endpoint {
     this.isSeed = isSeed
     this.#authorization = token === undefined ? null : `Bearer ${token}`
     this.#needsProbe = discover
-    // The signal reaches sockets that are still connecting, which destroying the pool does not.
-    const { signal } = this.#closing
-    setMaxListeners(0, signal)
     const trusted = ca === undefined ? {} : { ca: [ca].flat().map((pem) => Buffer.from(pem)) }
-    const names = tlsName === undefined ? otherHosts : [tlsName, ...otherHosts]
+    const names = (tlsName === undefined ? otherHosts : [tlsName, ...otherHosts]).map(hostOf)
     const checkName = (host: string, certificate: PeerCertificate): Error | undefined =>
       names.some((other) => !checkServerIdentity(other, certificate))
         ? undefined
         : checkServerIdentity(host, certificate)
-    this.#pool = new Pool(url, {
-      allowH2: false,
-      connect: { timeout: CONNECT_TIMEOUT_MS, signal, checkServerIdentity: checkName, ...trusted },
+    this.#pool = new ConnectionPool(url, { checkServerIdentity: checkName, ...trusted }, () => {
+      if (this.#hasLapsed(clock.now())) this.#isProbed = false
     })
-    this.#pool.on('connect', () => {
-      if (this.#hasLapsed(performance.now())) this.#isProbed = false
-      this.#connections++
-    })
-    this.#pool.on('disconnect', () => (this.#connections = Math.max(0, this.#connections - 1)))
   }
 
   /** When the breaker lets the next request or probe through, on the `performance.now()` clock. */
@@ -85,16 +73,16 @@ export class Endpoint {
   }
 
   #hasLapsed(now: number): boolean {
-    return this.#connections === 0 && now - this.#answeredAt > PROBE_GRACE_MS
+    return this.#pool.connections === 0 && now - this.#answeredAt > PROBE_GRACE_MS
   }
 
   async send(request: HttpRequest, timeoutMs: number, signal?: AbortSignal): Promise<HttpResponse | Failure> {
     const authorization = request.isAnonymous === true ? null : this.#authorization
     const sent = authorization === null ? request : { ...request, headers: { authorization, ...request.headers } }
-    const sentAt = performance.now()
-    const response = await exchange(this.#pool, sent, timeoutMs, signal)
+    const sentAt = clock.now()
+    const response = await this.#pool.exchange(sent, timeoutMs, signal)
     if (!response.ok) return response
-    this.#answeredAt = performance.now()
+    this.#answeredAt = clock.now()
     this.clock.noteDate(response.headers['date'], sentAt)
     return response
   }
@@ -114,7 +102,7 @@ export class Endpoint {
 
   /** Opens the breaker. Requests that were in flight together count as one failure. */
   failed(failure: Failure): void {
-    const now = performance.now()
+    const now = clock.now()
     this.lastFailure = failure
     if (failure.fault !== 'busy') this.#isProbed = false
     if (now >= this.#openUntil) {
@@ -126,10 +114,7 @@ export class Endpoint {
   }
 
   /** Without `force`, requests in flight finish first. */
-  async close(force: boolean): Promise<void> {
-    if (!force) await this.#pool.close().catch(() => undefined)
-    const destroyed = this.#pool.destroy()
-    this.#closing.abort()
-    await destroyed
+  close(force: boolean): Promise<void> {
+    return this.#pool.close(force)
   }
 }

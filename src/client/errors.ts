@@ -1,5 +1,7 @@
 // The errors that the client throws. The class says what the caller can do about it, and `code` names the exact cause.
 
+import { isNativeError } from 'node:util/types'
+
 /** What became of a write that failed. One with an `unknown` outcome may still take effect later. */
 export type Outcome = 'not-applied' | 'unknown'
 
@@ -92,6 +94,32 @@ export class ClosedError extends QuorateError {
   override readonly name: string = 'ClosedError'
 }
 
+// A program can hold several copies of this module: the ES module and the CommonJS build in one bundle, or one for each
+// of Jest's module registries. Each class marks its instances with a global symbol, so `instanceof` works across copies.
+const CLASSES = {
+  QuorateError,
+  UnavailableError,
+  TimeoutError,
+  AbortError,
+  InvalidRequestError,
+  AuthError,
+  ConflictError,
+  LockLostError,
+  StorageFullError,
+  DecodeError,
+  ClosedError,
+}
+for (const [name, ErrorClass] of Object.entries(CLASSES)) {
+  const mark = Symbol.for(`quorate.${name}`)
+  Object.defineProperty(ErrorClass.prototype, mark, { value: true })
+  Object.defineProperty(ErrorClass, Symbol.hasInstance, {
+    value(this: unknown, error: unknown): boolean {
+      // An application's subclass inherits this method.
+      return this === ErrorClass ? mark in Object(error) : Function.prototype[Symbol.hasInstance].call(this, error)
+    },
+  })
+}
+
 export function errorClassOf(status: number): typeof QuorateError {
   if (status === 401 || status === 403) return AuthError
   if (status === 409 || status === 412) return ConflictError
@@ -101,6 +129,8 @@ export function errorClassOf(status: number): typeof QuorateError {
 }
 
 export function messageOf(error: unknown): string {
-  if (error instanceof AggregateError && error.message === '') return error.errors.map(messageOf).join(', ')
-  return error instanceof Error ? error.message : String(error)
+  // Under Jest, Node's own errors are not instances of the global `Error`.
+  if (!(error instanceof Error) && !isNativeError(error)) return String(error)
+  const causes = error.message === '' && 'errors' in error ? error.errors : null
+  return Array.isArray(causes) ? causes.map(messageOf).join(', ') : error.message
 }

@@ -4,13 +4,13 @@
 // first attempt of the write that granted it, on the monotonic clock, and ends early by a margin for the nodes' clocks.
 // Renewals and the release are conditional on the ETag of this holder's write, so they never affect another holder.
 
-import { clearTimeout, setTimeout } from 'node:timers'
 import type { Lock } from './api.ts'
 import { shown } from './arguments.ts'
 import { isUnmet } from './atomic.ts'
 import { LockLostError, messageOf, QuorateError } from './errors.ts'
 import type { Operation } from './operations.ts'
 import type { Session } from './session.ts'
+import { clearTimeout, clock, setTimeout } from './time.ts'
 
 const RENEWALS_PER_TTL = 3
 /** The difference between clocks that nodes tolerate by default. A short lease gives up only a share of its time. */
@@ -61,8 +61,8 @@ export class HeldLock implements Lock {
 
   /** Renews first if the grant took long to arrive. Returns false if the lock has passed on meanwhile. */
   async start(signal: AbortSignal): Promise<boolean> {
-    if (performance.now() >= this.#renewAt) {
-      const sentAt = performance.now()
+    if (clock.now() >= this.#renewAt) {
+      const sentAt = clock.now()
       if (!(await this.#send('touch', undefined, signal))) return false
       this.#leasedAt = sentAt
     }
@@ -98,7 +98,7 @@ export class HeldLock implements Lock {
   }
 
   #schedule(): void {
-    const now = performance.now()
+    const now = clock.now()
     clearTimeout(this.#expiryTimer)
     this.#expiryTimer = setTimeout(() => this.#expire(), Math.max(0, this.#validUntil - now)).unref()
     this.#renewAfter(this.#renewAt - now)
@@ -110,7 +110,7 @@ export class HeldLock implements Lock {
 
   async #renew(): Promise<void> {
     if (this.signal.aborted) return
-    const sentAt = performance.now()
+    const sentAt = clock.now()
     try {
       const isHeld = await this.#send('touch', Math.max(1, this.#validUntil - sentAt), this.#controller.signal)
       if (this.signal.aborted) return
@@ -125,7 +125,7 @@ export class HeldLock implements Lock {
   }
 
   #checkLease(): void {
-    if (performance.now() >= this.#validUntil) this.#expire()
+    if (clock.now() >= this.#validUntil) this.#expire()
   }
 
   #expire(): void {

@@ -1,18 +1,8 @@
-// Sends one HTTP request through an undici pool and buffers the response. Paths are sent without URL normalization,
-// which could change a key.
-//
-// It uses `dispatch` instead of `request` to learn whether the request was written to a connection. That decides
-// whether a failed write is `not-applied` or `unknown`.
+// The requests and responses that the client exchanges with nodes, and how their parts are encoded.
 
 import { isUtf8 } from 'node:buffer'
-import { clearTimeout, setTimeout } from 'node:timers'
-import type { Dispatcher } from 'undici'
-import { messageOf } from './errors.ts'
 import { type Failure, failureOf, isRecord } from './operations.ts'
-import { explainTls } from './tls-failures.ts'
 import type { Method } from './types.ts'
-
-const RESPONSE_BYTES_MAX = 256 << 20
 
 export interface HttpRequest {
   readonly method: Method
@@ -31,62 +21,9 @@ export interface HttpResponse {
   readonly body: Buffer
 }
 
-/** Never rejects. `signal` ends the request early. */
-export function exchange(
-  pool: Dispatcher,
-  { method, path, headers = {}, body }: HttpRequest,
-  timeoutMs: number,
-  signal?: AbortSignal,
-): Promise<HttpResponse | Failure> {
-  return new Promise((resolve) => {
-    let started: Dispatcher.DispatchController | null = null
-    let ended: Error | null = null
-    let status = 0
-    let responseHeaders: HttpResponse['headers'] = {}
-    let bytes = 0
-    const chunks: Buffer[] = []
-    const finish = (result: HttpResponse | Failure): void => {
-      clearTimeout(timer)
-      signal?.removeEventListener('abort', onAbort)
-      resolve(result)
-    }
-    const fail = (error: Error): void => {
-      const code = 'code' in error && typeof error.code === 'string' ? error.code : 'connection-failed'
-      const outcome = started === null ? 'not-applied' : 'unknown'
-      finish({ ok: false, code, message: explainTls(code, messageOf(error)), outcome, fault: 'node', cause: error })
-    }
-    const end = (code: string, message: string): void => {
-      ended = Object.assign(new Error(message), { code })
-      fail(ended)
-      started?.abort(ended)
-    }
-    const onAbort = (): void => end('aborted', 'the request was aborted')
-    const timer = setTimeout(() => end('timeout', `no response within ${timeoutMs} ms`), timeoutMs).unref()
-    signal?.addEventListener('abort', onAbort)
-    pool.dispatch(
-      // The client decides about retries itself, so undici must not repeat a request on a new connection.
-      { method, path, headers, body: body ?? null, idempotent: false, headersTimeout: 0, bodyTimeout: 0 },
-      {
-        onRequestStart(controller) {
-          if (ended === null) started = controller
-          else controller.abort(ended)
-        },
-        onResponseStart(_controller, statusCode, received) {
-          status = statusCode
-          responseHeaders = received
-        },
-        onResponseData(_controller, chunk) {
-          chunks.push(chunk)
-          bytes += chunk.length
-          if (bytes > RESPONSE_BYTES_MAX) end('unexpected-response', `the response exceeds ${RESPONSE_BYTES_MAX} bytes`)
-        },
-        onResponseEnd() {
-          finish({ ok: true, status, headers: responseHeaders, body: Buffer.concat(chunks, bytes) })
-        },
-        onResponseError: (_controller, error) => fail(error),
-      },
-    )
-  })
+/** A URL has an IPv6 address in brackets, and sockets and certificates have it without. */
+export function hostOf(hostname: string): string {
+  return hostname.replace(/^\[(.*)\]$/, '$1')
 }
 
 export function headerOf({ headers }: HttpResponse, name: string): string | undefined {

@@ -10,6 +10,7 @@ import { keyId } from './context-memory.ts'
 import type { Failure, Operation, Success } from './operations.ts'
 import type { Session } from './session.ts'
 import { isMajority } from './settings-cache.ts'
+import { clock } from './time.ts'
 
 /** How many nodes are asked before the client does without a context or a read quorum that is out of reach. */
 const NODES_ASKED_MAX = 3
@@ -30,7 +31,7 @@ function outOfReach(
   return (failure) => {
     if (failure.fault !== 'cluster') return false
     wasReported ||= isReport(failure)
-    const now = performance.now()
+    const now = clock.now()
     const usable = session.topology.endpoints.filter((endpoint) => endpoint.isUsable(now)).length
     const hasAskedAll = ++asked >= Math.min(NODES_ASKED_MAX, usable)
     return wasReported && (hasAskedAll || call.deadline - now < call.timeoutMs * 0.75)
@@ -177,7 +178,7 @@ function recall(session: Session, { bucket }: Operation, id: string): string | u
   const settings = session.settings.known(bucket)
   const remembered = session.contexts.get(id)
   if (remembered === undefined || settings?.evicts !== true) return remembered?.context
-  return performance.now() - remembered.at < settings.localCacheMs + REPLICATION_MS ? remembered.context : undefined
+  return clock.now() - remembered.at < settings.localCacheMs + REPLICATION_MS ? remembered.context : undefined
 }
 
 function remember(
@@ -190,5 +191,5 @@ function remember(
   // A linearizable read includes every earlier write, so it needs no context.
   if (receipt.guarantee === 'linearizable') return
   if (context !== null && (op !== 'get' || session.settings.known(bucket)?.evicts !== true))
-    session.contexts.set(id, { context, hasValue, isStrict: receipt.guarantee === 'strict', at: performance.now() })
+    session.contexts.set(id, { context, hasValue, isStrict: receipt.guarantee === 'strict', at: clock.now() })
 }

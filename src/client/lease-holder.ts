@@ -1,8 +1,8 @@
 // Holds one lease while the user's function computes the value: renews it, and ends it with a fill or a release.
 
-import { clearInterval, setInterval } from 'node:timers'
 import { ConflictError } from './errors.ts'
 import type { Content, Operation, Success } from './operations.ts'
+import { clearInterval, clock, setInterval } from './time.ts'
 
 /** A computation that takes longer than this may be stuck, so its lease is left to run out. */
 const HOLD_MS_MAX = 60_000
@@ -23,9 +23,9 @@ export class LeaseHolder {
   ) {
     this.#send = send
     this.#put = put
-    const overdueAt = performance.now() + HOLD_MS_MAX
+    const overdueAt = clock.now() + HOLD_MS_MAX
     this.#timer = setInterval(() => {
-      if (performance.now() >= overdueAt) {
+      if (clock.now() >= overdueAt) {
         clearInterval(this.#timer)
         onOverdue()
       } else if (this.#renewal === null) {

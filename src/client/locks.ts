@@ -13,6 +13,7 @@ import { QuorateError, TimeoutError, UnavailableError } from './errors.ts'
 import { type Grant, HeldLock } from './held-lock.ts'
 import type { Success } from './operations.ts'
 import type { Session } from './session.ts'
+import { clock } from './time.ts'
 import type { Duration } from './types.ts'
 
 const POLL_MS_MIN = 10
@@ -44,6 +45,7 @@ export class Locks {
   /** These outlast their callers while a write is in flight, so that a lock that is granted too late is released. */
   readonly #acquiring = new Set<Promise<unknown>>()
   #isClosing = false
+  #hasWarned = false
 
   constructor(session: Session) {
     this.#session = session
@@ -65,6 +67,12 @@ export class Locks {
     } finally {
       caller.abort()
     }
+  }
+
+  warnOnce(warning: string | null): void {
+    if (warning === null || this.#hasWarned) return
+    this.#hasWarned = true
+    process.emitWarning(warning, { type: 'QuorateWarning', code: 'QUORATE_LOCK_TTL' })
   }
 
   async close(): Promise<void> {
@@ -94,7 +102,7 @@ export class Locks {
     const { bucket, key, ttlMs, timeout, claim } = waiter
     const session = this.#session
     const put = { op: 'put', bucket, key, ttlMs, content: { bytes: claim, contentType: 'application/json' } } as const
-    const sentAt = performance.now()
+    const sentAt = clock.now()
     outer.isWriting = true
     try {
       const result = await session.call(describer(waiter), true, { timeout }, (call) =>

@@ -5,22 +5,24 @@
 // deadline. The estimate starts at the client's own clock, and each error is corrected: a refusal carries the node's
 // time, and the `Date` of a response shows a node that is behind.
 
+import { clock } from './time.ts'
+
 /** A `Date` header is rounded down to the second. */
 const DATE_PRECISION_MS = 1000
 
 export class NodeClock {
   /** The node's time at zero on the `performance.now()` clock, which neither clock steps nor fake timers move. */
-  #originMs = performance.timeOrigin
+  #originMs = clock.originMs
   #lastDate: unknown
 
   /** The node's time in `ms` from now. */
   after(ms: number): number {
-    return Math.ceil(this.#originMs + performance.now() + ms)
+    return Math.ceil(this.#originMs + clock.now() + ms)
   }
 
   /** The node's clock showed `nowMs` before this moment. */
   hasPassed(nowMs: number): void {
-    this.#originMs = Math.max(this.#originMs, nowMs - performance.now())
+    this.#originMs = Math.max(this.#originMs, nowMs - clock.now())
   }
 
   /** Takes the `Date` header of the response to a request that was sent at `sentAt`. */

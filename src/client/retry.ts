@@ -4,6 +4,7 @@
 import type { Call } from './call.ts'
 import type { Endpoint } from './endpoint.ts'
 import type { Failure } from './operations.ts'
+import { clock } from './time.ts'
 import { isTlsFailure } from './tls-failures.ts'
 import type { Route, Topology } from './topology.ts'
 
@@ -42,7 +43,7 @@ export async function withRetries<T extends { readonly ok: true }>(
   let attemptMsMax = ATTEMPT_MS_MAX
   for (;;) {
     call.throwIfStopped()
-    const now = performance.now()
+    const now = clock.now()
     const endpoint = topology.choose(attempts.route, tried, now)
     if (endpoint === null) {
       if (tried.length === 0) await untilUsable(topology, call, now)
@@ -97,7 +98,7 @@ export const NOT_SENT: Failure = {
 
 /** Exponential backoff with jitter. A node's `Retry-After` is a lower bound. */
 export async function backOff(call: Call, round: number, retryAfterMs: number): Promise<void> {
-  const leftMs = call.deadline - performance.now() - MARGIN_MS
+  const leftMs = call.deadline - clock.now() - MARGIN_MS
   const backoffMs = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** round, leftMs / 2) * (0.5 + Math.random() / 2)
   if (leftMs < BACKOFF_MS_MIN || retryAfterMs >= leftMs) throw call.exhausted()
   await call.pause(Math.max(backoffMs, retryAfterMs))

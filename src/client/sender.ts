@@ -4,13 +4,13 @@
 // What is in flight to a node is bounded. Operations beyond that wait here, where they join the next batch, and where
 // they can still go to another node if this one fails. No batch has two operations on one key: see `key-queues.ts`.
 
-import { setImmediate } from 'node:timers'
 import { sendBatch } from './batch-request.ts'
 import type { Call } from './call.ts'
 import type { Endpoint } from './endpoint.ts'
 import { NO_META, type Operation, type Result } from './operations.ts'
 import { NOT_SENT } from './retry.ts'
 import { sendSingle } from './single-request.ts'
+import { clock, setImmediate } from './time.ts'
 
 const BATCH_OPERATIONS_MAX = 1000
 /** Half of a node's limit, because sizes are estimated. */
@@ -79,7 +79,7 @@ class NodeQueue {
 
   readonly #flush = (): void => {
     this.#isScheduled = false
-    const now = performance.now()
+    const now = clock.now()
     const endpoint = this.#endpoint
     const isUsable = endpoint.isUsable(now)
     const canBatch = endpoint.hasBatches && now >= endpoint.unbatchedUntil
@@ -125,7 +125,7 @@ class NodeQueue {
   async #send(members: readonly Pending[], canBatch: boolean): Promise<void> {
     for (const { call, operation } of members) call.isWriting = operation.op !== 'get'
     const results = await this.#resultsOf(members, canBatch)
-    if (results === 'unsupported') this.#endpoint.unbatchedUntil = performance.now() + UNBATCHED_MS
+    if (results === 'unsupported') this.#endpoint.unbatchedUntil = clock.now() + UNBATCHED_MS
     this.#requests--
     this.#operations -= members.length
     members.forEach((pending, index) => {

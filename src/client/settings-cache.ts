@@ -5,6 +5,7 @@ import type { Call } from './call.ts'
 import type { Endpoint } from './endpoint.ts'
 import { type JsonReply, jsonReplyOf } from './http.ts'
 import type { Failure } from './operations.ts'
+import { clock } from './time.ts'
 import type { Topology } from './topology.ts'
 
 const BUCKETS_MAX = 4096
@@ -49,7 +50,7 @@ export class SettingsCache {
     if (cached === undefined) {
       const added = (cached = this.#add(bucket))
       added.first = this.#lookUp(bucket, added).then(() => void (added.first = null))
-    } else if (performance.now() >= cached.lookUpAt) void this.#lookUp(bucket, cached)
+    } else if (clock.now() >= cached.lookUpAt) void this.#lookUp(bucket, cached)
     return cached.first && call.pause(call.timeoutMs * WAIT_SHARE, [cached.first])
   }
 
@@ -87,11 +88,11 @@ export class SettingsCache {
 
   async #lookUp(bucket: string, cached: Cached): Promise<void> {
     const topology = this.#topology
-    cached.lookUpAt = performance.now() + RETRY_MS
-    let endpoint = topology.choose(null, [], performance.now())
+    cached.lookUpAt = clock.now() + RETRY_MS
+    let endpoint = topology.choose(null, [], clock.now())
     if (endpoint === null && topology.probes.length > 0) {
       await Promise.race(topology.probes)
-      endpoint = topology.choose(null, [], performance.now())
+      endpoint = topology.choose(null, [], clock.now())
     }
     if (endpoint === null) return
     const reply = await ask(endpoint, bucket, LOOKUP_TIMEOUT_MS)
@@ -111,7 +112,7 @@ export class SettingsCache {
       evicts: eviction === true,
       localCacheMs: Number(localCacheMs ?? 0),
     }
-    cached.lookUpAt = performance.now() + FRESH_MS
+    cached.lookUpAt = clock.now() + FRESH_MS
     await this.#topology.loadRing(n)
   }
 }

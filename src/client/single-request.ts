@@ -15,6 +15,7 @@ import {
   type Result,
   type StoredSibling,
 } from './operations.ts'
+import { clock } from './time.ts'
 import type { Receipt } from './types.ts'
 
 const METHODS = {
@@ -49,7 +50,7 @@ export function nodeTimeoutMs(timeoutMs: number): number {
 
 export async function sendSingle(endpoint: Endpoint, operation: Operation, timeoutMs: number): Promise<Result> {
   const { op, bucket, key, content } = operation
-  const deadline = performance.now() + timeoutMs
+  const deadline = clock.now() + timeoutMs
   const path = `/v1/kv/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}${SUFFIXES[op]}`
   const headers = headersOf(operation, timeoutMs)
   if (op !== 'get') headers['quorate-deadline'] = String(endpoint.clock.after(timeoutMs))
@@ -69,7 +70,7 @@ export async function sendSingle(endpoint: Endpoint, operation: Operation, timeo
   let values = op === 'get' && status === 200 ? [valueOf(response)] : NO_VALUES
   if (status === 300) {
     const fetched = await siblingsOf(response, (version) => {
-      const leftMs = Math.max(1, Math.ceil(deadline - performance.now()))
+      const leftMs = Math.max(1, Math.ceil(deadline - clock.now()))
       return endpoint.send({ method: 'GET', path: `${path}?sibling=${encodeURIComponent(version)}`, headers }, leftMs)
     })
     if ('ok' in fetched) return fetched

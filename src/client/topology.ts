@@ -9,6 +9,7 @@ import { Endpoint } from './endpoint.ts'
 import { jsonReplyOf } from './http.ts'
 import { type ClusterReport, identify, type Member, OTHER_CLUSTER, PROBE_TIMEOUT_MS, reportAt } from './probes.ts'
 import { type Ring, ringOf } from './ring.ts'
+import { clock } from './time.ts'
 import type { ClientOptions } from './types.ts'
 
 const REFRESH_MS = 10_000
@@ -110,7 +111,7 @@ export class Topology {
     if (!this.discovers) return
     const known = this.#rings.get(n) ?? { ring: null, isStale: true, loading: null }
     this.#rings.set(n, known)
-    const endpoint = known.isStale && known.loading === null ? this.#any([], performance.now()) : null
+    const endpoint = known.isStale && known.loading === null ? this.#any([], clock.now()) : null
     if (endpoint !== null) {
       known.isStale = false
       known.loading = (async () => {
@@ -146,14 +147,14 @@ export class Topology {
           this.#refreshAt = Math.min(this.#refreshAt, this.#refreshedAt + REFRESH_MS_AFTER_FAILURE)
       } else {
         endpoint.confirm(found.self, true)
-        this.#index(performance.now())
+        this.#index(clock.now())
       }
     }
     this.#probes.set(endpoint, probe())
   }
 
   #accept(endpoint: Endpoint, report: ClusterReport): void {
-    const now = performance.now()
+    const now = clock.now()
     if (this.#clusterId !== null && report.id !== this.#clusterId) {
       if (!this.#isReplaced(endpoint)) return endpoint.failed(OTHER_CLUSTER)
       this.#ringVersion = 0

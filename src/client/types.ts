@@ -97,7 +97,10 @@ export interface DeleteOptions extends CallOptions {
 }
 
 export interface LockOptions extends CallOptions {
-  /** How long the lock outlasts a holder that dies. A number is seconds. Default: the handle's `ttl`, or else 30 s. */
+  /**
+   * How long the lock outlasts a holder that dies, such as `'30s'`. A number is seconds, not milliseconds. Default: the
+   * handle's `ttl`, or else 30 s.
+   */
   readonly ttl?: Duration | undefined
   /** How long to wait for the lock. A number is milliseconds, and 0 tries once. Default: as long as the cluster answers. */
   readonly timeout?: Duration | undefined

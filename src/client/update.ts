@@ -9,6 +9,7 @@ import { read, write } from './key-operations.ts'
 import type { Content, Operation, Success } from './operations.ts'
 import { backOff } from './retry.ts'
 import type { Session } from './session.ts'
+import { clock } from './time.ts'
 
 /**
  * After a conflict, a caller waits for a random time of up to this many of its own tries. The bound is low, because a
@@ -25,7 +26,7 @@ export async function update(
   change: (found: Success) => Promise<Content>,
 ): Promise<Success> {
   for (let round = 0; ; round++) {
-    const startedAt = performance.now()
+    const startedAt = clock.now()
     const found = await read(session, call, { ...get })
     const content = await change(found)
     const isAtomic = isLinearizable(found)
@@ -36,7 +37,7 @@ export async function update(
       if (!(isAtomic ? isUnmet(error) && !call.isInDoubt : isFull)) throw error
     }
     if (!isAtomic) await backOff(call, round, 0)
-    else await afterConflict(call, put, round, performance.now() - startedAt)
+    else await afterConflict(call, put, round, clock.now() - startedAt)
   }
 }
 
@@ -51,7 +52,7 @@ function contextOf({ context }: Success): Partial<Operation> {
 /** Gives up while no write is in flight if the time is too short for another try, so that the outcome is known. */
 async function afterConflict(call: Call, { bucket, key }: Operation, round: number, tryMs: number): Promise<void> {
   const waitMs = Math.random() * Math.min(BACKOFF_MS_MAX, tryMs * Math.min(2 ** round, BACKOFF_TRIES_MAX))
-  if (performance.now() + waitMs + tryMs < call.deadline) return call.pause(waitMs)
+  if (clock.now() + waitMs + tryMs < call.deadline) return call.pause(waitMs)
   const what = `update of ${shown(key)} in bucket ${shown(bucket)} timed out after ${call.timeoutMs} ms`
   const why = `another write came first in each of ${round + 1} tries; nothing was written`
   throw new TimeoutError('contended', `${what}: ${why}`, { outcome: 'not-applied' })

@@ -6,13 +6,15 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
-import { Agent } from 'undici'
+import { checkOptions } from '../client/arguments.ts'
+import { createClient, type NodeResponse } from '../client/index.ts'
+import { clock, sleep } from '../client/time.ts'
 import { LocalNode } from './local-node.ts'
 import { HOST, reservePorts } from './port-blocks.ts'
-import { serverExecPath } from './server-runtime.ts'
+import { serverExecPath, serverScript } from './server-runtime.ts'
 import type { ClusterOptions, NodeRef, RestartOptions, TestCluster, TestNode } from './types.ts'
 
+const OPTIONS = ['nodes', 'args', 'env', 'memory', 'timeoutMs', 'execPath', 'token', 'ca']
 const NODES_MAX = 64
 const TIMEOUT_MS = 60_000
 const POLL_MS = 50
@@ -31,13 +33,14 @@ export class LocalCluster implements TestCluster {
   readonly #options: ClusterOptions
   readonly #execPath: string
   readonly #timeoutMs: number
-  readonly #agent: Agent
+  readonly #script: string | undefined
   readonly #nodes: LocalNode[] = []
   /** The side of the partition of each node that a group names. All other nodes are on one further side. */
   #sides = new Map<LocalNode, number>()
   #stopped: Promise<void> | null = null
 
   static async start(options: ClusterOptions): Promise<LocalCluster> {
+    checkOptions(options, OPTIONS)
     const count = options.nodes ?? 3
     if (!Number.isInteger(count) || count < 1 || count > NODES_MAX)
       throw new RangeError(`nodes must be a whole number from 1 to ${NODES_MAX} (got ${JSON.stringify(count)})`)
@@ -65,7 +68,7 @@ export class LocalCluster implements TestCluster {
     this.#options = options
     this.#execPath = options.execPath ?? serverExecPath()
     this.#timeoutMs = options.timeoutMs ?? TIMEOUT_MS
-    this.#agent = new Agent(options.ca === undefined ? {} : { connect: { ca: options.ca } })
+    this.#script = serverScript()
     this.directory = mkdtempSync(join(tmpdir(), 'quorate-test-'))
     if (unstopped.size === 0) process.on('exit', LocalCluster.#cleanUpAtExit)
     unstopped.add(this)
@@ -98,7 +101,9 @@ export class LocalCluster implements TestCluster {
     await this.node(ref).kill(signal)
   }
 
-  async restart(ref: NodeRef, { wipe = false, args = [] }: RestartOptions = {}): Promise<void> {
+  async restart(ref: NodeRef, options: RestartOptions = {}): Promise<void> {
+    checkOptions(options, ['wipe', 'args'])
+    const { wipe = false, args = [] } = options
     const node = this.node(ref)
     await node.kill()
     if (wipe) node.wipe()
@@ -128,7 +133,9 @@ export class LocalCluster implements TestCluster {
     await this.#applyLinks()
   }
 
-  async addNode({ args = [] }: Pick<RestartOptions, 'args'> = {}): Promise<TestNode> {
+  async addNode(options: Pick<RestartOptions, 'args'> = {}): Promise<TestNode> {
+    checkOptions(options, ['args'])
+    const { args = [] } = options
     if (this.#nodes.length >= NODES_MAX) throw new RangeError(`a test cluster has at most ${NODES_MAX} nodes`)
     const node = await this.#createNode()
     await this.#launch(node, args)
@@ -151,7 +158,7 @@ export class LocalCluster implements TestCluster {
   }
 
   async #stop(): Promise<void> {
-    await Promise.all([...this.#nodes.map((node) => node.kill()), this.#agent.destroy()])
+    await Promise.all(this.#nodes.map((node) => node.kill()))
     for (const node of this.#nodes) node.releasePorts()
     this.#removeDirectory()
     unstopped.delete(this)
@@ -190,6 +197,7 @@ export class LocalCluster implements TestCluster {
       ],
       env: { ...Object.fromEntries(inherited), ...env },
       execPath: this.#execPath,
+      script: this.#script,
       timeoutMs: this.#timeoutMs,
     })
   }
@@ -226,7 +234,7 @@ export class LocalCluster implements TestCluster {
 
   /** Polls each serving node until `holds` is true of it. A failed request is repeated, unless the node refused it. */
   async #until(goal: string, holds: (node: LocalNode) => Promise<boolean>): Promise<void> {
-    const deadline = performance.now() + this.#timeoutMs
+    const deadline = clock.now() + this.#timeoutMs
     for (const node of this.#nodes) {
       this.#refuseIfStopped()
       let cause: unknown
@@ -237,11 +245,11 @@ export class LocalCluster implements TestCluster {
           if (error instanceof AccessError) throw error
           cause = error
         }
-        if (performance.now() > deadline) {
+        if (clock.now() > deadline) {
           const reason = cause instanceof Error ? `: ${cause.message}` : ''
           throw new Error(`waited ${this.#timeoutMs} ms until ${goal}, but ${node.name} does not confirm it${reason}`)
         }
-        await delay(POLL_MS)
+        await sleep(POLL_MS)
       }
     }
   }
@@ -252,23 +260,23 @@ export class LocalCluster implements TestCluster {
 
   /** Sends a GET, or a PUT of `json` that applies to this node only. */
   async #request(node: LocalNode, path: string, json?: object): Promise<unknown> {
-    const { token } = this.#options
-    const { statusCode, body } = await this.#agent.request({
-      origin: node.url,
-      path,
-      method: json === undefined ? 'GET' : 'PUT',
-      headers: {
-        ...(json && { 'content-type': 'application/json', 'quorate-forwarded': '?1' }),
-        ...(token !== undefined && { authorization: `Bearer ${token}` }),
-      },
-      body: json === undefined ? null : JSON.stringify(json),
-      signal: AbortSignal.timeout(this.#timeoutMs),
-    })
-    const text = await body.text()
-    if (statusCode === 401 || statusCode === 403)
-      throw new AccessError(`${node.name} answered ${statusCode} to ${path}; pass an admin token as the option "token"`)
-    if (statusCode !== 200) throw new Error(`${path} answered ${statusCode} ${text}`)
-    return JSON.parse(text)
+    const { token, ca } = this.#options
+    const client = createClient(node.url, { token, ca, discover: false, timeout: this.#timeoutMs })
+    const put = {
+      headers: { 'content-type': 'application/json', 'quorate-forwarded': '?1' },
+      body: JSON.stringify(json),
+    }
+    let response: NodeResponse
+    try {
+      response = await (json ? client.request('PUT', path, put) : client.request('GET', path))
+    } finally {
+      await client.close()
+    }
+    const { status } = response
+    if (status === 401 || status === 403)
+      throw new AccessError(`${node.name} answered ${status} to ${path}; pass an admin token as the option "token"`)
+    if (status !== 200) throw new Error(`${path} answered ${status} ${response.text()}`)
+    return response.json()
   }
 }
 

@@ -3,6 +3,7 @@
 import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { ChildNode } from '../cli/child-node.ts'
+import { clearTimeout, setTimeout } from '../client/time.ts'
 import { HOST, type PortBlock } from './port-blocks.ts'
 import type { TestNode } from './types.ts'
 
@@ -11,6 +12,7 @@ export interface Launch {
   readonly args: readonly string[]
   readonly env: Readonly<Record<string, string | undefined>>
   readonly execPath: string
+  readonly script: string | undefined
   readonly timeoutMs: number
 }
 
@@ -60,11 +62,11 @@ export class LocalNode implements TestNode {
   }
 
   /** Resolves once the node serves requests. On failure the process is gone, and the error holds the end of its log. */
-  async start({ args, env, execPath, timeoutMs }: Launch): Promise<void> {
+  async start({ args, env, execPath, script, timeoutMs }: Launch): Promise<void> {
     const { name, port, peerPort } = this
     const addresses = ['--host', HOST, '--port', String(port), '--peer-host', HOST, '--peer-port', String(peerPort)]
     const plan = { name, port, peerPort, args: ['--name', name, ...addresses, ...args], logFile: this.#logFile }
-    const child = new ChildNode({ ...plan, execPath }, env, null)
+    const child = new ChildNode({ ...plan, execPath, script }, env, null)
     this.#process = child
     this.#isReady = false
     const late = Promise.withResolvers<never>()

@@ -3,6 +3,7 @@
 import { once } from 'node:events'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { type Bucket, createClient } from '../../src/client/index.ts'
+import { clock } from '../../src/client/time.ts'
 import { type Answer, problem, type StubNode, stubNode } from './stub-node.ts'
 
 vi.setConfig({ testTimeout: 60_000 })
@@ -70,9 +71,9 @@ test('a lock aborts its signal by its own clock before the TTL has passed, and r
   const lock = await bucket.lock('k', { ttl: '1h' })
   const grantedAt = performance.now()
   const aborted = once(lock.signal, 'abort')
-  const clock = vi.spyOn(performance, 'now').mockReturnValue(grantedAt + 3_600_000 - 500)
+  const now = vi.spyOn(clock, 'now').mockReturnValue(grantedAt + 3_600_000 - 500)
   const isAborted = lock.signal.aborted
-  clock.mockRestore()
+  now.mockRestore()
   expect(isAborted).toBe(true)
   await aborted
   expect([lock.fencingToken, await lock.release()]).toEqual([7, false])
@@ -87,4 +88,16 @@ test('a lock that is granted after its caller has gone is released', async () =>
   })
   await expect(bucket.lock('k', { signal: caller.signal })).rejects.toMatchObject({ code: 'aborted' })
   await expect.poll(() => node.received.map(({ method }) => method), { timeout: 50_000 }).toEqual(['PUT', 'DELETE'])
+})
+
+test('a lock warns once about a ttl that looks like milliseconds', async () => {
+  const warnings = vi.spyOn(process, 'emitWarning').mockReturnValue()
+  const [bucket, node] = await atomicBucket(done(201, 7))
+  for (const ttl of [30, '30000ms', '1h']) await bucket.lock('k', { ttl })
+  expect(warnings).not.toHaveBeenCalled()
+  for (const ttl of ['30000', 30_000]) await bucket.lock('k', { ttl })
+  expect(warnings.mock.calls).toEqual([
+    [expect.stringMatching(/30000 means seconds.*8 hours.*"30000ms"/), expect.anything()],
+  ])
+  expect(node.received.at(-1)?.headers['quorate-ttl']).toBe('30000')
 })

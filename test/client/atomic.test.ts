@@ -216,6 +216,11 @@ describe('quorate lock', () => {
       status: 1,
       stderr: saying('atomic bucket'),
     })
+    for (const [ttl, warning] of [
+      ['30000', /^[^\n]*"30000ms"[^\n]*\n$/],
+      ['1h', /^$/],
+    ] as const)
+      expect((await quorate('lock', 'atomic', 'k', '--ttl', ttl, '--', 'true')).stderr).toMatch(warning)
     expect(await quorate('lock', 'atomic', 'k', '--ttl', '0', '--', 'true')).toMatchObject({ status: 2 })
     expect(await quorate('lock', 'atomic', 'k')).toMatchObject({ status: 2 })
   })

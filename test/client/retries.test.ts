@@ -12,6 +12,7 @@ import {
   TimeoutError,
   UnavailableError,
 } from '../../src/client/index.ts'
+import { clock } from '../../src/client/time.ts'
 import { problem, type Received, type StubNode, stubNode, success } from './stub-node.ts'
 
 vi.setConfig({ testTimeout: 60_000 })
@@ -94,11 +95,10 @@ describe('contexts', () => {
     await bucket.get('k')
     await bucket.get('k')
     await bucket.set('k', 1)
-    const now = performance.now.bind(performance)
-    const clock = vi.spyOn(performance, 'now')
-    onTestFinished(() => clock.mockRestore())
+    const now = vi.spyOn(clock, 'now')
+    onTestFinished(() => now.mockRestore())
     for (const laterMs of [0, 30_000, 62_000]) {
-      clock.mockImplementation(() => now() + laterMs)
+      now.mockImplementation(() => performance.now() + laterMs)
       await bucket.get('k')
     }
     expect(sent(node)).toEqual(['GET none', 'GET none', 'PUT none', 'GET c1', 'GET c1', 'GET none'])
@@ -243,7 +243,7 @@ describe('errors', () => {
     ['must be a string', (bucket) => bucket.get(7 as never)],
     ['not valid Unicode', (bucket) => bucket.get('\ud800')],
     ['at most 1024 bytes', (bucket) => bucket.delete('é'.repeat(513))],
-    ["'tll' is not an option", (bucket) => bucket.set('k', 1, { tll: 5 } as never)],
+    ["unknown option 'tll'", (bucket) => bucket.set('k', 1, { tll: 5 } as never)],
     ['options must be an object', (bucket) => bucket.set('k', 1, 60 as never)],
     ['ttl must be a positive', (bucket) => bucket.set('k', 1, { ttl: 'soon' })],
     ['ttl must be a positive', (bucket) => bucket.touch('k', 0)],

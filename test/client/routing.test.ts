@@ -3,6 +3,7 @@
 import { execFile } from 'node:child_process'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
+import type { ClientRequest } from 'node:http'
 import { type AddressInfo, connect as dial, createServer } from 'node:net'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -42,12 +43,12 @@ interface Seen {
 function watchRequests(): Seen[] {
   const seen: Seen[] = []
   const record = (message: unknown): void => {
-    const { origin, path, headers } = (message as { readonly request: Record<'origin' | 'path' | 'headers', string> })
-      .request
-    seen.push({ origin: String(origin), path, hasToken: String(headers).includes('Bearer') })
+    const { request } = message as { readonly request: ClientRequest }
+    const origin = `${request.protocol}//${String(request.getHeader('host'))}`
+    seen.push({ origin, path: request.path, hasToken: request.hasHeader('authorization') })
   }
-  subscribe('undici:request:create', record)
-  onTestFinished(() => void unsubscribe('undici:request:create', record))
+  subscribe('http.client.request.created', record)
+  onTestFinished(() => void unsubscribe('http.client.request.created', record))
   return seen
 }
 

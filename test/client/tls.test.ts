@@ -70,3 +70,21 @@ test('tlsName accepts a certificate for another host', async () => {
   expect(await open(moved, { tlsName: 'db.example' })('moved')).toBe(moved)
   expect(() => open(moved, { tlsName: '' })).toThrow('tlsName must be a host name')
 })
+
+test('a certificate for an IPv6 address is accepted from that seed, from its members and as tlsName', async (context) => {
+  const extensions = [{ name: 'subjectAltName' as const, altNames: [{ type: 7 as const, ip: '::1' }] }]
+  const pair = await issue(authority, { extensions })
+  const { moved } = await halfMoved(pair)
+  // The command line passes the host name of a URL, with its brackets.
+  expect(await open(moved, { discover: false, tlsName: '[::1]' })(moved)).toBe(moved)
+
+  const members = [{ name: 'moved', clientAddress: new URL(moved).host, clientUrl: moved }]
+  const server = createSecureServer(pair, (_request, response) =>
+    response.end(JSON.stringify({ id: 'cluster', members })),
+  )
+  await once(server.listen(0, '::1'), 'listening').catch(() => context.skip('this machine has no IPv6 loopback'))
+  onTestFinished(() => server.close().closeAllConnections())
+  const seed = `https://[::1]:${(server.address() as AddressInfo).port}`
+  const urlOf = open(seed)
+  expect([await urlOf(seed), await urlOf('moved')]).toEqual([seed, moved])
+})

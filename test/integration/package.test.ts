@@ -19,11 +19,19 @@ import { delimiter, dirname, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { publint } from 'publint'
+import { build } from 'rolldown'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { freeBasePort } from '../../scripts/torture/ports.ts'
 import { until } from '../../scripts/torture/waiting.ts'
 import { startCluster } from '../../src/testing/index.ts'
-import { EVERY_ENTRY_POINT, LOADED_FILES, WITH_FRAMEWORKS } from './package-programs.ts'
+import {
+  EVERY_ENTRY_POINT,
+  EXPRESS_APP,
+  LOADED_FILES,
+  MIXED_FORMATS,
+  TEST_FILE,
+  WITH_FRAMEWORKS,
+} from './package-programs.ts'
 
 const ROOT = resolve(import.meta.dirname, '../..')
 const NOT_COPIED = ['.git', 'node_modules', 'dist', 'coverage', '.quorate', 'test']
@@ -147,7 +155,15 @@ it.concurrent.for(Object.entries(SPECIFIERS))(
 describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () => {
   const OUTPUT = 'client true session keyv unstorage\n'
   const PROGRAMS = ['main.mjs', 'main.cjs']
+  const BUNDLES = [
+    ['esbuild', 'esm'],
+    ['esbuild', 'cjs'],
+    ['rolldown', 'esm'],
+    ['rolldown', 'cjs'],
+  ] as const
   let project: string
+  /** The tools that are not development dependencies, because only these tests need them. */
+  let tools: string
 
   /** Resolves with the compiler's errors. */
   function compile(files: Record<string, string>, options: object = {}): Promise<string> {
@@ -165,15 +181,53 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
     symlinkSync(join(ROOT, 'node_modules', name), join(project, 'node_modules', name))
   }
 
+  async function bundle(bundler: string, format: 'esm' | 'cjs', entry: string, into: string): Promise<string> {
+    const file = join(into, `${entry}-${bundler}.${format === 'esm' ? 'mjs' : 'cjs'}`)
+    if (bundler === 'esbuild') {
+      const flags = ['--bundle', '--minify', '--platform=node', `--format=${format}`, `--outfile=${file}`]
+      await run(project, join(tools, '.bin/esbuild'), entry, ...flags)
+    } else await build({ cwd: project, input: entry, platform: 'node', output: { file, format, codeSplitting: false } })
+    return file
+  }
+
   beforeAll(async () => {
     project = await newProject('library', await SPECIFIERS.tarball())
     lend('@types/node')
+    tools = join(await newProject('tools', '--ignore-scripts', 'esbuild@^0.28.0', 'jest@^30.0.0'), 'node_modules')
   }, TIMEOUT_MS)
 
   it('type-check under strict without any framework, and run imported and required', async () => {
     expect(existsSync(join(project, 'node_modules/express-session'))).toBe(false)
     expect(await compile({ 'main.mts': EVERY_ENTRY_POINT, 'main.cts': EVERY_ENTRY_POINT })).toBe('')
     for (const program of PROGRAMS) expect(await run(project, process.execPath, program)).toBe(OUTPUT)
+  })
+
+  it('type-check and run as the CommonJS of node16, without require of ES modules', async () => {
+    expect(await compile({ 'main.cts': EVERY_ENTRY_POINT }, { module: 'node16' })).toBe('')
+    expect(await run(project, process.execPath, '--no-experimental-require-module', 'main.cjs')).toBe(OUTPUT)
+  })
+
+  it.for(BUNDLES)('run in a bundle that %s writes as %s', async ([bundler, format]) => {
+    expect(await compile({ 'main.mts': EVERY_ENTRY_POINT })).toBe('')
+    expect(await run(project, process.execPath, await bundle(bundler, format, 'main.mjs', project))).toBe(OUTPUT)
+  })
+
+  it('throw errors that match the imported and the required classes', async () => {
+    for (const [name, text] of Object.entries(MIXED_FORMATS)) writeFileSync(join(project, name), text)
+    for (const file of ['mixed.mjs', await bundle('esbuild', 'cjs', 'mixed.mjs', folder)])
+      expect(await run(project, process.execPath, file)).toBe('true true false true false\n')
+  })
+
+  it.for([
+    ['jest', []],
+    ['jest', ['--fakeTimers={"enableGlobally":true}']],
+    ['vitest', ['run', '--globals']],
+  ] as const)('work in a test that %s %j runs with fake timers', async ([runner, flags]) => {
+    const isJest = runner === 'jest'
+    const name = isJest ? 'jest.test.js' : 'vitest.test.mjs'
+    writeFileSync(join(project, name), isJest ? TEST_FILE.jest : TEST_FILE.vitest)
+    const command = join(isJest ? tools : join(ROOT, 'node_modules'), '.bin', runner)
+    await expect(run(project, command, ...flags, name)).resolves.toBeDefined()
   })
 
   // The name of the package with Node's binary follows this pattern only on Linux.
@@ -194,7 +248,7 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
     const files = await run(project, process.execPath, 'loaded.mjs', ...entryPoints)
     const folders = [...new Set(files.match(/(?<=quorate\/dist\/)[^/\n]+/g))]
     expect(folders.sort()).toEqual(['adapters', 'client'])
-    expect(files).not.toMatch(/node_modules\/(fastify|pino|commander|prom-client|typebox)\//)
+    expect(files).not.toMatch(/node_modules\/(undici|fastify|pino|commander|prom-client|typebox)\//)
   })
 
   it('run the client example in the README', async () => {
@@ -209,6 +263,19 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
     // unstorage's declarations import all its optional peers.
     expect(await compile({ 'frameworks.mts': WITH_FRAMEWORKS }, { skipLibCheck: true, noEmit: true })).toBe('')
   })
+
+  // esbuild cannot put express itself into an ES module.
+  it.for(BUNDLES.slice(1))(
+    'serve an express login from a lone bundle that %s writes as %s',
+    async ([bundler, format]) => {
+      for (const name of ['express', 'express-session'])
+        if (!existsSync(join(project, 'node_modules', name))) lend(name)
+      writeFileSync(join(project, 'express.mjs'), EXPRESS_APP)
+      const file = await bundle(bundler, format, 'express.mjs', folder)
+      await using cluster = await startCluster({ nodes: 1 })
+      expect(await run(folder, process.execPath, file, cluster.urls[0])).toBe('in, alice 60000, alice, out, nobody\n')
+    },
+  )
 
   it('leave the command’s file and the manifest resolvable', async () => {
     const script = "require.resolve('quorate/dist/main.js') && require('quorate/package.json').name"

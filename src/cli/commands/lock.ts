@@ -1,6 +1,7 @@
 // `quorate lock`: runs a command while it holds a lock in an atomic bucket.
 
 import { type Command, InvalidArgumentError } from 'commander'
+import { lockTtlWarning } from '../../client/arguments.ts'
 import { createClient, InvalidRequestError, type Lock, QuorateError } from '../../client/index.ts'
 import { messageOf } from '../../client/errors.ts'
 import { parseDuration } from '../../config/units.ts'
@@ -14,7 +15,7 @@ import { addNodeFlags, type NodeFlags, nodeFlags, originsOf, withNode } from '..
 import { escapeText } from '../terminal-text.ts'
 
 interface LockFlags {
-  readonly ttl?: number
+  readonly ttl?: string
   readonly timeout?: number
   readonly killAfter?: number
 }
@@ -36,8 +37,13 @@ export function register(command: Command, io: CommandIo): void {
     .argument('<command...>', 'the program and its arguments; QUORATE_FENCING_TOKEN is set for it')
     .option(
       '--ttl <duration>',
-      'how long the lock outlasts a holder that dies; a number is seconds (default: 30s)',
-      secondsUpTo(TTL_SECONDS_MAX),
+      'how long the lock outlasts a holder that dies, such as 30s; a number is seconds (default: 30s)',
+      (text) => {
+        const seconds = secondsUpTo(TTL_SECONDS_MAX)(text)
+        const warning = lockTtlWarning(text)
+        if (warning !== null) warn(io, warning)
+        return `${Math.round(seconds * 1000)}ms`
+      },
     )
     .option(
       '--timeout <duration>',
