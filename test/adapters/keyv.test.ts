@@ -143,3 +143,12 @@ it('leaves the caller’s client open', async () => {
   await new Keyv5(new KeyvQuorate({ client: db })).disconnect()
   expect(await db.bucket('keyv').get('missing')).toBeUndefined()
 })
+
+it('stores the keys that the manual names', async () => {
+  const stored: string[][] = []
+  for (const [at, open] of Object.values(VERSIONS).entries()) {
+    await open(new KeyvQuorate(db, { bucket: `stored-${at}` }), 'pages').set('home', 1)
+    stored.push(await Array.fromAsync(db.bucket(`stored-${at}`).keys()))
+  }
+  expect(stored).toEqual([['pages/pages:home'], ['pages/home'], ['pages/home']])
+})
