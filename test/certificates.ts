@@ -10,10 +10,11 @@ export interface KeyPair {
 const ALGORITHMS = { keyType: 'ec', algorithm: 'sha256' } as const
 let serial = 0
 
-export async function newAuthority(): Promise<KeyPair> {
+export async function newAuthority(more: Parameters<typeof generate>[1] = {}): Promise<KeyPair> {
   const { cert, private: key } = await generate([{ name: 'commonName', value: `test authority ${++serial}` }], {
     ...ALGORITHMS,
     extensions: [{ name: 'basicConstraints', cA: true, critical: true }],
+    ...more,
   })
   return { cert, key }
 }

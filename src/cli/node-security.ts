@@ -3,7 +3,7 @@
 
 import { stat } from 'node:fs/promises'
 import type { Settings } from '../config/settings.ts'
-import { type Certificate, parseCertificate } from '../io/certificate.ts'
+import { type Certificate, isWorse, parseCertificate, whyInvalid } from '../io/certificate.ts'
 import { WatchedFiles } from '../io/watched-files.ts'
 import { AccessControl } from '../service/access-control.ts'
 import { AuditLog } from '../service/audit-log.ts'
@@ -35,9 +35,13 @@ export async function loadSecurity(settings: SecuritySettings, logger: Logger, p
   const pair =
     tlsCert === null || tlsKey === null
       ? null
-      : await WatchedFiles.open({
+      : await WatchedFiles.open<Certificate>({
           paths: [tlsCert, tlsKey],
-          parse: ([cert = NOTHING, key = NOTHING]) => parseCertificate(cert, key, tlsCert, tlsKey),
+          parse: ([cert = NOTHING, key = NOTHING], current) => {
+            const [next, now] = [parseCertificate(cert, key, tlsCert, tlsKey), new Date()]
+            if (current === undefined || !isWorse(next, current, now)) return next
+            throw new Error(`in --tls-cert ${tlsCert}, ${whyInvalid(next, now)}`)
+          },
           pollMs,
         })
   if (authFile !== null) await warnIfWritable(authFile, logger)
@@ -69,12 +73,16 @@ function followTokens(file: WatchedFiles<TokenEntry[]>, logger: Logger): AccessC
 }
 
 function followCertificate(files: WatchedFiles<Certificate>, logger: Logger): void {
-  const onChange = ({ leaf }: Certificate): void => {
-    const { subjectAltName: names = null, fingerprint256: fingerprint, validFromDate, validToDate } = leaf
+  const onChange = (certificate: Certificate): void => {
+    const { subjectAltName: names = null, fingerprint256: fingerprint, validFromDate, validToDate } = certificate.leaf
     const fields = { names, fingerprint, validFrom: validFromDate, validTo: validToDate }
-    const now = new Date()
-    if (validFromDate <= now && now <= validToDate) logger.info(fields, 'loaded the certificate')
-    else logger.warn(fields, 'loaded a certificate that has expired or is not valid yet; clients will refuse it')
+    const problem = whyInvalid(certificate, new Date())
+    if (problem === null) logger.info(fields, 'loaded the certificate')
+    else
+      logger.warn(
+        { ...fields, problem },
+        'loaded a certificate that has expired or is not valid yet; clients will refuse it',
+      )
   }
   onChange(files.value)
   files.watch({

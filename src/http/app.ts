@@ -1,7 +1,6 @@
 // Builds the fastify application: its options, hooks and routes, and the mapping of errors to problem responses. Every
 // error body is a problem, and 500 always means a bug.
 
-import type { X509Certificate } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import swagger from '@fastify/swagger'
@@ -50,6 +49,7 @@ import { overviewRoute } from './routes/overview.ts'
 import { processRoutes } from './routes/process.ts'
 import { whoamiRoute } from './routes/whoami.ts'
 import { ProblemJson } from './schemas.ts'
+import type { ServerCertificate } from './tls-termination.ts'
 import { compileValidator } from './validation.ts'
 import { quoted } from './wording.ts'
 
@@ -63,7 +63,7 @@ export interface HttpAppOptions {
   /** Absent: authentication is off. */
   readonly access?: AccessControl | undefined
   /** The certificate that this node presents to clients, if any. */
-  readonly ownCertificate?: () => X509Certificate | null
+  readonly ownCertificate?: () => ServerCertificate | null
   /** Front ends on one event loop share it. Absent: this one has its own. */
   readonly admission?: Admission | undefined
   /** The node's meter, to which this front end adds its requests. */
@@ -97,7 +97,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   const admission = options.admission ?? new Admission(NODE_EVENT_LOOP)
   const service = new KvService(node, limits, access, admission)
   const watch = watchEventLoop()
-  const metrics = createMetrics(node, watch.metrics, () => admission.stats())
+  const metrics = createMetrics(node, watch.metrics, () => admission.stats(), options.ownCertificate)
   const allow = new AllowTable()
   const unmatched = metrics.route('*', 'none')
   const bodies = new BodyBudget(limits.bodyBytesMax, limits.smallBodyBytesMax)
@@ -316,7 +316,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     processRoutes(scope, node, metrics)
     pageRoutes(scope, options.pages ?? builtFiles(), logger)
     if (node.devLinks !== null) {
-      const ports = new MemberPorts(options.ownCertificate ?? (() => null))
+      const ports = new MemberPorts(() => options.ownCertificate?.()?.leaf ?? null)
       scope.addHook('onClose', () => ports.close())
       devLinksRoutes(scope, node, node.devLinks, ports)
       devRelayRoute(scope, node, ports)

@@ -73,7 +73,7 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
     access: options.access,
     admission: options.admission,
     traffic: options.traffic,
-    ownCertificate: () => tls?.certificate().leaf ?? null,
+    ownCertificate: () => tls?.certificate() ?? null,
     allowedHosts: addresses.isLoopback || allowedHosts.length > 0 ? [host, ...allowedHosts] : null,
   })
   const connections = new Connections(app.server)

@@ -14,6 +14,8 @@ export interface ServerCertificate {
   readonly cert: Buffer
   readonly key: Buffer
   readonly leaf: X509Certificate
+  /** When the leaf or one of its issuers expires. */
+  readonly expiresAtMs: number
 }
 
 export interface TlsOptions {

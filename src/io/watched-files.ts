@@ -14,8 +14,11 @@ const REMINDER_MS = 60_000
 
 export interface WatchedFilesOptions<T> {
   readonly paths: readonly string[]
-  /** Gets the contents in the order of `paths`. Throws an error whose message says what is wrong with them. */
-  readonly parse: (contents: readonly Buffer[]) => T
+  /**
+   * Gets the contents in the order of `paths`, and the value in use unless this is the first. Throws an error whose
+   * message says what is wrong with them; they are then parsed again at each poll.
+   */
+  readonly parse: (contents: readonly Buffer[], current?: T) => T
   readonly pollMs?: number | undefined
 }
 
@@ -71,7 +74,7 @@ export class WatchedFiles<T> {
     try {
       const contents = await Promise.all(this.#options.paths.map(readSmallFile))
       if (contents.every((content, index) => this.#contents?.[index]?.equals(content))) return
-      this.#value = this.#options.parse(contents)
+      this.#value = this.#options.parse(contents, this.#value)
       this.#contents = contents
       this.#reported.problem = ''
       onChange(this.#value)

@@ -87,6 +87,7 @@ export function createMetrics(
   source: MetricsSource,
   readProcess: (() => ProcessMetrics) | null = null,
   readAdmission: (() => AdmissionMetrics) | null = null,
+  readCertificate: () => { readonly expiresAtMs: number } | null = () => null,
 ): Metrics {
   const runtime = new Registry()
   collectDefaultMetrics({ register: runtime })
@@ -118,6 +119,12 @@ export function createMetrics(
         [{ version: source.version, node: source.name }, 1],
       ])
       set.gauge('quorate_ready', '1 while this node serves requests.', source.readiness().ready ? 1 : 0)
+      const certificate = readCertificate()
+      set.gauge(
+        'quorate_tls_certificate_expiry_timestamp_seconds',
+        'When the certificate that the node serves, or the first of its issuers, expires. Absent without TLS.',
+        certificate && certificate.expiresAtMs / 1000,
+      )
       addHttp(set, routes, overloaded)
       if (readAdmission !== null) addAdmission(set, readAdmission())
       set.counter(

@@ -260,3 +260,31 @@ tests:
               summary: a refuses 10 operations a second because it is overloaded
               do: Look at the reason label of quorate_admission_shed_total. For cpu, spread the clients or add nodes; for replicas, find the slow member or disk.
       - { alertname: QuorateShedding, eval_time: 40m }
+
+  - name: two certificates near their end, and one of them is replaced
+    interval: 1m
+    input_series:
+      # They expire 14 days and 10 minutes, and one day and 10 minutes, after the start.
+      - { series: 'quorate_tls_certificate_expiry_timestamp_seconds{instance="a"}', values: 1210200x30 7776000x30 }
+      - { series: 'quorate_tls_certificate_expiry_timestamp_seconds{instance="b"}', values: 87000x1500 }
+      - { series: 'quorate_build_info{instance="a", node="host-1"}', values: 1x60 }
+      - { series: 'quorate_build_info{instance="b", node="host-2"}', values: 1x1500 }
+      - { series: 'quorate_build_info{instance="without-tls", node="host-3"}', values: 1x60 }
+    alert_rule_test:
+      - { alertname: QuorateCertificateEnding, eval_time: 9m }
+      - alertname: QuorateCertificateExpiring
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a, node: host-1 }
+            exp_annotations:
+              summary: The certificate of host-1 expires in 13d 23h 50m 0s
+              do: &replace Replace the files of --tls-cert and --tls-key. If they are new already, the log of the node says why it does not use them.
+      - { alertname: QuorateCertificateExpiring, eval_time: 35m }
+      - alertname: QuorateCertificateEnding
+        eval_time: 20m
+        exp_alerts: &ending
+          - exp_labels: { severity: page, instance: b, node: host-2 }
+            exp_annotations:
+              summary: The certificate of host-2 expires within a day, or has expired
+              do: *replace
+      - { alertname: QuorateCertificateEnding, eval_time: 1490m, exp_alerts: *ending }

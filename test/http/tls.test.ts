@@ -53,7 +53,30 @@ async function start(given: { pair?: KeyPair; allowsPlainHttp?: boolean; limits?
     await once(socket, 'secureConnect')
     return socket.on('error', () => {})
   }
-  return { node, server, logger, tlsCert, tlsKey, caFile, secure }
+  const install = ({ cert, key }: KeyPair): void => {
+    writeFileSync(tlsKey, key)
+    writeFileSync(tlsCert, cert)
+  }
+  const isUsing = ({ cert }: KeyPair): boolean => tls.certificate().cert.toString() === cert
+  return { node, server, logger, tlsCert, tlsKey, caFile, secure, install, isUsing }
+}
+
+/** Valid between these numbers of days from now. */
+const days = (from: number, to: number) => ({
+  notBeforeDate: new Date(Date.now() + from * 86_400_000),
+  notAfterDate: new Date(Date.now() + to * 86_400_000),
+})
+
+/** A valid certificate, followed by that of its issuer. */
+async function chain(issuerDays: ReturnType<typeof days>): Promise<KeyPair & { issuer: KeyPair }> {
+  const issuer = await newAuthority({ ca: authority, ...issuerDays })
+  const { cert, key } = await issue(issuer)
+  return { cert: `${cert}\n${issuer.cert}`, key, issuer }
+}
+
+function setClock(daysFromNow: number): void {
+  vi.setSystemTime(days(0, daysFromNow).notAfterDate)
+  onTestFinished(() => void vi.useRealTimers())
 }
 
 async function readAll(socket: Socket): Promise<string> {
@@ -162,6 +185,53 @@ test('replacing the certificate drops no request, and a half-replaced pair keeps
   isRunning = false
   await Promise.all(load)
   expect([...new Set(results), connects]).toEqual([200, 1])
+})
+
+test.each([
+  ['an expired certificate', () => issue(authority, days(-10, -1)), 'the certificate has expired on'],
+  ['one that is not valid yet', () => issue(authority, days(1, 10)), 'the certificate is not valid before'],
+  ['one whose issuer has expired', () => chain(days(-10, -1)), "the issuer's certificate"],
+  ['one whose issuer is not valid yet', () => chain(days(1, 10)), "the issuer's certificate"],
+])('%s does not replace a valid one', async (_, make, problem) => {
+  const { logger, secure, install, isUsing } = await start()
+  install(await make())
+  await vi.waitUntil(() => logger.text().includes(problem), WITHIN_MS)
+  ;(await secure()).destroy()
+  expect(isUsing(pair)).toBe(true)
+})
+
+test('a certificate that is installed early is used once it is valid', async () => {
+  const { logger, install, isUsing } = await start()
+  const early = await issue(authority, days(1, 10))
+  install(early)
+  await vi.waitUntil(() => logger.text().includes('is not valid before'), WITHIN_MS)
+  setClock(2)
+  await expect.poll(() => isUsing(early), { timeout: WITHIN_MS }).toBe(true)
+})
+
+test('a certificate with an expired issuer replaces an expired one, and not the other way round', async () => {
+  const [expired, doubtful] = [await issue(authority, days(-10, -1)), await chain(days(-10, -1))]
+  const { logger, install, isUsing } = await start({ pair: expired })
+  install(doubtful)
+  await vi.waitUntil(() => isUsing(doubtful), WITHIN_MS)
+  install(expired)
+  await vi.waitUntil(() => logger.text().includes('.pem, the certificate has expired'), WITHIN_MS)
+  expect(isUsing(doubtful)).toBe(true)
+})
+
+test('the expiry metric follows the chain in use, and ignores certificates that are no part of it', async () => {
+  const { server, install, isUsing } = await start({ allowsPlainHttp: true })
+  const metric = async (): Promise<number> => {
+    const text = await (await fetch(`http://127.0.0.1:${server.port}/metrics`)).text()
+    return Number(/^quorate_tls_certificate_expiry_timestamp_seconds (.+)/m.exec(text)?.[1])
+  }
+  const endOf = ({ cert }: KeyPair): number => new X509Certificate(cert).validToDate.getTime() / 1000
+  expect(await metric()).toBe(endOf(pair))
+  const { cert, key, issuer } = await chain(days(-1, 3))
+  const next = { cert: `${cert}\n${(await newAuthority(days(-10, -1))).cert}\n${authority.cert}`, key }
+  install(next)
+  await vi.waitUntil(() => isUsing(next), WITHIN_MS)
+  expect(await metric()).toBe(endOf(issuer))
 })
 
 test('a node does not start with files that cannot serve TLS', async () => {

@@ -252,3 +252,19 @@ groups:
         annotations:
           summary: 'The clock of {{ $labels.node }} is off by {{ $value | humanizeDuration }}; at 500ms the node stops serving'
           do: 'Check time synchronization on that host.'
+      - alert: QuorateCertificateExpiring
+        expr: >-
+          (quorate_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400 >= 86400) * on (instance) group_left (node) quorate_build_info
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'The certificate of {{ $labels.node }} expires in {{ $value | humanizeDuration }}'
+          do: 'Replace the files of --tls-cert and --tls-key. If they are new already, the log of the node says why it does not use them.'
+      - alert: QuorateCertificateEnding
+        expr: >-
+          (quorate_tls_certificate_expiry_timestamp_seconds - time() < 86400) * on (instance) group_left (node) quorate_build_info
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: 'The certificate of {{ $labels.node }} expires within a day, or has expired'
+          do: 'Replace the files of --tls-cert and --tls-key. If they are new already, the log of the node says why it does not use them.'
