@@ -9,6 +9,8 @@ import type { Connection } from '../ports/transport.ts'
 const HIGH_WATER_BYTES = 1 << 20
 /** How long a closed connection may take to flush its queued bytes. */
 const LINGER_MS = 1000
+/** The most plain text in one TLS record (RFC 8446, section 5.1). */
+const RECORD_BYTES = 2 ** 14
 
 export class SocketConnection implements Connection {
   readonly remote: string
@@ -17,6 +19,7 @@ export class SocketConnection implements Connection {
   onDrain: () => void = () => {}
   onClose: (error?: Error) => void = () => {}
   readonly #socket: Duplex
+  #records = 0
   #full = false
   #paused = false
   #closed = false
@@ -33,6 +36,7 @@ export class SocketConnection implements Connection {
       socket.setTimeout(0)
     }
     socket.on('data', (bytes: Buffer) => {
+      this.#records += Math.ceil(bytes.length / RECORD_BYTES)
       if (!this.#closed) this.onData(bytes)
     })
     socket.on('drain', () => {
@@ -56,8 +60,13 @@ export class SocketConnection implements Connection {
     return this.#socket.writableLength
   }
 
+  get records(): number {
+    return this.encryption === 'encrypted' ? this.#records : 0
+  }
+
   write(bytes: Uint8Array): boolean {
     if (this.#closed || this.#socket.destroyed) return false
+    this.#records += Math.ceil(bytes.length / RECORD_BYTES)
     this.#socket.write(bytes)
     if (this.#socket.writableLength > HIGH_WATER_BYTES) this.#full = true
     return !this.#full

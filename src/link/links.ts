@@ -34,7 +34,7 @@ import { AdaptiveTimeout } from './adaptive-timeout.ts'
 import { isPreferred } from './duplicate-links.ts'
 import { ProbeOrder } from './probe-order.ts'
 import { LogRateLimiter } from './log-rate-limiter.ts'
-import { DEFAULT_LINK_SETTINGS } from './settings.ts'
+import { DEFAULT_LINK_SETTINGS, RENEWAL_LEVEL } from './settings.ts'
 import type { Admission, LinkEnvironment, LinkHooks, LinkSettings } from './settings.ts'
 import { PauseDetector } from './pause-detector.ts'
 
@@ -85,6 +85,8 @@ export class PeerLinks implements Peers {
   readonly #links = new Map<string, PeerLink>()
   /** Every link that is not closed, in any stage. */
   readonly #all = new Set<PeerLink>()
+  /** The links for which a successor is being dialed. */
+  readonly #renewing = new Set<PeerLink>()
   readonly #heardAt = new Map<string, number>()
   readonly #adaptiveTimeouts = new Map<string, AdaptiveTimeout>()
   /** Members whose link timed out, with the incarnation at the other end. */
@@ -302,7 +304,24 @@ export class PeerLinks implements Peers {
       ? present
       : this.#probeOrder.next(present, settings.probesPerInterval)
     for (const member of turn) this.probe(member)
+    for (const [member, link] of this.#links) if (link.records >= settings.recordsMax / 2) this.#renew(member, link)
     this.#timer = clock.after(settings.heartbeatMs, () => this.#probeNextMembers())
+  }
+
+  /**
+   * Gives a link new keys by dialing the peer again. The link serves until its successor is open. Only the side that
+   * dialed it does this, because only then do both ends prefer the successor.
+   */
+  #renew(member: string, link: PeerLink): void {
+    if (link.role !== 'initiator' || (link.peer?.featureLevel ?? 0) < RENEWAL_LEVEL) return
+    const { logger, settings } = this.#environment
+    if (link.records >= settings.recordsMax) {
+      logger.warn({ peer: member }, "the link has reached its keys' limit, and no new connection to the peer succeeded")
+      link.close('closing', "the link has reached its keys' limit")
+    } else if (!this.#renewing.has(link)) {
+      this.#renewing.add(link)
+      void this.#dial(link.remote, member).then(() => this.#renewing.delete(link))
+    }
   }
 
   #adaptiveTimeoutFor(member: string): AdaptiveTimeout {
@@ -462,10 +481,13 @@ export class PeerLinks implements Peers {
       this.#environment.logger.warn({ peer, remote, reason, detail }, 'peer refused')
   }
 
-  /** Closes a duplicate link after the requests in progress on it have had time to finish. */
-  #retire(link: PeerLink): void {
+  /** Closes a duplicate link once the requests in progress on it have finished. */
+  #retire(link: PeerLink, waitedMs: number = 0): void {
     const { clock, settings } = this.#environment
-    clock.after(settings.failureTimeoutMs, () => link.close('duplicate', 'another link of this pair is used'))
+    clock.after(settings.failureTimeoutMs, () => {
+      if (link.isBusy && waitedMs < settings.drainMsMax) this.#retire(link, waitedMs + settings.failureTimeoutMs)
+      else link.close('duplicate', 'another link of this pair is used')
+    })
   }
 
   #lost(link: PeerLink, reason: CloseReason): void {

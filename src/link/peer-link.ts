@@ -145,6 +145,20 @@ export class PeerLink {
     return this.#stage === 'open'
   }
 
+  get records(): number {
+    return this.#connection.records ?? 0
+  }
+
+  /**
+   * Whether a request of either side may be in progress. The peer's may still be in transit, so recent bytes count too;
+   * a peer that waits for a reply keeps sending probes.
+   */
+  get isBusy(): boolean {
+    const { clock, settings } = this.#environment
+    const isHeard = clock.monotonic() - this.heardAt < settings.failureTimeoutMs / 2
+    return this.isOpen && (isHeard || this.requests.count > 0 || this.inbound > 0 || this.pendingBytes > 0)
+  }
+
   probe(): void {
     if (this.#stage === 'open') this.#heartbeats.ask()
   }

@@ -51,6 +51,13 @@ export interface LinkSettings {
   readonly greetingsMax: number
   /** How often seeds are resolved again once all of them are linked. */
   readonly seedIntervalMs: number
+  /**
+   * The limit on the TLS records of an encrypted link, in both directions together. The link is renewed at half of it.
+   * AES-GCM is safe for 2^24.5 records under one key (RFC 8446, section 5.5), and Node cannot update a connection's keys.
+   */
+  readonly recordsMax: number
+  /** How long a link that was replaced may stay open for its requests. It is longer than any request's budget. */
+  readonly drainMsMax: number
 }
 
 export const DEFAULT_LINK_SETTINGS: LinkSettings = {
@@ -70,6 +77,8 @@ export const DEFAULT_LINK_SETTINGS: LinkSettings = {
   greetingBytesMax: 1024 * 1024,
   greetingsMax: 64,
   seedIntervalMs: 5000,
+  recordsMax: 2 ** 24,
+  drainMsMax: 65_000,
 }
 
 /** The replication factor that ordinary frames, and with them the queue of each link, are sized for. */
@@ -79,6 +88,9 @@ const MARGIN_BYTES = 4 * 1024 * 1024
 
 /** Peers below this feature level close the link on a frame larger than `frameBytesMax`. */
 export const OVERSIZE_FRAMES_LEVEL = 1
+
+/** Peers below this feature level close a replaced link while requests are waiting on it. */
+export const RENEWAL_LEVEL = 2
 
 type FrameBounds = Pick<LinkSettings, 'frameBytesMax' | 'oversizeFrameBytesMax' | 'pendingBytesMax'>
 

@@ -6,6 +6,8 @@ export interface Connection {
   readonly remote: string
   /** Absent if this end does not encrypt. `declined`: it would, but the other end did not take part. */
   readonly encryption?: 'encrypted' | 'declined' | undefined
+  /** An estimate from above of the TLS records sent and received so far. Absent or 0 without encryption. */
+  readonly records?: number
   /**
    * Queues bytes, in order. Returns false when more than the high-water mark is queued; then wait for `onDrain`.
    * Ignored after close.

@@ -71,6 +71,8 @@ export class SimulatedConnection implements Connection {
   peer: SimulatedConnection
   /** Nothing is delivered before the connection is up on this side. */
   openedAt = 0
+  /** Each write of either end counts as one TLS record. */
+  records = 0
   onData: (bytes: Uint8Array) => void = () => {}
   onDrain: () => void = () => {}
   onClose: (error?: Error) => void = () => {}
@@ -115,6 +117,8 @@ export class SimulatedConnection implements Connection {
       this.breakNow()
       return false
     }
+    this.records++
+    this.peer.records++
     const wholeFrames = this.#advance(bytes)
     const faults = this.#network.faults
     if (wholeFrames && faults.dropFrame + faults.duplicateFrame + faults.reorderFrame > 0) this.#sendFrames(bytes)

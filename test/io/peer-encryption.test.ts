@@ -9,6 +9,7 @@ import { acceptTls, connectTls, presharedKeyOf } from '../../src/io/peer-encrypt
 import { SocketTransport } from '../../src/io/socket-transport.ts'
 import { SystemClock } from '../../src/io/system-clock.ts'
 import { PeerLinks } from '../../src/link/links.ts'
+import type { LinkSettings } from '../../src/link/settings.ts'
 import { issue, newAuthority } from '../certificates.ts'
 import { stored, write } from '../link/two-nodes.ts'
 import { recordingLogger } from '../recording-logger.ts'
@@ -21,17 +22,18 @@ const PAYLOAD = 'a value that must not be seen. '.repeat(10_000)
 interface Side {
   readonly secrets: readonly string[]
   readonly mode?: 'unable' | 'required'
+  readonly settings?: Partial<LinkSettings>
 }
 
 /** Starts two nodes. Only `dialer` knows the other's address, which leads through a proxy. */
 async function pair(dialing: Side, accepting: Side, alter?: (text: string) => string) {
-  const start = async (name: string, { secrets, mode }: Side, seeds: string[]) => {
+  const start = async (name: string, { secrets, mode, settings }: Side, seeds: string[]) => {
     const logger = recordingLogger()
     const transport = new SocketTransport(64, {
       secrets: mode === 'unable' ? [] : secrets,
       isRequired: mode === 'required',
     })
-    const settings = { connectTimeoutMs: WITHIN_MS, greetingTimeoutMs: WITHIN_MS, failureTimeoutMs: WITHIN_MS }
+    const timeouts = { connectTimeoutMs: WITHIN_MS, greetingTimeoutMs: WITHIN_MS, failureTimeoutMs: WITHIN_MS }
     const links = new PeerLinks({
       clock: new SystemClock(),
       random: new OsRandom(),
@@ -40,7 +42,7 @@ async function pair(dialing: Side, accepting: Side, alter?: (text: string) => st
       listenAddress: '127.0.0.1:0',
       seeds,
       secrets,
-      settings,
+      settings: { ...timeouts, ...settings },
     })
     links.attach(socketHooks(name, links, new Map()))
     await links.start()
@@ -120,6 +122,23 @@ test('two nodes that encrypt do not link in plain text when the offer is lost on
     WITHIN_MS,
   )
   expect([dialer.links.counters.opened, acceptor.links.counters.opened]).toEqual([0, 0])
+})
+
+test.each(['dialer', 'acceptor'] as const)('a link gets new keys when only the %s sends much', async (name) => {
+  const side = { secrets: ['a'], settings: { recordsMax: 4000, heartbeatMs: 20 } }
+  const nodes = await pair(side, side)
+  const { dialer, acceptor } = nodes
+  await vi.waitUntil(() => dialer.links.reachable('acceptor') && acceptor.links.reachable('dialer'), WITHIN_MS)
+  const request = write({ keyState: Buffer.from(PAYLOAD) })
+  let bytes = 0
+  while (dialer.links.counters.opened < 3) {
+    await nodes[name].links.request(name === 'dialer' ? 'acceptor' : 'dialer', request, { budgetMs: WITHIN_MS })
+    bytes += PAYLOAD.length
+    // Each record holds at most 16 KiB.
+    expect(bytes / 2 ** 14).toBeLessThan(dialer.links.counters.opened * side.settings.recordsMax)
+  }
+  expect(dialer.links.isEncrypted('acceptor')).toBe(true)
+  expect(dialer.logger.text() + acceptor.logger.text()).not.toContain('peer link lost')
 })
 
 test('the id of a key is no substitute for the key', async () => {

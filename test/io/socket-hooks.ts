@@ -1,5 +1,6 @@
 // Link hooks for tests over real sockets: they admit every peer and answer a write with the size of its key state.
 
+import { FEATURE_LEVEL } from '../../src/cluster/feature-levels.ts'
 import type { PeerLinks } from '../../src/link/links.ts'
 import type { LinkHooks } from '../../src/link/settings.ts'
 import { PROTOCOL_VERSION } from '../../src/protocol/messages.ts'
@@ -17,6 +18,7 @@ export function socketHooks(name: string, links: PeerLinks, table: ReadonlyMap<s
       clusterId: null,
       clusterName: 'test',
       table: new Uint8Array(0),
+      featureLevel: FEATURE_LEVEL,
     }),
     admit: () => ({ accept: true }),
     onHello: () => {},
