@@ -4,7 +4,7 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { dirname, join, resolve } from 'node:path'
 
 export const PROJECT_ROOT: string = resolve(import.meta.dirname, '../..')
 
@@ -31,6 +31,12 @@ export function whyUnavailable(commit: string, repository: string = PROJECT_ROOT
 export function resolveCommit(name: string): string {
   const args = ['rev-parse', '--verify', '--end-of-options', `${name}^{commit}`]
   return execFileSync('git', args, { cwd: PROJECT_ROOT, encoding: 'utf8' }).trim()
+}
+
+/** The feature level of the build with this entry point, which says what probes and fixtures may use. */
+export function featureLevelOf(main: string): number {
+  const file = join(dirname(main), 'cluster/feature-levels.ts')
+  return existsSync(file) ? Number(/FEATURE_LEVEL = (\d+)/.exec(readFileSync(file, 'utf8'))?.[1]) : 0
 }
 
 export function checkOut(commit: string): Checkout {

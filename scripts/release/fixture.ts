@@ -1,6 +1,6 @@
-// Records data directories that a release wrote, with the answers that it gave for them. Uses only the HTTP API and the
-// command line. Every kind of record is written three times: into a checkpoint, into the WAL alone, and while one node
-// is down.
+// Records data directories that a release wrote, with the answers that it gave for them. Uses only the HTTP API, the
+// Redis port and the command line. Every kind of record is written three times: into a checkpoint, into the WAL alone, and
+// while one node is down.
 
 import { execFileSync } from 'node:child_process'
 import { readdirSync, statSync, writeFileSync } from 'node:fs'
@@ -8,6 +8,9 @@ import { join } from 'node:path'
 import { Cluster } from '../torture/cluster.ts'
 import { type Answer, type CallOptions, kvPath } from '../torture/http-client.ts'
 import { until } from '../torture/waiting.ts'
+import { featureLevelOf } from './checkout.ts'
+import { MODE_BUCKETS, type Retry, writeModeSamples } from './mode-samples.ts'
+import { runCommand } from './surface/probe.ts'
 
 export interface FixtureKind {
   readonly name: string
@@ -63,6 +66,8 @@ export interface Fixture extends FixtureKind {
   /** Contexts that cover only the first of their key's two siblings. */
   readonly partialContexts: readonly { readonly path: string; readonly context: string; readonly unseen: string }[]
   readonly idempotentPuts: readonly (Put & { readonly version: string })[]
+  /** Writes to counters, sets and maps. A release has them, and a backup file, from feature level 1 on. */
+  readonly retries?: readonly Retry[]
   readonly listings: readonly { readonly path: string; readonly pages: readonly Page[] }[]
 }
 
@@ -72,7 +77,8 @@ const BUCKETS: Readonly<Record<string, object>> = {
   leases: { ttlSeconds: 3_000_000_000, ttlJitter: 0.01 },
   volatile: { durability: 'memory' },
 }
-const CONTENT_HEADER = /^(content-type|etag|last-modified|quorate-(version|siblings|expires|meta-.*))$/
+const CONTENT_HEADER =
+  /^(content-(type|encoding)|etag|last-modified|quorate-(version|revision|siblings|expires|meta-.*))$/
 const WITHIN_MS = 60_000
 
 export function contentOf({ status, headers, body }: Answer): Content {
@@ -93,13 +99,13 @@ export function storageStats(
     .then(({ storage }) => storage)
 }
 
-/** Writes `<name>.tar.gz` and `<name>.json` into the folder. */
+/** Writes `<name>.tar.gz`, `<name>.json` and `<name>.backup` into the folder. */
 export async function recordFixture(kind: FixtureKind, main: string, folder: string): Promise<void> {
   // A reopened node connects to the addresses stored in its directory, so use ones that no other test or local cluster
   // listens on.
   const addressOf = (index: number) => ({ host: '127.81.0.1', client: 23_900 + 10 * index, peer: 23_901 + 10 * index })
   await using cluster = await Cluster.prepare({ ...kind, main, addressOf })
-  const fixture = await new Recorder(cluster).record(kind)
+  const fixture = await new Recorder(cluster).record(kind, join(folder, `${kind.name}.backup`))
   const files = cluster.nodes.flatMap(({ name, plan }) =>
     readdirSync(plan.dir)
       .filter((file) => statSync(join(plan.dir, file)).isFile())
@@ -114,20 +120,22 @@ class Recorder {
   readonly #paths = new Set<string>()
   readonly #partialContexts: Fixture['partialContexts'][number][] = []
   readonly #idempotentPuts: Fixture['idempotentPuts'][number][] = []
+  readonly #retries: Retry[] = []
+  readonly #hasModes: boolean
   #requests = 0
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster
+    this.#hasModes = featureLevelOf(cluster.node(0).main) >= 1
   }
 
   /** Leaves all nodes stopped: the first and the last by SIGKILL, the others by SIGTERM. */
-  async record(kind: FixtureKind): Promise<Fixture> {
+  async record(kind: FixtureKind, backupFile: string): Promise<Fixture> {
     const cluster = this.#cluster
     const { nodes } = cluster
     const first = cluster.node(0)
-    await cluster.startNodes(nodes, '--checkpoint-bytes-min', '64KiB', '--segment-bytes-max', '64KiB')
-    await cluster.whole()
-    for (const [name, settings] of Object.entries(BUCKETS)) {
+    await this.#start('--checkpoint-bytes-min', '64KiB', '--segment-bytes-max', '64KiB')
+    for (const [name, settings] of Object.entries({ ...BUCKETS, ...(this.#hasModes && MODE_BUCKETS) })) {
       const headers = { 'content-type': 'application/json' }
       const body = JSON.stringify(nodes.length === 1 ? { ...settings, r: 1 } : settings)
       await this.#send('PUT', `/v1/buckets/${name}`, { headers, body })
@@ -135,8 +143,7 @@ class Recorder {
     await this.#writeSamples('checkpoint')
     await this.#forceCheckpoints()
     await Promise.all(nodes.map((node) => node.terminate()))
-    await cluster.startNodes(nodes)
-    await cluster.whole()
+    await this.#start()
     await this.#writeSamples('wal')
     const changed = ['a', 'b', 'c', 'd'].map((key) => kvPath('samples', `changed/${key}`))
     for (const path of changed) await this.#put(path, 'before', { 'quorate-w': 'all' })
@@ -163,6 +170,10 @@ class Recorder {
     const { id: clusterId } = await cluster.json<{ id: string }>(first, '/v1/cluster')
     const { preferenceLists } = await cluster.json<{ preferenceLists: unknown }>(first, '/v1/ring')
     const buckets = await cluster.json<unknown>(first, '/v1/buckets')
+    if (this.#hasModes) {
+      const { status } = await runCommand(first.main, ['backup', backupFile, '--url', first.url])
+      if (status !== 0) throw new Error(`quorate backup exited with ${status}`)
+    }
     const running = await Promise.all(cluster.serving.map((_, index) => storageStats(cluster, index)))
     await Promise.all(cluster.serving.slice(1).map((node) => node.terminate()))
     await first.kill()
@@ -176,8 +187,20 @@ class Recorder {
       keys,
       partialContexts: this.#partialContexts,
       idempotentPuts: this.#idempotentPuts,
+      ...(this.#hasModes && { retries: this.#retries }),
       listings,
     }
+  }
+
+  async #start(...args: string[]): Promise<void> {
+    const cluster = this.#cluster
+    const first = cluster.node(0)
+    const redis = this.#hasModes ? ['--resp-port', String(first.respPort)] : []
+    await Promise.all([
+      cluster.startNodes([first], ...args, ...redis),
+      cluster.startNodes(cluster.nodes.slice(1), ...args),
+    ])
+    await cluster.whole()
   }
 
   async #writeSamples(prefix: string): Promise<void> {
@@ -215,6 +238,12 @@ class Recorder {
     for (const value of ['loses', 'wins']) await this.#put(at('lww', 'latest'), value)
     await this.#put(at('lease', 'leases'), 'held')
     if (prefix !== 'hinted') await this.#put(at('pair', 'pairs'), 'twice', { 'quorate-w': 'all' })
+    if (!this.#hasModes) return
+    const { paths, retries } = await writeModeSamples(prefix, this.#cluster.node(0), (...request) =>
+      this.#send(...request),
+    )
+    for (const path of paths) this.#paths.add(path)
+    this.#retries.push(...retries)
   }
 
   /** Overwrites filler keys until each node has replaced its early WAL segments by checkpoints. */
@@ -250,10 +279,13 @@ class Recorder {
    * Rotates over the nodes, so that records hold the dots of several actors. Writes wait for all replicas or their
    * fallbacks.
    */
-  async #send(method: 'PUT' | 'DELETE', path: string, options: CallOptions = {}): Promise<Answer> {
+  async #send(method: 'PUT' | 'POST' | 'DELETE', path: string, options: CallOptions = {}): Promise<Answer> {
     const { serving, http } = this.#cluster
     const url = serving[this.#requests++ % serving.length]?.url ?? ''
-    const headers = { ...(path.startsWith('/v1/kv/') && { 'quorate-w': 'all' }), ...options.headers }
+    const headers = {
+      ...(path.startsWith('/v1/kv/') && { 'quorate-w': 'all', 'quorate-timeout': '30000' }),
+      ...options.headers,
+    }
     const answer = await http.call(url, method, path, { ...options, headers })
     if (answer.status >= 300) throw new Error(`${method} ${path}: ${answer.status} ${answer.body.toString()}`)
     return answer

@@ -24,8 +24,9 @@ const TRANSIENT = [
   /traffic[._]closed[._](?!broken|closing)/,
 ]
 
-const USAGE = `npx node scripts/release/record.ts <commit> [--surface-only]
+const USAGE = `npx node scripts/release/record.ts <version> <commit> [--surface-only]
 
+  version         the release's version, such as 1.2.0
   commit          the release: a commit or tag
   --surface-only  keep its recorded data directories, for example after adding a probe
 `
@@ -34,8 +35,9 @@ const { values, positionals } = readArguments(
   { allowPositionals: true, options: { 'surface-only': { type: 'boolean', default: false } } },
   USAGE,
 )
-const [name, extra] = positionals
-if (name === undefined || extra !== undefined) refuse('name exactly one commit to record', USAGE)
+const [version = '', name, extra] = positionals
+if (!/^\d+\.\d+\.\d+$/.test(version) || name === undefined || extra !== undefined)
+  refuse('name the version and then the commit to record', USAGE)
 const why = whyUnavailable(name)
 if (why !== null) refuse(why, USAGE)
 if (!values['surface-only'] && process.platform !== 'linux')
@@ -66,8 +68,8 @@ for (const area of AREAS) {
   // A field's type implies that the field exists.
   const implied = new Set(facts.map((fact) => /^(.*): \w+$/.exec(fact)?.[1]))
   const lines = facts.filter((fact) => !implied.has(fact))
-  writeFileSync(join(folder, `${area}.txt`), `${lines.join('\n')}\n`)
+  if (lines.length > 0) writeFileSync(join(folder, `${area}.txt`), `${lines.join('\n')}\n`)
   console.error(`${area}: ${lines.length} facts`)
 }
-addRelease(commit)
+addRelease({ version, commit })
 console.error(`recorded in ${folder}; run "npm run format" and commit the result`)

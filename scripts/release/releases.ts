@@ -1,31 +1,38 @@
 // The list of recorded releases, and where their recordings are kept.
 
-import { readFileSync, writeFileSync } from 'node:fs'
+import { appendFileSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { PROJECT_ROOT } from './checkout.ts'
 
 const RECORDINGS = join(PROJECT_ROOT, 'test/release/recorded')
-/** The file has one full commit hash per line, oldest first. */
+/** Each line has a version and its full commit hash, oldest first. A release's own manifest may name another version. */
 const LIST = join(RECORDINGS, 'releases.txt')
 
-export function releases(): string[] {
-  return readFileSync(LIST, 'utf8').split(/\s+/).filter(Boolean)
+export interface Release {
+  readonly version: string
+  readonly commit: string
 }
 
-export function latestRelease(): string {
-  const latest = releases().at(-1)
-  if (latest === undefined) throw new Error(`${LIST} names no release; record one with scripts/release/record.ts`)
-  return latest
+export function releases(): Release[] {
+  const lines = readFileSync(LIST, 'utf8').trim().split(/\r?\n/)
+  return lines.map((line) => {
+    const [version = '', commit = ''] = line.split(' ')
+    return { version, commit }
+  })
 }
 
-export function addRelease(commit: string): void {
-  writeFileSync(LIST, `${[...new Set([...releases(), commit])].join('\n')}\n`)
+/** The release of this version, by default the latest. */
+export function releaseOf(version?: string): Release {
+  const found = releases().findLast((release) => version === undefined || release.version === version)
+  const known = releases().map((release) => release.version)
+  if (found === undefined) throw new Error(`release ${version} is not recorded; choose from: ${known.join(', ')}`)
+  return found
 }
 
-export function shortName(commit: string): string {
-  return commit.slice(0, 7)
+export function addRelease({ version, commit }: Release): void {
+  if (!releases().some((release) => release.commit === commit)) appendFileSync(LIST, `${version} ${commit}\n`)
 }
 
 export function recordingOf(commit: string): string {
-  return join(RECORDINGS, shortName(commit))
+  return join(RECORDINGS, commit.slice(0, 7))
 }

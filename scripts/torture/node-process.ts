@@ -79,6 +79,11 @@ export class NodeProcess {
     return `${this.scheme}://${this.host}:${this.plan.clientPort}`
   }
 
+  /** A port that is free for `--resp-port`. */
+  get respPort(): number {
+    return this.plan.clientPort + 2
+  }
+
   get name(): string {
     return this.plan.name
   }

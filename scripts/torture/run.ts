@@ -60,13 +60,14 @@ const SCENARIOS: ReadonlyMap<string, Entry> = new Map([
 const counted = (): string =>
   [...SCENARIOS].flatMap(([name, { cycles }]) => (cycles > 0 ? [`${name} ${cycles}`] : [])).join(', ')
 
-const USAGE = `torture [scenario…] [--cycles N] [--seconds N] [--short] [--seed N] [--without-fsync]
+const USAGE = `torture [scenario…] [--cycles N] [--seconds N] [--short] [--seed N] [--without-fsync] [--from VERSION]
 
   scenario         ${[...SCENARIOS.keys()].join(', ')}, or all (the default)
   --cycles N       faults of each kind, for scenarios that count faults (defaults: ${counted()})
   --seconds N      duration of timed scenarios; kill, partition, pause and power use it instead of their default count
   --short          run each scenario for a few seconds
   --without-fsync  in the power scenario, only check that a build without fsync is caught
+  --from VERSION   in the upgrade scenarios, the recorded release to start from (default: the latest)
   --seed N         repeat the random choices of the run that printed this seed
 `
 
@@ -78,6 +79,7 @@ const { values, positionals } = readArguments(
       seconds: { type: 'string' },
       short: { type: 'boolean', default: false },
       'without-fsync': { type: 'boolean', default: false },
+      from: { type: 'string' },
       seed: { type: 'string' },
       help: { type: 'boolean', default: false },
     },
@@ -116,7 +118,7 @@ for (const name of names) {
     const cycles = entry.cycles === 0 ? 0 : (wantedCycles ?? usual)
     const random = new SeededRandom(seed).fork(name)
     const scenario = values['without-fsync'] && name === 'power' ? powerWithoutFsync : entry.scenario
-    const verdict = await scenario({ seconds, cycles, short: values.short, random, printStatus })
+    const verdict = await scenario({ seconds, cycles, short: values.short, from: values.from, random, printStatus })
     for (const [metric, value] of Object.entries(verdict.metrics)) console.log(`  ${metric}: ${value}`)
     if (verdict.sloppy.sent > 0)
       console.log(`  sloppy puts on coordinators that could reach W nodes: ${sloppyRate(verdict)}`)

@@ -10,6 +10,8 @@ export interface ScenarioOptions {
   readonly cycles: number
   /** Whether to run the short form that the integration tests use. */
   readonly short: boolean
+  /** For the upgrade scenarios: the version of the release to start from, if not the latest. */
+  readonly from?: string | undefined
   /**
    * The source of all random choices; each user takes its own fork. A seed repeats the choices, but not the timing of
    * the processes.

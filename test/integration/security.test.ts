@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { Client } from 'undici'
 import { expect, onTestFinished, test } from 'vitest'
 import { checkOut, whyUnavailable } from '../../scripts/release/checkout.ts'
-import { latestRelease } from '../../scripts/release/releases.ts'
+import { releaseOf } from '../../scripts/release/releases.ts'
 import { MAIN, NodeProcess, WITHOUT_SETTINGS } from '../../scripts/torture/node-process.ts'
 import { freeBasePort, freePorts, type PortPair } from '../../scripts/torture/ports.ts'
 import { until } from '../../scripts/torture/waiting.ts'
@@ -190,12 +190,12 @@ test('dev passes tokens and TLS on to its nodes, which forward a change of links
 })
 
 test(
-  'nodes link with the release in plain text, and with each other encrypted, until encryption is required',
+  'nodes link with release 0.1.0 in plain text, and with each other encrypted, until encryption is required',
   OPTIONS,
   async ({ skip }) => {
-    const why = whyUnavailable(latestRelease())
+    const why = whyUnavailable(releaseOf('0.1.0').commit)
     if (why !== null) skip(why)
-    const release = checkOut(latestRelease())
+    const release = checkOut(releaseOf('0.1.0').commit)
     onTestFinished(() => release[Symbol.dispose]())
     const directory = scratchDirectory()
     const { args, env } = await credentials(directory)

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { checkOut, whyUnavailable } from '../../scripts/release/checkout.ts'
-import { latestRelease } from '../../scripts/release/releases.ts'
+import { releaseOf } from '../../scripts/release/releases.ts'
 import { Cluster } from '../../scripts/torture/cluster.ts'
 import { until } from '../../scripts/torture/waiting.ts'
 import { issue, newAuthority } from '../certificates.ts'
@@ -184,10 +184,10 @@ describe('restore into a cluster that has the bucket', WITHIN, () => {
   })
 })
 
-test('a node of the release is imported into, exported and backed up', WITHIN, async ({ skip }) => {
-  const why = whyUnavailable(latestRelease())
+test('a node of release 0.1.0 is imported into, exported and backed up', WITHIN, async ({ skip }) => {
+  const why = whyUnavailable(releaseOf('0.1.0').commit)
   if (why !== null) skip(why)
-  using release = checkOut(latestRelease())
+  using release = checkOut(releaseOf('0.1.0').commit)
   await using old = await Cluster.start({ nodes: 1, main: release.main })
   const origin = old.node(0).url
   const read = async (bucket: string, key: string): Promise<string[]> => storedTexts(origin, bucket, key)

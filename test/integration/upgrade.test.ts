@@ -1,29 +1,33 @@
-// The upgrade guide, followed from the latest recorded release to tokens, TLS and encrypted links, with a rollback on the way.
+// The upgrade guide, followed from each recorded release to tokens, TLS and encrypted links, with a rollback on the way.
 
 import { expect, test } from 'vitest'
 import { whyUnavailable } from '../../scripts/release/checkout.ts'
-import { latestRelease } from '../../scripts/release/releases.ts'
+import { releases } from '../../scripts/release/releases.ts'
 import { upgrade } from '../../scripts/torture/scenarios/upgrade.ts'
+import { MODES } from '../../scripts/torture/upgrade/modes.ts'
 import { FEATURE_LEVEL } from '../../src/cluster/feature-levels.ts'
 import { atLeast, shortScenario, SCENARIO_WITHIN_MS } from './short-scenario.ts'
 
-test(
-  'a cluster of the release is upgraded and secured node by node under load, as the guide says',
+test.for(releases().toReversed())(
+  'a cluster of $version is upgraded and secured node by node under load, as the guide says',
   // It starts eleven nodes, one after another.
   { timeout: 2 * SCENARIO_WITHIN_MS },
-  async ({ skip }) => {
-    const why = whyUnavailable(latestRelease())
+  async ({ version, commit }, { skip }) => {
+    const why = whyUnavailable(commit)
     if (why !== null) skip(why)
-    const verdict = await shortScenario(upgrade, 0)
+    const verdict = await shortScenario((options) => upgrade({ ...options, from: version }), 0)
+    const hasModes = version !== '0.1.0'
+    const modes = MODES.filter(({ level }) => hasModes || level === 0)
     atLeast(verdict, {
       upgrades: 4,
       rollbacks: 1,
       restarts: 3,
       'nodes secured': 3,
-      'features refused': 20,
-      'features used after the upgrade': 5,
-      'writes through quorate/client': 200,
+      ...(!hasModes && { 'features refused': 20 }),
+      'features used': hasModes ? 25 : 5,
+      ...Object.fromEntries(modes.map(({ name }) => [`client writes: ${name}`, 80])),
       'crossings between versions': 8,
+      ...(hasModes && { 'crossings in other modes': 8 }),
       'acknowledged writes': 400,
       'strict reads': 100,
     })

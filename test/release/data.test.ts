@@ -6,31 +6,48 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { type Content, contentOf, type Fixture, FIXTURE_KINDS, type Page } from '../../scripts/release/fixture.ts'
-import { recordingOf, releases, shortName } from '../../scripts/release/releases.ts'
+import { recordingOf, releases } from '../../scripts/release/releases.ts'
+import { runCommand } from '../../scripts/release/surface/probe.ts'
 import { Cluster } from '../../scripts/torture/cluster.ts'
 import type { Answer, CallOptions } from '../../scripts/torture/http-client.ts'
+import { MAIN } from '../../scripts/torture/node-process.ts'
 import { until } from '../../scripts/torture/waiting.ts'
+import { RawClient } from '../resp/raw-client.ts'
 
 const HOUR_MS = 3_600_000
 const YEAR_MS = 365 * 24 * HOUR_MS
 const WITHIN_MS = 180_000
 const NOT_FOUND: Content = { status: 404, headers: {}, body: null }
 const EVERY_PRIMARY = { 'quorate-r': 'all', 'quorate-sloppy': '?0', 'quorate-timeout': '15000' }
+/** The replica that was down has missed these touches, and drops the value at its first expiry. A cache may then miss. */
+const MAY_MISS = /^\/v1\/kv\/cache\/hinted%2Ftouched/
 
-const recordings = releases().flatMap((commit) =>
+const recordings = releases().flatMap(({ version, commit }) =>
   FIXTURE_KINDS.map(({ name }) => {
     const base = join(recordingOf(commit), name)
     const fixture = JSON.parse(readFileSync(`${base}.json`, 'utf8')) as Fixture
-    return [`${name} of ${shortName(commit)}`, fixture, `${base}.tar.gz`] as const
+    return [
+      `${name} of ${version}`,
+      { ...fixture, keys: fixture.keys.filter(({ path }) => !MAY_MISS.test(path)) },
+      `${base}.tar.gz`,
+    ] as const
   }),
 )
 
+const isIn = (path: string, ...buckets: string[]): boolean => buckets.includes(path.split('/')[3] ?? '')
+/** These keys take no PUT. */
+const isDataType = (path: string): boolean => isIn(path, 'counter', 'set', 'map')
+
+/** The flag for Node that sets its clock to this long after the recording. */
+function clockFlag(fixture: Fixture, ageMs: number): string {
+  const shiftClock = `const now = Date.now; Date.now = () => now() + ${fixture.recordedAtMs + ageMs - Date.now()}`
+  return `--import=data:text/javascript,${encodeURIComponent(shiftClock)}`
+}
+
 /** Unpacks the directories for nodes on free ports. No node is started yet. */
 async function unpack(fixture: Fixture, archive: string, ageMs: number): Promise<Cluster> {
-  const offsetMs = fixture.recordedAtMs + ageMs - Date.now()
-  const shiftClock = `const now = Date.now; Date.now = () => now() + ${offsetMs}`
-  const runtimeFlags = () => [`--import=data:text/javascript,${encodeURIComponent(shiftClock)}`]
-  const cluster = await Cluster.prepare({ nodes: fixture.nodes, args: fixture.args, runtimeFlags })
+  const flag = clockFlag(fixture, ageMs)
+  const cluster = await Cluster.prepare({ nodes: fixture.nodes, args: fixture.args, runtimeFlags: () => [flag] })
   execFileSync('tar', ['-xzf', archive, '--no-same-owner', '-C', cluster.folder])
   return cluster
 }
@@ -46,7 +63,12 @@ async function hintsDelivered(cluster: Cluster): Promise<void> {
 describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (_name, fixture, archive) => {
   let cluster: Cluster
   let requests = 0
-  const call = (method: 'GET' | 'PUT', path: string, headers: CallOptions['headers'], body?: string): Promise<Answer> =>
+  const call = (
+    method: 'GET' | 'PUT' | 'POST',
+    path: string,
+    headers: CallOptions['headers'],
+    body?: string,
+  ): Promise<Answer> =>
     cluster.http.call(cluster.node(requests++ % fixture.nodes).url, method, path, {
       headers: { ...(method === 'GET' ? EVERY_PRIMARY : { 'quorate-w': 'all' }), ...headers },
       ...(body !== undefined && { body }),
@@ -58,7 +80,8 @@ describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (_name, f
     // The last node is the target of the hints.
     await cluster.startNodes(cluster.nodes.slice(0, -1))
     for (const node of cluster.serving) heldHints.push((await cluster.json<{ hints: number }>(node, '/v1/hints')).hints)
-    await cluster.startNodes(cluster.nodes.slice(-1))
+    const last = cluster.node(fixture.nodes - 1)
+    await cluster.startNodes([last], ...(fixture.retries ? ['--resp-port', String(last.respPort)] : []))
     await hintsDelivered(cluster)
   }, 2 * WITHIN_MS)
   afterAll(() => cluster.stop())
@@ -87,6 +110,8 @@ describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (_name, f
       expect(contentOf(answer), path).toMatchObject(content)
       // Replicas purge tombstones and expired versions independently.
       if (content.status === 404 || path.endsWith('partly-deleted')) continue
+      // These leave no hints, or too few.
+      if (isIn(path, 'atomic', 'redis-0', 'crowded') || path.includes('hinted%2Ftouched')) continue
       const versions = answer.headers['quorate-explain']?.match(/versions="[^"]*"/g) ?? []
       expect(new Set(versions).size, `${path}: ${answer.headers['quorate-explain']}`).toBe(1)
     }
@@ -122,6 +147,28 @@ describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (_name, f
     }
   })
 
+  test.runIf(fixture.retries)('a retry in a counter, set or map changes nothing, and a new write does', async () => {
+    for (const { path, operation, headers, body } of fixture.retries ?? []) {
+      const read = async () => (await call('GET', path, {})).body.toString()
+      const before = await read()
+      expect((await call('POST', `${path}/${operation}`, headers, body)).status, path).toBe(200)
+      expect(await read(), path).toBe(before)
+      await call('POST', `${path}/${operation}`, { ...headers, 'idempotency-key': 'another' }, body)
+      expect(await read(), path).not.toBe(before)
+    }
+  })
+
+  test.runIf(fixture.retries)('the Redis port serves the keys that were written through it', async () => {
+    using redis = await RawClient.connect(cluster.node(fixture.nodes - 1).respPort)
+    const replies = await redis.pipeline('GET checkpoint/text', 'GET wal/number', 'TTL wal/text', 'DBSIZE')
+    expect(replies).toEqual([
+      '$good day',
+      '$42',
+      ':-1',
+      `:${fixture.keys.filter(({ path }) => isIn(path, 'redis-0')).length}`,
+    ])
+  })
+
   test('a write with one of its contexts replaces exactly what that context had seen', async () => {
     for (const { path, context, unseen } of fixture.partialContexts) {
       await call('PUT', path, { 'quorate-context': context }, 'new')
@@ -129,10 +176,12 @@ describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (_name, f
       expect(siblings.map(({ text }) => text).sort(), path).toEqual([unseen, 'new'].sort())
     }
     for (const { path, content, context } of fixture.keys) {
-      if (context === null || fixture.partialContexts.some((partial) => partial.path === path)) continue
-      const { etag } = content.headers
+      if (context === null || isDataType(path) || fixture.partialContexts.some((partial) => partial.path === path))
+        continue
+      const { etag, 'quorate-revision': revision } = content.headers
       const written = await call('PUT', path, { 'quorate-context': context, ...(etag && { 'if-match': etag }) }, 'new')
       expect(written.status, `${path}: ${written.body.toString()}`).toBeLessThan(300)
+      if (revision) expect(Number(written.headers['quorate-revision']), path).toBeGreaterThan(Number(revision))
       expect((await call('GET', path, {})).body.toString(), path).toBe('new')
     }
   })
@@ -149,12 +198,45 @@ test.each(recordings)(
     for (const { path, content, context } of fixture.keys) {
       const answer = await cluster.http.call(url, 'GET', path, { headers: EVERY_PRIMARY })
       expect(contentOf(answer), path).toMatchObject(path.endsWith('expires-in-a-week') ? NOT_FOUND : content)
-      if (context === null) continue
+      if (context === null || isDataType(path)) continue
       await cluster.http.call(url, 'PUT', path, {
         body: 'new',
         headers: { 'quorate-context': context, 'quorate-w': 'all' },
       })
       expect((await cluster.http.call(url, 'GET', path, { headers: EVERY_PRIMARY })).body.toString(), path).toBe('new')
+    }
+  },
+)
+
+/** What a backup keeps of a read: restored values get new versions and timestamps. */
+function restorable({ status, headers, body }: Content): object {
+  const isKept = (name: string): boolean => /^(content|quorate-(siblings|expires|meta))/.test(name)
+  const siblings = Array.isArray(body) ? (body as Record<string, unknown>[]) : null
+  return {
+    status,
+    headers: Object.entries(headers)
+      .filter(([name]) => isKept(name))
+      .sort(),
+    body: siblings?.map(({ text, contentType, meta }) => JSON.stringify([text, contentType, meta])).sort() ?? body,
+  }
+}
+
+test.each(recordings.filter(([, { retries }]) => retries))(
+  'the backup of %s restores every value and bucket',
+  { timeout: 2 * WITHIN_MS },
+  async (_name, fixture, archive) => {
+    const flag = clockFlag(fixture, HOUR_MS)
+    await using cluster = await Cluster.start({ nodes: 1, args: fixture.args, runtimeFlags: () => [flag] })
+    const { url } = cluster.node(0)
+    const file = archive.replace(/tar\.gz$/, 'backup')
+    const { status, stdout } = await runCommand(MAIN, ['restore', file, '--url', url, '--json'], { NODE_OPTIONS: flag })
+    expect(status, stdout).toBe(0)
+    expect(await cluster.json(cluster.node(0), '/v1/buckets')).toMatchObject(fixture.buckets as object)
+    for (const { path, content } of fixture.keys) {
+      const read = contentOf(await cluster.http.call(url, 'GET', path))
+      // The new node evicts other keys than the old ones did.
+      if (isIn(path, 'crowded') && [read.status, content.status].includes(404)) continue
+      expect(restorable(read), path).toEqual(restorable(content))
     }
   },
 )

@@ -4,7 +4,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeAll, describe, expect, test } from 'vitest'
-import { recordingOf, releases, shortName } from '../../scripts/release/releases.ts'
+import { recordingOf, releases } from '../../scripts/release/releases.ts'
 import { type Area, AREAS, Facts } from '../../scripts/release/surface/facts.ts'
 import { observeOffline } from '../../scripts/release/surface/offline.ts'
 import { observeCluster } from '../../scripts/release/surface/running.ts'
@@ -20,6 +20,11 @@ function recorded(commit: string, area: Area): string[] {
   return lines.filter((fact) => fact !== '' && (process.platform === 'linux' || !LINUX_ONLY.test(fact)))
 }
 
+/** The first release has no Redis port. */
+function areasOf(version: string): readonly Area[] {
+  return AREAS.filter((area) => area !== 'redis' || version !== '0.1.0')
+}
+
 function missing(commit: string, area: Area): string[] {
   return recorded(commit, area).filter((fact) => !today.has(area, fact))
 }
@@ -28,12 +33,12 @@ beforeAll(async () => {
   await Promise.all([observeOffline(today, MAIN), observeCluster(today, MAIN)])
   // A few facts depend on timing, such as the counter of a rare peer message. What was removed is missing in a second
   // run too.
-  if (releases().some((commit) => AREAS.some((area) => missing(commit, area).length > 0)))
+  if (releases().some(({ version, commit }) => areasOf(version).some((area) => missing(commit, area).length > 0)))
     await observeCluster(today, MAIN)
 }, 900_000)
 
-describe.each(releases().map((commit) => [shortName(commit), commit]))('release %s', (_name, commit) => {
-  test.each(AREAS)('every recorded fact about %s still holds', (area) => {
+describe.each(releases())('release $version', ({ version, commit }) => {
+  test.each(areasOf(version))('every recorded fact about %s still holds', (area) => {
     expect(recorded(commit, area)).not.toEqual([])
     expect(missing(commit, area)).toEqual([])
   })

@@ -22,8 +22,8 @@ export class RawClient {
   input = ''
   readonly #waiting: ((reply: Wire) => void)[] = []
 
-  static async connect(port: number): Promise<RawClient> {
-    const socket = connect({ host: '127.0.0.1', port, noDelay: true })
+  static async connect(port: number, host: string = '127.0.0.1'): Promise<RawClient> {
+    const socket = connect({ host, port, noDelay: true })
     await once(socket, 'connect')
     return new RawClient(socket)
   }

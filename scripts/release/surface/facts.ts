@@ -1,7 +1,7 @@
 // The public surface of a build as sets of facts: one line for each name, type or status that a program may depend on.
 // A later build is compatible if it shows every fact of the release. Facts hold nothing that differs between runs.
 
-export const AREAS = ['openapi', 'http', 'metrics', 'commands', 'settings', 'package'] as const
+export const AREAS = ['openapi', 'http', 'metrics', 'commands', 'settings', 'package', 'redis'] as const
 export type Area = (typeof AREAS)[number]
 
 /** JSON fields whose string values come from a closed set that programs compare with. */

@@ -1,11 +1,11 @@
 // Observes what needs no running node: commands and flags by their help texts, settings from each source, and the
 // package manifest.
 
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
-import { pathToFileURL } from 'node:url'
 import type { Facts } from './facts.ts'
+import { observePackage } from './package.ts'
 import { probeCommand, runCommand } from './probe.ts'
 
 /**
@@ -42,6 +42,16 @@ const SAMPLES: Readonly<Record<string, string | true>> = {
   drainMs: '5s',
   logLevel: 'debug',
   dev: true,
+  allowedHosts: 'a.invalid,b.invalid',
+  respPort: '1236',
+  respDatabases: '0=cache,20=locks',
+  respLooseMulti: true,
+  peerEncryption: 'required',
+  authFile: '/sample/auth.json',
+  tlsCert: '/sample/cert.pem',
+  tlsKey: '/sample/key.pem',
+  allowPlainHttp: true,
+  logFormat: 'json',
 }
 /** The settings whose defaults depend on the machine. */
 const LOCAL_DEFAULTS = new Set(['name', 'data', 'memoryBytesMax'])
@@ -56,11 +66,26 @@ const COMMANDS = [
   'plan-capacity --items 900M --nodes 3 --json',
   'plan-capacity --items 1M --n 1 --lose-nodes 2 --json',
 ]
+/** For builds that have `quorate token`. */
+const LATER_COMMANDS = [
+  'plan-capacity --use-case cache --max-bytes 1GiB --hot-reads 10% --hot-writes 1% --json',
+  'token create --auth-file $FILE --name app --scope write:* --json',
+  'token list --auth-file $FILE --json',
+  'token revoke app --auth-file $FILE --json',
+  'token revoke nobody --auth-file $FILE',
+]
 
 export async function observeOffline(facts: Facts, main: string): Promise<void> {
   await observeHelp(facts, main, [])
   for (const line of COMMANDS) await probeCommand(facts, main, line)
-  await observeSettings(facts, main)
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-settings-'))
+  try {
+    for (const line of facts.has('commands', 'quorate token exists') ? LATER_COMMANDS : [])
+      await probeCommand(facts, main, line, { FILE: join(folder, 'auth.json') })
+    await observeSettings(facts, main, folder)
+  } finally {
+    rmSync(folder, { recursive: true, force: true })
+  }
   await observePackage(facts, join(dirname(main), '..'))
 }
 
@@ -83,8 +108,7 @@ async function observeHelp(facts: Facts, main: string, words: readonly string[])
   }
 }
 
-async function observeSettings(facts: Facts, main: string): Promise<void> {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-settings-'))
+async function observeSettings(facts: Facts, main: string, folder: string): Promise<void> {
   const inFile = (name: string, text: string): string => {
     writeFileSync(join(folder, name), text)
     return join(folder, name)
@@ -97,49 +121,28 @@ async function observeSettings(facts: Facts, main: string): Promise<void> {
     const isDefault = args.length + Object.keys(env).length === 0
     for (const [name, { value, source }] of Object.entries(shown)) {
       if (isDefault ? LOCAL_DEFAULTS.has(name) : source === 'default') continue
-      facts.add('settings', `${name} = ${JSON.stringify(value)} from ${source} ${how(name)}`.trim())
+      facts.add(
+        'settings',
+        `${name} = ${JSON.stringify(value).replace(folder, '$FOLDER')} from ${source} ${how(name)}`.trim(),
+      )
     }
     if (isDefault) facts.addJson('settings', 'config --json', shown)
     return shown
   }
-  try {
-    await show(() => '', [])
-    // `memory` excludes `data`.
-    for (const samples of [Object.entries(SAMPLES), [['memory', true] as const]]) {
-      const flags = samples.flatMap(([name, value]) => (value === true ? [flagOf(name)] : [flagOf(name), value]))
-      const shown = await show(flagOf, flags)
-      await show(variableOf, [], Object.fromEntries(samples.map(([name, value]) => [variableOf(name), String(value)])))
-      const files = samples.map(([name, value]) => [`${variableOf(name)}_FILE`, inFile(name, `${value}\n`)] as const)
-      await show((name) => `${variableOf(name)}_FILE`, [], Object.fromEntries(files))
-      const config = inFile(
-        'config.json',
-        JSON.stringify(Object.fromEntries(samples.map(([name]) => [name, shown[name]?.value]))),
-      )
-      if (samples.length > 1) await show(() => '--config', ['--config', config])
-      else await show(() => 'QUORATE_CONFIG', [], { QUORATE_CONFIG: config })
-    }
-  } finally {
-    rmSync(folder, { recursive: true, force: true })
-  }
-}
-
-async function observePackage(facts: Facts, root: string): Promise<void> {
-  const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
-    readonly name: string
-    readonly type: string
-    readonly bin: Readonly<Record<string, string>>
-    readonly exports?: Readonly<Record<string, string | { readonly default?: string; readonly import?: string }>>
-  }
-  facts.add('package', `name ${manifest.name}`)
-  facts.add('package', `type ${manifest.type}`)
-  for (const [name, file] of Object.entries(manifest.bin)) facts.add('package', `bin ${name} ${join(file)}`)
-  for (const [path, target] of Object.entries(manifest.exports ?? {})) {
-    facts.add('package', `export ${path}`)
-    const file = typeof target === 'string' ? target : (target.import ?? target.default)
-    const source = /^\.\/dist\/([^*]+)\.js$/.exec(file ?? '')?.[1]
-    if (source === undefined) continue
-    const exported = (await import(pathToFileURL(join(root, 'src', `${source}.ts`)).href)) as object
-    for (const [name, value] of Object.entries(exported))
-      facts.add('package', `export ${path} ${name}: ${typeof value}`)
+  const defaults = await show(() => '', [])
+  const known = Object.entries(SAMPLES).filter(([name]) => name in defaults)
+  // `memory` excludes `data`.
+  for (const samples of [known, [['memory', true] as const]]) {
+    const flags = samples.flatMap(([name, value]) => (value === true ? [flagOf(name)] : [flagOf(name), value]))
+    const shown = await show(flagOf, flags)
+    await show(variableOf, [], Object.fromEntries(samples.map(([name, value]) => [variableOf(name), String(value)])))
+    const files = samples.map(([name, value]) => [`${variableOf(name)}_FILE`, inFile(name, `${value}\n`)] as const)
+    await show((name) => `${variableOf(name)}_FILE`, [], Object.fromEntries(files))
+    const config = inFile(
+      'config.json',
+      JSON.stringify(Object.fromEntries(samples.map(([name]) => [name, shown[name]?.value]))),
+    )
+    if (samples.length > 1) await show(() => '--config', ['--config', config])
+    else await show(() => 'QUORATE_CONFIG', [], { QUORATE_CONFIG: config })
   }
 }

@@ -4,10 +4,14 @@
 import { Cluster } from '../../torture/cluster.ts'
 import type { NodeProcess } from '../../torture/node-process.ts'
 import { until } from '../../torture/waiting.ts'
+import { featureLevelOf } from '../checkout.ts'
 import type { Facts } from './facts.ts'
 import { addMetrics } from './metrics.ts'
+import { probeModeCommands, probeModes } from './modes.ts'
 import { addOpenApi } from './openapi.ts'
+import { observeClient } from './package.ts'
 import { NodeProbe } from './probe.ts'
+import { probeRedis } from './redis.ts'
 import { probeAdministration, probeClientCommands, probeKeys } from './requests.ts'
 
 const ARGS = ['--partitions', '16', '--value-bytes-max', '4KiB', '--siblings-max', '3', '--disk-bytes-max', '1GiB']
@@ -16,18 +20,20 @@ const WITHIN_MS = 180_000
 
 export async function observeCluster(facts: Facts, main: string): Promise<void> {
   await using cluster = await Cluster.prepare({ nodes: 4, main, args: ARGS })
+  const hasModes = featureLevelOf(main) >= 1
   const probeOf = (node: NodeProcess): NodeProbe => new NodeProbe(facts, cluster.http, node)
   const first = cluster.node(0)
   const probe = probeOf(first)
   const observeStatus = async (): Promise<void> => {
     for (const node of cluster.serving) {
       for (const path of STATUS_PATHS) await probeOf(node).get(path)
+      if (hasModes) await probeOf(node).get('/v1/overview')
       addMetrics(facts, (await probeOf(node).get('/metrics')).body.toString())
     }
   }
 
   // Alone, the first node waits for the other initial members.
-  first.start()
+  first.start(...(hasModes ? ['--resp-port', String(first.respPort), '--resp-databases', '1=cache'] : []))
   const listens = async () => (await cluster.http.tryCall(first.url, 'GET', '/healthz')) !== null
   await until(() => `${first.name} listens; its log ends:\n${first.logTail()}`, listens, WITHIN_MS)
   await probe.request('readiness before joining', 'GET /readyz')
@@ -40,6 +46,12 @@ export async function observeCluster(facts: Facts, main: string): Promise<void> 
   await probeKeys(probe)
   await probeAdministration(probe)
   await probeClientCommands(probe, cluster.folder)
+  if (hasModes) {
+    await probeModes(probe)
+    await probeModeCommands(probe, cluster.folder)
+    await probeRedis(facts, first.respPort)
+    await observeClient(facts, main, first.url)
+  }
   await observeStatus()
 
   // One node is down: writes leave hints, and a change of members waits for that node.

@@ -1,4 +1,4 @@
-// Follows docs/upgrading.md under audited load: from the latest recorded release to this working tree with tokens, TLS and
+// Follows docs/upgrading.md under audited load: from a recorded release to this working tree with tokens, TLS and
 // encrypted peer links, with one node rolled back on the way. The audited clients stop choosing a node when it is sent
 // SIGTERM, as behind a load balancer, and only requests already sent to it may fail. Through `quorate/client` none may.
 
@@ -8,8 +8,8 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { issue, newAuthority } from '../../../test/certificates.ts'
-import { checkOut } from '../../release/checkout.ts'
-import { latestRelease, shortName } from '../../release/releases.ts'
+import { checkOut, featureLevelOf } from '../../release/checkout.ts'
+import { releaseOf } from '../../release/releases.ts'
 import { Audit } from '../audit.ts'
 import { AuditedClient } from '../audited-client.ts'
 import { Cluster } from '../cluster.ts'
@@ -17,14 +17,15 @@ import { checkEverything } from '../final-check.ts'
 import { problemCode } from '../http-client.ts'
 import { MAIN, type NodeProcess, WITHOUT_SETTINGS } from '../node-process.ts'
 import { Application } from '../upgrade/application.ts'
-import { checkFeatures, LISTED_BUCKET, LISTED_KEYS, prepareFeatures } from '../upgrade/features.ts'
+import { checkFeatures, crossModes, LISTED_BUCKET, LISTED_KEYS, prepareFeatures } from '../upgrade/features.ts'
 import { type Guide, readGuide } from '../upgrade/guide.ts'
+import { MODES } from '../upgrade/modes.ts'
 import { type ScenarioOptions, Verdict } from '../verdict.ts'
 import { until } from '../waiting.ts'
 import { Workload } from '../workload.ts'
 
 const WRITES_PER_STAGE_MIN = 40
-const APPLICATION_WRITES_PER_STAGE_MIN = 10
+const APPLICATION_WRITES_PER_STAGE_MIN = 4
 const WITHIN_MS = 60_000
 /** Long enough that nodes do not warn about a short secret. */
 const SECRET = 'a-secret-for-the-upgrade-scenario-only'
@@ -46,21 +47,25 @@ export function upgradeNoSecret(options: ScenarioOptions): Promise<Verdict> {
 async function followGuide(options: ScenarioOptions, hasSecret: boolean): Promise<Verdict> {
   const { seconds, short, random, printStatus } = options
   const verdict = new Verdict()
-  const commit = latestRelease()
+  const { version, commit } = releaseOf(options.from)
   using release = checkOut(commit)
-  await using cluster = await Cluster.start({
+  const releaseLevel = featureLevelOf(release.main)
+  await using cluster = await Cluster.prepare({
     nodes: short ? 3 : 5,
     main: release.main,
     // A listing visits every partition, and the scenario makes many.
     args: ['--log-level', 'warn', '--partitions', '64', ...(hasSecret ? ['--secret', SECRET] : [])],
   })
-  printStatus(`${cluster.nodes.length} nodes of ${shortName(commit)} are ready; data and logs in ${cluster.folder}`)
+  const start = (node: NodeProcess, ...flags: string[]): Promise<void> =>
+    cluster.startNodes([node], ...flags, ...(releaseLevel > 0 ? ['--resp-port', String(node.respPort)] : []))
+  await Promise.all(cluster.nodes.map((node) => start(node)))
+  printStatus(`${cluster.nodes.length} nodes of ${version} are ready; data and logs in ${cluster.folder}`)
   const guide = readGuide(cluster.folder, hasSecret ? null : SECRET)
   const credentials = await createCredentials(cluster, guide)
   await cluster.whole()
-  const releaseLevel = (await cluster.json<Levels>(cluster.node(0), '/v1/cluster')).featureLevel ?? 0
   verdict.metrics['feature level before'] = releaseLevel
-  await prepareFeatures(cluster, verdict)
+  const modes = MODES.filter(({ level }) => level <= releaseLevel)
+  await prepareFeatures(cluster, modes, verdict)
 
   const client = new AuditedClient(cluster, new Audit(), verdict, 'torture', random)
   client.avoids = (node) => !node.isHealthy
@@ -69,7 +74,7 @@ async function followGuide(options: ScenarioOptions, hasSecret: boolean): Promis
     else verdict.count('requests that failed in flight to a restarting node')
   }
   // This application keeps its plain URL to the end, so it has to follow the members to HTTPS.
-  await using follower = new Application('follower', cluster.node(0).url, credentials, verdict)
+  await using follower = new Application('follower', cluster.node(0).url, credentials, modes, verdict)
   const applications = [follower]
   const stageMs = short ? 0 : (seconds * 1000) / (guide.rounds.length * cluster.nodes.length + 2)
   const restart = async (node: NodeProcess, main: string, flags: readonly string[]): Promise<void> => {
@@ -80,7 +85,7 @@ async function followGuide(options: ScenarioOptions, hasSecret: boolean): Promis
     // The node misses writes, so that hints and repair cross between the versions too.
     await serveLoad(client, applications, 0)
     node.main = main
-    await cluster.startNodes([node], ...flags)
+    await start(node, ...flags)
     await caughtUp(cluster)
     verdict.inject(step)
     verdict.count(`${step}s`)
@@ -103,14 +108,19 @@ async function followGuide(options: ScenarioOptions, hasSecret: boolean): Promis
       await checkLevels(cluster, verdict, releaseLevel)
       const older = cluster.nodes.find((each) => each.main !== MAIN)
       const newer = cluster.nodes.find((each) => each.main === MAIN)
-      if (newer) await checkFeatures(cluster, newer, verdict)
-      if (older && newer) {
-        await crossVersions(client, older, newer)
-        await crossVersions(client, newer, older)
+      if (newer) await checkFeatures(cluster, newer, releaseLevel, verdict)
+      for (const pair of older && newer
+        ? ([
+            [older, newer],
+            [newer, older],
+          ] as const)
+        : []) {
+        await crossVersions(client, pair[0], pair[1])
+        if (releaseLevel > 0) await crossModes(cluster, pair, credentials.token, verdict)
       }
     }
     for (const node of cluster.nodes) node.scheme = 'https'
-    await using moved = new Application('moved', cluster.node(0).url, credentials, verdict)
+    await using moved = new Application('moved', cluster.node(0).url, credentials, modes, verdict)
     applications.push(moved)
     for (const flags of later) for (const node of cluster.nodes) await restart(node, MAIN, flags)
     await serveLoad(client, applications, stageMs)

@@ -1,71 +1,78 @@
 // An application that uses `quorate/client` while the cluster is upgraded. It is given one URL, is never told that a node
-// restarts, and must see no error. Each key has one writer, which adds an item at a time, so the right value is known.
+// restarts, and must see no error and no wrong value. It has one writer for each of its modes, which deletes every other
+// key after the last step.
 
 import { setTimeout as delay } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
 import { type Bucket, type Client, type ClientOptions, createClient } from '../../../src/client/index.ts'
 import type { Verdict } from '../verdict.ts'
+import type { Mode } from './modes.ts'
 
-const WRITERS = 3
-const WRITES_PER_KEY = 10
+const STEPS_PER_KEY = 6
 const PACE_MS = 50
 
 export class Application implements AsyncDisposable {
   readonly name: string
-  /** The number of writes that succeeded. */
-  writes = 0
   readonly #verdict: Verdict
   readonly #db: Client
-  readonly #bucket: Bucket<number[]>
-  readonly #written = new Map<string, readonly number[]>()
+  /** The writes that succeeded, by mode. */
+  readonly #writes: Map<Mode, number>
   readonly #work: Promise<unknown>
   #isStopping = false
 
-  constructor(name: string, url: string, credentials: ClientOptions, verdict: Verdict) {
+  /** The bucket of each mode must exist under the mode's name. */
+  constructor(name: string, url: string, credentials: ClientOptions, modes: readonly Mode[], verdict: Verdict) {
     this.name = name
     this.#verdict = verdict
     // The timeout is for a busy machine. It hides no stall, because a node stays down until more writes have succeeded.
     this.#db = createClient(url, { ...credentials, timeout: '30s' })
-    this.#bucket = this.#db.bucket<number[]>(name)
-    this.#work = Promise.all(Array.from({ length: WRITERS }, (_, writer) => this.#write(writer)))
+    this.#writes = new Map(modes.map((mode) => [mode, 0]))
+    this.#work = Promise.all(modes.map((mode) => this.#write(mode)))
   }
 
-  async #write(writer: number): Promise<void> {
+  /** The number of writes that succeeded in the mode that has the fewest. */
+  get writes(): number {
+    return Math.min(...this.#writes.values())
+  }
+
+  async #write(mode: Mode): Promise<void> {
+    // The reads of a counter, set or map follow no context, so only strict quorums make them exact.
+    const bucket = this.#db.bucket(mode.name, mode.level > 0 ? { sloppy: false } : {})
+    const written = new Map<string, unknown>()
     for (let round = 0; !this.#isStopping; round++) {
-      const key = `${writer}-${round}`
+      const key = `${this.name}-${round}`
       try {
-        for (let item = 0; item < WRITES_PER_KEY && !this.#isStopping; item++) {
-          const items = [...(this.#written.get(key) ?? []), item]
-          if (item % 2 === 0) await this.#bucket.set(key, items)
-          else await this.#bucket.update(key, (stored = []) => [...stored, item])
-          this.#written.set(key, items)
-          this.writes++
-          this.#verdict.count('writes through quorate/client')
-          await this.#check(key)
+        for (let step = 0; step < STEPS_PER_KEY + (round % 2) && !this.#isStopping; step++) {
+          await (step < STEPS_PER_KEY ? mode.write(bucket, key, step) : bucket.delete(key))
+          written.set(key, step < STEPS_PER_KEY ? mode.valueAfter(step) : undefined)
+          this.#writes.set(mode, (this.#writes.get(mode) ?? 0) + 1)
+          this.#verdict.count(`client writes: ${mode.name}`)
+          await this.#check(bucket, key, written.get(key))
           await delay(PACE_MS)
         }
       } catch (error) {
-        this.#verdict.violate(`a call of ${this.name} failed: ${String(error)}`)
-        this.#written.delete(key)
+        this.#verdict.violate(`a call for ${mode.name}/${key} failed: ${String(error)}`)
+        written.delete(key)
         await delay(PACE_MS)
       }
     }
+    await Promise.all([...written].map(([key, value]) => this.#check(bucket, key, value)))
   }
 
-  async #check(key: string): Promise<void> {
-    const [read, written] = [String(await this.#bucket.get(key)), String(this.#written.get(key))]
-    this.#verdict.hold(read === written, `${this.name}/${key} reads ${read} instead of ${written}`)
+  async #check(bucket: Bucket<unknown>, key: string, written: unknown): Promise<void> {
+    const read = await bucket.get(key)
+    const difference = `${JSON.stringify(read)} instead of ${JSON.stringify(written)}`
+    this.#verdict.hold(isDeepStrictEqual(read, written), `${bucket.name}/${key} reads ${difference}`)
   }
 
   /** Ends the load and reads every key again. */
   async finish(): Promise<void> {
     this.#isStopping = true
     await this.#work
-    await Promise.all([...this.#written.keys()].map((key) => this.#check(key)))
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#isStopping = true
-    await this.#work
+    await Promise.allSettled([this.finish()])
     await this.#db.close()
   }
 }

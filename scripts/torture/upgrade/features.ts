@@ -1,10 +1,12 @@
 // What an upgraded node offers at each stage of an upgrade: the features that need every member, and those that do not.
 
 import { gzipSync } from 'node:zlib'
+import { RawClient } from '../../../test/resp/raw-client.ts'
 import type { Cluster } from '../cluster.ts'
 import { type Answer, type CallOptions, kvPath, problemCode } from '../http-client.ts'
 import { MAIN, type NodeProcess } from '../node-process.ts'
 import type { Verdict } from '../verdict.ts'
+import type { Mode } from './modes.ts'
 
 export const LISTED_BUCKET = 'listed'
 export const LISTED_KEYS: readonly string[] = ['a', 'b', 'c', 'd', 'e', 'f']
@@ -24,34 +26,48 @@ const json = (body: object): CallOptions => ({
 })
 const stored = (body: string): CallOptions => ({ body, headers: { 'quorate-w': 'all' } })
 
-/** Each is refused until the last member is upgraded. `shows` checks, through `probe`, whether it took effect. */
-const GATED: readonly { name: string; request: Request; probe: string; shows: (answer: Answer) => boolean }[] = [
+interface Feature {
+  readonly name: string
+  /** It is refused until every member has this feature level. */
+  readonly level: number
+  readonly request: Request
+  /** `shows` checks the answer to a GET of this path for whether the request took effect. */
+  readonly probe: string
+  readonly shows: (answer: Answer) => boolean
+}
+
+const GATED: readonly Feature[] = [
   {
     name: 'touch',
+    level: 1,
     request: ['POST', `${kvPath('touched', 'k')}/touch`, { headers: { 'quorate-ttl': '3600' } }],
     probe: kvPath('touched', 'k'),
     shows: ({ headers }) => 'quorate-expires' in headers,
   },
   {
     name: 'bucket deletion',
+    level: 1,
     request: ['DELETE', '/v1/buckets/deleted'],
     probe: kvPath('deleted', 'k'),
     shows: ({ status }) => status === 404,
   },
   {
     name: 'a cache bucket',
+    level: 1,
     request: ['PUT', '/v1/buckets/cached', json({ preset: 'cache' })],
     probe: '/v1/buckets/cached',
     shows: ({ body }) => body.includes('"eviction":true'),
   },
   {
     name: 'an atomic bucket',
+    level: 1,
     request: ['PUT', '/v1/buckets/locks', json({ conflict: 'atomic' })],
     probe: '/v1/buckets/locks',
     shows: ({ body }) => body.includes('"conflict":"atomic"'),
   },
   {
     name: 'Content-Encoding',
+    level: 1,
     request: ['PUT', kvPath('encoded', 'k'), { headers: { 'content-encoding': 'gzip' }, body: GZIPPED }],
     probe: kvPath('encoded', 'k'),
     shows: ({ headers, body }) => headers['content-encoding'] === 'gzip' && body.equals(GZIPPED),
@@ -59,8 +75,9 @@ const GATED: readonly { name: string; request: Request; probe: string; shows: (a
 ]
 
 /** Stores what the checks need, through the release. */
-export async function prepareFeatures(cluster: Cluster, verdict: Verdict): Promise<void> {
+export async function prepareFeatures(cluster: Cluster, modes: readonly Mode[], verdict: Verdict): Promise<void> {
   const requests: readonly Request[] = [
+    ...modes.map(({ name, settings }): Request => ['PUT', `/v1/buckets/${encodeURIComponent(name)}`, json(settings)]),
     ['PUT', '/v1/buckets/touched', json({ conflict: 'lww' })],
     ['PUT', kvPath('touched', 'k'), stored('v')],
     ['PUT', kvPath('deleted', 'k'), stored('v')],
@@ -73,22 +90,28 @@ export async function prepareFeatures(cluster: Cluster, verdict: Verdict): Promi
 }
 
 /** `node` must be upgraded. */
-export async function checkFeatures(cluster: Cluster, node: NodeProcess, verdict: Verdict): Promise<void> {
+export async function checkFeatures(
+  cluster: Cluster,
+  node: NodeProcess,
+  releaseLevel: number,
+  verdict: Verdict,
+): Promise<void> {
   const call = (...request: Request): Promise<Answer> => cluster.http.call(node.url, ...request)
   const older = cluster.nodes.filter(({ main }) => main !== MAIN).map(({ name }) => name)
   const hold = (holds: boolean, name: string, { status, body }: Answer): boolean =>
     verdict.hold(holds, `${name} through ${node.name}, with [${older.join()}] not upgraded: ${status} ${String(body)}`)
 
-  for (const { name, request, probe, shows } of GATED) {
+  for (const { name, level, request, probe, shows } of GATED) {
+    const isEarly = older.length > 0 && level > releaseLevel
     const answer = await call(...request)
     const isRefused =
       answer.status === 409 &&
       problemCode(answer) === 'upgrade-required' &&
       answer.body.includes(`"members":${JSON.stringify(older)}`)
-    hold(older.length > 0 ? isRefused : answer.status < 300, name, answer)
+    hold(isEarly ? isRefused : answer.status < 300, name, answer)
     const after = await call('GET', probe)
-    hold(shows(after) === (older.length === 0), `the read after ${name}`, after)
-    verdict.count(older.length > 0 ? 'features refused' : 'features used after the upgrade')
+    hold(shows(after) !== isEarly, `the read after ${name}`, after)
+    verdict.count(isEarly ? 'features refused' : 'features used')
   }
 
   const key = { bucket: 'batched', key: `${node.name}-${node.incarnation}-${older.length}` }
@@ -114,4 +137,29 @@ export async function checkFeatures(cluster: Cluster, node: NodeProcess, verdict
     query = `&cursor=${cursor}`
   }
   verdict.hold(texts.sort().join() === LISTED_KEYS.join(), `${node.name} listed the values ${texts.join()}`)
+}
+
+/**
+ * For a release of level 1 or higher. An increment through one version counts once when it is retried through the other,
+ * and both serve the same Redis database.
+ */
+export async function crossModes(
+  cluster: Cluster,
+  nodes: readonly NodeProcess[],
+  token: string,
+  verdict: Verdict,
+): Promise<void> {
+  const key = nodes.map(({ name, incarnation }) => `${name}.${incarnation}`).join()
+  for (const [index, node] of nodes.entries()) {
+    for (const bucket of ['atomic increments', 'counter increments']) {
+      const path = `${kvPath(bucket, key)}/increment?sloppy=false`
+      const { body } = await cluster.http.call(node.url, 'POST', path, { headers: { 'idempotency-key': 'once' } })
+      verdict.hold(String(body) === '{"value":1}', `${bucket}: attempt ${index} of ${key} gave ${String(body)}`)
+    }
+    using redis = await RawClient.connect(node.respPort)
+    // A node without tokens refuses AUTH, and runs the next command all the same.
+    const [, sum] = await redis.pipeline(['AUTH', token], ['INCR', key])
+    verdict.hold(sum === `:${index + 1}`, `INCR ${key} through ${node.name} gave ${String(sum)}`)
+  }
+  verdict.count('crossings in other modes')
 }

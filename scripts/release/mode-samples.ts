@@ -1,0 +1,103 @@
+// The kinds of stored data that feature level 1 adds to a fixture: caches, atomic keys, counters, sets, maps, touches,
+// encoded values, keys written through the Redis port, and a bucket that was deleted and created again.
+
+import { gzipSync } from 'node:zlib'
+import { RawClient } from '../../test/resp/raw-client.ts'
+import { type Answer, type CallOptions, kvPath } from '../torture/http-client.ts'
+import type { NodeProcess } from '../torture/node-process.ts'
+
+/** A POST to `path/operation` that has taken effect, and must not do so again. */
+export interface Retry {
+  readonly path: string
+  readonly operation: string
+  readonly headers: Readonly<Record<string, string>>
+  readonly body: string
+}
+
+type Send = (method: 'PUT' | 'POST' | 'DELETE', path: string, options?: CallOptions) => Promise<Answer>
+
+export const MODE_BUCKETS: Readonly<Record<string, object>> = {
+  cache: { preset: 'cache', r: 'quorum', staleWhileRevalidateSeconds: 60, negativeTtlSeconds: 60 },
+  crowded: { preset: 'cache', r: 'quorum', maxBytes: '16KiB' },
+  atomic: { conflict: 'atomic' },
+  counter: { conflict: 'counter' },
+  set: { conflict: 'set' },
+  map: { conflict: 'map' },
+}
+const JSON_TYPE = { 'content-type': 'application/json' }
+
+/** Returns the paths of the keys. `redisNode` serves the Redis port. */
+export async function writeModeSamples(
+  prefix: string,
+  redisNode: NodeProcess,
+  send: Send,
+): Promise<{ paths: Set<string>; retries: Retry[] }> {
+  const paths = new Set<string>()
+  const retries: Retry[] = []
+  const at = (bucket: string, key: string): string => {
+    const path = kvPath(bucket, `${prefix}/${key}`)
+    paths.add(path)
+    return path
+  }
+  // Touches use no fallbacks and a small cache has no room for hints, so they cannot wait for a replica that is down.
+  const primaries = { 'quorate-w': prefix === 'hinted' ? 'quorum' : 'all' }
+  const put = (path: string, body: string | Buffer, headers = {}) =>
+    send('PUT', path, { body, headers: { 'content-type': 'text/plain', ...headers } })
+  const post = (path: string, operation: string, json: object, headers = {}) =>
+    send('POST', `${path}/${operation}`, { body: JSON.stringify(json), headers: { ...JSON_TYPE, ...headers } })
+  const touch = (path: string, ttl: string) => send('POST', `${path}/touch?ttl=${ttl}`, { headers: primaries })
+
+  await put(at('samples', 'encoded'), gzipSync('good day'), { 'content-encoding': 'gzip' })
+  for (const bucket of ['latest', 'cache', 'atomic']) {
+    for (const value of ['first', 'second']) await put(at(bucket, 'text'), value, { 'quorate-meta-owner': 'alice' })
+    await put(at(bucket, 'deleted'), 'gone')
+    await send('DELETE', at(bucket, 'deleted'))
+    await put(at(bucket, 'expired'), 'gone', { 'quorate-ttl': '0.5' })
+    // The first expiry has passed when the directory is opened again.
+    await put(at(bucket, 'touched-expires-in-a-week'), 'longer', { 'quorate-ttl': '30m' })
+    await touch(at(bucket, 'touched-expires-in-a-week'), '7d')
+    await put(at(bucket, 'touched-for-good'), 'stays', { 'quorate-ttl': '30m' })
+    await touch(at(bucket, 'touched-for-good'), 'none')
+  }
+  // Each node holds more of these than its budget allows, so it evicts some.
+  for (let index = 0; index < 16; index++) await put(at('crowded', String(index)), 'x'.repeat(2000), primaries)
+  await post(at('atomic', 'number'), 'increment', { by: '9007199254740993' }, { 'idempotency-key': prefix })
+
+  for (const [bucket, operation, first, second] of [
+    ['counter', 'increment', { by: 1000 }, { by: -7 }],
+    ['set', 'update', { add: ['admin', 'ключ'] }, { add: ['guest'], remove: ['admin'] }],
+    ['map', 'update', { set: { milk: 2, tea: [null] } }, { set: { milk: { litres: 3 } }, remove: ['tea'] }],
+  ] as const) {
+    const headers = { ...JSON_TYPE, 'idempotency-key': `${prefix}-first` }
+    await post(at(bucket, 'changed'), operation, first, headers)
+    await post(at(bucket, 'changed'), operation, second)
+    retries.push({ path: at(bucket, 'changed'), operation, headers, body: JSON.stringify(first) })
+    await post(at(bucket, 'expires-in-a-week'), operation, first, { 'quorate-ttl': '7d' })
+    for (const key of ['deleted', 'created-again']) {
+      await post(at(bucket, key), operation, first)
+      await send('DELETE', at(bucket, key))
+    }
+    await post(at(bucket, 'created-again'), operation, second)
+  }
+
+  // A deletion needs every member.
+  if (prefix !== 'hinted') {
+    const bucket = `reborn-${prefix}`
+    for (const key of ['before', 'both']) await put(at(bucket, key), 'deleted with the bucket')
+    await send('DELETE', `/v1/buckets/${bucket}`)
+    await send('PUT', `/v1/buckets/${bucket}`, { headers: JSON_TYPE, body: '{"conflict":"lww"}' })
+    for (const key of ['both', 'after']) await put(at(bucket, key), 'in the new bucket')
+  }
+
+  using redis = await RawClient.connect(redisNode.respPort, redisNode.host)
+  for (const [command, key, ...rest] of [
+    ['SET', 'text', 'good day'],
+    ['INCRBY', 'number', '42'],
+    ['SET', 'expires-in-a-week', 'soon', 'EX', '604800'],
+  ] as const) {
+    const path = at('redis-0', key)
+    const reply = String(await redis.send(command, `${prefix}/${key}`, ...rest))
+    if (reply.startsWith('-')) throw new Error(`${command} ${path}: ${reply}`)
+  }
+  return { paths, retries }
+}
