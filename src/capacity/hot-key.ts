@@ -5,7 +5,7 @@
 
 import type { Demand } from './demand.ts'
 import type { NodeLoad } from './machine.ts'
-import { costFor, type CostModel, HOT_READ_SPEEDUP, requestCost } from './measured.ts'
+import { costFor, type CostModel, MEASURED_COPIES, PER_CPU_SECOND, requestCost } from './measured.ts'
 
 export interface HotKey {
   /** The fractions of all reads and of all writes that go to the key. */
@@ -36,8 +36,11 @@ export type RequestLoad = Pick<NodeLoad, 'cores' | 'networkBytesPerSecond'>
 
 /** While reads of a key overlap, a node starts rounds of replica requests at least 2 ms apart (`cache/hot-keys.ts`). */
 const ROUNDS_PER_SECOND_MAX = 500
-/** `HOT_READ_SPEEDUP` is relative to a read of this many replicas. */
-const MEASURED_R = 2
+/**
+ * The measured rates of hot reads include the replicas' work, which the plan thus spreads over all nodes. The replicas
+ * may do this much of it from their CPU reserve, which is twice as large. The rest counts again.
+ */
+const REPLICA_CORES_IN_RESERVE = 0.15
 
 export function hotKeyRates(hotKey: HotKey, demand: Demand, { serving, replicasUp, r }: Placement): HotKeyRates {
   const readsPerSecond = hotKey.readShare * demand.readsPerSecond
@@ -66,13 +69,13 @@ export function hotKeyLoad(hotKey: HotKey, demand: Demand, placement: Placement,
   const coordinated = readsPerSecond / placement.serving
   const rounds = Math.min(coordinated, roundsPerSecondMax(hotKey, demand))
   const answered = replicaReads.cached ?? replicaReads.coalesced
-  const speedup = replicaReads.cached === null ? HOT_READ_SPEEDUP.coalesced : HOT_READ_SPEEDUP.cached
+  const speedup = PER_CPU_SECOND[replicaReads.cached === null ? 'coalesced' : 'cached'] / PER_CPU_SECOND.read
   const write = hotWriteCost(itemBytes, placement.copies, costModel)
   return {
     cores:
       rounds * costFor(readCpu.once, itemBytes) +
-      ((coordinated - rounds) * requestCost(readCpu, MEASURED_R, itemBytes)) / speedup +
-      answered * costFor(readCpu.copy, itemBytes) +
+      ((coordinated - rounds) * requestCost(readCpu, MEASURED_COPIES.read, itemBytes)) / speedup +
+      Math.max(0, answered * costFor(readCpu.copy, itemBytes) - REPLICA_CORES_IN_RESERVE) +
       writesPerSecond * write.cores,
     networkBytesPerSecond:
       coordinated * (itemBytes + clientBytes.read) +

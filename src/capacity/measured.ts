@@ -35,29 +35,32 @@ export interface CostModel {
 }
 
 /**
- * Measured on an AMD EPYC with 2 cores and Node 24. Memory, disk, traffic and rebuild costs come from `npm run bench --
- * sizing`. CPU time for three replicas and 100-byte values comes from `npm run bench -- quorum`: a strict read costs
- * 2.7 times and a durable write 6 times as much as a response from a bare fastify server (22 to 25 µs). The split per
- * replica and per byte comes from `sizing`.
+ * Requests over HTTP per CPU-second of three nodes, with 100-byte values: strict reads and durable writes of many keys
+ * from `npm run bench -- peers`, and reads of one key from `npm run bench -- hot-key`, coalesced and from the local cache.
+ * A test holds them equal to the tables of `docs/performance.md`.
  */
+export const PER_CPU_SECOND = { read: 6919, write: 2998, coalesced: 9868, cached: 12_195 }
+/** The replicas that those reads and writes reached. */
+export const MEASURED_COPIES = { read: 2, write: 3 }
+
+/** Of a measured request's CPU time, the coordinator has all that its replicas do not. */
+function cpuOf(request: 'read' | 'write', copy: Cost): RequestCost {
+  return { once: { each: 1 / PER_CPU_SECOND[request] - MEASURED_COPIES[request] * copy.each, perByte: 0 }, copy }
+}
+
+/** Measured on an AMD EPYC with 2 cores and Node 24. All but `PER_CPU_SECOND` comes from `npm run bench -- sizing`. */
 export const MEASURED: CostModel = {
   memory: { each: 32, perByte: 1.1 },
   diskFactor: 1.85,
   diskWriteFactor: 3.3,
-  writeCpu: { once: { each: 72e-6, perByte: 0 }, copy: { each: 26e-6, perByte: 1.3e-9 } },
-  readCpu: { once: { each: 18e-6, perByte: 0 }, copy: { each: 21e-6, perByte: 1.3e-9 } },
+  writeCpu: cpuOf('write', { each: 26e-6, perByte: 1.3e-9 }),
+  readCpu: cpuOf('read', { each: 21e-6, perByte: 1.3e-9 }),
   frameBytes: { write: 187, read: 209 },
   clientBytes: { write: 581, read: 556 },
   restart: { each: 4.8e-6, perByte: 13e-9 },
   rebuild: { each: 13e-6, perByte: 16e-9 },
   processBytes: 162e6,
 }
-
-/**
- * Reads of one hot key per CPU-second, as a multiple of strict reads of many keys: when they are coalesced, and when the
- * local cache answers them. From `npm run bench -- hot-key`.
- */
-export const HOT_READ_SPEEDUP = { coalesced: 1.7, cached: 2.7 }
 
 export function costFor(cost: Cost, bytes: number): number {
   return cost.each + cost.perByte * bytes

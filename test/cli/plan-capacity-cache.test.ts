@@ -87,10 +87,10 @@ describe('a plan with a hot key', () => {
   })
 
   it('does not spread the writes of one key over more nodes', async () => {
-    const writes = '--items 1000 --value-size 100 --reads 0 --writes 5000 --peak 1 --hot-writes 100%'
+    const writes = '--items 1000 --value-size 100 --reads 0 --writes 2000 --peak 1 --hot-writes 100%'
     const [small, large] = [await planOf(`${writes} --nodes 3`), await planOf(`${writes} --nodes 30`)]
     expect(large.load.cores).toBe(small.load.cores)
-    expect((await run(writes)).stdout).toContain('5,000 per second, all on the same 3 nodes')
+    expect((await run(writes)).stdout).toContain('2,000 per second, all on the same 3 nodes')
     const { status, stderr } = await run(`${writes} --writes 50k`)
     expect(status).toBe(1)
     expect(stderr).toMatch(/50,000 writes per second all reach the same 3 replicas.*Split the key/)
