@@ -52,6 +52,13 @@ const GATED: readonly Feature[] = [
     shows: ({ status }) => status === 404,
   },
   {
+    name: 'clearing a bucket',
+    level: 2,
+    request: ['POST', '/v1/buckets/cleared/clear'],
+    probe: kvPath('cleared', 'k'),
+    shows: ({ status }) => status === 404,
+  },
+  {
     name: 'a cache bucket',
     level: 1,
     request: ['PUT', '/v1/buckets/cached', json({ preset: 'cache' })],
@@ -81,6 +88,7 @@ export async function prepareFeatures(cluster: Cluster, modes: readonly Mode[], 
     ['PUT', '/v1/buckets/touched', json({ conflict: 'lww' })],
     ['PUT', kvPath('touched', 'k'), stored('v')],
     ['PUT', kvPath('deleted', 'k'), stored('v')],
+    ['PUT', kvPath('cleared', 'k'), stored('v')],
     ...LISTED_KEYS.map((key): Request => ['PUT', kvPath(LISTED_BUCKET, key), stored(key)]),
   ]
   for (const request of requests) {
