@@ -159,7 +159,7 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
       return {
         code: 'retry-too-old',
         detail:
-          'the key may have forgotten the first attempt of this write, so it was not applied again; read the key to find out whether it took effect',
+          'the key may have forgotten the first attempt of this write, so it was not applied again; that attempt may have taken effect, or still may, even if a read does not show it',
         fields: { outcome: 'unknown' },
       }
     case 'lease-lost':

@@ -34,6 +34,7 @@ const SHARED: readonly HeaderName[] = [
   'if-match',
   'if-none-match',
   'traceparent',
+  'tracestate',
 ]
 
 function headers(...names: readonly HeaderName[]): TProperties {
@@ -263,7 +264,7 @@ export const TOUCH_SCHEMA: FastifySchema = {
   summary: 'Changes the expiry of a key',
   operationId: 'touchKey',
   description:
-    'Gives the live value the TTL in Quorate-TTL or `?ttl=`, one of which is required. The TTL counts from now, and `none` removes the expiry. The value, its metadata and its ETag stay. A touch never undoes a concurrent PUT or DELETE and never revives an expired value. It needs W primary replicas, whatever Quorate-Sloppy says, and is refused in `siblings` buckets.',
+    'Gives the live value the TTL in Quorate-TTL or `?ttl=`, one of which is required. The TTL counts from now, and `none` removes the expiry. The value, its metadata and its ETag stay. A touch never undoes a concurrent PUT or DELETE and never revives an expired value. It needs W primary replicas, whatever Quorate-Sloppy says, and is refused in `siblings` buckets. A key without a live value is 404, except with If-Match in an `atomic` bucket, where it is 412.',
   params: KeyPath,
   querystring: PutQuery,
   headers: Type.Object(headers('quorate-ttl', 'idempotency-key', 'quorate-retry-age')),

@@ -214,3 +214,35 @@ test('a node whose clock is corrected serves again, even if the peers that showe
   await cluster.time.runFor(1000)
   expect((await scenario.put(r0, 'in time')).type).toBe('stored')
 })
+
+test.each(['siblings', 'lww'] as const)(
+  'a write with an unknown outcome can take effect after a read has missed it (%s)',
+  async (conflict) => {
+    const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict } })
+    const { r0, r1, r2, cluster } = scenario
+    await scenario.put(r0, 'before')
+    for (const { name } of [r1, r2]) cluster.network.setDelay(r0.name, name, 1000)
+    expect(await scenario.put(r0, 'late', { timeoutMs: 200 })).toMatchObject({ outcome: 'unknown' })
+    expect(await scenario.shows(r1)).toEqual(['before'])
+    for (const { name } of [r1, r2]) cluster.network.setDelay(r0.name, name, 0)
+    await cluster.time.runFor(5000)
+    expect(await scenario.shows(r1)).toContain('late')
+  },
+)
+
+test('an atomic write that only one replica has voted for can take effect after a read has missed it', async () => {
+  const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'atomic' } })
+  const { r0, r1, r2, cluster } = scenario
+  await scenario.put(r0, 'before')
+  await cluster.time.runFor(1000)
+  cluster.network.cut(r0.name, r2.name)
+  cluster.network.cut(r1.name, r0.name)
+  expect(await scenario.put(r0, 'late', { timeoutMs: 200 })).toMatchObject({ outcome: 'unknown' })
+  await scenario.kill(r1)
+  cluster.network.healAll()
+  await cluster.time.runFor(5000)
+  expect(await scenario.shows(r2)).toEqual(['before'])
+  await scenario.kill(r0)
+  await scenario.restart(r1)
+  expect(await scenario.shows(r1)).toEqual(['late'])
+})

@@ -53,6 +53,24 @@ const untilPurged = (scenario: Scenario): Promise<void> =>
   scenario.until(() => scenario.cluster.hosts.every((host) => scenario.records(host) === 0))
 
 describe('a touch on its own', () => {
+  test.each([
+    ['lww', 'not-found'],
+    ['atomic', 'precondition-failed'],
+  ] as const)(
+    'of an expired key in an %s bucket is %s with If-Match, and not-found without',
+    async (conflict, type) => {
+      const scenario = await Scenario.begin({ bucket: { conflict } })
+      const { r0, cluster } = scenario
+      await scenario.put(r0, 'tea', { ttlMs: 1000 })
+      const found = await scenario.get(r0)
+      invariant(found.type === 'found', 'the value has not expired yet')
+      await cluster.time.runFor(2000)
+      const precondition = { type: 'match', etags: [found.etag] } as const
+      expect(await scenario.touch(r0, HOUR_MS, { precondition })).toMatchObject({ type })
+      expect(await scenario.touch(r0, HOUR_MS)).toMatchObject({ type: 'not-found' })
+    },
+  )
+
   test('lengthens, removes and shortens the expiry, and keeps everything else through a restart', async () => {
     const scenario = await lww()
     const { r0, r1, r2, f, cluster } = scenario
