@@ -10,6 +10,7 @@ import { AccessControl, ANONYMOUS } from '../service/access-control.ts'
 import { Admission } from '../service/admission.ts'
 import { KvService } from '../service/kv-service.ts'
 import { createMetrics } from '../telemetry/metrics.ts'
+import { traceOf } from '../telemetry/trace-context.ts'
 import type { RouteLatency } from '../telemetry/latency.ts'
 import { type TrafficKind, TrafficMeter } from '../telemetry/traffic.ts'
 import { AllowTable } from './allow-table.ts'
@@ -35,7 +36,6 @@ import { emptyReceipt, problemOfFastifyError, refusalReceipt } from './refused-r
 import { type Problem, PROBLEMS, Refusal, sendProblem } from './problems.ts'
 import { answerConnect, answerParserError } from './raw-errors.ts'
 import { refusalOfHead } from './request-head.ts'
-import { readTrace } from './request-headers.ts'
 import { BATCH_ROUTE, batchRoute } from './routes/batch.ts'
 import { bucketRoutes } from './routes/buckets.ts'
 import { clusterRoutes } from './routes/cluster.ts'
@@ -116,7 +116,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
       error instanceof Refusal ? error : (problemOfFastifyError(error) ?? problemOfError(error) ?? INTERNAL)
     if (problem.code === 'internal')
       logger?.error(
-        { err: error, reqId: idOf(request), trace: readTrace(request.headers) },
+        { err: error, reqId: idOf(request), trace: traceOf(request.headers['traceparent']) },
         'request failed with an internal error (a bug)',
       )
     return problem
@@ -215,7 +215,10 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     const ms = routedAtMs === 0 ? 0 : performance.now() - routedAtMs
     latencies.get(route)?.get(method)?.observe(status, ms)
     if (logsRequests)
-      logger.debug({ reqId: idOf(request), trace: readTrace(request.headers), method, route, status, ms }, 'request')
+      logger.debug(
+        { reqId: idOf(request), trace: traceOf(request.headers['traceparent']), method, route, status, ms },
+        'request',
+      )
   }
   app.addHook('onSend', (request, reply, _payload, done) => {
     const route = request.routeOptions.url

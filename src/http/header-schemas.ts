@@ -35,6 +35,7 @@ export type HeaderName =
   | 'content-encoding'
   | 'prefer'
   | 'traceparent'
+  | 'tracestate'
 
 const TAGS = '^(?:\\*|[\\t ,]*(?:W/)?"[^"]*"[\\s\\S]*)$'
 
@@ -142,6 +143,9 @@ export const HEADERS: Readonly<Record<HeaderName, TOptional<TString>>> = {
   ),
   traceparent: Type.Optional(
     Type.String({ description: 'W3C Trace Context. It is propagated to logs and to requests to peers.' }),
+  ),
+  tracestate: Type.Optional(
+    Type.String({ description: 'W3C Trace Context. Up to 512 characters are propagated with a valid traceparent.' }),
   ),
 }
 

@@ -6,6 +6,7 @@ import type { Precondition } from '../coordinator/operations.ts'
 import { CONFLICT_MODES, type ConflictMode } from '../core/causality/merge-policy.ts'
 import type { Level } from '../core/membership/bucket-settings.ts'
 import { IDEMPOTENCY_KEY_MAX, LEASE_MS_MAX, OPERATION_TIMEOUT_MS_MAX, TTL_SECONDS_MAX } from '../service/limits.ts'
+import { traceOf } from '../telemetry/trace-context.ts'
 import { ENTITY_TAGS_WANTED, parseEntityTags } from './conditions.ts'
 import { type HeaderName, matchesSchema, type OptionName } from './header-schemas.ts'
 import { BOOLEAN_SPELLINGS, parseBoolean, parseDurationMs, parseLevel } from './option-values.ts'
@@ -248,10 +249,7 @@ export function readMeta(headers: IncomingHttpHeaders): readonly (readonly [stri
 
 const NO_META: readonly (readonly [string, string])[] = []
 
-const TRACEPARENT = /^(?!ff)[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}(?:-.{0,64})?$/
-
 /** W3C Trace Context; a malformed header is ignored. */
 export function readTrace(headers: IncomingHttpHeaders): string | null {
-  const text = headers['traceparent']
-  return typeof text === 'string' && TRACEPARENT.test(text) ? text : null
+  return traceOf(headers['traceparent'], headers['tracestate'])
 }

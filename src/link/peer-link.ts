@@ -17,7 +17,7 @@ import { Outbox } from './outbox.ts'
 import type { AnswerTo, RequestHandler, RequestOptions } from './peers.ts'
 import { InboundRequests } from './inbound-requests.ts'
 import { SendLimits } from './send-limits.ts'
-import type { LinkEnvironment } from './settings.ts'
+import { type LinkEnvironment, TRACESTATE_LEVEL } from './settings.ts'
 
 export type CloseReason = GoodbyeFrame['reason'] | 'broken' | 'silent' | 'greeting-timeout' | 'self'
 
@@ -204,7 +204,9 @@ export class PeerLink {
     done: (answer: AnswerTo<R> | QuorateError) => void,
   ): void {
     const { clock, hooks } = this.#environment
-    const { budgetMs, trace = null, time = hooks.hybridTime(), signal } = options
+    const { budgetMs, time = hooks.hybridTime(), signal } = options
+    let trace = options.trace ?? null
+    if (trace !== null && (this.#peer?.featureLevel ?? 0) < TRACESTATE_LEVEL) trace = trace.replace(/ .*/, '')
     const now = clock.monotonic()
     const refused = this.#refusal(now, signal)
     if (refused !== null) return done(refused)

@@ -92,6 +92,9 @@ export const OVERSIZE_FRAMES_LEVEL = 1
 /** Peers below this feature level close a replaced link while requests are waiting on it. */
 export const RENEWAL_LEVEL = 2
 
+/** Peers below this feature level close the link on a long trace, so they get its `traceparent` alone. */
+export const TRACESTATE_LEVEL = 2
+
 type FrameBounds = Pick<LinkSettings, 'frameBytesMax' | 'oversizeFrameBytesMax' | 'pendingBytesMax'>
 
 /**

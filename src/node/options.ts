@@ -46,7 +46,7 @@ export interface NodeOptions {
   readonly disk: Disk | null
   readonly random: Random
   readonly logger: Logger
-  /** If omitted, no spans are created, and a client's `traceparent` is passed on to peers unchanged. */
+  /** If omitted, no spans are created, and a client's trace context is passed on to peers. */
   readonly tracer?: Tracer
   /** Counts the requests of the node's front ends. If omitted, the node reports no traffic. */
   readonly traffic?: TrafficMeter

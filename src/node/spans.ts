@@ -37,7 +37,7 @@ export function tracedCoordinator(coordinator: Coordinator, tracer: Tracer, node
         'quorate.bucket': options.bucket,
       })
       try {
-        const outcome = await run({ ...options, trace: span.traceparent })
+        const outcome = await run({ ...options, trace: span.trace })
         span.end(attributesOf(outcome), FAILURES.has(outcome.type) ? outcome.type : null)
         return outcome
       } catch (error) {

@@ -14,7 +14,8 @@ export const KEY_BYTES_MAX = 1024
 /** The limit for digests, sync ids, addresses and storage identities. */
 export const LABEL_BYTES_MAX = 512
 export const DETAIL_BYTES_MAX = 2048
-export const TRACE_BYTES_MAX = 256
+/** A `traceparent`, a space and a `tracestate`. Nodes below feature level 2 accept 256 bytes. */
+export const TRACE_BYTES_MAX: number = 55 + 1 + 512
 const UINT32_MAX = 0xffffffff
 
 export function reject(at: number, expected: string): never {

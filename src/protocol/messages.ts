@@ -504,7 +504,7 @@ export interface RequestFrame {
   readonly budgetMs: number
   /** The sender's HLC time (core/causality/hybrid-clock.ts). */
   readonly time: number
-  /** W3C traceparent, or null. */
+  /** A W3C `traceparent`, from feature level 2 with its `tracestate`; or null. */
   readonly trace: string | null
   readonly request: Request
 }

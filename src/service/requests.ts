@@ -54,7 +54,7 @@ export interface KeyRequest extends BucketRequest {
   readonly w?: Level | undefined
   readonly sloppy?: boolean | undefined
   readonly timeoutMs?: number | undefined
-  /** A W3C `traceparent`, passed on to logs and peers. */
+  /** A W3C `traceparent` with its `tracestate` (`telemetry/trace-context.ts`), passed on to peers. */
   readonly trace?: string | null | undefined
   /** Whether the outcome lists each replica's answer. */
   readonly explain?: boolean | undefined

@@ -4,12 +4,14 @@
 import {
   type Context,
   context,
+  createTraceState,
   isSpanContextValid,
   ROOT_CONTEXT,
   SpanKind,
   SpanStatusCode,
   trace,
 } from '@opentelemetry/api'
+import { stateOf, traceOf } from './trace-context.ts'
 import type { Tracer } from './tracer.ts'
 
 /** Null if no SDK is registered. */
@@ -20,9 +22,9 @@ export function openTelemetryTracer(version: string): Tracer | null {
   return {
     start(name, parent, attributes) {
       const span = tracer.startSpan(name, { kind: SpanKind.SERVER, attributes }, contextOf(parent))
-      const { traceId, spanId, traceFlags } = span.spanContext()
+      const { traceId, spanId, traceFlags, traceState } = span.spanContext()
       return {
-        traceparent: `00-${traceId}-${spanId}-${traceFlags.toString(16).padStart(2, '0')}`,
+        trace: traceOf(`00-${traceId}-${spanId}-${traceFlags.toString(16).padStart(2, '0')}`, traceState?.serialize()),
         end(results, failure) {
           span.setAttributes(results)
           if (failure !== null) span.setAttribute('error.type', failure).setStatus({ code: SpanStatusCode.ERROR })
@@ -34,10 +36,11 @@ export function openTelemetryTracer(version: string): Tracer | null {
 }
 
 /** If the SDK instruments the HTTP server, its span for the request is the closer parent. */
-function contextOf(traceparent: string | null): Context {
+function contextOf(parent: string | null): Context {
   const active = context.active()
-  if (traceparent === null) return active
-  const [, traceId = '', spanId = '', flags = ''] = traceparent.split('-')
+  if (parent === null) return active
+  const [, traceId = '', spanId = '', flags = ''] = parent.split(/[- ]/, 4)
   if (trace.getSpanContext(active)?.traceId === traceId) return active
-  return trace.setSpanContext(ROOT_CONTEXT, { traceId, spanId, traceFlags: Number.parseInt(flags, 16), isRemote: true })
+  const [traceFlags, traceState] = [Number.parseInt(flags, 16), createTraceState(stateOf(parent))]
+  return trace.setSpanContext(ROOT_CONTEXT, { traceId, spanId, traceFlags, traceState, isRemote: true })
 }

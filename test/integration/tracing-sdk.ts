@@ -10,6 +10,7 @@ export interface RecordedSpan {
   traceId: string
   spanId: string
   parentId: string | undefined
+  state: string | undefined
 }
 
 const exporter: SpanExporter = {
@@ -22,6 +23,7 @@ const exporter: SpanExporter = {
         status: status.code,
         ...span.spanContext(),
         parentId: parentSpanContext?.spanId,
+        state: span.spanContext().traceState?.serialize(),
       }
       appendFileSync(process.env['SPANS_FILE']!, `${JSON.stringify(line)}\n`)
     }

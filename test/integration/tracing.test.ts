@@ -9,6 +9,8 @@ import { startCluster, type TestCluster } from '../../src/testing/index.ts'
 import type { RecordedSpan } from './tracing-sdk.ts'
 
 const CALLER = '00f067aa0ba902b7'
+/** As long as a `tracestate` may be. */
+const STATE = `rojo=${'r'.repeat(250)},congo=${'c'.repeat(250)}`
 const SOON = { timeout: 20_000 }
 const folder = mkdtempSync(join(tmpdir(), 'quorate-spans-'))
 const file = join(folder, 'spans.jsonl')
@@ -33,7 +35,7 @@ const spans = () =>
 const spansOf = (traceId?: string) => spans().filter((span) => span.traceId === traceId)
 
 async function send(method: string, path: string, traceId: string | null, flags = '01') {
-  const headers = traceId === null ? {} : { traceparent: `00-${traceId}-${CALLER}-${flags}` }
+  const headers = traceId === null ? {} : { traceparent: `00-${traceId}-${CALLER}-${flags}`, tracestate: STATE }
   const response = await fetch(`${cluster.urls[0]}${path}`, {
     method,
     headers,
@@ -56,10 +58,11 @@ test.each([
   const operation = spansOf(traceId).find((span) => span.name === name)
   expect(operation).toMatchObject({
     parentId: CALLER,
+    state: STATE,
     status: SpanStatusCode.UNSET,
     attributes: { 'quorate.bucket': 'carts', 'quorate.outcome': outcome, 'quorate.replied': 3 },
   })
-  for (const span of replicas()) expect(span.parentId).toBe(operation?.spanId)
+  for (const span of replicas()) expect(span).toMatchObject({ parentId: operation?.spanId, state: STATE })
   expect(readFileSync(file, 'utf8')).not.toContain('secret')
 })
 
@@ -77,6 +80,13 @@ test('an unsampled request leaves no span, and one without a traceparent starts 
   expect(root()).toMatchObject({ status: SpanStatusCode.UNSET, attributes: { 'quorate.outcome': 'not-found' } })
   expect(root()?.parentId).toBeUndefined()
   expect(spansOf('c'.repeat(32))).toEqual([])
+})
+
+test('a traceparent of version 00 with more fields starts a new trace, without the tracestate', async () => {
+  await send('GET', '/v1/kv/invalid/missing', 'f'.repeat(32), '01-more')
+  const root = () => spans().find((span) => span.attributes['quorate.bucket'] === 'invalid')
+  await expect.poll(root, SOON).toBeDefined()
+  expect([root()?.parentId, root()?.state, spansOf('f'.repeat(32))]).toEqual([undefined, undefined, []])
 })
 
 test('a missed quorum is an error', async () => {

@@ -108,6 +108,7 @@ export const BATCH_SCHEMA: FastifySchema = {
     'if-match': HEADERS['if-match'],
     'if-none-match': HEADERS['if-none-match'],
     traceparent: HEADERS.traceparent,
+    tracestate: HEADERS.tracestate,
   }),
   body: {
     content: inBothFormats(
