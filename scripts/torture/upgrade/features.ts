@@ -75,7 +75,11 @@ const GATED: readonly Feature[] = [
   {
     name: 'Content-Encoding',
     level: 1,
-    request: ['PUT', kvPath('encoded', 'k'), { headers: { 'content-encoding': 'gzip' }, body: GZIPPED }],
+    request: [
+      'PUT',
+      kvPath('encoded', 'k'),
+      { headers: { 'content-encoding': 'gzip', 'quorate-context': 'latest' }, body: GZIPPED },
+    ],
     probe: kvPath('encoded', 'k'),
     shows: ({ headers, body }) => headers['content-encoding'] === 'gzip' && body.equals(GZIPPED),
   },
@@ -162,7 +166,7 @@ export async function crossModes(
     for (const bucket of ['atomic increments', 'counter increments']) {
       const path = `${kvPath(bucket, key)}/increment?sloppy=false`
       const { body } = await cluster.http.call(node.url, 'POST', path, { headers: { 'idempotency-key': 'once' } })
-      verdict.hold(String(body) === '{"value":1}', `${bucket}: attempt ${index} of ${key} gave ${String(body)}`)
+      verdict.hold(String(body).trim() === '{"value":1}', `${bucket}: attempt ${index} of ${key} gave ${String(body)}`)
     }
     using redis = await RawClient.connect(node.respPort)
     // A node without tokens refuses AUTH, and runs the next command all the same.
