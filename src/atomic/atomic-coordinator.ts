@@ -40,6 +40,8 @@ export interface AtomicCoordinatorDeps {
   readonly clock: Clock
   readonly random: Random
   readonly router: Router
+  /** Called with the stored name before a write starts, which configures a bucket whose mode is only reserved. */
+  readonly claim: (bucket: string) => void
 }
 
 type Diagnostics = Pick<Failure, 'receipt' | 'explain'>
@@ -125,6 +127,7 @@ export class AtomicCoordinator {
     const command = { steps, token, ageMs: token === null ? 0 : (options.retryAgeMs ?? 0) }
     const operation = isReadOnly(command) ? 'read' : 'write'
     if (plan.settingsVersion === NOT_FINALIZED) return notFinalized(plan, operation)
+    if (operation === 'write') this.#deps.claim(options.bucket)
     const reply = await this.#deps.router.execute(plan.name, command, plan.deadlineAt, options.trace ?? null)
     const diagnostics = diagnosticsOf(plan, reply)
     const outcome = reply.mayApply ? 'unknown' : 'not-applied'

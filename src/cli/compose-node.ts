@@ -23,7 +23,7 @@ import { TrafficMeter } from '../telemetry/traffic.ts'
 import { collectGarbage } from './engine-flags.ts'
 import { nodeAddresses } from './node-addresses.ts'
 import { readableLog } from './readable-log.ts'
-import { connectionBudgets, listenForRedis } from './redis-port.ts'
+import { connectionBudgets, listenForRedis, reservedModeOf } from './redis-port.ts'
 import { loadSecurity, type NodeSecurity } from './node-security.ts'
 import {
   reportPermissions,
@@ -102,6 +102,7 @@ export async function composeNode(
       peerAddress: peers.listening,
       advertisedPeerAddress: peers.advertised,
       clientAddress: clients.advertised,
+      reservedMode: reservedModeOf(settings),
       clientTls: certificate !== null,
       clock: new SystemClock(),
       transport: new SocketTransport(budget.peerConnectionsMax, {

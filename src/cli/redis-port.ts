@@ -7,6 +7,8 @@ import { resolveListenAddresses } from '../http/listeners.ts'
 import { terminateTls, type TlsOptions } from '../http/tls-termination.ts'
 import { type DescriptorBudget, descriptorBudget, type Descriptors } from '../io/descriptor-budget.ts'
 import { explainingListen } from '../io/listen-address.ts'
+import type { NodeOptions } from '../node/options.ts'
+import { bucketsOf, CREATED_MODE } from '../resp/databases.ts'
 import { RESP_LIMITS } from '../resp/limits.ts'
 import { createRespServer, SURPLUS_CONNECTIONS_MAX, type RespServer, type RespServerOptions } from '../resp/server.ts'
 import { checkNames } from '../service/checks.ts'
@@ -29,6 +31,11 @@ export function connectionBudgets(
   const total = both.clientConnectionsMax
   const respConnectionsMax = Math.min(wanted, Math.max(total - HTTP_LIMITS.connectionsMax, Math.floor(total / 4)))
   return { budget: { ...both, clientConnectionsMax: total - respConnectionsMax }, respConnectionsMax }
+}
+
+/** Clients use database 0 without asking for it, so it must not depend on every member at its first write. */
+export function reservedModeOf({ respPort, respDatabases }: Settings): NodeOptions['reservedMode'] {
+  return respPort === null ? undefined : { bucket: bucketsOf(respDatabases).get(0) as string, conflict: CREATED_MODE }
 }
 
 /** Null if the port is off. Rejects with `config` if it cannot be bound, or a database has an invalid bucket name. */

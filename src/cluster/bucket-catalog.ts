@@ -11,6 +11,7 @@ import {
   type BucketTable,
   decodeBucketTable,
   encodeBucketTable,
+  isReserved,
   mergeBucketTables,
 } from '../core/membership/bucket-settings.ts'
 import { NOT_FINALIZED, type SettingsInForce } from '../core/membership/cluster-view.ts'
@@ -19,8 +20,10 @@ import { TABLE } from './bucket-messages.ts'
 
 export interface BucketState {
   readonly settings: BucketSettings
-  /** False if the bucket uses the cluster's default settings. */
+  /** False if the bucket uses the cluster's default settings, apart from a reserved mode. */
   readonly configured: boolean
+  /** The first write will configure the bucket with `settings` (`bucket-reservation.ts`). */
+  readonly reserved?: true
 }
 
 /** The settings of a stored name, with the bucket that it belongs to. */
@@ -41,6 +44,7 @@ export class BucketCatalog {
   readonly #listeners: ChangeListener[] = []
   #table: BucketTable = new Map()
   #configured: BucketTable = new Map()
+  #reserved: BucketTable = new Map()
   #withEviction: ReadonlyMap<string, BucketSettings> = new Map()
   #message: Buffer = Buffer.of(TABLE)
   #digest = ''
@@ -68,6 +72,11 @@ export class BucketCatalog {
     return this.#configured
   }
 
+  /** The entries of the buckets whose mode is reserved, by name. */
+  get reserved(): BucketTable {
+    return this.#reserved
+  }
+
   /** The settings of the buckets with eviction, by stored name. The object is replaced when the table changes. */
   get withEviction(): ReadonlyMap<string, BucketSettings> {
     return this.#withEviction
@@ -92,7 +101,8 @@ export class BucketCatalog {
   }
 
   entryOf(bucket: string): BucketEntry {
-    return this.#configured.get(bucket) ?? this.unconfigured(this.generationOf(bucket))
+    const entry = this.#table.get(bucket)
+    return entry && (entry.revision > 0 || entry.reservation) ? entry : this.unconfigured(entry?.generation ?? 0)
   }
 
   /** The entry with which a generation begins. */
@@ -101,8 +111,9 @@ export class BucketCatalog {
   }
 
   stateOf(bucket: string): BucketState {
-    const { settings, revision } = this.entryOf(bucket)
-    return { settings, configured: revision > 0 }
+    const entry = this.entryOf(bucket)
+    const { settings, revision } = entry
+    return isReserved(entry) ? { settings, configured: false, reserved: true } : { settings, configured: revision > 0 }
   }
 
   generationOf(bucket: string): number {
@@ -162,17 +173,23 @@ export class BucketCatalog {
     const bytes = encodeBucketTable(table)
     this.#table = table
     this.#configured = new Map([...table].filter(([, { revision }]) => revision > 0))
+    this.#reserved = new Map([...table].filter(([, entry]) => isReserved(entry)))
     const evicting = [...this.#configured].filter(([, { settings }]) => settings.eviction)
     this.#withEviction = new Map(
       evicting.map(([name, entry]) => [storedNameOf(name, entry.generation), entry.settings]),
     )
     this.#deletedNames = [...table.values()].filter(({ generation }) => generation > 0).length
     this.#message = Buffer.concat([Buffer.of(TABLE), bytes])
-    this.#digest = hexOf(hash64(bytes.toString('latin1')))
+    // Older nodes hold a withdrawn reservation as a plain entry. If the digests differed, every heartbeat would start a sync.
+    const withdrawn = [...table].filter(([, entry]) => entry.reservation && !isReserved(entry))
+    const plain = withdrawn.map(([name, { reservation: _, ...entry }]) => [name, entry] as const)
+    const shared = plain.length === 0 ? bytes : encodeBucketTable(new Map([...table, ...plain]))
+    this.#digest = hexOf(hash64(shared.toString('latin1')))
     this.#resolved.clear()
   }
 }
 
 function versionOf(bucket: string, entry: BucketEntry): number {
-  return entry.revision === 0 ? 0 : hash64(encodeBucketTable(new Map([[bucket, entry]])).toString('latin1')).hi
+  if (entry.revision === 0 && !isReserved(entry)) return 0
+  return hash64(encodeBucketTable(new Map([[bucket, entry]])).toString('latin1')).hi
 }

@@ -1,6 +1,6 @@
 // Finalizes the settings that cannot change again (`FIXED_SETTINGS`) by a two-phase commit among all members. First
 // every member promises that it holds no keys of the bucket and has accepted no competing proposal. Then the members
-// commit the settings, the proposer last.
+// commit the settings, the proposer last. A reservation (`bucket-reservation.ts`) is committed in the same way.
 //
 // Invariants:
 // - A member that has promised does not serve the bucket until it knows the outcome. It learns that from the proposer
@@ -75,7 +75,8 @@ export class BucketFinalizer {
     // Corruption may have destroyed the release of a promise but not the committed settings.
     for (const bucket of deps.catalog.configured.keys()) this.#promises.delete(bucket)
     deps.catalog.onChange((bucket, before, after) => {
-      if (after.revision > 0 || after.generation !== before?.generation)
+      // News of a reservation ends no promise, because the promise may be for a later proposal.
+      if (after.revision > 0 || after.generation !== (before?.generation ?? 0))
         this.#release(bucket, this.#promises.get(bucket))
     })
   }
@@ -107,6 +108,7 @@ export class BucketFinalizer {
         if (this.#isGivenUp(proposer) || this.#promiseTo(from.name, bucket)?.attempt !== proposer.attempt)
           return Buffer.of(CONFLICT)
         catalog.mergeEntry(bucket, entry)
+        this.#release(bucket, this.#promiseTo(from.name, bucket))
         return onceDurable(catalog.message)
       case STATUS_QUERY:
         if (this.#promiseTo(self, bucket)) return Buffer.of(BEING_FINALIZED)
@@ -188,6 +190,7 @@ export class BucketFinalizer {
       // the proposer were gone.
       if (!(await this.#decide(bucket, next))) return { type: 'members-unreachable', members: peers.others }
       catalog.mergeEntry(bucket, next)
+      this.#release(bucket, this.#promiseTo(self, bucket))
       return null
     } finally {
       this.#finalizing.delete(bucket)
@@ -244,8 +247,9 @@ export class BucketFinalizer {
     // The proposal may overtake the news of a deletion, which would then end the promise.
     if (proposed.generation > catalog.generationOf(bucket))
       catalog.mergeEntry(bucket, catalog.unconfigured(proposed.generation))
-    const { generation, revision } = catalog.entryOf(bucket)
-    if (generation > proposed.generation || revision >= proposed.revision) return CONFLICT
+    const { generation, revision, reservation = 0 } = catalog.entryOf(bucket)
+    if (generation > proposed.generation || revision > 0 || reservation >= (proposed.reservation ?? Infinity))
+      return CONFLICT
     const promise = this.#promises.get(bucket)
     if ((promise && promise.by !== proposer.by) || this.#isGivenUp(proposer)) return BEING_FINALIZED
     if (catalog.holdsKeys(bucket)) return HOLDS_KEYS

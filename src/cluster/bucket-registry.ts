@@ -1,8 +1,10 @@
 // The entry point to buckets: looks up their settings, changes them and deletes them. `bucket-catalog.ts` holds the
-// table, `bucket-finalizer.ts` commits fixed settings, and `bucket-deletion.ts` deletes.
+// table, `bucket-finalizer.ts` commits fixed settings, `bucket-reservation.ts` reserves a mode, and
+// `bucket-deletion.ts` deletes.
 //
 // Invariant: two nodes serve a key together only if they agree on the generation and the settings of its bucket.
 
+import { storedNameOf } from '../core/bucket-generation.ts'
 import { policyOf } from '../core/causality/merge-policy.ts'
 import { hash64 } from '../core/hash64.ts'
 import {
@@ -22,6 +24,7 @@ import { type BucketDeletion, deleteBucket } from './bucket-deletion.ts'
 import { BucketFinalizer } from './bucket-finalizer.ts'
 import { type Asker, TABLE } from './bucket-messages.ts'
 import { BucketPeers, type BucketPeersDeps } from './bucket-peers.ts'
+import { BucketReservation, type BucketReservationDeps } from './bucket-reservation.ts'
 
 type Precondition = (current: BucketState) => boolean
 
@@ -37,7 +40,8 @@ interface Contended {
   readonly members: readonly string[]
 }
 
-export interface BucketRegistryDeps extends BucketPeersDeps {
+export interface BucketRegistryDeps
+  extends BucketPeersDeps, Pick<BucketReservationDeps, 'reservedMode' | 'advertisedLevel'> {
   readonly storage: Storage
   readonly clock: Clock
   readonly defaults: () => BucketSettings
@@ -49,6 +53,7 @@ const ATTEMPTS_MAX = 8
 const PAUSE_MS_MAX = 400
 
 export class BucketRegistry {
+  readonly reservation: BucketReservation
   readonly #deps: BucketRegistryDeps
   readonly #catalog: BucketCatalog
   readonly #peers: BucketPeers
@@ -59,6 +64,8 @@ export class BucketRegistry {
     this.#catalog = new BucketCatalog(deps.storage, deps.defaults)
     this.#peers = new BucketPeers(deps, this.#catalog)
     this.#finalizer = new BucketFinalizer({ ...deps, catalog: this.#catalog, peers: this.#peers })
+    const parts = { catalog: this.#catalog, peers: this.#peers, finalizer: this.#finalizer }
+    this.reservation = new BucketReservation({ ...deps, ...parts })
   }
 
   get digest(): string {
@@ -146,9 +153,18 @@ export class BucketRegistry {
     return this.#finalizer.tick()
   }
 
-  delete(bucket: string, kind: 'delete' | 'clear', precondition?: Precondition): Promise<BucketDeletion> {
-    const { membersBelow } = this.#deps
-    return deleteBucket({ catalog: this.#catalog, peers: this.#peers, membersBelow }, bucket, kind, precondition)
+  /** Reserves the mode that this node was started with, if that is needed and every member can agree now. */
+  async reserve(): Promise<void> {
+    for (let attempt = 1; (await this.reservation.attempt()) && attempt < ATTEMPTS_MAX; attempt++)
+      await this.#backOff(attempt)
+  }
+
+  async delete(bucket: string, kind: 'delete' | 'clear', precondition?: Precondition): Promise<BucketDeletion> {
+    const { membersBelow, reservedMode } = this.#deps
+    const deps = { catalog: this.#catalog, peers: this.#peers, membersBelow }
+    const outcome = await deleteBucket(deps, bucket, kind, precondition)
+    if (outcome.type === 'deleted' && bucket === reservedMode?.bucket) await this.reserve()
+    return outcome
   }
 
   /**
@@ -156,7 +172,6 @@ export class BucketRegistry {
    * different pause.
    */
   async change(bucket: string, changes: Partial<BucketSettings>, precondition?: Precondition): Promise<BucketChange> {
-    const { clock, self } = this.#deps
     for (let attempt = 1; ; attempt++) {
       // Checked before every attempt: a change that lost to a concurrent one must not be made again on top of it.
       const current = this.stateOf(bucket)
@@ -164,8 +179,13 @@ export class BucketRegistry {
       const outcome = await this.#change(bucket, changes, attempt > 1)
       if (outcome.type !== 'contended') return outcome
       if (attempt === ATTEMPTS_MAX) return { type: 'members-unreachable', members: outcome.members }
-      await sleep(clock, 1 + (hash64(self, BigInt(attempt)).lo % PAUSE_MS_MAX))
+      await this.#backOff(attempt)
     }
+  }
+
+  #backOff(attempt: number): Promise<unknown> {
+    const { clock, self } = this.#deps
+    return sleep(clock, 1 + (hash64(self, BigInt(attempt)).lo % PAUSE_MS_MAX))
   }
 
   async #change(bucket: string, changes: Partial<BucketSettings>, isRetry: boolean): Promise<BucketChange | Contended> {
@@ -184,7 +204,12 @@ export class BucketRegistry {
       const refusal = await this.#finalizer.finalize(bucket, next)
       if (refusal && !isDeleted())
         return refusal.type === 'holds-keys' ? { type: 'bucket-fixed', property: fixed } : refusal
-    } else if (!changesNothing(this.stateOf(bucket), changes)) this.#catalog.mergeEntry(bucket, next)
+    } else {
+      // Claiming first gives the change a higher revision than a first write through another member has.
+      this.reservation.claim(storedNameOf(bucket, generation))
+      if (!changesNothing(this.stateOf(bucket), changes))
+        this.#catalog.mergeEntry(bucket, { ...next, revision: this.#catalog.entryOf(bucket).revision + 1 })
+    }
     await this.#catalog.synced()
     const { others } = this.#peers
     await this.#peers.exchangeTables(others)

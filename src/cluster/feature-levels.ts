@@ -64,6 +64,11 @@ export class FeatureLevels {
     return advertised !== undefined && advertised.storage === table()?.storageOf(member) ? advertised.level : 0
   }
 
+  /** The level in the member's latest hello, even if the member table does not know that storage yet. */
+  advertisedBy(member: string): number {
+    return this.#advertised.get(member)?.level ?? 0
+  }
+
   /** The lowest level of all members, joining and leaving ones included; 0 until the members are known. */
   get cluster(): number {
     const members = this.#deps.table()?.members

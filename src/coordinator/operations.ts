@@ -110,7 +110,7 @@ export interface GetManyOptions extends Omit<KeyOptions, 'key' | 'explain' | 'sp
 }
 
 /** Writes without a context or condition, to distinct keys. */
-export interface PutManyOptions extends Omit<KeyOptions, 'key' | 'explain' | 'spread' | 'expectConflict'> {
+export interface PutManyOptions extends Omit<KeyOptions, 'key' | 'explain' | 'spread'> {
   readonly entries: readonly Pick<PutOptions, 'key' | 'content' | 'ttlMs'>[]
 }
 

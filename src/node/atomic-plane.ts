@@ -81,7 +81,7 @@ export function buildAtomicPlane(
   })
 
   return {
-    coordinator: new AtomicCoordinator({ ...shared, router }),
+    coordinator: new AtomicCoordinator({ ...shared, router, claim: (bucket) => buckets.reservation.claim(bucket) }),
     acceptor,
     ballots,
     router,

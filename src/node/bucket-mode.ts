@@ -14,16 +14,19 @@ export interface BucketModeDeps {
   readonly clusterView: () => ClusterView
 }
 
+export function hasExpectedMode(buckets: BucketRegistry, { bucket, expectConflict }: ModeOptions): boolean {
+  return expectConflict === undefined || buckets.settingsOf(bucket).settings.conflict === expectConflict
+}
+
 export function inExpectedMode<Options extends ModeOptions, Outcome>(
   { buckets, clusterView }: BucketModeDeps,
   ask: (options: Options) => Promise<Outcome>,
 ): (options: Options) => Promise<Outcome | WrongMode> {
   return (options) => {
     const { bucket, expectConflict: expected } = options
-    if (expected === undefined) return ask(options)
+    if (expected === undefined || hasExpectedMode(buckets, options)) return ask(options)
     const { settings, configured } = buckets.stateOf(bucketNameOf(bucket))
     const { conflict } = settings
-    if (conflict === expected) return ask(options)
     const { self: node, ring } = clusterView()
     const n = Math.min(settings.n, ring.members.length)
     const counts = { n, required: 0, replied: 0, hinted: 0, durable: 0 }

@@ -118,7 +118,18 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleHook
   })
   const defaults = (): BucketSettings => bucketDefaults(membership)
   const membersBelow = (level: number): readonly string[] => featureLevels.membersBelow(level)
-  const buckets = new BucketRegistry({ storage, peers: links, clock, members, self, defaults, budgetMs, membersBelow })
+  const buckets = new BucketRegistry({
+    storage,
+    peers: links,
+    clock,
+    members,
+    self,
+    defaults,
+    budgetMs,
+    membersBelow,
+    reservedMode: options.reservedMode,
+    advertisedLevel: (member) => featureLevels.advertisedBy(member),
+  })
   const pushPull = new PushPullSync({ peers: links, membership, buckets, background, budgetMs })
   const gossip = new Gossip({
     clock,

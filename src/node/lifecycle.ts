@@ -106,6 +106,10 @@ export class NodeLifecycle {
     while (membership.isContested && !this.#failure) await sleep(clock, timings.heartbeatMs / 5)
     for (; components.lostCluster.reason !== null; this.#throwIfStopped()) await sleep(clock, timings.heartbeatMs)
     this.#throwIfStopped()
+    components.buckets.reservation.withdrawBroken()
+    // A cluster that is ready should survive the loss of a member at once.
+    if (this.#options.reservedMode) await this.#waitFor(this.#reserveMode(components), timings.failureTimeoutMs)
+    this.#throwIfStopped()
     this.#state = 'serving'
     components.repairScheduler.begin()
     this.background.every('members', timings.heartbeatMs, () => {
@@ -113,11 +117,13 @@ export class NodeLifecycle {
       membership.tick()
       components.reachability.tick()
       components.gossip.tick()
+      components.buckets.reservation.withdrawBroken()
       this.#watchClock(components)
       return Promise.resolve()
     })
     this.background.every('buckets', timings.failureTimeoutMs, async (signal) => {
       await components.buckets.tick()
+      await this.#reserveMode(components)
       for (const [bucket, { generation }] of components.buckets.configured)
         if (generation > 0 && !signal.aborted) await components.atomic.learnFloor(bucket)
     })
@@ -146,11 +152,22 @@ export class NodeLifecycle {
    * it, does not serve the deleted keys. A peer that is slow to answer delays the start by one heartbeat at most.
    */
   async #catchUpOnBuckets({ pushPull, links }: Components): Promise<void> {
-    const { clock, timings } = this.#options
     const synced = Promise.all(links.members.map((member) => pushPull.sync(member, 'settings', null)))
+    await this.#waitFor(synced, this.#options.timings.heartbeatMs)
+  }
+
+  async #reserveMode({ buckets, atomic }: Components): Promise<void> {
+    const { reservedMode } = this.#options
+    if (reservedMode === undefined) return
+    await buckets.reserve()
+    await atomic.learnFloor(reservedMode.bucket)
+  }
+
+  /** Work that takes longer continues in the background. */
+  async #waitFor(work: Promise<unknown>, limitMs: number): Promise<void> {
     const waiting = new AbortController()
-    this.background.own(synced.then(() => waiting.abort()))
-    await sleep(clock, timings.heartbeatMs, waiting.signal)
+    this.background.own(work.then(() => waiting.abort()))
+    await sleep(this.#options.clock, limitMs, waiting.signal)
   }
 
   /**

@@ -117,24 +117,32 @@ export class QuorateNode implements NodeApi {
     if (why !== null) return { type: 'not-serving', detail: why }
     const { buckets, featureLevels, atomic } = this.#opened()
     const feature = (changes.conflict && MERGE_POLICIES[changes.conflict].feature) ?? cacheSettingIn(changes)
-    const members = changesNothing(buckets.stateOf(bucket), changes) ? [] : featureLevels.membersBelow(1)
+    const { settings, configured, reserved = false } = buckets.stateOf(bucket)
+    const isKnown = changesNothing({ settings, configured: configured || reserved }, changes)
+    const members = isKnown ? [] : featureLevels.membersBelow(1)
     if (feature !== undefined && members.length > 0) return { type: 'upgrade-required', feature, members }
     const outcome = await buckets.change(bucket, changes, precondition)
     if (outcome.type === 'ok') await atomic.learnFloor(bucket)
     return outcome
   }
 
-  async deleteBucket(bucket: string, precondition?: (current: BucketState) => boolean): Promise<DeleteBucketOutcome> {
-    const why = this.lifecycle.whyNotServing()
-    if (why !== null) return { type: 'not-serving', detail: why }
-    return this.#opened().buckets.delete(bucket, 'delete', precondition)
+  deleteBucket(bucket: string, precondition?: (current: BucketState) => boolean): Promise<DeleteBucketOutcome> {
+    return this.#dropKeys(bucket, 'delete', precondition)
   }
 
-  async clearBucket(bucket: string, precondition?: (current: BucketState) => boolean): Promise<DeleteBucketOutcome> {
+  clearBucket(bucket: string, precondition?: (current: BucketState) => boolean): Promise<DeleteBucketOutcome> {
+    return this.#dropKeys(bucket, 'clear', precondition)
+  }
+
+  async #dropKeys(
+    bucket: string,
+    kind: 'delete' | 'clear',
+    precondition?: (current: BucketState) => boolean,
+  ): Promise<DeleteBucketOutcome> {
     const why = this.lifecycle.whyNotServing()
     if (why !== null) return { type: 'not-serving', detail: why }
     const { buckets, atomic } = this.#opened()
-    const outcome = await buckets.delete(bucket, 'clear', precondition)
+    const outcome = await buckets.delete(bucket, kind, precondition)
     if (outcome.type === 'deleted') await atomic.learnFloor(bucket)
     return outcome
   }

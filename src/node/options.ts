@@ -1,6 +1,7 @@
 // A node's settings and ports (clock, transport, disk, randomness). A node reaches the outside world only through
 // these.
 
+import type { ReservedMode } from '../cluster/bucket-reservation.ts'
 import type { Schedule } from '../link/outbox.ts'
 import { DEFAULT_LINK_SETTINGS } from '../link/settings.ts'
 import type { Clock } from '../ports/clock.ts'
@@ -39,6 +40,8 @@ export interface NodeOptions {
   readonly zone: string | null
   readonly weight: number
   readonly dev: boolean
+  /** A bucket whose mode this node reserves until the bucket is configured. */
+  readonly reservedMode?: ReservedMode | undefined
 
   readonly clock: Clock
   readonly transport: Transport

@@ -1,18 +1,29 @@
-// Maps Redis's numbered databases to buckets, and creates a bucket when its database is first used.
+// Maps Redis's numbered databases to buckets, and creates a bucket at the first write to its database.
 
 import type { NodeApi } from '../node/api.ts'
 import type { Principal } from '../service/access-control.ts'
 import type { KvService } from '../service/kv-service.ts'
-import { errorOf, errorOfRejected } from './failures.ts'
+import { errorOf, errorOfRejected, tryAgain } from './failures.ts'
 import { ReplyError } from './reply.ts'
 
 /** As in Redis. A mapping can add higher numbers. */
 const DEFAULT_DATABASES = 16
 
-/** `absent`: the bucket is not configured, and the client may only read it, so it was not created. */
+/** `absent`: the bucket is not configured yet. A read leaves it so. */
 export type Mode = 'atomic' | 'lww' | 'absent'
 
-type DatabaseNode = Pick<NodeApi, 'getBucket' | 'putBucket'>
+type DatabaseNode = Pick<NodeApi, 'getBucket' | 'putBucket' | 'peers'>
+
+/** The mode of the buckets that a node creates for databases. */
+export const CREATED_MODE = 'atomic'
+
+/** The bucket of each database, by number. Each entry of `mapping` is `number=bucket`. */
+export function bucketsOf(mapping: readonly string[]): ReadonlyMap<number, string> {
+  return new Map([
+    ...Array.from({ length: DEFAULT_DATABASES }, (_, index) => [index, `redis-${index}`] as const),
+    ...mapping.map((entry) => [Number.parseInt(entry, 10), entry.slice(entry.indexOf('=') + 1)] as const),
+  ])
+}
 
 export class Databases {
   /** By database number. */
@@ -21,14 +32,10 @@ export class Databases {
   readonly #service: KvService
   readonly #creating = new Map<string, Promise<Mode>>()
 
-  /** Each entry of `mapping` is `number=bucket`. */
   constructor(node: DatabaseNode, service: KvService, mapping: readonly string[]) {
     this.#node = node
     this.#service = service
-    this.buckets = new Map([
-      ...Array.from({ length: DEFAULT_DATABASES }, (_, index) => [index, `redis-${index}`] as const),
-      ...mapping.map((entry) => [Number.parseInt(entry, 10), entry.slice(entry.indexOf('=') + 1)] as const),
-    ])
+    this.buckets = bucketsOf(mapping)
   }
 
   /** The bucket's `conflict`. Null if it is not configured, or if the node cannot tell now. */
@@ -54,23 +61,34 @@ export class Databases {
     if (mode !== 'absent') return mode
     const rejection = this.#service.admit(bucket, undefined, true)
     if (rejection !== null) throw errorOfRejected(rejection)
-    if (!access.allows(principal, 'write', bucket)) return mode
+    if (permission === 'read') return mode
     const creation = this.#creating.get(bucket) ?? this.#create(bucket).finally(() => this.#creating.delete(bucket))
     this.#creating.set(bucket, creation)
     return creation
   }
 
   async #create(bucket: string): Promise<Mode> {
-    const outcome = await this.#node.putBucket(bucket, { conflict: 'atomic' }, ({ configured }) => !configured)
-    if (outcome.type === 'ok') return 'atomic'
+    const outcome = await this.#node.putBucket(bucket, { conflict: CREATED_MODE }, ({ configured }) => !configured)
+    if (outcome.type === 'ok') return CREATED_MODE
     // Another node may have created the bucket meanwhile.
     const mode = this.modeOf(bucket)
     if (mode !== 'absent') return mode
-    throw outcome.type === 'bucket-fixed' ? unusable(bucket, 'siblings') : errorOf(outcome)
+    if (outcome.type === 'bucket-fixed') throw holdsOtherKeys(bucket)
+    if (outcome.type === 'precondition-failed') throw tryAgain('the bucket was just deleted; nothing was written')
+    // A member that this node has never reached counts as an old one.
+    const members = this.#node.peers().flatMap(({ name, reachable }) => (reachable ? [] : name))
+    const isDown = outcome.type === 'upgrade-required' && outcome.members.every((name) => members.includes(name))
+    throw errorOf(isDown ? { type: 'members-unreachable', members } : outcome)
   }
 }
 
-export function unusable(bucket: string, conflict: string): ReplyError {
+export function holdsOtherKeys(bucket: string): ReplyError {
+  return new ReplyError(
+    `ERR the bucket "${bucket}" got keys before it was configured, so it has conflict=siblings, but a Redis database needs atomic or lww; delete the bucket, or map the database to another one with --resp-databases`,
+  )
+}
+
+function unusable(bucket: string, conflict: string): ReplyError {
   return new ReplyError(
     `ERR the bucket "${bucket}" has conflict=${conflict}, but a Redis database needs atomic or lww; map the database to another bucket with --resp-databases`,
   )

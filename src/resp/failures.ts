@@ -69,12 +69,13 @@ export function errorOf(outcome: Unsuccessful): ReplyError {
     case 'clock-ahead':
       return tryAgain('the key has a timestamp that is too far in the future; nothing was written')
     case 'not-atomic':
+    case 'wrong-bucket-mode':
       return tryAgain(
         `the bucket was just deleted or replaced, and now has conflict=${outcome.conflict}; nothing was written`,
       )
     case 'members-unreachable':
       return tryAgain(
-        `the first use of a database creates its bucket, which needs every member; these are unreachable: ${outcome.members.join(', ')}`,
+        `the first write to a database creates its bucket, which needs every member; these are unreachable: ${outcome.members.join(', ')}`,
       )
     case 'upgrade-required':
       return new ReplyError(

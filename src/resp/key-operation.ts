@@ -67,7 +67,7 @@ export async function runLww(
   for (const step of steps) {
     if (isRead(step)) results.push(await read(service, request))
     else if (step.condition === 'expiring' && (await read(service, request)).expiresAtMs === null) results.push(ABSENT)
-    else results.push(await write(service, request, step))
+    else results.push(await write(service, { ...request, expectConflict: 'lww' }, step))
   }
   return results
 }

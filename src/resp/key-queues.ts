@@ -8,7 +8,7 @@ import type { Step } from '../core/atomic/steps.ts'
 import type { Content } from '../core/causality/version.ts'
 import type { KvService } from '../service/kv-service.ts'
 import { MANY_KEYS_MAX, SMALL_VALUE_BYTES } from '../service/limits.ts'
-import { type Databases, type Mode, needsAtomic, unusable } from './databases.ts'
+import { type Databases, holdsOtherKeys, type Mode, needsAtomic } from './databases.ts'
 import { tryAgain, UnknownOutcome } from './failures.ts'
 import {
   isRead,
@@ -105,7 +105,8 @@ export class KeyQueues {
       const { content, ttlMs } = steps[0] as Step
       return { key, content: content as Content, ttlMs }
     })
-    void this.#answerAll(group, this.#service.putMany(requestOf(target), entries), resultOfPut)
+    const request = { ...requestOf(target), expectConflict: 'lww' } as const
+    void this.#answerAll(group, this.#service.putMany(request, entries), resultOfPut)
   }
 
   async #answerAll<Outcome>(
@@ -153,7 +154,7 @@ export class KeyQueues {
         } else {
           const result = await read(this.#service, request)
           if (mode === 'absent' && result.existed && this.#databases.modeOf(target.bucket) === 'absent')
-            throw unusable(target.bucket, 'siblings')
+            throw holdsOtherKeys(target.bucket)
           for (const { steps, resolve } of run) resolve(steps.map(() => result))
         }
       } catch (error) {

@@ -55,7 +55,7 @@ import {
   type ServiceLimits,
   TTL_SECONDS_MAX,
 } from './limits.ts'
-import { getMany, type ManyDeps, type PutEntry, putMany } from './many.ts'
+import { getMany, type ManyDeps, type PutEntry, putMany, type PutManyRequest } from './many.ts'
 import {
   type DeleteRequest,
   type DeleteResult,
@@ -160,7 +160,7 @@ export class KvService {
   }
 
   /** Writes several distinct keys without a context, each as `put` would. */
-  putMany(request: ManyRequest, entries: readonly PutEntry[]): Promise<PutResult[]> {
+  putMany(request: PutManyRequest, entries: readonly PutEntry[]): Promise<PutResult[]> {
     return putMany(this.#many, request, entries)
   }
 

@@ -12,6 +12,7 @@ import type { GetResult, KeyRequest, ManyRequest, PutRequest, PutResult, Rejecte
 import type { BucketPermission } from './scopes.ts'
 
 export type PutEntry = PutManyOptions['entries'][number]
+export type PutManyRequest = ManyRequest & Pick<KeyRequest, 'expectConflict'>
 
 /** The parts of `KvService` that single operations use too. */
 export interface ManyDeps {
@@ -40,15 +41,16 @@ export async function getMany(deps: ManyDeps, request: ManyRequest, keys: readon
 
 export async function putMany(
   deps: ManyDeps,
-  request: ManyRequest,
+  request: PutManyRequest,
   entries: readonly PutEntry[],
 ): Promise<PutResult[]> {
-  const { bucket } = request
+  const { bucket, expectConflict } = request
   const grant = grantFor(deps, request, 'write', entries.length)
   const isPlain = (entry: PutEntry): boolean =>
     entry.content.bytes.length <= SMALL_VALUE_BYTES && !(checkKey(entry.key) ?? deps.checkValue(bucket, entry))
   const isValid = grant !== null && entries.every(isPlain)
-  const many = isValid ? await grant.call('putMany', { bucket, entries, timeoutMs: OPERATION_TIMEOUT_MS }) : null
+  const options = { bucket, entries, timeoutMs: OPERATION_TIMEOUT_MS, ...(expectConflict && { expectConflict }) }
+  const many = isValid ? await grant.call('putMany', options) : null
   if (many?.type === 'rejected') return entries.map(() => many)
   return allOf(
     entries.map((entry, at) => {

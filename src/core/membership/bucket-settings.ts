@@ -1,6 +1,6 @@
 // Bucket settings: their defaults, which of them are fixed, and how the tables of two members merge. The higher
-// generation wins, then the higher revision, and the greater encoding breaks ties, so merging is commutative,
-// associative and idempotent.
+// generation wins, then the higher revision, then the later reservation, and the greater encoding breaks ties, so merging
+// is commutative, associative and idempotent.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import { CONFLICT_MODES, type ConflictMode } from '../causality/merge-policy.ts'
@@ -125,6 +125,15 @@ export interface BucketEntry {
   readonly generation: number
   /** The number of changes since the last deletion. A bucket with revision 0 is not configured. */
   readonly revision: number
+  /**
+   * With revision 0: how often the mode was reserved or the reservation withdrawn (cluster/bucket-reservation.ts). While
+   * it is odd, `settings` has the reserved mode.
+   */
+  readonly reservation?: number
+}
+
+export function isReserved({ reservation = 0 }: BucketEntry): boolean {
+  return reservation % 2 === 1
 }
 
 export type BucketTable = ReadonlyMap<string, BucketEntry>
@@ -149,16 +158,25 @@ function textOf(settings: BucketSettings): string {
   return text
 }
 
+const RESERVATION_FIELDS = [...Object.keys(DEFAULT_BUCKET).sort(), 'reservation', 'reserved']
+
 function encodeOne(entry: BucketEntry): Buffer {
   const writer = new ByteWriter()
   writer.varint(rankOf(entry))
-  writer.text(textOf(entry.settings))
+  const { settings, reservation } = entry
+  if (reservation === undefined) writer.text(textOf(settings))
+  else {
+    // Older nodes drop the last two fields, and so see a bucket with the default mode.
+    const plain = externalSettings({ ...settings, conflict: DEFAULT_BUCKET.conflict })
+    writer.text(JSON.stringify({ ...plain, reservation, reserved: settings.conflict }, RESERVATION_FIELDS))
+  }
   return writer.finish()
 }
 
 function mergeEntries(a: BucketEntry | undefined, b: BucketEntry | undefined): BucketEntry | undefined {
   if (!a || !b) return a ?? b
   if (rankOf(a) !== rankOf(b)) return rankOf(a) > rankOf(b) ? a : b
+  if (a.reservation !== b.reservation) return (a.reservation ?? 0) > (b.reservation ?? 0) ? a : b
   if (textOf(a.settings) === textOf(b.settings)) return a
   // A member that was rolled back to level 0 returns the same revision without its cache settings.
   const hasCacheSettings = cacheSettingIn(a.settings) !== undefined
@@ -187,22 +205,24 @@ export function decodeBucketTable(bytes: Uint8Array): BucketTable {
   const reader = new ByteReader(bytes)
   const count = reader.count(3)
   const table = new Map<string, BucketEntry>()
-  const parsed = new Map<string, BucketSettings>()
+  const parsed = new Map<string, Parsed>()
   for (let i = 0; i < count; i++) {
     const bucket = reader.text()
     const inner = new ByteReader(reader.bytes())
     const rank = inner.varint()
     const text = inner.text()
-    const settings = parsed.get(text) ?? parseSettings(text)
-    parsed.set(text, settings)
+    const fields = parsed.get(text) ?? parseSettings(text)
+    parsed.set(text, fields)
     inner.end()
-    table.set(bucket, { generation: Math.floor(rank / REVISIONS), revision: rank % REVISIONS, settings })
+    table.set(bucket, { generation: Math.floor(rank / REVISIONS), revision: rank % REVISIONS, ...fields })
   }
   reader.end()
   return table
 }
 
-function parseSettings(text: string): BucketSettings {
+type Parsed = Pick<BucketEntry, 'settings' | 'reservation'>
+
+function parseSettings(text: string): Parsed {
   let parsed: unknown
   try {
     parsed = JSON.parse(text)
@@ -213,13 +233,15 @@ function parseSettings(text: string): BucketSettings {
   const level = (value: unknown): value is Level =>
     value === 'one' || value === 'quorum' || value === 'all' || (Number.isInteger(value) && (value as number) >= 1)
   const amount = (value: unknown): value is number => typeof value === 'number' && value >= 0
-  const read = <T>(name: keyof BucketSettings, ok: (value: unknown) => value is T): T => {
+  const read = <T>(name: keyof BucketSettings | 'reservation' | 'reserved', ok: (value: unknown) => value is T): T => {
     const value = given.get(name)
     if (!ok(value)) throw new MalformedBytes(`invalid bucket setting ${name}`)
     return value
   }
   const boolean = (value: unknown): value is boolean => typeof value === 'boolean'
-  return {
+  const count = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 1
+  const mode = (value: unknown): value is ConflictMode => CONFLICT_MODES.some((one) => one === value)
+  const settings: BucketSettings = {
     n: read(
       'n',
       (value): value is number => Number.isInteger(value) && (value as number) >= 1 && (value as number) <= 15,
@@ -227,7 +249,7 @@ function parseSettings(text: string): BucketSettings {
     r: read('r', level),
     w: read('w', level),
     sloppy: read('sloppy', boolean),
-    conflict: read('conflict', (value): value is ConflictMode => CONFLICT_MODES.some((mode) => mode === value)),
+    conflict: read(given.has('reservation') ? 'reserved' : 'conflict', mode),
     durability: read('durability', (value): value is 'durable' | 'memory' => value === 'durable' || value === 'memory'),
     ttlSeconds: read('ttlSeconds', (value): value is number | null => value === null || amount(value)),
     ttlJitter: read('ttlJitter', (value): value is number => amount(value) && value <= 1),
@@ -237,4 +259,5 @@ function parseSettings(text: string): BucketSettings {
     negativeTtlSeconds: read('negativeTtlSeconds', amount),
     localCacheMs: read('localCacheMs', amount),
   }
+  return given.has('reservation') ? { settings, reservation: read('reservation', count) } : { settings }
 }

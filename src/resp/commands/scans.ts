@@ -5,7 +5,7 @@ import type { Page } from '../../coordinator/operations.ts'
 import { checkPrefix } from '../../service/checks.ts'
 import { LIST_LIMIT_MAX, LIST_OFFSETS } from '../../service/limits.ts'
 import type { ListRequest } from '../../service/requests.ts'
-import { unusable } from '../databases.ts'
+import { holdsOtherKeys } from '../databases.ts'
 import { runOperations } from '../execution.ts'
 import { errorOf, errorOfRejected, PartlyApplied, REPLY_TOO_LARGE } from '../failures.ts'
 import { Glob } from '../glob.ts'
@@ -31,7 +31,7 @@ async function pageOf(
   const prefix = checkPrefix(glob.prefix) === null ? glob.prefix : ''
   const page = await service.list({ ...target, prefix, ...at })
   if (page.type !== 'page') throw errorOf(page)
-  if (page.keys.length > 0 && databases.modeOf(bucket) === 'absent') throw unusable(bucket, 'siblings')
+  if (page.keys.length > 0 && databases.modeOf(bucket) === 'absent') throw holdsOtherKeys(bucket)
   return page
 }
 

@@ -1,0 +1,84 @@
+// Reserves the mode of a bucket that nobody has configured, such as that of Redis database 0. Fixing a mode needs every
+// member, so a bucket that is created by its first write cannot be used if a member is down then. Creating it in advance
+// would take the choice of its settings from the operator.
+//
+// A reservation is committed by all members, like fixed settings, but leaves the bucket unconfigured. Afterwards any one
+// member can configure it with the reserved mode, and does so before it starts a write. Other fixed settings still need
+// every member's promise, so either that member refuses them, or it has promised and the write waits for the outcome.
+//
+// Nodes below feature level 2 drop a reservation and serve the bucket with the default mode, so it is withdrawn when one
+// of them appears.
+//
+// Invariant: no write starts while its bucket's mode is only reserved.
+
+import { parseStoredName } from '../core/bucket-generation.ts'
+import { isReserved } from '../core/membership/bucket-settings.ts'
+import type { BucketCatalog } from './bucket-catalog.ts'
+import type { BucketFinalizer } from './bucket-finalizer.ts'
+import type { BucketPeers } from './bucket-peers.ts'
+
+const FEATURE_LEVEL = 2
+
+export interface ReservedMode {
+  readonly bucket: string
+  /** Only the coordinator of atomic buckets calls `claim`. */
+  readonly conflict: 'atomic'
+}
+
+export interface BucketReservationDeps {
+  readonly catalog: BucketCatalog
+  readonly peers: BucketPeers
+  readonly finalizer: BucketFinalizer
+  /** What this node reserves. It honours the reservations of other members in any case. */
+  readonly reservedMode: ReservedMode | undefined
+  readonly membersBelow: (level: number) => readonly string[]
+  /** The level in the member's latest hello. */
+  readonly advertisedLevel: (member: string) => number
+}
+
+export class BucketReservation {
+  readonly #deps: BucketReservationDeps
+  /** The generation in which a member was found to hold keys. Each further attempt would hold up the bucket's requests. */
+  #generationInUse: number | null = null
+
+  constructor(deps: BucketReservationDeps) {
+    this.#deps = deps
+  }
+
+  /** Makes one attempt, if the mode can be reserved now. Returns whether it lost to another proposal. */
+  async attempt(): Promise<boolean> {
+    const { catalog, peers, finalizer, reservedMode, membersBelow } = this.#deps
+    if (reservedMode === undefined) return false
+    const { bucket, conflict } = reservedMode
+    const entry = catalog.entryOf(bucket)
+    const { settings, generation, revision, reservation = 0 } = entry
+    if (revision > 0 || isReserved(entry) || generation === this.#generationInUse) return false
+    if (peers.unreachable.length > 0 || membersBelow(FEATURE_LEVEL).length > 0) return false
+    if (finalizer.proposerOf(bucket) !== undefined) return true
+    const reserved = { ...entry, settings: { ...settings, conflict }, reservation: reservation + 1 }
+    const refusal = await finalizer.finalize(bucket, reserved)
+    if (refusal?.type === 'holds-keys') this.#generationInUse = generation
+    if (refusal === null) await peers.exchangeTables(peers.others)
+    return refusal?.type === 'contended'
+  }
+
+  /** Configures the bucket behind a stored name if its mode is reserved, unless this node has an open promise for it. */
+  claim(stored: string): void {
+    const { catalog, finalizer } = this.#deps
+    if (catalog.reserved.size === 0) return
+    const { bucket, generation } = parseStoredName(stored)
+    const entry = catalog.reserved.get(bucket)
+    if (entry?.generation === generation && finalizer.isFinalized(bucket))
+      catalog.mergeEntry(bucket, { settings: entry.settings, generation, revision: 1 })
+  }
+
+  /** Withdraws the reservations that an older member ignores, or ignored while it wrote the keys that this node holds. */
+  withdrawBroken(): void {
+    const { catalog, peers, advertisedLevel } = this.#deps
+    for (const [bucket, { generation, reservation = 0 }] of catalog.reserved) {
+      const hasOlder = peers.others.some((one) => peers.reachable(one) && advertisedLevel(one) < FEATURE_LEVEL)
+      if (hasOlder || catalog.holdsKeys(bucket))
+        catalog.mergeEntry(bucket, { ...catalog.unconfigured(generation), reservation: reservation + 1 })
+    }
+  }
+}
