@@ -10,7 +10,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/resp/{clients,cluster,differential,first-use,security}.test.ts',
   'test/deploy/image.test.ts',
   'test/console/{cluster,editor}.test.ts',
-  'test/client/{atomic,calls,failover,routing}.test.ts',
+  'test/client/{atomic,buckets,calls,failover,routing}.test.ts',
   'test/cli/{compile-cache,start-addresses,start-resources}.test.ts',
   // Fuzzing, and runs of many seeds.
   'test/fuzz/{engine,http}.test.ts',

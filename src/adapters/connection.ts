@@ -1,11 +1,20 @@
-// What all adapters share: the client, which is the caller's or their own, and a bucket that is created on first use.
+// What all adapters share: the client, which is the caller's or their own, and a bucket that their first write creates.
+//
+// A write to a missing bucket would fix the default settings for good. So a write waits until the bucket exists, and
+// expects its mode; after a refusal, the adapter creates the bucket again. A deleted `siblings` bucket keeps its mode, so
+// there the adapter watches the ETag of the settings instead.
 
 import { checkOptions, CLIENT_OPTIONS } from '../client/arguments.ts'
+import { isWrongMode } from '../client/atomic.ts'
 import {
+  AuthError,
+  type Bucket,
   type BucketChanges,
   type BucketSettings,
   type Client,
   type ClientOptions,
+  type Codec,
+  ConflictError,
   createClient,
   InvalidRequestError,
 } from '../client/index.ts'
@@ -36,15 +45,34 @@ export interface BucketNeeds {
 
 const OPTIONS = ['client', 'url', 'bucket', 'settings']
 
-export class Connection {
+const N_DEFAULT = 3
+/** Each further attempt needs another deletion of the bucket. */
+const ATTEMPTS_MAX = 3
+const ETAG_TIMEOUT_MS = 1000
+
+/** A bucket that is ready for writes. */
+interface Target<T> {
+  readonly handle: Bucket<T>
+  /** When to look for a deletion that the expected mode cannot reveal. */
+  readonly watch: 'never' | 'before-each-write' | 'after-new-keys'
+}
+
+export class Connection<T> {
   readonly client: Client
-  readonly bucket: string
+  readonly #reader: Bucket<T>
+  readonly #codec: Codec<T>
   readonly #needs: BucketNeeds
   readonly #settings: BucketChanges | undefined
   readonly #ownsClient: boolean
-  #ready: Promise<void> | null = null
+  /** The settings of the bucket when it was last found configured. */
+  #lastSeen: BucketSettings | undefined
+  /** The last target, and the ETag with which it was found configured. */
+  #last: { readonly target: Target<T>; readonly etag: string } | null = null
+  // After a failure, each of these is null again, so that the next call tries again.
+  #checked: Promise<Bucket<T>> | null = null
+  #target: Promise<Target<T>> | null = null
 
-  constructor(options: ConnectionOptions, needs: BucketNeeds) {
+  constructor(options: ConnectionOptions, needs: BucketNeeds, codec: Codec<T>) {
     const { client, url, bucket = needs.defaultBucket, settings, ...clientOptions } = options
     const [extra] = Object.entries({ url, ...clientOptions }).filter(([, value]) => value !== undefined)
     const known = [...OPTIONS, ...needs.ownOptions, ...CLIENT_OPTIONS]
@@ -56,61 +84,145 @@ export class Connection {
     if (client !== undefined && extra !== undefined)
       throw badOption(`${needs.adapter} does not take the option ${JSON.stringify(extra[0])} together with a client`)
     this.client = client ?? createClient(url ?? [], clientOptions)
-    this.bucket = bucket
+    this.#reader = this.client.bucket(bucket, { codec })
+    this.#codec = codec
     this.#needs = needs
     this.#settings = settings
     this.#ownsClient = client === undefined
   }
 
-  /** Resolves once the bucket may be used. After a failure, the next call tries again. */
-  ready(): Promise<void> {
-    return (this.#ready ??= this.#prepare().catch((error: unknown) => {
-      this.#ready = null
-      throw error
-    }))
+  /** Returns a handle for reads, which create nothing. */
+  forReads(): Promise<Bucket<T>> {
+    this.#checked ??= this.#lookUp()
+      .then((existing) => {
+        this.#check(existing ?? this.#wanted)
+        return this.#reader
+      })
+      .catch((error: unknown) => {
+        this.#checked = null
+        throw error
+      })
+    return this.#inTurn(this.#checked)
+  }
+
+  /** Runs a write in a bucket that exists, and again if the bucket turns out to have been deleted. */
+  async write<R extends boolean | { readonly created: boolean }>(run: (bucket: Bucket<T>) => Promise<R>): Promise<R> {
+    for (let attempt = 1; ; attempt++) {
+      const target = this.#prepared()
+      const { handle, watch } = await this.#inTurn(target)
+      const drop = (): void => void (this.#target === target && (this.#target = null))
+      if (watch === 'before-each-write') drop()
+      try {
+        const result = await run(handle)
+        const isNew = watch === 'after-new-keys' && typeof result === 'object' && result.created
+        if (isNew && (await this.#hasChanged())) {
+          drop()
+          // This write has succeeded. If the bucket cannot be created, the next one fails with the cause.
+          await Promise.allSettled([this.#prepared()])
+        }
+        return result
+      } catch (error) {
+        if (!isWrongMode(error) || attempt === ATTEMPTS_MAX) throw error
+        this.#last = null
+        drop()
+      }
+    }
   }
 
   async close(): Promise<void> {
     if (this.#ownsClient) await this.client.close()
   }
 
-  async #prepare(): Promise<void> {
-    const existing = (await this.client.listBuckets()).find(({ name }) => name === this.bucket)
-    this.#check(existing?.settings ?? (await this.#create()))
+  /** Reads and writes wait for the same steps, so that they reach the client in the order in which they were made. */
+  async #inTurn<R>(step: Promise<R>): Promise<R> {
+    await Promise.allSettled([this.#checked, this.#target])
+    return step
   }
 
-  async #create(): Promise<BucketSettings> {
-    const settings = { ...this.#needs.defaultSettings, ...this.#settings }
+  #prepared(): Promise<Target<T>> {
+    return (this.#target ??= this.#prepare().catch((error: unknown) => {
+      this.#target = null
+      throw error
+    }))
+  }
+
+  async #prepare(): Promise<Target<T>> {
+    const etag = this.#lastSeen?.conflict === 'siblings' ? await this.#etag() : null
+    if (this.#last?.etag === etag) return this.#last.target
+    this.#last = null
+    const existing = await this.#lookUp()
+    const configured = existing ?? (await this.#create())
+    const settings = configured ?? (await this.client.bucketSettings(this.#reader.name))
     this.#check(settings)
-    // Every adapter also works under the cluster's default settings. But the first write fixes them, so settings that
-    // the caller chose are not given up.
-    if (this.#settings === undefined && (await this.#tryToCreate(settings)))
-      return this.client.bucketSettings(this.bucket)
-    return this.client.createBucket(this.bucket, settings)
+    this.#lastSeen = configured ?? this.#lastSeen
+    const { conflict, durability, n } = settings
+    const handle = this.client.bucket(this.#reader.name, { codec: this.#codec, expectConflict: conflict })
+    // Only the default fixed settings can be given to a bucket that already holds a key.
+    const watch = durability === 'durable' && n === N_DEFAULT ? 'after-new-keys' : 'before-each-write'
+    const target: Target<T> = { handle, watch: configured?.conflict === 'siblings' ? watch : 'never' }
+    if (existing !== undefined && etag !== null) this.#last = { target, etag }
+    return target
+  }
+
+  async #hasChanged(): Promise<boolean> {
+    const etag = await this.#etag()
+    return etag !== null && etag !== this.#last?.etag
+  }
+
+  /** It covers the settings and whether they are configured. Null if the node does not say. */
+  async #etag(): Promise<string | null> {
+    const path = `/v1/buckets/${encodeURIComponent(this.#reader.name)}`
+    const response = await this.client.request('GET', path, { timeout: ETAG_TIMEOUT_MS }).catch(() => null)
+    return response?.headers['etag'] ?? null
+  }
+
+  async #lookUp(): Promise<BucketSettings | undefined> {
+    const existing = (await this.client.listBuckets()).find(({ name }) => name === this.#reader.name)?.settings
+    if (existing !== undefined && this.#needs.whyUnusable(existing) === null) this.#lastSeen = existing
+    return existing
+  }
+
+  /** Without settings of the caller's, a deleted bucket comes back as it was. */
+  get #wanted(): BucketChanges {
+    const { defaultSettings } = this.#needs
+    return this.#settings ? { ...defaultSettings, ...this.#settings } : (this.#lastSeen ?? defaultSettings)
   }
 
   /**
-   * Makes one attempt, because `createBucket` would wait out its whole timeout for a member that is down. Returns
-   * whether the answer is final.
+   * Returns undefined if the adapter is to work under the cluster's default settings: the caller chose none, and the
+   * bucket holds keys or the token may not create it.
    */
-  async #tryToCreate(settings: BucketChanges): Promise<boolean> {
+  async #create(): Promise<BucketSettings | undefined> {
+    const wanted = this.#wanted
+    this.#check(wanted)
+    const isOptional = !this.#settings
+    // While a member is down, a node cannot tell whether the bucket holds keys, and would refuse until the timeout.
+    if (isOptional && wanted.conflict !== 'siblings' && (await this.#holdsKeys())) return this.#lookUp()
     try {
-      const response = await this.client.request('PUT', `/v1/buckets/${encodeURIComponent(this.bucket)}`, {
-        headers: { 'content-type': 'application/json', 'if-none-match': '*' },
-        body: JSON.stringify(settings),
-      })
-      const { code } = response.json() as { readonly code?: string }
-      // 403: the token may not create buckets. 409: the bucket holds keys. 412: another process created it first.
-      return [200, 403, 409, 412].includes(response.status) || code === 'members-unreachable'
-    } catch {
-      return false
+      return await this.client.createBucket(this.#reader.name, wanted, { keepExisting: true })
+    } catch (error) {
+      const isFixed = error instanceof ConflictError && error.code === 'bucket-fixed'
+      if (!isFixed && !(error instanceof AuthError)) throw error
+      // Another process may have created it meanwhile.
+      const existing = await this.#lookUp()
+      if (existing === undefined && !isOptional) throw error
+      return existing
     }
+  }
+
+  /** False also if that cannot be found out. */
+  async #holdsKeys(): Promise<boolean> {
+    const first = await this.#reader
+      .keys({ pageSize: 1, r: 1 })
+      .next()
+      .catch(() => null)
+    return first?.done === false
   }
 
   #check(settings: Parameters<BucketNeeds['whyUnusable']>[0]): void {
     const why = this.#needs.whyUnusable(settings)
     if (why !== null)
-      throw badOption(`${this.#needs.adapter} cannot use the bucket ${JSON.stringify(this.bucket)}: ${why}`)
+      throw badOption(`${this.#needs.adapter} cannot use the bucket ${JSON.stringify(this.#reader.name)}: ${why}`)
   }
 }
 

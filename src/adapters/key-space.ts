@@ -2,7 +2,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import { deserialize, serialize } from 'node:v8'
-import type { Bucket, Client, Codec } from '../client/index.ts'
+import type { Client, Codec } from '../client/index.ts'
 import { type BucketNeeds, Connection, type ConnectionOptions, ttlOf } from './connection.ts'
 import { forEachListed } from './in-groups.ts'
 import { isHashed, storedKey, storedPrefix } from './stored-keys.ts'
@@ -36,17 +36,19 @@ export interface Item {
 }
 
 export class KeySpace {
-  readonly #connection: Connection
-  readonly #bucket: Bucket<unknown>
+  readonly #connection: Connection<unknown>
 
   constructor(options: ConnectionOptions, needs: Pick<BucketNeeds, 'adapter' | 'ownOptions' | 'defaultBucket'>) {
-    this.#connection = new Connection(options, {
-      ...needs,
-      defaultSettings: { conflict: 'lww' },
-      whyUnusable: ({ conflict = 'lww' }) =>
-        ['lww', 'siblings', 'atomic'].includes(conflict) ? null : `it holds values of the type ${conflict}`,
-    })
-    this.#bucket = this.#connection.client.bucket(this.#connection.bucket, { codec: CODEC })
+    this.#connection = new Connection(
+      options,
+      {
+        ...needs,
+        defaultSettings: { conflict: 'lww' },
+        whyUnusable: ({ conflict = 'lww' }) =>
+          ['lww', 'siblings', 'atomic'].includes(conflict) ? null : `it holds values of the type ${conflict}`,
+      },
+      CODEC,
+    )
   }
 
   get client(): Client {
@@ -54,9 +56,9 @@ export class KeySpace {
   }
 
   async get(key: string): Promise<Item | undefined> {
-    await this.#connection.ready()
+    const bucket = await this.#connection.forReads()
     const stored = storedKey(key)
-    const newest = (await this.#bucket.getEntry(stored)).siblings.at(-1)
+    const newest = (await bucket.getEntry(stored)).siblings.at(-1)
     if (newest === undefined) return undefined
     const [, value] = entryOf(stored, newest.value)
     return { value, writtenAt: newest.timestamp, expiresAt: newest.expiresAt }
@@ -64,31 +66,29 @@ export class KeySpace {
 
   /** Without a TTL the bucket's default applies. A negative TTL has already passed. */
   async set(key: string, value: unknown, ttlMs: number | undefined): Promise<void> {
-    await this.#connection.ready()
+    if (value === undefined || (ttlMs !== undefined && ttlMs < 0)) return void (await this.delete(key))
     const stored = storedKey(key)
-    if (value === undefined || (ttlMs !== undefined && ttlMs < 0)) return void (await this.#bucket.delete(stored))
     const content = isHashed(stored) ? ([key, value] satisfies KeyedValue) : value
     const ttl = ttlMs === Infinity ? null : ttlMs ? ttlOf(ttlMs) : undefined
-    await this.#bucket.set(stored, content, { ttl, contentType: contentTypeOf(content) })
+    await this.#connection.write((bucket) => bucket.set(stored, content, { ttl, contentType: contentTypeOf(content) }))
   }
 
   async delete(key: string): Promise<boolean> {
-    await this.#connection.ready()
-    return this.#bucket.delete(storedKey(key))
+    return this.#connection.write((bucket) => bucket.delete(storedKey(key)))
   }
 
   async *entries(prefix: string): AsyncGenerator<KeyedValue, void> {
-    await this.#connection.ready()
-    for await (const { key, value } of this.#bucket.entries({ prefix: storedPrefix(prefix) })) {
+    const bucket = await this.#connection.forReads()
+    for await (const { key, value } of bucket.entries({ prefix: storedPrefix(prefix) })) {
       const entry = entryOf(key, value)
       if (entry[0].startsWith(prefix)) yield entry
     }
   }
 
   async *keys(prefix: string): AsyncGenerator<string, void> {
-    await this.#connection.ready()
-    for await (const stored of this.#bucket.keys({ prefix: storedPrefix(prefix) })) {
-      const key = isHashed(stored) ? ((await this.#bucket.get(stored)) as KeyedValue | undefined)?.[0] : stored
+    const bucket = await this.#connection.forReads()
+    for await (const stored of bucket.keys({ prefix: storedPrefix(prefix) })) {
+      const key = isHashed(stored) ? ((await bucket.get(stored)) as KeyedValue | undefined)?.[0] : stored
       if (key?.startsWith(prefix)) yield key
     }
   }

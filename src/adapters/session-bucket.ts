@@ -7,7 +7,7 @@
 // Invariant: a record is written only under a context that covers no marker, and it includes the merge of every record
 // that the context covers.
 
-import { type Bucket, type Codec, ConflictError, type WriteResult } from '../client/index.ts'
+import { type Codec, ConflictError, type WriteResult } from '../client/index.ts'
 import { Connection, type ConnectionOptions, ttlOf } from './connection.ts'
 import {
   isMarker,
@@ -49,25 +49,27 @@ interface WaitingSaves {
 }
 
 export class SessionBucket {
-  readonly #connection: Connection
-  readonly #bucket: Bucket<StoredSession>
+  readonly #connection: Connection<StoredSession>
   readonly #defaultTtlMs: number
   /** A session has an entry while it is being saved. So a process adds one sibling at a time, whatever its load. */
   readonly #saving = new Map<string, WaitingSaves | null>()
 
   constructor(options: ConnectionOptions, defaultTtlMs: number) {
-    this.#connection = new Connection(options, {
-      adapter: 'QuorateStore',
-      ownOptions: ['ttl'],
-      defaultBucket: 'sessions',
-      // The preset "sessions", spelled out because nodes of release 0.1.0 know no presets.
-      defaultSettings: { conflict: 'siblings', durability: 'durable', r: 'quorum', w: 'quorum' },
-      whyUnusable: ({ conflict }) =>
-        conflict === 'siblings'
-          ? null
-          : `its conflict setting is ${conflict}, under which a late save could undo a logout; use a siblings bucket`,
-    })
-    this.#bucket = this.#connection.client.bucket(this.#connection.bucket, { codec: CODEC })
+    this.#connection = new Connection(
+      options,
+      {
+        adapter: 'QuorateStore',
+        ownOptions: ['ttl'],
+        defaultBucket: 'sessions',
+        // The preset "sessions", spelled out because nodes of release 0.1.0 know no presets.
+        defaultSettings: { conflict: 'siblings', durability: 'durable', r: 'quorum', w: 'quorum' },
+        whyUnusable: ({ conflict }) =>
+          conflict === 'siblings'
+            ? null
+            : `its conflict setting is ${conflict}, under which a late save could undo a logout; use a siblings bucket`,
+      },
+      CODEC,
+    )
     this.#defaultTtlMs = defaultTtlMs
   }
 
@@ -104,8 +106,8 @@ export class SessionBucket {
 
   /** The stored keys, including those of destroyed sessions. */
   async *ids(): AsyncGenerator<string, void> {
-    await this.#connection.ready()
-    yield* this.#bucket.keys()
+    const bucket = await this.#connection.forReads()
+    yield* bucket.keys()
   }
 
   close(): Promise<void> {
@@ -113,8 +115,8 @@ export class SessionBucket {
   }
 
   async #read(id: string): Promise<SessionState> {
-    await this.#connection.ready()
-    const { siblings, context } = await this.#bucket.getEntry(id)
+    const bucket = await this.#connection.forReads()
+    const { siblings, context } = await bucket.getEntry(id)
     const values = siblings.map(({ value }) => value)
     const records = values.filter((value): value is SessionRecord => !isMarker(value))
     const markerTtls = values.filter(isMarker).map(({ ttlMs }) => ttlMs)
@@ -162,14 +164,16 @@ export class SessionBucket {
   }
 
   #writeRecord(id: string, record: SessionRecord, context: string | null): Promise<WriteResult> {
-    return this.#bucket.set(id, record, { context, ttl: ttlOf(remainingMs(record, Date.now(), this.#defaultTtlMs)) })
+    return this.#connection.write((bucket) =>
+      bucket.set(id, record, { context, ttl: ttlOf(remainingMs(record, Date.now(), this.#defaultTtlMs)) }),
+    )
   }
 
   async #writeMarker(id: string, { record, markerTtlMs }: SessionState): Promise<void> {
     const sessionMs = record === null ? this.#defaultTtlMs : lifetimeMs(record, Date.now(), this.#defaultTtlMs)
     const ttlMs = Math.max(markerTtlMs ?? 0, sessionMs + MARKER_EXTRA_MS)
     // A marker wins over everything, so it may replace values that were never read.
-    await this.#bucket.set(id, { destroyed: true, ttlMs }, { ttl: ttlOf(ttlMs) })
+    await this.#connection.write((bucket) => bucket.set(id, { destroyed: true, ttlMs }, { ttl: ttlOf(ttlMs) }))
   }
 }
 

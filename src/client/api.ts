@@ -11,6 +11,7 @@ import type {
   ChangeOptions,
   ChangeResult,
   ComputeOptions,
+  CreateBucketOptions,
   DeleteOptions,
   Duration,
   Entry,
@@ -36,7 +37,7 @@ export interface Client extends AsyncDisposable {
   bucket(name: string, options: BucketOptions<Uint8Array> & { readonly codec: 'bytes' }): Bucket<Uint8Array>
   bucket<T = unknown>(name: string, options?: BucketOptions<T>): Bucket<T>
   /** Creates the bucket, or gives an existing one these settings. Settings that are fixed must match. */
-  createBucket(name: string, settings?: BucketChanges, options?: WaitOptions): Promise<BucketSettings>
+  createBucket(name: string, settings?: BucketChanges, options?: CreateBucketOptions): Promise<BucketSettings>
   bucketSettings(name: string, options?: WaitOptions): Promise<BucketSettings>
   /** Drops the bucket's keys and settings. It needs every member. */
   deleteBucket(name: string, options?: WaitOptions): Promise<void>
@@ -64,6 +65,8 @@ export interface Bucket<T> {
   get(key: string, options?: GetOptions): Promise<T | undefined>
   /** Returns an entry also for a key without a value, because its context and receipt still matter. */
   getEntry(key: string, options?: GetOptions): Promise<Entry<T>>
+  /** Returns whether the key has a value, without decoding it. */
+  has(key: string, options?: GetOptions): Promise<boolean>
   /** Returns the values in the order of the keys. */
   getMany(keys: Iterable<string>, options?: CallOptions): Promise<(T | undefined)[]>
   /**
@@ -100,6 +103,10 @@ export interface Bucket<T> {
   lock(key: string, options?: LockOptions): Promise<Lock>
   /** Returns whether there was a value. */
   delete(key: string, options?: DeleteOptions): Promise<boolean>
+  /** Deletes each key, not atomically. Returns whether each had a value, in the order of the keys. */
+  deleteMany(keys: Iterable<string>, options?: CallOptions): Promise<boolean[]>
+  /** Drops all keys and keeps the settings. It needs the `admin` scope and every member. */
+  clear(options?: WaitOptions): Promise<void>
   /** Changes only the expiry, in an `lww` or atomic bucket. Returns whether there was a value. */
   touch(key: string, ttl: Duration | null, options?: CallOptions): Promise<boolean>
   /**

@@ -68,7 +68,7 @@ const UNITS: readonly (readonly [ms: number, names: RegExp])[] = [
 ]
 
 /** Returns NaN for anything that is not a duration. */
-function millisecondsOf(duration: unknown, bareUnitMs: number): number {
+export function millisecondsOf(duration: unknown, bareUnitMs: number): number {
   if (typeof duration === 'number') return duration * bareUnitMs
   if (typeof duration !== 'string') return Number.NaN
   const [, amount, unit = ''] = /^(\d{1,15}(?:\.\d{1,20})?) ?([a-z]{0,12})$/.exec(duration.toLowerCase()) ?? []

@@ -22,6 +22,10 @@ export function isUnmet(error: unknown): boolean {
   return error instanceof ConflictError && error.code === 'precondition-failed'
 }
 
+export function isWrongMode(error: unknown): error is ConflictError {
+  return error instanceof ConflictError && error.code === 'wrong-bucket-mode'
+}
+
 /** The attempts of one write. */
 export class WriteAttempts {
   readonly #settings: SettingsCache
@@ -94,11 +98,17 @@ export async function requireAtomic(session: Session, call: Call, bucket: string
 export async function create(session: Session, call: Call, put: Operation, verb: string): Promise<Success | null> {
   await requireAtomic(session, call, put.bucket, verb)
   try {
-    const result = await session.execute(call, { ...put, ifNoneMatch: '*' })
+    const result = await session.execute(call, {
+      ...put,
+      ifNoneMatch: '*',
+      expectConflict: put.expectConflict ?? 'atomic',
+    })
     if (isLinearizable(result)) return result
     throw notAtomic(verb, put.bucket, 'was deleted and is no longer atomic', 'unknown')
   } catch (error) {
     if (isUnmet(error)) return null
+    if (isWrongMode(error) && put.expectConflict === undefined)
+      throw notAtomic(verb, put.bucket, 'was deleted and is no longer atomic', error.outcome ?? 'unknown')
     throw error
   }
 }

@@ -64,6 +64,7 @@ function fieldsOf(operation: Operation, { clock }: Endpoint): Record<string, unk
   if (r !== undefined) fields['r'] = r
   if (w !== undefined) fields['w'] = w
   if (sloppy !== undefined) fields['sloppy'] = sloppy
+  if (operation.expectConflict !== undefined) fields['expectConflict'] = operation.expectConflict
   if (ttlMs !== undefined) fields['ttl'] = ttlMs === null ? 'none' : `${ttlMs}ms`
   if (expiresAtMs !== undefined) {
     const aheadMs = expiresAtMs - Date.now()

@@ -19,6 +19,7 @@ import {
   waitMsOf,
 } from './arguments.ts'
 import { create } from './atomic.ts'
+import { clearBucket } from './bucket-admin.ts'
 import type { Call } from './call.ts'
 import { keyId } from './context-memory.ts'
 import { amountOf, fieldsOf, namesOf, updateContent } from './data-types.ts'
@@ -45,6 +46,7 @@ import type {
   RemoveOptions,
   SetOptions,
   ValueOptions,
+  WaitOptions,
   WriteResult,
 } from './types.ts'
 import { update } from './update.ts'
@@ -60,7 +62,8 @@ const LOCK = ['ttl', ...CALL]
 const CHANGE = ['ttl', 'expiresAt', 'idempotencyKey', ...CALL]
 const REMOVE = ['context', ...CHANGE]
 const LIST = ['prefix', 'pageSize', ...CALL]
-const BUCKET = ['codec', 'merge', 'ttl', 'r', 'w', 'sloppy', 'timeout']
+const MODES = ['siblings', 'lww', 'atomic', 'counter', 'set', 'map']
+const BUCKET = ['codec', 'merge', 'expectConflict', 'ttl', 'r', 'w', 'sloppy', 'timeout']
 
 const LEASE_DEFAULT = '5s'
 const LOCK_TTL_DEFAULT = '30s'
@@ -80,6 +83,8 @@ export class BucketHandle<T> implements Bucket<T> {
     checkQuorum(options)
     if (options.timeout !== undefined) timeoutMsOf(options.timeout)
     if (options.ttl !== undefined) ttlMsOf(options.ttl)
+    if (options.expectConflict !== undefined && !MODES.includes(options.expectConflict))
+      throw invalid(`expectConflict must be one of: ${MODES.join(', ')} (got ${shown(options.expectConflict)})`)
     this.name = name
     this.#session = session
     this.#defaults = { ...options }
@@ -94,11 +99,13 @@ export class BucketHandle<T> implements Bucket<T> {
     return this.#entryOf(key, await this.#read(key, options))
   }
 
+  async has(key: string, options: GetOptions = {}): Promise<boolean> {
+    return (await this.#read(key, options)).values.length > 0
+  }
+
   async getMany(keys: Iterable<string>, options: CallOptions = {}): Promise<(T | undefined)[]> {
-    if (typeof keys === 'string' || typeof keys?.[Symbol.iterator] !== 'function')
-      throw invalid(`getMany takes an array of keys (got ${shown(keys)})`)
     checkOptions(options, CALL)
-    return this.#session.inGroups([...keys], (key) => this.get(key, options))
+    return this.#session.inGroups(keysOf('getMany', keys), (key) => this.get(key, options))
   }
 
   getOrCompute(key: string, compute: (key: string) => T | PromiseLike<T>, options?: ComputeOptions): Promise<T>
@@ -147,6 +154,10 @@ export class BucketHandle<T> implements Bucket<T> {
         return this.#prepareSet(key, value, { ...common, ...own })
       })
     })
+    return this.#writeAll(writes)
+  }
+
+  async #writeAll<R>(writes: readonly (() => Promise<R>)[]): Promise<R[]> {
     let hasWritten = false
     try {
       return await this.#session.inGroups(writes, async (send) => {
@@ -222,6 +233,22 @@ export class BucketHandle<T> implements Bucket<T> {
       write(this.#session, call, operation),
     )
     return (result.receipt.superseded ?? 0) > 0
+  }
+
+  async deleteMany(keys: Iterable<string>, options: CallOptions = {}): Promise<boolean[]> {
+    // Every key is checked before any is deleted.
+    const writes = beforeWrite(() => {
+      checkOptions(options, CALL)
+      return keysOf('deleteMany', keys).map((key) => {
+        checkName('key', key)
+        return () => this.delete(key, options)
+      })
+    })
+    return this.#writeAll(writes)
+  }
+
+  clear(options: WaitOptions = {}): Promise<void> {
+    return clearBucket(this.#session, this.name, options, this.#defaults.timeout)
   }
 
   async touch(key: string, ttl: Duration | null, options: CallOptions = {}): Promise<boolean> {
@@ -357,7 +384,8 @@ export class BucketHandle<T> implements Bucket<T> {
     checkQuorum(options)
     const defaults = this.#defaults
     const { r = defaults.r, w = defaults.w, sloppy = defaults.sloppy } = options
-    return { op, bucket: this.name, key, r, w: op === 'get' ? undefined : w, sloppy }
+    if (op === 'get') return { op, bucket: this.name, key, r, sloppy }
+    return { op, bucket: this.name, key, r, w, sloppy, expectConflict: defaults.expectConflict }
   }
 
   #enqueue<R>(
@@ -375,6 +403,11 @@ export class BucketHandle<T> implements Bucket<T> {
       this.#session.queues.run(id, { call, isWrite, shares, run: () => perform(call) }),
     )
   }
+}
+
+function keysOf(verb: string, keys: Iterable<string>): string[] {
+  if (typeof keys !== 'string' && typeof keys?.[Symbol.iterator] === 'function') return [...keys]
+  throw invalid(`${verb} takes an array of keys (got ${shown(keys)})`)
 }
 
 const PAIRS = 'setMany takes [key, value] pairs, a Map or an object'

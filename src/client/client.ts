@@ -4,18 +4,17 @@ import type { Bucket, Client } from './api.ts'
 import {
   checkHeaderName,
   checkHeaderText,
-  checkName,
   checkOptions,
   CLIENT_OPTIONS,
   invalid,
   originsOf,
   shown,
 } from './arguments.ts'
+import { bucketSettings, createBucket, deleteBucket, listBuckets } from './bucket-admin.ts'
 import { BucketHandle } from './bucket.ts'
 import type { Call } from './call.ts'
 import type { Endpoint } from './endpoint.ts'
 import { decodeHeader, encodeHeader, headerOf, type HttpRequest, type HttpResponse, queryText } from './http.ts'
-import { isRecord } from './operations.ts'
 import { withRetries } from './retry.ts'
 import { Session } from './session.ts'
 import { clock } from './time.ts'
@@ -25,6 +24,7 @@ import type {
   BucketOptions,
   BucketSettings,
   ClientOptions,
+  CreateBucketOptions,
   ListBucketsOptions,
   Method,
   NodeResponse,
@@ -32,8 +32,7 @@ import type {
   WaitOptions,
 } from './types.ts'
 
-const WAIT = ['timeout', 'signal']
-const REQUEST = ['node', 'query', 'headers', 'headerEncoding', 'body', ...WAIT]
+const REQUEST = ['node', 'query', 'headers', 'headerEncoding', 'body', 'timeout', 'signal']
 /** How long `connect` waits for the other members after the first has answered. Later probes end in the background. */
 const MEMBERS_WAIT_MS = 250
 
@@ -98,51 +97,20 @@ class ClusterClient implements Client {
     return new BucketHandle(this.#session, name, options)
   }
 
-  async createBucket(name: string, settings: BucketChanges = {}, options: WaitOptions = {}): Promise<BucketSettings> {
-    if (!isRecord(settings)) throw invalid(`the settings must be an object (got ${shown(settings)})`)
-    const body = JSON.stringify(settings)
-    const request = {
-      method: 'PUT',
-      path: bucketPath(name),
-      headers: { 'content-type': 'application/json' },
-      body,
-    } as const
-    const json = await this.#json(`creating bucket ${shown(name)}`, request, options)
-    await this.#session.settings.learn(name, json)
-    return json as unknown as BucketSettings
+  createBucket(name: string, settings: BucketChanges = {}, options: CreateBucketOptions = {}): Promise<BucketSettings> {
+    return createBucket(this.#session, name, settings, options)
   }
 
-  async bucketSettings(name: string, options: WaitOptions = {}): Promise<BucketSettings> {
-    const request = { method: 'GET', path: bucketPath(name) } as const
-    const json = await this.#json(`reading the settings of bucket ${shown(name)}`, request, options)
-    return json as unknown as BucketSettings
+  bucketSettings(name: string, options: WaitOptions = {}): Promise<BucketSettings> {
+    return bucketSettings(this.#session, name, options)
   }
 
-  async deleteBucket(name: string, options: WaitOptions = {}): Promise<void> {
-    const request = { method: 'DELETE', path: bucketPath(name) } as const
-    try {
-      await this.#json(`deleting bucket ${shown(name)}`, request, options)
-    } finally {
-      this.#session.forget(name)
-    }
+  deleteBucket(name: string, options: WaitOptions = {}): Promise<void> {
+    return deleteBucket(this.#session, name, options)
   }
 
-  async listBuckets(options: ListBucketsOptions = {}): Promise<BucketInfo[]> {
-    checkOptions(options, ['all', ...WAIT])
-    const { all, ...wait } = options
-    const path = all === true ? '/v1/buckets?all=true' : '/v1/buckets'
-    return (await this.#json('listing buckets', { method: 'GET', path }, wait))['buckets'] as BucketInfo[]
-  }
-
-  #json(what: string, request: HttpRequest, options: WaitOptions): Promise<Readonly<Record<string, unknown>>> {
-    checkOptions(options, WAIT)
-    const session = this.#session
-    return session.call(
-      () => what,
-      request.method !== 'GET',
-      options,
-      (call) => session.json(call, () => request),
-    )
+  listBuckets(options: ListBucketsOptions = {}): Promise<BucketInfo[]> {
+    return listBuckets(this.#session, options)
   }
 
   async request(method: Method, path: string, options: RequestOptions = {}): Promise<NodeResponse> {
@@ -201,11 +169,6 @@ class ClusterClient implements Client {
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
   }
-}
-
-function bucketPath(name: string): string {
-  checkName('bucket', name)
-  return `/v1/buckets/${encodeURIComponent(name)}`
 }
 
 function requestOf(method: Method, path: string, options: RequestOptions): HttpRequest {

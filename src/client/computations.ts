@@ -84,6 +84,11 @@ export class Computations {
     this.#flights.delete(id)
   }
 
+  detachBucket(bucket: string): void {
+    const prefix = keyId(bucket, '')
+    for (const id of this.#flights.keys()) if (id.startsWith(prefix)) this.#flights.delete(id)
+  }
+
   /** Gives computations a moment to store their values, and releases the leases of the others. */
   async close(): Promise<void> {
     const late = Promise.withResolvers<boolean>()

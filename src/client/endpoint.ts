@@ -32,6 +32,8 @@ export class Endpoint {
   hasBatches = true
   /** Until then, operations are sent as single requests because a batch was answered with 404. */
   unbatchedUntil = 0
+  /** Until then, operations are sent without their expected mode, because release 0.2.0 refuses it as unknown. */
+  modelessUntil = 0
   readonly clock: NodeClock = new NodeClock()
   readonly #pool: ConnectionPool
   readonly #authorization: string | null

@@ -6,7 +6,7 @@
 
 import type { Lock } from './api.ts'
 import { shown } from './arguments.ts'
-import { isUnmet } from './atomic.ts'
+import { isUnmet, isWrongMode } from './atomic.ts'
 import { LockLostError, messageOf, QuorateError } from './errors.ts'
 import type { Operation } from './operations.ts'
 import type { Session } from './session.ts'
@@ -146,14 +146,21 @@ export class HeldLock implements Lock {
     const { bucket, key, etag, ttlMs } = this.#grant
     const isRenewal = op === 'touch'
     // A renewal is safe to repeat, and idempotency keys would pile up in the register of a lock that is held for long.
-    const operation: Operation = { op, bucket, key, ifMatch: etag, ...(isRenewal && { ttlMs, isRepeatable: true }) }
+    const operation: Operation = {
+      op,
+      bucket,
+      key,
+      ifMatch: etag,
+      expectConflict: 'atomic',
+      ...(isRenewal && { ttlMs, isRepeatable: true }),
+    }
     const describe = (): string => `${isRenewal ? 'renewal' : 'release'} of ${shown(key)} in bucket ${shown(bucket)}`
     const session = this.#session
     try {
       const result = await session.call(describe, true, { timeout, signal }, (call) => session.execute(call, operation))
       return result.status !== 404
     } catch (error) {
-      if (isUnmet(error)) return false
+      if (isUnmet(error) || isWrongMode(error)) return false
       throw error
     }
   }

@@ -36,9 +36,11 @@ export class LeaseHolder {
 
   /** Stores the value, or a negative entry for `undefined`. Returns false if the key has changed since the grant. */
   async fill(content: Content | undefined): Promise<boolean> {
-    const { bucket, key, w, sloppy, leaseToken } = this.#put
+    const { bucket, key, w, sloppy, leaseToken, expectConflict } = this.#put
     try {
-      await this.#send(content ? { ...this.#put, content } : { op: 'delete', bucket, key, w, sloppy, leaseToken })
+      await this.#send(
+        content ? { ...this.#put, content } : { op: 'delete', bucket, key, w, sloppy, leaseToken, expectConflict },
+      )
       return true
     } catch (error) {
       if (error instanceof ConflictError && error.code === 'lease-lost') return false

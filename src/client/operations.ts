@@ -1,7 +1,9 @@
 // One operation on a key and its result, independent of whether it travels alone or in a batch.
 
 import type { Outcome } from './errors.ts'
-import type { Level, Receipt, Sibling } from './types.ts'
+import type { BucketSettings, Level, Receipt, Sibling } from './types.ts'
+
+export type Mode = BucketSettings['conflict']
 
 export interface Content {
   readonly bytes: Uint8Array
@@ -19,6 +21,8 @@ export interface Operation {
   readonly r?: Level | undefined
   readonly w?: Level | undefined
   readonly sloppy?: boolean | undefined
+  /** The node refuses the operation in a bucket of another mode. */
+  readonly expectConflict?: Mode | undefined
   readonly content?: Content | undefined
   /** Null: no expiry. Undefined: the bucket's default. */
   readonly ttlMs?: number | null | undefined

@@ -20,8 +20,8 @@ const BATCHED_BYTES_MAX = 256 << 10
 const IN_FLIGHT_REQUESTS_MAX = 128
 const IN_FLIGHT_OPERATIONS_MAX = 2000
 const IN_FLIGHT_BYTES_MAX = 64 << 20
-/** How long a node without `/v1/batch` is not offered another batch. It may be upgraded meanwhile. */
-const UNBATCHED_MS = 60_000
+/** How long a node is not offered a feature that it lacks. It may be upgraded meanwhile. */
+const UNSUPPORTED_MS = 60_000
 
 interface Pending {
   readonly call: Call
@@ -124,33 +124,44 @@ class NodeQueue {
 
   async #send(members: readonly Pending[], canBatch: boolean): Promise<void> {
     for (const { call, operation } of members) call.isWriting = operation.op !== 'get'
-    const results = await this.#resultsOf(members, canBatch)
-    if (results === 'unsupported') this.#endpoint.unbatchedUntil = clock.now() + UNBATCHED_MS
+    const sendsModes = clock.now() >= this.#endpoint.modelessUntil
+    const results = await this.#resultsOf(members, canBatch, sendsModes)
+    if (results === 'unsupported') this.#endpoint.unbatchedUntil = clock.now() + UNSUPPORTED_MS
     this.#requests--
     this.#operations -= members.length
     members.forEach((pending, index) => {
       this.#bytes -= pending.bytes
       const result = results === 'unsupported' ? 'alone' : (results[index] ?? 'alone')
-      if (result !== 'alone') return pending.resolve(result)
+      if (result === 'alone') pending.isAlone = true
+      else if (sendsModes && isModeUnknown(result)) this.#endpoint.modelessUntil = clock.now() + UNSUPPORTED_MS
+      else return pending.resolve(result)
       pending.call.isWriting = false
-      pending.isAlone = true
       this.#waiting.push(pending)
     })
     this.#schedule()
   }
 
-  async #resultsOf(members: readonly Pending[], canBatch: boolean): ReturnType<typeof sendBatch> {
+  async #resultsOf(members: readonly Pending[], canBatch: boolean, sendsModes: boolean): ReturnType<typeof sendBatch> {
+    const sent = ({ operation }: Pending): Operation =>
+      sendsModes ? operation : { ...operation, expectConflict: undefined }
     const [first] = members
     if (first !== undefined && members.length === 1) {
       // Only a batch can carry an exact expiry, or a lease read that does not wait.
       const needsBatch =
         (first.operation.expiresAtMs ?? first.operation.leaseMs) !== undefined && canBatch && !first.isAlone
-      if (!needsBatch) return [await sendSingle(this.#endpoint, first.operation, first.timeoutMs)]
+      if (!needsBatch) return [await sendSingle(this.#endpoint, sent(first), first.timeoutMs)]
     }
     const timeouts = members.map(({ timeoutMs }) => timeoutMs)
-    const operations = members.map(({ operation }) => operation)
-    return sendBatch(this.#endpoint, operations, Math.min(...timeouts), Math.max(...timeouts))
+    return sendBatch(this.#endpoint, members.map(sent), Math.min(...timeouts), Math.max(...timeouts))
   }
+}
+
+/** Whether the node refused the header or the batch field that names the expected mode. */
+function isModeUnknown(result: Result): boolean {
+  if (result.ok) return false
+  const { code, problem = {} } = result
+  if (code === 'unknown-property') return String(problem['properties']) === 'expectConflict'
+  return code === 'bad-header' && problem['header'] === 'quorate-expect-conflict' && 'nearest' in problem
 }
 
 function estimatedBytes({ bucket, key, context, content }: Operation): number {

@@ -116,9 +116,12 @@ export class Session {
     const { op, bucket, key } = operation
     const isHot = op === 'get' && this.#hotReads.note(bucket, key)
     const write = op === 'get' ? null : new WriteAttempts(this.settings, call, operation)
+    // Other operations need a certain mode, so a deleted bucket refuses them anyway.
+    const followsMode = (op === 'put' || op === 'delete') && operation.expectConflict === undefined
     const send: Attempts<Success>['send'] = (endpoint, timeoutMs) => {
       write?.prepare()
-      return this.#sender.send(endpoint, call, operation, timeoutMs)
+      const expectConflict = followsMode ? this.settings.modeOf(bucket) : undefined
+      return this.#sender.send(endpoint, call, expectConflict ? { ...operation, expectConflict } : operation, timeoutMs)
     }
     const result = await withRetries<Success>(this.topology, call, {
       route: isHot ? null : { bucket, key, n: this.settings.known(bucket)?.n },
@@ -127,7 +130,14 @@ export class Session {
         write?.needsSettings === true
           ? write.loadSettings(endpoint, timeoutMs).then((failure) => failure ?? send(endpoint, timeoutMs))
           : send(endpoint, timeoutMs),
-      onFailure: (failure) => (write?.isFinal(failure) === true ? 'fail' : onFailure?.(failure)),
+      onFailure: (failure) => {
+        if (failure.code !== 'wrong-bucket-mode')
+          return write?.isFinal(failure) === true ? 'fail' : onFailure?.(failure)
+        if (failure.problem?.['configured'] !== true) return 'fail'
+        this.settings.noteMode(bucket, failure.problem['conflict'])
+        // An attempt in doubt was meant for the bucket that is gone.
+        return followsMode && !call.isInDoubt ? 'later' : 'fail'
+      },
     })
     this.settings.noteAtomic(bucket, isLinearizable(result))
     this.topology.noteRingVersion(result.receipt.ring)

@@ -1,10 +1,13 @@
 // Caches the bucket settings that decide how the client routes and writes. Without them a call goes to any node and
 // writes with `latest`, which is right in every bucket; only the retry of a write must wait for them (see `atomic.ts`).
+//
+// A deleted bucket shows the default settings, and its first write would fix them. So the cache keeps the last mode other
+// than the default, and writes expect that mode until a node reports that the bucket was created with another.
 
 import type { Call } from './call.ts'
 import type { Endpoint } from './endpoint.ts'
 import { type JsonReply, jsonReplyOf } from './http.ts'
-import type { Failure } from './operations.ts'
+import type { Failure, Mode } from './operations.ts'
 import { clock } from './time.ts'
 import type { Topology } from './topology.ts'
 
@@ -27,6 +30,7 @@ export interface KnownSettings {
 
 interface Cached {
   settings: KnownSettings | undefined
+  mode: Mode | undefined
   lookUpAt: number
   /** The first lookup, while it is in progress. */
   first: Promise<void> | null
@@ -42,6 +46,19 @@ export class SettingsCache {
 
   known(bucket: string): KnownSettings | undefined {
     return this.#buckets.get(bucket)?.settings
+  }
+
+  /** The mode that writes should expect. Undefined for `siblings`, which a deleted bucket has too. */
+  modeOf(bucket: string): Mode | undefined {
+    return this.#buckets.get(bucket)?.mode
+  }
+
+  /** Takes the mode of a bucket that was created anew from a node's refusal. */
+  noteMode(bucket: string, mode: unknown): void {
+    const cached = this.#buckets.get(bucket)
+    if (cached === undefined) return
+    cached.mode = guarded(mode)
+    cached.lookUpAt = 0
   }
 
   /** Looks the settings up if that is due. Returns a promise only if the call should wait for them. */
@@ -71,6 +88,7 @@ export class SettingsCache {
     const cached = this.#buckets.get(bucket)
     if (cached?.settings === undefined || cached.settings.isAtomic === isAtomic) return
     cached.settings = { ...cached.settings, isAtomic }
+    if (isAtomic) cached.mode = 'atomic'
     cached.lookUpAt = 0
   }
 
@@ -81,7 +99,7 @@ export class SettingsCache {
 
   #add(bucket: string): Cached {
     if (this.#buckets.size >= BUCKETS_MAX) this.#buckets.clear()
-    const cached = { settings: undefined, lookUpAt: 0, first: null }
+    const cached = { settings: undefined, mode: this.modeOf(bucket), lookUpAt: 0, first: null }
     this.#buckets.set(bucket, cached)
     return cached
   }
@@ -112,9 +130,14 @@ export class SettingsCache {
       evicts: eviction === true,
       localCacheMs: Number(localCacheMs ?? 0),
     }
+    cached.mode = guarded(conflict) ?? cached.mode
     cached.lookUpAt = clock.now() + FRESH_MS
     await this.#topology.loadRing(n)
   }
+}
+
+function guarded(mode: unknown): Mode | undefined {
+  return typeof mode === 'string' && mode !== 'siblings' ? (mode as Mode) : undefined
 }
 
 async function ask(endpoint: Endpoint, bucket: string, timeoutMs: number): Promise<JsonReply | Failure> {

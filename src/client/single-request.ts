@@ -106,6 +106,7 @@ function headersOf(operation: Operation, timeoutMs: number): Record<string, stri
   if (r !== undefined) headers['quorate-r'] = String(r)
   if (w !== undefined) headers['quorate-w'] = String(w)
   if (sloppy !== undefined) headers['quorate-sloppy'] = sloppy ? '?1' : '?0'
+  if (operation.expectConflict !== undefined) headers['quorate-expect-conflict'] = operation.expectConflict
   const ttlMs = expiresAtMs === undefined ? operation.ttlMs : Math.max(1, expiresAtMs - Date.now())
   // Seconds without a unit are the one spelling that every release reads.
   if (ttlMs !== undefined) headers['quorate-ttl'] = ttlMs === null ? 'none' : String(ttlMs / 1000)

@@ -131,6 +131,8 @@ export interface BucketOptions<T> extends Omit<CallOptions, 'signal'> {
   readonly codec?: CodecName | Codec<T> | undefined
   /** Default: the newest value wins. */
   readonly merge?: Merge<T> | undefined
+  /** Writes fail with `wrong-bucket-mode`, and change nothing, unless the bucket has this mode. */
+  readonly expectConflict?: BucketSettings['conflict'] | undefined
   readonly ttl?: Duration | null | undefined
 }
 
@@ -231,11 +233,18 @@ export interface BucketChanges extends Partial<
 > {
   /** Settings to start from. */
   readonly preset?: 'sessions' | 'cache' | 'locks'
+  /** The default TTL, such as `'10m'`; another name for `ttlSeconds`. */
+  readonly ttl?: Duration | null
   readonly ttlSeconds?: Duration | null
   readonly maxBytes?: number | string | null
   readonly staleWhileRevalidateSeconds?: Duration
   readonly negativeTtlSeconds?: Duration
   readonly localCacheMs?: Duration
+}
+
+export interface CreateBucketOptions extends WaitOptions {
+  /** Leaves the settings of an existing bucket as they are. Those that are fixed must still match. */
+  readonly keepExisting?: boolean | undefined
 }
 
 export interface BucketInfo {

@@ -1,0 +1,127 @@
+// The calls on whole buckets: creating, showing, listing, clearing and deleting them.
+
+import { beforeWrite, checkName, checkOptions, invalid, shown } from './arguments.ts'
+import type { Call } from './call.ts'
+import { ConflictError, QuorateError } from './errors.ts'
+import type { HttpRequest } from './http.ts'
+import type { Session } from './session.ts'
+import { canonicalSettings, checkAgainstExisting } from './settings.ts'
+import type {
+  BucketChanges,
+  BucketInfo,
+  BucketSettings,
+  CreateBucketOptions,
+  Duration,
+  ListBucketsOptions,
+  WaitOptions,
+} from './types.ts'
+
+type Json = Readonly<Record<string, unknown>>
+
+const WAIT = ['timeout', 'signal']
+
+export async function createBucket(
+  session: Session,
+  name: string,
+  given: BucketChanges,
+  options: CreateBucketOptions,
+): Promise<BucketSettings> {
+  const path = bucketPath(name)
+  checkOptions(options, ['keepExisting', ...WAIT])
+  const { keepExisting = false } = options
+  if (typeof keepExisting !== 'boolean')
+    throw invalid(`keepExisting must be true or false (got ${shown(keepExisting)})`)
+  const settings = canonicalSettings(given)
+  const headers = { 'content-type': 'application/json', ...(keepExisting && { 'if-none-match': '*' }) }
+  const put = (call: Call): Promise<Json> =>
+    session.json(call, () => ({ method: 'PUT', path, headers, body: JSON.stringify(settings) }))
+
+  // The listing comes first because older nodes need `admin` for any PUT, and release 0.1.0 ignores its precondition.
+  const putUnlessExisting = async (call: Call): Promise<Json> => {
+    const listed = (await session.json(call, () => ({ method: 'GET', path: '/v1/buckets' })))['buckets'] as BucketInfo[]
+    let existing = listed.find((bucket) => bucket.name === name)?.settings as Json | undefined
+    try {
+      if (existing === undefined) return await put(call)
+    } catch (error) {
+      // Another client came first.
+      if (!(error instanceof ConflictError && error.code === 'precondition-failed')) throw error
+      existing = await session.json(call, () => ({ method: 'GET', path }))
+    }
+    checkAgainstExisting(name, settings, existing)
+    return existing
+  }
+
+  const json = await session.call(
+    () => `creating bucket ${shown(name)}`,
+    true,
+    options,
+    keepExisting ? putUnlessExisting : put,
+  )
+  await session.settings.learn(name, json)
+  return json as unknown as BucketSettings
+}
+
+export async function bucketSettings(session: Session, name: string, options: WaitOptions): Promise<BucketSettings> {
+  const request = { method: 'GET', path: bucketPath(name) } as const
+  return (await ask(
+    session,
+    `reading the settings of bucket ${shown(name)}`,
+    request,
+    options,
+  )) as unknown as BucketSettings
+}
+
+export async function listBuckets(session: Session, options: ListBucketsOptions): Promise<BucketInfo[]> {
+  checkOptions(options, ['all', ...WAIT])
+  const { all, ...wait } = options
+  const path = all === true ? '/v1/buckets?all=true' : '/v1/buckets'
+  return (await ask(session, 'listing buckets', { method: 'GET', path }, wait))['buckets'] as BucketInfo[]
+}
+
+export async function deleteBucket(session: Session, name: string, options: WaitOptions): Promise<void> {
+  const request = { method: 'DELETE', path: bucketPath(name) } as const
+  try {
+    await ask(session, `deleting bucket ${shown(name)}`, request, options)
+  } catch (error) {
+    // A bucket that may still exist keeps its expected mode.
+    session.contexts.clear(name)
+    throw error
+  }
+  session.forget(name)
+}
+
+export async function clearBucket(
+  session: Session,
+  name: string,
+  options: WaitOptions,
+  timeout: Duration | undefined,
+): Promise<void> {
+  beforeWrite(() => checkOptions(options, WAIT))
+  const what = `clearing bucket ${shown(name)}`
+  const request = { method: 'POST', path: `${bucketPath(name)}/clear` } as const
+  try {
+    await ask(session, what, request, { ...options, timeout: options.timeout ?? timeout })
+  } catch (error) {
+    if (!(error instanceof QuorateError && (error.status === 404 || error.status === 405))) throw error
+    const details = { outcome: error.outcome, cause: error }
+    throw new ConflictError('upgrade-required', `${what} failed: it needs release 0.3.0 on every node`, details)
+  } finally {
+    session.contexts.clear(name)
+    session.computations.detachBucket(name)
+  }
+}
+
+function ask(session: Session, what: string, request: HttpRequest, options: WaitOptions): Promise<Json> {
+  checkOptions(options, WAIT)
+  return session.call(
+    () => what,
+    request.method !== 'GET',
+    options,
+    (call) => session.json(call, () => request),
+  )
+}
+
+function bucketPath(name: string): string {
+  checkName('bucket', name)
+  return `/v1/buckets/${encodeURIComponent(name)}`
+}
