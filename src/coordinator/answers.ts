@@ -150,17 +150,17 @@ export function readReceipt(plan: Plan, result: ReadResult): Receipt {
   })
 }
 
-export function writeReceipt(plan: Plan, { verdict, tally }: WriteRoundResult): Receipt {
+export function writeReceipt(plan: Plan, { verdict, tally, doubted = [] }: WriteRoundResult): Receipt {
   const { counts } = verdict
   const facts = {
     n: plan.n,
     requestW: plan.w,
     bucketR: plan.bucketR,
     bucketW: plan.bucketW,
-    primariesHolding: counts.primaries,
+    primariesHolding: doubted.length === 0 ? counts.primaries : holdersAmong(plan.primaries, tally, doubted),
     fallbackCount: counts.fallbackCount,
   }
-  const isStrictInOtherLayout = isStrictAmong(plan.others, tally)
+  const isStrictInOtherLayout = isStrictAmong(plan.others, tally, doubted)
   const claimed = verdict.state === 'met' ? writeGuarantee(facts) : 'eventual'
   const guarantee = claimed === 'strict' && !isStrictInOtherLayout ? 'eventual' : claimed
   // A strict receipt counts only primary replicas, even if a fallback also stored a hint.
@@ -178,14 +178,33 @@ export function writeReceipt(plan: Plan, { verdict, tally }: WriteRoundResult): 
  * During a membership change, the write must also be strict among the other ring layout's primaries, which may serve
  * reads.
  */
-function isStrictAmong(others: OtherPrimaries | null, { replicas }: WriteRoundResult['tally']): boolean {
+function isStrictAmong(
+  others: OtherPrimaries | null,
+  tally: WriteRoundResult['tally'],
+  doubted: readonly string[],
+): boolean {
   if (others === null) return true
   const { primaries, w: requestW, bucketR, bucketW } = others
-  const held = replicas.filter(({ replica, state }) => state === 'acknowledged' && primaries.includes(replica)).length
+  const held = holdersAmong(primaries, tally, doubted)
   return (
     writeGuarantee({ n: primaries.length, requestW, bucketR, bucketW, primariesHolding: held, fallbackCount: 0 }) ===
     'strict'
   )
+}
+
+function holdersAmong(
+  primaries: readonly string[],
+  { replicas }: WriteRoundResult['tally'],
+  doubted: readonly string[],
+): number {
+  return replicas.filter(
+    ({ replica, state }) => state === 'acknowledged' && primaries.includes(replica) && !doubted.includes(replica),
+  ).length
+}
+
+/** Returns the receipt with a guarantee of `eventual` in place of `strict`. */
+export function notStrict(receipt: Receipt): Receipt {
+  return receipt.guarantee === 'strict' ? { ...receipt, guarantee: 'eventual' } : receipt
 }
 
 /** Whether the write failed only because primaries or fallbacks are full. The client sees both as `storage-full`. */

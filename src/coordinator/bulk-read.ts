@@ -9,11 +9,11 @@ import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import { EMPTY_KEY_STATE, type KeyState } from '../core/causality/key-state.ts'
 import { sameVersions } from '../core/causality/key-state-digest.ts'
 import { policyOf } from '../core/causality/merge-policy.ts'
-import { readGuarantee } from '../core/quorum/guarantee.ts'
+import { readGuarantee, readOverlapNeeded } from '../core/quorum/guarantee.ts'
 import { type Plan, planAgain } from './plan.ts'
 import { union } from './read-round.ts'
 import { asksAll, readOrder } from './read-targets.ts'
-import { type ReadingDeps, type ReadResult, repairIfBehind } from './reading.ts'
+import { isPrompt, type ReadingDeps, type ReadResult, repairIfBehind } from './reading.ts'
 import { expectation, type ReadAnswer, type ReplicaRead } from './replica-answers.ts'
 
 /** Returns one entry for each plan. The plans were made together, and null stands for a key that is not to be read. */
@@ -22,6 +22,7 @@ export async function readInBulk(deps: ReadingDeps, plans: readonly (Plan | null
   const any = plans.find((plan) => plan !== null)
   if (any === undefined) return plans.map(() => null)
   const membersDigest = deps.clusterView()?.membersDigest
+  const startedAt = clock.monotonic()
   const group = new Group(deps)
   const reads = plans.map((plan) => plan && new AgreedRead(deps, group, plan))
   for (const read of reads) read?.start()
@@ -30,7 +31,7 @@ export async function readInBulk(deps: ReadingDeps, plans: readonly (Plan | null
   const view = deps.clusterView()
   const isCurrent =
     view?.membersDigest === membersDigest && view?.settingsOf(any.name.bucket).version === any.settingsVersion
-  if (!isCurrent || planAgain(any, view) !== any) return plans.map(() => null)
+  if (!isCurrent || planAgain(any, view) !== any || !isPrompt(deps, any, startedAt)) return plans.map(() => null)
   const nowMs = msFromHybrid(hybrid.read(clock.now()))
   return reads.map((read) => read?.resultAt(nowMs) ?? null)
 }
@@ -125,6 +126,7 @@ class AgreedRead {
     const plan = this.#plan
     if (answer.type !== 'answered' || answer.bootstrapping) return this.#conclude('given-up')
     if (this.#state === 'agreed') return repairIfBehind(this.#deps, plan, member, answer, this.#keyState)
+    if (answer.resyncing && readOverlapNeeded(plan.n, plan.r, plan.bucketW) > 0) this.#conclude('given-up')
     if (this.#state === 'given-up') return
     const { keyState, same, evictedUpTo = 0, time } = answer
     if (this.#answers++ === 0) this.#first = keyState ?? EMPTY_KEY_STATE
@@ -159,6 +161,7 @@ class AgreedRead {
       guarantee,
       replied: r,
       hinted: 0,
+      mayMissWrites: false,
     }
   }
 }

@@ -4,7 +4,7 @@
 //
 // Invariant: the dot is allocated before anything is sent.
 
-import { areDuplicateAttempts } from '../core/causality/attempts.ts'
+import { areDuplicateAttempts, isObsoleteAttempt } from '../core/causality/attempts.ts'
 import { CONTENT_ENCODING_LEVEL, contentEncodingOf } from '../core/causality/content-encoding.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../core/causality/context-token.ts'
 import { type HybridTime, msFromHybrid } from '../core/causality/hybrid-clock.ts'
@@ -211,7 +211,10 @@ export class KeyCoordinator {
     const context = given ?? contextOf(found.keyState)
     // A visible version also represents its duplicate attempts, and the client's context may name any of them. A
     // context that has seen a value covers its later touches too.
-    const gone = found.keyState.versions.filter((v) => context.seen.has(v.dot) || context.seen.has(originOf(v)))
+    // In `lww` the attempt that it names may have lost to another, and then only its token shows that they are one write.
+    const gone = found.keyState.versions.filter(
+      (v) => context.seen.has(v.dot) || context.seen.has(originOf(v)) || isObsoleteAttempt(v, context.tokenTombstones),
+    )
     const superseded = versions.filter((shown) =>
       gone.some((v) => v === shown || areDuplicateAttempts(v, shown)),
     ).length

@@ -7,6 +7,7 @@
 import { bucketNameOf } from '../core/bucket-generation.ts'
 import { type Hash64, hash64FromHex, hexOf } from '../core/hash64.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
+import { readOverlapNeeded } from '../core/quorum/guarantee.ts'
 import { effectiveQuorum, resolveQuorum } from '../core/quorum/level.ts'
 import { keyHash, partitionOfHash } from '../core/ring/key-hash.ts'
 import { partitionId } from '../core/ring/partition.ts'
@@ -87,9 +88,8 @@ async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOu
       acknowledged: 0,
       cursor: options.cursor ?? cursors.encode(startOf(0, clusterView.ring.partitions)),
     }
-  const outcome = await new Listing(deps, clusterView, options, cursors, required, { n: settings.n, version }).run(
-    after,
-  )
+  const listing = new Listing(deps, clusterView, options, cursors, required, { n: settings.n, version })
+  const outcome = await listing.run(after)
   if (outcome.type === 'page' && outcome.cursor !== null && start !== null) {
     const offset = offsetOf((cursors.decode(outcome.cursor) as Position).hash)
     const keysBefore = outcome.keys.findLastIndex((key) => offsetOf(keyHash(options.bucket, key)) < offset) + 1
@@ -107,6 +107,8 @@ class Listing {
   readonly #required: number
   readonly #settings: { readonly n: number; readonly version: number }
   readonly #deadlineAt: number
+  /** Some partition was read from a resyncing replica and too few others. */
+  mayMissWrites = false
 
   constructor(
     deps: ListingDeps,
@@ -206,7 +208,7 @@ class Listing {
     after: { readonly hash: string; readonly key: string } | null,
     limit: number,
   ): Promise<PartitionPage> {
-    const { replicas, askPrimary } = this.#deps
+    const { replicas, askPrimary, clock, hedgeMs } = this.#deps
     const { self } = this.#clusterView
     const id = partitionId(partition, this.#settings.n)
     const primaries = this.#clusterView.ring
@@ -223,13 +225,22 @@ class Listing {
       membersDigest: this.#clusterView.membersDigest,
       settingsVersion: this.#settings.version,
     }
-    while (replies.length < this.#required && askable.length > 0) {
-      const batch = askable.splice(0, this.#required - replies.length)
-      for (const reply of await Promise.all(batch.map((primary) => askPrimary(primary, ask, this.#deadlineAt)))) {
-        if (reply && !reply.bootstrapping && isValidPage(reply, after)) replies.push(reply)
+    const bucketW = effectiveQuorum(this.#clusterView.settingsOf(ask.bucket).settings.w, primaries.length)
+    const overlap = readOverlapNeeded(primaries.length, this.#required, bucketW)
+    const overlapMissing = (): number => overlap - replies.filter(({ bootstrapping }) => !bootstrapping).length
+    const missing = (): number => Math.max(this.#required - replies.length, overlapMissing())
+    while (missing() > 0 && askable.length > 0) {
+      // A replica that is asked only in place of a resyncing one gets one hedge delay.
+      const until =
+        replies.length < this.#required ? this.#deadlineAt : Math.min(this.#deadlineAt, clock.monotonic() + hedgeMs)
+      for (const reply of await Promise.all(
+        askable.splice(0, missing()).map((primary) => askPrimary(primary, ask, until)),
+      )) {
+        if (reply && reply.bootstrapping !== true && isValidPage(reply, after)) replies.push(reply)
       }
     }
     if (replies.length < this.#required) return { type: 'lost', acknowledged: replies.length }
+    if (overlapMissing() > 0) this.mayMissWrites = true
     return this.#merge(replies)
   }
 
@@ -282,6 +293,7 @@ class Listing {
     if ('badQuorum' in plan) return null
     const result = await read(this.#deps, plan, null, null)
     if (result.type !== 'read') return null
+    if (result.mayMissWrites) this.mayMissWrites = true
     return shown(result).length > 0
   }
 }

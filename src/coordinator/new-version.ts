@@ -70,7 +70,7 @@ export async function writeNewVersion(
     return 'context-too-large'
   }
   const { result, judgedBy, heldLive } = await write(deps, reach, started, attempt)
-  const isUnproven = prepared?.mayLeaveDuplicate === true
+  const isUnproven = prepared?.mayLeaveDuplicate === true || read?.mayMissWrites === true
   const first = { result, judgedBy, heldLive, attempt, context, isUnproven }
   // A strict read has seen every earlier strict write, and the timestamp follows what it saw.
   const followsAll = read?.guarantee === 'strict' && !isFuture

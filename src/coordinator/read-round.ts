@@ -33,6 +33,8 @@ export interface ReadRoundParams {
   readonly fallbacks: readonly string[]
   readonly required: number
   readonly sloppy: boolean
+  /** How many primaries that are not resyncing should answer. The round waits for them until it hedges. */
+  readonly overlap?: number
   /** Ask all primaries at once instead of only as many as R needs. */
   readonly askAll: boolean
   readonly mustInclude: DotSet | null
@@ -66,6 +68,8 @@ export interface ReadRoundResult {
   readonly contextReached: boolean
   /** The primaries whose answers were merged. */
   readonly primaries: readonly PrimaryAnswer[]
+  /** Some of them are resyncing, and the others are fewer than `overlap`. */
+  readonly mayMissWrites: boolean
   /** The earliest hybrid time among these primaries. All of them have reached it. */
   readonly knownTime: HybridTime
   /** The latest hybrid time among them. It is ahead of this node's clock only if it was too far ahead to be adopted. */
@@ -106,6 +110,8 @@ class ReadRound {
   #expect: ReplicaRead['expect'] = null
   #inProgress = 0
   #fallbackAnswered = false
+  #resyncing = 0
+  #hasHedged = false
   #timer: Timer | null = null
   /** Null once the round has ended. */
   #end: ((result: ReadRoundResult) => void) | null
@@ -142,6 +148,7 @@ class ReadRound {
   #hedge(): void {
     const leftMs = Math.max(0, this.#params.deadlineAt - this.#clock.monotonic())
     this.#timer = this.#clock.after(leftMs, () => this.#giveUp())
+    this.#hasHedged = true
     this.#askEveryone()
   }
 
@@ -158,11 +165,11 @@ class ReadRound {
 
   /** Keeps as many requests in flight as the quorum still needs. */
   #askMore(): void {
-    while (this.#wanted() > this.#inProgress) {
+    while (Math.max(this.#wanted(), this.#overlapMissing()) > this.#inProgress) {
       const primary = this.#nextPrimary()
       if (primary !== undefined) this.#ask(primary, false)
       else {
-        const fallback = this.#nextFallback()
+        const fallback = this.#wanted() > this.#inProgress ? this.#nextFallback() : undefined
         if (fallback === undefined) return
         this.#ask(fallback, true)
       }
@@ -172,6 +179,10 @@ class ReadRound {
   #wanted(): number {
     const missing = repliesMissing(this.#tally, this.#isLive())
     return missing === 0 && !this.#missing.isEmpty ? 1 : missing
+  }
+
+  #overlapMissing(): number {
+    return this.#resyncing === 0 ? 0 : (this.#params.overlap ?? 0) - (this.#primaries.length - this.#resyncing)
   }
 
   #nextPrimary(): string | undefined {
@@ -254,6 +265,7 @@ class ReadRound {
     } else this.#note({ type: 'answered', replica: member, bootstrapping: answer.bootstrapping })
     if (answer.bootstrapping) return
     if (!fallback) this.#primaries.push({ member, answer })
+    if (answer.resyncing) this.#resyncing++
     if (answer.keyState && !answer.same) this.#keyState = union(this.#keyState, answer.keyState, this.#params.conflict)
     if (!fallback && answer.evictedUpTo) this.#evictedUpTo = Math.max(this.#evictedUpTo, answer.evictedUpTo)
     if (this.#evictedUpTo > 0 && greatestTimestamp(this.#keyState.versions) <= this.#evictedUpTo)
@@ -288,7 +300,9 @@ class ReadRound {
       verdict = readVerdict(this.#tally, live)
     }
     if (verdict.state === 'pending') return
-    if (verdict.state === 'met' && !reached && !exhausted && !this.#tally.closed) return
+    const mayMissWrites = this.#overlapMissing() > 0
+    const wantsMore = !reached || (mayMissWrites && !this.#hasHedged)
+    if (verdict.state === 'met' && wantsMore && !exhausted && !this.#tally.closed) return
     // Close the tally, so that further answers are treated as late.
     this.#note({ type: 'deadline' })
     const end = this.#end
@@ -305,6 +319,7 @@ class ReadRound {
       evictedUpTo: this.#evictedUpTo,
       contextReached: reached,
       primaries: this.#primaries,
+      mayMissWrites,
       knownTime,
       latestTime,
       tally: this.#tally,

@@ -13,7 +13,12 @@ import { EMPTY_KEY_STATE, holds, type KeyState } from '../core/causality/key-sta
 import { sameVersions } from '../core/causality/key-state-digest.ts'
 import { policyOf } from '../core/causality/merge-policy.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
-import { readGuarantee, strictPrimariesNeeded } from '../core/quorum/guarantee.ts'
+import {
+  readGuarantee,
+  readOverlapNeeded,
+  strictPrimariesNeeded,
+  VOLATILE_QUORUM_MS_MAX,
+} from '../core/quorum/guarantee.ts'
 import { readVerdict } from '../core/quorum/read-tally.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Explanation } from './explanation.ts'
@@ -44,6 +49,8 @@ export interface ReadResult {
   readonly guarantee: Guarantee
   readonly replied: number
   readonly hinted: number
+  /** The read relies on a resyncing replica, so a write that is based on it is not strict either. */
+  readonly mayMissWrites: boolean
 }
 
 // Each extra round needs a concurrent write or an expiry during the previous one.
@@ -57,6 +64,7 @@ export async function read(
 ): Promise<ReadResult | Failure> {
   for (let round = 1; ; round++) {
     const digest = deps.clusterView()?.membersDigest
+    const startedAt = deps.clock.monotonic()
     const result = await oneRound(deps, plan, mustInclude, explanation, round > 1)
     const failure = failureOf(plan, result, explanation)
     if (failure) return failure
@@ -106,7 +114,7 @@ export async function read(
       bucketW: plan.bucketW,
       primariesCounted: counts.primaries,
       fallbackCount: counts.fallbackCount,
-      primariesHolding: isStrictHere && isHeldThere ? holding : 0,
+      primariesHolding: isStrictHere && isHeldThere && isPrompt(deps, plan, startedAt) ? holding : 0,
     })
     return {
       type: 'read',
@@ -116,8 +124,14 @@ export async function read(
       guarantee,
       replied: counts.counted.length,
       hinted: counts.fallbackCount,
+      mayMissWrites: result.mayMissWrites,
     }
   }
+}
+
+/** Whether the replies that were collected since `startedAt` still prove what their replicas hold. */
+export function isPrompt({ clock }: Pick<ReadingDeps, 'clock'>, { settings }: Plan, startedAt: number): boolean {
+  return settings.durability !== 'memory' || clock.monotonic() - startedAt <= VOLATILE_QUORUM_MS_MAX
 }
 
 // Each extra round needs another settings change during the previous one.
@@ -169,6 +183,7 @@ function oneRound(
       fallbacks: plan.fallbacks,
       required: plan.r,
       sloppy: plan.sloppy,
+      overlap: readOverlapNeeded(plan.n, plan.r, plan.bucketW),
       askAll: again || asksAll(deps, plan),
       mustInclude,
       trace: plan.options.trace ?? null,
@@ -223,7 +238,8 @@ function failureOf(plan: Plan, result: ReadRoundResult, explanation: Explanation
 
 function wantsStrict(plan: Plan, result: ReadRoundResult): boolean {
   const { counts } = result.verdict
-  return counts.fallbackCount === 0 && counts.primaries >= plan.r && plan.r + plan.bucketW > plan.n
+  const overlaps = plan.r + plan.bucketW > plan.n && !result.mayMissWrites
+  return counts.fallbackCount === 0 && counts.primaries >= plan.r && overlaps
 }
 
 interface WrittenBack {

@@ -52,6 +52,8 @@ export type ReadAnswer =
       /** The part of the required context that the replica has not seen. */
       readonly missing: DotSet
       readonly bootstrapping: boolean
+      /** The replica may lack writes that it has acknowledged (replica/resync-state.ts). */
+      readonly resyncing?: boolean
       /**
        * The state predates the current membership change, so streaming delivers it to the new primaries before they
        * serve reads.
@@ -128,14 +130,15 @@ export function remoteWriteAnswer({ keyState }: OutgoingWrite, reply: BatchedWri
     siblings,
     context: reply.context && decodeDotSet(reply.context),
     refused: reply.refusedDots ? dotsAmong(keyState, decodeDotSet(reply.refusedDots)) : NO_DOTS,
-    bootstrapping: reply.bootstrapping,
+    bootstrapping: reply.bootstrapping === true,
+    resyncing: reply.bootstrapping === 'resyncing',
   }
 }
 
 export function localReadAnswer(localRead: LocalReadResult, time: HybridTime): ReadAnswer {
   if (localRead.type === 'refused') return localRead
-  const { keyState, missing, bootstrapping, predatesMove, evictedUpTo } = localRead
-  return { type: 'answered', keyState, same: false, missing, bootstrapping, predatesMove, evictedUpTo, time }
+  const { keyState, missing, bootstrapping, resyncing, predatesMove, evictedUpTo } = localRead
+  return { type: 'answered', keyState, same: false, missing, bootstrapping, resyncing, predatesMove, evictedUpTo, time }
 }
 
 export function remoteReadAnswer(expect: ReplicaRead['expect'], reply: ReadReply, time: HybridTime): ReadAnswer {
@@ -145,7 +148,8 @@ export function remoteReadAnswer(expect: ReplicaRead['expect'], reply: ReadReply
     keyState: same ? expect.keyState : reply.keyState && decodeKeyState(reply.keyState),
     same,
     missing: reply.missing ? decodeDotSet(reply.missing) : NOTHING_MISSING,
-    bootstrapping: reply.bootstrapping,
+    bootstrapping: reply.bootstrapping === true,
+    resyncing: reply.bootstrapping === 'resyncing',
     predatesMove: reply.predatesMove,
     evictedUpTo: evictedUpToIn(reply.digest),
     // Use the time that the replica reports: it does not adopt the time in the request if that is too far ahead.
@@ -166,6 +170,7 @@ export function batchedReadAnswer(
       same: result === true,
       missing: NOTHING_MISSING,
       bootstrapping: false,
+      resyncing: false,
       predatesMove: false,
       evictedUpTo: result === true ? undefined : evictedUpToIn(result.digest),
       time,

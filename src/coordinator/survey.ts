@@ -13,7 +13,7 @@ export interface Survey {
   readonly evictedUpTo: HybridTime
   /** The number of complete primaries that answered. */
   readonly replied: number
-  /** They overlap the quorum of every strict write. */
+  /** Those that are not resyncing overlap the quorum of every strict write. */
   readonly isConclusive: boolean
   readonly answers: readonly { readonly node: string; readonly answer: string }[]
 }
@@ -36,13 +36,14 @@ export function survey({ replicas, clock, hedgeMs }: SurveyDeps, plan: Plan): Pr
   let keyState = EMPTY_KEY_STATE
   let evictedUpTo = 0
   let replied = 0
+  let witnesses = 0
   let open = plan.primaries.length
   return new Promise((resolve) => {
     const end = (): void => {
       open = 0
       timer.cancel()
       const answers = [...states].map(([node, answer]) => ({ node, answer }))
-      resolve({ keyState, evictedUpTo, replied, isConclusive: replied >= enough, answers })
+      resolve({ keyState, evictedUpTo, replied, isConclusive: witnesses >= enough, answers })
     }
     let timer = clock.after(leftMs(), end)
     const note = (member: string, state: string): void => {
@@ -61,7 +62,8 @@ export function survey({ replicas, clock, hedgeMs }: SurveyDeps, plan: Plan): Pr
         if (answer.bootstrapping) return note(member, 'filling')
         if (answer.keyState) keyState = mergeKeyStates(keyState, answer.keyState, 'lww')
         evictedUpTo = Math.max(evictedUpTo, answer.evictedUpTo ?? 0)
-        if (++replied === enough) {
+        replied++
+        if (!answer.resyncing && ++witnesses === enough) {
           timer.cancel()
           timer = clock.after(Math.min(hedgeMs, leftMs()), end)
         }

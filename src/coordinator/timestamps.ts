@@ -18,6 +18,7 @@ import { compareByTimestamp, greatestTimestamp, type Version } from '../core/cau
 import { EMPTY_KEY_STATE, mergeKeyStates, type KeyState, writeKeyState } from '../core/causality/key-state.ts'
 import { policyOf } from '../core/causality/merge-policy.ts'
 import { strictPrimariesNeeded } from '../core/quorum/guarantee.ts'
+import type { Written } from '../replica/written.ts'
 import type { Plan } from './plan.ts'
 import { readCurrent } from './put-base.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
@@ -121,14 +122,12 @@ export interface OrderCheck extends Known {
  */
 export function isProvenLatest(plan: Plan, { written }: WriteRoundResult): boolean {
   if (written.some(({ refused }) => refused.length > 0)) return false
-  return (
-    written.every(({ bootstrapping }) => !bootstrapping) || witnessesOf(plan, written).size >= witnessesNeeded(plan)
-  )
+  return written.every(knowsEarlierWrites) || witnessesOf(plan, written).size >= witnessesNeeded(plan)
 }
 
 /**
- * Finds what an `lww` write lost to. Asks the replicas that rejected it. A bootstrapping replica accepts a write
- * without knowing the earlier ones, so the remaining primaries are asked too if too few complete ones have answered.
+ * Finds what an `lww` write lost to. Asks the replicas that rejected it. A bootstrapping or resyncing replica
+ * accepts a write without knowing the earlier ones, so the remaining primaries are asked too if too few others have answered.
  */
 export async function checkOrder(deps: TimestampDeps, plan: Plan, { written }: WriteRoundResult): Promise<OrderCheck> {
   const witnesses = witnessesOf(plan, written)
@@ -140,7 +139,7 @@ export async function checkOrder(deps: TimestampDeps, plan: Plan, { written }: W
     if (answer.type !== 'answered') return
     if (answer.keyState) keyState = mergeKeyStates(keyState, answer.keyState, 'lww')
     evictedUpTo = Math.max(evictedUpTo, answer.evictedUpTo ?? 0)
-    if (!answer.bootstrapping && plan.primaries.includes(member)) witnesses.add(member)
+    if (knowsEarlierWrites(answer) && plan.primaries.includes(member)) witnesses.add(member)
   }
   await Promise.all(written.filter(({ refused }) => refused.length > 0).map(({ member }) => ask(member)))
   // Replicas have different marks, and each would evict the write on arrival unless it follows theirs.
@@ -149,11 +148,15 @@ export async function checkOrder(deps: TimestampDeps, plan: Plan, { written }: W
   return { keyState, evictedUpTo, isConclusive: witnesses.size >= needed }
 }
 
+function knowsEarlierWrites({ bootstrapping, resyncing }: Pick<Written, 'bootstrapping' | 'resyncing'>): boolean {
+  return !bootstrapping && !resyncing
+}
+
 /** The complete primaries that accepted the write as their latest version. */
 function witnessesOf(plan: Plan, written: WriteRoundResult['written']): Set<string> {
-  const accepted = written.filter(({ member, bootstrapping, refused }) => {
-    return !bootstrapping && refused.length === 0 && plan.primaries.includes(member)
-  })
+  const accepted = written.filter(
+    (one) => knowsEarlierWrites(one) && one.refused.length === 0 && plan.primaries.includes(one.member),
+  )
   return new Set(accepted.map(({ member }) => member))
 }
 

@@ -10,7 +10,7 @@ import { holds } from '../core/causality/key-state.ts'
 import { entityTag } from '../core/causality/key-state-digest.ts'
 import { isLive, type Version } from '../core/causality/version.ts'
 import type { Written } from '../replica/written.ts'
-import { answerContext, contextOf, fits, lost, shown, writeReceipt } from './answers.ts'
+import { answerContext, contextOf, fits, lost, notStrict, shown, writeReceipt } from './answers.ts'
 import type { WrittenVersion } from './new-version.ts'
 import type { DeleteOutcome, PutOptions, PutOutcome, Receipt, Stored } from './operations.ts'
 import { read, type ReadingDeps, type ReadResult } from './reading.ts'
@@ -95,7 +95,7 @@ function isRefused(written: readonly Written[], { dot }: Version): boolean {
 
 function receiptOfVersion({ judgedBy, result, isUnproven }: WrittenVersion): Receipt {
   const receipt = writeReceipt(judgedBy, result)
-  return isUnproven && receipt.guarantee === 'strict' ? { ...receipt, guarantee: 'eventual' } : receipt
+  return isUnproven ? notStrict(receipt) : receipt
 }
 
 /** Includes what the replicas reported, if that still fits in a token. */

@@ -5,6 +5,7 @@
 // Invariant: if any replica may hold the write, every primary that did not acknowledge it gets a hint, kept by a
 // fallback or by this node. A touch is the exception: it is left to read repair and anti-entropy.
 
+import { VOLATILE_QUORUM_MS_MAX } from '../core/quorum/guarantee.ts'
 import {
   beginWrite,
   type PendingPrimaries,
@@ -50,6 +51,11 @@ export interface WriteRoundResult {
   readonly hinted: readonly PriorState[]
   readonly tally: WriteTally<RefusalReason>
   /**
+   * The primaries whose acknowledgements count towards W but not towards a strict receipt: those that are resyncing, or
+   * all of them if a write to memory was too slow.
+   */
+  readonly doubted?: readonly string[]
+  /**
    * Reachable replicas that were skipped because of `nothingToSend`. Errors list them separately, since they are not
    * the cause.
    */
@@ -78,6 +84,7 @@ export function writeRound(
 }
 
 const NONE: ReadonlySet<string> = new Set()
+const NO_MEMBERS: readonly string[] = []
 
 class WriteRound {
   readonly #deps: RoundDeps
@@ -99,6 +106,11 @@ class WriteRound {
   /** Null once the verdict has been delivered. */
   #verdict: ((result: WriteRoundResult) => void) | null
   #isComplete = false
+  readonly #startedAt: number
+  /** Null unless a resyncing replica has acknowledged. */
+  #resyncing: string[] | null = null
+  /** Limits the wait for an acknowledgement in place of a resyncing replica's. */
+  #strictTimer: Timer | 'elapsed' | null = null
 
   constructor(
     deps: RoundDeps,
@@ -117,6 +129,7 @@ class WriteRound {
     const { primaries, fallbacks, required, sloppy, moving } = params
     const quorum = { primaries, fallbacks, required, sloppy, durable: false }
     this.#tally = beginWrite(moving ? { ...quorum, moving } : quorum)
+    this.#startedAt = write.durable ? 0 : deps.clock.monotonic()
   }
 
   run(): void {
@@ -208,6 +221,7 @@ class WriteRound {
     switch (answer.type) {
       case 'written':
         this.#written.push(acknowledgementOf(member, answer))
+        if (answer.resyncing) this.#resyncing = [...(this.#resyncing ?? []), member]
         this.#note({ type: 'acknowledged', replica: member, durable: answer.durable })
         return
       case 'hinted':
@@ -308,12 +322,33 @@ class WriteRound {
     // prove.
     const isOpen = verdict.state === 'pending' || (verdict.state === 'lost' && mayProveNotApplied(this.#tally))
     if (isOpen && this.#inProgress > 0) return
+    if (verdict.state === 'met' && this.#awaitsStrictQuorum()) return
     const tally = verdict.state === 'pending' ? tallyWrite(this.#tally, { type: 'deadline' }) : this.#tally
     const final = verdict.state === 'pending' ? writeVerdict(tally) : verdict
     if (final.state === 'pending') return
     this.#verdict = null
     const notAsked = this.#notAsked ?? NONE
-    callback({ verdict: final, written: this.#written.slice(), hinted: this.#hinted.slice(), tally, notAsked })
+    if (this.#strictTimer !== 'elapsed') this.#strictTimer?.cancel()
+    const written = this.#written.slice()
+    const isSlow = !this.#write.durable && this.#deps.clock.monotonic() - this.#startedAt > VOLATILE_QUORUM_MS_MAX
+    const doubted = isSlow ? written.map(({ member }) => member) : (this.#resyncing ?? NO_MEMBERS)
+    callback({ verdict: final, written, hinted: this.#hinted.slice(), tally, doubted, notAsked })
+  }
+
+  /** If W was met only with a resyncing replica, the primaries that have not answered yet get one hedge delay. */
+  #awaitsStrictQuorum(): boolean {
+    const { required, primaries } = this.#params
+    if (this.#resyncing === null || this.#strictTimer === 'elapsed' || this.#tally.closed) return false
+    const missing = required - (this.#written.length - this.#resyncing.length)
+    const open = this.#tally.replicas.filter(
+      ({ replica, state }) => state === 'in-flight' && primaries.includes(replica),
+    )
+    if (missing <= 0 || missing > open.length) return false
+    this.#strictTimer ??= this.#deps.clock.after(this.#hedgeDelayMs(), () => {
+      this.#strictTimer = 'elapsed'
+      this.#conclude()
+    })
+    return true
   }
 
   /**
@@ -349,8 +384,8 @@ function isClockAhead(answer: WriteAnswer): boolean {
 
 /** A spread that adds a property is several times slower. */
 function acknowledgementOf(member: string, written: Written): Acknowledgement {
-  const { type, stored, durable, heldLive, siblings, context, refused, bootstrapping } = written
-  return { member, type, stored, durable, heldLive, siblings, context, refused, bootstrapping }
+  const { type, stored, durable, heldLive, siblings, context, refused, bootstrapping, resyncing } = written
+  return { member, type, stored, durable, heldLive, siblings, context, refused, bootstrapping, resyncing }
 }
 
 function explain(answer: WriteAnswer): string {

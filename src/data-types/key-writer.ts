@@ -4,7 +4,15 @@
 // Invariants: this node has at most one write per key in progress, and an actor adds to its share of a counter only while
 // this node's own record holds all of that actor's earlier writes.
 
-import { contextOf, emptyResult, lost, preconditionFails, readReceipt, writeReceipt } from '../coordinator/answers.ts'
+import {
+  contextOf,
+  emptyResult,
+  lost,
+  notStrict,
+  preconditionFails,
+  readReceipt,
+  writeReceipt,
+} from '../coordinator/answers.ts'
 import { Explanation } from '../coordinator/explanation.ts'
 import type { KeyCoordinatorDeps } from '../coordinator/key-coordinator.ts'
 import type { Failure, KeyOptions, PutOptions } from '../coordinator/operations.ts'
@@ -173,7 +181,11 @@ export class KeyWriter<State> {
     if (ownsShare && wasSent && !replica.missing(plan.name, DotSet.of(version.dot)).isEmpty)
       dotAllocator.renew(partition)
 
-    const reported = { ...diagnostics, receipt: writeReceipt(judgedBy, result) }
+    const written = writeReceipt(judgedBy, result)
+    const reported = {
+      ...diagnostics,
+      receipt: found.type === 'read' && found.mayMissWrites ? notStrict(written) : written,
+    }
     const failure = result.verdict.state === 'lost' ? lost(judgedBy, result, reported) : null
     const last = [...applied.keys()].at(-1)
     for (const [job, after] of applied) {

@@ -178,6 +178,9 @@ const repairFields = {
   running: Type.Boolean(),
   rounds: count,
   filling: Type.Integer({ description: 'Partitions that this node is still bootstrapping.' }),
+  resyncingWith: Type.Array(Type.String(), {
+    description: 'After an unclean shutdown, the members that this node has not synced with yet.',
+  }),
   comparisons: Type.Integer({ minimum: 0, description: 'Anti-entropy syncs.' }),
   keysRepaired: count,
   bytesSent: count,

@@ -178,6 +178,8 @@ export interface RepairStatus {
   readonly rounds: number
   /** The number of local partitions that are still bootstrapping. */
   readonly filling: number
+  /** After an unclean shutdown, the members that this node has not synced with yet. */
+  readonly resyncingWith: readonly string[]
   readonly comparisons: number
   readonly keysRepaired: number
   /** The size of all anti-entropy requests and replies, whichever node started the sync. */

@@ -39,7 +39,7 @@ import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import { CoarseClock } from '../link/coarse-clock.ts'
 import { afterMicrotasks } from '../link/outbox.ts'
 import { BATCH_LEVEL } from '../protocol/batch-messages.ts'
-import type { ListReply } from '../protocol/messages.ts'
+import { type ListReply, RESYNC_LEVEL } from '../protocol/messages.ts'
 import { listKeys, type ListQuestion } from '../replica/list.ts'
 import { registerReplicaHandlers } from '../replica/peer-handlers.ts'
 import { ReplicaService } from '../replica/replica-service.ts'
@@ -85,11 +85,17 @@ export function buildDataPlane(
     replica,
     storage,
     serving: lifecycle.serving,
+    isResyncing: (partition) => below.resync.isResyncing(partition),
   })
-  const listHere = (question: ListQuestion, budgetMs: number): Promise<ListReply> =>
-    service.synced(listKeys({ storage, bootstrap, hybrid, clock }, question), budgetMs)
+  const listHere = (question: ListQuestion, budgetMs: number): Promise<ListReply> => {
+    const page = listKeys({ storage, bootstrap, hybrid, clock }, question)
+    const isResyncing =
+      !page.bootstrapping && service.isResyncing(question.partition, buckets.settingsOf(question.bucket).settings)
+    return service.synced(isResyncing ? { ...page, bootstrapping: 'resyncing' } : page, budgetMs)
+  }
+  const knowsResync = (member: string): boolean => below.featureLevels.of(member) >= RESYNC_LEVEL
   const settingsVersionOf = (bucket: string): number => buckets.settingsOf(bucket).version
-  registerReplicaHandlers(below.requests, { service, listHere, settingsVersionOf })
+  registerReplicaHandlers(below.requests, { service, listHere, settingsVersionOf, knowsResync })
   below.requests.registerGuarded('buckets', () => bucketsHeldHere(below))
 
   const { hybridNow } = below.peerClocks

@@ -113,6 +113,8 @@ export function buildRepairLayer(
     storage,
     links,
     bootstrap,
+    resync: below.resync,
+    hasMemoryBucket: () => below.buckets.configured.values().some(({ settings }) => settings.durability === 'memory'),
     antiEntropy,
     rebuildTracker,
     handoff,

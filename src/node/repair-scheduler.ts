@@ -20,6 +20,7 @@ import type { PartitionHandoff } from '../repair/partition-handoff.ts'
 import type { RebuildTracker } from '../repair/rebuild-tracker.ts'
 import type { BootstrapState } from '../replica/bootstrap-state.ts'
 import type { PartitionIndexes } from '../replica/partition-index.ts'
+import type { ResyncState } from '../replica/resync-state.ts'
 import type { Storage } from '../storage/storage.ts'
 import type { Progress, RepairStatus } from './api.ts'
 import type { Background } from './background.ts'
@@ -32,6 +33,8 @@ export interface RepairSchedulerDeps {
   readonly storage: Storage
   readonly links: PeerLinks
   readonly bootstrap: BootstrapState
+  readonly resync: ResyncState
+  readonly hasMemoryBucket: () => boolean
   readonly antiEntropy: AntiEntropy
   readonly rebuildTracker: RebuildTracker
   readonly handoff: HintDelivery
@@ -132,7 +135,7 @@ export class RepairScheduler {
         beatsWithJoiningNodes = clusterView().ring.hasJoiningNodes ? beatsWithJoiningNodes + 1 : 0
         const mayMoreJoin =
           beatsWithJoiningNodes > 0 && beatsWithJoiningNodes <= JOINING_NODES_BEATS && !bootstrap.isOfStorage
-        if (bootstrap.isActive && !mayMoreJoin) await this.#roundWithAll()
+        if (bootstrap.isActive ? !mayMoreJoin : this.#isResyncDue) await this.#roundWithAll()
       })
       background.every('actor retirement', timings.heartbeatMs, async () => {
         // The epoch cannot end while a member is unreachable, so do not sync on every heartbeat until it is back.
@@ -197,6 +200,12 @@ export class RepairScheduler {
     return failed
   }
 
+  /** Only buckets with `memory` durability gain from a resync before the next regular round. */
+  get #isResyncDue(): boolean {
+    const { resync, links, hasMemoryBucket } = this.#deps
+    return resync.untried.some((member) => links.reachable(member)) && hasMemoryBucket()
+  }
+
   get #areAllReachable(): boolean {
     const { links, clusterView } = this.#deps
     const { ring, self } = clusterView()
@@ -211,7 +220,7 @@ export class RepairScheduler {
   }
 
   async #sequentialRounds(): Promise<readonly string[]> {
-    const { links, options, antiEntropy } = this.#deps
+    const { links, options, antiEntropy, resync } = this.#deps
     const { ring, self, participants } = this.#deps.clusterView()
     const failed: string[] = []
     this.#rounds++
@@ -219,12 +228,14 @@ export class RepairScheduler {
     for (const peer of this.#peers.keys()) if (!others.includes(peer)) this.#peers.delete(peer)
     // Members that are being removed take no part in syncs.
     if (!others.some((member) => participants.includes(member))) await antiEntropy.singleNodeRound()
+    resync.finishIfSynced()
     // Start at a random peer, so that the nodes do not all sync with the same one first.
     const from = Math.floor(options.random.next() * others.length)
     for (const peer of [...others.slice(from), ...others.slice(0, from)]) {
       if (!links.reachable(peer)) continue
       try {
         const outcome = await antiEntropy.round(peer)
+        resync.noteRound(peer, outcome)
         this.#comparisons++
         this.#keysRepaired += outcome.keysMerged
         const lastAt = options.clock.monotonic()
@@ -307,6 +318,7 @@ export class RepairScheduler {
       running: this.#round !== null,
       rounds: this.#rounds,
       filling: this.progress.open,
+      resyncingWith: this.#deps.resync.awaited,
       comparisons: this.#comparisons,
       keysRepaired: this.#keysRepaired,
       bytesSent: repairBytes(links.counters.sent),

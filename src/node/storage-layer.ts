@@ -6,6 +6,7 @@ import { WritesInProgress } from '../coordinator/writes-in-progress.ts'
 import { BootstrapState } from '../replica/bootstrap-state.ts'
 import { PartitionIndexes } from '../replica/partition-index.ts'
 import { Replica } from '../replica/replica.ts'
+import { ResyncState } from '../replica/resync-state.ts'
 import { Storage } from '../storage/storage.ts'
 import type { LifecycleHooks } from './lifecycle-hooks.ts'
 import type { NodeOptions } from './options.ts'
@@ -20,6 +21,7 @@ export interface StorageLayer {
   readonly clusterViewCache: ClusterViewCache
   readonly indexes: PartitionIndexes
   readonly bootstrap: BootstrapState
+  readonly resync: ResyncState
   readonly replica: Replica
   /** Writes coordinated here; they continue after the client has its answer. */
   readonly writes: WritesInProgress
@@ -27,6 +29,7 @@ export interface StorageLayer {
 
 export async function openStorageLayer(options: NodeOptions, lifecycle: LifecycleHooks): Promise<StorageLayer> {
   const { clock, random, logger, disk, limits, timings, processMemory, collectGarbage } = options
+  const startedAt = clock.monotonic()
   const storage = await Storage.open({ disk, clock, random, logger, processMemory, collectGarbage, ...limits })
   const recoveredLsn = storage.lastLsn
   storage.onFailed(lifecycle.onStorageFailed)
@@ -38,6 +41,12 @@ export async function openStorageLayer(options: NodeOptions, lifecycle: Lifecycl
     () => clusterViewCache.table?.params.partitions ?? options.partitions,
   )
   const bootstrap = new BootstrapState(storage, clusterViewCache.current)
+  const resync = new ResyncState({
+    storage,
+    clusterView: clusterViewCache.required,
+    startedAt,
+    onSynced: () => logger.info({}, 'synced with all members since the unclean shutdown'),
+  })
   const replica = new Replica({
     storage,
     indexes,
@@ -63,6 +72,7 @@ export async function openStorageLayer(options: NodeOptions, lifecycle: Lifecycl
     clusterViewCache,
     indexes,
     bootstrap,
+    resync,
     replica,
     writes: new WritesInProgress(),
   }

@@ -21,6 +21,7 @@ import {
   BOOLEAN,
   HASH,
   INTEGER,
+  type Field,
   type Layout,
   listOf,
   nullable,
@@ -35,7 +36,16 @@ import {
   trueOr,
   tuple,
 } from './layout.ts'
-import type { RefusalReason, Reply, ReplyOf, Request, RequestOf, WriteReply, WriteRequest } from './messages.ts'
+import type {
+  Bootstrapping,
+  RefusalReason,
+  Reply,
+  ReplyOf,
+  Request,
+  RequestOf,
+  WriteReply,
+  WriteRequest,
+} from './messages.ts'
 import { VITALS } from './vitals-messages.ts'
 
 // Enumerations travel as their position in these lists: append only.
@@ -61,6 +71,12 @@ const KEY = textOf(KEY_BYTES_MAX, 1)
 const KEY_OR_EMPTY = textOf(KEY_BYTES_MAX)
 const LABEL = textOf(LABEL_BYTES_MAX)
 
+const RESYNCING = 2
+const BOOTSTRAPPING: Field<Bootstrapping> = {
+  parse: (fields, at) => (fields[at] === RESYNCING ? 'resyncing' : BOOLEAN.parse(fields, at)),
+  pack: (state) => (state === 'resyncing' ? RESYNCING : state),
+}
+
 const WRITTEN: Layout<BatchedWrite> = {
   outcome: oneOf(OUTCOMES),
   durable: BOOLEAN,
@@ -68,7 +84,7 @@ const WRITTEN: Layout<BatchedWrite> = {
   siblings: INTEGER,
   context: nullable(BINARY),
   refusedDots: nullable(BINARY),
-  bootstrapping: BOOLEAN,
+  bootstrapping: BOOTSTRAPPING,
 }
 const BATCH = {
   bucket: BUCKET,
@@ -119,7 +135,7 @@ const MESSAGES: Table = {
       digest: LABEL,
       keyState: nullable(SPLIT_BINARY),
       missing: nullable(BINARY),
-      bootstrapping: BOOLEAN,
+      bootstrapping: BOOTSTRAPPING,
       predatesMove: OPTIONAL_FLAG,
     },
   },
@@ -135,7 +151,7 @@ const MESSAGES: Table = {
       settingsVersion: AMOUNT,
     },
     reply: {
-      bootstrapping: BOOLEAN,
+      bootstrapping: BOOTSTRAPPING,
       keys: listOf(tuple<ListedKey>({ hash: HASH, key: KEY, digest: LABEL, live: BOOLEAN })),
       more: BOOLEAN,
     },

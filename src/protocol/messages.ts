@@ -23,6 +23,15 @@ export const PROTOCOL_VERSION = 9
 /** The first protocol version that understands `ReadReply.predatesMove`. */
 export const PREDATES_MOVE_SINCE = 9
 
+/** The first feature level that understands `'resyncing'` in a reply. */
+export const RESYNC_LEVEL = 2
+
+/**
+ * Whether the replica is bootstrapping. `'resyncing'`: it is not, but it may lack writes to this bucket that it has
+ * acknowledged (replica/resync-state.ts).
+ */
+export type Bootstrapping = boolean | 'resyncing'
+
 /** The bit in a length prefix that marks one part of a large frame. */
 export const PART = 0x8000_0000
 /** The wire size of a length (see link/framing.ts) and of the CRC-32 before each body. */
@@ -274,7 +283,7 @@ export interface WriteReply {
    * The encoded dots of the key state that this replica has dropped as superseded (a read leaves them out), or null.
    */
   readonly refusedDots: Uint8Array | null
-  readonly bootstrapping: boolean
+  readonly bootstrapping: Bootstrapping
 }
 
 export interface ReadReply {
@@ -294,7 +303,7 @@ export interface ReadReply {
    */
   readonly missing: Uint8Array | null
   /** The reply of a bootstrapping replica does not count towards R and is not merged. */
-  readonly bootstrapping: boolean
+  readonly bootstrapping: Bootstrapping
   /**
    * The partition is moving and this state predates the move, so streaming delivers it to the new primary replicas
    * before they serve reads.
@@ -304,7 +313,7 @@ export interface ReadReply {
 
 export interface ListReply {
   readonly type: 'list'
-  readonly bootstrapping: boolean
+  readonly bootstrapping: Bootstrapping
   /** In order. `digest` is the same as in `ReadReply`, so keys on which the replicas agree need no further read. */
   readonly keys: readonly {
     readonly hash: string

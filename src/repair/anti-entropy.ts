@@ -18,6 +18,7 @@ import type { Peers } from '../link/peers.ts'
 import type { SyncReply, ReplyOf, Request } from '../protocol/messages.ts'
 import type { BootstrapState } from '../replica/bootstrap-state.ts'
 import type { KeyName } from '../replica/replica.ts'
+import type { FinishedRound } from '../replica/resync-state.ts'
 import { EvictedWrites } from './evicted-writes.ts'
 import { digestOf, entriesFor, packEntries, unpackPartitions } from './sync-digests.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
@@ -40,7 +41,7 @@ export interface AntiEntropyDeps extends SyncServiceDeps {
   readonly onBallotFloor?: (ballot: number) => void
 }
 
-export interface RoundOutcome {
+export interface RoundOutcome extends FinishedRound {
   readonly differing: number
   readonly keysMerged: number
 }
@@ -69,13 +70,14 @@ export class AntiEntropy {
   async round(peer: string): Promise<RoundOutcome> {
     const { bootstrap } = this.#deps
     this.#rebuildTracker.resetIfRestarted()
-    const { syncDigest } = this.#clusterView()
+    const { syncDigest, membersDigest } = this.#clusterView()
+    const startedAt = this.#deps.clock.monotonic()
     this.#isPartial = bootstrap.isActive
     const partitions = await this.#differingWith(peer)
     const keysMerged = await this.#syncAll(peer, partitions)
     if (!this.#isPartial && this.#clusterView().syncDigest === syncDigest) this.#syncedIn.set(peer, syncDigest)
     await this.#rebuildTracker.noteCompared(peer)
-    return { differing: partitions.length, keysMerged }
+    return { differing: partitions.length, keysMerged, startedAt, membersDigest, isWhole: !this.#isPartial }
   }
 
   /** Replaces a round when there is no other member. The local data is then complete by definition. */

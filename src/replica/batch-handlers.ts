@@ -21,7 +21,11 @@ import type { Written } from './written.ts'
 /** A reply takes no further key state beyond this. */
 const REPLY_BYTES_MAX = 1 << 20
 
-export function registerBatchHandlers(requests: PeerRequests, service: ReplicaService): void {
+export function registerBatchHandlers(
+  requests: PeerRequests,
+  service: ReplicaService,
+  knowsResync: (member: string) => boolean,
+): void {
   requests.registerDirect('read-batch', (_from, request) => {
     let bytes = 0
     const results = namesOf(request, request.expectDigests).map((name, at): ReadBatchReply['results'][number] => {
@@ -44,12 +48,15 @@ export function registerBatchHandlers(requests: PeerRequests, service: ReplicaSe
       keyState: decodeKeyState(request.keyStates[at] as Uint8Array),
     }))
     const written = service.writeAll(from.name, writes, request, { durable: request.durable, budgetMs })
-    return written instanceof Promise ? written.then(writeBatchReply) : writeBatchReply(written)
+    const knows = (): boolean => knowsResync(from.name)
+    return written instanceof Promise
+      ? written.then((all) => writeBatchReply(all, knows))
+      : writeBatchReply(written, knows)
   })
 }
 
-function writeBatchReply(written: readonly (Written | null)[]): WriteBatchReply {
-  return { type: 'write-batch', results: written.map((one) => one && acknowledgementOf(one)) }
+function writeBatchReply(written: readonly (Written | null)[], knowsResync: () => boolean): WriteBatchReply {
+  return { type: 'write-batch', results: written.map((one) => one && acknowledgementOf(one, knowsResync)) }
 }
 
 function namesOf(

@@ -19,18 +19,19 @@ import { registerBatchHandlers } from './batch-handlers.ts'
 import type { ListQuestion } from './list.ts'
 import type { WriteResult } from './replica.ts'
 import type { HintResult, LocalReadResult, ReplicaService } from './replica-service.ts'
-import { acknowledgementOf, digestOfRead } from './replies.ts'
+import { acknowledgementOf, bootstrappingFor, digestOfRead } from './replies.ts'
 
 export interface ReplicaHandlerDeps {
   readonly service: ReplicaService
   readonly settingsVersionOf: (bucket: string) => number
   /** Resolves once the listed state is durable. */
   readonly listHere: (question: ListQuestion, budgetMs: number) => Promise<ListReply>
+  readonly knowsResync: (member: string) => boolean
 }
 
 export function registerReplicaHandlers(requests: PeerRequests, deps: ReplicaHandlerDeps): void {
-  const { service, settingsVersionOf, listHere } = deps
-  registerBatchHandlers(requests, service)
+  const { service, settingsVersionOf, listHere, knowsResync } = deps
+  registerBatchHandlers(requests, service, knowsResync)
 
   requests.registerDirect('write', (from, request, budgetMs) => {
     const { intent, durable, hintFor } = request
@@ -40,24 +41,28 @@ export function registerReplicaHandlers(requests: PeerRequests, deps: ReplicaHan
     if (hintFor !== null)
       return service.hint(request, keyState, request, hintFor, options).then((held) => hintReply(requests, held))
     const result = service.write(from.name, request, keyState, request, options)
-    return result instanceof Promise ? result.then((done) => writeReply(requests, done)) : writeReply(requests, result)
+    const knows = (): boolean => knowsResync(from.name)
+    return result instanceof Promise
+      ? result.then((done) => writeReply(requests, done, knows))
+      : writeReply(requests, result, knows)
   })
 
-  requests.registerDirect('read', ({ version }, request, budgetMs) => {
+  requests.registerDirect('read', ({ name, version }, request, budgetMs) => {
     const mustInclude = request.mustInclude === null ? null : decodeDotSet(request.mustInclude)
     const localRead = request.fallback
       ? service.readHints(request, request, mustInclude, budgetMs)
       : service.localRead(request, request, mustInclude, budgetMs)
-    if (!(localRead instanceof Promise)) return readReply(requests, version, request, localRead)
-    return localRead.then((seen) => readReply(requests, version, request, seen)).catch(refusalFor)
+    const knows = (): boolean => knowsResync(name)
+    if (!(localRead instanceof Promise)) return readReply(requests, version, request, localRead, knows)
+    return localRead.then((seen) => readReply(requests, version, request, seen, knows)).catch(refusalFor)
   })
 
   // Under other settings the bucket's keys are in other partitions, and this one would be reported as empty.
-  requests.registerGuarded('list', (_from, request, budgetMs) =>
-    request.settingsVersion === settingsVersionOf(request.bucket)
-      ? listHere(request, budgetMs)
-      : requests.refuse('stale-settings'),
-  )
+  requests.registerGuarded('list', async (from, request, budgetMs) => {
+    if (request.settingsVersion !== settingsVersionOf(request.bucket)) return requests.refuse('stale-settings')
+    const page = await listHere(request, budgetMs)
+    return page.bootstrapping === 'resyncing' && !knowsResync(from.name) ? { ...page, bootstrapping: true } : page
+  })
 }
 
 function hintReply(requests: PeerRequests, held: HintResult): WriteReply | Refusal {
@@ -74,8 +79,8 @@ function hintReply(requests: PeerRequests, held: HintResult): WriteReply | Refus
   }
 }
 
-function writeReply(requests: PeerRequests, result: WriteResult): WriteReply | Refusal {
-  return result.type === 'refused' ? requests.refuse(result.reason) : acknowledgementOf(result)
+function writeReply(requests: PeerRequests, result: WriteResult, knowsResync: () => boolean): WriteReply | Refusal {
+  return result.type === 'refused' ? requests.refuse(result.reason) : acknowledgementOf(result, knowsResync)
 }
 
 /** `version` is the protocol version of the requester. */
@@ -84,6 +89,7 @@ function readReply(
   version: number,
   request: ReadRequest,
   localRead: LocalReadResult,
+  knowsResync: () => boolean,
 ): ReadReply | Refusal {
   if (localRead.type === 'refused') return requests.refuse(localRead.reason)
   const { keyState, missing } = localRead
@@ -93,7 +99,7 @@ function readReply(
     digest,
     keyState: keyState === null || digest === request.expectDigest ? null : splitKeyState(keyState),
     missing: missing.isEmpty ? null : encodeDotSet(missing),
-    bootstrapping: localRead.bootstrapping,
+    bootstrapping: bootstrappingFor(localRead, knowsResync),
     predatesMove: localRead.predatesMove && version >= PREDATES_MOVE_SINCE,
   }
 }

@@ -10,7 +10,7 @@ import { policyOf } from '../core/causality/merge-policy.ts'
 import { isForeign } from '../core/data-types/data-type.ts'
 import type { BucketSettings } from '../core/membership/bucket-settings.ts'
 import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view.ts'
-import { replicationOf } from '../core/ring/partition.ts'
+import { type PartitionId, replicationOf } from '../core/ring/partition.ts'
 import { QuorateError } from '../errors.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import type { Storage } from '../storage/storage.ts'
@@ -39,6 +39,7 @@ export type LocalReadResult =
       readonly type: 'local-read'
       /** The part of the required context that this replica has not seen. */
       readonly missing: DotSet
+      readonly resyncing: boolean
     } & LocalRead)
   | { readonly type: 'refused'; readonly reason: RefusalReason }
 
@@ -51,17 +52,25 @@ export class ReplicaService {
   readonly #replica: Replica
   readonly #storage: Storage
   readonly #serving: () => boolean
+  readonly #isResyncing: (partition: PartitionId) => boolean
 
   constructor(deps: {
     clusterView: () => ClusterView | null
     replica: Replica
     storage: Storage
     serving: () => boolean
+    isResyncing?: (partition: PartitionId) => boolean
   }) {
     this.#clusterView = deps.clusterView
     this.#replica = deps.replica
     this.#storage = deps.storage
     this.#serving = deps.serving
+    this.#isResyncing = deps.isResyncing ?? (() => false)
+  }
+
+  /** Whether this replica may lack writes to such a bucket that it has acknowledged (`resync-state.ts`). */
+  isResyncing(partition: PartitionId, { durability }: BucketSettings): boolean {
+    return durability === 'memory' && this.#isResyncing(partition)
   }
 
   get isFull(): boolean {
@@ -92,7 +101,7 @@ export class ReplicaService {
     if (!primaries.includes(clusterView.self)) return { type: 'refused', reason: 'not-home' }
     if (isOfOtherMode(settings, keyState, intent)) return { type: 'refused', reason: 'stale-settings' }
     if (this.#isTooLate(name, keyState, intent, clusterView)) return { type: 'refused', reason: 'too-late' }
-    return this.#replica.write(name, keyState, {
+    const result = this.#replica.write(name, keyState, {
       intent,
       durable: durable && settings.durability === 'durable',
       budgetMs,
@@ -102,6 +111,8 @@ export class ReplicaService {
       isFinalHandoff: intent === 'handoff' && clusterView.ring.isGoing(asker),
       isBatched,
     })
+    if (!this.isResyncing(name.partition, settings)) return result
+    return result instanceof Promise ? result.then(asResyncing) : asResyncing(result)
   }
 
   /**
@@ -184,17 +195,21 @@ export class ReplicaService {
     const localRead = this.#replica.localRead(name, admitted.settings.durability === 'durable', budgetMs)
     // Compute this before waiting for the fsync, so that it describes the same moment as the key state.
     const missing = mustInclude === null ? NOTHING_MISSING : this.#replica.missing(name, mustInclude)
+    const resyncing = this.isResyncing(name.partition, admitted.settings)
     return localRead instanceof Promise
-      ? localRead.then((seen) => localReadResult(seen, missing))
-      : localReadResult(localRead, missing)
+      ? localRead.then((seen) => localReadResult(seen, missing, resyncing))
+      : localReadResult(localRead, missing, resyncing)
   }
 
-  /** Like `localRead`, but null instead of a refusal or a wait. The values are valid only until the next change. */
+  /**
+   * Like `localRead`, but null instead of a refusal, a wait or a resyncing replica's answer. The values are valid only
+   * until the next change.
+   */
   peek(name: KeyName, basis: Basis): LocalRead | null {
     const admitted = this.#admit(name, basis)
     if (admitted.type === 'refused') return null
     const { ring, self } = admitted.clusterView
-    return ring.isPrimary(name.partition, self)
+    return ring.isPrimary(name.partition, self) && !this.isResyncing(name.partition, admitted.settings)
       ? this.#replica.peek(name, admitted.settings.durability === 'durable')
       : null
   }
@@ -299,11 +314,16 @@ function isOfOtherMode(settings: BucketSettings, { versions }: KeyState, intent:
   return intent === 'client' && policyOf(settings).servedBy === 'data-types' && versions.some(isForeign)
 }
 
+function asResyncing(result: WriteResult): WriteResult {
+  return result.type === 'written' ? { ...result, resyncing: true } : result
+}
+
 const NO_HINTS: LocalRead = { keyState: null, bootstrapping: false, predatesMove: false }
 
 function localReadResult(
   { keyState, bootstrapping, predatesMove, evictedUpTo }: LocalRead,
   missing: DotSet,
+  resyncing = false,
 ): LocalReadResult {
-  return { type: 'local-read', keyState, bootstrapping, predatesMove, evictedUpTo, missing }
+  return { type: 'local-read', keyState, bootstrapping, predatesMove, evictedUpTo, missing, resyncing }
 }

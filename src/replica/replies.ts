@@ -3,7 +3,7 @@
 import { DotSet } from '../core/causality/dot-set.ts'
 import { encodeDotSet } from '../core/causality/dot-set-bytes.ts'
 import { evictedDigest, keyStateDigest } from '../core/causality/key-state-digest.ts'
-import type { WriteReply } from '../protocol/messages.ts'
+import type { Bootstrapping, WriteReply } from '../protocol/messages.ts'
 import type { LocalRead } from './replica.ts'
 import type { Written } from './written.ts'
 
@@ -11,7 +11,19 @@ export function digestOfRead({ keyState, evictedUpTo }: LocalRead): string {
   return evictedUpTo === undefined ? keyStateDigest(keyState) : evictedDigest(evictedUpTo)
 }
 
-export function acknowledgementOf(written: Written): WriteReply {
+/**
+ * `knowsResync` is about the requester. One that does not know the state is told that the replica is bootstrapping, which
+ * keeps its receipts true.
+ */
+export function bootstrappingFor(
+  { bootstrapping, resyncing }: { readonly bootstrapping: boolean; readonly resyncing?: boolean | undefined },
+  knowsResync: () => boolean,
+): Bootstrapping {
+  if (bootstrapping || !resyncing) return bootstrapping
+  return knowsResync() ? 'resyncing' : true
+}
+
+export function acknowledgementOf(written: Written, knowsResync: () => boolean): WriteReply {
   return {
     type: 'write',
     outcome: written.stored ? 'stored' : 'already',
@@ -20,6 +32,6 @@ export function acknowledgementOf(written: Written): WriteReply {
     siblings: written.siblings,
     context: written.context && encodeDotSet(written.context),
     refusedDots: written.refused.length > 0 ? encodeDotSet(DotSet.of(...written.refused)) : null,
-    bootstrapping: written.bootstrapping,
+    bootstrapping: bootstrappingFor(written, knowsResync),
   }
 }

@@ -30,6 +30,8 @@ export interface Written extends PriorState {
   /** Dots in the key state that this replica dropped as superseded. */
   readonly refused: readonly Dot[]
   readonly bootstrapping: boolean
+  /** See `resync-state.ts`. */
+  readonly resyncing?: boolean | undefined
 }
 
 interface Facts {

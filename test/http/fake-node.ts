@@ -509,6 +509,7 @@ export class FakeNode implements NodeApi, Coordinator {
       collected: 0,
       oldestComparisonMs: 2500,
       roundFailures: 2,
+      resyncingWith: [],
       peers: [{ node: 'node-1', lastRoundMs: 100, differing: 0, error: null }],
       lastError: null,
     }

@@ -41,6 +41,7 @@ function routerOver(service: Partial<ReplicaService>, repair: Partial<RepairHand
   registerReplicaHandlers(requests, {
     service: service as ReplicaService,
     settingsVersionOf: () => 0,
+    knowsResync: () => true,
     listHere: (_question, budgetMs) => late(budgetMs),
   })
   registerRepairHandlers(requests, repair as RepairHandlerDeps)

@@ -9,6 +9,7 @@ const binary = fc.uint8Array({ maxLength: 40 })
 const uint = fc.nat(0xffffffff)
 const amount = fc.oneof(fc.nat(), fc.double({ min: 0, max: Number.MAX_SAFE_INTEGER, noNaN: true }).map(Math.abs))
 const label = fc.string({ unit: 'binary', maxLength: 20 }).filter((text) => text.isWellFormed())
+const bootstrapping = fc.constantFrom(false, true, 'resyncing' as const)
 const bucket = label.filter((text) => text !== '')
 const key = fc.oneof(bucket, fc.constant('ключ'.repeat(100)))
 const hash = fc.bigInt(0n, 2n ** 64n - 1n).map((value) => value.toString(16).padStart(16, '0'))
@@ -177,19 +178,19 @@ export const reply: Arbitrary<Reply> = fc.oneof(
     siblings: uint,
     context: orNull(binary),
     refusedDots: orNull(binary),
-    bootstrapping: fc.boolean(),
+    bootstrapping,
   }),
   fc.record({
     type: fc.constant('read' as const),
     digest: label,
     keyState: orNull(binary),
     missing: orNull(binary),
-    bootstrapping: fc.boolean(),
+    bootstrapping,
     predatesMove: fc.boolean(),
   }),
   fc.record({
     type: fc.constant('list' as const),
-    bootstrapping: fc.boolean(),
+    bootstrapping,
     keys: fc.array(fc.record({ hash, key, digest: label, live: fc.boolean() }), { maxLength: 20 }),
     more: fc.boolean(),
   }),
@@ -263,7 +264,7 @@ export const reply: Arbitrary<Reply> = fc.oneof(
           siblings: uint,
           context: orNull(binary),
           refusedDots: orNull(binary),
-          bootstrapping: fc.boolean(),
+          bootstrapping,
         }),
       ),
     ),

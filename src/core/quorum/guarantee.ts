@@ -10,8 +10,17 @@
 //   a strict result is held by   h ≥ max(N − R + 1, W(bucket)) replicas   (R: the bucket's, or the read's own)
 //   a strict read counts         R(request) > N − W(bucket) replicas
 //   so h + R(request) > N, and the two sets overlap.
+//
+// The overlap is worthless on a replica that may have lost the result in a crash, so a resyncing replica
+// (replica/resync-state.ts) is not counted.
 
 export type Guarantee = 'strict' | 'sloppy' | 'eventual'
+
+/**
+ * In a bucket with `memory` durability, the longest time in which the replies of a strict operation may be collected. Over
+ * a longer time, one replica could crash after its reply and resync before another has received the result.
+ */
+export const VOLATILE_QUORUM_MS_MAX = 1000
 
 export interface WriteFacts {
   /** The effective N. */
@@ -43,6 +52,11 @@ export interface ReadFacts {
  */
 export function strictPrimariesNeeded(n: number, r: number, bucketW: number): number {
   return Math.max(n - r + 1, bucketW)
+}
+
+/** How many of a read's R replies must come from replicas that have lost nothing, or 0 if R meets no write for certain. */
+export function readOverlapNeeded(n: number, r: number, bucketW: number): number {
+  return r + bucketW > n ? n - bucketW + 1 : 0
 }
 
 export function writeGuarantee(facts: WriteFacts): Guarantee {

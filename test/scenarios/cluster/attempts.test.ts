@@ -183,3 +183,17 @@ test('the token tombstones in a context stay bounded over a session of reads', a
   }
   expect(context.tokenTombstones.length).toBe(CONTEXT_TOMBSTONES_MAX)
 })
+
+test('in lww, a DELETE with the context of one attempt removes the attempt that has won over it', async () => {
+  const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'lww' } })
+  const { r0, r2, cluster } = scenario
+  await scenario.cutOff(r2)
+  const context = await scenario.write(r0, 'paid', ORDER)
+  await scenario.write(r2, 'paid', ORDER)
+  await scenario.reunite()
+  await scenario.untilNoHints()
+  const asked = { bucket: 'kitchen', key: 'kettle', timeoutMs: 4000, context }
+  const outcome = await cluster.time.runToCompletion(r0.node!.coordinator.delete(asked))
+  expect(outcome).toMatchObject({ type: 'deleted', receipt: { superseded: 1 } })
+  expect(await scenario.shows(r2)).toBeNull()
+})
