@@ -49,6 +49,11 @@ export const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: 'crashed-replica-counts-as-strict',
+    guarantee: 'G9, G4, G18',
+    edits: [edit('replica/replica-service.ts', "durability === 'memory' && this.#isResyncing(partition)", 'false')],
+  },
+  {
     name: 'bulk-read-ignores-disagreement',
     guarantee: 'G9',
     edits: [

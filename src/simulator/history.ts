@@ -6,6 +6,7 @@
 import type { CausalContext } from '../core/causality/context-token.ts'
 import { type Dot, formatDot } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
+import { isExpiryMarker } from '../core/causality/expiry-marker.ts'
 import { NONE_RETIRED } from '../core/causality/actor.ts'
 import type { Version } from '../core/causality/version.ts'
 import type { Conflict, KeyState } from '../core/causality/key-state.ts'
@@ -24,6 +25,8 @@ interface Attempt {
   readonly timestamp: number
   /** When the coordinator first sent the attempt, or null if that was not observed. */
   readonly sentAt: number | null
+  /** The attempt was sent after a clock step, and its request got no strict receipt. */
+  mayLeaveDuplicate?: boolean
 }
 
 export class WriteRecord {
@@ -45,7 +48,7 @@ export class WriteRecord {
   /** The time of the first acknowledgement, or Infinity. */
   acknowledgedAt: number = Infinity
   lastEndedAt = 0
-  /** The first strict acknowledgement of a request that wrote a version itself, unlike a retry that found one. */
+  /** The first strict acknowledgement, with the attempt that it named. */
   strictAck: { readonly at: number; readonly timestamp: number; readonly dot: Dot } | null = null
   /** The lowest W among the acknowledged attempts. */
   required: number = Infinity
@@ -132,9 +135,11 @@ export class KeyHistory {
   readonly expiredAt: Map<WriteRecord, number> = new Map()
   /** Tombstones that coordinators wrote to record an expiry. No client asked for them. */
   readonly expiryTombstones: DotSet = DotSet.empty()
-  /** Strict reads are not checked while a node has lost its copy of this key without noticing. */
+  /** Strict reads are not checked while a node has lost its copy of this key without noticing, or W nodes have. */
   suspended = false
   suspendedAt = -1
+  /** The last time at which a copy that a crash took from this key was still missing; Infinity while it is. */
+  lostCopyAt = -1
   /**
    * Clients leave the key alone while a record is silently lost, so that only a Merkle tree comparison can find the
    * loss.
@@ -171,7 +176,7 @@ export class KeyHistory {
   /** The write that produced this version, or null if there is none. */
   writeOf(version: Version): WriteRecord | null {
     const known = this.byDot.get(formatDot(version.dot))
-    if (version.content === null) return known ?? null
+    if (version.content === null || isExpiryMarker(version)) return known ?? null
     const claim = claimOf(version.content.bytes)
     if (!claim || claim.bucket !== this.bucket || claim.key !== this.key) return null
     return this.find(claim.writeId) ?? null
@@ -253,8 +258,10 @@ export class KeyHistory {
     if (write.fate !== 'acknowledged') return
     write.fate = 'unknown'
     write.acknowledgedDots.length = 0
-    for (const dot of write.dots)
-      for (const set of [this.acknowledged, this.strict, this.reported, this.#named]) set.remove(dot)
+    // What a strict operation has reported is on the bucket's W replicas, whatever W the write itself asked for.
+    const isReported = !this.suspended && write.isIn(this.reported)
+    const sets = isReported ? [this.acknowledged] : [this.acknowledged, this.strict, this.reported, this.#named]
+    for (const dot of write.dots) for (const set of sets) set.remove(dot)
   }
 
   /** Records the dots that a request or a response names explicitly. */

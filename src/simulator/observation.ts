@@ -80,6 +80,8 @@ export class Observation {
         const key = history.of(name.bucket, name.key)
         const isNew = first !== undefined && !key.byDot.has(formatDot(first.dot))
         const record = key.noteSent(keyState, outgoing.trace ?? null, cluster.time.now)
+        const attempt = isNew ? record?.attempts.get(formatDot(first.dot)) : undefined
+        if (attempt) attempt.mayLeaveDuplicate = this.#world.clockStepsMs > 0
         if (record && isNew) checkSent(this.#world, key, record, keyState)
         if (record && isNew) checkTimestamp(this.#world, key, record, keyState)
         for (const sent of keyState.versions) this.dots.note(key, sent)

@@ -170,7 +170,7 @@ class SeedRun {
       membersMove: { now: 0, at: -Infinity },
       isWatched: !isUnwatched,
       disksTrusted: true,
-      clocksTrusted: true,
+      clockStepsMs: 0,
     }
     onWorld?.(this.#world)
     this.#observation = new Observation(this.#world)

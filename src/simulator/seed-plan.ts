@@ -86,15 +86,19 @@ const DELETION_KINDS = ['bucket-deletion', 'bucket-deletion', 'bucket-deletion']
  */
 const LONG_KINDS = ['long-split'] as const
 
-/** Only in some seeds, because expiry cannot be judged by time after a clock step. */
+/** Only in some seeds, because each step widens the tolerance for expiry times. */
 const CLOCK_KINDS = ['clock-step', 'all-clocks-step', 'all-clocks-step'] as const
 
 /** Added in the seeds that have a bucket with eviction. */
 const EVICTION_KINDS = ['memory-pressure', 'missed-eviction', 'missed-eviction'] as const
 
+/** Added in the seeds that have a bucket with `memory` durability. */
+const VOLATILE_KINDS = ['forgetful-quorum', 'forgetful-quorum'] as const
+
 export type FaultKind = (
   | typeof FAULT_KINDS
   | typeof EVICTION_KINDS
+  | typeof VOLATILE_KINDS
   | typeof MEMBER_KINDS
   | typeof BUCKET_KINDS
   | typeof DELETION_KINDS
@@ -108,6 +112,7 @@ export const EVERY_FAULT_KIND: ReadonlySet<FaultKind> = new Set([
   ...DELETION_KINDS,
   ...CLOCK_KINDS,
   ...EVICTION_KINDS,
+  ...VOLATILE_KINDS,
 ])
 
 /** Faults that destroy copies. At most W − 1 of them occur between two completed repairs. */
@@ -203,6 +208,7 @@ export function planOf(seed: number): SeedPlan {
     ...(repairOptions.antiEntropy && random.fork('deletions').chance(0.3) ? DELETION_KINDS : []),
     ...(random.fork('clock steps').chance(0.25) ? CLOCK_KINDS : []),
     ...(caches.length > 0 ? EVICTION_KINDS : []),
+    ...([...buckets, ...caches].some(({ settings }) => settings.durability === 'memory') ? VOLATILE_KINDS : []),
   ]
   return {
     seed,

@@ -58,8 +58,8 @@ export interface World {
    * after that.
    */
   disksTrusted: boolean
-  /** False once a wall clock has exceeded the bound. Expiry times are not checked after that. */
-  clocksTrusted: boolean
+  /** The sum of the sizes of all clock steps so far. A step may shift an expiry by its size. */
+  clockStepsMs: number
 }
 
 /** Whether membership has been changing since then, in which case nodes may disagree about a key's primaries. */

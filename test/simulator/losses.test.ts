@@ -26,7 +26,6 @@ test('a W=1 acknowledgement is withdrawn when one process with an unsynced copy 
   end(scene.primaries[0] as Host)
   expect(staged.write.fate).toBe('unknown')
   expect(scene.key.acknowledged.isEmpty).toBe(true)
-  expect(scene.key.suspended).toBe(true)
   expect(losses.isWhole).toBe(false)
 })
 
@@ -35,9 +34,25 @@ test('a W=2 acknowledgement holds until a second such process ends', async () =>
   const [first, second] = scene.primaries as [Host, Host]
   end(first)
   expect(staged.write.fate).toBe('acknowledged')
-  expect(scene.key.suspended).toBe(true)
+  expect(scene.key.suspended).toBe(false)
   end(second)
   expect(staged.write.fate).toBe('unknown')
+  expect(scene.key.suspended).toBe(true)
+})
+
+test('a lost disk and a lost process add up', async () => {
+  const { scene, losses, end } = await written(2)
+  const [first, second] = scene.primaries as [Host, Host]
+  losses.note(first.name)
+  end(second)
+  expect(scene.key.suspended).toBe(true)
+})
+
+test('a W=1 write that a strict read has shown must outlast one lost process', async () => {
+  const { scene, staged, end } = await written(1)
+  for (const set of [scene.key.strict, scene.key.reported]) set.add(staged.version.dot)
+  end(scene.primaries[0] as Host)
+  expect(staged.write.isIn(scene.key.strict)).toBe(true)
 })
 
 test('an acknowledgement is withdrawn if its copies were lost while the write was in progress', async () => {

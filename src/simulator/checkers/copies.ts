@@ -50,7 +50,7 @@ export class Copies {
   }
 
   note({ key, write, outcome }: ObservedWrite): void {
-    if (!write || !outcome.version || (key.settings.durability === 'memory' && !this.#world.plan.memory)) return
+    if (!write || !outcome.version) return
     const { required } = outcome.receipt
     this.#watched.push({ key, write, dot: outcome.version, required, heldIn: new Map(), stableIn: -1, isLost: false })
   }
@@ -67,6 +67,8 @@ export class Copies {
     for (const watched of this.#watched) {
       const { key } = watched
       if (watched.stableIn === this.#changes || key.suspended || watched.isLost) continue
+      // More of its copies were lost than its W tolerates.
+      if (watched.write.fate !== 'acknowledged') continue
       const primaries = primariesOf(cluster, key)
       // No node is running, so the preference list is unknown.
       if (primaries.length === 0) return

@@ -7,9 +7,9 @@ import type { ObservedRead } from '../observed.ts'
 import type { World } from '../world.ts'
 import { describe } from './inclusion.ts'
 
-/** The largest difference between two clocks that are within the bound, plus rounding. */
+/** The largest difference between two clocks that are within the bound, plus rounding and all steps so far. */
 export function expirySlackMs(world: World): number {
-  return world.clocksTrusted ? 2 * world.plan.clockOffsetMsMax + 60 : Infinity
+  return 2 * world.plan.clockOffsetMsMax + 60 + world.clockStepsMs
 }
 
 export function checkExpiry(world: World, read: ObservedRead): void {
@@ -19,7 +19,7 @@ export function checkExpiry(world: World, read: ObservedRead): void {
   for (const write of key.writes) {
     if (write.ttlMs === null || write.attempts.size === 0) continue
     // Each attempt of an idempotent write has its own expiry time, and `touch.ts` checks those of touches.
-    if (shown.has(write) && world.clocksTrusted && !write.hasToken && !write.isTouched) {
+    if (shown.has(write) && !write.hasToken && !write.isTouched) {
       const latest =
         Math.min(write.lastEndedAt === 0 || write.fate !== 'acknowledged' ? Infinity : write.lastEndedAt) + write.ttlMs
       if (read.startedAt > latest + expirySlackMs(world)) {

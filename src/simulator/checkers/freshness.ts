@@ -3,7 +3,7 @@
 // In a bucket with eviction, a read may miss instead, and a failure is one of G18.
 
 import { formatDot } from '../../core/causality/dot.ts'
-import type { DotSet } from '../../core/causality/dot-set.ts'
+import { DotSet } from '../../core/causality/dot-set.ts'
 import { effectiveQuorum } from '../../core/quorum/level.ts'
 import type { Observed, ObservedRead, ObservedWrite } from '../observed.ts'
 import type { KeyHistory } from '../history.ts'
@@ -48,13 +48,15 @@ export function checkFreshness(world: World, read: ObservedRead): void {
   }
 }
 
-/** A DELETE without a context that writes no tombstone reports, like a read, that the key is absent. */
+/** A DELETE that writes no tombstone reports, like a read, that the key has no value, or none that its context covers. */
 export function checkNothingToDelete(world: World, deletion: ObservedWrite): void {
   const { key, outcome, options, host, startedAt, endedAt } = deletion
-  if (typeof options.context === 'object' || outcome.receipt.guarantee !== 'strict') return
-  if (!mustBeFresh(world, deletion)) return
-  const answer = { versions: [], seen: key.seenBy(outcome.context), startedAt, endedAt }
-  for (const write of judge(key, deletion.strictAtStart, answer, expirySlackMs(world)).missing)
+  if (outcome.receipt.guarantee !== 'strict' || !mustBeFresh(world, deletion)) return
+  const given = typeof options.context === 'object' && !options.precondition ? key.seenBy(options.context) : null
+  // The response repeats a given context, and so does not name the writes that have superseded what it covers.
+  const seen = given ? DotSet.of(...key.writes.flatMap(({ dots }) => dots)) : key.seenBy(outcome.context)
+  const covered = given?.intersect(deletion.strictAtStart) ?? deletion.strictAtStart
+  for (const write of judge(key, covered, { versions: [], seen, startedAt, endedAt }, expirySlackMs(world)).missing)
     world.violations.add(
       'G9',
       `a strict delete of ${key.name} through ${host} found nothing and missed ${describe(write)}`,
@@ -67,6 +69,8 @@ export function checkNothingToDelete(world: World, deletion: ObservedWrite): voi
  */
 function overlapsWrites(world: World, { key, outcome: { receipt }, startedAt }: ObservedRead): boolean {
   if (!key.settings.eviction || receipt.hinted > 0 || isMovingSince(world, startedAt)) return false
+  // The receipt does not say which of its replicas were resyncing.
+  if (key.lostCopyAt >= startedAt) return false
   return receipt.replied + effectiveQuorum(key.settings.w, receipt.n) > receipt.n
 }
 
@@ -96,6 +100,8 @@ export function joinStrictWrite(write: ObservedWrite): void {
   const attempt = write.write.attempts.get(formatDot(outcome.version))
   if (attempt) {
     if (comesLate(key, attempt)) key.late.add(attempt.dot)
+    // A retry only replicates the attempt, so its receipt does not say what the attempt carried.
+    if (attempt.sentAt !== null && attempt.sentAt >= write.startedAt) attempt.mayLeaveDuplicate = false
     key.joinStrict(attempt.seen)
     key.reported.add(attempt.dot)
   }

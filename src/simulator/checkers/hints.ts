@@ -58,14 +58,15 @@ export class HintsKept {
     const { cluster, history, violations } = this.#world
     const key = history.of(hint.bucket, hint.key)
     const primary = storageOf(cluster.host(hint.target))
-    if (key.suspended || key.settings.durability === 'memory' || primary === undefined) return
+    if (key.suspended || primary === undefined) return
     // The target stopped being a primary while it was unreachable, so its hints were forwarded to the current
     // primaries.
     if (!primariesOf(cluster, key).includes(hint.target)) return
     const held = now && decodeKeyState(now.keyState).seen
-    // A version that was overwritten inside the hint leaves only the mark if its successor is evicted.
-    const cache = cluster.host(hint.target).node?.components?.replica.evictor.of(hint.bucket)
-    const evictedUpTo = cache?.marks.timestampOf(key.partition) ?? 0
+    // A version that was overwritten inside the hint leaves only the mark if its successor is evicted. A mark says
+    // nothing about a key that the replica holds.
+    const replica = cluster.host(hint.target).node?.components?.replica
+    const evictedUpTo = replica?.evictor.of(hint.bucket) ? replica.latestTimestamp(key) : 0
     const lost = decodeKeyState(hint.keyState).versions.filter(
       ({ dot, timestamp }) => !held?.has(dot) && !primaryKnows(primary, key, dot) && timestamp > evictedUpTo,
     )

@@ -143,11 +143,10 @@ function supersedes(
     if (attempt.seen.has(version.dot)) return true
     // In `siblings` buckets, superseding one attempt of a write supersedes them all. In `lww` buckets, each attempt
     // competes with its own timestamp.
-    // The exception is a write that could not follow a future timestamp in its context, because no reachable replica
-    // held that version. It carries no token tombstone for it (see `followFutureContext`).
+    // The exception is a write that could not follow a future timestamp in its context, and said so in its receipt.
     if (key.conflict === 'siblings' && reported?.has(attempt.dot)) {
       const named = [...write.attempts.values()].filter(({ dot }) => write.names(attempt.seen, dot))
-      if (named.some(({ timestamp }) => timestamp < attempt.timestamp)) return true
+      if (named.some(({ timestamp }) => !attempt.mayLeaveDuplicate || timestamp < attempt.timestamp)) return true
     }
     // A greater timestamp wins only on a replica that holds both versions. If it was deleted or expired and then
     // purged, a hint that no primary had seen can arrive too late to lose to it. The delete had not seen that hint's

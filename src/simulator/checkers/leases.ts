@@ -15,7 +15,7 @@ export interface Grant {
 }
 
 export function checkFill(world: World, key: KeyHistory, { lease, at }: Grant, fill: WriteRecord): void {
-  if (fill.fate === 'void' || fill.attempts.size === 0 || !world.disksTrusted || !world.clocksTrusted) return
+  if (fill.fate === 'void' || fill.attempts.size === 0 || !world.disksTrusted || world.clockStepsMs > 0) return
   // What the grant saw may be so recent that, by clock skew, a later write has already lost to it.
   const followsRecent = msFromHybrid(lease.timestamp) > lease.grantedAtMs - expirySlackMs(world)
   for (const write of key.writes) {

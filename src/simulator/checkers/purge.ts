@@ -1,7 +1,7 @@
 // Checks G4 without waiting for a read: no primary purges a tombstone or an expired version while another primary has
 // not received it and may still serve the value that it superseded.
 
-import type { Dot } from '../../core/causality/dot.ts'
+import { type Dot, formatDot } from '../../core/causality/dot.ts'
 import { primaryKnows, readersOf, recordAt, storageOf } from '../holdings.ts'
 import type { KeyHistory, WriteRecord } from '../history.ts'
 import type { ObservedWrite } from '../observed.ts'
@@ -26,7 +26,7 @@ export class PurgeChecker {
   note({ key, write, outcome }: ObservedWrite): void {
     // Skip idempotent writes: a duplicate attempt that meets its token tombstone is dropped at once, before other
     // primaries see it.
-    if (!write || write.hasToken || !outcome.version || key.settings.durability === 'memory') return
+    if (!write || write.hasToken || !outcome.version) return
     // Eviction needs no proof from other primaries, because it leaves a mark.
     if (key.settings.eviction) return
     if (write.kind === 'delete' || write.ttlMs !== null) this.#watched.push({ key, write, dot: outcome.version })
@@ -53,10 +53,7 @@ export class PurgeChecker {
       const record = recordAt(storage, key)
       if (record?.versions.some((version) => key.writeOf(version) === write)) continue
       // A primary that received only the touch of a write has that write's dot in the record, and not in its clock.
-      const isKnown = (other: WriteRecord): boolean => other.dots.some((one) => primaryKnows(storage, key, one))
-      const hasFollower = key.writes.some(
-        (other) => other !== write && (other.covers(write) || isLater(key, other, write)) && isKnown(other),
-      )
+      const hasFollower = followersOf(key, write, dot).some((follower) => primaryKnows(storage, key, follower))
       const isExpiryRecorded = write.ttlMs !== null && !key.expiryTombstones.intersect(clock).isEmpty
       if (hasFollower || isExpiryRecorded) continue
       violations.add(
@@ -69,7 +66,11 @@ export class PurgeChecker {
   }
 }
 
-/** Whether `other` can win over `write` in an `lww` bucket. */
-function isLater(key: KeyHistory, other: WriteRecord, write: WriteRecord): boolean {
-  return key.conflict === 'lww' && other.timestamp >= write.leastTimestamp
+/** The attempts of other writes that supersede the attempt `dot` of `write`, or win over it in an `lww` bucket. */
+function followersOf(key: KeyHistory, write: WriteRecord, dot: Dot): Dot[] {
+  const own = key.conflict === 'lww' ? (write.attempts.get(formatDot(dot))?.timestamp ?? 0) : Infinity
+  return key.writes
+    .flatMap((other) => (other === write ? [] : [...other.attempts.values()]))
+    .filter(({ seen, timestamp }) => write.names(seen, dot) || timestamp >= own)
+    .map((attempt) => attempt.dot)
 }

@@ -60,10 +60,10 @@ function checkHolds(world: World, read: ObservedRead, touch: TouchRecord, shown:
   if (candidates.every(({ earliestExpiry }) => earliestExpiry > endedAt + slackMs)) report(`misses ${describe(write)}`)
 }
 
-/** Copies of a touch are not counted as those of a write are, so it is judged only in runs that destroy none. */
+/** Copies of a touch are not counted as those of a write are, so it is judged only in runs that destroy no disk, and while
+ * fewer than W processes have lost the key. */
 function keepsEveryCopy({ plan, disksTrusted }: World, key: KeyHistory): boolean {
-  const isDurable = !plan.memory && key.settings.durability === 'durable'
-  return isDurable && disksTrusted && !losesDisks(plan) && !key.suspended && key.suspendedAt < 0
+  return !plan.memory && disksTrusted && !losesDisks(plan) && !key.suspended && key.suspendedAt < 0
 }
 
 function touchOf(key: KeyHistory, { dot }: Version): TouchRecord | undefined {

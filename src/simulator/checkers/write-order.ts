@@ -19,17 +19,16 @@ const REACTION_MS = 1500
 export function checkWriteOrder(world: World, { key, write, outcome, startedAt, endedAt }: ObservedWrite): void {
   if (key.conflict !== 'lww' || !write || !outcome.version || outcome.receipt.guarantee !== 'strict') return
   const attempt = write.attempts.get(formatDot(outcome.version))
-  // A retry reports an earlier attempt, which is ordered by when it was made.
-  if (!attempt || attempt.sentAt === null || (write.hasToken && startedAt > write.startedAt)) return
+  if (!attempt || attempt.sentAt === null) return
+  // An idempotent write begins with its first request.
+  const beganAt = write.hasToken ? write.startedAt : startedAt
   write.strictAck ??= { at: endedAt, timestamp: attempt.timestamp, dot: attempt.dot }
   const { n } = outcome.receipt
-  if (2 * effectiveQuorum(key.settings.w, n) <= n || !isJudged(world, key, startedAt)) return
+  if (2 * effectiveQuorum(key.settings.w, n) <= n || !isJudged(world, key, beganAt)) return
   for (const earlier of key.writes) {
     const ack = earlier.strictAck
-    if (!ack || earlier.fate !== 'acknowledged' || ack.at >= startedAt) continue
+    if (!ack || earlier.fate !== 'acknowledged' || ack.at >= beganAt) continue
     if ((ack.timestamp - attempt.timestamp || compareDots(ack.dot, attempt.dot)) < 0) continue
-    // A duplicate attempt is not reissued if another attempt of its write has taken effect.
-    if (write.hasToken && write.timestamp > ack.timestamp) continue
     if (!isNotPurged(world, key, earlier, ack.timestamp)) continue
     world.violations.add(
       'G16',

@@ -48,7 +48,7 @@ export class ClockFaultKinds {
 
   async #stepFor(durationMs: number, byMs: number, step: (byMs: number) => void): Promise<void> {
     const { world, time, stability } = this.#context
-    world.clocksTrusted = false
+    world.clockStepsMs += Math.abs(byMs)
     // A wrong clock that peers believe moves their hybrid clocks too.
     stability.begin('everything')
     stability.begin(ALL_CLOCKS)

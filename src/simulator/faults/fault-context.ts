@@ -52,14 +52,8 @@ export class FaultContext {
 
   /** Crashes a host. A host without a disk loses all its data. */
   end(host: Host, how: 'reset' | 'silent', powerCut: boolean): void {
-    const { cluster, plan, history } = this.world
+    const { cluster, plan } = this.world
     cluster.crash(host, how, powerCut)
     if (plan.memory) this.losses.note(host.name)
-    if (!powerCut || plan.memory) return
-    // A power cut loses the writes to buckets with `memory` durability.
-    const volatile = [...history.keys.values()].filter((key) => key.settings.durability === 'memory')
-    if (volatile.length === 0) return
-    this.losses.note(host.name)
-    this.losses.suspend(volatile)
   }
 }

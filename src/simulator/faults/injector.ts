@@ -34,7 +34,12 @@ const LONG_MS = 6000
  * Almost any concurrent fault prevents or excuses what these kinds test. So the first of each in a seed runs alone:
  * earlier faults get some time to end, and no new ones start.
  */
-const FIRST_RUN_EXCLUSIVE: ReadonlySet<FaultKind> = new Set(['long-split', 'clone', 'missed-eviction'])
+const FIRST_RUN_EXCLUSIVE: ReadonlySet<FaultKind> = new Set([
+  'long-split',
+  'clone',
+  'missed-eviction',
+  'forgetful-quorum',
+])
 const CALMING_MS_MAX = 2000
 
 export class FaultInjector {
@@ -125,6 +130,7 @@ function faultsWith(
     'power-cut': (ms) => processes.down('power-cut', 'silent', true, ms),
     'graceful-stop': (ms) => processes.stop(ms),
     'restart-all': () => processes.restartAll(),
+    'forgetful-quorum': () => processes.forgetfulQuorum(network),
     pause: (ms) => processes.pause(ms),
     'slow-node': (ms) => processes.slow(ms),
     'repair-now': () => processes.repairNow(),

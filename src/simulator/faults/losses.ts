@@ -2,6 +2,7 @@
 // `mayLose()` before it destroys anything.
 
 import { formatDot } from '../../core/causality/dot.ts'
+import { effectiveQuorum } from '../../core/quorum/level.ts'
 import type { Storage } from '../../storage/storage.ts'
 import { primaryKnows, primariesOf, recordAt } from '../holdings.ts'
 import type { KeyHistory } from '../history.ts'
@@ -12,6 +13,8 @@ export class Losses {
   readonly #world: World
   /** Hosts whose copies were destroyed since the last completed repair. */
   readonly #lost = new Set<string>()
+  /** Those among them that lost more than their unsynced data. */
+  readonly #destroyed = new Set<string>()
   #isUntouched = true
   /** Keys for which strict reads are not checked until they are repaired. */
   readonly #suspended = new Set<KeyHistory>()
@@ -45,9 +48,10 @@ export class Losses {
   note(host: string): void {
     this.#isUntouched = false
     this.#lost.add(host)
+    this.#destroyed.add(host)
   }
 
-  /** Records that a node lost its copy of these keys without being able to notice. */
+  /** Records that these keys lost a copy that no node can miss, or more copies than G1 tolerates. */
   suspend(keys: Iterable<KeyHistory>): void {
     for (const key of keys) {
       key.suspended = true
@@ -58,7 +62,7 @@ export class Losses {
 
   /**
    * With `memory` durability, a process loses its unsynced writes when it ends, so a write survives only the loss of
-   * fewer than W processes. `FaultContext.end` accounts for the additional losses of a power cut.
+   * fewer than W processes. Until the bucket's W are lost, strict reads of the key are checked as ever.
    */
   processEnded(host: Host): void {
     const { plan, history, cluster } = this.#world
@@ -66,13 +70,17 @@ export class Losses {
     if (plan.memory || departed?.at !== cluster.time.now) return
     for (const key of history.keys.values()) {
       if (key.settings.durability !== 'memory' || !isAtRisk(departed.storage, key)) continue
-      this.note(host.name)
-      this.suspend([key])
+      this.#isUntouched = false
+      this.#lost.add(host.name)
       const ended = (this.#ended.get(key) ?? new Set()).add(host.name)
       this.#ended.set(key, ended)
+      key.lostCopyAt = Infinity
+      const copiesLost = ended.union(this.#destroyed).size
+      const n = primariesOf(cluster, key).length
+      if (copiesLost >= effectiveQuorum(key.settings.w, n || key.settings.n)) this.suspend([key])
       for (const write of key.writes) {
-        if (write.open > 0) write.copiesLost = ended.size
-        if (write.required <= ended.size) key.release(write)
+        if (write.open > 0) write.copiesLost = copiesLost
+        if (write.required <= copiesLost) key.release(write)
       }
     }
   }
@@ -89,22 +97,26 @@ export class Losses {
       key.quiet = false
       key.suspendedAt = cluster.time.now
       this.#suspended.delete(key)
-      this.#ended.delete(key)
       trace(`repaired ${key.name}`)
     }
     if (this.#lost.size === 0 || this.#suspended.size > 0) return
     if (![...history.keys.values()].every((key) => this.#isEverywhere(key))) return
     trace(`repair complete: ${[...this.#lost].join()}`)
     this.#lost.clear()
+    this.#destroyed.clear()
+    for (const key of this.#ended.keys()) key.lostCopyAt = cluster.time.now
+    this.#ended.clear()
   }
 
-  /** Whether every primary has received every acknowledged write and, for a suspended key, holds the same versions. */
+  /** Whether every primary has received every acknowledged write and, for a key that lost a copy, holds the same versions. */
   #isEverywhere(key: KeyHistory): boolean {
     const { cluster } = this.#world
     const storages = primariesOf(cluster, key).map((primary) => cluster.host(primary).node?.components?.storage)
+    // In a bucket with eviction, replicas may hold different keys for ever.
+    const hasLost = key.suspended || (this.#ended.has(key) && !key.settings.eviction)
     return storages.every((storage) => {
       if (!storage) return false
-      if (key.suspended && storages.some((other) => other && heldAt(other, key) !== heldAt(storage, key))) return false
+      if (hasLost && storages.some((other) => other && heldAt(other, key) !== heldAt(storage, key))) return false
       return key.writes.every((write) => write.acknowledgedDots.every((dot) => primaryKnows(storage, key, dot)))
     })
   }
@@ -113,7 +125,9 @@ export class Losses {
 function isAtRisk(storage: Storage, key: KeyHistory): boolean {
   const { memtable, hints, syncedLsn } = storage
   const record = memtable.get(key.partition, key.bucket, key.key)
-  return (record?.lsn ?? 0) > syncedLsn || hints.get(key).some(({ revision }) => revision > syncedLsn)
+  // A record may have been stored and evicted since the last sync.
+  const lsn = record?.lsn ?? (key.settings.eviction ? storage.lastLsn : 0)
+  return lsn > syncedLsn || hints.get(key).some(({ revision }) => revision > syncedLsn)
 }
 
 function heldAt(storage: Storage, key: KeyHistory): string {

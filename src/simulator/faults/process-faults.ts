@@ -2,10 +2,18 @@
 // A host that a fault takes down is restarted when the fault ends.
 
 import { QuorateError } from '../../errors.ts'
+import { primariesOf } from '../holdings.ts'
 import type { FaultKind } from '../seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
+import { NO_DISK_FAULTS } from '../simulated-disk.ts'
 import { wait } from '../virtual-clock.ts'
 import type { FaultContext } from './fault-context.ts'
+import type { NetworkFaultKinds } from './network-faults.ts'
+import { between } from './network-shapes.ts'
+
+/** For `forgetfulQuorum`: how long the key is written once the cut is noticed, and read from the crash on. */
+const WRITING_MS = 600
+const READING_MS = 2500
 
 export class ProcessFaultKinds {
   readonly #context: FaultContext
@@ -20,6 +28,37 @@ export class ProcessFaultKinds {
     this.#context.note(kind, `${host.name} for ${durationMs.toFixed(0)}`)
     this.#context.end(host, how, powerCut)
     await this.#context.operator.backAfter(host, durationMs)
+  }
+
+  /**
+   * A key with `memory` durability is written while one primary is cut off. Another primary crashes before its disk has
+   * those writes, and then clients read where only these two can be reached.
+   */
+  async forgetfulQuorum(network: NetworkFaultKinds): Promise<void> {
+    const { world, random, losses, operator, stability } = this.#context
+    const { cluster, history, plan } = world
+    const keys = [...history.keys.values()].filter(({ settings }) => settings.durability === 'memory')
+    if (keys.length === 0 || world.load !== null || !losses.isWhole) return
+    const key = random.pick(keys)
+    const [absent, host] = random.shuffle(primariesOf(cluster, key)).map((name) => cluster.host(name))
+    if (!absent || !host?.serving || operator.keepsDown(host)) return
+    const hot = { bucket: key.bucket, key: key.key }
+    const cut = (hosts: readonly string[], ms: number): Promise<void> =>
+      network.cut('forgetful-quorum', (_random, names) => between(hosts, names), ms)
+    world.load = { hot, pace: 0.5 }
+    stability.begin(host.name)
+    host.disk.faults = { ...host.disk.faults, meanMs: 500 }
+    await cut([absent.name], (plan.timings.failureTimeoutMs ?? 0) + WRITING_MS)
+    host.disk.faults = { ...host.disk.faults, meanMs: NO_DISK_FAULTS.meanMs }
+    stability.end(host.name)
+    world.load = { hot, pace: 0.5, isReading: true }
+    const healed = cut([absent.name, host.name], READING_MS)
+    if (host.serving && !operator.keepsDown(host)) {
+      this.#context.end(host, 'reset', random.chance(0.5))
+      await operator.backAfter(host, 0)
+    }
+    await healed
+    world.load = null
   }
 
   /** Models SIGTERM: the node finishes its requests, syncs everything and exits. */

@@ -172,7 +172,7 @@ describe('a request may fail', () => {
 
   test('after a disk was rolled back, but not indefinitely after a clock jump', async () => {
     expect(await runChecker({}, ({ scene }) => void (scene.world.disksTrusted = false))).toEqual([])
-    expect(await runChecker({}, ({ scene }) => void (scene.world.clocksTrusted = false))).toEqual(['G11'])
+    expect(await runChecker({}, ({ scene }) => void (scene.world.clockStepsMs = 3000))).toEqual(['G11'])
   })
 
   test('with not-serving, if a peer whose clock jumped is down and cannot show that it is correct again', async () => {

@@ -67,11 +67,13 @@ describe('copies', () => {
     expect(scene.guarantees).toEqual([])
   })
 
-  test('a bucket with memory durability is not checked on nodes with disks', async () => {
+  test('a bucket with memory durability is checked unless a lost copy awaits repair', async () => {
     const { scene, copies, primaries } = await acknowledged({ bucket: { durability: 'memory' } })
     restart(scene, primaries[1], primaries[2])
-    copies.tick(true)
+    copies.tick(false)
     expect(scene.guarantees).toEqual([])
+    copies.tick(true)
+    expect(scene.guarantees).toEqual(['G1'])
   })
 })
 

@@ -52,9 +52,18 @@ test('an idempotent write may expire according to a later attempt', async () => 
   expect(scene.found).toEqual([])
 })
 
-test.for(['clocksTrusted', 'disksTrusted'] as const)('expiry times are not checked without %s', async (trust) => {
+test('G15: a clock step delays an expiry by its size at most', async () => {
   const { scene, staged, read } = await lifetime()
-  scene.world[trust] = false
+  scene.world.clockStepsMs = 3000
+  read(4000, [staged])
+  expect(scene.found).toEqual([])
+  read(5000, [staged])
+  expect(scene.guarantees).toEqual(['G15'])
+})
+
+test('expiry times are not checked after an undetected rollback of a disk', async () => {
+  const { scene, staged, read } = await lifetime()
+  scene.world.disksTrusted = false
   read(100_000, [staged])
   expect(scene.found).toEqual([])
 })
@@ -73,10 +82,10 @@ test('G15: a value is returned after a strict read reported it as expired', asyn
 })
 
 test('G15: an expiry is final despite later clock faults and restarts', async () => {
-  for (const trusted of [true, false]) {
+  for (const stepsMs of [0, 3000]) {
     for (const ended of [true, false]) {
       const { scene, staged, read } = await lifetime()
-      scene.world.clocksTrusted = trusted
+      scene.world.clockStepsMs = stepsMs
       read(1050, [])
       const [host] = scene.primaries
       if (ended) host?.departed.push({ storage: scene.components(host.name).storage, at: 1055, dataLosses: 0 })

@@ -107,6 +107,25 @@ describe('idempotent writes', () => {
     expect(scenario.read([second])).toEqual(['G9', 'G4'])
   })
 
+  test.for([
+    ['without a clock step', false, 'eventual', ['G4']],
+    ['after a clock step, with a strict receipt', true, 'strict', ['G4']],
+    ['after a clock step, with an eventual receipt', true, 'eventual', []],
+  ] as const)(
+    'an attempt outlives a write with a smaller timestamp %s',
+    async ([, hasStepped, guarantee, violated]) => {
+      const scenario = await Scenario.begin()
+      const { scene } = scenario
+      const first = scene.write('a', { hasToken: true, timestamp: 100, fate: 'unknown' })
+      const second = scene.write('a', { again: first, timestamp: 101, fate: 'unknown' })
+      const next = scene.write('b', { on: [first], timestamp: 5 })
+      for (const attempt of next.write.attempts.values()) attempt.mayLeaveDuplicate = hasStepped
+      joinStrictWrite(writeOf(scene, next, { guarantee, startedAt: 0 }))
+      expect(scenario.read([next])).toEqual([])
+      expect(scenario.read([second, next])).toEqual(violated)
+    },
+  )
+
   test('a write that is only covered by a returned context does not rule out duplicates of what it superseded', async () => {
     const scenario = await Scenario.begin()
     const first = scenario.write('a', { hasToken: true, fate: 'unknown' })

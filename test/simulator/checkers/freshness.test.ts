@@ -34,6 +34,15 @@ describe('after a strict write', () => {
     expect(scene.world.violations.found.map((violation) => violation.guarantee)).toEqual(expected)
   })
 
+  test('G9: a strict DELETE whose context covers it finds nothing', async () => {
+    const scenario = await Scenario.begin()
+    const { scene } = scenario
+    const read = readOf(scene, { including: seenOf(scenario.write('a')) })
+    const outcome = { type: 'deleted', version: null, context: null, receipt: read.outcome.receipt } as const
+    checkNothingToDelete(scene.world, { ...read, write: null, outcome })
+    expect(scene.guarantees).toEqual(['G9'])
+  })
+
   test('G9: a strict read returns only another write', async () => {
     const scenario = await Scenario.begin()
     scenario.write('a')
@@ -204,11 +213,12 @@ describe('expiry', () => {
     expect(scenario.read([], { startedAt: 5000 })).toEqual([])
   })
 
-  test('may happen at any time if a clock was wrong', async () => {
+  test('may happen early by the size of a clock step', async () => {
     const scenario = await Scenario.begin()
-    scenario.scene.world.clocksTrusted = false
-    scenario.write('a', { ttlMs: 1000 })
-    expect(scenario.read([])).toEqual([])
+    scenario.scene.world.clockStepsMs = 3000
+    scenario.write('a', { ttlMs: 5000 })
+    expect(scenario.read([], { startedAt: 100 })).toEqual(['G9'])
+    expect(scenario.read([], { startedAt: 2100 })).toEqual([])
   })
 })
 

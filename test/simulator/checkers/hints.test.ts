@@ -124,3 +124,18 @@ test('a crash may lose only hints that were not yet durable', async () => {
     expect(scene.guarantees).toEqual(isSynced ? ['G1'] : [])
   }
 })
+
+test.for([
+  ['lacks the key', false, []],
+  ['holds an older version', true, ['G1']],
+] as const)('a hint is dropped whose target has a later eviction mark and %s', async ([, holdsOlder, violated]) => {
+  const { scene, checker, fallback, primary } = await held({ bucket: { conflict: 'lww', eviction: true } })
+  if (holdsOlder) await scene.store(scene.write('older', { timestamp: 0 }), [primary])
+  const { evictor } = scene.components(primary.name).replica
+  const buckets = new Map([[scene.key.bucket, scene.settings]])
+  evictor.follow(() => buckets)
+  evictor.of(scene.key.bucket)?.marks.cover(scene.key.partition, scene.write('later', { timestamp: 9 }).version)
+  release(scene, fallback)
+  checker.tick(true)
+  expect(scene.guarantees).toEqual(violated)
+})

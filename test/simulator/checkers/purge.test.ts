@@ -61,3 +61,17 @@ test('nothing is checked while lost data is awaiting repair', async () => {
   checker.tick(false)
   expect(scene.guarantees).toEqual([])
 })
+
+test('G4: in lww, only the attempts that the replica has received can explain a missing tombstone', async () => {
+  const scene = await Scene.open({ bucket: { conflict: 'lww', durability: 'memory' } })
+  const [first] = scene.primaries as [Host]
+  const early = scene.write('a', { hasToken: true, timestamp: 1 })
+  scene.write('a', { again: early, timestamp: 9, fate: 'unknown' })
+  const tombstone = scene.write('d', { kind: 'delete', timestamp: 5 })
+  for (const staged of [early, tombstone]) await scene.store(staged, [first])
+  const checker = new PurgeChecker(scene.world)
+  checker.note(writeOf(scene, tombstone, { deleted: true }))
+  forget(scene, first)
+  checker.tick(true)
+  expect(scene.guarantees).toEqual(['G4'])
+})

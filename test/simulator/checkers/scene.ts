@@ -126,7 +126,7 @@ export class Scene {
       membersMove: { now: 0, at: -Infinity },
       isWatched: true,
       disksTrusted: true,
-      clocksTrusted: true,
+      clockStepsMs: 0,
     }
     return new Scene(world, settings)
   }

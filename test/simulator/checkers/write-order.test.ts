@@ -48,3 +48,21 @@ test('a write may be refused for its timestamp only while a clock is wrong', asy
   checkWritable(scene.world, stability, refusal)
   expect(scene.guarantees).toEqual(['G16'])
 })
+
+test('G16: an attempt loses to a strict write, although another attempt has a greater timestamp', async () => {
+  const { scene } = await afterStrictWrite()
+  const lost = scene.write('b', { hasToken: true, timestamp: 50, startedAt: 20, endedAt: 30 })
+  scene.write('b', { again: lost, timestamp: 150, startedAt: 25, fate: 'unknown' })
+  checkWriteOrder(scene.world, writeOf(scene, lost, { startedAt: 20, endedAt: 30 }))
+  expect(scene.guarantees).toEqual(['G16'])
+})
+
+test.for([
+  ['after', 20, ['G16']],
+  ['before', 5, []],
+] as const)('a strict retry of a losing write that began %s the winner ended', async ([, startedAt, violated]) => {
+  const { scene } = await afterStrictWrite()
+  const lost = scene.write('b', { hasToken: true, timestamp: 50, startedAt, endedAt: 50 })
+  checkWriteOrder(scene.world, writeOf(scene, lost, { startedAt: 40, endedAt: 50 }))
+  expect(scene.guarantees).toEqual(violated)
+})
