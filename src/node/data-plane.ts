@@ -45,7 +45,7 @@ import { registerReplicaHandlers } from '../replica/peer-handlers.ts'
 import { ReplicaService } from '../replica/replica-service.ts'
 import { type AtomicPlane, buildAtomicPlane } from './atomic-plane.ts'
 import { bucketsHeldHere } from './bucket-listing.ts'
-import { inExpectedMode, type ModeOptions, type WrongMode } from './bucket-mode.ts'
+import { hasExpectedMode, inExpectedMode, type ModeOptions, type WrongMode } from './bucket-mode.ts'
 import type { ControlPlane } from './control-plane.ts'
 import { type HintWriteDeps, keepHint } from './hint-writes.ts'
 import { KEYS_PER_MEMBER_MAX } from './hot-key-report.ts'
@@ -230,7 +230,7 @@ export function buildDataPlane(
     return keys.getMany(options, keysOf(options) === keys ? usual : usual.map(() => null))
   }
   const putMany = (options: PutManyOptions): Promise<Many<PutOutcome>> =>
-    keysOf(options) === keys
+    keysOf(options) === keys && hasExpectedMode(buckets, options)
       ? hotKeys.writeMany(options, () => keys.putMany(options))
       : Promise.resolve({ type: 'many', outcomes: options.entries.map(() => null) })
   const entry = <Options extends ModeOptions, Outcome extends { readonly type: string }>(

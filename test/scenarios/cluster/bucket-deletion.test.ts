@@ -111,6 +111,17 @@ test('clears never undo a concurrent deletion, and no write that expects the mod
   }
 })
 
+test('bulk writes that expect the mode of a deleted bucket are left out', async () => {
+  const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'lww' } })
+  const { cluster, r0 } = scenario
+  const entries = [{ key: KEY, content: { contentType: '', meta: [], bytes: Buffer.from('v') } }]
+  const options = { bucket: BUCKET, entries, timeoutMs: 4000, expectConflict: 'lww' } as const
+  const write = () => cluster.time.runToCompletion(nodeOf(r0).coordinator.putMany(options))
+  expect((await write()).outcomes).toMatchObject([{ type: 'stored' }])
+  await removed(scenario, r0)
+  expect((await write()).outcomes).toEqual([null])
+})
+
 test('a bucket cannot be cleared while a member would delete it by the rule of level 1', async () => {
   const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'lww' } })
   const { cluster, r0, r1 } = scenario
