@@ -55,6 +55,8 @@ export type Offer = Pick<AcceptRequest, 'ballot' | 'after' | 'addsData' | 'regis
 /** `refused`: no acceptor has the proposal. `unknown`: a later round may adopt it. */
 export type Fate = 'chosen' | 'refused' | 'unknown'
 
+type Ask = (member: string, request: AcceptRequest, done: (answer: Answer) => void) => void
+
 const UNREACHABLE: Loss = { type: 'unreachable' }
 
 export class Round {
@@ -69,6 +71,7 @@ export class Round {
   #answers: ReadonlyMap<string, Answer> | null = null
   /** The acceptors that the last phase asked, if not all. */
   #asked: readonly string[] | null = null
+  #addsData = false
 
   constructor(deps: RoundDeps, view: ClusterView, name: KeyName, deadlineAt: number, trace: string | null) {
     const { bucket, key, partition } = name
@@ -152,11 +155,13 @@ export class Round {
     const request: AcceptRequest = { type: 'accept', ...address, ...offer, ...dot }
     const isChosen = (answers: ReadonlyMap<string, Answer>): boolean =>
       isQuorum(this.primaries, (member) => isGranted(answers.get(member)))
+    this.#addsData = offer.addsData
+    const ask: Ask = this.isFull ? this.#askingFullFirst() : (member, sent, done) => this.#ask(member, sent, done)
     let othersLeft = acceptors.length - 1
     let takeOwn: ((answer: Answer) => void) | null = null
     const askInPair = (member: string, done: (answer: Answer) => void): void => {
       if (member === this.#self) return void (takeOwn = done)
-      this.#ask(member, request, (answer) => {
+      ask(member, request, (answer) => {
         const take = isGranted(answer) || --othersLeft === 0 ? takeOwn : null
         if (take !== null) {
           takeOwn = null
@@ -172,7 +177,7 @@ export class Round {
       clock,
       hedgeMs,
       first: [this.#self, ...acceptors.filter((member) => member !== this.#self)],
-      ask: offer.after === null ? (member, done) => this.#ask(member, request, done) : askInPair,
+      ask: offer.after === null ? (member, done) => ask(member, request, done) : askInPair,
       judge: (answers) => (isChosen(answers) ? 'enough' : doubtOf(answers)),
     }))
     takeOwn = null
@@ -182,12 +187,31 @@ export class Round {
     return acceptors.some((member) => mayHold(answers.get(member))) ? 'unknown' : 'refused'
   }
 
-  /** Whether acceptors without capacity keep the last phase from a quorum. */
+  /** Whether acceptors without capacity keep the last proposal from a quorum. */
   get isFull(): boolean {
-    return !isQuorum(this.primaries, (member) => {
-      const answer = this.#answers?.get(member)
-      return answer?.type !== 'refused' || answer.reason !== 'storage-full'
-    })
+    const { canAsk, replicas } = this.#deps
+    if (!this.#addsData || replicas.full.isEmpty) return false
+    return this.isQuorumInReach && !isQuorum(this.primaries, (member) => canAsk(member) && !replicas.full.has(member))
+  }
+
+  /** Sends to the other acceptors only once a peer that was full has voted; see `coordinator/full-replicas.ts`. */
+  #askingFullFirst(): Ask {
+    const first = this.acceptors.filter((member) => member !== this.#self && this.#deps.replicas.full.has(member))
+    const waiting: (() => void)[] = []
+    let left = first.length
+    let hasVote = false
+    const ask: Ask = (member, request, done) => {
+      if (first.includes(member)) {
+        this.#ask(member, request, (answer) => {
+          hasVote ||= isGranted(answer)
+          if (--left === 0 || hasVote) for (const next of waiting.splice(0)) next()
+          done(answer)
+        })
+      } else if (hasVote) this.#ask(member, request, done)
+      else if (left === 0) done(NOT_ASKED)
+      else waiting.push(() => ask(member, request, done))
+    }
+    return ask
   }
 
   /** Whether the last phase met a higher ballot or a newer proposal, so that another round may well succeed. */
@@ -225,6 +249,7 @@ export class Round {
     if (member !== this.#self) {
       return replicas.call(member, request, { budgetMs, trace: this.#trace }, (answer) => {
         if ('highest' in answer) ballots.promises.observe(answer.highest)
+        if (request.type === 'accept' && request.addsData) replicas.full.note(member, answer)
         done(answer)
       })
     }
@@ -236,7 +261,7 @@ export class Round {
   }
 }
 
-/** This node's own answer to a proposal that no other acceptor has made valid. */
+/** The answer of an acceptor that was spared a proposal, because those before it did not vote. */
 const NOT_ASKED: Loss = { type: 'unreachable' }
 
 function isGranted(answer: Answer | undefined): boolean {

@@ -12,6 +12,7 @@ import { type ClusterView, NOT_FINALIZED } from '../core/membership/cluster-view
 import type { Peers, RequestOptions } from '../link/peers.ts'
 import type { ReadRequest, RefusalReason, ReplyOf, Request, WriteRequest } from '../protocol/messages.ts'
 import type { Basis, ReplicaService } from '../replica/replica-service.ts'
+import { FullReplicas } from './full-replicas.ts'
 import {
   failWith,
   isStale,
@@ -41,6 +42,10 @@ const NOT_SENT: Loss = { type: 'unreachable' }
 const NOT_FINAL: Loss = { type: 'refused', reason: 'stale-settings' }
 
 export class Replicas {
+  readonly full: FullReplicas = new FullReplicas(
+    () => this.#clusterView().self,
+    () => this.#service.isFull,
+  )
   readonly #clusterView: () => ClusterView
   readonly #peers: Peers
   readonly #service: ReplicaService

@@ -20,6 +20,7 @@ import {
 import type { Clock, Timer } from '../ports/clock.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import type { Explanation } from './explanation.ts'
+import { bringsValue } from '../replica/write-limits.ts'
 import type { PriorState, Written } from '../replica/written.ts'
 import type { OutgoingWrite, WriteAnswer } from './replica-answers.ts'
 import type { Replicas } from './replicas.ts'
@@ -99,6 +100,10 @@ class WriteRound {
   /** For each primary, the fallback that holds its hint or was last asked to. Allocated lazily. */
   #fallbackByPrimary: Map<string, string> | null = null
   #notAsked: Set<string> | null = null
+  /** Whether a full replica would refuse the write. */
+  readonly #needsRoom: boolean
+  /** The requests that wait until a replica that was full has accepted the write; see `full-replicas.ts`. */
+  #waiting: (() => void)[] | null = null
   #tally: WriteTally<RefusalReason>
   #inProgress = 0
   #begun = false
@@ -126,6 +131,7 @@ class WriteRound {
     this.#explanation = explanation
     this.#verdict = verdict
     this.#onComplete = onComplete
+    this.#needsRoom = write.intent === 'client' && bringsValue(write.keyState)
     const { primaries, fallbacks, required, sloppy, moving } = params
     const quorum = { primaries, fallbacks, required, sloppy, durable: false }
     this.#tally = beginWrite(moving ? { ...quorum, moving } : quorum)
@@ -139,11 +145,20 @@ class WriteRound {
       sloppy && fallbacks.length > 0
         ? clock.after(this.#hedgeDelayMs(), () => this.#hedge())
         : clock.after(this.#leftMs(), () => this.#giveUp())
+    if (this.#needsRoom && this.#needsFullReplica()) this.#waiting = []
     this.#inProgress++
     for (const primary of primaries) this.#ask(primary, null)
     this.#inProgress--
     this.#begun = true
     this.#conclude()
+  }
+
+  #needsFullReplica(): boolean {
+    const { primaries, fallbacks, sloppy, required } = this.#params
+    const { replicas } = this.#deps
+    if (replicas.full.isEmpty) return false
+    const inReach = (sloppy ? [...primaries, ...fallbacks] : primaries).filter((member) => replicas.reachable(member))
+    return inReach.length >= required && inReach.filter((member) => !replicas.full.has(member)).length < required
   }
 
   #leftMs(): number {
@@ -177,6 +192,7 @@ class WriteRound {
       this.#replace(member, hintFor)
       return
     }
+    if (this.#waiting && !replicas.full.has(member)) return void this.#waiting.push(() => this.#ask(member, hintFor))
     this.#inProgress++
     this.#note({ type: 'sent', replica: member })
     const startedAt = explanation === null ? 0 : clock.monotonic()
@@ -187,6 +203,8 @@ class WriteRound {
       // List the write's versions only for replicas that accepted it.
       const isTaken = answer.type === 'written' || answer.type === 'hinted'
       explanation?.note(member, hintFor, explain(answer), startedAt, isTaken ? this.#write.keyState : null)
+      if (this.#needsRoom) replicas.full.note(member, answer)
+      if (isTaken && this.#waiting) this.#askWaiting(this.#waiting)
       this.#inProgress--
       this.#take(member, hintFor, answer)
       this.#conclude()
@@ -210,6 +228,11 @@ class WriteRound {
         else done(second)
       })
     })
+  }
+
+  #askWaiting(waiting: readonly (() => void)[]): void {
+    this.#waiting = null
+    for (const ask of waiting) ask()
   }
 
   #skip(member: string): void {
