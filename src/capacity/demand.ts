@@ -23,6 +23,7 @@ export interface Demand {
   readonly items: number
   /** Size of one item's key and value. */
   readonly itemBytes: number
+  readonly keyBytes: number
   /** Rate at peak load. */
   readonly writesPerSecond: number
   readonly readsPerSecond: number
@@ -39,6 +40,7 @@ export function demandIn(useCase: UseCase, months: number): Demand {
   return {
     items: Math.ceil(held * growth),
     itemBytes: keyBytes + valueBytes,
+    keyBytes,
     writesPerSecond: writesPerSecond * peakFactor * growth,
     readsPerSecond: readsPerSecond * peakFactor * growth,
     expiriesPerSecond: lifetimeSeconds === null ? 0 : expiries(items, creates * peakFactor, lifetimeSeconds) * growth,

@@ -3,7 +3,7 @@
 //
 //   Failed nodes   The busiest node stores                     and serves
 //   none           its share                                   its share of the requests
-//   down           its share, plus unpurged expired items      part of the failed nodes' requests too
+//   down           its share, plus markers of expired items    part of the failed nodes' requests too
 //   removed        part of the removed nodes' share too
 
 import { effectiveQuorum } from '../core/quorum/level.ts'
@@ -123,14 +123,19 @@ export function loadOf(
 }
 
 /**
- * Expired items that pile up while nodes are down: an item is purged only after all its primary replicas have seen it.
- * A bucket with eviction does not wait for that.
+ * The markers of expired items that pile up while nodes are down, as the number of whole items that take as much memory.
+ * A marker is purged only after all its primary replicas have seen it. A bucket with eviction does not wait for that.
  */
-export function waitingItems(fleet: Fleet, demand: Demand, { safety, awaySeconds, eviction }: FleetParams): number {
+export function waitingItems(fleet: Fleet, demand: Demand, params: FleetParams): number {
+  const { safety, awaySeconds, eviction, costModel } = params
   if (eviction) return 0
   const shared = safety.loseZones > 0 ? 1 : (safety.loseNodes * (fleet.copies - 1)) / Math.max(1, fleet.nodes - 1)
-  return demand.expiriesPerSecond * awaySeconds * Math.min(1, shared)
+  const size = costFor(costModel.memory, demand.keyBytes + MARKER_BYTES) / costFor(costModel.memory, demand.itemBytes)
+  return demand.expiriesPerSecond * awaySeconds * Math.min(1, shared) * Math.min(1, size)
 }
+
+/** An expiry marker takes at most as much as a value of this size. */
+const MARKER_BYTES = 50
 
 function requestLoad(
   { nodes, copies }: Fleet,

@@ -35,8 +35,8 @@ export interface Loss {
   readonly removedShare: number
   readonly removedSeconds: Span
   /**
-   * Time until the other nodes fill up with expired items, which cannot be purged until the node has its data again.
-   * Null if no such items pile up.
+   * Time until the other nodes fill up with the markers of expired items, which cannot be purged until the node has its
+   * data again. Null if none pile up.
    */
   readonly expiredSeconds: number | null
 }

@@ -149,7 +149,7 @@ function lossFacts({ fleet }: Plan, loss: Loss): readonly Fact[] {
   if (expiredSeconds !== null)
     facts.push([
       'act within',
-      `${age(expiredSeconds)}: expired items fill the memory of the other nodes until it is rebuilt or removed`,
+      `${age(expiredSeconds)}: the keys of expired items fill the memory of the other nodes until it is rebuilt or removed`,
     ])
   return facts
 }

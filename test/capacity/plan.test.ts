@@ -64,12 +64,12 @@ describe('examples that can be checked by hand', () => {
     expect(planOf({ ...QUESTION, useCase, nodes: 5 })).toMatchObject({ fits: false, monthsLeft: 0 })
   })
 
-  it('counts expired items that cannot be purged while a node is down', () => {
+  it('counts the markers of expired items, which cannot be purged while a node is down', () => {
     const useCase = { ...QUESTION.useCase, items: null, writesPerSecond: 10_000, lifetimeSeconds: 600 }
     const [hour, none] = [3600, 0].map((awaySeconds) => planOf({ ...QUESTION, useCase, nodes: 3, awaySeconds }))
-    // Each of three nodes holds all ten minutes of items, plus another hour's worth while one node is down.
+    // Each of three nodes holds all ten minutes of items, plus another hour's markers of 250 bytes while one node is down.
     expect(none?.load.memoryBytes).toBe(6e6 * 1000)
-    expect(hour?.load.memoryBytes).toBe(42e6 * 1000)
+    expect(hour?.load.memoryBytes).toBe(6e6 * 1000 + 36e6 * 250)
   })
 
   it('reports requirements that cannot be met', () => {
