@@ -19,8 +19,11 @@ const YEAR_MS = 365 * 24 * HOUR_MS
 const WITHIN_MS = 180_000
 const NOT_FOUND: Content = { status: 404, headers: {}, body: null }
 const EVERY_PRIMARY = { 'quorate-r': 'all', 'quorate-sloppy': '?0', 'quorate-timeout': '15000' }
-/** The replica that was down has missed these touches, and drops the value at its first expiry. A cache may then miss. */
-const MAY_MISS = /^\/v1\/kv\/cache\/hinted%2Ftouched/
+/**
+ * The cache keys that may miss once the last node of a cluster is back. It drops a value whose touch it has missed at the
+ * first expiry, and what it receives for the full bucket evicts other keys.
+ */
+const MAY_MISS = /^\/v1\/kv\/(cache\/hinted%2Ftouched|crowded)/
 
 const recordings = releases().flatMap(({ version, commit }) =>
   FIXTURE_KINDS.map(({ name }) => {
@@ -28,7 +31,7 @@ const recordings = releases().flatMap(({ version, commit }) =>
     const fixture = JSON.parse(readFileSync(`${base}.json`, 'utf8')) as Fixture
     return [
       `${name} of ${version}`,
-      { ...fixture, keys: fixture.keys.filter(({ path }) => !MAY_MISS.test(path)) },
+      { ...fixture, keys: fixture.keys.filter(({ path }) => fixture.nodes === 1 || !MAY_MISS.test(path)) },
       `${base}.tar.gz`,
     ] as const
   }),
@@ -110,8 +113,8 @@ describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (_name, f
       expect(contentOf(answer), path).toMatchObject(content)
       // Replicas purge tombstones and expired versions independently.
       if (content.status === 404 || path.endsWith('partly-deleted')) continue
-      // These leave no hints, or too few.
-      if (isIn(path, 'atomic', 'redis-0', 'crowded') || path.includes('hinted%2Ftouched')) continue
+      // These leave no hints.
+      if (isIn(path, 'atomic', 'redis-0') || path.includes('hinted%2Ftouched')) continue
       const versions = answer.headers['quorate-explain']?.match(/versions="[^"]*"/g) ?? []
       expect(new Set(versions).size, `${path}: ${answer.headers['quorate-explain']}`).toBe(1)
     }
