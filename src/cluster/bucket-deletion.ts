@@ -6,13 +6,15 @@
 // Clearing carries the settings into the next generation, and must lose against a concurrent deletion. It therefore
 // starts from an entry that every member has confirmed as its latest, and raises the generation by one. A deletion that
 // it has not seen starts from that generation or a later one, and raises it by two. Clearing a bucket that is not
-// configured is deleting it.
+// configured is deleting it. A deletion that reserves the mode again raises the generation by three, so that it does not
+// share one with a concurrent deletion that leaves the default mode.
 //
 // Invariant: success is reported only once the new generation is durable on every member.
 
 import { GENERATION_MAX } from '../core/bucket-generation.ts'
 import type { BucketCatalog, BucketState } from './bucket-catalog.ts'
 import type { BucketPeers } from './bucket-peers.ts'
+import type { BucketReservation } from './bucket-reservation.ts'
 
 /** A deleted name keeps its entry in the bucket table, which members exchange whole. */
 export const DELETED_NAMES_MAX = 10_000
@@ -38,11 +40,12 @@ export type BucketDeletion =
 export interface BucketDeletionDeps {
   readonly catalog: BucketCatalog
   readonly peers: BucketPeers
+  readonly reservation: BucketReservation
   readonly membersBelow: (level: number) => readonly string[]
 }
 
 export async function deleteBucket(
-  { catalog, peers, membersBelow }: BucketDeletionDeps,
+  { catalog, peers, reservation, membersBelow }: BucketDeletionDeps,
   bucket: string,
   kind: 'delete' | 'clear',
   precondition?: (current: BucketState) => boolean,
@@ -65,7 +68,8 @@ export async function deleteBucket(
   const raised =
     kind === 'clear' && current.configured
       ? { ...entry, generation: generation + 1 }
-      : catalog.unconfigured(generation + (current.configured ? 2 : 1))
+      : (reservation.afterDeletion(bucket, generation + 3) ??
+        catalog.unconfigured(generation + (current.configured ? 2 : 1)))
   if (raised.generation > GENERATION_MAX) return { type: 'deletion-limit', of: 'generations', limit: GENERATION_MAX }
   if (generation === 0 && catalog.deletedNames >= DELETED_NAMES_MAX)
     return { type: 'deletion-limit', of: 'names', limit: DELETED_NAMES_MAX }

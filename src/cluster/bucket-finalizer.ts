@@ -24,10 +24,10 @@ import {
   GRANTED,
   HOLDS_KEYS,
   NOTHING_PROPOSED,
+  type OpenPromise,
   PROPOSAL,
   QUESTION,
   RELEASE,
-  type Reservation,
   STATUS_QUERY,
   TABLE,
 } from './bucket-messages.ts'
@@ -54,7 +54,7 @@ const RELEASE_BUDGET_MS = 500
 
 export class BucketFinalizer {
   readonly #deps: BucketFinalizerDeps
-  readonly #promises: Map<string, Reservation>
+  readonly #promises: Map<string, OpenPromise>
   /**
    * The last abandoned attempt of each proposer's storage. Messages of that attempt and of earlier ones are rejected.
    */
@@ -67,7 +67,7 @@ export class BucketFinalizer {
     this.#deps = deps
     const promises = deps.storage.catalog(PROMISES)
     const kept = promises ? decodePromises(promises) : null
-    this.#promises = kept?.open ?? new Map<string, Reservation>()
+    this.#promises = kept?.open ?? new Map<string, OpenPromise>()
     this.#givenUp = kept?.givenUp ?? new Map<string, number>()
     // This node's own proposals that were still undecided when it stopped cannot have been committed anywhere.
     for (const [bucket, { by, isDecided }] of this.#promises)
@@ -137,7 +137,7 @@ export class BucketFinalizer {
    * Whether the outcome is known now. Asks the proposer; if that is gone or has a new storage, asks all other members,
    * because any one of them may have received the decision.
    */
-  async #isKnown(bucket: string, promise: Reservation): Promise<boolean> {
+  async #isKnown(bucket: string, promise: OpenPromise): Promise<boolean> {
     const { peers } = this.#deps
     const { by, storage } = promise
     if (peers.others.includes(by) && peers.reachable(by)) {
@@ -258,13 +258,13 @@ export class BucketFinalizer {
     return GRANTED
   }
 
-  #promiseTo(member: string, bucket: string): Reservation | undefined {
+  #promiseTo(member: string, bucket: string): OpenPromise | undefined {
     const promise = this.#promises.get(bucket)
     return promise?.by === member ? promise : undefined
   }
 
   /** Compares by identity, because the same member may have obtained a newer promise in the meantime. */
-  #release(bucket: string, promise: Reservation | undefined): void {
+  #release(bucket: string, promise: OpenPromise | undefined): void {
     if (promise === undefined || this.#promises.get(bucket) !== promise) return
     this.#promises.delete(bucket)
     this.#keepPromises()

@@ -36,8 +36,8 @@ export const DECISION = 8
  */
 export const STATUS_QUERY = 9
 
-/** A promise: the bucket is reserved for the member that is finalizing it. */
-export interface Reservation extends Attempt {
+/** A promise to the member that is finalizing a bucket. */
+export interface OpenPromise extends Attempt {
   readonly by: string
   /** Set on the proposer's own promise once it may have sent the decision to another member. */
   isDecided: boolean
@@ -89,7 +89,7 @@ export function decodeProposal(bytes: Uint8Array): Proposal {
 export const NOTHING_PROPOSED: BucketEntry = { settings: DEFAULT_BUCKET, generation: 0, revision: 0 }
 
 export interface Promises {
-  readonly open: Map<string, Reservation>
+  readonly open: Map<string, OpenPromise>
   readonly givenUp: Map<string, number>
 }
 
@@ -112,7 +112,7 @@ export function encodePromises({ open, givenUp }: Promises): Buffer {
 /** Throws `MalformedBytes`. */
 export function decodePromises(bytes: Uint8Array): Promises {
   const reader = new ByteReader(bytes)
-  const open = new Map<string, Reservation>()
+  const open = new Map<string, OpenPromise>()
   for (let left = reader.count(5); left > 0; left--) {
     const [bucket, by, storage] = [reader.text(), reader.text(), reader.text()]
     open.set(bucket, { by, storage, attempt: reader.varint(), isDecided: reader.u8() === 1 })

@@ -159,12 +159,10 @@ export class BucketRegistry {
       await this.#backOff(attempt)
   }
 
-  async delete(bucket: string, kind: 'delete' | 'clear', precondition?: Precondition): Promise<BucketDeletion> {
-    const { membersBelow, reservedMode } = this.#deps
-    const deps = { catalog: this.#catalog, peers: this.#peers, membersBelow }
-    const outcome = await deleteBucket(deps, bucket, kind, precondition)
-    if (outcome.type === 'deleted' && bucket === reservedMode?.bucket) await this.reserve()
-    return outcome
+  delete(bucket: string, kind: 'delete' | 'clear', precondition?: Precondition): Promise<BucketDeletion> {
+    const { membersBelow } = this.#deps
+    const deps = { catalog: this.#catalog, peers: this.#peers, reservation: this.reservation, membersBelow }
+    return deleteBucket(deps, bucket, kind, precondition)
   }
 
   /**

@@ -12,7 +12,7 @@
 // Invariant: no write starts while its bucket's mode is only reserved.
 
 import { parseStoredName } from '../core/bucket-generation.ts'
-import { isReserved } from '../core/membership/bucket-settings.ts'
+import { type BucketEntry, isReserved } from '../core/membership/bucket-settings.ts'
 import type { BucketCatalog } from './bucket-catalog.ts'
 import type { BucketFinalizer } from './bucket-finalizer.ts'
 import type { BucketPeers } from './bucket-peers.ts'
@@ -49,17 +49,23 @@ export class BucketReservation {
   async attempt(): Promise<boolean> {
     const { catalog, peers, finalizer, reservedMode, membersBelow } = this.#deps
     if (reservedMode === undefined) return false
-    const { bucket, conflict } = reservedMode
+    const { bucket } = reservedMode
     const entry = catalog.entryOf(bucket)
-    const { settings, generation, revision, reservation = 0 } = entry
+    const { generation, revision } = entry
     if (revision > 0 || isReserved(entry) || generation === this.#generationInUse) return false
     if (peers.unreachable.length > 0 || membersBelow(FEATURE_LEVEL).length > 0) return false
     if (finalizer.proposerOf(bucket) !== undefined) return true
-    const reserved = { ...entry, settings: { ...settings, conflict }, reservation: reservation + 1 }
-    const refusal = await finalizer.finalize(bucket, reserved)
+    const refusal = await finalizer.finalize(bucket, reserving(entry, reservedMode))
     if (refusal?.type === 'holds-keys') this.#generationInUse = generation
     if (refusal === null) await peers.exchangeTables(peers.others)
     return refusal?.type === 'contended'
+  }
+
+  /** The entry with which a deletion begins a generation if this node reserves the mode. It needs no vote, as it has no keys. */
+  afterDeletion(bucket: string, generation: number): BucketEntry | undefined {
+    const { catalog, reservedMode, membersBelow } = this.#deps
+    if (bucket !== reservedMode?.bucket || membersBelow(FEATURE_LEVEL).length > 0) return undefined
+    return reserving(catalog.unconfigured(generation), reservedMode)
   }
 
   /** Configures the bucket behind a stored name if its mode is reserved, unless this node has an open promise for it. */
@@ -81,4 +87,8 @@ export class BucketReservation {
         catalog.mergeEntry(bucket, { ...catalog.unconfigured(generation), reservation: reservation + 1 })
     }
   }
+}
+
+function reserving(entry: BucketEntry, { conflict }: ReservedMode): BucketEntry {
+  return { ...entry, settings: { ...entry.settings, conflict }, reservation: (entry.reservation ?? 0) + 1 }
 }

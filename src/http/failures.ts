@@ -297,7 +297,7 @@ export function problemOfBucketDeletion(
         detail:
           outcome.of === 'names'
             ? `a cluster remembers at most ${outcome.limit} deleted or cleared bucket names; those names can still be used, deleted and cleared again`
-            : `one bucket name has at most ${outcome.limit} generations, of which deleting it takes up to two and clearing it one; use another name`,
+            : `one bucket name has at most ${outcome.limit} generations, of which deleting it takes up to three and clearing it one; use another name`,
         fields: { limit: outcome.limit },
       }
     default:

@@ -112,9 +112,7 @@ test('if the reserving node dies at any point, the others soon serve the bucket 
     const scenario = await begin(3, afterMs)
     const { cluster, r0, r1, r2 } = scenario
     const { buckets } = r0.node!.components!
-    void nodeOf(r0)
-      .deleteBucket(BUCKET)
-      .catch(() => null)
+    await cluster.time.runToCompletion(nodeOf(r1).deleteBucket(BUCKET))
     await scenario.until(() => !buckets.isFinalized(BUCKET))
     await cluster.time.runFor(afterMs)
     await scenario.kill(r0)
@@ -137,6 +135,21 @@ test('the mode is reserved again after a deletion through any node', async () =>
   expectEverywhere(scenario, RESERVED)
   await scenario.kill(r0)
   expect(await scenario.put(r2, 'new')).toMatchObject({ type: 'stored', created: true })
+})
+
+test('writes that go on during a deletion through the reserving node never get the default mode', async () => {
+  const scenario = await begin()
+  const { cluster, r0, r1 } = scenario
+  const deletion = nodeOf(r0).deleteBucket(BUCKET)
+  const writes = []
+  for (let key = 0; key < 60; key++) {
+    writes.push(scenario.beginPut(key % 2 ? r0 : r1, 'v', {}, `key ${key}`))
+    await cluster.time.runFor(0.5)
+  }
+  await cluster.time.runToCompletion(Promise.all([deletion, ...writes]))
+  await scenario.write(r1, 'last')
+  await cluster.time.runFor(2000)
+  expectEverywhere(scenario, { settings: ATOMIC, configured: true })
 })
 
 test('a node that joins honours the reservation', async () => {
