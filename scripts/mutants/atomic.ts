@@ -113,6 +113,11 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: 'atomic-pause-goes-unnoticed',
+    guarantee: 'G19',
+    edits: [edit('coordinator/pauses.ts', 'if (wasBusy) return', 'if (wasBusy || gapMs > 0) return')],
+  },
+  {
     name: 'atomic-retry-applies-again',
     guarantee: 'G19',
     edits: [

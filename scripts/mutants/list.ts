@@ -598,6 +598,22 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [edit('core/data-types/tally.ts', 'first?.amount === attempt.amount &&', 'first?.amount === 0n &&')],
   },
   {
+    name: 'increment-goes-to-second-primary',
+    guarantee: 'G20',
+    edits: [
+      edit(
+        'data-types/increments.ts',
+        'if (mayApply) break',
+        'if (mayApply && options.idempotencyKey === undefined) break',
+      ),
+    ],
+  },
+  {
+    name: 'held-up-write-ignores-window',
+    guarantee: 'G20',
+    edits: [edit('coordinator/held-up.ts', 'later >= lengthMax ||', 'later < -lengthMax ||')],
+  },
+  {
     name: 'counter-bases-are-summed',
     guarantee: 'G20',
     edits: [

@@ -19,6 +19,8 @@ import type {
   TouchOptions,
   TouchOutcome,
 } from '../coordinator/operations.ts'
+import { heldSince, heldUpRefusal } from '../coordinator/held-up.ts'
+import type { Pauses } from '../coordinator/pauses.ts'
 import { idempotencyTokenOf } from '../coordinator/idempotency.ts'
 import { defaultLifetimeMs, type Plan, receiptOf, startPlan } from '../coordinator/plan.ts'
 import { BALLOT_MAX, majorityOf } from '../core/atomic/paxos.ts'
@@ -39,6 +41,7 @@ export interface AtomicCoordinatorDeps {
   readonly notServing: () => string | null
   readonly clock: Clock
   readonly random: Random
+  readonly pauses: Pauses
   readonly router: Router
   /** Called with the stored name before a write starts, which configures a bucket whose mode is only reserved. */
   readonly claim: (bucket: string) => void
@@ -128,7 +131,8 @@ export class AtomicCoordinator {
     const operation = isReadOnly(command) ? 'read' : 'write'
     if (plan.settingsVersion === NOT_FINALIZED) return notFinalized(plan, operation)
     if (operation === 'write') this.#deps.claim(options.bucket)
-    const reply = await this.#deps.router.execute(plan.name, command, plan.deadlineAt, options.trace ?? null)
+    const held = (): number | null => heldSince(this.#deps.pauses, options)
+    const reply = await this.#deps.router.execute(plan.name, command, plan.deadlineAt, options.trace ?? null, held)
     const diagnostics = diagnosticsOf(plan, reply)
     const outcome = reply.mayApply ? 'unknown' : 'not-applied'
     switch (reply.verdict) {
@@ -137,6 +141,7 @@ export class AtomicCoordinator {
       case 'mismatch':
         return { type: 'idempotency-mismatch', ...diagnostics }
       case 'too-old':
+        if (command.ageMs === 0 && !reply.mayApply && held() !== null) return heldUpRefusal(plan)
         return { type: 'retry-too-old', ...diagnostics }
       case 'storage-full':
         return { type: 'storage-full', outcome, ...diagnostics }

@@ -3,8 +3,17 @@
 // Invariant: a command is in at most one proposal of any chosen history. Before the batch is applied to a register again,
 // the register is checked for the batch's earlier proposals.
 
+import type { Pauses } from '../coordinator/pauses.ts'
 import { type Ballot, type Held, isPairQuorum, newestOf } from '../core/atomic/paxos.ts'
-import { adoptedOf, aged, type Command, type CommandResult, type Proposal, propose } from '../core/atomic/proposal.ts'
+import {
+  adoptedOf,
+  aged,
+  asRetry,
+  type Command,
+  type CommandResult,
+  type Proposal,
+  propose,
+} from '../core/atomic/proposal.ts'
 import { decodeRegister, encodeRegister } from '../core/atomic/register.ts'
 import type { ClusterView } from '../core/membership/cluster-view.ts'
 import { sleep } from '../ports/clock.ts'
@@ -18,6 +27,10 @@ export interface BatchDeps extends RoundDeps {
   readonly clusterView: () => ClusterView
   readonly random: Random
   readonly floors: GenerationFloors
+  readonly pauses: Pauses
+  readonly clockBoundMs: number
+  /** When this node last found that another proposer had written the results of any key, in monotonic time. */
+  readonly takeover: { at: number }
   /** Identifies this process among a register's writers. */
   readonly run: () => number
   /** The time by which this node judges expiry, in Unix milliseconds. */
@@ -29,6 +42,8 @@ export interface Job {
   readonly command: Command
   /** In monotonic time. */
   readonly arrivedAt: number
+  /** If a peer forwarded it: how long it was on its way, up to the clock skew. */
+  readonly transitMs: number | null
   readonly deadlineAt: number
   readonly trace: string | null
   /** The number of proposals with this command that an acceptor may hold. */
@@ -137,10 +152,22 @@ export class Batch {
   }
 
   #propose({ register }: Held, ballot: Ballot): Proposal {
-    const { clock, run, nowMs } = this.#deps
+    const { clock, run, nowMs, takeover } = this.#deps
     const monotonicMs = clock.monotonic()
-    const commands = this.#jobs.map(({ command, arrivedAt }) => aged(command, monotonicMs - arrivedAt))
-    return propose(register && decodeRegister(register), commands, { run: run(), ballot, nowMs: nowMs(), monotonicMs })
+    const base = register && decodeRegister(register)
+    if (base?.results && base.writers.at(-1)?.run !== run()) takeover.at = monotonicMs
+    const commands = this.#jobs.map((job) => (job.command.token === null ? job.command : this.#aged(job, monotonicMs)))
+    return propose(base, commands, { run: run(), ballot, nowMs: nowMs(), monotonicMs })
+  }
+
+  /** A first attempt that only waited in the queue of a busy key is not refused for the writes that were ahead of it. */
+  #aged({ command, arrivedAt, transitMs }: Job, now: number): Command {
+    const { pauses, takeover, clockBoundMs } = this.#deps
+    const sentAt = arrivedAt - (transitMs ?? 0)
+    // Its sender may have given up on this node, and had it applied by another proposer.
+    const mayBeResent = transitMs !== null && takeover.at >= sentAt - clockBoundMs
+    const since = Math.min(mayBeResent ? sentAt - clockBoundMs : Infinity, pauses.heldSince(arrivedAt) ?? Infinity)
+    return since === Infinity ? aged(command, now - sentAt) : asRetry(command, now - Math.min(since, sentAt))
   }
 
   async #offer(round: Round, offer: Offer, results: ReadonlyMap<Job, CommandResult>): Promise<boolean> {

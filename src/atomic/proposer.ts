@@ -29,7 +29,13 @@ export class Proposer {
     this.#deps = deps
   }
 
-  submit(name: KeyName, command: Command, budgetMs: number, trace: string | null): Promise<CommandReply> {
+  submit(
+    name: KeyName,
+    command: Command,
+    budgetMs: number,
+    trace: string | null,
+    transitMs: number | null = null,
+  ): Promise<CommandReply> {
     const { clock, background } = this.#deps
     const id = idOf(name)
     const known = this.#lanes.get(id)
@@ -42,7 +48,16 @@ export class Proposer {
         timer.cancel()
         resolve(reply)
       }
-      const job: Job = { command, arrivedAt, deadlineAt: arrivedAt + budgetMs, trace, exposures: 0, isOver: false, end }
+      const job: Job = {
+        command,
+        arrivedAt,
+        transitMs,
+        deadlineAt: arrivedAt + budgetMs,
+        trace,
+        exposures: 0,
+        isOver: false,
+        end,
+      }
       lane.waiting.push(job)
       if (known === undefined) background(this.#drain(id, name, lane))
     })

@@ -2,11 +2,11 @@
 // reachable primary replica in the key's preference list, so that a contended key has one proposer.
 //
 // Invariant: a write goes to a second proposer only if the first certainly applied nothing, or if it has an idempotency
-// token.
+// token. Then both proposers know its age, and refuse it if the key may have forgotten the other's result.
 
 import type { Loss } from '../coordinator/replica-answers.ts'
 import { NO_BALLOT } from '../core/atomic/paxos.ts'
-import { aged, type Command, isReadOnly, propose } from '../core/atomic/proposal.ts'
+import { aged, asRetry, type Command, isReadOnly, propose } from '../core/atomic/proposal.ts'
 import { decodeRegister } from '../core/atomic/register.ts'
 import { sleep } from '../ports/clock.ts'
 import type { CommandReply, CommandRequest } from '../protocol/atomic-messages.ts'
@@ -46,12 +46,29 @@ export class Router {
     this.#proposer = proposer
   }
 
-  async execute(name: KeyName, command: Command, deadlineAt: number, trace: string | null): Promise<CommandReply> {
-    const { clock, clusterView, canAsk, reachGraceMs } = this.#deps
+  /** `heldSince` says since when a pause of this node may have held the command up, if one has. */
+  async execute(
+    name: KeyName,
+    command: Command,
+    deadlineAt: number,
+    trace: string | null,
+    heldSince: () => number | null,
+  ): Promise<CommandReply> {
+    const { clock, clusterView, canAsk, reachGraceMs, clockBoundMs } = this.#deps
     const isRead = isReadOnly(command)
     const startedAt = clock.monotonic()
     let failedAt = Infinity
     let mayApply = false
+    let wasSent = false
+    // These may still have the command in a queue, and could not tell that it was resent to themselves.
+    const silent: string[] = []
+    const current = (): Command => {
+      const since = heldSince()
+      const waitedMs = clock.monotonic() - (since ?? startedAt)
+      // The proposer measures the way to it by two wall clocks.
+      if (mayApply) return asRetry(command, waitedMs + clockBoundMs)
+      return wasSent || since !== null ? asRetry(command, waitedMs) : aged(command, waitedMs)
+    }
     for (;;) {
       const view = clusterView()
       const round = new Round(this.#deps, view, name, deadlineAt, trace)
@@ -59,15 +76,15 @@ export class Router {
       if (agreed !== null) return agreed
       let failure: CommandReply | null = null
       for (const member of this.#inOrder(round.acceptors)) {
-        if (!canAsk(member) || clock.monotonic() >= deadlineAt) continue
-        // After a proposer that may have applied it, even a first attempt is a retry.
-        const sent = aged(mayApply ? { ...command, ageMs: command.ageMs + 1 } : command, clock.monotonic() - startedAt)
-        const request: CommandRequest = { type: 'command', ...round.address, ...sent }
+        if (!canAsk(member) || silent.includes(member) || clock.monotonic() >= deadlineAt) continue
+        const request = (): CommandRequest => ({ type: 'command', ...round.address, ...current() })
         const answer: CommandReply | Loss = await (member === view.self
-          ? this.#serve(request, deadlineAt - clock.monotonic(), trace)
+          ? this.#serve(request(), deadlineAt - clock.monotonic(), trace, null)
           : this.#forward(member, request, deadlineAt, trace))
         if (answer.type === 'command' && answer.verdict !== 'no-quorum')
           return mayApply ? { ...answer, mayApply } : answer
+        wasSent = true
+        if (answer.type === 'failed' && !isRead) silent.push(member)
         mayApply ||= !isRead && (answer.type === 'failed' || (answer.type === 'command' && answer.mayApply))
         failure = answer.type === 'command' ? answer : (failure ?? failureAt(round, member, answer))
         if (mayApply && command.token === null) return { ...failure, mayApply }
@@ -94,16 +111,23 @@ export class Router {
   }
 
   /** Proposes a command on this node. */
-  #serve(request: CommandRequest, budgetMs: number, trace: string | null): Promise<CommandReply> | Refused {
+  #serve(
+    request: CommandRequest,
+    budgetMs: number,
+    trace: string | null,
+    transitMs: number | null,
+  ): Promise<CommandReply> | Refused {
     const reason = this.#deps.acceptor.whyNot(request)
-    return reason === null ? this.#proposer.submit(request, request, budgetMs, trace) : { type: 'refused', reason }
+    return reason === null
+      ? this.#proposer.submit(request, request, budgetMs, trace, transitMs)
+      : { type: 'refused', reason }
   }
 
   /** `sentAtMs` is by the peer's clock. It shows a delay in the network or a pause of this process, up to the clock skew. */
   serveForPeer(request: CommandRequest, budgetMs: number, sentAtMs: number): Promise<CommandReply> | Refused {
     const { clock, nowMs } = this.#deps
     this.#servedPeerAt = clock.monotonic()
-    return this.#serve(aged(request, nowMs() - sentAtMs), budgetMs - Math.min(REPLY_MS_MAX, budgetMs / 10), null)
+    return this.#serve(request, budgetMs - Math.min(REPLY_MS_MAX, budgetMs / 10), null, Math.max(0, nowMs() - sentAtMs))
   }
 
   /** Null if the acceptors disagree or the value has expired. Either needs a round. */
@@ -119,16 +143,15 @@ export class Router {
 
   async #forward(
     member: string,
-    request: CommandRequest,
+    request: () => CommandRequest,
     deadlineAt: number,
     trace: string | null,
   ): Promise<CommandReply | Loss> {
     const { clock, replicas } = this.#deps
-    const queuedAt = clock.monotonic()
     if (this.#forwarded < FORWARDED_MAX) this.#forwarded++
     else if (!(await this.#turn(deadlineAt))) return { type: 'unreachable' }
     const budgetMs = deadlineAt - clock.monotonic()
-    const sent = aged(request, clock.monotonic() - queuedAt)
+    const sent = request()
     const answer = await new Promise<CommandReply | Loss>((resolve) => {
       if (budgetMs > 0) replicas.call(member, sent, { budgetMs, trace }, resolve)
       else resolve({ type: 'unreachable' })
@@ -137,7 +160,7 @@ export class Router {
     if (answer.type === 'refused' && answer.reason === 'not-serving')
       this.#avoided.set(member, clock.monotonic() + AVOID_MS)
     const isMalformed =
-      answer.type === 'command' && answer.verdict === 'done' && answer.results.length !== request.steps.length
+      answer.type === 'command' && answer.verdict === 'done' && answer.results.length !== sent.steps.length
     return isMalformed ? { type: 'failed' } : answer
   }
 

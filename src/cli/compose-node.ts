@@ -116,6 +116,10 @@ export async function composeNode(
       traffic,
       schedule: endOfTurn,
       processMemory: memoryOfProcess,
+      processCpuMs: () => {
+        const { user, system } = process.cpuUsage()
+        return (user + system) / 1000
+      },
       collectGarbage,
       repairOptions: DEFAULT_REPAIR_OPTIONS,
     })

@@ -10,7 +10,7 @@
 import { storedNameOf } from '../core/bucket-generation.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../core/causality/context-token.ts'
 import { type Clock, sleep } from '../ports/clock.ts'
-import type { Failure, KeyOptions } from './operations.ts'
+import type { Failure, KeyOptions, RetryOptions } from './operations.ts'
 
 const PAUSE_MS = 10
 
@@ -21,7 +21,7 @@ export interface FinalizingDeps {
   readonly generationOf: (bucket: string) => number
 }
 
-interface BucketOptions extends Pick<KeyOptions, 'bucket' | 'timeoutMs'> {
+interface BucketOptions extends Pick<KeyOptions, 'bucket' | 'timeoutMs'>, RetryOptions {
   readonly context?: CausalContext | 'latest'
 }
 
@@ -38,11 +38,13 @@ interface AnyOutcome {
  */
 export async function onceFinalized<Options extends BucketOptions, Outcome extends AnyOutcome>(
   { clock, isFinalized, generationOf }: FinalizingDeps,
-  options: Options,
+  given: Options,
   ask: (options: Options) => Promise<Outcome>,
   access: 'read' | 'write' = 'write',
 ): Promise<Outcome> {
-  const deadlineAt = clock.monotonic() + options.timeoutMs
+  const arrivedAt = clock.monotonic()
+  const options = given.idempotencyKey === undefined ? given : { arrivedAt, ...given }
+  const deadlineAt = arrivedAt + options.timeoutMs
   let asked = options
   let generation = generationOf(options.bucket)
   for (let pauseMs = PAUSE_MS; ; pauseMs *= 2) {

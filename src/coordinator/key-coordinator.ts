@@ -41,7 +41,6 @@ import type {
   KeyOptions,
   Many,
   NotFound,
-  Precondition,
   PutManyOptions,
   PutOptions,
   PutOutcome,
@@ -142,7 +141,7 @@ export class KeyCoordinator {
       options.idempotencyKey === undefined
         ? null
         : idempotencyTokenOf(options.bucket, options.key, options.idempotencyKey, options.content)
-    const base = this.#base(started, options.context, options.precondition, idempotencyToken)
+    const base = this.#base(started, options, idempotencyToken)
     return base instanceof Promise
       ? base.then((found) => this.#putWithBase(options, found, arrivedAt))
       : this.#putWithBase(options, base, arrivedAt)
@@ -275,13 +274,19 @@ export class KeyCoordinator {
   /** Determines which versions a PUT supersedes, or finds the earlier attempt that it retries. */
   #base(
     started: Started,
-    given: CausalContext | 'latest' | undefined,
-    precondition: Precondition | undefined,
+    options: PutOptions,
     idempotencyToken: IdempotencyToken | null,
   ): Base | Promise<Base | Failure> {
+    const { context: given, precondition } = options
     if (given !== 'latest' && precondition === undefined && idempotencyToken === null)
       return blindBase(started, given ?? EMPTY_CONTEXT)
-    return readBase(this.#deps, started, { given, precondition, idempotencyToken }, this.#reach, this.#expiries)
+    return readBase(
+      this.#deps,
+      started,
+      { given, precondition, idempotencyToken, retry: options },
+      this.#reach,
+      this.#expiries,
+    )
   }
 
   /** The arrival time orders a write among others, however long its preliminary read takes. */

@@ -49,6 +49,8 @@ export interface WrittenVersion extends WriteResult {
 
 /** The last instant that a `Date` can represent. */
 const EXPIRES_AT_MAX_MS = 8_640_000_000_000_000
+/** A write that has taken longer is reissued only above a timestamp in the future. */
+const REISSUE_MS_MAX = 1000
 
 export async function writeNewVersion(
   deps: TimestampDeps,
@@ -69,13 +71,14 @@ export async function writeNewVersion(
     deps.dotAllocator.abandon(plan.name.partition, attempt.version.dot)
     return 'context-too-large'
   }
+  const sentAt = deps.clock.monotonic()
   const { result, judgedBy, heldLive } = await write(deps, reach, started, attempt)
   const isUnproven = prepared?.mayLeaveDuplicate === true || read?.mayMissWrites === true
   const first = { result, judgedBy, heldLive, attempt, context, isUnproven }
   // A strict read has seen every earlier strict write, and the timestamp follows what it saw.
   const followsAll = read?.guarantee === 'strict' && !isFuture
   if (!isLww || followsAll || result.verdict.state === 'lost' || isProvenLatest(judgedBy, result)) return first
-  return reissueIfLost(deps, reach, { ...started, plan: judgedBy }, draft, first)
+  return reissueIfLost(deps, reach, { ...started, plan: judgedBy }, draft, first, sentAt)
 }
 
 /**
@@ -100,6 +103,7 @@ async function reissueIfLost(
   started: Started,
   draft: Draft,
   first: WrittenVersion,
+  sentAt: number,
 ): Promise<WrittenVersion> {
   const { plan } = started
   const { version, keyState: sent } = first.attempt
@@ -119,6 +123,9 @@ async function reissueIfLost(
     return { ...again, heldLive: first.heldLive }
   }
   const predecessor = await replicateIfInFuture(deps, reach, plan, known)
+  // While a write is held up, it or its retry can be read and then overwritten. Reissuing it would apply it twice.
+  const isSlow = deps.clock.monotonic() - sentAt > REISSUE_MS_MAX && !isInFuture(deps, latestKnown(known))
+  if (isSlow || deps.pauses.endedSince(sentAt)) return { ...first, isUnproven: true }
   // The second attempt supersedes the first, wherever that was stored.
   const context = following({ ...first.context, seen: sent.seen }, Math.max(version.timestamp, latestKnown(known)))
   const attempt = allocate(deps, plan, draft, context, predecessor)

@@ -44,6 +44,10 @@ export interface RetryOptions {
   readonly idempotencyKey?: string
   /** If this is a retry under `idempotencyKey`: how long ago the first attempt was sent. */
   readonly retryAgeMs?: number
+  /** When the request reached this node, in monotonic time. By default, when the coordinator gets it. */
+  readonly arrivedAt?: number
+  /** Since when a pause of another node may have held the request up, in monotonic time. */
+  readonly delayedSince?: number
 }
 
 export interface PutOptions extends KeyOptions, RetryOptions {

@@ -3,17 +3,25 @@
 //
 // Invariant: an attempt never supersedes another attempt of the same write.
 
-import { type TokenTombstone, tokenExpiry, isRetryOf, tokenUseOf, writesOf } from '../core/causality/attempts.ts'
+import {
+  TOKEN_TOMBSTONES_MAX,
+  type TokenTombstone,
+  tokenExpiry,
+  isRetryOf,
+  tokenUseOf,
+  writesOf,
+} from '../core/causality/attempts.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../core/causality/context-token.ts'
 import type { DotSet } from '../core/causality/dot-set.ts'
-import type { HybridTime } from '../core/causality/hybrid-clock.ts'
+import { type HybridTime, msFromHybrid } from '../core/causality/hybrid-clock.ts'
 import type { IdempotencyToken, AttemptToken, Version } from '../core/causality/version.ts'
 import { EMPTY_KEY_STATE, type KeyState } from '../core/causality/key-state.ts'
 import { entityTag } from '../core/causality/key-state-digest.ts'
 import { contextOf, preconditionFails, readReceipt, shown } from './answers.ts'
 import type { ExpiryRecorder } from './expiry-recorder.ts'
 import type { Explanation } from './explanation.ts'
-import type { Failure, Precondition } from './operations.ts'
+import { heldSince, type HeldUpDeps, heldUpRefusal, mayRepeat, reread } from './held-up.ts'
+import type { Failure, Precondition, RetryOptions } from './operations.ts'
 import { baseReadPlan, byPrimaries, type Plan } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import { type ReadUnderSettings, readUnderCurrentSettings, type ReadingDeps, type ReadResult } from './reading.ts'
@@ -34,9 +42,33 @@ export interface BaseRequest {
   readonly given: CausalContext | 'latest' | undefined
   readonly precondition: Precondition | undefined
   readonly idempotencyToken: IdempotencyToken | null
+  readonly retry: RetryOptions
 }
 
 export async function readBase(
+  deps: HeldUpDeps,
+  started: Started,
+  request: BaseRequest,
+  reach: QuorumReachability,
+  expiries: Pick<ExpiryRecorder, 'record'>,
+): Promise<Base | Failure> {
+  const { idempotencyToken, retry } = request
+  const base = await findBase(deps, started, request, reach, expiries)
+  if (idempotencyToken === null || 'type' in base || base.attempt || heldSince(deps.pauses, retry) === null) return base
+  const { plan } = base.started
+  const fresh = await reread(deps, reach, plan)
+  if (fresh === null) return heldUpRefusal(plan)
+  const { keyState } = fresh.found
+  const made = attemptOf(keyState, { ...idempotencyToken, timestamp: deps.hybrid.read(deps.clock.now()) })
+  if (made === 'mismatch') return { type: 'idempotency-mismatch', receipt: readReceipt(plan, fresh.found) }
+  if (made)
+    return baseForRetry(base.started, keyState, made, typeof request.given === 'object' ? request.given : EMPTY_CONTEXT)
+  const timesMs = keyState.tokenTombstones.map(({ timestamp }) => msFromHybrid(timestamp))
+  const window = { timesMs, lengthMax: TOKEN_TOMBSTONES_MAX, endsWithValue: false }
+  return mayRepeat(deps, plan, retry, fresh, () => window) ? heldUpRefusal(plan) : base
+}
+
+async function findBase(
   deps: ReadingDeps,
   { plan: first, explanation }: Started,
   { given, precondition, idempotencyToken }: BaseRequest,

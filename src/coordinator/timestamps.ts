@@ -19,6 +19,7 @@ import { EMPTY_KEY_STATE, mergeKeyStates, type KeyState, writeKeyState } from '.
 import { policyOf } from '../core/causality/merge-policy.ts'
 import { strictPrimariesNeeded } from '../core/quorum/guarantee.ts'
 import type { Written } from '../replica/written.ts'
+import type { Pauses } from './pauses.ts'
 import type { Plan } from './plan.ts'
 import { readCurrent } from './put-base.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
@@ -29,6 +30,7 @@ import { write, type WritingDeps } from './writing.ts'
 
 export interface TimestampDeps extends ReadingDeps, WritingDeps {
   readonly clockBoundMs: number
+  readonly pauses: Pauses
 }
 
 /** What some replicas know of a key. */

@@ -1,5 +1,6 @@
 // The operations on counters, sets and maps, as pure steps from one state to the next. `key-writer.ts` runs them.
 
+import type { Window } from '../coordinator/held-up.ts'
 import { idempotencyTokenOf } from '../coordinator/idempotency.ts'
 import type { DeleteOptions, IncrementOptions, UpdateOptions } from '../coordinator/operations.ts'
 import { isInt64 } from '../core/atomic/steps.ts'
@@ -18,10 +19,11 @@ import {
   remember,
   SET,
   sizeOf,
+  UPDATES_REMEMBERED,
 } from '../core/data-types/collection.ts'
 import { COUNTER, type Counter, valueOf, wasDeleted } from '../core/data-types/counter.ts'
 import type { DataType } from '../core/data-types/data-type.ts'
-import { add, attemptsWith, compact, mayHaveForgotten } from '../core/data-types/tally.ts'
+import { add, attemptsWith, compact, INCREMENTS_REMEMBERED, mayHaveForgotten } from '../core/data-types/tally.ts'
 import { NONE_RETIRED } from '../core/causality/actor.ts'
 
 /** A data type, with what the coordinator does to its state before each write. */
@@ -46,6 +48,8 @@ export interface Edit<State> {
   readonly apply: (state: State, write: Carrier, exists: boolean) => { state: State; exists: boolean } | Refusal
   /** Whether the edit may remove or replace a part of this state. */
   readonly removesFrom: (state: State) => boolean
+  /** The idempotent operations of this kind that the state remembers. Absent if it takes no idempotency key. */
+  readonly windowOf?: (state: State) => Window
   /** Whether the edit fails if its read does. Others go ahead with what is known, which may be nothing. */
   readonly needsRead: boolean
   /** Whether the edit adds to this node's share of a counter. */
@@ -80,6 +84,10 @@ export function incrementing(options: IncrementOptions, firstSentMs: number | nu
     ownsShare: true,
     renewsExpiry: false,
     removesFrom: () => false,
+    windowOf: ({ added }) => {
+      const timesMs = added.attempts.filter(({ isDuplicate }) => !isDuplicate).map(({ atMs }) => atMs)
+      return { timesMs, lengthMax: INCREMENTS_REMEMBERED, endsWithValue: true }
+    },
     recall: ({ added }, write) => {
       const attempts = token === null ? [] : attemptsWith(added, token, msOf(write))
       if (attempts.length === 0) return null
@@ -109,6 +117,10 @@ export function updating(options: UpdateOptions): Edit<Collection> {
     removesFrom: ({ elements: held }) =>
       remove.some((name) => held.has(name)) ||
       put.some(([name, json]) => held.get(name)?.some((entry) => entry.json !== json)),
+    windowOf: ({ updates }) => {
+      const timesMs = updates.map(({ timestamp }) => msFromHybrid(timestamp))
+      return { timesMs, lengthMax: UPDATES_REMEMBERED, endsWithValue: true }
+    },
     recall: (state, { timestamp }) => token && recall(state, token, timestamp),
     apply: (before, write, exists) => {
       if (!exists && onlyRemoves) return { state: before, exists }

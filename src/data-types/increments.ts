@@ -1,9 +1,11 @@
 // Gets a counter incremented from any node. Only a primary replica has a share, because it alone is sure to hold its own
 // earlier writes, so every other node forwards the increment to one.
 //
-// Invariant: an increment goes to a second primary only if the first certainly applied nothing, or if it has an
-// idempotency key.
+// Invariant: an increment goes to a second primary only if the first certainly applied nothing. An idempotency key does
+// not make it safe: the two primaries may stay apart until one of them has forgotten it.
 
+import { heldSince } from '../coordinator/held-up.ts'
+import { PAUSE_MS_MIN } from '../coordinator/pauses.ts'
 import type { Failure, IncrementOptions, IncrementOutcome } from '../coordinator/operations.ts'
 import { type Plan, planAgain, startPlan } from '../coordinator/plan.ts'
 import type { Loss } from '../coordinator/replica-answers.ts'
@@ -28,6 +30,7 @@ const REPLY_MS_MAX = 100
 const FORWARDED_MAX = 1024
 /** An actor is retired after four epochs, so this many shares per primary replica cannot be avoided. */
 const SHARES_PER_PRIMARY = 4
+const HELD_UP_LEVEL = 2
 
 export class Increments {
   readonly #deps: IncrementDeps
@@ -44,14 +47,16 @@ export class Increments {
     const startedAt = clock.monotonic()
     const givesUpAt = Math.min(first.deadlineAt, clock.monotonic() + reachGraceMs)
     let mayApply = false
+    let attempt = options
     for (let plan = first; ; plan = planAgain(plan, clusterView())) {
       const { self, primaries, deadlineAt } = plan
       const answers = new Map(primaries.map((node) => [node, 'unreachable']))
       let failure: Failure | null = null
       for (const member of primaries.toSorted((a, b) => Number(b === self) - Number(a === self))) {
         if (!replicas.reachable(member) || clock.monotonic() >= deadlineAt) continue
-        const retryAgeMs = (options.retryAgeMs ?? 0) + Math.ceil(clock.monotonic() - startedAt)
-        const attempt: IncrementOptions = mayApply || options.retryAgeMs ? { ...options, retryAgeMs } : options
+        const askedAt = clock.monotonic()
+        if (options.retryAgeMs)
+          attempt = { ...attempt, retryAgeMs: options.retryAgeMs + Math.ceil(askedAt - startedAt) }
         const answer = await (member === self ? this.#here(plan, attempt) : this.#forward(member, plan, attempt))
         if (answer.type === 'failed' || answer.type === 'unreachable' || answer.type === 'refused') {
           answers.set(member, answer.type === 'refused' ? `refused:${answer.reason}` : answer.type)
@@ -60,7 +65,9 @@ export class Increments {
           failure = answer
           mayApply ||= answer.outcome === 'unknown'
         } else return answer
-        if (mayApply && options.idempotencyKey === undefined) break
+        if (mayApply) break
+        // That primary may have been paused.
+        if (clock.monotonic() - askedAt >= PAUSE_MS_MIN) attempt = { ...attempt, delayedSince: startedAt }
       }
       // An increment that waits for a free slot may use all of its time.
       const endsAt = this.#forwarded >= FORWARDED_MAX ? deadlineAt : givesUpAt
@@ -74,9 +81,17 @@ export class Increments {
     }
   }
 
-  /** Serves another member's request, or says why this node cannot. */
-  serve(request: IncrementRequest, budgetMs: number): Promise<IncrementReply> | RefusalReason {
-    const options = optionsOf(request, budgetMs - Math.min(REPLY_MS_MAX, budgetMs / 10))
+  /** Serves another member's request, or says why this node cannot. `sentAtMs` is by that member's clock. */
+  serve(request: IncrementRequest, budgetMs: number, sentAtMs: number): Promise<IncrementReply> | RefusalReason {
+    const { clock, clockBoundMs } = this.#deps
+    const [arrivedAt, transitMs] = [clock.monotonic(), Math.max(0, clock.now() - sentAtMs)]
+    // The sender may have been paused before the request left it.
+    const isDelayed = request.heldMs !== undefined || transitMs > clockBoundMs
+    const options: IncrementOptions = {
+      ...optionsOf(request, budgetMs - Math.min(REPLY_MS_MAX, budgetMs / 10)),
+      arrivedAt,
+      ...(isDelayed && { delayedSince: arrivedAt - transitMs - (request.heldMs ?? 0) }),
+    }
     const plan = startPlan(this.#deps, options)
     if ('type' in plan) return plan.type === 'bad-quorum' ? 'stale-members' : 'not-serving'
     if (request.membersDigest !== this.#deps.clusterView()?.membersDigest) return 'stale-members'
@@ -98,12 +113,15 @@ export class Increments {
   }
 
   async #forward(member: string, plan: Plan, options: IncrementOptions): Promise<IncrementOutcome | Loss> {
-    const { clock, clusterView, replicas } = this.#deps
-    if (this.#forwarded >= FORWARDED_MAX) return { type: 'unreachable' }
-    const request = requestOf(options, clusterView()?.membersDigest ?? '', plan.settingsVersion)
-    const leftMs = plan.deadlineAt - clock.monotonic()
-    // A silent primary must leave time for another, where the increment may be sent twice.
-    const budgetMs = options.idempotencyKey === undefined ? leftMs : leftMs / 2
+    const { clock, clusterView, replicas, pauses, membersBelow } = this.#deps
+    const since = heldSince(pauses, options)
+    if (this.#forwarded >= FORWARDED_MAX || (since !== null && membersBelow(HELD_UP_LEVEL).includes(member)))
+      return { type: 'unreachable' }
+    const request: IncrementRequest = {
+      ...requestOf(options, clusterView()?.membersDigest ?? '', plan.settingsVersion),
+      ...(since !== null && { heldMs: 1 + Math.ceil(clock.monotonic() - since) }),
+    }
+    const budgetMs = plan.deadlineAt - clock.monotonic()
     this.#forwarded++
     const answer = await new Promise<IncrementReply | Loss>((resolve) => {
       replicas.call(member, request, { budgetMs, trace: options.trace ?? null }, resolve)

@@ -14,8 +14,9 @@ import {
   writeReceipt,
 } from '../coordinator/answers.ts'
 import { Explanation } from '../coordinator/explanation.ts'
+import { heldSince, heldUpRefusal, mayRepeat, type Reread, reread } from '../coordinator/held-up.ts'
 import type { KeyCoordinatorDeps } from '../coordinator/key-coordinator.ts'
-import type { Failure, KeyOptions, PutOptions } from '../coordinator/operations.ts'
+import type { Failure, KeyOptions, PutOptions, RetryOptions } from '../coordinator/operations.ts'
 import { baseReadPlan, defaultLifetimeMs, type Plan, planAgain } from '../coordinator/plan.ts'
 import { readCurrent } from '../coordinator/put-base.ts'
 import type { QuorumReachability } from '../coordinator/quorum-reachability.ts'
@@ -40,7 +41,9 @@ export interface KeyWriterDeps extends KeyCoordinatorDeps {
   readonly background: (work: Promise<void>) => void
 }
 
-export type EditOptions = KeyOptions & Pick<PutOptions, 'context' | 'precondition' | 'ttlMs' | 'expiresAtMs'>
+export type EditOptions = KeyOptions &
+  RetryOptions &
+  Pick<PutOptions, 'context' | 'precondition' | 'ttlMs' | 'expiresAtMs'>
 
 export interface Edited<State> extends Pick<Failure, 'receipt' | 'explain'> {
   readonly type: 'edited'
@@ -144,8 +147,11 @@ export class KeyWriter<State> {
     const explanation = lead.options.explain ? new Explanation(clock) : null
     const { found } = await this.#read(lead, explanation)
     if (found.type !== 'read' && needsRead(lead)) return jobs.forEach((job) => job.end(found))
+    const isHeldUp = jobs.some(({ edit, options }) => edit.windowOf && heldSince(this.#deps.pauses, options) !== null)
+    const fresh = isHeldUp ? await reread(this.#deps, this.#reach, lead.plan) : null
     const plan = this.#planOf(lead)
     let known = found.type === 'read' ? found.keyState : EMPTY_KEY_STATE
+    if (fresh) known = mergeKeyStates(known, fresh.found.keyState, 'siblings')
     if (ownsShare) {
       if (!plan.primaries.includes(plan.self)) return jobs.forEach((job) => job.end(failureOf(job, 'refused:not-home')))
       const full = { type: 'storage-full', outcome: 'not-applied', ...emptyResult(plan, plan.w) } as const
@@ -160,7 +166,7 @@ export class KeyWriter<State> {
     const carrier = { dot: dotAllocator.peek(partition), timestamp: hybrid.tick(clock.now(), 0, clockBoundMs) }
     const receipt = found.type === 'read' ? readReceipt(plan, found) : found.receipt
     const diagnostics = { receipt, ...(explanation && { explain: explanation.entries }) }
-    const { state, exists, expiresAtMs, removedAtMs, applied } = this.#edit(jobs, known, carrier, diagnostics)
+    const { state, exists, expiresAtMs, removedAtMs, applied } = this.#edit(jobs, known, fresh, carrier, diagnostics)
     if (applied.size === 0) return
     const bytes = this.kind.encode(state)
     // A state that follows an expiry lacks what has expired, but that is no reason to keep it beyond its own expiry.
@@ -220,6 +226,7 @@ export class KeyWriter<State> {
   #edit(
     jobs: readonly Job<State>[],
     known: KeyState,
+    fresh: Reread | null,
     carrier: Carrier,
     diagnostics: Pick<Failure, 'receipt' | 'explain'>,
   ): Draft<State> {
@@ -237,12 +244,15 @@ export class KeyWriter<State> {
     for (const job of jobs) {
       if (job.isOver) continue
       const { state, exists: existed } = draft
+      const { windowOf } = job.edit
       const earlier = job.edit.recall(state, carrier)
       if (earlier === 'same') {
         // The state is written again, because the earlier attempt may have missed its quorum.
         job.isExposed = true
         draft.applied.set(job, { state, existed })
       } else if (earlier === 'other') job.end({ type: 'idempotency-mismatch', ...diagnostics })
+      else if (windowOf && mayRepeat(this.#deps, job.plan, job.options, fresh, () => windowOf(state)))
+        job.end(heldUpRefusal(job.plan))
       else if (preconditionFails(job.options.precondition, live, live))
         job.end({ type: 'precondition-failed', etag: existed ? entityTag(live) : null, ...diagnostics })
       else this.#apply(job, draft, carrier, diagnostics)

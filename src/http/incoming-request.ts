@@ -19,6 +19,7 @@ export class IncomingRequest extends IncomingMessage implements Caller {
   refusal: Refusal | null = null
   /** Whether the client waits for `100 Continue`. The `onRequest` hook sends it once the request is authorized. */
   awaitsContinue = false
+  readonly arrivedAt: number = performance.now()
   operations = 0
   #chunks = 0
   #isYielding = false

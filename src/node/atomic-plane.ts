@@ -53,6 +53,7 @@ export function buildAtomicPlane(
     acceptor,
     ballots,
     floors,
+    takeover: { at: -Infinity },
     clusterView: clusterViewCache.required,
     canAsk: (member: string) => replicas.reachable(member) && featureLevels.of(member) >= 1,
     run: () => (run ??= Buffer.from(random.bytes(8)).readUIntLE(0, 6) % RUNS),

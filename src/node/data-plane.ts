@@ -122,6 +122,7 @@ export function buildDataPlane(
     replicas,
     clock: new CoarseClock(clock),
     hybrid,
+    pauses: lifecycle.pauses,
     random,
     dotAllocator: new DotAllocator(random, () => clusterView().epochBounds.epoch),
     clockBoundMs: timings.clockBoundMs,
@@ -156,8 +157,8 @@ export function buildDataPlane(
     },
     keys,
   )
-  below.requests.registerDirect('increment', (_from, request, budgetMs) => {
-    const served = dataTypes.increments.serve(request, budgetMs)
+  below.requests.registerDirect('increment', (_from, request, budgetMs, sentAt) => {
+    const served = dataTypes.increments.serve(request, budgetMs, msFromHybrid(sentAt))
     return typeof served === 'string' ? below.requests.refuse(served) : served
   })
   const servers = { versions: keys, registers: atomic.coordinator, 'data-types': dataTypes }

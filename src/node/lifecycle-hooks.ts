@@ -1,6 +1,7 @@
 // What the components of a node need from its lifecycle. Types only.
 
 import type { ClockWatch } from '../cluster/clock-watch.ts'
+import type { Pauses } from '../coordinator/pauses.ts'
 import type { HybridClock } from '../core/causality/hybrid-clock.ts'
 import type { QuorateError } from '../errors.ts'
 import type { SteadyTime } from '../repair/steady-time.ts'
@@ -11,6 +12,7 @@ export interface LifecycleHooks {
   readonly hybrid: HybridClock
   readonly clockWatch: ClockWatch
   readonly steadyTime: SteadyTime
+  readonly pauses: Pauses
   readonly background: Background
   /** The time from a write's acknowledgement until its last primary replica has it, hints included. */
   readonly replicationLatency: LatencyRecorder

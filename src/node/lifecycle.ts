@@ -6,6 +6,7 @@
 
 import { ClockWatch } from '../cluster/clock-watch.ts'
 import { TIME_AHEAD_BOUNDS } from '../cluster/peer-clocks.ts'
+import { Pauses } from '../coordinator/pauses.ts'
 import { MalformedBytes } from '../core/bytes.ts'
 import { HybridClock } from '../core/causality/hybrid-clock.ts'
 import { rememberPlacement } from '../core/ring/placement.ts'
@@ -30,6 +31,7 @@ export class NodeLifecycle {
   readonly #options: NodeOptions
   readonly #hybrid: HybridClock
   readonly #steadyTime: SteadyTime
+  readonly #pauses: Pauses
   readonly #fatalListeners: ((error: QuorateError) => void)[] = []
   #components: Components | null = null
   #state: 'starting' | 'serving' | 'finishing' | 'draining' | 'stopped' = 'starting'
@@ -44,6 +46,7 @@ export class NodeLifecycle {
     this.clockWatch = new ClockWatch(clockBoundMs, options.clock)
     this.#hybrid = new HybridClock(clockBoundMs)
     this.#steadyTime = new SteadyTime(options.clock, clockBoundMs, clockStepHoldMs)
+    this.#pauses = new Pauses(options.clock, options.processCpuMs)
   }
 
   /** Null until the storage is recovered. */
@@ -111,6 +114,7 @@ export class NodeLifecycle {
     if (this.#options.reservedMode) await this.#waitFor(this.#reserveMode(components), timings.failureTimeoutMs)
     this.#throwIfStopped()
     this.#state = 'serving'
+    this.#pauses.start()
     components.repairScheduler.begin()
     this.background.every('members', timings.heartbeatMs, () => {
       membership.keepPlacements(components.buckets.replicationFactors)
@@ -210,6 +214,7 @@ export class NodeLifecycle {
     await components?.links.close()
     components?.gossip.stop()
     await this.background.stop()
+    this.#pauses.stop()
     await components?.storage.close()
   }
 
@@ -220,6 +225,7 @@ export class NodeLifecycle {
       hybrid: this.#hybrid,
       clockWatch: this.clockWatch,
       steadyTime: this.#steadyTime,
+      pauses: this.#pauses,
       background: this.background,
       replicationLatency: this.replicationLatency,
       serving: () =>

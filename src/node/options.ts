@@ -57,6 +57,8 @@ export interface NodeOptions {
   readonly schedule?: Schedule
   /** Reports the process's memory use in bytes. If omitted, only live data is counted. */
   readonly processMemory?: () => { readonly resident: number; readonly buffers: number; readonly heap: number }
+  /** The CPU time that the process has used, which tells a busy node from a paused one. If omitted, it is never busy. */
+  readonly processCpuMs?: () => number
   /** Forces a garbage collection. Called occasionally when memory is at its limit although data has been freed. */
   readonly collectGarbage?: () => void
 

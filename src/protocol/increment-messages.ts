@@ -26,6 +26,8 @@ export interface IncrementRequest {
   readonly condition: 'match' | 'none' | null
   /** Of `match`; null stands for `*`. */
   readonly etags: readonly string[] | null
+  /** How long a pause may have held it up. Feature level 2. */
+  readonly heldMs?: number
 }
 
 /** The names of the coordinator's outcomes. They are sent by index, so only append. */
@@ -108,6 +110,7 @@ export const INCREMENT: { readonly request: Layout<IncrementRequest>; readonly r
     expiresAtMs: nullable(AMOUNT),
     condition: nullable(oneOf(['match', 'none'])),
     etags: nullable(listOf(CLIENT_TEXT)),
+    heldMs: { parse: AMOUNT.parse, optional: { isPresent: (fields, at) => fields.length === at + 1 } },
   },
   reply: {
     verdict: oneOf(VERDICTS),

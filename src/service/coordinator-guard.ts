@@ -31,7 +31,9 @@ type Options = Pick<KeyOptions, 'bucket' | 'r' | 'w'> & {
   readonly keys?: readonly string[]
   readonly entries?: readonly unknown[]
   timeoutMs: number
+  readonly idempotencyKey?: string
   retryAgeMs?: number
+  arrivedAt?: number
 }
 
 const NOT_TRIED: Many<never> = { type: 'many', outcomes: [] }
@@ -81,6 +83,8 @@ class Operation implements Work<unknown> {
     options: Options,
   ) {
     const { content, steps, keys, entries, retryAgeMs } = options
+    const arrivedAt = request.caller?.arrivedAt
+    if (options.idempotencyKey !== undefined && arrivedAt !== undefined) options.arrivedAt = arrivedAt
     this.caller = request.caller
     this.weight = (keys ?? entries)?.length ?? 1
     this.splitOutcome = (keys ?? entries) && NOT_TRIED

@@ -28,6 +28,8 @@ import type { Principal } from './access-control.ts'
 export interface Caller {
   /** `half-closed`: it has closed its sending side, and may or may not still read. */
   readonly presence: 'connected' | 'half-closed' | 'gone'
+  /** When its request began to arrive, by the node's monotonic clock. Absent if it sends several requests. */
+  readonly arrivedAt?: number
   /** Its running and waiting operations. It starts at 0, and only admission control changes it. */
   operations: number
 }

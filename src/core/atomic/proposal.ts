@@ -22,12 +22,16 @@ export interface Command {
 }
 
 /** A first attempt that has been held up for longer may have been retried elsewhere meanwhile. */
-const FRESH_MS = 1000
+export const FRESH_MS = 1000
 
-/** The command after a delay. Every wait between the client and the proposal must be counted, or a retry may apply twice. */
+/** The command after an ordinary wait. Every wait of a retry must be counted, or it may apply twice. */
 export function aged<Aged extends Command>(command: Aged, waitedMs: number): Aged {
-  if (command.token === null || (command.ageMs === 0 && waitedMs < FRESH_MS)) return command
-  return { ...command, ageMs: command.ageMs + Math.ceil(Math.max(0, waitedMs)) }
+  return command.ageMs === 0 && waitedMs < FRESH_MS ? command : asRetry(command, waitedMs)
+}
+
+/** The command after a wait, however short, during which another attempt of it may have been applied. */
+export function asRetry<Aged extends Command>(command: Aged, waitedMs: number): Aged {
+  return command.token === null ? command : { ...command, ageMs: command.ageMs + Math.ceil(Math.max(1, waitedMs)) }
 }
 
 /** `mismatch`: the token was used for a different command. `too-old`: an earlier attempt may have been forgotten. */
@@ -70,11 +74,12 @@ export function propose(base: Register | null, commands: readonly Command[], by:
     if (token === null || step === undefined) return steps.map(apply)
     const earlier = window.find(token, cell.revision)
     if (earlier !== null) return earlier === 'mismatch' ? earlier : [replayed(earlier, step, cell)]
+    // Even a refusal writes the register, because the window's clock runs only for its last writer.
+    isRemembering = true
     if (!window.covers(ageMs)) return 'too-old'
     // A failed condition is remembered too. Otherwise a delayed attempt could succeed after its retry reported failure.
     const result = apply(step)
     window.add(token, { ...result, number: result.sum ?? BigInt(result.version) })
-    isRemembering = true
     return [result]
   })
   const { revision, value } = cell

@@ -2,6 +2,7 @@
 // read and deleted through the recovered cluster, its history must be linearizable, and its memory must come back.
 
 import { whyNotLinearizable } from '../checkers/linearizability.ts'
+import { checkHeldUpWrites } from '../held-up-writes.ts'
 import { type RunOptions, runSeed, type SeedResult, type Stage } from '../run.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { wait } from '../virtual-clock.ts'
@@ -123,6 +124,7 @@ class Workload {
       tally(operations, 'atomic key checked')
       if (why !== null) violations.add('G19', `the history of ${key.name} is not linearizable: ${why}`)
     }
+    await checkHeldUpWrites(world, 'G19', [ATOMIC_BUCKET])
     if (this.#generations) await cluster.time.runToCompletion(this.#generations.finish())
   }
 }

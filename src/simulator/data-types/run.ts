@@ -1,6 +1,7 @@
 // Runs one seed of counters, sets and maps: a few clients share one key of each type while faults come and go. Afterwards
 // every node must show the same value for each key, and that value must match the clients' ledger.
 
+import { checkHeldUpWrites } from '../held-up-writes.ts'
 import { type RunOptions, runSeed, type SeedResult, type Stage } from '../run.ts'
 import { wait } from '../virtual-clock.ts'
 import type { World } from '../world.ts'
@@ -61,6 +62,7 @@ export async function runDataTypeSeed(seed: number, options: RunOptions = {}): P
     // No value may expire between the reads of one key.
     await world.cluster.time.runFor(3 * EXPIRY_STEP_MS)
     await world.cluster.time.runToCompletion(Promise.all(keys.map((key) => judge(world, key))))
+    await checkHeldUpWrites(world, 'G20', DATA_TYPES)
   }
 
   const result = await runSeed(seed, { ...options, plan: dataTypePlanOf(seed), work, afterwards })

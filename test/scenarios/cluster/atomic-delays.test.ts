@@ -56,3 +56,32 @@ test('a retry grows older while it waits for a proposer', async () => {
   expect(await cluster.time.runToCompletion(retry)).toMatchObject({ type: 'retry-too-old' })
   expect(await scenario.shows(r0)).toEqual(['1'])
 })
+
+test('a command that its node has resent does not count again at the first proposer, however brief the delay', async () => {
+  const scenario = await begin()
+  const { r0, r1, f, cluster } = scenario
+  const { replicas, peerClocks } = f.node!.components!
+  const call = replicas.call.bind(replicas)
+  const late = Promise.withResolvers<unknown>()
+  let deliver = (): void => {}
+  replicas.call = (member, request, options, done) => {
+    const time = peerClocks.hybridNow()
+    replicas.call = call
+    deliver = () => call(member, request, { ...options, time }, late.resolve)
+    done({ type: 'failed' })
+  }
+  const sentAt = cluster.time.now
+  expect(await increment(scenario, f, ONCE)).toMatchObject({ value: 1n })
+  await fillWindow(scenario, r1)
+  expect(cluster.time.now - sentAt).toBeLessThan(1000)
+  deliver()
+  expect(await cluster.time.runToCompletion(late.promise)).toMatchObject({ verdict: 'too-old' })
+  expect(await scenario.shows(r0)).toEqual(['1'])
+})
+
+test('first attempts that queue behind more writes than the window holds all succeed', async () => {
+  const { r0, cluster } = await begin()
+  const writes = Array.from({ length: RESULTS_MAX + 1024 }, (_, i) => beginIncrement(r0, { idempotencyKey: `${i}` }))
+  const outcomes = await cluster.time.runToCompletion(Promise.all(writes))
+  expect(new Set(outcomes.map(({ type }) => type))).toEqual(new Set(['incremented']))
+})

@@ -1,0 +1,88 @@
+// Tells which requests may have waited while this process was paused: stopped, swapped out, or its machine suspended. Their
+// clients may have retried them elsewhere meanwhile (`held-up.ts`).
+//
+// A request that waited in a socket buffer shows no sign of it, and seems to arrive when the pause ends. So every request
+// that arrives while the backlog may still be draining counts as sent when the pause began.
+
+import type { Clock, Timer } from '../ports/clock.ts'
+
+const TICK_MS = 50
+/** A shorter gap between two ticks goes unnoticed. */
+export const PAUSE_MS_MIN = 200
+/** A shorter gap is no pause if the process was working during it. */
+const BUSY_MS_MAX = 1000
+const BUSY_SHARE_MIN = 0.25
+/** The backlog gets as long to drain as the pause lasted, up to this. */
+const DRAIN_MS_MAX = 2000
+const PAUSES_MAX = 16
+
+/** In monotonic time. */
+interface Pause {
+  readonly beganAt: number
+  drainedAt: number
+}
+
+export class Pauses {
+  readonly #clock: Clock
+  readonly #cpuMs: () => number
+  /** Oldest first. */
+  readonly #pauses: Pause[] = []
+  #endedAt = -Infinity
+  #timer: Timer | null = null
+  #seenAt = Infinity
+  #seenCpuMs = 0
+
+  /** `cpuMs` is the CPU time that the process has used. */
+  constructor(clock: Clock, cpuMs: () => number = () => 0) {
+    this.#clock = clock
+    this.#cpuMs = cpuMs
+  }
+
+  start(): void {
+    this.#note(this.#clock.monotonic())
+    this.#timer = this.#clock.after(TICK_MS, () => this.start())
+  }
+
+  stop(): void {
+    this.#timer?.cancel()
+    this.#seenAt = Infinity
+  }
+
+  /** Whether a pause has ended after this monotonic time. */
+  endedSince(time: number): boolean {
+    this.#catchUp()
+    return this.#endedAt > time
+  }
+
+  /** The earliest time at which a request that arrived at `arrivedAt` was sent, if a pause may have held it up. */
+  heldSince(arrivedAt: number): number | null {
+    this.#catchUp()
+    const pause = this.#pauses.find(({ drainedAt }) => drainedAt >= arrivedAt)
+    return pause === undefined ? null : Math.min(arrivedAt, pause.beganAt)
+  }
+
+  /** After a pause, requests may be read before the timer runs. */
+  #catchUp(): void {
+    const now = this.#clock.monotonic()
+    if (now - this.#seenAt >= PAUSE_MS_MIN) this.#note(now)
+  }
+
+  #note(now: number): void {
+    const [beganAt, cpuMs] = [this.#seenAt, this.#cpuMs()]
+    const gapMs = now - beganAt
+    const wasBusy = gapMs < BUSY_MS_MAX && cpuMs - this.#seenCpuMs >= gapMs * BUSY_SHARE_MIN
+    this.#seenAt = now
+    this.#seenCpuMs = cpuMs
+    if (gapMs < PAUSE_MS_MIN) return
+    const pauses = this.#pauses
+    // An earlier backlog has not drained during this gap. Some of each gap counts, so that a slow node gets past it.
+    for (const pause of pauses) if (pause.drainedAt > beganAt) pause.drainedAt += gapMs - PAUSE_MS_MIN
+    if (wasBusy) return
+    this.#endedAt = now
+    pauses.push({ beganAt, drainedAt: now + Math.min(gapMs, DRAIN_MS_MAX) })
+    if (pauses.length <= PAUSES_MAX) return
+    const [first, second] = pauses as [Pause, Pause]
+    first.drainedAt = Math.max(first.drainedAt, second.drainedAt)
+    pauses.splice(1, 1)
+  }
+}
