@@ -26,6 +26,7 @@ import type { Version } from '../core/causality/version.ts'
 import type { KeyState } from '../core/causality/key-state.ts'
 import { entityTag } from '../core/causality/key-state-digest.ts'
 import { hasRemovals } from '../core/data-types/data-type.ts'
+import { hash64, hexOf } from '../core/hash64.ts'
 import { writeGuarantee } from '../core/quorum/guarantee.ts'
 import type { RefusalReason } from '../protocol/messages.ts'
 import type { Failure, Found, NotFound, Precondition, Receipt } from './operations.ts'
@@ -57,10 +58,17 @@ export function answerOf(plan: Plan, found: ReadResult, given?: CausalContext): 
   const context = contextOf(found.keyState, given)
   if (versions.length === 0)
     return { type: 'not-found', context: context.seen.isEmpty ? null : context, receipt, ...spentIn(plan, held) }
-  const etag = entityTag(versions)
+  const etag = shownTag(versions, held)
   const answer: Found = { type: 'found', versions, context, etag, aliases: aliasesOf(versions, held), receipt }
   if (held.length === versions.length || !held.some(hasRemovals)) return answer
   return { ...answer, removals: { versions: held, judgedAtMs: found.judgedAtMs } }
+}
+
+/** The ETag of the shown versions. The value of a counter, set or map also depends on the removals in its other versions. */
+export function shownTag(versions: readonly Version[], held: readonly Version[]): string {
+  if (held.length === versions.length) return entityTag(versions)
+  const removing = held.filter((version) => hasRemovals(version) && !versions.includes(version))
+  return removing.length === 0 ? entityTag(versions) : hexOf(hash64(`${entityTag(versions)} ${entityTag(removing)}`))
 }
 
 function spentIn({ settings }: Plan, [version]: readonly Version[]): { readonly spent: Version } | null {
@@ -134,7 +142,9 @@ export function preconditionFails(
   if (precondition.etags === '*') return versions.length === 0
   if (versions.length === 0) return true
   const [shown, duplicates] = [entityTag(versions), aliasesOf(versions, held)]
-  return !precondition.etags.some((etag) => etag === shown || duplicates?.get(etag) === shown)
+  // A node of feature level 1 gives out `shown` whatever was removed.
+  const whole = shownTag(versions, held)
+  return !precondition.etags.some((etag) => etag === shown || etag === whole || duplicates?.get(etag) === shown)
 }
 
 export function emptyResult(plan: Plan, required: number): { readonly receipt: Receipt } {

@@ -12,6 +12,7 @@ import {
   preconditionFails,
   readReceipt,
   writeReceipt,
+  shownTag,
 } from '../coordinator/answers.ts'
 import { Explanation } from '../coordinator/explanation.ts'
 import { heldSince, heldUpRefusal, mayRepeat, type Reread, reread } from '../coordinator/held-up.ts'
@@ -253,8 +254,8 @@ export class KeyWriter<State> {
       } else if (earlier === 'other') job.end({ type: 'idempotency-mismatch', ...diagnostics })
       else if (windowOf && mayRepeat(this.#deps, job.plan, job.options, fresh, () => windowOf(state)))
         job.end(heldUpRefusal(job.plan))
-      else if (preconditionFails(job.options.precondition, live, live))
-        job.end({ type: 'precondition-failed', etag: existed ? entityTag(live) : null, ...diagnostics })
+      else if (preconditionFails(job.options.precondition, live, known.versions))
+        job.end({ type: 'precondition-failed', etag: existed ? shownTag(live, known.versions) : null, ...diagnostics })
       else this.#apply(job, draft, carrier, diagnostics)
     }
     return draft

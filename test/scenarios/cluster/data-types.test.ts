@@ -113,6 +113,21 @@ describe('a counter', () => {
     expect(await valueOf(scenario, r1, 'all')).toBe(2)
   })
 
+  test('gets another ETag when a concurrent DELETE changes its value', async () => {
+    const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'counter' } })
+    const { r0, r1 } = scenario
+    await increment(scenario, r0, { by: 100n, w: 'all' })
+    await scenario.cutOff(r0)
+    await scenario.delete(r1)
+    const before = await increment(scenario, r0, { by: 2n })
+    await heal(scenario)
+    const after = await scenario.get(r1, { r: 'all' })
+    if (before.type !== 'incremented' || after.type !== 'found') throw new Error(`${before.type} ${after.type}`)
+    expect(after.etag).not.toBe(before.etag)
+    const precondition = { type: 'match', etags: [after.etag] } as const
+    expect(await increment(scenario, r1, { precondition })).toMatchObject({ value: 3n })
+  })
+
   test('expires as its first increment said, starts again from zero, and refuses to overflow', async () => {
     const scenario = await Scenario.begin({ bucket: { conflict: 'counter' } })
     await increment(scenario, scenario.f, { ttlMs: 5000 })
