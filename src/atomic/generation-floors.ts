@@ -4,6 +4,7 @@
 // So a node proposes in a later generation only once it knows that generation's *floor*: the highest ballot that any member
 // knew after it had learned of the generation, and had thus stopped voting in earlier ones. The node that creates the
 // generation collects the floor from all members and tells them. A node that misses it gets it from any member that has it.
+// A backup and a restore carry a floor from one cluster to another in the same way.
 //
 // Invariant: the catalog records a floor as known only after the ballot ceiling has been raised above it.
 
@@ -27,7 +28,7 @@ export interface FloorDeps {
 
 /** Followed by the bucket's name; the value is the latest generation whose floor is known, as decimal text. */
 const CATALOG_PREFIX = 'generation-floor/'
-const FLOOR_LEVEL = 2
+export const FLOOR_LEVEL = 2
 
 export class GenerationFloors {
   readonly #deps: FloorDeps
@@ -37,7 +38,7 @@ export class GenerationFloors {
     this.#deps = deps
   }
 
-  /** All methods take a bucket's stored name. */
+  /** `stored` is a bucket's stored name. */
   isKnown(stored: string): boolean {
     const { bucket, generation } = parseStoredName(stored)
     if (generation === 0) return true
@@ -53,11 +54,23 @@ export class GenerationFloors {
     return learning
   }
 
+  /** Returns the highest ballot of the members that answer, after raising theirs to `floor`, and names the others. */
+  async ofCluster(floor: Ballot | null): Promise<{ readonly highest: Ballot; readonly missed: readonly string[] }> {
+    const others = this.#deps.others()
+    const [answers, own] = await Promise.all([
+      this.#askAll(null, floor),
+      this.answer({ type: 'floor', bucket: null, floor }),
+    ])
+    const highest = Math.max(own.highest, ...answers.map((answer) => (answer.type === 'floor' ? answer.highest : 0)))
+    return { highest, missed: others.filter((_, at) => answers[at]?.type !== 'floor') }
+  }
+
   /** Call only if this node knows the request's generation. */
   async answer({ bucket, floor }: FloorRequest): Promise<FloorReply> {
     const { storage, ballots } = this.#deps
     if (floor !== null) this.#adopt(bucket, floor)
-    const reply: FloorReply = { type: 'floor', highest: ballots.promises.highest, isKnown: this.isKnown(bucket) }
+    const isKnown = bucket !== null && this.isKnown(bucket)
+    const reply: FloorReply = { type: 'floor', highest: ballots.promises.highest, isKnown }
     // A restart must not take this node back to an earlier generation.
     await storage.synced(storage.lastLsn)
     return reply
@@ -78,14 +91,15 @@ export class GenerationFloors {
     return true
   }
 
-  #adopt(stored: string, floor: Ballot): void {
+  #adopt(stored: string | null, floor: Ballot): void {
     const { storage, ballots } = this.#deps
-    const { bucket, generation } = parseStoredName(stored)
     ballots.keepAbove(floor)
-    if (!this.isKnown(stored)) storage.setCatalog(CATALOG_PREFIX + bucket, Buffer.from(String(generation)))
+    if (stored === null || this.isKnown(stored)) return
+    const { bucket, generation } = parseStoredName(stored)
+    storage.setCatalog(CATALOG_PREFIX + bucket, Buffer.from(String(generation)))
   }
 
-  #askAll(bucket: string, floor: Ballot | null): Promise<(FloorReply | Loss)[]> {
+  #askAll(bucket: string | null, floor: Ballot | null): Promise<(FloorReply | Loss)[]> {
     const { replicas, others, levelOf, budgetMs } = this.#deps
     const ask = (member: string): Promise<FloorReply | Loss> =>
       new Promise((resolve) => {

@@ -38,6 +38,7 @@ import { answerConnect, answerParserError } from './raw-errors.ts'
 import { refusalOfHead } from './request-head.ts'
 import { BATCH_ROUTE, batchRoute } from './routes/batch.ts'
 import { bucketRoutes } from './routes/buckets.ts'
+import { revisionFloorRoutes } from './routes/revision-floor.ts'
 import { clusterRoutes } from './routes/cluster.ts'
 import { devLinksRoutes } from './routes/dev-links.ts'
 import { devRelayRoute } from './routes/dev-relay.ts'
@@ -311,6 +312,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
       scope.addHook('preHandler', (request, _reply, next) => next(refusalAfterBody(access, request) ?? undefined))
     listingRoute(scope, { service, responses, scheduler })
     bucketRoutes(scope, node, service)
+    revisionFloorRoutes(scope, node)
     clusterRoutes(scope, node, watch.metrics)
     overviewRoute(scope, node)
     memberRoutes(scope, node)

@@ -236,6 +236,10 @@ export type BucketOutcome =
   | { readonly type: 'not-serving'; readonly detail: string }
   | UpgradeRequired
 
+export type RevisionFloorOutcome =
+  | { readonly type: 'ok'; readonly floor: number }
+  | Extract<BucketOutcome, { readonly type: 'members-unreachable' | 'not-serving' | 'upgrade-required' }>
+
 export interface DevLinks {
   readonly cut: readonly (readonly [string, string])[]
   readonly delayMs: number
@@ -277,6 +281,11 @@ export interface NodeApi {
   deleteBucket(bucket: string, precondition?: (current: BucketState) => boolean): Promise<DeleteBucketOutcome>
   /** Like `deleteBucket`, but keeps the settings. */
   clearBucket(bucket: string, precondition?: (current: BucketState) => boolean): Promise<DeleteBucketOutcome>
+  /**
+   * A number at or above every revision that the reachable members know. With `raiseTo`, all keys that are created later get
+   * higher revisions than that, which needs every member.
+   */
+  revisionFloor(raiseTo?: number): Promise<RevisionFloorOutcome>
   /** The cluster status from this node's own knowledge. */
   cluster(): ClusterStatus
   /** Like `cluster`, but also asks each member whether it is bootstrapping. */

@@ -23,6 +23,7 @@ export interface AtomicPlane {
   readonly ballots: Ballots
   readonly router: Router
   readonly sweeper: Sweeper
+  readonly floors: GenerationFloors
   /** Prepares the current generation of a bucket, if it is atomic, so that it works when a member is down later. */
   readonly learnFloor: (bucket: string) => Promise<void>
 }
@@ -77,7 +78,7 @@ export function buildAtomicPlane(
     return corrected(router.serveForPeer(request, budgetMs, msFromHybrid(sentAt)))
   })
   requests.registerGuarded('floor', (_from, request) => {
-    const { bucket, generation } = parseStoredName(request.bucket)
+    const { bucket, generation } = parseStoredName(request.bucket ?? '')
     return buckets.generationOf(bucket) < generation ? requests.refuse('stale-settings') : floors.answer(request)
   })
 
@@ -87,6 +88,7 @@ export function buildAtomicPlane(
     ballots,
     router,
     sweeper: new Sweeper(deps, proposer),
+    floors,
     learnFloor: async (bucket) => {
       if (buckets.stateOf(bucket).settings.conflict === 'atomic')
         await floors.learn(storedNameOf(bucket, buckets.generationOf(bucket)))

@@ -2,6 +2,7 @@
 // and the lifecycle (`lifecycle.ts`). Until the node has joined a cluster, status calls fail with what it is waiting
 // for.
 
+import { FLOOR_LEVEL } from '../atomic/generation-floors.ts'
 import { bucketDefaults } from '../cluster/cluster-view.ts'
 import { storedNameOf } from '../core/bucket-generation.ts'
 import type { Sealer } from '../core/causality/context-token.ts'
@@ -29,6 +30,7 @@ import type {
   RepairOutcome,
   RepairStatus,
   TransfersStatus,
+  RevisionFloorOutcome,
   RingStatus,
 } from './api.ts'
 import { listAllBuckets } from './bucket-listing.ts'
@@ -145,6 +147,17 @@ export class QuorateNode implements NodeApi {
     const outcome = await buckets.delete(bucket, kind, precondition)
     if (outcome.type === 'deleted') await atomic.learnFloor(bucket)
     return outcome
+  }
+
+  async revisionFloor(raiseTo?: number): Promise<RevisionFloorOutcome> {
+    const why = this.lifecycle.whyNotServing()
+    if (why !== null) return { type: 'not-serving', detail: why }
+    const { atomic, featureLevels } = this.#opened()
+    const members = raiseTo === undefined ? [] : featureLevels.membersBelow(FLOOR_LEVEL)
+    if (members.length > 0) return { type: 'upgrade-required', feature: 'raising revisions', members }
+    const { highest, missed } = await atomic.floors.ofCluster(raiseTo ?? null)
+    if (raiseTo !== undefined && missed.length > 0) return { type: 'members-unreachable', members: missed }
+    return { type: 'ok', floor: highest }
   }
 
   async changeMembers(changes: readonly Change[], isMade: boolean): Promise<MembersOutcome> {

@@ -94,7 +94,7 @@ export const ACCEPT: Layouts<AcceptRequest, AcceptReply> = {
 }
 
 export const FLOOR: Layouts<FloorRequest, FloorReply> = {
-  request: { bucket: ADDRESS.bucket, floor: nullable(WHOLE) },
+  request: { bucket: nullable(ADDRESS.bucket), floor: nullable(WHOLE) },
   reply: { highest: WHOLE, isKnown: BOOLEAN },
 }
 

@@ -81,9 +81,9 @@ export interface CommandReply {
 /** Asks for the receiver's highest ballot, once it knows a bucket's generation (atomic/generation-floors.ts). */
 export interface FloorRequest {
   readonly type: 'floor'
-  /** The stored name. */
-  readonly bucket: string
-  /** The generation's floor, if the sender has collected it. */
+  /** The stored name. Null for a backup or a restore, which concern no generation. */
+  readonly bucket: string | null
+  /** The generation's floor, if the sender has collected it, or that of a restore. */
   readonly floor: Ballot | null
 }
 

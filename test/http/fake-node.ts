@@ -386,6 +386,10 @@ export class FakeNode implements NodeApi, Coordinator {
     return Promise.resolve({ type: 'deleted' })
   }
 
+  revisionFloor(raiseTo = 0): Promise<{ type: 'ok'; floor: number }> {
+    return Promise.resolve({ type: 'ok', floor: raiseTo })
+  }
+
   changeMembers(changes: readonly Change[], isMade: boolean): Promise<MembersOutcome> {
     const unknown = changes.find(({ type, name }) => type !== 'join' && !NAMES.includes(name))
     if (unknown) return Promise.resolve({ type: 'unknown-member', name: unknown.name })

@@ -86,6 +86,7 @@ test('every route and request header is documented', async () => {
     '/v1/kv/{bucket}/{key}/update post',
     '/v1/overview get',
     '/v1/repair get,post',
+    '/v1/revision-floor get,put',
     '/v1/ring get',
     '/v1/ring/{bucket}/{key} get',
     '/v1/stats get',

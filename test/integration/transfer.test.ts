@@ -249,3 +249,22 @@ test('an import survives the death of the only node that it was given, and dupli
   const file = join(scratchDirectory(), 'export')
   expect(await summary(`export --bucket survivor -r all ${file}`)).toMatchObject({ keys: count, values: count })
 })
+
+test('a restore into another cluster does not lower the revisions of atomic keys', WITHIN, async () => {
+  const revisionAt = async (origin: string): Promise<number> =>
+    Number((await fetch(keyUrl(origin, 'fenced', 'lock'))).headers.get('quorate-revision'))
+  const floor = (Date.now() + 3_600_000) * 1024
+  await configure(url, 'fenced', { conflict: 'atomic' })
+  await send('PUT', `${url}/v1/revision-floor`, JSON.stringify({ floor }))
+  await send('PUT', keyUrl(url, 'fenced', 'lock'), 'holder')
+  expect(await revisionAt(url)).toBeGreaterThan(floor)
+  const file = join(scratchDirectory(), 'fenced.backup')
+  await summary(`backup ${file} --bucket fenced`)
+  const other = await Cluster.start({ nodes: 1 })
+  try {
+    await summary(`restore ${file}`, '', other.node(0).url)
+    expect(await revisionAt(other.node(0).url)).toBeGreaterThan(await revisionAt(url))
+  } finally {
+    await other.stop()
+  }
+})

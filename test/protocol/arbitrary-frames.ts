@@ -92,7 +92,7 @@ export const request: Arbitrary<Request> = fc.oneof(
   fc.record({ type: fc.constant('placements' as const) }),
   fc.record({ type: fc.constant('uses' as const), bucket: fc.constant('pages'), uses: binary }),
   fc.record({ type: fc.constant('rates' as const) }),
-  fc.record({ type: fc.constant('floor' as const), bucket, floor: orNull(whole) }),
+  fc.record({ type: fc.constant('floor' as const), bucket: orNull(bucket), floor: orNull(whole) }),
   fc.record({ type: fc.constant('vitals' as const) }),
   fc.record({ type: fc.constant('read-batch' as const), ...batch, expectDigests: fc.array(orNull(label)) }),
   fc.record({

@@ -24,6 +24,8 @@ export interface BackupHeader {
   readonly startedAt: string
   readonly clusterId: string
   readonly buckets: readonly BucketEntry[]
+  /** No revision was higher at `startedAt`. Absent without atomic buckets, and if a node before 0.3.0 was asked. */
+  readonly revisionFloor?: number
 }
 
 export type BackupPart =
@@ -138,5 +140,6 @@ function headerIn(value: unknown): BackupHeader {
       `it has format ${version}, and this version of quorate reads format ${VERSION}; use a newer one`,
     )
   const [startedAt, clusterId] = [textAt(fields, 'startedAt') ?? '', textAt(fields, 'clusterId') ?? '']
-  return { startedAt, clusterId, buckets: entriesIn(fields) }
+  const revisionFloor = numberAt(fields, 'revisionFloor')
+  return { startedAt, clusterId, buckets: entriesIn(fields), ...(revisionFloor !== null && { revisionFloor }) }
 }

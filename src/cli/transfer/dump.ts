@@ -13,6 +13,7 @@ import { allBuckets, type BucketEntry, configuredBuckets, lookUpBucket } from '.
 import { Connection } from './connection.ts'
 import { openOutput, type Output } from './output.ts'
 import { lineOf } from './record.ts'
+import { revisionFloorOf } from './revisions.ts'
 import { counted, Stopwatch } from './summary.ts'
 
 export interface DumpFlags extends NodeFlags {
@@ -56,7 +57,10 @@ export function runBackup(file: string, names: readonly string[], flags: DumpFla
     throw new CommandError(EXIT.usage, 'a backup is compressed and is not shown on a terminal; name a file')
   const begin: Layout['begin'] = async (connection, output, startedAt) => {
     const buckets = names.length === 0 ? await allBuckets(connection) : await namedBuckets(connection, names)
-    await output.write(await compress(headerLine({ startedAt, clusterId: connection.clusterId, buckets })))
+    const isAtomic = buckets.some(({ settings }) => settings['conflict'] === 'atomic')
+    const revisionFloor = isAtomic ? await revisionFloorOf(connection) : null
+    const header = { startedAt, clusterId: connection.clusterId, buckets }
+    await output.write(await compress(headerLine(revisionFloor === null ? header : { ...header, revisionFloor })))
     return buckets.map(({ name }) => name)
   }
   return dump(file, { command: 'backup', prefix: '', begin }, names, flags, io)

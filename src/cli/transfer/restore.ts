@@ -19,6 +19,7 @@ import { Connection } from './connection.ts'
 import { dataTypeOf } from './data-types.ts'
 import { BrokenInput } from './input/item.ts'
 import { prepareBuckets, type SettingsFlags } from './restore-buckets.ts'
+import { raiseRevisions } from './revisions.ts'
 import { counted, Stopwatch, Tally } from './summary.ts'
 
 export interface RestoreFlags extends NodeFlags, SettingsFlags {
@@ -56,6 +57,7 @@ export async function runRestore(file: string, flags: RestoreFlags, io: CommandI
   await using connection = await Connection.open(flags, io, flags.retryFor * 1000)
   const entries = contents.header.buckets.filter(({ name }) => wanted.includes(name))
   const buckets = await prepareBuckets(connection, entries, flags, io)
+  if ([...buckets.values()].some(({ isAtomic }) => isAtomic)) await raiseRevisions(connection, contents.header, io)
   const keys = entries.reduce((sum, { name }) => sum + (contents.counts.get(name)?.keys ?? 0), 0)
   for (const { name, hasSiblings } of buckets.values()) {
     const count = contents.counts.get(name)

@@ -12,7 +12,7 @@ export type Ballot = number
 /** The ballot of an acceptor that holds nothing for a key. */
 export const NO_BALLOT: Ballot = 0
 /** A clock can raise ballots up to here (the year 2109), which leaves the other half of the safe integers for counting. */
-const CLOCK_BALLOT_MAX: Ballot = 2 ** 52
+export const CLOCK_BALLOT_MAX: Ballot = 2 ** 52
 /** A peer's ballot above this is malformed. */
 export const BALLOT_MAX: Ballot = 2 ** 53 - 2 ** 40
 
