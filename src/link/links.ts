@@ -438,7 +438,7 @@ export class PeerLinks implements Peers {
   }
 
   #opened(link: PeerLink): void {
-    const { logger, hooks } = this.#environment
+    const { logger, hooks, settings } = this.#environment
     const peer = link.peer
     if (peer === null) return
     this.#dialing.learn(peer.name, peer.peerAddress)
@@ -451,9 +451,10 @@ export class PeerLinks implements Peers {
     this.#givenUp.delete(peer.name)
     const duplicate = this.#links.get(peer.name)
     if (duplicate !== undefined && duplicate.isOpen && !isPreferred(link, duplicate, hooks.localHello().name))
-      return this.#retire(link)
+      return this.#retire(link, 0)
     this.#links.set(peer.name, link)
-    if (duplicate !== undefined) this.#retire(duplicate)
+    // Both ends agree on a renewal. After dialing at once they may not, and would keep each other's duplicate busy.
+    if (duplicate !== undefined) this.#retire(duplicate, duplicate.role === link.role ? settings.drainMsMax : 0)
     else {
       logger.info(
         { peer: peer.name, storage: peer.storage, remote: link.remote, encrypted: link.isEncrypted },
@@ -481,11 +482,11 @@ export class PeerLinks implements Peers {
       this.#environment.logger.warn({ peer, remote, reason, detail }, 'peer refused')
   }
 
-  /** Closes a duplicate link once the requests in progress on it have finished. */
-  #retire(link: PeerLink, waitedMs: number = 0): void {
+  /** Closes a duplicate link after one failure timeout, or up to `drainMs` later while requests are in progress on it. */
+  #retire(link: PeerLink, drainMs: number): void {
     const { clock, settings } = this.#environment
     clock.after(settings.failureTimeoutMs, () => {
-      if (link.isBusy && waitedMs < settings.drainMsMax) this.#retire(link, waitedMs + settings.failureTimeoutMs)
+      if (link.isBusy && drainMs > 0) this.#retire(link, drainMs - settings.failureTimeoutMs)
       else link.close('duplicate', 'another link of this pair is used')
     })
   }

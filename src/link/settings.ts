@@ -56,7 +56,7 @@ export interface LinkSettings {
    * AES-GCM is safe for 2^24.5 records under one key (RFC 8446, section 5.5), and Node cannot update a connection's keys.
    */
   readonly recordsMax: number
-  /** How long a link that was replaced may stay open for its requests. It is longer than any request's budget. */
+  /** How long a link that was renewed may stay open for its requests. It is longer than any request's budget. */
   readonly drainMsMax: number
 }
 
