@@ -133,8 +133,8 @@ export class KeyHistory {
   readonly #named: DotSet = DotSet.empty()
   /** Writes that a strict read treated as expired, with the end time of that read. */
   readonly expiredAt: Map<WriteRecord, number> = new Map()
-  /** Tombstones that coordinators wrote to record an expiry. No client asked for them. */
-  readonly expiryTombstones: DotSet = DotSet.empty()
+  /** Tombstones that coordinators wrote to record an expiry, keyed by dot. No client asked for them. */
+  readonly expiryTombstones: Map<string, Pick<Attempt, 'dot' | 'seen' | 'timestamp'>> = new Map()
   /** Strict reads are not checked while a node has lost its copy of this key without noticing, or W nodes have. */
   suspended = false
   suspendedAt = -1

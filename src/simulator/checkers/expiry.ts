@@ -1,6 +1,7 @@
 // Checks G15: a value expires within the clock bound of its expiry time, and never reappears after a strict read has
 // reported it as expired.
 
+import { formatDot } from '../../core/causality/dot.ts'
 import type { KeyState } from '../../core/causality/key-state.ts'
 import type { KeyHistory, WriteRecord } from '../history.ts'
 import type { ObservedRead } from '../observed.ts'
@@ -58,7 +59,10 @@ function mayHaveLost(key: KeyHistory, write: WriteRecord): boolean {
 }
 
 /** A tombstone that no client asked for records an expiry. */
-export function noteExpiryTombstones(key: KeyHistory, { versions }: KeyState): void {
-  for (const version of versions)
-    if (version.content === null && !key.writeOf(version)) key.expiryTombstones.add(version.dot)
+export function noteExpiryTombstones(key: KeyHistory, { versions, seen }: KeyState): void {
+  for (const version of versions) {
+    const { dot, timestamp } = version
+    if (version.content !== null || key.writeOf(version) || key.expiryTombstones.has(formatDot(dot))) continue
+    key.expiryTombstones.set(formatDot(dot), { dot, timestamp, seen: seen.clone() })
+  }
 }

@@ -53,9 +53,7 @@ export class PurgeChecker {
       const record = recordAt(storage, key)
       if (record?.versions.some((version) => key.writeOf(version) === write)) continue
       // A primary that received only the touch of a write has that write's dot in the record, and not in its clock.
-      const hasFollower = followersOf(key, write, dot).some((follower) => primaryKnows(storage, key, follower))
-      const isExpiryRecorded = write.ttlMs !== null && !key.expiryTombstones.intersect(clock).isEmpty
-      if (hasFollower || isExpiryRecorded) continue
+      if (followersOf(key, write, dot).some((follower) => primaryKnows(storage, key, follower))) continue
       violations.add(
         'G4',
         `${name} has purged ${describe(write)} of ${key.name}, which ${unaware.name} has not received`,
@@ -66,11 +64,11 @@ export class PurgeChecker {
   }
 }
 
-/** The attempts of other writes that supersede the attempt `dot` of `write`, or win over it in an `lww` bucket. */
+/** The versions that supersede the attempt `dot` of `write`, or win over it in an `lww` bucket. */
 function followersOf(key: KeyHistory, write: WriteRecord, dot: Dot): Dot[] {
   const own = key.conflict === 'lww' ? (write.attempts.get(formatDot(dot))?.timestamp ?? 0) : Infinity
-  return key.writes
-    .flatMap((other) => (other === write ? [] : [...other.attempts.values()]))
+  const attempts = key.writes.flatMap((other) => (other === write ? [] : [...other.attempts.values()]))
+  return [...attempts, ...key.expiryTombstones.values()]
     .filter(({ seen, timestamp }) => write.names(seen, dot) || timestamp >= own)
     .map((attempt) => attempt.dot)
 }

@@ -2,6 +2,8 @@
 // has not received.
 
 import { expect, test } from 'vitest'
+import { DotSet } from '../../../src/core/causality/dot-set.ts'
+import { noteExpiryTombstones } from '../../../src/simulator/checkers/expiry.ts'
 import { PurgeChecker } from '../../../src/simulator/checkers/purge.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { writeOf } from './outcomes.ts'
@@ -74,4 +76,20 @@ test('G4: in lww, only the attempts that the replica has received can explain a 
   forget(scene, first)
   checker.tick(true)
   expect(scene.guarantees).toEqual(['G4'])
+})
+
+test.for([
+  ['this version', true, []],
+  ['another version', false, ['G4']],
+] as const)('a version with a TTL is missing beside the expiry tombstone of %s', async ([, isOwn, violated]) => {
+  const { scene, checker, spent } = await reported({ ttlMs: 10 }, 2)
+  const [first] = scene.primaries as [Host]
+  const dot = { actor: spent.version.dot.actor, counter: 99 }
+  const version = { ...spent.version, dot, expiresAtMs: null, content: null }
+  const seen = DotSet.of(dot, ...(isOwn ? [spent.version.dot] : []))
+  noteExpiryTombstones(scene.key, { versions: [version], seen, tokenTombstones: [] })
+  await scene.store({ ...spent, version, seen }, [first])
+  forget(scene, first)
+  checker.tick(true)
+  expect(scene.guarantees).toEqual(violated)
 })
