@@ -89,7 +89,8 @@ async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOu
       cursor: options.cursor ?? cursors.encode(startOf(0, clusterView.ring.partitions)),
     }
   const listing = new Listing(deps, clusterView, options, cursors, required, { n: settings.n, version })
-  const outcome = await listing.run(after)
+  const ran = await listing.run(after)
+  const outcome: ListOutcome = ran.type === 'page' && listing.mayMissWrites ? { ...ran, resyncing: true } : ran
   if (outcome.type === 'page' && outcome.cursor !== null && start !== null) {
     const offset = offsetOf((cursors.decode(outcome.cursor) as Position).hash)
     const keysBefore = outcome.keys.findLastIndex((key) => offsetOf(keyHash(options.bucket, key)) < offset) + 1

@@ -357,6 +357,8 @@ export interface Page {
   readonly keys: readonly string[]
   readonly cursor: string | null
   readonly more: boolean
+  /** The page relies on a resyncing replica, so it may miss strict writes and deletes. */
+  readonly resyncing?: true
   /** With `cursorPerKey`: for each key, the cursor that continues after it. */
   readonly cursors?: readonly string[]
   /** With `fromOffset`, unless the listing has ended: the offset to go on from, and how many of `keys` lie before it. */

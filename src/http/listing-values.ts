@@ -85,9 +85,9 @@ export async function pageWithValues(
     } else if (index === 0 && read !== undefined && !Buffer.isBuffer(read)) {
       const position = { key, cursor: request.cursor ?? '', cursorAfterKey: page.cursors?.[0] }
       return { ...read, fields: { ...read.fields, ...position } }
-    } else return encodePage({ keys, cursor: page.cursors?.[index - 1], more: true }, items)
+    } else return encodePage({ keys, cursor: page.cursors?.[index - 1], more: true, resyncing: page.resyncing }, items)
   }
-  return encodePage({ keys, cursor: page.cursor, more: page.more }, items)
+  return encodePage({ keys, cursor: page.cursor, more: page.more, resyncing: page.resyncing }, items)
 }
 
 function itemOf(bucket: string, key: string, outcome: GetResult): Read {

@@ -219,6 +219,9 @@ export const PageJson: TSchema = Type.Object({
   keys: Type.Array(Type.String()),
   cursor: Type.Union([Type.String(), Type.Null()]),
   more: Type.Boolean({ description: 'A page may be short, even empty, while this is true.' }),
+  resyncing: Type.Optional(
+    Type.Boolean({ description: 'The page relies on a replica that may have lost writes in a crash.' }),
+  ),
   items: Type.Optional(
     Type.Array(
       Type.Object({

@@ -86,7 +86,13 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
       const outcome = await service.list(listing)
       if (outcome.type === 'rejected') throw refusalOfRejected(outcome)
       if (outcome.type !== 'page') return sendProblem(reply, problemOfListing(outcome))
-      if (!withValues) return sendJson(reply, { keys: outcome.keys, cursor: outcome.cursor, more: outcome.more })
+      if (!withValues)
+        return sendJson(reply, {
+          keys: outcome.keys,
+          cursor: outcome.cursor,
+          more: outcome.more,
+          resyncing: outcome.resyncing,
+        })
       const deps = { service, scheduler, reserve: responses.openFor(reply.raw) }
       const page = await pageWithValues(deps, listing, outcome, request.routedAtMs)
       if (!Buffer.isBuffer(page)) throw new Refusal(page.code, page.detail, page)

@@ -103,7 +103,7 @@ test('a listing says that it relies on a resyncing replica', async () => {
   const list = (host: Host) =>
     cluster.time.runToCompletion(nodeOf(host).coordinator.list({ ...ASKED, prefix: '', limit: 10, cursor: null }))
   await forget(scenario, () => scenario.put(r1, 'new'))
-  for (const host of [r0, r2]) expect(await list(host)).toMatchObject({ keys: [] })
+  for (const host of [r0, r2]) expect(await list(host)).toMatchObject({ keys: [], resyncing: true })
   await scenario.reunite()
   expect(await list(r0)).toEqual({ type: 'page', keys: [KEY], cursor: null, more: false })
 })
