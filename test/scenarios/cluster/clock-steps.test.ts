@@ -201,7 +201,8 @@ describe.for(['siblings', 'lww'] as const)('in %s, after a step back', (conflict
   /** A value has expired and two replicas have purged it. The third is down and still holds it. */
   async function purgedByTwo(): Promise<Scenario> {
     // In `lww`, a purge needs a sync with every replica after the expiry. The third goes down between the two.
-    const timings = { antiEntropyIntervalMs: 1000, purgeIntervalMs: 70_000 }
+    // The interval varies by 20 %, so the first purge comes after 65 s at the earliest.
+    const timings = { antiEntropyIntervalMs: 1000, purgeIntervalMs: 82_000 }
     const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict }, timings })
     const { r0, r1, r2, cluster } = scenario
     await scenario.write(r0, 'code', { ttlMs: 60_000, w: 'all' })
