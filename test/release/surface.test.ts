@@ -12,6 +12,8 @@ import { MAIN } from '../../scripts/torture/node-process.ts'
 
 /** The metrics client reads these from /proc. */
 const LINUX_ONLY = /^process_(open_fds|max_fds|virtual_memory_bytes|heap_bytes) /
+/** This field is null if the planned nodes have room for all hints, which depends on the measured costs. It must exist. */
+const NULLABLE = /(?<=^quorate plan-capacity --items 1M .*\.hintSeconds): number$/
 
 const today = new Facts()
 
@@ -26,7 +28,7 @@ function areasOf(version: string): readonly Area[] {
 }
 
 function missing(commit: string, area: Area): string[] {
-  return recorded(commit, area).filter((fact) => !today.has(area, fact))
+  return recorded(commit, area).filter((fact) => !today.has(area, fact.replace(NULLABLE, '')))
 }
 
 beforeAll(async () => {
