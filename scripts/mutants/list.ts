@@ -638,4 +638,14 @@ export const MUTANTS: readonly Mutant[] = [
       edit('core/data-types/data-type.ts', 'isLive(version, nowMs) || isMarker(version)', 'isLive(version, nowMs)'),
     ],
   },
+  {
+    name: 'removals-expire',
+    guarantee: 'G20',
+    edits: [edit('core/data-types/data-type.ts', 'return removedAtMsOf(version) > 0', 'return isMarker(version)')],
+  },
+  {
+    name: 'live-values-become-markers',
+    guarantee: 'G1, G2, G9, G15',
+    edits: [edit('core/data-types/expiry.ts', '(expiresAtMs ?? Infinity) >= beforeMs', 'expiresAtMs === null')],
+  },
 ]

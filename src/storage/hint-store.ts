@@ -180,12 +180,12 @@ export class HintStore {
   }
 
   /**
-   * Gives a hint a smaller key state that has seen all that the hint has. Returns false, and changes nothing, if the hint
-   * is gone or has changed since it was read.
+   * Gives a hint a key state that has seen all that the hint has. Returns false, and changes nothing, if the hint would
+   * grow, is gone or has changed since it was read.
    */
   replace(hint: StoredHint, keyState: KeyState): boolean {
     if (this.#queues.get(hint.target)?.hints.get(addressKey(hint)) !== hint) return false
-    const given = { mergedBytesMax: Infinity, bytesMax: Infinity, replaces: true }
+    const given = { mergedBytesMax: Infinity, bytesMax: this.#bytes, replaces: true }
     return this.#add(hint.target, hint, hint.conflict, keyState, given).held
   }
 

@@ -32,6 +32,17 @@ describe('hint store', () => {
     expect(hints.count).toBe(2)
   })
 
+  it('replaces the key state of a hint only if the hint is unchanged and does not grow', async () => {
+    const { hints } = await openStorage(null)
+    const large = keyStateOf(1)
+    const small = { ...large, versions: large.versions.map((version) => ({ ...version, content: null })) }
+    hints.add('n2', address('a'), 'siblings', large)
+    const [[first], before] = [[...hints.all()], hints.bytes]
+    expect([hints.replace(first!, small), hints.replace(first!, small)]).toEqual([true, false])
+    expect(hints.replace([...hints.all()][0]!, large)).toBe(false)
+    expect(hints.bytes).toBeLessThan(before)
+  })
+
   it('tracks the oldest actor in its hints, and assumes the oldest possible for recovered ones', async () => {
     const disk = new CrashDisk()
     const storage = await openStorage(disk)
