@@ -8,6 +8,7 @@ import { type Dot, formatDot } from '../core/causality/dot.ts'
 import { DotSet } from '../core/causality/dot-set.ts'
 import { isExpiryMarker } from '../core/causality/expiry-marker.ts'
 import { NONE_RETIRED } from '../core/causality/actor.ts'
+import { originOf } from '../core/causality/touch.ts'
 import type { Version } from '../core/causality/version.ts'
 import type { Conflict, KeyState } from '../core/causality/key-state.ts'
 import { policyOf } from '../core/causality/merge-policy.ts'
@@ -175,8 +176,7 @@ export class KeyHistory {
 
   /** The write that produced this version, or null if there is none. */
   writeOf(version: Version): WriteRecord | null {
-    const known = this.byDot.get(formatDot(version.dot))
-    if (version.content === null || isExpiryMarker(version)) return known ?? null
+    if (version.content === null || isExpiryMarker(version)) return this.byDot.get(formatDot(originOf(version))) ?? null
     const claim = claimOf(version.content.bytes)
     if (!claim || claim.bucket !== this.bucket || claim.key !== this.key) return null
     return this.find(claim.writeId) ?? null
