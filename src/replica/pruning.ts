@@ -18,7 +18,7 @@ export interface PruneCriteria {
   /** A version may be purged if its `purgeTimeMs` is before this. */
   readonly spentBeforeMs: number
   readonly forgetTokensBeforeMs: number
-  /** An expired version is purged only if its expiry is before this too. */
+  /** An expired version is purged only if it expired before this too, and the retention of its removals ended. */
   readonly expiredBeforeMs: number
   readonly mode: ConflictMode
   /** Whether a version that expired before `spentBeforeMs` and cannot be purged may become an expiry marker. */
@@ -45,8 +45,10 @@ export function pruneRecord(
   const isSpent = (version: Version): boolean => purgeTimeMs(version) < spentBeforeMs
   // A version with removals says what is removed from its siblings, so it stays for as long as they do.
   const isNeeded = (version: Version): boolean => hasRemovals(version) && !record.versions.every(isOver)
+  // Another replica may receive a sibling at any time during which removals are retained.
   const isOver = (version: Version): boolean =>
-    isSpent(version) && (writtenExpiryOf(version) ?? -Infinity) < expiredBeforeMs
+    isSpent(version) &&
+    (hasRemovals(version) ? purgeTimeMs(version) : (writtenExpiryOf(version) ?? -Infinity)) < expiredBeforeMs
   const isFinal = (version: Version): boolean => isOver(version) && !isNeeded(version)
   const kept = purge(record, clock, stable, isFinal)
   const next = kept && strip(kept, clock, stable, forgetTokensBeforeMs)
@@ -60,8 +62,8 @@ export function pruneRecord(
   ]
   const ahead = times.filter((timeMs) => timeMs >= spentBeforeMs)
   const isClean = next.span === null && next.past.isEmpty && ahead.length === times.length
-  // A version with removals expires long before it is purged.
-  const expiries = writes.map(({ expiresAtMs }) => expiresAtMs ?? Infinity).filter((atMs) => atMs >= spentBeforeMs)
+  // Each version becomes a marker at its own expiry, which may be long before it is purged.
+  const expiries = next.versions.map((v) => v.expiresAtMs ?? Infinity).filter((atMs) => atMs >= spentBeforeMs)
   const versions = withExpiryMarkers(next.versions, mode, spentBeforeMs)
   const hasMarkers = versions !== next.versions
   return {

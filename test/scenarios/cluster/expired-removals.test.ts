@@ -93,6 +93,26 @@ test('a removal outlives its expiry for a concurrent add that is still a hint', 
   expect(await valueOf(scenario, r0, 'all')).toEqual(['writer'])
 })
 
+test('a removal waits for a primary replica that received a concurrent add and is then cut off for a day', async () => {
+  const scenario = await Scenario.begin({ bucket: { conflict: 'set' } })
+  const { r0, r1, r2, f, last, cluster } = scenario
+  await scenario.kill(r1, r2)
+  await update(scenario, r0, { add: ['admin'] })
+  await scenario.cutOff(f, last)
+  await update(scenario, f, { add: ['writer'] })
+  await scenario.restartAlone(r1)
+  await scenario.restartAlone(r2)
+  await update(scenario, r0, { remove: ['admin'], ...SOON, w: 'all' })
+  await cluster.time.runFor(120_000)
+  cluster.network.healAll()
+  await scenario.cutOff(r1, r2)
+  await cluster.time.runFor(15_000)
+  await scenario.stepClocks(MARKER_RETENTION_MS + 60_000)
+  await cluster.time.runFor(120_000)
+  await heal(scenario)
+  expect(await valueOf(scenario, r0, 'all')).toEqual(['writer'])
+})
+
 test('an expired key is purged at once if nothing was removed from it, and otherwise a day after the removal', async () => {
   const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'set' } })
   const { r0, cluster } = scenario
