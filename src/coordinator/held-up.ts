@@ -7,6 +7,7 @@
 
 import { IDEMPOTENCY_WINDOW_MS } from '../core/causality/attempts.ts'
 import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
+import { isLive, type Version } from '../core/causality/version.ts'
 import { emptyResult } from './answers.ts'
 import type { Failure, PutOptions, RetryOptions } from './operations.ts'
 import type { Pauses } from './pauses.ts'
@@ -85,7 +86,10 @@ export function mayRepeat(
   // An older entry shows that the value has not expired since.
   if (!endsWithValue || later < timesMs.length) return false
   const hasTtl = (write.expiresAtMs ?? write.ttlMs ?? settings.ttlSeconds) !== null
-  return hasTtl || keyState.versions.some(({ expiresAtMs }) => (expiresAtMs ?? 0) >= sentMs)
+  // A marker or tombstone in place of the retry's version shows no expiry, but keeps its timestamp.
+  const mayHideRetry = (version: Version): boolean =>
+    isLive(version, sentMs) ? version.expiresAtMs !== null : msFromHybrid(version.timestamp) >= sentMs
+  return hasTtl || keyState.versions.some(mayHideRetry)
 }
 
 /** Clients take this for a node that is not ready, and send the write again as a new attempt. */

@@ -6,6 +6,7 @@ import type { ConflictMode } from '../../../src/core/causality/merge-policy.ts'
 import { holdsOf, holdUpWrite } from '../../../src/simulator/held-up-writes.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { beginIncrement, BUCKET } from './atomic-helpers.ts'
+import { update } from './data-type-helpers.ts'
 import { configure, KEY, MIB, nodeOf, Scenario } from './scenario.ts'
 
 const MODES = ['siblings', 'lww', 'atomic', 'counter', 'set', 'map'] as const
@@ -69,6 +70,22 @@ test('an add that waited during a pause does not return after its retry has expi
   await scenario.reunite()
   expect(await scenario.shows(r1, { r: 'all' })).toBeNull()
 })
+
+test.each(['an expiry marker', 'a tombstone'])(
+  'an add without a TTL that waited during a pause does not return after its retry has become %s',
+  async (what) => {
+    const scenario = await begin('set')
+    const { r0, r1, cluster } = scenario
+    await update(scenario, r1, { add: ['x'.repeat(100)], ttlMs: 3000, w: 'all' })
+    const add = { bucket: BUCKET, key: KEY, timeoutMs: 4000, idempotencyKey: 'k', add: ['a'], remove: [] }
+    const { coordinator } = nodeOf(r1)
+    cluster.time.after(100, () => void coordinator.update(add))
+    if (what === 'a tombstone') cluster.time.after(10_000, () => void coordinator.get(add))
+    await afterPause(scenario, r0, 20_000, () => nodeOf(r0).coordinator.update(add))
+    await scenario.reunite()
+    expect(await scenario.shows(r1, { r: 'all' })).toBeNull()
+  },
+)
 
 test('an increment that waited during a pause is not forwarded to a member of feature level 1', async () => {
   const scenario = await begin('counter')
