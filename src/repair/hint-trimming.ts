@@ -4,6 +4,7 @@
 //
 // Invariant: a hint loses a live version only to one that supersedes it, as in any merge.
 
+import { isExpiryMarker } from '../core/causality/expiry-marker.ts'
 import type { ConflictMode } from '../core/causality/merge-policy.ts'
 import { decodeKeyState, type KeyState, mergeKeyStates } from '../core/causality/key-state.ts'
 import { keyStateDigest, NOTHING_DIGEST } from '../core/causality/key-state-digest.ts'
@@ -30,6 +31,8 @@ interface Known {
   cycle: number
   /** The digest of the state that it was last compared with, which the primary need not send again. */
   digest: string
+  /** The earliest expiry in that state. A marker shrinks the state without changing its digest. */
+  digestUntilMs: number
 }
 
 /** A smaller hint is hardly more than its marker or tombstone would be. */
@@ -61,12 +64,13 @@ export class HintTrimming {
       if (hint.keyState.length < HINT_BYTES_MIN || reachable(hint.target)) continue
       const { settings, version } = view.settingsOf(hint.bucket)
       if (version === NOT_FINALIZED) continue
-      const known = this.#known.get(hint) ?? { expiresAtMs: 0, cycle: 0, digest: NOTHING_DIGEST }
+      const known = this.#known.get(hint) ?? { expiresAtMs: 0, cycle: 0, digest: NOTHING_DIGEST, digestUntilMs: 0 }
       this.#known.set(hint, known)
       const spentBeforeMs = beforeMs - settings.staleWhileRevalidateSeconds * 1000
       if (known.expiresAtMs < spentBeforeMs && this.#mark(hint, known, settings.conflict, spentBeforeMs)) continue
       if (known.cycle === this.#cycle || left.count <= 0 || left.bytes <= 0) continue
       known.cycle = this.#cycle
+      if (known.digestUntilMs < spentBeforeMs) known.digest = NOTHING_DIGEST
       left.count--
       left.bytes -= hint.keyState.length
       comparing.push(this.#compare(hint, known, view))
@@ -87,9 +91,12 @@ export class HintTrimming {
 
   async #compare(hint: StoredHint, known: Known, view: ClusterView): Promise<void> {
     const theirs = await this.#stateAtPrimary(hint, known.digest, view)
-    // A touch is never hinted.
-    if (theirs === null || theirs.versions.some(({ touch }) => touch !== undefined)) return
+    if (theirs === null) return
+    const values = theirs.versions.filter((version) => !isExpiryMarker(version))
     known.digest = keyStateDigest(theirs)
+    known.digestUntilMs = Math.min(...values.map(({ expiresAtMs }) => expiresAtMs ?? Infinity))
+    // A touch is never hinted, since it could revive its value. Its marker cannot.
+    if (values.some(({ touch }) => touch !== undefined)) return
     const held = decodeKeyState(hint.keyState)
     const merged = mergeKeyStates(held, theirs, hint.conflict)
     if (sizeOf(merged) < sizeOf(held)) this.#deps.storage.hints.replace(hint, merged)
@@ -103,10 +110,13 @@ export class HintTrimming {
       const entry = storage.memtable.get(partition, bucket, key)
       return entry ? keyStateOf(decodeRecord(entry.bytes), storage.clockOf(partition)) : null
     }
-    // A cache would count the read as a use. With a sloppy quorum its DELETEs reach this fallback anyway.
+    // A cache counts the read as a use, so the fallbacks that are asked first, and thus get its DELETEs, do without.
     const { eviction, sloppy } = view.settingsOf(bucket).settings
+    const down = primaries.filter((member) => !reachable(member)).length
+    if (eviction && sloppy && view.ring.fallbacks(partition).filter(reachable).slice(0, down).includes(view.self))
+      return null
     const primary = primaries.find((member) => member !== view.self && reachable(member))
-    return primary === undefined || (eviction && sloppy) ? null : await read(primary, hint, digest)
+    return primary === undefined ? null : await read(primary, hint, digest)
   }
 }
 

@@ -8,6 +8,7 @@ import type { KeyState } from '../../core/causality/key-state.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import type { HintAddress } from '../../storage/hint-store.ts'
 import type { PartitionIndexes } from '../partition-index.ts'
+import { bringsValue } from '../write-limits.ts'
 import { CacheBucket, type CacheBucketDeps, KEY_OVERHEAD_BYTES } from './cache-bucket.ts'
 
 /** The settings of the buckets with eviction, by the name under which they are stored. */
@@ -88,7 +89,9 @@ export class Evictor {
     const { storage } = this.#deps
     const budget = bucket.settings.maxBytes ?? bucket.bytes + Math.max(0, storage.spareBytes)
     const bytesMax = Math.min(budget * HINT_SHARE.ofBucket, storage.hints.bytesMax * HINT_SHARE.ofHints)
-    return storage.hints.bytesOf(bucket.name) + sizeOf(address.key, keyState) <= bytesMax
+    if (storage.hints.bytesOf(bucket.name) + sizeOf(address.key, keyState) <= bytesMax) return true
+    // A DELETE frees the value that it replaces.
+    return !bringsValue(keyState) && storage.hints.get(address).some((hint) => bringsValue(hint.keyState))
   }
 
   /** Makes room for a write to any bucket. `target` is that bucket, if it has eviction. */

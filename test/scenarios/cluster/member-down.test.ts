@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest'
 import type { Host, SimulatedCluster } from '../../../src/simulator/simulated-cluster.ts'
 import { BUCKET } from './atomic-helpers.ts'
-import { configure, nodeOf, Scenario } from './scenario.ts'
+import { configure, MIB, nodeOf, Scenario } from './scenario.ts'
 
 const VALUE = 'v'.repeat(1000)
 const KEYS = Array.from({ length: 16 }, (_, i) => `key-${i}`)
@@ -74,6 +74,39 @@ describe.each([5, 3])('with one of %i nodes down', (nodes) => {
   })
 })
 
+test('deleted values leave the hints of a cache that are at their limit', async () => {
+  const scenario = await Scenario.begin({ bucket: { ...BUCKETS.cache, maxBytes: MIB } })
+  const { r0, r1, cluster } = scenario
+  const keys = Array.from({ length: 48 }, (_, i) => `key-${i}`)
+  await scenario.kill(r0)
+  for (const key of keys) await scenario.write(r1, 'v'.repeat(10_300), {}, key)
+  // Empty values take the room that a tombstone would need.
+  for (const key of keys) await scenario.write(r1, '', {}, `-${key}`)
+  for (const key of keys) await scenario.delete(r1, key)
+  await scenario.until(() => cluster.hosts.every(({ node }) => (node?.hints().bytes ?? 0) < 10_000), 30_000)
+})
+
+describe('a hint of a value that has no expiry of its own', () => {
+  async function hinted(): Promise<Scenario> {
+    const scenario = await Scenario.begin({ bucket: BUCKETS['lww without fallbacks'] })
+    await scenario.kill(scenario.r0)
+    await scenario.write(scenario.f, VALUE)
+    await scenario.until(() => bytesOn(scenario.f) > VALUE.length)
+    return scenario
+  }
+
+  test.each(['a touch', 'a larger value'])('is freed once %s has expired', async (what) => {
+    const scenario = await hinted()
+    const { r0, r1, cluster } = scenario
+    if (what === 'a touch') await scenario.touch(r1, 25_000)
+    else await scenario.write(r1, VALUE + VALUE, { ttlMs: 25_000 })
+    await scenario.until(() => bytesIn(cluster) < VALUE.length)
+    await scenario.restart(r0)
+    await scenario.untilNoHints()
+    await scenario.until(() => bytesIn(cluster) === 0)
+  })
+})
+
 describe('an expiry marker', () => {
   const isMarked = (host: Host) => bytesOn(host) > 0 && bytesOn(host) < VALUE.length
 
@@ -123,6 +156,19 @@ describe('an expiry marker', () => {
     expect(await scenario.get(r1)).toMatchObject({ type: 'not-found', receipt: { guarantee: 'strict' } })
     await scenario.restart(r0)
     expect(await scenario.shows(r0)).toBeNull()
+  })
+
+  test('replaces each attempt of an idempotent write', async () => {
+    const scenario = await Scenario.begin({ bucket: { conflict: 'siblings', sloppy: false } })
+    const { r0, r1, r2, cluster } = scenario
+    const options = { ttlMs: 60_000, idempotencyKey: 'once', w: 1 }
+    await scenario.kill(r0)
+    await scenario.cutOff(r1)
+    await scenario.write(r1, VALUE, options)
+    await cluster.time.runFor(20_000)
+    await scenario.write(r2, VALUE, options)
+    await scenario.reunite()
+    await scenario.until(() => isMarked(r1) && isMarked(r2), 90_000)
   })
 
   test('waits for the end of the stale window, also in a hint', async () => {
