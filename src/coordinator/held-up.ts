@@ -20,6 +20,9 @@ export interface HeldUpDeps extends ReadingDeps {
   readonly clockBoundMs: number
 }
 
+/** Up to here a write may create a key, so that the brief stalls of a busy machine do not refuse first writes. */
+const NEW_KEY_HELD_MS_MAX = 1000
+
 type Write = RetryOptions & Pick<PutOptions, 'ttlMs' | 'expiresAtMs'>
 
 export interface Reread {
@@ -89,7 +92,10 @@ export function mayRepeat(
   // A marker or tombstone in place of the retry's version shows no expiry, but keeps its timestamp.
   const mayHideRetry = (version: Version): boolean =>
     isLive(version, sentMs) ? version.expiresAtMs !== null : msFromHybrid(version.timestamp) >= sentMs
-  return hasTtl || keyState.versions.some(mayHideRetry)
+  if (hasTtl || keyState.versions.some(mayHideRetry)) return true
+  // A key that has no version from before the write may have expired, and been purged or created again.
+  const isNew = keyState.versions.every(({ timestamp }) => msFromHybrid(timestamp) >= sentMs)
+  return isNew && clock.monotonic() - since >= NEW_KEY_HELD_MS_MAX
 }
 
 /** Clients take this for a node that is not ready, and send the write again as a new attempt. */

@@ -6,7 +6,7 @@ import type { ConflictMode } from '../../../src/core/causality/merge-policy.ts'
 import { holdsOf, holdUpWrite } from '../../../src/simulator/held-up-writes.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { beginIncrement, BUCKET } from './atomic-helpers.ts'
-import { update } from './data-type-helpers.ts'
+import { update, valueOf } from './data-type-helpers.ts'
 import { configure, KEY, MIB, nodeOf, Scenario } from './scenario.ts'
 
 const MODES = ['siblings', 'lww', 'atomic', 'counter', 'set', 'map'] as const
@@ -54,10 +54,12 @@ describe.each(MODES)('in a bucket of the mode %s', (conflict) => {
     for (const [host, pauseMs] of [
       [scenario.r0, 300],
       [scenario.f, 3000],
-    ] as const)
-      expect((await afterPause(scenario, host, pauseMs, () => write(host))).type).toMatch(
-        /^(incremented|updated|stored)$/,
-      )
+    ] as const) {
+      const outcome = await afterPause(scenario, host, pauseMs, () => write(host))
+      expect(outcome.type).toMatch(/^(incremented|updated|stored)$/)
+      // After a long pause, only a write from before it shows that a data type has not expired since.
+      await scenario.cluster.time.runFor(2000)
+    }
   })
 })
 
@@ -84,6 +86,20 @@ test.each(['an expiry marker', 'a tombstone'])(
     await afterPause(scenario, r0, 20_000, () => nodeOf(r0).coordinator.update(add))
     await scenario.reunite()
     expect(await scenario.shows(r1, { r: 'all' })).toBeNull()
+  },
+)
+
+test.each(['purged', 'created again'])(
+  'an increment without a TTL that waited during a pause does not count again after its key was %s',
+  async (what) => {
+    const scenario = await begin('counter')
+    const { r1, f, cluster } = scenario
+    await cluster.time.runToCompletion(beginIncrement(r1, { ttlMs: 3000, w: 'all' }))
+    cluster.time.after(100, () => void beginIncrement(r1, { idempotencyKey: 'k' }))
+    if (what === 'created again') cluster.time.after(4000, () => void beginIncrement(r1, { by: 10n }))
+    await afterPause(scenario, f, 20_000, () => beginIncrement(f, { idempotencyKey: 'k' }))
+    await scenario.reunite()
+    expect(await valueOf(scenario, r1, 'all')).toBe(what === 'purged' ? undefined : 10)
   },
 )
 
